@@ -23,8 +23,11 @@ func main() { os.Exit(Main()) }
 
 // Main runs the program and returns its exit code. Tests run it as a subprocess.
 func Main() int {
-	if filepath.Base(os.Args[0]) == agent.StandInName {
+	switch filepath.Base(os.Args[0]) {
+	case agent.StandInName:
 		return agent.StandIn(os.Args[1:])
+	case agent.SeatName:
+		return agent.Seat(os.Args[1:])
 	}
 	// A keeper process may become a workload's first process, so skip all other setup.
 	if len(os.Args) > 1 && os.Args[1] == "keeper" {

@@ -24,7 +24,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&t.given.Find.Pid, "pid", 0, "pid of the tree's root process, as seen on the host")
 	flags.StringVar(&t.given.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
 	flags.StringVar(&t.given.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
-	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
+	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as docker:NAME or podman:NAME")
 	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the tree, as PATH[:shared]; moves with the tree unless shared (repeatable)")
 	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)

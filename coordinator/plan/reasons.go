@@ -110,7 +110,7 @@ func gone(w *api.Workload) reason.Reason {
 		case end != nil:
 			return reason.New(reason.WorkloadExited, "it %s: there is nothing to move", end)
 		case w.Spec.Supervised():
-			return reason.New(reason.WorkloadExited, "it has exited; if systemd or podman has started it again, that stays").
+			return reason.New(reason.WorkloadExited, "it has exited; if its manager has started it again, that stays").
 				WithCommand("%s", w.Spec.AdoptAgain())
 		}
 		return reason.New(reason.WorkloadExited, "it has exited: there is nothing to move")

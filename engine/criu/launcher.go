@@ -34,6 +34,16 @@ type launchOrder struct {
 type launchNote struct {
 	Pid   int    `json:",omitempty"`
 	Ended string `json:",omitempty"`
+	// At comes with CRIU's pid, if the launcher has a Placeholder. With Yield the engine asks for that one's pid.
+	At    int  `json:",omitempty"`
+	Yield bool `json:",omitempty"`
+}
+
+// Placeholder is a child of a launcher whose pid the tree's root is to get.
+type Placeholder struct {
+	Pid int
+	// End kills it and keeps its pid taken. Reap frees the pid.
+	End, Reap func()
 }
 
 const (
@@ -48,6 +58,7 @@ type launcher struct {
 	conn   *net.UnixConn
 	cgroup string
 	pidfd  int // of CRIU
+	at     int // the pid that the root is to get, or 0 for any
 }
 
 func newLauncher(socket *os.File, cgroup string) (*launcher, error) {
@@ -87,6 +98,7 @@ func (l *launcher) start(cmd *exec.Cmd, stderr *os.File) error {
 	if l.pidfd, err = unix.PidfdOpen(started.Pid, 0); err != nil {
 		return err
 	}
+	l.at = started.At
 	cmd.Process, _ = os.FindProcess(started.Pid) // which never fails on Linux
 	return l.conn.SetReadDeadline(time.Time{})
 }
@@ -119,6 +131,22 @@ func (l *launcher) wait() string {
 	}
 }
 
+// wantedPid returns the pid that the root must get on this host, or 0. l may be nil.
+func (l *launcher) wantedPid() int {
+	if l == nil {
+		return 0
+	}
+	return l.at
+}
+
+// yield makes the launcher free the wantedPid, if there is one.
+func (l *launcher) yield() error {
+	if l.wantedPid() == 0 {
+		return nil
+	}
+	return sendLaunch(l.conn, launchNote{Yield: true})
+}
+
 // released tells the launcher that the tree runs. It does nothing if l is nil.
 func (l *launcher) released(pid int) error {
 	if l == nil {
@@ -131,6 +159,11 @@ func (l *launcher) released(pid int) error {
 // once the tree is released and CRIU has exited. If the engine disconnects or ctx ends first, it kills CRIU and the
 // tree. The tree gets a cgroup namespace rooted at its cgroup.
 func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
+	return LaunchAt(ctx, conn, Placeholder{End: func() {}, Reap: func() {}})
+}
+
+// LaunchAt is Launch for a tree that takes the place of a process in its cgroup. The tree has a pid namespace of its own.
+func LaunchAt(ctx context.Context, conn *net.UnixConn, at Placeholder) (pid int, err error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
 	var order launchOrder
 	files, err := receiveLaunch(conn, &order)
@@ -142,7 +175,8 @@ func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
 	if err != nil {
 		return 0, errors.Join(err, sendLaunch(conn, launchNote{Ended: err.Error()}))
 	}
-	_ = sendLaunch(conn, launchNote{Pid: cmd.Process.Pid}) // if that fails, so does the next read
+	at.End()                                                           // only now, because systemd removes a cgroup that is empty
+	_ = sendLaunch(conn, launchNote{Pid: cmd.Process.Pid, At: at.Pid}) // if that fails, so does the next read
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -154,7 +188,11 @@ func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
 		_ = sendLaunch(conn, launchNote{Ended: how}) // the engine may have hung up
 	}()
 	var runs launchNote
-	if _, err = receiveLaunch(conn, &runs); err != nil {
+	if _, err = receiveLaunch(conn, &runs); err == nil && runs.Yield {
+		at.Reap()
+		_, err = receiveLaunch(conn, &runs)
+	}
+	if err != nil {
 		_ = cmd.Process.Kill() // it may have ended
 		err = errors.Join(errors.New("the restore was called off"), os.WriteFile(filepath.Join(order.Cgroup, "cgroup.kill"), []byte("1"), 0))
 	}

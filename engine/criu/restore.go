@@ -305,7 +305,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	resp, err := r.s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_RESTORE.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "pre-restore":
-			unfinished = unconfined(r.confiner.usherRestore(ctx, r.s.cmd.Process.Pid))
+			unfinished = unconfined(errors.Join(r.s.forked.by.yield(), r.confiner.usherRestore(ctx, r.s.cmd.Process.Pid)))
 			return unfinished == nil, false
 		case "setup-namespaces":
 			r.pid = r.confiner.onHost(n.GetPid())

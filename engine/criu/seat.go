@@ -31,6 +31,7 @@ type confiner struct {
 	emptyIPC bool              // the seat has an IPC namespace of its own, without System V objects
 	injector *inject.Injector  // nil until it is needed
 	usher    *inject.Injector  // nil unless one is needed
+	outer    int               // the pid that the root must get on this host, or 0
 	ushers   bool              // it is at work
 
 	init      int   // the first process of the tree's pid namespace, 0 if that is the host's
@@ -52,6 +53,9 @@ var errSeatGone = errors.New("the process that holds its sandbox has ended")
 // begin prepares what needs no images: it moves CRIU into the sandbox of the seat, and into the mounts of the init.
 func (c *confiner) begin(ctx context.Context, s *swrk, given map[string]*os.File) (err error) {
 	seat, init := given[engine.Seat], given[engine.Init]
+	if c.outer = s.forked.by.wantedPid(); c.outer != 0 {
+		return errors.Join(c.startInjector(), c.startUsher())
+	}
 	if seat == nil && init == nil {
 		return nil
 	}
@@ -174,13 +178,13 @@ func (c *confiner) startUsher() error {
 
 // usherRestore has a CRIU followed that is about to make the root, if the tree needs that.
 func (c *confiner) usherRestore(ctx context.Context, criu int) error {
-	order := inject.Ushering{Sibling: c.init != 0, Threads: map[int][]int{}}
+	order := inject.Ushering{Sibling: c.init != 0, Outer: c.outer, Threads: map[int][]int{}}
 	for _, t := range c.tasks {
 		if c.entersUsers() && len(t.Threads) > 1 {
 			order.Into, order.Threads[t.Pid] = c.users(), t.Threads[1:]
 		}
 	}
-	if c.ushers = order.Sibling || len(order.Threads) > 0; !c.ushers {
+	if c.ushers = order.Sibling || order.Outer != 0 || len(order.Threads) > 0; !c.ushers {
 		return nil
 	}
 	return c.usher.Usher(ctx, proc.InnerPid(criu), order)

@@ -9,8 +9,14 @@ import (
 	"drover/internal/errs"
 )
 
-// Podman is the only supported container manager.
-const Podman = "podman"
+// The supported container managers.
+const (
+	Podman = "podman"
+	Docker = "docker"
+)
+
+// DockerFormat is the first format of the record whose coordinators know docker.
+const DockerFormat = 8
 
 var (
 	containerName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$`) })
@@ -38,10 +44,10 @@ func (s Spec) checkContainer() error {
 	case !s.IsContainer():
 	case !containerName().MatchString(name):
 		return errs.New(errs.Invalid, "workload %s: %q names no container", s.Name, s.Find.Container).
-			WithNext("write podman:NAME or podman:ID")
-	case manager != Podman:
+			WithNext("write docker:NAME or podman:NAME; an ID will do for the name")
+	case manager != Podman && manager != Docker:
 		return errs.New(errs.Invalid, "workload %s: drover cannot move containers of %q", s.Name, manager).
-			WithNext("run it with podman, and write podman:NAME")
+			WithNext("run it with docker or podman, and write docker:NAME or podman:NAME")
 	case !s.FindVolumes:
 		return errs.New(errs.Invalid, "workload %s: a container's named volumes always move with it", s.Name).
 			WithNext("leave out --no-find-volumes")

@@ -82,11 +82,11 @@ func OwnEnd(at time.Time, code, signal int) End {
 
 // WhereOutputIs returns the advice that shows what a workload on that host has written.
 func (s Spec) WhereOutputIs(host string) string {
-	switch _, container := s.Container(); {
+	switch manager, container := s.Container(); {
 	case s.Traits().OwnOutput:
 		return "drover logs " + s.Name + " shows its output"
 	case container != "":
-		return "`podman logs " + container + "` on " + host + " shows its output"
+		return "`" + manager + " logs " + container + "` on " + host + " shows its output"
 	case s.Find.Unit != "":
 		return "`journalctl -u " + s.Find.Unit + "` on " + host + " shows its output"
 	}

@@ -47,6 +47,7 @@ func boot() error {
 		{"mount the system's file systems", mountSystem},
 		{"give it a disk", mountDisk},
 		{"prepare podman", preparePodman},
+		{"prepare docker", prepareDocker},
 		{"give the boot an id", giveBootID},
 		{"make the devices", makeDevices},
 		{"change the root", changeRoot},

@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // preparePodman lets podman, if the host has it, run containers as it would on a real host. It works in the new root.
@@ -15,15 +13,7 @@ func preparePodman(p plan) error {
 	if _, err := os.Stat("usr/bin/podman"); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// A container's file system is an overlay, which cannot lie on the host's own: it gets a folder of the machine's disk.
-	const containers = "var/lib/containers"
-	disk := filepath.Join(p.Dir, "containers")
-	for _, dir := range []string{disk, containers} {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return err
-		}
-	}
-	if err := unix.Mount(disk, containers, "", unix.MS_BIND, ""); err != nil {
+	if err := bindDisk(p, "containers"); err != nil {
 		return err
 	}
 	// It limits a container's processes by default, and fails where the machine has no cgroup controller for that.

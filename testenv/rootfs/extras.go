@@ -26,6 +26,7 @@ import (
 var extras = []extra{
 	{name: "dbus", packages: []string{"dbus"}},
 	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
+	{name: "docker", packages: []string{"docker.io", "docker-cli", "docker-compose", "containerd", "runc"}},
 	{name: "python", packages: []string{"python3"}}, // with its whole library
 	{name: "php", packages: []string{"php-cli"}},
 	{name: "java", packages: []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file

@@ -24,7 +24,10 @@ type Container struct {
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
 
-	// Secrets has a digest of each of its secrets, by name.
+	// Origin is the ID that it had on its first host, if its manager gives it a new one on each.
+	Origin string `json:"origin,omitempty" since:"8,needed"`
+
+	// Secrets has a digest of each of its secrets, by name. For docker it has one of each file that comes along, by path.
 	Secrets map[string]string `json:"secrets,omitempty" since:"6,needed"`
 
 	// Gateways are the host's addresses in its networks. Resolving names those of them that resolve the names of containers.

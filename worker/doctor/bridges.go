@@ -21,8 +21,8 @@ func onBridges(here []workload.Status) (all []peers.Workload) {
 	return all
 }
 
-// networkTies ties a container to the workloads that can look it up by name, because those may connect at any time. It
-// warns of the other containers in its networks.
+// networkTies ties a container to the workloads that can look it up by name, because those may connect at any time, and to
+// its mates. It warns of the other containers in its networks.
 func (l *inspection) networkTies(all ties, name string, here []workload.Status) {
 	if l.container == nil {
 		return
@@ -38,13 +38,21 @@ func (l *inspection) networkTies(all ties, name string, here []workload.Status) 
 			all.add(other, "%s and %s find each other by name in network %s", min(name, other), max(name, other), n.Network)
 		}
 	}
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	for _, m := range l.container.Mates {
+		switch other := workloads[m.ID]; {
+		case other != "":
+			all.add(other, "%s and %s %s", min(name, other), max(name, other), m.Why)
+		case m.Needed:
+			f.no(checkContainer, "adopt that one too, so that both move together", "it and container %s, which is no workload, %s", m.Name, m.Why)
+		}
+	}
 	loose := map[string][]string{} // by network
 	for _, n := range l.container.Neighbours {
 		if all[workloads[n.ID]] == nil {
 			loose[n.Network] = append(loose[n.Network], n.Name)
 		}
 	}
-	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	for _, network := range slices.Sorted(maps.Keys(loose)) {
 		f.warn(checkContainer, "adopt those that need it, and move them along with --with",
 			"other containers in network %s lose it if they stay on this host: %s", network, some(slices.Sorted(slices.Values(loose[network]))))

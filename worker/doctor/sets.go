@@ -91,7 +91,7 @@ func (l *inspection) splitConnections(all ties, found *peers.Found) {
 			all.add(other, "%s has a connection from %s to %s that needs %s", l.spec.Name, c.local, c.remote, other)
 		}
 	}
-	if len(needs[""]) == len(l.seen.connections) {
+	if len(needs[""]) == len(l.seen.connections) || l.container != nil && l.container.Renumbered {
 		return
 	}
 	for _, was := range l.refusalsOf(l.seen.connections) {

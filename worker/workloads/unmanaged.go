@@ -2,11 +2,13 @@ package workloads
 
 import (
 	"context"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/container"
 	"drover/worker/internal/driver/supervisor"
@@ -16,7 +18,7 @@ import (
 	"drover/worker/internal/tree/records"
 )
 
-// managersWithin is how long Unmanaged waits for systemd and podman. Without them it lists more, under plainer names.
+// managersWithin is how long Unmanaged waits for systemd and the container managers. Without them it lists more, under plainer names.
 const managersWithin = 5 * time.Second
 
 // Unmanaged implements workerapi.Discoverer.
@@ -51,9 +53,16 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 			h.log.Warn("cannot tell systemd's jobs from its services", "error", err)
 		}
 	}
-	if slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool { return strings.Contains(p.Cgroup, "/libpod-") && p.Monitors == "" }) {
-		if host.Containers, err = container.Names(ctx); err != nil {
-			h.log.Warn("cannot name podman's containers", "error", err)
+	host.Containers = map[string]string{}
+	for manager, group := range map[string]string{workload.Podman: "/libpod-", workload.Docker: "/docker"} {
+		if !slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool {
+			return strings.Contains(p.Cgroup, group) && container.IDIn(p.Cgroup) != "" && p.Monitors == ""
+		}) {
+			continue
+		}
+		names, err := container.RestorerFor(manager).Names(ctx)
+		if maps.Copy(host.Containers, names); err != nil {
+			h.log.Warn("cannot name the containers of a manager", "manager", manager, "error", err)
 		}
 	}
 	return host.Services(), nil

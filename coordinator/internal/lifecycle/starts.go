@@ -179,7 +179,7 @@ func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouc
 	}
 	// The host has let go of it, and the record has missed that. One that has joined since is another installation.
 	if errs.KindOf(err) == errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) && w.Spec.Supervised() && !host.Joined.After(w.Since) {
-		return errs.New(errs.Refused, "host %s manages %s no longer, so its systemd or podman may start a second copy", w.Owner, w.Name).
+		return errs.New(errs.Refused, "host %s manages %s no longer, so its systemd or container manager may start a second copy", w.Owner, w.Name).
 			WithNext("drover recover %s --to %s, and move it from there; or drover rm %[1]s, and adopt it anew", w.Name, w.Owner)
 	}
 	if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release

@@ -44,6 +44,10 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}
+	if manager, _ := req.Spec.Container(); manager == workload.Docker && l.node.Format() < workload.DockerFormat {
+		return api.Workload{}, errs.New(errs.Unavailable, "containers of docker need a newer release than a coordinator of this cluster runs").
+			WithNext("upgrade the coordinators that drover status names")
+	}
 	if err == nil && was.Taken() != nil { // whatever has become of req.Host
 		return api.Workload{}, was.Taken()
 	}

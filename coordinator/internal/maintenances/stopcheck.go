@@ -74,7 +74,7 @@ func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.
 	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
 		said, _ := ms.fleet.Status(host, name) // only the host knows the unit of a tree that was adopted by pid
 		if w := s.Workloads[name]; w.Ended() && w.End == nil && (w.Spec.Supervised() || said.Restartable) {
-			all = append(all, reason.New(reason.HostInUse, "%s has ended on %s, and systemd or podman may have started it again", name, host).
+			all = append(all, reason.New(reason.HostInUse, "%s has ended on %s, and its manager may have started it again", name, host).
 				WithCommand("%s", w.Spec.AdoptAgain()))
 		}
 	}

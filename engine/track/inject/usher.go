@@ -25,6 +25,8 @@ type Ushering struct {
 	Threads map[int][]int
 	// Sibling makes CRIU's next child a child of its parent. Else the first process of their pid namespace would inherit it.
 	Sibling bool
+	// Outer is the pid that the first process of a new pid namespace gets in CRIU's, or 0. It goes with nothing else.
+	Outer int
 }
 
 // Usher begins to follow a CRIU that waits for the answer to "pre-restore". The caller then calls Ushered. If the injector
@@ -72,14 +74,19 @@ func startUsher(criu, order int) (ended chan error, err error) {
 	attached, ended := make(chan error), make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: after a failure its end kills what it traces
-		const options = unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
+		options := uintptr(unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_EXITKILL)
+		if u.Outer == 0 {
+			options |= unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACECLONE
+		}
 		err := ptrace(unix.PTRACE_SEIZE, criu, 0, options)
-		if err == nil && u.Sibling {
+		if err == nil && (u.Sibling || u.Outer != 0) {
 			err = unix.PtraceInterrupt(criu)
 		}
 		if attached <- err; err == nil {
 			if u.Sibling {
 				err = u.makeSibling()
+			} else if u.Outer != 0 {
+				err = u.giveOuterPid()
 			}
 			if err == nil {
 				err = u.follow()

@@ -1,5 +1,5 @@
 // Package driver defines what differs between the kinds of workload. Driver is the contract, Plain has the defaults, and
-// package drivertest holds each driver to the contract. A new kind is a package beside run, process, unit and podman,
+// package drivertest holds each driver to the contract. A new kind is a package beside run, process, unit and imported,
 // and a line in package drivers.
 package driver
 

@@ -182,7 +182,7 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 	if treestate.AddsToNetwork(req.Images) {
 		m.Format = max(m.Format, networkFormat)
 	}
-	if m.Spec.Network != "" {
+	if manager, _ := m.Spec.Container(); m.Spec.Network != "" || manager == workload.Docker {
 		m.Format = routedFormat
 	}
 	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files

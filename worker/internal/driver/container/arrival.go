@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,11 +12,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/osfile"
+	"drover/internal/workload"
 	"drover/worker/internal/driver/container/standin"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/volumes"
@@ -33,7 +37,9 @@ const (
 )
 
 // Staged returns the path of a part of the staging directory.
-func (c Container) Staged(part string) string { return filepath.Join(c.Store, "drover-"+c.ID, part) }
+func (c Container) Staged(part string) string {
+	return filepath.Join(c.Store, "drover-"+cmp.Or(c.Planned, c.ID), part)
+}
 
 // MakeStaging makes the staging directory.
 func (c Container) MakeStaging() error {
@@ -52,6 +58,15 @@ func (c Container) RemoveStaging() error {
 	return volumes.RemoveAll(c.Staged(""))
 }
 
+// makeAside makes a directory in store for the files of a container that has ended.
+func (c Container) makeAside(store string) (string, error) {
+	if c.Pid != 0 {
+		return "", errs.New(errs.Conflict, "container %.12s runs on this host", c.ID).WithNext("stop it with `%s stop %.12s`", cmp.Or(c.Manager, workload.Podman), c.ID)
+	}
+	aside := filepath.Join(store, fmt.Sprintf("set-aside-by-drover-%.12s-%s", c.ID, time.Now().UTC().Format("20060102-150405.000")))
+	return aside, os.Mkdir(aside, 0o700)
+}
+
 // Arrival is a container whose runtime waits for its tree.
 type Arrival struct {
 	// Root and Inherit are for the engine.RestoreRequest.
@@ -59,15 +74,28 @@ type Arrival struct {
 	Inherit map[string]*os.File
 	// Addresses are those in its own network.
 	Addresses []netip.Prefix
+	// Renumbered has those that take the place of the source's.
+	Renumbered map[netip.Addr]netip.Addr
+	// Cgroup is below the mount point. It is "" if it is the source's.
+	Cgroup string
 
 	c     Container
 	cfg   config
+	netns string   // the path of its own network namespace, if its manager has made that
 	store *os.File // without the mounts in it, which a rename cannot cross
+
+	log      *jsonLog // nil for podman
+	streams  [3]*os.File
+	replayed chan error
 }
 
-// arrive prepares the restore that a stand-in waits in. manager is the pid of the command that has asked for it.
-func arrive(c Container, cfg config, conn *net.UnixConn, req standin.Request, manager int, s Streams) (_ *Arrival, err error) {
-	a := &Arrival{Root: req.Root, Inherit: map[string]*os.File{}, c: c, cfg: cfg}
+// Container returns the container as its manager has created it.
+func (a *Arrival) Container() Container { return a.c }
+
+// open prepares the restore that a launcher waits for at conn. runtime is a process that has the container's standard
+// streams. The death of manager calls the restore off.
+func (a *Arrival) open(conn *net.UnixConn, runtime, manager int, s Streams) (_ *Arrival, err error) {
+	a.Inherit = map[string]*os.File{}
 	defer func() {
 		if err != nil {
 			a.Close()
@@ -78,11 +106,12 @@ func arrive(c Container, cfg config, conn *net.UnixConn, req standin.Request, ma
 			continue
 		}
 		mode := [...]int{os.O_RDONLY, os.O_WRONLY, os.O_WRONLY}[fd]
-		if a.Inherit[name], err = os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", req.Runtime, fd), mode, 0); err != nil {
+		if a.Inherit[name], err = os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", runtime, fd), mode, 0); err != nil {
 			return nil, err
 		}
+		a.streams[fd] = a.Inherit[name]
 	}
-	if err := errors.Join(a.openNetwork(), a.openStore(), a.placeLog(), os.MkdirAll(c.emptyDir(), 0o555)); err != nil {
+	if err := errors.Join(a.openNetwork(), a.openStore(), a.placeLog(), os.MkdirAll(a.c.emptyDir(), 0o555)); err != nil {
 		return nil, err
 	}
 	if a.Inherit[engine.Launcher], err = conn.File(); err != nil {
@@ -102,14 +131,14 @@ func (a *Arrival) Close() {
 // External maps the external mounts from Container.External to this host's paths. cgroup is the container's cgroup.
 func (a *Arrival) External(cgroup string) (all []string) {
 	for destination, source := range a.c.provided(a.cfg, cgroup) {
-		all = append(all, "mnt["+mountKey(destination)+"]:"+source)
+		all = append(all, "mnt["+mountKey(destination)+"]:"+mounts.Resolve(source)) // CRIU follows no link
 	}
 	return all
 }
 
 // openNetwork opens the namespace that the manager has made, and sets what a runtime sets only at a start.
 func (a *Arrival) openNetwork() (err error) {
-	path, _ := a.cfg.namespace("network")
+	path := a.netns
 	if path == "" {
 		return nil
 	}
@@ -164,7 +193,37 @@ func renameInStore(store, from, to string) error {
 
 // Place moves the received files into the container. Call it when they are complete, before the tree is restored.
 func (a *Arrival) Place() error {
+	if a.log != nil && a.c.Log != "" {
+		a.replayed = make(chan error, 1)
+		go func() { a.replayed <- a.replayLog() }()
+	}
 	return errs.WrapAs(errs.Failed, errors.Join(a.placeLayer(), a.placeLog()), "put the container's files in place")
+}
+
+// Placed waits for what Place has left to the background. Call it before the tree runs.
+func (a *Arrival) Placed() error {
+	if a.replayed == nil {
+		return nil
+	}
+	return errs.WrapAs(errs.Failed, <-a.replayed, "give docker the container's last output")
+}
+
+// replayLog writes through descriptors of its own: those that the tree inherits must not get a deadline's flag.
+func (a *Arrival) replayLog() error {
+	const within = 10 * time.Second
+	to := [3]io.Writer{1: io.Discard, 2: io.Discard}
+	for fd, stream := range a.streams {
+		if fd == 0 || stream == nil {
+			continue
+		}
+		own, err := os.OpenFile(osfile.Path(stream), os.O_WRONLY|unix.O_NONBLOCK, 0)
+		if err != nil {
+			return err
+		}
+		defer own.Close()
+		to[fd], _ = own, own.SetWriteDeadline(time.Now().Add(within)) // a pipe takes one
+	}
+	return a.log.replay(to[1], to[2])
 }
 
 // placeLayer replaces what is in the upper directory. The overlay is mounted, but nothing is open in it, and
@@ -195,6 +254,9 @@ func (a *Arrival) placeLayer() error {
 // placeLog copies the staged log into the file that the monitor has open, and makes that file the staged one. So only
 // a log that was rotated since is copied again in the freeze.
 func (a *Arrival) placeLog() error {
+	if a.log != nil {
+		return nil
+	}
 	staged := filepath.Join(a.c.Staged(StagedLog), filepath.Base(a.c.Log))
 	have, err := os.Lstat(staged)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,6 +14,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/proc"
+	"drover/internal/workload"
 	"drover/worker/internal/files/mounts"
 )
 
@@ -22,7 +23,7 @@ type config struct {
 	Root    struct{ Path string }
 	Process struct{ Env []string }
 	Mounts  []configMount
-	Hooks   map[string][]json.RawMessage
+	Hooks   map[string][]struct{ Args []string }
 	Linux   struct {
 		Sysctl      map[string]string
 		MaskedPaths []string
@@ -70,6 +71,18 @@ func (cfg config) namespace(kind string) (path string, has bool) {
 	return "", false
 }
 
+// hasHooks reports whether the container has any hook except that by which docker sets its network up.
+func (cfg config) hasHooks() bool {
+	for _, hooks := range cfg.Hooks {
+		for _, h := range hooks {
+			if len(h.Args) == 0 || h.Args[0] != "libnetwork-setkey" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // netKey is CRIU's name for the container's network namespace.
 const netKey = "container-net"
 
@@ -86,7 +99,7 @@ func (c Container) provided(cfg config, cgroup string) map[string]string {
 		if strings.HasPrefix(m.Type, "cgroup") {
 			all[m.Destination] = cgroup
 		} else if m.isBind() && m.Source != c.Shm {
-			all[m.Destination] = m.Source
+			all[m.Destination] = c.pastBar(m.Source)
 		}
 	}
 	for _, path := range cfg.Linux.MaskedPaths {
@@ -112,7 +125,7 @@ func (c Container) External() (all []string, err error) {
 			all = append(all, "mnt["+at+"]:"+mountKey(destination))
 		}
 	}
-	if path, _ := cfg.namespace("network"); path != "" {
+	if path, own := cfg.namespace("network"); path != "" || own && c.Manager == workload.Docker {
 		var st unix.Stat_t
 		if err := unix.Stat(proc.Path(c.Pid, "ns/net"), &st); err != nil {
 			return nil, errs.New(errs.Failed, "look at the network of container %.12s: %w", c.ID, err)
@@ -160,7 +173,7 @@ func (c Container) examineBundle(cfg config, r *Report) (found remarks, err erro
 	if len(cfg.Linux.Devices) > 0 {
 		found.refuse("start it without --device and --privileged", "the container has this host's device %s", cfg.Linux.Devices[0].Path)
 	}
-	if len(cfg.Hooks) > 0 {
+	if cfg.hasHooks() {
 		found.refuse("start it without them", "the container has OCI hooks, which a move would not run")
 	}
 	r.Needs.Masks = map[string]bool{}
@@ -182,13 +195,19 @@ func (c Container) examineBundle(cfg config, r *Report) (found remarks, err erro
 		switch at := m.Mountpoint; {
 		case at == "/" && m.FSType != "overlay":
 			found.refuse("use the storage driver overlay, without a mount_program", "the container's root is on %s", m.FSType)
-		case m.Optional != "" || strings.HasSuffix(m.Root, "//deleted"):
+		case c.propagates(m.Optional) || strings.HasSuffix(m.Root, "//deleted"):
 			found.refuse("start it again, with private mounts", "the container's mount at %s propagates, or its source was deleted", at)
 		case !slices.Contains(known, at) && !mounts.Below("/proc", at) && !r.Needs.Masks[at]:
 			found.refuse("give it a --volume of its own", "the container has a mount at %s that its manager does not know", at)
 		}
 	}
 	return found, nil
+}
+
+// propagates reports whether a mount with those optional fields is tied to the host's. docker makes slaves of a container's
+// root and volumes. They do no harm until something gets mounted in them, which its manager then does not know.
+func (c Container) propagates(optional string) bool {
+	return strings.Contains(optional, "shared:") || optional != "" && c.Manager != workload.Docker
 }
 
 // Streams name the pipes of a container's standard input, output and error, as "pipe:[4711]"; "" for none.

@@ -1,11 +1,11 @@
 // Package container drives container managers, so that they still know a container after drover has moved it.
 //
 // On the source the manager is only disarmed and asked for its records; drover dumps the tree itself. On the target the
-// manager imports the records and makes its runtime restore the container. The runtime runs package standin instead of
-// CRIU, and waits there until the verdict.
+// manager creates the container from the records, and a descendant of its monitor starts CRIU: package standin for podman,
+// and package seat for docker.
 //
-// Manager hides the differences between managers; podman*.go is the only implementation. bundle.go and arrival.go rely
-// only on the OCI bundle and overlayfs.
+// Manager hides the differences between podman*.go and docker*.go. bundle.go and arrival.go rely only on the OCI bundle
+// and overlayfs.
 package container
 
 import (
@@ -60,24 +60,44 @@ type Manager interface {
 }
 
 // For returns the manager named by a valid workload.Spec.
-func For(string) Manager { return podman{} }
+func For(name string) Manager { return RestorerFor(name) }
 
-// Restorer is a Manager with what checkpoints and restore points need.
-type Restorer interface {
+// Runner is a Manager with what a container needs between moves.
+type Runner interface {
 	Manager
+	// Names returns the names of all containers, by id.
+	Names(ctx context.Context) (map[string]string, error)
+	// StartBarred lifts a container's bar and starts it. It stays disarmed.
+	StartBarred(ctx context.Context, id string) error
+	// Stop ends a container, if it is there.
+	Stop(ctx context.Context, id string) error
+	// Restart ends a container and starts it again. A grace of 0 is the container's own.
+	Restart(ctx context.Context, id string, grace time.Duration) error
+}
+
+// Restorer is a Runner with what arrivals, checkpoints and restore points need.
+type Restorer interface {
+	Runner
+	// Settle returns when the manager can be asked about an imported container whose tree was released.
+	Settle(ctx context.Context, c Container) error
 	// Save is Export for a container that is armed, and stays so.
 	Save(ctx context.Context, c Container, dir standin.Dir) (Records, error)
 	// Create is Import without a tree: the container has its staged files, and has not been started.
-	Create(ctx context.Context, c Container, r Records, dir standin.Dir) error
+	Create(ctx context.Context, c Container, r Records, dir standin.Dir) (Container, error)
 	// Displace removes a container that has ended, if there is one. It keeps its writable layer and its log in a new
 	// directory of store, and returns that.
 	Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error)
-	// Layers returns the directories of an image's layers, the top one first.
-	Layers(ctx context.Context, image string) ([]string, error)
+	// Layers returns the directories of an image's layers, the top one first. It may make them below spare.
+	Layers(ctx context.Context, image, spare string) ([]string, error)
 }
 
 // RestorerFor is For as a Restorer.
-func RestorerFor(string) Restorer { return podman{} }
+func RestorerFor(name string) Restorer {
+	if name == workload.Docker {
+		return docker{}
+	}
+	return podman{}
+}
 
 // Container says where a container has its parts on this host. It is stored in the workload's record.
 type Container struct {
@@ -90,11 +110,19 @@ type Container struct {
 	Log     string `json:"log,omitempty"`   // its output, if that is a file which goes when the container is removed
 	Shm     string `json:"shm,omitempty"`   // where the manager has mounted its /dev/shm
 
+	// Set for docker:
+	Manager     string   `json:"manager,omitempty"`
+	Name        string   `json:"name,omitempty"`
+	Home        string   `json:"home,omitempty"` // the manager's directory for it, on a disk
+	Networks    []string `json:"networks,omitempty"`
+	Definitions []string `json:"definitions,omitempty"` // the files of its compose project
+
 	Monitor int    `json:"-"` // the parent of its first process
 	IDFile  string `json:"-"` // where its unit reads which container to stop
 
 	Restart       string    `json:"-"` // its policy: "always", "on-failure" or "no"
 	Restarts      int       `json:"-"` // by that policy, since somebody last started it
+	Restarting    bool      `json:"-"` // that policy is about to start it
 	StoppedByUser bool      `json:"-"`
 	ExitCode      int       `json:"-"` // of its last tree; 128 and more stand for a signal
 	OutOfMemory   bool      `json:"-"`
@@ -107,6 +135,19 @@ type Container struct {
 	Unit  workerapi.ContainerUnit `json:"unit,omitzero"`
 	// Brought are the secrets that this host did not have.
 	Brought []string `json:"brought_secrets,omitempty"`
+	// HostFiles has a digest for each HostFile that this host did not have, by its path, and "" for a directory.
+	HostFiles map[string]string `json:"host_files,omitempty"`
+	// Planned is its ID until a manager that chooses ids has created it. Replaces is the container that gives way to it.
+	Planned  string `json:"planned,omitempty"`
+	Replaces string `json:"-"`
+}
+
+// IsPlanned reports whether c has an ID that only stands for the one which its manager will choose.
+func (c Container) IsPlanned() bool { return c.Planned != "" && c.ID == c.Planned }
+
+// Keep gives what Inspect has returned what only drover knows of the container, or of the one before it.
+func (c *Container) Keep(was Container) {
+	c.Store, c.Made, c.Brought, c.HostFiles, c.Planned, c.Unit = was.Store, was.Made, was.Brought, was.HostFiles, was.Planned, was.Unit
 }
 
 // Records are the data from which a target's manager creates the container.
@@ -117,6 +158,8 @@ type Records struct {
 	Secrets map[string]Secret            `json:"secrets,omitempty"`
 	Streams Streams                      `json:"streams"`
 	Unit    []UnitFile                   `json:"unit,omitempty"`
+
+	HostFiles []HostFile `json:"host_files,omitempty"`
 }
 
 // Report is what Examine has found.
@@ -128,6 +171,16 @@ type Report struct {
 	Remarks []Remark
 
 	Neighbours []Neighbour
+	Mates      []Mate
+	// Renumbered says that it gets another address on a target, so its connections with other workloads cannot move.
+	Renumbered bool
+}
+
+// Mate is another running container that belongs on one host with a container.
+type Mate struct {
+	ID, Name string
+	Why      string // what both do
+	Needed   bool   // neither may move without the other
 }
 
 // Neighbour is another running container in one of a container's networks.
@@ -182,7 +235,7 @@ func IDIn(cgroup string) string {
 // check rejects values from a source that are unsafe in a path or on a command line.
 func check(c *workerapi.Container) error {
 	if c == nil || c.ID == "" || IDIn(c.Cgroup) != c.ID || filepath.Clean("/"+c.Cgroup) != c.Cgroup ||
-		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") ||
+		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") || IDIn(c.Origin) != c.Origin ||
 		unitOf(c.Unit.Cgroup) != c.Unit {
 		return errs.New(errs.Invalid, "the source's description of the container is not valid").
 			WithNext("run the same release of drover on both hosts")

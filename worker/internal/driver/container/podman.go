@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/worker/internal/driver/container/standin"
@@ -168,26 +166,6 @@ func (podman) Inspect(ctx context.Context, name string) (Container, error) {
 	return i.container(), err
 }
 
-// Files in a container's bundle that say what Rearm has to do. They go when the container is removed.
-const (
-	policyNote = "drover-restart-policy"  // of a disarmed container
-	healthNote = "drover-health-interval" // of a health check that has no timer yet
-)
-
-// writeNote returns when one of them is on the disk.
-func writeNote(bundle, name, text string) error {
-	return durable.Write(filepath.Join(bundle, name), []byte(text))
-}
-
-// readNote returns its text, "" if there is none.
-func readNote(bundle, name string) (string, error) {
-	b, err := os.ReadFile(filepath.Join(bundle, name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(b), err
-}
-
 // update changes a container's option. It never interrupts the command, and does not start while a dead worker's
 // command still runs, which could otherwise take effect last.
 func (p podman) update(ctx context.Context, i podmanContainer, option string) error {
@@ -246,7 +224,7 @@ func (p podman) Rearm(ctx context.Context, id string) (string, error) {
 	if err := p.unbar(ctx, i.container()); err != nil {
 		return "", err
 	}
-	restart, err := p.restorePolicy(ctx, i)
+	restart, err := restorePolicy(i.StaticDir, i.State.StoppedByUser, func(policy string) error { return p.update(ctx, i, "--restart="+policy) })
 	return restart, errors.Join(err, p.startHealthTimer(ctx, i))
 }
 
@@ -262,24 +240,6 @@ func (p podman) startHealthTimer(ctx context.Context, i podmanContainer) error {
 		}
 	}
 	return os.Remove(filepath.Join(i.StaticDir, healthNote))
-}
-
-// restorePolicy sets the noted restart policy, and returns what Rearm does.
-func (p podman) restorePolicy(ctx context.Context, i podmanContainer) (string, error) {
-	policy, err := readNote(i.StaticDir, policyNote)
-	if err != nil || policy == "" {
-		return "no", err
-	}
-	if err := p.update(ctx, i, "--restart="+policy); err != nil {
-		return "", err
-	}
-	switch policy, _, _ = strings.Cut(policy, ":"); {
-	case i.State.StoppedByUser:
-		policy = "no"
-	case policy == "unless-stopped":
-		policy = "always"
-	}
-	return policy, os.Remove(filepath.Join(i.StaticDir, policyNote))
 }
 
 type podmanImage struct {
@@ -317,9 +277,5 @@ func (p podman) LoadImage(ctx context.Context, id string, from io.Reader) error 
 	if err := finish(cmd); err != nil {
 		return err
 	}
-	has, err := p.HasImage(ctx, id)
-	if err == nil && !has {
-		err = errs.New(errs.Failed, "image %.12s has got another id on its way", id).WithNext("pull it on the target by its digest")
-	}
-	return err
+	return hasLoaded(ctx, p, id)
 }

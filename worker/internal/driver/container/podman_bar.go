@@ -13,16 +13,12 @@ import (
 // podman has no option to refuse a start. But each start first removes the previous conmon's files, and fails if it
 // cannot (removeConmonFiles in libpod/container_internal.go). So Bar replaces one of these files, which nobody opens by
 // name, with a non-empty directory. That survives a reboot, and is removed with the container.
-const (
-	barName = "winsz"
-	barText = "drover moves this container, and keeps podman from starting a second copy until the move is over.\n" +
-		"If drover is gone, and the container runs nowhere else, remove this directory.\n"
-)
+const barName = "winsz"
 
 // Bar implements Manager.
 func (podman) Bar(c Container) error {
 	dir := filepath.Join(c.Bundle, barName)
-	if !barred(c.Bundle) {
+	if !isDir(c.barPath()) {
 		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -33,14 +29,9 @@ func (podman) Bar(c Container) error {
 	return errors.Join(writeNote(dir, "README", barText), durable.Sync(c.Bundle))
 }
 
-func barred(bundle string) bool {
-	info, err := os.Lstat(filepath.Join(bundle, barName))
-	return err == nil && info.IsDir()
-}
-
 // unbar undoes Bar. podman could not clean up after a container that has ended meanwhile, and does that now.
 func (p podman) unbar(ctx context.Context, c Container) error {
-	if !barred(c.Bundle) {
+	if !isDir(c.barPath()) {
 		return nil
 	}
 	err := os.RemoveAll(filepath.Join(c.Bundle, barName))

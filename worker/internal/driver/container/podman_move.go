@@ -60,10 +60,7 @@ func volumeName(dir string) string { return filepath.Base(filepath.Dir(dir)) }
 // Export implements Manager.
 func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (Records, error) {
 	r, policy, err := p.export(ctx, c, dir)
-	if err == nil && policy != "" {
-		err = errs.New(errs.Conflict, "the container's restart policy was changed during the move").WithNext("try again")
-	}
-	return r, err
+	return r, cmp.Or(err, stillDisarmed(policy))
 }
 
 // export gets a container's records by a checkpoint that the stand-in leaves empty. policy is the restart policy that
@@ -230,7 +227,9 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 		return nil, err
 	}
 	c.Layer = filepath.Join(filepath.Dir(cfg.Root.Path), "diff")
-	return arrive(c, cfg, conn, req, cmd.Process.Pid, r.Streams)
+	netns, _ := cfg.namespace("network")
+	a := &Arrival{Root: req.Root, c: c, cfg: cfg, netns: netns}
+	return a.open(conn, req.Runtime, cmd.Process.Pid, r.Streams)
 }
 
 // noteForRearm saves the health check interval and the restart policy, which Rearm applies after the move.

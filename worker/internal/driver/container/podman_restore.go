@@ -4,15 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"time"
 
-	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/worker/internal/driver/container/standin"
 )
@@ -36,16 +31,12 @@ func (p podman) Save(ctx context.Context, c Container, dir standin.Dir) (Records
 // Displace implements Restorer.
 func (p podman) Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error) {
 	c, err := p.Inspect(ctx, id)
-	switch {
-	case isMissing(err):
+	if isMissing(err) {
 		return "", nil
-	case err != nil:
+	} else if err != nil {
 		return "", err
-	case c.Pid != 0:
-		return "", errs.New(errs.Conflict, "container %.12s runs on this host", id).WithNext("stop it with `podman stop %.12s`", id)
 	}
-	aside = filepath.Join(store, fmt.Sprintf("set-aside-by-drover-%.12s-%s", id, time.Now().UTC().Format("20060102-150405.000")))
-	if err := os.Mkdir(aside, 0o700); err != nil {
+	if aside, err = c.makeAside(store); err != nil {
 		return "", err
 	}
 	for part, path := range map[string]string{StagedLayer: c.Layer, StagedLog: c.Log} {
@@ -60,25 +51,28 @@ func (p podman) Displace(ctx context.Context, id, store string, dir standin.Dir)
 }
 
 // Create implements Restorer by a restore that gets no tree.
-func (p podman) Create(ctx context.Context, c Container, r Records, dir standin.Dir) error {
+func (p podman) Create(ctx context.Context, c Container, r Records, dir standin.Dir) (Container, error) {
 	a, err := p.Import(ctx, c, r, dir)
 	if err != nil {
-		return err
+		return c, err
 	}
 	err = a.Place()
 	if a.Close(); err != nil {
-		return err
+		return c, err
 	}
 	if err := awaitRestore(ctx, c, dir); err != nil {
-		return err
+		return c, err
 	}
 	deleteInRuntime(ctx, c)
 	_, err = p.Inspect(ctx, c.ID)
-	return errors.Join(err, c.RemoveStaging())
+	return c, errors.Join(err, c.RemoveStaging())
 }
 
+// Settle implements Restorer. Inspect waits for podman's restore.
+func (podman) Settle(context.Context, Container) error { return nil }
+
 // Layers implements Restorer.
-func (podman) Layers(ctx context.Context, image string) ([]string, error) {
+func (podman) Layers(ctx context.Context, image, _ string) ([]string, error) {
 	i, err := inspect[struct {
 		GraphDriver struct {
 			Data struct{ UpperDir, LowerDir string }
@@ -89,37 +83,4 @@ func (podman) Layers(ctx context.Context, image string) ([]string, error) {
 		err = errs.New(errs.Refused, "podman does not keep image %.12s as layers of an overlay", image).WithNext("use the storage driver overlay")
 	}
 	return strings.FieldsFunc(dirs.UpperDir+":"+dirs.LowerDir, func(r rune) bool { return r == ':' }), err
-}
-
-// pinRules bars a container at each boot, before podman-restart.service or anybody else can start it (tmpfiles.d(5)).
-const pinRules = `# drover keeps restore points of this container. If this host goes down, it may be recovered on another one, so after a
-# boot it starts here only when the cluster has confirmed that. drover start WORKLOAD asks for it.
-# If drover is gone, remove this file and the directory that it names.
-r!- %[1]s
-d! %[1]s 0700
-f! %[2]s 0600 - - - see %[3]s
-`
-
-func pinFile(id string) string { return "/etc/tmpfiles.d/drover-" + id + ".conf" }
-
-// Pin keeps a container from being started after the host's next boot, until Manager.Rearm.
-func Pin(c Container) error {
-	if HasPin(c.ID) {
-		return nil
-	}
-	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
-	bar := filepath.Join(c.Bundle, barName)
-	if err := os.MkdirAll(filepath.Dir(pinFile(c.ID)), 0o755); err != nil {
-		return err
-	}
-	return durable.ReplaceShared(pinFile(c.ID), fmt.Appendf(nil, pinRules, quoted(bar), quoted(filepath.Join(bar, "README")), pinFile(c.ID)), 0o644)
-}
-
-// Unpin undoes Pin.
-func Unpin(id string) error { return errs.Except(os.Remove(pinFile(id)), fs.ErrNotExist) }
-
-// HasPin reports whether Pin has taken effect, and Unpin has not.
-func HasPin(id string) bool {
-	_, err := os.Lstat(pinFile(id))
-	return err == nil
 }

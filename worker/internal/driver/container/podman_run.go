@@ -55,25 +55,25 @@ func (p podman) Start(ctx context.Context, id string) error {
 	return p.toItsEnd(ctx, podmanTime, "container", "start", id)
 }
 
-// StartBarred lifts a container's bar and starts it. It stays disarmed.
-func StartBarred(ctx context.Context, id string) error {
-	c, err := podman{}.Inspect(ctx, id)
+// StartBarred implements Runner.
+func (p podman) StartBarred(ctx context.Context, id string) error {
+	c, err := p.Inspect(ctx, id)
 	if err == nil {
-		err = podman{}.unbar(ctx, c)
+		err = p.unbar(ctx, c)
 	}
 	if err != nil {
 		return err
 	}
-	return podman{}.Start(ctx, id)
+	return p.Start(ctx, id)
 }
 
-// Stop ends a container, if it is there.
-func Stop(ctx context.Context, id string) error {
-	return podman{}.toItsEnd(ctx, podmanTime, "container", "stop", "--ignore", id)
+// Stop implements Runner.
+func (p podman) Stop(ctx context.Context, id string) error {
+	return p.toItsEnd(ctx, podmanTime, "container", "stop", "--ignore", id)
 }
 
-// Restart ends a container and starts it again. A grace of 0 is the container's own.
-func Restart(ctx context.Context, id string, grace time.Duration) error {
+// Restart implements Runner.
+func (p podman) Restart(ctx context.Context, id string, grace time.Duration) error {
 	i, err := inspect[podmanContainer](ctx, "container", id)
 	if err != nil {
 		return err
@@ -83,10 +83,10 @@ func Restart(ctx context.Context, id string, grace time.Duration) error {
 		args = []string{"--time", strconv.Itoa(int(grace.Round(time.Second).Seconds())), id}
 	}
 	if !i.runsUnnoted() {
-		return podman{}.toItsEnd(ctx, limit, append([]string{"container", "restart"}, args...)...)
+		return p.toItsEnd(ctx, limit, append([]string{"container", "restart"}, args...)...)
 	}
-	if err := (podman{}).toItsEnd(ctx, limit, append([]string{"container", "stop"}, args...)...); err != nil { // podman's restart would not
+	if err := p.toItsEnd(ctx, limit, append([]string{"container", "stop"}, args...)...); err != nil { // podman's restart would not
 		return err
 	}
-	return podman{}.Start(ctx, id)
+	return p.Start(ctx, id)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -14,9 +13,6 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/files/discover"
-	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -28,19 +24,15 @@ type podmanVolume struct {
 // examination is one look at a container on its source.
 type examination struct {
 	podman
-	remarks
-	report Report
-	spec   workload.Spec
-	is     podmanContainer
-	c      Container
-	cfg    config
+	look
+	is podmanContainer
 
 	resolves bool // this host has podman's name server
 }
 
 // Examine implements Manager.
 func (p podman) Examine(ctx context.Context, id string, spec workload.Spec) (_ Report, err error) {
-	e := &examination{spec: spec}
+	e := &examination{look: look{spec: spec}}
 	if e.is, err = inspect[podmanContainer](ctx, "container", id); err != nil {
 		return Report{}, err
 	}
@@ -153,14 +145,7 @@ func (e *examination) setup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	layer, err := os.Open(e.c.Layer)
-	if err != nil {
-		return err
-	}
-	defer layer.Close()
-	needs.ImageBytes = image.Size
-	needs.LayerBytes, err = mirror.Size(ctx, mirror.Volume{Dir: layer, Skip: func(string) bool { return false }})
-	return err
+	return e.weigh(ctx, image.Size)
 }
 
 // neighbours refuses a container that another one depends on: podman would not remove it.
@@ -195,48 +180,12 @@ func (e *examination) volumes(ctx context.Context) error {
 			continue
 		}
 		v, err := inspect[podmanVolume](ctx, "volume", m.Name)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case v.Driver != "local" || len(v.Options) > 0:
-			e.refuse("mount it on the hosts, and give the container that directory", "volume %s has a driver or options", m.Name)
-		case !slices.Contains(e.report.Volumes, v.Mountpoint):
-			e.report.Volumes = append(e.report.Volumes, v.Mountpoint)
-			e.note("", "volume %s moves along", m.Name)
 		}
+		e.addVolume(m.Name, v.Mountpoint, v.Driver == "local" && len(v.Options) == 0)
 	}
-	slices.Sort(e.report.Volumes)
 	return nil
-}
-
-// binds sorts what the container has mounted of its host. Only its user can say whose a writable directory is.
-func (e *examination) binds() {
-	spec := e.spec.WithFound(e.report.Volumes)
-	for _, m := range e.cfg.Mounts {
-		if !m.isBind() {
-			continue
-		}
-		in := func(dir string) bool { return mounts.Below(mounts.Resolve(dir), mounts.Resolve(m.Source)) }
-		podmans := strings.Contains(m.Source, e.c.ID) // as /etc/hosts, which the target's podman makes anew
-		b := Bind{Host: m.Source, Inside: e.c.resolve(m.Destination), Carried: podmans || slices.ContainsFunc(spec.Carried(), in)}
-		if e.report.Binds = append(e.report.Binds, b); b.Carried {
-			continue
-		}
-		e.report.Needs.Paths = append(e.report.Needs.Paths, m.Source)
-		if m.has("ro") || slices.ContainsFunc(spec.Shared(), in) {
-			e.note("", "%s does not move: the container gets the target's", m.Source)
-			continue
-		}
-		dir := m.Source
-		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-			dir = filepath.Dir(dir)
-		}
-		fix := "adopt it with --volume " + dir + " if all of that is the container's, or with --volume " + dir + ":shared if every host has it"
-		if discover.IsSystem(dir) {
-			fix = dir + " belongs to the host and cannot move: give the container a named volume instead"
-		}
-		e.refuse(fix+"; or mount it with :ro", "container %s may write this host's %s", e.is.Name, m.Source)
-	}
 }
 
 // networks lists the container's addresses and published ports.
@@ -272,8 +221,6 @@ func (e *examination) networks(ctx context.Context) error {
 			needs.Ports = append(needs.Ports, workerapi.Listener{Proto: filepath.Base(inner), Address: cmp.Or(p.HostIP, "0.0.0.0"), Port: port})
 		}
 	}
-	if len(needs.Ports) > 0 && e.spec.Address == "" {
-		e.note("adopt it with --address, and have clients use that", "its published ports will be at the target's address")
-	}
+	e.notePorts()
 	return nil
 }

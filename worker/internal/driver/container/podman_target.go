@@ -6,16 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
-	"drover/internal/errs"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -99,8 +95,6 @@ type podmanSubnet struct {
 	Gateway netip.Addr
 }
 
-const fixNetwork = "start it in a bridge network with published ports, or with --network host; adopt it with --address"
-
 func (n podmanNetwork) addresses(id string) (all []string) {
 	for _, link := range n.Containers[id].Interfaces {
 		for _, s := range link.Subnets {
@@ -110,19 +104,9 @@ func (n podmanNetwork) addresses(id string) (all []string) {
 	return all
 }
 
-// remarks refuses a network that reaches beyond its host. podman sets the target's side up before the freeze.
-func (n podmanNetwork) remarks() (found remarks) {
-	open := n.Driver != "bridge" || n.Options.Mode == "unmanaged"
-	if bridge, err := netlink.LinkByName(n.Bridge); err == nil {
-		links, _ := netlink.LinkList() // a list that has changed meanwhile will do
-		open = open || slices.ContainsFunc(links, func(l netlink.Link) bool {
-			return l.Attrs().MasterIndex == bridge.Attrs().Index && l.Type() != "veth"
-		})
-	}
-	if open {
-		found.refuse(fixNetwork, "network %s (%s) reaches beyond this host: two hosts would answer for the container's address", n.Name, n.Driver)
-	}
-	return found
+// remarks refuses a network that reaches beyond its host.
+func (n podmanNetwork) remarks() remarks {
+	return judgeReach(n.Name, n.Driver, n.Bridge, n.Options.Mode == "unmanaged")
 }
 
 // differences compares a network with the source's. They refuse a container that is tied to other workloads.
@@ -156,19 +140,10 @@ func (p podman) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, e
 	if err == nil {
 		info, err = p.info(ctx)
 	}
-	if err != nil && errs.NextOf(err) != "" {
-		found.refuse(errs.NextOf(err), "%s", err)
-		return found, nil
-	} else if err != nil {
-		return nil, err
+	if err != nil {
+		return asRefusal(err)
 	}
-	found = append(info.unfit(ctx, c.Runtime), judgeHost(c)...)
-	here := info.setup()
-	for _, what := range slices.Sorted(maps.Keys(here)) {
-		if c.Setup != nil && here[what] != c.Setup[what] {
-			found.refuse("set podman up alike on both hosts", "podman's %s is %s here, and %s on %s", what, here[what], c.Setup[what], inv.Host)
-		}
-	}
+	found = slices.Concat(info.unfit(ctx, c.Runtime), judgeHost(c), judgeSetup(workload.Podman, info.setup(), inv))
 	for _, judge := range []func(context.Context, workerapi.Inventory, podmanInfo) (remarks, error){p.judgeNames, p.judgeNetworks, p.judgeImage, p.judgeSecrets} {
 		more, err := judge(ctx, inv, info)
 		if err != nil {
@@ -177,28 +152,6 @@ func (p podman) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, e
 		found = append(found, more...)
 	}
 	return found, nil
-}
-
-// judgeHost looks for what the container takes from whatever host it is on.
-func judgeHost(c *workerapi.Container) (found remarks) {
-	for _, path := range c.Paths {
-		if _, err := os.Stat(path); err != nil {
-			found.refuse("put it here, or adopt the container with that directory as a --volume", "the container has %s mounted, which is not here", path)
-		}
-	}
-	for _, path := range slices.Sorted(maps.Keys(c.Masks)) {
-		if _, err := os.Stat(path); (err == nil) != c.Masks[path] {
-			found.refuse("choose a target with the same kernel, or start it with --security-opt unmask="+path,
-				"%s is hidden from the container, and only one of the two hosts has it", path)
-		}
-	}
-	if c.AppArmor != "" && c.AppArmor != "unconfined" {
-		loaded, _ := os.ReadFile("/sys/kernel/security/apparmor/profiles") // without AppArmor there are none
-		if !strings.Contains("\n"+string(loaded), "\n"+c.AppArmor+" (") {
-			found.refuse("load it; podman loads its own when it starts any container", "the AppArmor profile %s is not loaded here", c.AppArmor)
-		}
-	}
-	return found
 }
 
 // judgeNames refuses a container whose id, name or named volumes are another one's here.
@@ -264,21 +217,6 @@ func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, info p
 	return found, nil
 }
 
-// judgeImage reports whether the image must be copied, and checks the room for it and the writable layer.
-func (p podman) judgeImage(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found remarks, err error) {
-	c := inv.Container
-	has, err := p.HasImage(ctx, c.Image)
-	if err != nil {
-		return nil, err
-	}
-	need, image := c.LayerBytes, "is here"
-	if !has { // podman makes two temporary copies, mostly on the same disk
-		need, image = need+3*c.ImageBytes, fmt.Sprintf("comes along (%d MiB)", c.ImageBytes>>20)
-	}
-	found.note("", "image %.12s %s; the writable layer has %d MiB", c.Image, image, c.LayerBytes>>20)
-	var disk unix.Statfs_t
-	if unix.Statfs(info.Store.GraphRoot, &disk) == nil && int64(disk.Bavail)*disk.Bsize < need {
-		found.refuse("free some, or choose another target", "%s lacks room for %d MiB", info.Store.GraphRoot, need>>20)
-	}
-	return found, nil
+func (p podman) judgeImage(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (remarks, error) {
+	return judgeImage(ctx, p, inv.Container, info.Store.GraphRoot)
 }

@@ -45,8 +45,8 @@ const (
 // mostOwnFile bounds the content of an OwnFile that is kept.
 const mostOwnFile = 64 << 10
 
-// SavedMounts describes the mounts that Container.External leaves out of a dump.
-func (c Container) SavedMounts() (all []SavedMount, err error) {
+// SavedMounts describes the mounts that Container.External leaves out of a dump. r are its records.
+func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
 	cfg, err := c.config()
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (c Container) SavedMounts() (all []SavedMount, err error) {
 		switch info, err := os.Stat(source); {
 		case source == "":
 			m.Kind = OwnCgroup
-		case !strings.Contains(source, c.ID):
+		case !strings.Contains(source, c.ID) && !slices.ContainsFunc(r.HostFiles, func(f HostFile) bool { return f.Path == source }):
 			m.Kind, m.Source = HostPath, source
 		case err == nil && !info.IsDir():
 			if m.Kind, m.Mode = OwnFile, info.Mode().Perm(); info.Mode().IsRegular() && info.Size() <= mostOwnFile {
@@ -95,6 +95,9 @@ func (s Saved) InnerPort(published string) string {
 		} `json:"newPortMappings"`
 	}
 	port, err := strconv.Atoi(published)
+	if d, other := s.Records.docker(); other == nil && err == nil {
+		return d.innerPort(port)
+	}
 	if err != nil || json.Unmarshal(s.Records.Files[configFile], &config) != nil {
 		return ""
 	}

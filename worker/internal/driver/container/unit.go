@@ -57,6 +57,11 @@ func (r Records) Check(c Container) error {
 			return errs.New(errs.Invalid, "the container's records have the secret %q", name)
 		}
 	}
+	for _, f := range r.HostFiles {
+		if !isHostPath(f.Path) || c.Manager == "" {
+			return errs.New(errs.Invalid, "the container's records have the file %q", f.Path)
+		}
+	}
 	for _, f := range r.Unit {
 		if !MayCarry(c.Unit.Name, f.Path) || f.Mode != f.Mode.Perm() {
 			return errs.New(errs.Invalid, "the container's records have the file %q, which is not its unit's", f.Path)

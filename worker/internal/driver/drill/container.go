@@ -37,7 +37,7 @@ func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Recor
 	if err := errors.Join(from.LoadImage(ctx, m), os.MkdirAll(own, 0o755)); err != nil {
 		return err
 	}
-	lower, err := m.Layers(ctx, from.Container.Needs.Image)
+	lower, err := m.Layers(ctx, from.Container.Needs.Image, filepath.Join(a.Host.Store.Home(r.Spec.Name), "image"))
 	if err == nil {
 		err = from.Fill(ctx, files.List{{Number: files.Layer, Host: own, About: mirror.Layer}})
 	}

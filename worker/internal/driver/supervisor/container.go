@@ -19,7 +19,7 @@ import (
 // containers adapts a container manager to Manager. The service name is the container's id. A container's unit, if any,
 // is disarmed and rearmed with it.
 type containers struct {
-	container.Manager
+	container.Runner
 	unit string
 }
 
@@ -40,7 +40,7 @@ func (s systemd) ifMonitor(text string) string {
 
 // Disarm implements Manager.
 func (c containers) Disarm(ctx context.Context, id string) error {
-	if err := c.Manager.Disarm(ctx, id); err != nil || c.unit == "" {
+	if err := c.Runner.Disarm(ctx, id); err != nil || c.unit == "" {
 		return err
 	}
 	return systemd{monitor: true}.Disarm(ctx, c.unit)
@@ -48,7 +48,7 @@ func (c containers) Disarm(ctx context.Context, id string) error {
 
 // Rearm implements Manager. If the container has moved here, its unit takes it over first.
 func (c containers) Rearm(ctx context.Context, id string) (State, error) {
-	restart, err := c.Manager.Rearm(ctx, id)
+	restart, err := c.Runner.Rearm(ctx, id)
 	if err != nil || c.unit == "" {
 		return State{Restart: restart, Wanted: restart == "always"}, err
 	}
@@ -135,7 +135,7 @@ func (c containers) Start(ctx context.Context, id string) error {
 	if c.unit != "" {
 		return systemd{}.Start(ctx, c.unit)
 	}
-	return c.Manager.Start(ctx, id)
+	return c.Runner.Start(ctx, id)
 }
 
 // Stop implements Manager.
@@ -143,7 +143,7 @@ func (c containers) Stop(ctx context.Context, id string) error {
 	if c.unit != "" {
 		return systemd{}.Stop(ctx, c.unit)
 	}
-	err := container.Stop(ctx, id)
+	err := c.Runner.Stop(ctx, id)
 	if _, runs, unknown := c.Runs(ctx, id); err != nil && unknown == nil && !runs { // podman cannot clean up after a barred one
 		return nil
 	}

@@ -16,8 +16,8 @@ import (
 // others lists the managers that drover cannot disarm, by the name of their supervising process.
 var others = []struct{ process, manager, stop string }{
 	{"conmon", "podman", ""},
-	{"containerd-shim", "docker or containerd", "docker stop CONTAINER"},
-	{"dockerd", "docker", "docker stop CONTAINER"},
+	{"containerd-shim", "containerd", "ctr task kill CONTAINER"},
+	{"dockerd", "docker", ""},
 	{"supervisord", "supervisord", "supervisorctl stop PROGRAM"},
 	{"runsv", "runit", "sv down SERVICE"},
 	{"s6-supervise", "s6", "s6-svc -d SERVICEDIR"},
@@ -28,7 +28,7 @@ var others = []struct{ process, manager, stop string }{
 // groups are parts of the cgroup paths in which such managers put their trees.
 var groups = []struct{ part, manager, stop string }{
 	{"libpod", "podman", ""},
-	{"docker", "docker", "docker stop CONTAINER"},
+	{"docker", "docker", ""},
 	{"kubepods", "Kubernetes", "kubectl delete pod POD"},
 	{"cri-containerd", "containerd", "crictl stop CONTAINER"},
 	{"crio", "CRI-O", "crictl stop CONTAINER"},
@@ -73,13 +73,6 @@ func Of(ctx context.Context, root int) (Watch, error) {
 	if p, err := proc.Stat(root); err == nil && p.Comm == "conmon" { // the main process of a container's unit
 		return Watch{}, foreign(root, workload.Podman, "")
 	}
-	for _, p := range line {
-		for _, o := range others {
-			if slices.Contains(names(p), o.process) {
-				return Watch{}, foreign(root, o.manager, o.stop)
-			}
-		}
-	}
 	path, err := cgroup.Of(strconv.Itoa(root))
 	if err != nil {
 		return Watch{}, err
@@ -88,6 +81,13 @@ func Of(ctx context.Context, root int) (Watch, error) {
 		for _, g := range groups {
 			if strings.HasPrefix(part, g.part) && !strings.HasSuffix(part, ".service") {
 				return Watch{}, foreign(root, g.manager, g.stop)
+			}
+		}
+	}
+	for _, p := range line {
+		for _, o := range others {
+			if slices.Contains(names(p), o.process) {
+				return Watch{}, foreign(root, o.manager, o.stop)
 			}
 		}
 	}
@@ -106,9 +106,9 @@ func Of(ctx context.Context, root int) (Watch, error) {
 }
 
 func foreign(root int, manager, stop string) error {
-	if manager == workload.Podman {
-		return errs.New(errs.Refused, "process %d is looked after by podman, which would start it again when it has moved away", root).
-			WithNext("adopt its container, with --container podman:NAME")
+	if manager == workload.Podman || manager == workload.Docker {
+		return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
+			WithNext("adopt its container, with --container %s:NAME", manager)
 	}
 	return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
 		WithNext("stop it there (%s), and start its program with `drover run NAME -- COMMAND`, or as a service of systemd", stop)

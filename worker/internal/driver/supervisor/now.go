@@ -104,7 +104,7 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 	}
 	now := Now{
 		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: c.Restart == "always",
-		Automatic: c.Restarts > 0, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
+		Automatic: c.Restarts > 0, Coming: c.Restarting, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
 	}
 	const bySignal = 128
 	switch {
@@ -120,7 +120,7 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 	return now, err
 }
 
-// restartsWithin is how long after its end podman may still restart a container.
+// restartsWithin is how long after its end a manager may still restart a container.
 const restartsWithin = 10 * time.Second
 
 // ShuttingDown reports whether systemd is taking this host down.
@@ -153,7 +153,7 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`
 // Restart has the manager stop the service by its own commands and start it again. It returns once the order is given.
 func (s Service) Restart(ctx context.Context, grace time.Duration) (err error) {
 	if name := s.unit(); name == "" {
-		err = container.Restart(ctx, s.Name, grace)
+		err = container.RestorerFor(s.Manager).Restart(ctx, s.Name, grace)
 	} else {
 		err = withUnit(ctx, name, func(c *dbus.Conn, _ unit) error {
 			_ = c.ResetFailedUnitContext(ctx, name) // an operator's restarts do not count towards the start limit

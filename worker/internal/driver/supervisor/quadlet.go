@@ -21,7 +21,7 @@ import (
 // container. The target writes it when the move is over, and the source renames its own.
 
 // retired is the suffix of a unit's files on a host that its container has left.
-const retired = ".moved"
+const retired = container.Retired
 
 // quadlet lists what a container's unit is made of. own is empty unless the unit can be carried.
 type quadlet struct {

@@ -20,7 +20,7 @@ import (
 
 // Service identifies a tree to its service manager. The zero value means an unsupervised tree.
 type Service struct {
-	Manager string `json:"manager"` // "systemd" or "podman"
+	Manager string `json:"manager"` // "systemd", "docker" or "podman"
 	Name    string `json:"name"`    // as the manager calls it: "redis-server.service"
 	// Unit is the unit of systemd that a container belongs to, if any.
 	Unit string `json:"unit,omitempty"`
@@ -113,8 +113,8 @@ func (s Service) manager() (Manager, error) {
 	if s.Manager == systemdName {
 		return systemd{}, nil
 	}
-	if s.Manager == workload.Podman {
-		return containers{container.For(s.Manager), s.Unit}, nil
+	if s.Manager == workload.Podman || s.Manager == workload.Docker {
+		return containers{container.RestorerFor(s.Manager), s.Unit}, nil
 	}
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }

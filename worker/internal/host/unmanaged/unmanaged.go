@@ -30,7 +30,7 @@ type Host struct {
 	// Systemd says that the units in the cgroups' names exist. Jobs are those that run once and are not done yet.
 	Systemd bool
 	Jobs    map[string]bool
-	// Containers has the names of root's podman containers, by id.
+	// Containers has the names of the containers of root's docker and podman, by id.
 	Containers map[string]string
 	// Managed has the units and the ids of containers that are workloads.
 	Managed map[string]bool

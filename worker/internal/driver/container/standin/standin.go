@@ -81,29 +81,17 @@ func restore(dir Dir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp,
 	if err != nil {
 		return nil, err
 	}
-	var conn *net.UnixConn
-	if err := dir.atSocket(func(a *net.UnixAddr) (err error) {
-		conn, err = net.DialUnix(a.Net, nil, a)
-		return err
-	}); err != nil {
-		return nil, fmt.Errorf("no worker waits for this restore: %w", err)
-	}
-	defer conn.Close()
-	var terms Terms
-	if err := json.NewEncoder(conn).Encode(Request{Root: filepath.Clean(opts.GetRoot()), Runtime: parent.Pid}); err != nil {
+	conn, err := dir.Call(Request{Root: filepath.Clean(opts.GetRoot()), Runtime: parent.Pid})
+	if err != nil {
 		return nil, err
 	}
-	if err := receive(conn, &terms); err != nil {
-		return nil, fmt.Errorf("the restore was called off: %w", err)
+	defer conn.Close()
+	terms, err := ReadTerms(conn)
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithCancelCause(context.Background())
-	defer cancel(nil)
-	for who, pid := range map[string]int{"manager": terms.Manager, "monitor": parent.Parent, "runtime": parent.Pid} {
-		go func() {
-			awaitEnd(pid)
-			cancel(fmt.Errorf("the container's %s has died", who))
-		}()
-	}
+	ctx, cancel := WhileAlive(context.Background(), map[string]int{"manager": terms.Manager, "monitor": parent.Parent, "runtime": parent.Pid})
+	defer cancel()
 	pid, err := criu.Launch(ctx, conn)
 	if err == nil && opts.GetNotifyScripts() {
 		err = runtime.notify("post-restore", pid) // at which runc records the container
@@ -112,6 +100,40 @@ func restore(dir Dir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp,
 		return nil, err
 	}
 	return &rpc.CriuRestoreResp{Pid: new(int32(pid))}, nil
+}
+
+// Call tells the worker that waits in Await of a restore.
+func (d Dir) Call(req Request) (conn *net.UnixConn, err error) {
+	if err := d.atSocket(func(a *net.UnixAddr) (err error) {
+		conn, err = net.DialUnix(a.Net, nil, a)
+		return err
+	}); err != nil {
+		return nil, fmt.Errorf("no worker waits for this restore: %w", err)
+	}
+	if err := json.NewEncoder(conn).Encode(req); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+// ReadTerms waits for the worker's answer to Call.
+func ReadTerms(conn *net.UnixConn) (terms Terms, err error) {
+	if err := receive(conn, &terms); err != nil {
+		return terms, fmt.Errorf("the restore was called off: %w", err)
+	}
+	return terms, nil
+}
+
+// WhileAlive returns a context that ends with any of the container's processes, which are named by their roles.
+func WhileAlive(ctx context.Context, pids map[string]int) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	for who, pid := range pids {
+		go func() {
+			awaitEnd(pid)
+			cancel(fmt.Errorf("the container's %s has died", who))
+		}()
+	}
+	return ctx, func() { cancel(nil) }
 }
 
 // awaitEnd returns when a process has ended.

@@ -1,6 +1,6 @@
-// Package podman is the driver of podman's containers. This file adopts and dumps one, send.go sends its image and its
-// records, and target.go restores it. restore.go does both for checkpoints and restore points.
-package podman
+// Package imported is the driver of docker's and podman's containers. This file adopts and dumps one, send.go sends its
+// image and its records, and target.go restores it. restore.go does both for checkpoints and restore points.
+package imported
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/migration"
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -34,14 +35,11 @@ import (
 	"drover/worker/internal/tree/treestate"
 )
 
-// Driver drives the containers of podman.
+// Driver drives the containers of all managers.
 type Driver struct{ driver.Plain }
 
 // Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool {
-	manager, _ := s.Container()
-	return manager == workload.Podman
-}
+func (Driver) Drives(s workload.Spec) bool { return s.IsContainer() }
 
 // flowsImage lies among the images, and lists the connections to the container's published ports.
 const flowsImage = "drover-flows.img"
@@ -84,12 +82,12 @@ func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u
 	}
 	c, report, err := find(ctx, h, r.Spec, name)
 	if _, named := r.Spec.Container(); errs.KindOf(err) == errs.NotFound && c.ID == "" {
-		c, report, err = find(ctx, h, r.Spec, named)
+		c, report, err = find(ctx, h, r.Spec, cmp.Or(was.Name, named))
 	}
 	if err != nil {
 		return err
 	}
-	c.Store, c.Made, c.Brought = was.Store, was.Made, was.Brought
+	c.Keep(was)
 	resources.RenewVolumes(r)
 	if before := r.Service; before.Pinned && (before.Unit != "" || before.Name == c.ID) {
 		defer func() { r.Service.Pinned = true }()
@@ -114,7 +112,8 @@ func find(ctx context.Context, h *resources.Host, s workload.Spec, name string) 
 		return c, report, err
 	}
 	if c.Pid == 0 {
-		return c, report, errs.New(errs.NotFound, "container %s does not run", name).WithNext("start it with `podman start %s`", name)
+		manager, _ := s.Container()
+		return c, report, errs.New(errs.NotFound, "container %s does not run", name).WithNext("start it with `%s start %s`", manager, name)
 	}
 	if report, err = supervisor.ExamineContainer(ctx, c.ID, s); err != nil {
 		return c, report, err
@@ -153,7 +152,7 @@ func (Driver) Refresh(ctx context.Context, r *records.Record) error {
 	if c.Pid != r.Pid {
 		return errs.New(errs.Conflict, "%s does not know process %d as container %.12s", r.Service.Manager, r.Pid, c.ID)
 	}
-	c.Store, c.Made, c.Brought, c.Unit = was.Store, was.Made, was.Brought, was.Unit
+	c.Keep(*was)
 	r.Place.Container = &c
 	return nil
 }
@@ -172,8 +171,9 @@ func (Driver) Files(_ *resources.Host, r records.Record) files.List {
 	if list = append(list, layerDir(c.Layer)); c.Log == "" {
 		return list
 	}
-	dir := filepath.Dir(c.Log)
-	return append(list, files.Dir{Number: files.Log, Inside: dir, Host: dir, Skip: func(path string) bool { return path != filepath.Base(c.Log) }})
+	dir, name := filepath.Dir(c.Log), filepath.Base(c.Log)
+	others := func(path string) bool { return path != name && !strings.HasPrefix(path, name+".") } // than the log and its older files
+	return append(list, files.Dir{Number: files.Log, Inside: dir, Host: dir, Skip: others})
 }
 
 func layerDir(host string) files.Dir {
@@ -206,19 +206,26 @@ func (Driver) External(_ context.Context, _ *resources.Host, r records.Record) (
 
 // Dumper implements Source.
 func (Driver) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
-	return containerDumper{e, h.Address(r.Spec).Addr(), r.Place.Container}
+	return containerDumper{e, h.Address(r.Spec).Addr(), r.Place.Container, r.Role == migration.Source}
 }
 
 // containerDumper is an engine whose dumps also save a container's forwarded connections, and fail if a process would
 // be left behind.
 type containerDumper struct {
 	engine.Engine
-	addr netip.Addr
-	c    *container.Container
+	addr  netip.Addr
+	c     *container.Container
+	moves bool
 }
 
 // Dump implements engine.Engine.
 func (d containerDumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
+	if sendFiles := req.AtFreeze; sendFiles != nil && d.moves {
+		req.AtFreeze = func(ctx context.Context) error {
+			d.c.AwaitLog(ctx)
+			return sendFiles(ctx)
+		}
+	}
 	treestate.AlsoAtFreeze(&req, func() error { return errors.Join(d.saveFlows(req.Images), d.saveSetFlows(req), noSessions(req.Tree)) })
 	return d.Engine.Dump(ctx, req)
 }
@@ -269,7 +276,10 @@ func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record,
 // tearDownContainer removes what drover created for a dead container. If the workload has moved away, it removes the
 // container too.
 func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, p records.Place, fate resources.Fate) error {
-	if fate == resources.MoveAway {
+	if err := os.RemoveAll(cgroupLink(h, s.Name)); err != nil {
+		return err
+	}
+	if fate == resources.MoveAway || p.Container.IsPlanned() {
 		if err := managerOf(s).Remove(ctx, *p.Container, standIn(h, s.Name)); err != nil {
 			return err
 		}

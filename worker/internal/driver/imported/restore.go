@@ -1,4 +1,4 @@
-package podman
+package imported
 
 import (
 	"cmp"
@@ -29,7 +29,7 @@ func (Driver) Setup(ctx context.Context, h *resources.Host, r records.Record) (d
 		return driver.Setup{}, err
 	}
 	if saved.Records.Unit, err = r.Service.UnitFiles(ctx); err == nil {
-		saved.Mounts, err = c.SavedMounts()
+		saved.Mounts, err = c.SavedMounts(saved.Records)
 	}
 	return driver.Setup{Container: saved}, err
 }
@@ -99,9 +99,12 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 	if err := cmp.Or(err, container.Refusal(found)); err != nil {
 		return err
 	}
-	s := containerService(r.Spec, inv.Container)
+	s, group := containerService(r.Spec, inv.Container), filepath.Join(h.Mount, inv.Container.Cgroup)
+	if c.IsPlanned() {
+		s.Name, group = cmp.Or(c.Replaces, c.ID), plannedCgroup(h, r.Spec.Name)
+	}
 	blocked, _, err := s.Blocked(ctx)
-	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, filepath.Join(h.Mount, inv.Container.Cgroup), true
+	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, group, true
 	r.Service = records.Service{Service: s, Disarmed: true, Arrives: true, New: blocked.IsZero(), Pinned: inv.Protected}
 	return err
 }
@@ -116,7 +119,7 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 	if err := from.Fill(ctx, staged(c)); err != nil {
 		return err
 	}
-	for _, id := range givingWay(h, *r, from.Container.Needs).Replaces {
+	for _, id := range append(givingWay(h, *r, from.Container.Needs).Replaces, cmp.Or(c.Replaces, c.ID)) {
 		aside, err := m.Displace(ctx, id, c.Store, dir)
 		if aside != "" {
 			r.Notes = append(r.Notes, "the writable layer and the log of this host's container are in "+aside)
@@ -126,18 +129,20 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 			return err
 		}
 	}
+	place := r.Place
+	defer func() { place = r.Place }()
 	u.Add(func(ctx context.Context) error {
 		select {
 		case a := <-s.importer.arrived: // no restore has taken it
 			a.Close()
 		default:
 		}
-		return tearDownContainer(ctx, h, r.Spec, s.Record.Place, resources.MoveAway)
+		return tearDownContainer(ctx, h, r.Spec, place, resources.MoveAway)
 	})
 	if from.FilesOnly {
-		return s.withRecords(from.Container.Records, func() error { return m.Create(ctx, c, from.Container.Records, dir) })
+		return s.createEnded(ctx, r, from.Container.Records)
 	}
-	a, err := s.create(ctx, from.Container.Records)
+	a, err := s.create(ctx, r, from.Container.Records)
 	if err == nil {
 		s.importer.arrived = make(chan *container.Arrival, 1)
 		s.importer.arrived <- a

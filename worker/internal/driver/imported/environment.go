@@ -1,4 +1,4 @@
-package podman
+package imported
 
 import "drover/worker/internal/tree/records"
 

@@ -1,11 +1,13 @@
-package podman
+package imported
 
 import (
 	"context"
 
 	"drover/internal/errs"
 	"drover/internal/workload"
+	"drover/worker/internal/driver/container"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree/records"
 )
 
 // Settle implements Arrival. The manager creates the container around the received layer and log.
@@ -14,8 +16,19 @@ func (s *arrival) Settle(ctx context.Context) error {
 	if exported == nil {
 		return errs.New(errs.Failed, "the container's records have not come")
 	}
-	c, dir := *s.Record.Place.Container, standIn(s.Host, s.Record.Spec.Name)
-	return s.withRecords(*exported, func() error { return managerOf(s.Record.Spec).Create(ctx, c, *exported, dir) })
+	r := s.Host.Store.Get(s.Record.Spec.Name)
+	return s.createEnded(ctx, &r, *exported)
+}
+
+// createEnded makes the manager create r's container without a tree.
+func (s *arrival) createEnded(ctx context.Context, r *records.Record, exported container.Records) error {
+	return s.withRecords(exported, func() error {
+		c, err := managerOf(r.Spec).Create(ctx, *r.Place.Container, exported, standIn(s.Host, r.Spec.Name))
+		if err != nil {
+			return err
+		}
+		return s.recordChosen(r, c, "")
+	})
 }
 
 // syncStore flushes the manager's directory, in which the layer is received.

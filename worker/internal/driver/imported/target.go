@@ -1,4 +1,4 @@
-package podman
+package imported
 
 import (
 	"cmp"
@@ -16,7 +16,9 @@ import (
 	"sync/atomic"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/container"
@@ -115,14 +117,15 @@ func (s *arrival) takeRecords(ctx context.Context, conn io.ReadWriter, making sy
 
 // importContainer makes the manager create the container.
 func (s *arrival) importContainer(ctx context.Context, exported container.Records) (*container.Arrival, error) {
-	if r := s.Host.Store.Get(s.Record.Spec.Name); r.Migration != s.Record.Migration || r.State != records.Reserved {
+	r := s.Host.Store.Get(s.Record.Spec.Name)
+	if r.Migration != s.Record.Migration || r.State != records.Reserved {
 		return nil, errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.Record.Migration, s.Record.Spec.Name)
 	}
-	return s.create(ctx, exported)
+	return s.create(ctx, &r, exported)
 }
 
-// create makes the manager create the container, and returns once it waits for the tree.
-func (s *arrival) create(ctx context.Context, exported container.Records) (a *container.Arrival, err error) {
+// create makes the manager create r's container, and returns once it waits for the tree.
+func (s *arrival) create(ctx context.Context, r *records.Record, exported container.Records) (a *container.Arrival, err error) {
 	err = s.withRecords(exported, func() (err error) {
 		if addr := s.addr(); addr.IsValid() {
 			if err := network.FenceFlows(addr); err != nil {
@@ -132,12 +135,18 @@ func (s *arrival) create(ctx context.Context, exported container.Records) (a *co
 		a, err = managerOf(s.Record.Spec).Import(ctx, *s.Record.Place.Container, exported, standIn(s.Host, s.Record.Spec.Name))
 		return err
 	})
-	if err == nil && !cgroup.Group(s.Record.Place.Cgroup).Exists() {
-		a.Close()
-		return nil, errs.New(errs.Refused, "the container's runtime has not made its cgroup %s", s.Record.Place.Cgroup).
+	if err != nil {
+		return nil, err
+	}
+	if err = s.recordChosen(r, a.Container(), a.Cgroup); err == nil && !cgroup.Group(r.Place.Cgroup).Exists() {
+		err = errs.New(errs.Refused, "the container's runtime has not made its cgroup %s", r.Place.Cgroup).
 			WithNext("use crun 1.21 or later, or runc, in the same version on both hosts")
 	}
-	return a, err
+	if err != nil {
+		a.Close()
+		return nil, err
+	}
+	return a, nil
 }
 
 // withRecords prepares this host for a container with those records, and calls create.
@@ -211,22 +220,45 @@ func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreReque
 	}
 	defer close(i.over)
 	defer func() { go a.Close() }() // closing a mount waits for a grace period of the kernel's
+	if a.Cgroup != "" {
+		req.Cgroup = filepath.Join(r.s.Host.Mount, a.Cgroup)
+	}
 	req.Options.Root, req.Options.External = a.Root, append(a.External(req.Cgroup), r.s.StagedTmpfs()...)
 	maps.Copy(req.Inherit, a.Inherit)
 	complete := req.AtReady
 	req.AtReady = func(ctx context.Context) (bool, error) {
 		close(i.ready)
 		lazy, err := complete(ctx)
+		if err == nil && len(a.Renumbered) > 0 {
+			err = renumber(a, req.Images)
+		}
 		if err != nil {
 			return false, err
 		}
 		if !req.Options.ClosedTCP {
-			err = errors.Join(addFlows(r.s.addr(), req.Images), addSetFlows(a.Addresses, req.Images))
+			err = errors.Join(addFlows(r.s.addr(), a.Renumbered, req.Images), addSetFlows(a.Addresses, req.Images))
 		}
 		return lazy, errors.Join(err, a.Place(), r.s.sameVolumes())
 	}
-	hold, i.err = r.Engine.Restore(ctx, req)
-	return hold, i.err
+	if hold, i.err = r.Engine.Restore(ctx, req); i.err != nil {
+		return nil, i.err
+	}
+	if i.err = a.Placed(); i.err != nil {
+		return nil, errors.Join(i.err, hold.Abort(context.WithoutCancel(ctx)))
+	}
+	return hold, nil
+}
+
+// renumber gives the sockets in the images the container's new addresses. The clients of published ports never see those.
+func renumber(a *container.Arrival, images *os.File) error {
+	if err := image.Renumber(files.Through(images), a.Renumbered); err != nil {
+		return err
+	}
+	connections, err := image.Connections(files.Through(images))
+	if err == nil {
+		_ = network.Prime(osfile.Path(a.Inherit[container.NetKey]), connections) // without it they are only slower at first
+	}
+	return err
 }
 
 // sameVolumes fails if a volume's directory was replaced after its files were received.
@@ -245,7 +277,7 @@ func (s *arrival) sameVolumes() error {
 }
 
 // addFlows forwards the connections that the source has forwarded from the workload's address.
-func addFlows(addr netip.Addr, images *os.File) error {
+func addFlows(addr netip.Addr, renumbered map[netip.Addr]netip.Addr, images *os.File) error {
 	var flows []network.Flow
 	b, err := os.ReadFile(filepath.Join(files.Through(images), flowsImage))
 	if err == nil {
@@ -253,6 +285,9 @@ func addFlows(addr netip.Addr, images *os.File) error {
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "read %s: %w", flowsImage, err)
+	}
+	for i, f := range flows {
+		flows[i].Inner = netip.AddrPortFrom(cmp.Or(renumbered[f.Inner.Addr()], f.Inner.Addr()), f.Inner.Port())
 	}
 	return network.AddFlows(flows)
 }
@@ -280,7 +315,10 @@ func (s *arrival) Sync(ctx context.Context) error {
 	}
 	r := s.Host.Store.Get(s.Record.Spec.Name)
 	c := s.Record.Place.Container
-	err := Driver{}.Refresh(ctx, &r)
+	err := managerOf(r.Spec).Settle(ctx, *c)
+	if err == nil {
+		err = Driver{}.Refresh(ctx, &r)
+	}
 	if err == nil && r.Place.Container != nil {
 		if err = r.Place.Container.ShareShm(); !s.Host.InCgroup(r.Pid, r.Place.Cgroup) {
 			err = errs.New(errs.Failed, "the container's runtime has taken it out of %s", r.Place.Cgroup)

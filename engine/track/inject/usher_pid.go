@@ -1,0 +1,60 @@
+package inject
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/wait"
+)
+
+// freeWithin is how long the usher waits for somebody else to free Ushering.Outer.
+const freeWithin = 5 * time.Second
+
+// giveOuterPid runs the interrupted CRIU up to the clone3 that makes the pid namespace, and turns its wish for the pids
+// {1} into {1, Outer}. The call fails if that pid is taken.
+func (u *usher) giveOuterPid() error {
+	if _, _, err := nextEvent(u.criu); err != nil {
+		return err
+	}
+	t := &thread{tid: u.criu}
+	args, err := t.toNewPidNamespace()
+	if err != nil {
+		return errors.Join(errors.New("CRIU has made no pid namespace"), err)
+	}
+	var r registers
+	if err := r.read(u.criu); err != nil {
+		return err
+	}
+	const wishSize = 16
+	wish := r.freeStack() - wishSize
+	for at, value := range map[uint64]uint64{wish: 1 | uint64(u.Outer)<<32, args + cloneSetTid: wish, args + cloneSetTidSize: 2} {
+		if _, err := unix.PtracePokeData(u.criu, uintptr(at), binary.LittleEndian.AppendUint64(nil, value)); err != nil {
+			return err
+		}
+	}
+	for begun := time.Now(); unix.Kill(u.Outer, 0) == nil; wait.For(100 * time.Microsecond) {
+		if time.Since(begun) > freeWithin {
+			return fmt.Errorf("pid %d is taken", u.Outer)
+		}
+	}
+	delete(u.traced, u.criu)
+	return t.detach()
+}
+
+// toNewPidNamespace is toClone for a call that makes a pid namespace, and asks for one pid.
+func (t *thread) toNewPidNamespace() (args uint64, err error) {
+	for ; err == nil; err = t.step() {
+		var flags, wishes uint64
+		if args, err = t.toClone(); err != nil {
+			break
+		}
+		if t.peek(args, &flags) && t.peek(args+cloneSetTidSize, &wishes) && flags&unix.CLONE_NEWPID != 0 && wishes == 1 {
+			return args, nil
+		}
+	}
+	return 0, err
+}

@@ -1,0 +1,108 @@
+package programs
+
+import (
+	"flag"
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+	"drover/testenv/host/hosttest"
+)
+
+var composeRounds = flag.Int("compose-rounds", 1, "how often the compose project moves there and back")
+
+// composeProject is nginx, an application and PostgreSQL. The application counts in the database over one connection, and
+// logs in with a secret. It finds the database by name, and nginx looks it up again every second. Both have one volume.
+const composeProject = `mkdir -p /srv/shop; cd /srv/shop; mkdir -m 700 secrets; printf swordfish > secrets/word; echo PORT=80 > .env
+cat > app.pl <<'END'
+use IO::Socket::INET; use IPC::Open2; $| = 1;
+open F, "/run/secrets/word"; $ENV{PGPASSWORD} = <F>;
+@psql = (glob("/usr/lib/postgresql/*/bin/psql"), qw(-h db -U postgres -qAtX));
+sleep 1 while system(@psql, "-c", "create table if not exists counts (key text primary key, n int)");
+open2($from, $to, @psql);
+open F, ">/pages/index.html"; print F "shared\n"; close F;
+$listener = IO::Socket::INET->new(LocalPort => 8000, Listen => 64, ReuseAddr => 1);
+while ($c = $listener->accept) {
+	sysread($c, $request, 4096) or next;
+	$key = (split " ", $request)[1];
+	print $to "insert into counts values ('$key', 1) on conflict (key) do update set n = counts.n + 1 returning n;\n";
+	printf $c "HTTP/1.0 200 OK\r\n\r\n%20000s", scalar <$from>;
+	close $c;
+}
+END
+cat > nginx.conf <<'END'
+daemon off; pid /tmp/pid; error_log stderr; events {}
+http { access_log off; resolver 127.0.0.11 valid=1s ipv6=off;
+	server { listen 80; set $app app; location / { proxy_pass http://$app:8000; } location /pages/ { root /; } } }
+END
+cat > compose.yaml <<'END'
+services:
+  web:
+    image: shop
+    command: [nginx, -c, /nginx.conf]
+    ports: ["${PORT}:80"]
+    volumes: ["./nginx.conf:/nginx.conf:ro", "pages:/pages:ro"]
+    restart: always
+  app:
+    image: shop
+    command: [perl, /app.pl]
+    volumes: ["./app.pl:/app.pl:ro", "pages:/pages"]
+    secrets: [word]
+    init: true
+  db:
+    image: shop
+    user: postgres
+    command: [sh, -c, "PATH=$$(echo /usr/lib/postgresql/*/bin); [ -d $$PGDATA ] || { initdb -N --pwfile /run/secrets/word && echo host all all all password >> $$PGDATA/pg_hba.conf; }; exec postgres -h '*' -k /tmp -c shared_buffers=16MB"]
+    environment: {PGDATA: /var/lib/postgresql/shop}
+    volumes: ["data:/var/lib/postgresql"]
+    secrets: [word]
+    restart: unless-stopped
+volumes: {data: {}, pages: {}}
+secrets: {word: {file: secrets/word}}
+END`
+
+// composeImage makes the project's image.
+const composeImage = `cd /; mkdir -p /tmp/empty/tmp /tmp/empty/var/lib/postgresql /tmp/empty/var/lib/nginx /tmp/empty/var/log/nginx
+	chmod 1777 /tmp/empty/tmp; chown postgres /tmp/empty/var/lib/postgresql
+	set -- /usr/sbin/nginx /usr/bin/perl /bin/sh /bin/cat /usr/bin/locale /usr/lib/postgresql/*/bin/postgres /usr/lib/postgresql/*/bin/initdb /usr/lib/postgresql/*/bin/psql
+	tar -ch "$@" $(ldd "$@" | grep -o '/[^ :]* ' | sort -u) /usr/lib/*/perl-base /usr/lib/postgresql/*/lib/dict_snowball.so /usr/lib/postgresql/*/lib/plpgsql.so \
+		/usr/share/postgresql /usr/share/zoneinfo/UTC /etc/passwd /etc/group -C /tmp/empty tmp var 2>/dev/null | docker import - shop`
+
+func TestAComposeProjectMovesAsASet(t *testing.T) {
+	s := dockerStage(t, "")
+	on(t, s.alpha, composeImage+"\n"+composeProject+"\ndocker compose up -d 2>&1")
+	hosttest.Eventually(t, "the shop answers", func() bool {
+		page, _ := visit(t, s, strings.Split(s.alpha.Options.Address, "/")[0]+":80").page("/first")
+		return strings.TrimSpace(string(page)) != "" && !strings.Contains(string(page), "html")
+	})
+	s.do(t, "adopt", "shop-web-1", "--container", "docker:shop-web-1", "--host", "alpha", "--address", "10.77.0.63/24")
+	s.refuses(t, errs.Refused, []string{"container shop-app-1, which is no workload, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
+	t.Log(s.do(t, "adopt", "--all", "--host", "alpha"))
+	s.refuses(t, errs.Refused, []string{"belong to the compose project shop"}, "migrate", "shop-db-1", "--to", "beta")
+
+	answered, stop := s.shoppers(t, "10.77.0.63:80")
+	answered()
+	const ids = "cd /srv/shop; docker compose ps --quiet --status running | sort"
+	for i := range 2 * *composeRounds {
+		from, to := s.Workers[i%2], s.Workers[1-i%2]
+		s.do(t, "uncordon", to.Name)
+		s.do(t, "drain", from.Name)
+		answered()
+		dockerHasNothing(t, from)
+		on(t, from, "! docker compose -f /srv/shop/compose.yaml up -d; [ -z \"$(docker network ls --quiet --filter name=shop)\" ]")
+		before := on(t, to, ids)
+		if after := on(t, to, "cd /srv/shop; docker compose up -d >&2; "+ids); after != before || strings.Count(after, "\n") != 2 {
+			t.Fatalf("on %s, compose had the containers\n%s\nand now has\n%s", to.Name, before, after)
+		}
+		if got := on(t, to, "cd /srv/shop; stat -c %a secrets; docker compose exec web cat /pages/index.html"); got != "700\nshared" {
+			t.Errorf("on %s, the secrets' mode and the common volume are %q", to.Name, got)
+		}
+	}
+	stop()
+	t.Log(s.do(t, "migrations"))
+	if left := on(t, s.beta, "docker volume ls --quiet; find /srv -mindepth 1"); left != "" {
+		t.Errorf("beta still has:\n%s", left)
+	}
+	on(t, s.alpha, "cd /srv/shop; docker compose down --volumes --timeout 1 2>&1; [ ! -e compose.yaml.moved ]")
+	dockerHasNothing(t, s.alpha)
+}

@@ -1,0 +1,268 @@
+package programs
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// containerdStore is the daemon.json that makes docker keep its images in containerd.
+const containerdStore = `{"features": {"containerd-snapshotter": true}}`
+
+// dockerStage has docker with those settings on its workers, and the image "small" on alpha.
+func dockerStage(t *testing.T, settings string, with ...string) *stage {
+	t.Helper()
+	s := newStageOf(t, cluster.Options{With: append(with, "docker"), Systemd: true})
+	hosttest.StartDocker(t, settings, s.alpha.Host, s.beta.Host)
+	hosttest.ImageOf(t, s.alpha.Host, "docker", "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/bin/sh", "/bin/cat", "/bin/rm",
+		"/bin/mkdir", "/bin/sleep", "/usr/bin/perl", "/etc/skel", "/etc/issue", "/etc/debian_version")
+	t.Cleanup(func() {
+		for _, m := range s.Workers {
+			if t.Failed() {
+				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
+			}
+		}
+	})
+	return s
+}
+
+// dockerHasNothing fails if anything of a container is left on a host.
+func dockerHasNothing(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	if left := on(t, m, `docker ps --all --quiet; docker network ls --quiet --filter label=drover.made; pgrep -l 'drover-seat|^exe|criu' || true
+		grep -e /merged -e /rootfs/ -e /keepers/ -e /docker/netns/[0-9a-f]*\  /proc/mounts || true
+		ls -d /var/lib/docker/drover-* /var/lib/containerd/drover-* /run/drover/stand-in-* /run/drover/cgroup-* 2>/dev/null || true`); left != "" {
+		t.Errorf("%s still has:\n%s", m.Name, left)
+	}
+}
+
+// dockerSays waits until docker says that of db.
+func dockerSays(t *testing.T, m *cluster.Member, format, want string) {
+	t.Helper()
+	hosttest.Eventually(t, "on "+m.Name+", "+format+" is "+want, func() bool { return on(t, m, "docker inspect db -f '"+format+"'") == want })
+}
+
+const restartPolicy = "{{.HostConfig.RestartPolicy.Name}} {{.HostConfig.RestartPolicy.MaximumRetryCount}}"
+
+// countsAloud runs a redis, and beside it a program that writes a number to both of its streams every millisecond or two.
+const countsAloud = ` small sh -c 'perl -e "\$| = 1; while (++\$n) { print qq(out \$n\n); print STDERR qq(err \$n\n); select undef, undef, undef, 0.002 }" &
+	exec redis-server --protected-mode no --save "" --dir /data --appendonly yes --appendfsync no'`
+
+// hasWholeLog fails unless docker has every number that db has written, once and in order.
+func hasWholeLog(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	for stream, script := range map[string]string{"out": "docker logs db 2>/dev/null | grep ^out", "err": "docker logs db 2>&1 >/dev/null"} {
+		for i, line := range strings.Split(on(t, m, script), "\n") {
+			if line != stream+" "+strconv.Itoa(i+1) {
+				t.Fatalf("on %s, line %d of the log is %q", m.Name, i+1, line)
+			}
+		}
+	}
+}
+
+func TestAContainerMovesAndDockerKnowsIt(t *testing.T) {
+	s := dockerStage(t, "")
+	on(t, s.alpha, `mkdir /srv/own; docker volume create --label team=shop data
+		docker run -d --name before small sleep inf
+		docker run -d --name db --init --restart on-failure:7 -p 6379:6379 -p 7 --sysctl net.core.somaxconn=777 --log-opt max-size=100k --log-opt max-file=999 \
+			--health-cmd 'redis-cli ping' --health-interval 1h --health-start-period 1h --health-start-interval 1s \
+			-v data:/data -v /anonymous -v /srv/own:/own -v /etc/redis:/conf:ro --tmpfs /scratch`+countsAloud+`
+		docker rm --force before
+		docker exec db sh -c 'rm -r /etc/issue /etc/skel; mkdir /etc/skel; for f in /etc/debian_version /new /data/f /anonymous/f /own/f /dev/shm/f /scratch/f; do echo $f >> $f; done'`)
+	// All that docker and the container say of it which a move must keep.
+	const files = "cat /etc/debian_version /new /data/f /anonymous/f /own/f /etc/hostname"
+	const look = `docker inspect db -f '{{.Name}} {{.Image}} {{.Config.Image}} {{.State.Status}}'; docker port db | sort; docker diff db | sort
+		docker top db -o pid,comm | grep -v redis-cli | sed 's/^[0-9]* *//'; docker volume inspect data -f '{{.Labels}}'
+		docker exec db sh -c 'echo /etc/* /etc/skel/.[a-z]* /conf/* /sys/firmware/*; cat /proc/1/cgroup /proc/keys /proc/sys/net/core/somaxconn /dev/shm/f /scratch/f; ` + files + "'"
+	dockerSays(t, s.alpha, "{{.State.Health.Status}}", "healthy")
+	s.do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
+	// The server speaks first on this connection: that needs the host to remember where it is forwarded from.
+	subscriber := s.dialLine(t, containerAddress, "6379")
+	if _, err := subscriber.ask("SUBSCRIBE news"); err != nil {
+		t.Fatal(err)
+	}
+	load := startLoad(t, zooProgram{clients: 2, connect: redisClient}, s, containerAddress)
+	for i, from := range s.Workers {
+		to, want := s.Workers[1-i], on(t, from, look)
+		t.Log("it stood still for", s.move(t, "db", to.Name).Blackout)
+		load.goesOn(t)
+		if got := on(t, to, look); got != want {
+			t.Fatalf("on %s:\n%s\non %s:\n%s", from.Name, want, to.Name, got)
+		}
+		dockerHasNothing(t, from)
+		dockerSays(t, to, restartPolicy+" {{.State.Health.Status}} {{.NetworkSettings.IPAddress}}", "on-failure 7 healthy 172.17.0.2")
+		on(t, to, "docker exec db sh -c 'echo "+to.Name+" >> /new; redis-cli publish news "+to.Name+"'")
+		for line := ""; line != to.Name+"\r\n"; {
+			var err error
+			if line, err = subscriber.in.ReadString('\n'); err != nil {
+				t.Fatal(err)
+			}
+		}
+		hasWholeLog(t, to)
+	}
+	if left := on(t, s.beta, "docker volume ls --quiet; ls /srv"); left != "" {
+		t.Errorf("beta still has the volumes %s", left)
+	}
+	load.end(t)
+
+	t.Log("it needs no drover")
+	want := on(t, s.alpha, "docker exec db "+files)
+	s.do(t, "release", "db")
+	on(t, s.alpha, "mv "+drover+" "+drover+".gone; kill -9 $(docker inspect db -f '{{.State.Pid}}')")
+	dockerSays(t, s.alpha, "{{.State.Status}} {{.RestartCount}}", "running 1")
+	soon(t, s.alpha, "docker exec db redis-cli ping")
+	if got := on(t, s.alpha, "docker stop db >/dev/null; docker inspect db -f '{{.State.Status}} {{.State.ExitCode}}'"); got != "exited 0" {
+		t.Errorf("after docker stop it is %s", got)
+	}
+	if got := on(t, s.alpha, "docker start db >/dev/null; docker exec db "+files+"; mv "+drover+".gone "+drover); got != want {
+		t.Errorf("started again, it has %q", got)
+	}
+}
+
+func TestAContainerOfDockerLivesThroughMonths(t *testing.T) {
+	s := dockerStage(t, containerdStore)
+	on(t, s.alpha, `docker network create shop
+		docker run -d --name db --init --network shop --restart always -p 6379:6379 -v data:/data`+redisInImage+`
+		docker exec db sh -c 'rm -r /etc/issue /etc/skel; mkdir /etc/skel; echo layer > /new; echo volume > /data/f; echo shm > /dev/shm/f'`)
+	soon(t, s.alpha, "docker exec db redis-cli config set maxclients 77 | grep -q OK")
+	const files, memory = "echo /etc/issue* /etc/skel/.[a-z]*; cat /new /data/f", "; cat /dev/shm/f; redis-cli config get maxclients"
+	wants := map[string]string{}
+	for _, script := range []string{files, files + memory} {
+		wants[script] = on(t, s.alpha, "docker exec db sh -c '"+script+"'")
+	}
+	has := func(m *cluster.Member, script string) {
+		t.Helper()
+		if got := on(t, m, "docker exec db sh -c '"+script+"'"); got != wants[script] {
+			t.Fatalf("on %s it has %q, not %q", m.Name, got, wants[script])
+		}
+		dockerSays(t, m, restartPolicy, "always 0")
+	}
+	s.do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24")
+
+	t.Log("a rollback, and restore points")
+	s.dockerRollsBack(t, "db", s.beta)
+	has(s.alpha, files+memory)
+	s.do(t, "protect", "db", "--every", "1h", "--tcp", "6379", "--command", "/bin/cat /new /data/f /dev/shm/f")
+	s.newestPoint(t, "db")
+	s.do(t, "drill", "db")
+	dockerHasNothing(t, s.beta)
+	s.do(t, "checkpoint", "db", "--dir", "/srv/db")
+	s.do(t, "stop", "db")
+	on(t, s.alpha, "! docker start db")
+	s.do(t, "restore", "db", "--host", "alpha", "--dir", "/srv/db")
+	has(s.alpha, files+memory)
+	s.newestPoint(t, "db")
+
+	t.Log("it is recovered, and its former host starts no second copy")
+	powerOff(t, s.alpha)
+	s.do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
+	has(s.beta, files+memory)
+	powerOn(t, s.alpha)
+	on(t, s.alpha, "systemctl start docker; ! docker start db; ! pgrep redis")
+	s.newestPoint(t, "db")
+	s.do(t, "stop", "db")
+	s.do(t, "recover", "db", "--files-only", "--to", "alpha")
+	has(s.alpha, files)
+	s.do(t, "unprotect", "db")
+
+	t.Log("restarts are followed")
+	w := s.awaitState(t, "db", workload.Running)
+	on(t, s.alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
+	w = s.awaitNext(t, w, workload.Crashed)
+	s.do(t, "restart", "db")
+	s.awaitNext(t, w, workload.Restarted)
+	on(t, s.beta, "docker rm db")
+	s.move(t, "db", "beta", "--mode", "cold")
+	has(s.beta, files)
+	dockerHasNothing(t, s.alpha)
+	w = s.workload(t, "db")
+	powerOff(t, s.beta)
+	powerOn(t, s.beta)
+	s.awaitNext(t, w, workload.HostDown)
+	s.move(t, "db", "alpha")
+	has(s.alpha, files)
+	if said, err := s.dialLine(t, containerAddress, "6379").ask("PING"); err != nil || !strings.Contains(said, "PONG") {
+		t.Errorf("it answers %q, %v", said, err)
+	}
+}
+
+// dockerRollsBack moves a container, and kills it on its target during probation.
+func (s *stage) dockerRollsBack(t *testing.T, name string, to *cluster.Member) {
+	t.Helper()
+	killed := false
+	back, err := s.Migrate(t.Context(), func(m api.Migration) {
+		if m.Phase == migration.Released && !killed {
+			killed = true
+			on(t, to, "pid=$(docker inspect "+name+" -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid")
+		}
+	}, name, to.Name, "--probation", "1m")
+	if !killed || back.Phase != migration.RolledBack {
+		t.Fatalf("the migration ended as %s, %v", back.Phase, err)
+	}
+	dockerHasNothing(t, to)
+}
+
+// moveDockerKinds moves a redis there and back with many options, and tries what cannot move.
+func moveDockerKinds(t *testing.T, settings string) {
+	s := dockerStage(t, settings)
+	adopt := []string{"adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress + "/24"}
+	on(t, s.alpha, "docker network create --subnet 10.89.0.0/24 own; docker network create --subnet 10.89.1.0/24 other")
+	for _, options := range []string{
+		"--network host --restart unless-stopped", "--network none", "-p 6379:6379 --read-only --rm -i",
+		"-p " + containerAddress + ":6379:6379 --user 999 --cap-drop all --security-opt no-new-privileges --tmpfs /data:mode=777",
+		"-p 6379:6379 --network own --network other --ipc shareable --log-driver local",
+		"-p 6379:6379 --security-opt seccomp=unconfined --mount type=volume,target=/data --health-cmd 'redis-cli ping' --health-interval 1s",
+	} {
+		t.Run(options, func(t *testing.T) {
+			if !strings.Contains(options, "/data") {
+				options += " -v /data"
+			}
+			on(t, s.alpha, "ip address replace "+containerAddress+"/24 dev eth0; docker run -d --name db "+options+redisInImage)
+			defer func() {
+				s.ask(t, "rm", "--force", "db")
+				for _, m := range s.Workers {
+					on(t, m, "docker rm --force db || true")
+				}
+			}()
+			s.do(t, adopt...)
+			ask := func(int) error { return nil }
+			if !strings.Contains(options, "--network none") {
+				ask = redisClient(t, s, containerAddress, 0)
+			}
+			for i, from := range s.Workers {
+				to := s.Workers[1-i]
+				t.Log("it stood still for", s.move(t, "db", to.Name).Blackout)
+				if err := wants(i+1, on(t, to, "docker exec db redis-cli incr moves"), ask(i+1)); err != nil {
+					t.Fatal(err)
+				}
+				dockerHasNothing(t, from)
+			}
+		})
+	}
+	s.refuses(t, errs.NotFound, []string{"no container db"}, adopt...)
+	for options, why := range map[string]string{
+		"--tty": "has a terminal", "--pid host": "shares its pid namespace", "-v /srv:/srv": "may write this host's /srv", "--device /dev/net/tun": "device",
+	} {
+		on(t, s.alpha, "docker run -d --name db "+options+" small sleep inf")
+		s.refuses(t, errs.Refused, []string{why}, adopt...)
+		on(t, s.alpha, "docker rm --force db")
+	}
+
+	on(t, s.alpha, "docker run -d --name db --network own -p 6379:6379 -v data:/data"+redisInImage+"; docker run -d --name too -v data:/data small sleep inf")
+	on(t, s.beta, "docker network create --subnet 10.89.0.0/16 wide; docker run -d --name db -p 6379:6379 -v data:/data small sleep inf")
+	s.do(t, adopt...)
+	s.refuses(t, errs.Refused, []string{
+		"container too, which is no workload", "a container db here already", "volume data belongs to", "which network wide has", "port 6379 is taken",
+	}, "migrate", "db", "--to", "beta")
+	on(t, s.alpha, "docker rm --force too")
+	on(t, s.beta, "docker rm --force db")
+	s.move(t, "db", "beta", "--mode", "cold")
+	soon(t, s.beta, "docker exec db redis-cli ping")
+}

@@ -1,0 +1,143 @@
+package seat
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// call is the command line that the shim has meant for runc.
+type call []string
+
+func (c call) verb() string {
+	for _, arg := range c {
+		if slices.Contains([]string{"create", "start", "exec", "kill", "delete"}, arg) {
+			return arg
+		}
+	}
+	return ""
+}
+
+// flag returns the value of an option, or "".
+func (c call) flag(name string) string {
+	if i := slices.Index(c, name); i >= 0 && i+1 < len(c) {
+		return c[i+1]
+	}
+	return ""
+}
+
+// fail tells the shim why, which reports the last error in runc's log.
+func (c call) fail(why error) int {
+	log, err := os.OpenFile(c.flag("--log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "drover:", why)
+		return 1
+	}
+	defer log.Close()
+	_ = json.NewEncoder(log).Encode(map[string]string{"level": "error", "msg": "drover: " + why.Error()}) // the exit code remains
+	return 1
+}
+
+// asUsher is the first argument of an usher.
+const asUsher = "usher"
+
+// Main takes the place of runc for a container whose Dir exists. args are that directory and runc's arguments. It returns
+// the exit code.
+func Main(args []string) int {
+	switch {
+	case len(args) < 2:
+		return call(nil).fail(errors.New("only a container's shim starts it under this name"))
+	case args[0] == asUsher:
+		return usher(Dir(args[1]), args[2:])
+	}
+	d, c := Dir(args[0]), call(args[1:])
+	done, err := d.answer(c)
+	if err == nil && !done {
+		var runc string
+		if runc, err = exec.LookPath("runc"); err == nil {
+			err = syscall.Exec(runc, append([]string{"runc"}, c...), os.Environ())
+		}
+	}
+	if err != nil {
+		return c.fail(err)
+	}
+	return 0
+}
+
+var errNoTree = errors.New("the container's move has been called off")
+
+// answer carries out a call, or prepares for runc to do so.
+func (d Dir) answer(c call) (done bool, err error) {
+	switch c.verb() {
+	case "create":
+		return true, d.startUsher(c)
+	case "start": // it must not wait for the verdict: containerd kills a container whose start has been given up
+		if !d.ushers() {
+			err = errNoTree
+		}
+		return true, err
+	case "exec": // runc would run it beside the seat
+		if err = d.Await(context.Background()); err == nil && !d.runs() && unix.Access(string(d), unix.F_OK) == nil {
+			err = errNoTree
+		}
+	case "kill", "delete":
+		err = d.callOff()
+	}
+	return false, err
+}
+
+// startUsher returns once the container has a seat.
+func (d Dir) startUsher(c call) error {
+	if err := os.Remove(d.file(ticketFile)); err != nil {
+		return errors.New("this container is moving here, and a start would make a second copy")
+	}
+	lock, err := os.Create(d.file(lockFile))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	ready, theirs, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer ready.Close()
+	cmd := exec.Command("/proc/self/exe", append([]string{asUsher, string(d)}, c...)...)
+	cmd.Args[0], cmd.SysProcAttr = Name, &syscall.SysProcAttr{Setsid: true}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = os.Stdin, os.Stdout, os.Stderr, []*os.File{theirs, lock}
+	if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err == nil {
+		err = cmd.Start()
+	}
+	if theirs.Close(); err != nil {
+		return err
+	}
+	var said string
+	if err := json.NewDecoder(ready).Decode(&said); err != nil {
+		return errors.New("the process that waits for the container's tree has died")
+	} else if said != "" {
+		return errors.New(said)
+	}
+	return nil
+}
+
+// callOff ends a restore that is under way. If the usher has died, it lets the shim see the container end.
+func (d Dir) callOff() error {
+	p, err := d.place()
+	if err != nil {
+		return nil //nolint:nilerr // there has never been a seat
+	}
+	if d.ushers() {
+		_ = unix.Kill(p.Usher, unix.SIGTERM) // it may have ended
+	}
+	if err := d.Await(context.Background()); err != nil || d.runs() {
+		return err
+	}
+	exitAs(p.Pid)
+	return nil
+}

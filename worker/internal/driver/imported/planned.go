@@ -1,0 +1,39 @@
+package imported
+
+import (
+	"os"
+	"path/filepath"
+
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+)
+
+// docker chooses a container's id, and with it its cgroup, only when it creates the container. The filler and the restore
+// have begun by then. They get the path of a link, which leads to the cgroup once there is one.
+
+func cgroupLink(h *resources.Host, name string) string {
+	return filepath.Join(h.RunDir, "cgroup-"+name)
+}
+
+// plannedCgroup returns the cgroup of a container that does not exist yet. The dot makes a walk follow the link.
+func plannedCgroup(h *resources.Host, name string) string { return cgroupLink(h, name) + "/." }
+
+// recordChosen saves what the manager has chosen for r's planned container. group is "" if it has no cgroup.
+func (s *arrival) recordChosen(r *records.Record, c container.Container, group string) error {
+	if !r.Place.Container.IsPlanned() {
+		return nil
+	}
+	if r.Place.Container, r.Service.Name = &c, c.ID; group == "" {
+		return s.Host.Store.Put(*r)
+	}
+	r.Place.Cgroup = filepath.Join(s.Host.Mount, group)
+	if err := s.Host.Store.Put(*r); err != nil {
+		return err
+	}
+	link := cgroupLink(s.Host, r.Spec.Name)
+	if err := os.RemoveAll(link); err != nil {
+		return err
+	}
+	return os.Symlink(r.Place.Cgroup, link)
+}
