@@ -100,7 +100,7 @@ test-hosts: testbed ## real CRIU on real hosts: namespaces on this machine (need
 	$(GO) test -p 1 -timeout 30m $(hosts)
 
 chaos: testbed ## whoever dies, one copy lives: every kill point three times, some hours; CHAOS='-points target.*CRIU -stop 2s' chooses
-	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
+	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints(OfAContainer|OfDocker)?$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
 
 chaos-network: testbed ## every kill point once, with the tree in a cluster network
 	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints$$' -v ./testenv/e2e/moves -args -network -rounds 1 $(CHAOS)
@@ -117,6 +117,7 @@ service-life: testbed ## PostgreSQL as a protected unit through 50 drawn restart
 
 year: testbed ## 5,000 drawn steps of operators and of the world, checked from outside; YEAR='-seed 7 -seeds 1' or '-script FILE' chooses
 	$(GO) test -timeout 24h -count 1 -run AYear -v ./testenv/year -args -seeds 10 -steps 500 -shrink 10 $(YEAR)
+	$(GO) test -timeout 24h -count 1 -run AYear -v ./testenv/year -args -manager docker -workload box -seeds 4 -steps 100 -shrink 10 $(YEAR)
 
 year-faults: testbed ## puts old faults back, one at a time, and fails if the year of operations does not find one
 	$(GO) test -timeout 2h -count 1 -run OldFaults -v ./testenv/mutations -year

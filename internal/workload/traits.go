@@ -12,6 +12,8 @@ type Traits struct {
 	OwnTmpfs bool
 	// Imported says that a container manager builds its place on the target, from an image and records.
 	Imported bool
+	// GivenNetwork says that its manager sets up all of its network namespace, differently on each host.
+	GivenNetwork bool
 	// Restarts says that something other than drover may start the program again, and that its processes may outlive
 	// its root. Supervised says that the user has named what does so.
 	Restarts, Supervised bool
@@ -33,7 +35,8 @@ func (s Spec) Traits() Traits {
 	case s.Link == Nowhere:
 		return Traits{Apart: true}
 	case s.IsContainer():
-		return Traits{OwnTmpfs: true, Imported: true, Restarts: true, Supervised: true}
+		manager, _ := s.Container()
+		return Traits{OwnTmpfs: true, Imported: true, GivenNetwork: manager == Docker, Restarts: true, Supervised: true}
 	}
 	return Traits{Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}
 }

@@ -69,7 +69,7 @@ func (w *world) end() {
 		owner := w.machine(w.record.workload(d.name).Owner)
 		w.insist("remove "+d.name, func() bool { return w.do("rm", "--force", d.name).ok() })
 		if d.kind == container {
-			w.on(owner, "podman rm --ignore "+d.name)
+			w.on(owner, w.manager+" rm "+d.name+" || true")
 		}
 	}
 	var left []string
@@ -97,10 +97,10 @@ func (w *world) end() {
 
 var (
 	// telling matches the lines of a snapshot that tell of a workload or of drover's work.
-	telling = regexp.MustCompile(`^(alpha|beta|gamma|delta): (process \d+ .*(ledger|drover|criu|conmon)|cgroup .*(drover/[^_]|libpod|drill)|` +
+	telling = regexp.MustCompile(`^(alpha|beta|gamma|delta): (process \d+ .*(ledger|drover|criu|conmon)|cgroup .*(drover/[^_]|libpod|docker-|drill)|` +
 		`mount .*(drover|netns/|merged)|network namespace|link |address 10\.77|table .*drover|file /var/lib/drover/(points|drills)/.|file /run/drover/.*/.)`)
 	// lasting matches those of them that are there without any workload.
-	lasting = regexp.MustCompile(`drover worker|link podman0|guard.lock|drover-(vx|in|networks)\b`)
+	lasting = regexp.MustCompile(`drover worker|link (podman|docker)0|guard.lock|drover-(vx|in|networks)\b`)
 )
 
 // leftovers lists what the workers' hosts have, and had not before the first workload.

@@ -26,7 +26,7 @@ func (w *world) restartService(args []string) {
 	script := "systemctl restart " + args[0]
 	if defined(args[0]).kind == container {
 		// Of two restarts at once, podman fails one, which takes the other's network away. Whoever sees that tries again.
-		script = "podman restart " + args[0] + " || podman restart " + args[0]
+		script = w.manager + " restart " + args[0] + " || " + w.manager + " restart " + args[0]
 	}
 	for _, c := range w.copies.executing(args[0]) {
 		w.restartOn(w.machine(c.host), script, args[0])

@@ -69,7 +69,7 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 	line := "adopt " + d.name + " --unit " + d.name + ".service"
 	switch d.kind {
 	case container:
-		line = "adopt " + d.name + " --container podman:" + d.name
+		line = "adopt " + d.name + " --container " + w.manager + ":" + d.name
 	case run:
 		line = "run " + d.name + " --volume /srv/" + d.name + ":/data"
 	}
@@ -95,7 +95,8 @@ func (w *world) create(d definition, host string, old bool) bool {
 	if d.kind != run {
 		script := "systemctl -q enable --now " + d.name
 		if d.kind == container {
-			script = "podman start box || podman run -d --name box --restart always --ip 10.88.5.1 -p 7004:7004 -v box:/data ledger " + d.command()
+			address := map[string]string{"podman": " --ip 10.88.5.1"}[w.manager]
+			script = w.manager + " start box || " + w.manager + " run -d --name box --restart always" + address + " -p 7004:7004 -v box:/data ledger " + d.command()
 		}
 		if d.address != "" && !w.inNetwork(d) {
 			script = "ip addr replace " + d.address + "/24 dev eth0; " + script

@@ -33,7 +33,8 @@ const (
 
 // world is a cluster with its workloads, their clients, and an operator at a desk.
 type world struct {
-	routed bool // see inNetwork
+	manager string // of the container
+	routed  bool   // see inNetwork
 
 	t    *testing.T
 	ctx  context.Context // ends with the first breach, which is its cause
@@ -111,7 +112,10 @@ func open(t *testing.T, old bool) *world {
 		}
 	}
 	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}, routed: !old}
-	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{"podman"}}
+	if w.manager = *manager; old {
+		w.manager = "podman"
+	}
+	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{w.manager}}
 	server := hosttest.Build(t, "./testenv/victims/ledger")
 	_, err := rootfs.Layers(t.Context(), os.Stderr, o.With...)
 	fatal(err)
@@ -134,8 +138,11 @@ func open(t *testing.T, old bool) *world {
 		fatal(m.Install(server, ledger))
 		_, err := m.sh(w.ctx, workerSetUp+unitFiles()+"systemctl daemon-reload; systemctl restart drover-worker")
 		fatal(err)
+		if w.manager == "docker" {
+			hosttest.StartDocker(t, "", m.Host)
+		}
 	}
-	hosttest.Image(t, w.machine(defined("box").home).Host, "ledger", ledger)
+	hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
 	w.empty, err = w.bed.Snapshot(w.ctx)
 	fatal(err)
 

@@ -126,7 +126,9 @@ func (f *findings) remarks(all []container.Remark) {
 	for _, r := range all {
 		switch {
 		case r.Refuses:
-			f.no(checkContainer, r.Mend, "%s", r.Detail)
+			if f.no(checkContainer, r.Mend, "%s", r.Detail); r.Live {
+				f.onlyLive()
+			}
 		case r.Mend != "":
 			f.warn(checkContainer, r.Mend, "%s", r.Detail)
 		default:

@@ -32,7 +32,7 @@ func (l *inspection) network(w workload.Status) error {
 		f.no(checkNetwork, "start it with `drover run NAME --address ADDRESS -- COMMAND`, which gives it a network of its own",
 			"a tun device in the host's network cannot move: %s", who(l.seen.tuns))
 	}
-	if err != nil || !l.inv.OwnNetNS || !l.spec.Traits().Sandboxed && l.container == nil { // CRIU dumps any other namespace
+	if t := l.spec.Traits(); err != nil || !l.inv.OwnNetNS || t.GivenNetwork || !t.Sandboxed && l.container == nil { // CRIU dumps any other namespace
 		return err
 	}
 	var own netip.Addr

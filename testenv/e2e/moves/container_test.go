@@ -2,9 +2,9 @@ package moves
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -86,11 +86,12 @@ func TestKillPointsOfAContainer(t *testing.T) {
 	}
 }
 
-// struckContainer is a redis in a container that podman would start again, and one connection to it.
+// struckContainer is a redis in a container that its manager would start again, and one connection to it.
 type struckContainer struct {
 	*ground
-	home  *cluster.Member
-	count func(t *testing.T) // fails unless the same redis answers over the same connection
+	cleanup func(func()) // of the ground
+	home    *cluster.Member
+	count   func(t *testing.T) // fails unless the same redis answers over the same connection
 }
 
 func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
@@ -98,7 +99,7 @@ func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
 		Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
 		Systemd: quadlet,
 	})
-	c := &struckContainer{ground: g, home: g.Workers[0]}
+	c := &struckContainer{ground: g, cleanup: t.Cleanup, home: g.Workers[0]}
 	hosttest.Image(t, c.home.Host, "small", "/usr/bin/redis-server")
 	start := "podman run -d --name db --restart always -p 6379:6379 -v data:/data small redis-server --protected-mode no"
 	if quadlet {
@@ -108,17 +109,25 @@ func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
 	}
 	hosttest.Run(t, c.home.Host, "sh", "-efc", start)
 	g.drover(t, "adopt", "db", "--container", "podman:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
+	c.connect(t)
+	return c
+}
+
+// connect makes a new connection, which lasts as long as the ground.
+func (c *struckContainer) connect(t *testing.T) {
 	hosttest.Eventually(t, "redis listens", func() bool {
-		conn, err := g.client.Dial(t.Context(), "tcp", "10.77.0.60:6379")
+		soon, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		conn, err := c.client.Dial(soon, "tcp", "10.77.0.60:6379")
 		if err != nil {
 			return false
 		}
-		t.Cleanup(func() { conn.Close() })
-		in, n := bufio.NewReader(conn), 0
+		c.cleanup(func() { conn.Close() })
+		in, n, key := bufio.NewReader(conn), 0, conn.LocalAddr()
 		c.count = func(t *testing.T) {
 			n++
 			_ = conn.SetDeadline(time.Now().Add(hosttest.Patience)) // the read says what is wrong
-			_, _ = io.WriteString(conn, "INCR n\r\n")
+			_, _ = fmt.Fprintf(conn, "INCR %s\r\n", key)
 			if answer, err := in.ReadString('\n'); answer != fmt.Sprintf(":%d\r\n", n) {
 				t.Fatalf("answer %d is %q, %v", n, answer, err)
 			}
@@ -126,12 +135,12 @@ func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
 		return true
 	})
 	c.count(t)
-	return c
 }
 
-func (c *struckContainer) strike(t *testing.T, p containerPoint) {
+// moveUntil begins a move that halts at a point, and returns its hosts.
+func (c *struckContainer) moveUntil(t *testing.T, halts migration.Role, before rules.Op) (map[migration.Role]*cluster.Member, *halt, migration.ID) {
 	hosts := map[migration.Role]*cluster.Member{migration.Source: c.home, migration.Target: c.other(t, c.home.Name)}
-	halt := c.halt(t, hosts[p.halts], p.halts, p.before)
+	halt := c.halt(t, hosts[halts], halts, before)
 	var m api.Migration
 	if err := c.JSON(t.Context(), &m, append([]string{"migrate", "db", "--to", hosts[migration.Target].Name, "--detach"}, quick...)...); err != nil {
 		t.Fatal(err)
@@ -139,6 +148,22 @@ func (c *struckContainer) strike(t *testing.T, p containerPoint) {
 	if !halt.reached(nil) {
 		t.Fatalf("the move has not come so far: %s", c.outcome(t, m.ID).Reason)
 	}
+	return hosts, halt, m.ID
+}
+
+// end waits for the end of a move, and checks its evidence.
+func (c *struckContainer) end(t *testing.T, id migration.ID) {
+	c.mend(t)
+	m := c.outcome(t, id)
+	if m.Phase == migration.Done {
+		c.home = c.other(t, c.home.Name)
+	}
+	t.Log(m.Phase, m.Reason)
+	c.proved(t, id)
+}
+
+func (c *struckContainer) strike(t *testing.T, p containerPoint) {
+	hosts, halt, id := c.moveUntil(t, p.halts, p.before)
 	var err error
 	switch on := hosts[p.on]; p.victim {
 	case "worker":
@@ -162,12 +187,7 @@ func (c *struckContainer) strike(t *testing.T, p containerPoint) {
 		c.has(t, hosts[p.on], "", "pgrep "+containerVictims["stand-in"])
 	}
 	halt.letGo()
-	c.mend(t)
-	if m = c.outcome(t, m.ID); m.Phase == migration.Done {
-		c.home = hosts[migration.Target]
-	}
-	t.Log(m.Phase, m.Reason)
-	c.proved(t, m.ID)
+	c.end(t, id)
 	c.count(t)
 	if p.quadlet {
 		c.has(t, c.home, "active\nalways\n0", "for p in ActiveState Restart NRestarts DropInPaths; do systemctl show -P $p db; done")

@@ -1,15 +1,12 @@
 package programs
 
 import (
-	"flag"
 	"strings"
 	"testing"
 
 	"drover/internal/errs"
 	"drover/testenv/host/hosttest"
 )
-
-var composeRounds = flag.Int("compose-rounds", 1, "how often the compose project moves there and back")
 
 // composeProject is nginx, an application and PostgreSQL. The application counts in the database over one connection, and
 // logs in with a secret. It finds the database by name, and nginx looks it up again every second. Both have one volume.
@@ -68,22 +65,28 @@ const composeImage = `cd /; mkdir -p /tmp/empty/tmp /tmp/empty/var/lib/postgresq
 	tar -ch "$@" $(ldd "$@" | grep -o '/[^ :]* ' | sort -u) /usr/lib/*/perl-base /usr/lib/postgresql/*/lib/dict_snowball.so /usr/lib/postgresql/*/lib/plpgsql.so \
 		/usr/share/postgresql /usr/share/zoneinfo/UTC /etc/passwd /etc/group -C /tmp/empty tmp var 2>/dev/null | docker import - shop`
 
-func TestAComposeProjectMovesAsASet(t *testing.T) {
-	s := dockerStage(t, "")
+func TestAComposeProjectMovesAsASet(t *testing.T) { moveComposeProject(t, "", 1) }
+
+func moveComposeProject(t *testing.T, settings string, rounds int) {
+	s := dockerStage(t, settings)
 	on(t, s.alpha, composeImage+"\n"+composeProject+"\ndocker compose up -d 2>&1")
 	hosttest.Eventually(t, "the shop answers", func() bool {
-		page, _ := visit(t, s, strings.Split(s.alpha.Options.Address, "/")[0]+":80").page("/first")
+		v := visit(t, s, strings.Split(s.alpha.Options.Address, "/")[0]+":80")
+		defer v.leave()
+		page, _ := v.page("/first")
 		return strings.TrimSpace(string(page)) != "" && !strings.Contains(string(page), "html")
 	})
 	s.do(t, "adopt", "shop-web-1", "--container", "docker:shop-web-1", "--host", "alpha", "--address", "10.77.0.63/24")
 	s.refuses(t, errs.Refused, []string{"container shop-app-1, which is no workload, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
-	t.Log(s.do(t, "adopt", "--all", "--host", "alpha"))
-	s.refuses(t, errs.Refused, []string{"belong to the compose project shop"}, "migrate", "shop-db-1", "--to", "beta")
+	s.do(t, "adopt", "--all", "--host", "alpha")
+	if said := s.do(t, "doctor", "shop-db-1", "--to", "beta"); !strings.Contains(said, "belong to the compose project shop") {
+		t.Errorf("the doctor says:\n%s", said)
+	}
 
 	answered, stop := s.shoppers(t, "10.77.0.63:80")
 	answered()
 	const ids = "cd /srv/shop; docker compose ps --quiet --status running | sort"
-	for i := range 2 * *composeRounds {
+	for i := range 2 * rounds {
 		from, to := s.Workers[i%2], s.Workers[1-i%2]
 		s.do(t, "uncordon", to.Name)
 		s.do(t, "drain", from.Name)

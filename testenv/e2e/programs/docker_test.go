@@ -247,12 +247,19 @@ func moveDockerKinds(t *testing.T, settings string) {
 		})
 	}
 	s.refuses(t, errs.NotFound, []string{"no container db"}, adopt...)
+	on(t, s.alpha, "docker run -d --name db -v /srv:/srv small sleep inf")
+	s.refuses(t, errs.Refused, []string{"may write this host's /srv"}, adopt...)
+	on(t, s.alpha, "docker rm --force db")
 	for options, why := range map[string]string{
-		"--tty": "has a terminal", "--pid host": "shares its pid namespace", "-v /srv:/srv": "may write this host's /srv", "--device /dev/net/tun": "device",
+		"--tty": "has a terminal", "--pid host": "shares its pid namespace", "--device /dev/net/tun": "device", "--cap-add NET_ADMIN": "changed its network",
 	} {
-		on(t, s.alpha, "docker run -d --name db "+options+" small sleep inf")
-		s.refuses(t, errs.Refused, []string{why}, adopt...)
-		on(t, s.alpha, "docker rm --force db")
+		on(t, s.alpha, "docker run -d --name db --stop-timeout 0 "+options+" small sleep inf; docker exec db sh -c 'echo kept > /new'")
+		s.do(t, adopt...)
+		s.refuses(t, errs.Refused, []string{why}, "migrate", "db", "--to", "beta")
+		s.move(t, "db", "beta", "--mode", "cold")
+		on(t, s.beta, "[ $(docker exec db cat /new) = kept ]")
+		s.do(t, "rm", "--force", "db")
+		on(t, s.beta, "docker rm --force db")
 	}
 
 	on(t, s.alpha, "docker run -d --name db --network own -p 6379:6379 -v data:/data"+redisInImage+"; docker run -d --name too -v data:/data small sleep inf")

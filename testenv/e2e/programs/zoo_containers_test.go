@@ -11,7 +11,7 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-// zooContainers are the options of `podman run` for those of the zoo's programs that also move in containers. What
+// zooContainers are the options of `podman run` and `docker run` for those of the zoo's programs that also move in containers. What
 // they write outside these volumes is in the writable layer.
 var zooContainers = map[string]string{
 	"redis":     "-p 6379:6379 -v redis:/var/lib/redis",
@@ -25,7 +25,7 @@ var zooContainers = map[string]string{
 	"python":    "-p 8080:8080",
 }
 
-// zooImage makes an image of what these programs need of a host's Debian packages.
+// zooImage writes the archive of an image with what these programs need of a host's Debian packages.
 const zooImage = `cd /; mkdir -p /tmp/empty/run/lock /tmp/empty/tmp; chmod 1777 /tmp/empty/tmp
 	programs=$(which redis-server nginx apache2 apache2ctl memcached node php python3 perl pg_ctlcluster runuser sh locale getent
 		dpkg -L coreutils | grep /usr/bin/; echo /usr/bin/php* /usr/lib/postgresql/*/bin/postgres /usr/lib/postgresql/*/bin/pg_c*)
@@ -35,44 +35,47 @@ const zooImage = `cd /; mkdir -p /tmp/empty/run/lock /tmp/empty/tmp; chmod 1777 
 		var/l[io][bg]/redis var/l[io][bg]/nginx var/l[io][bg]/postgresql var/l[io][bg]/apache2 usr/share/postgresql* usr/*/apache2 usr/*/php \
 		usr/lib/python3.* usr/lib/locale usr/lib/*/security usr/lib/*/perl* usr/share/perl* usr/share/nodejs usr/share/zoneinfo \
 		usr/lib/nginx usr/share/nginx usr/lib/postgresql/*/lib |
-		sed 's|^/||' | grep -v '^lib64/' | sort -u | tar -c --no-recursion -T - -C /tmp/empty run run/lock tmp | podman import --quiet - zoo`
+		sed 's|^/||' | grep -v '^lib64/' | sort -u | tar -c --no-recursion -T - -C /tmp/empty run run/lock tmp`
 
-// moveZooInContainers is moveZoo for containers of podman. Only the first host has their image.
-func moveZooInContainers(t *testing.T, chosen []zooProgram, rounds int) (rows []string) {
+// moveZooInContainers is moveZoo for containers of a manager. Only the first host has their image.
+func moveZooInContainers(t *testing.T, manager string, chosen []zooProgram, rounds int) (rows []string) {
 	chosen = slices.DeleteFunc(slices.Clone(chosen), func(p zooProgram) bool { return zooContainers[p.name] == "" })
 	if len(chosen) == 0 {
 		return nil
 	}
-	s := newStageOf(t, cluster.Options{With: slices.Concat(zooExtras, []string{"podman"})})
+	s := newStageOf(t, cluster.Options{With: slices.Concat(zooExtras, []string{manager}), Systemd: manager == "docker"})
+	if manager == "docker" {
+		hosttest.StartDocker(t, "", s.alpha.Host, s.beta.Host)
+	}
 	for _, p := range chosen {
 		on(t, s.alpha, p.configure+"\n"+p.prepare)
 	}
-	on(t, s.alpha, zooImage)
+	on(t, s.alpha, zooImage+" | "+manager+" import - zoo")
 	for i, p := range chosen {
 		figures := "FAILED | |"
-		t.Run(p.name, func(t *testing.T) { figures = p.movesInContainer(t, s, fmt.Sprint("10.77.0.", 100+i), rounds) })
+		t.Run(p.name, func(t *testing.T) { figures = p.movesInContainer(t, s, manager, fmt.Sprint("10.77.0.", 100+i), rounds) })
 		rows = append(rows, fmt.Sprintf("| %s | `%s` | all its files | %s |", p.name, zooContainers[p.name], figures))
 	}
 	return rows
 }
 
-func (p zooProgram) movesInContainer(t *testing.T, s *stage, address string, rounds int) string {
-	hosttest.Run(t, s.alpha.Host, append(strings.Fields("podman run -d --name "+p.name+" "+zooContainers[p.name]+" zoo"), p.command...)...)
+func (p zooProgram) movesInContainer(t *testing.T, s *stage, manager, address string, rounds int) string {
+	hosttest.Run(t, s.alpha.Host, append(strings.Fields(manager+" run -d --name "+p.name+" "+zooContainers[p.name]+" zoo"), p.command...)...)
 	t.Cleanup(func() { s.ask(t, "rm", "--force", p.name) })
 	defer func() {
 		if t.Failed() {
-			t.Log(on(t, s.alpha, "podman logs --tail 20 "+p.name+" 2>&1 || true"))
+			t.Log(on(t, s.alpha, manager+" logs --tail 20 "+p.name+" 2>&1 || true"))
 		}
 	}()
-	s.do(t, "adopt", p.name, "--container", "podman:"+p.name, "--host", "alpha", "--address", address+"/24")
+	s.do(t, "adopt", p.name, "--container", manager+":"+p.name, "--host", "alpha", "--address", address+"/24")
 	load := startLoad(t, p, s, address)
 	var frozen []time.Duration
 	for i := range 2 * rounds {
 		to := s.Workers[(i+1)%2]
 		frozen = append(frozen, p.move(t, s, to.Name).Blackout)
 		load.goesOn(t)
-		on(t, to, "podman exec "+p.name+" true")
-		on(t, s.Workers[i%2], "! podman container exists "+p.name)
+		on(t, to, manager+" exec "+p.name+" true")
+		on(t, s.Workers[i%2], "! "+manager+" container inspect "+p.name)
 	}
 	answers, longest := load.end(t)
 	return fmt.Sprintf("%d | %d to %d | %d", answers, slices.Min(frozen).Milliseconds(), slices.Max(frozen).Milliseconds(), longest.Milliseconds())

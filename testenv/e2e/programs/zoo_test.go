@@ -30,19 +30,21 @@ func TestZoo(t *testing.T) {
 		moveZoo(t, chosen, byDrover, 1)
 		return
 	}
-	var byHand, asUnits, crowded, inContainers []string
+	var byHand, asUnits, crowded, inContainers, inDocker []string
 	t.Cleanup(func() {
 		const head = "| program | %s | what moves along | answers | stood still, ms | longest wait, ms |\n|---|---|---|---|---|---|\n%s\n\n"
 		fmt.Printf(head, "started by `drover run … --`", strings.Join(byHand, "\n"))
 		fmt.Printf(head, "its unit, and what the doctor has it set", strings.Join(asUnits, "\n"))
 		fmt.Printf(head, "the same, onto taken pids and another libc", strings.Join(crowded, "\n"))
 		fmt.Printf(head, "started by `podman run`", strings.Join(inContainers, "\n"))
+		fmt.Printf(head, "started by `docker run`", strings.Join(inDocker, "\n"))
 	})
 	// Side by side: most of a move's time is its probation.
 	t.Run("run", func(t *testing.T) { t.Parallel(); byHand = moveZoo(t, chosen, byDrover, rounds) })
 	t.Run("unit", func(t *testing.T) { t.Parallel(); asUnits = moveZoo(t, chosen, asUnit, rounds) })
 	t.Run("crowded", func(t *testing.T) { t.Parallel(); crowded = moveZoo(t, chosen, asCrowdedUnit, rounds) })
-	t.Run("container", func(t *testing.T) { t.Parallel(); inContainers = moveZooInContainers(t, chosen, rounds) })
+	t.Run("container", func(t *testing.T) { t.Parallel(); inContainers = moveZooInContainers(t, "podman", chosen, rounds) })
+	t.Run("docker", func(t *testing.T) { t.Parallel(); inDocker = moveZooInContainers(t, "docker", chosen, rounds) })
 	if i := slices.IndexFunc(chosen, func(p zooProgram) bool { return p.name == "redis" }); i >= 0 {
 		t.Run("hardening", func(t *testing.T) { // before the others, and alone
 			fmt.Println(strings.Join(moveZoo(t, []zooProgram{chosen[i], unhardened(chosen[i])}, asUnit, rounds), "\n"))
@@ -50,6 +52,10 @@ func TestZoo(t *testing.T) {
 	}
 	if *zooNames == "all" {
 		t.Run("kinds", func(t *testing.T) { t.Parallel(); moveContainerKinds(t) })
+		for store, settings := range map[string]string{"overlay2": "", "containerd": containerdStore} {
+			t.Run("docker-kinds-"+store, func(t *testing.T) { t.Parallel(); moveDockerKinds(t, settings) })
+			t.Run("compose-"+store, func(t *testing.T) { t.Parallel(); moveComposeProject(t, settings, rounds) })
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"io"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -196,16 +197,30 @@ type Bind struct {
 type Remark struct {
 	Refuses      bool
 	Detail, Mend string
+	Live         bool // it refuses only what needs a dump
 }
 
 type remarks []Remark
 
 func (r *remarks) refuse(fix, format string, args ...any) {
-	*r = append(*r, Remark{true, fmt.Sprintf(format, args...), fix})
+	*r = append(*r, Remark{Refuses: true, Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
 func (r *remarks) note(fix, format string, args ...any) {
-	*r = append(*r, Remark{false, fmt.Sprintf(format, args...), fix})
+	*r = append(*r, Remark{Detail: fmt.Sprintf(format, args...), Mend: fix})
+}
+
+// onlyLive returns the remarks as ones that do not refuse a cold move.
+func (r remarks) onlyLive() remarks {
+	for i := range r {
+		r[i].Live = true
+	}
+	return r
+}
+
+// ColdRefusal is Refusal for what needs no dump.
+func ColdRefusal(all []Remark) error {
+	return Refusal(slices.DeleteFunc(slices.Clone(all), func(r Remark) bool { return r.Live }))
 }
 
 // Refusal returns the first remark that refuses as an error, nil if none does.

@@ -54,13 +54,13 @@ type dockerContainer struct {
 		Labels      map[string]string
 	}
 	HostConfig struct {
-		NetworkMode, Runtime   string
-		Privileged, AutoRemove bool
-		Links, VolumesFrom     []string
-		DeviceRequests         []struct{}
-		Annotations            map[string]string
-		LogConfig              struct{ Type string }
-		RestartPolicy          dockerPolicy
+		NetworkMode, PidMode, IpcMode, Runtime string
+		Privileged, AutoRemove                 bool
+		Links, VolumesFrom, CapAdd             []string
+		DeviceRequests                         []struct{}
+		Annotations                            map[string]string
+		LogConfig                              struct{ Type string }
+		RestartPolicy                          dockerPolicy
 	}
 	NetworkSettings struct {
 		Ports    map[string][]dockerPort

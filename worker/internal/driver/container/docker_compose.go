@@ -207,6 +207,9 @@ func (c Container) RetireDefinitions(ctx context.Context) error {
 		return nil
 	}
 	others, err := docker{}.list(ctx)
+	if err == nil { // another member of its set may have left since Remove has looked
+		err = c.removeHostFiles(others)
+	}
 	for _, path := range c.Definitions {
 		used := slices.ContainsFunc(others, func(l dockerListed) bool { return l.runs() && slices.Contains(definitionsIn(l.Labels), path) })
 		if err == nil && !used && isLocal(path) {

@@ -210,7 +210,7 @@ func (c Container) AwaitLog(ctx context.Context) {
 // hasUnread reports whether a shim has output in a pipe that it reads from, or in a fifo to dockerd.
 func hasUnread(shim int) bool {
 	for d := range proc.Descriptors(shim) {
-		name := d.Object()
+		name, _ := os.Readlink(d.Path()) // it may have been closed
 		if !strings.HasPrefix(name, "pipe:") && !strings.HasSuffix(name, "-stdout") && !strings.HasSuffix(name, "-stderr") {
 			continue
 		}

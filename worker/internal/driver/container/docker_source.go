@@ -59,29 +59,35 @@ func (d docker) Examine(ctx context.Context, id string, spec workload.Spec) (_ R
 // remarks judges the options that the container was made with.
 func (i dockerContainer) remarks() (found remarks) {
 	h := i.HostConfig
+	joins := func(mode string) bool { return strings.HasPrefix(mode, "container:") }
 	for _, rule := range []struct {
-		applies   bool
-		what, fix string
+		applies, live bool
+		what, fix     string
 	}{
-		{i.Config.Labels["com.docker.swarm.task.id"] != "", "is a task of a swarm, which would start another", "let the swarm move it"},
-		{i.State.Paused, "is paused", "docker unpause " + i.name()},
-		{!slices.Contains([]string{"runc", "io.containerd.runc.v2", seat.Runtime}, h.Runtime), "is run by " + h.Runtime, "start it with --runtime runc"},
-		{i.Config.Tty, "has a terminal", "start it without --tty"},
-		{h.Privileged, "is privileged", "start it without --privileged"},
-		{len(h.DeviceRequests) > 0, "has a GPU or another device", "start it without --gpus and --device"},
-		{i.ProcessLabel != "", "has an SELinux label", "start it with --security-opt label=disable"},
-		{len(h.Links) > 0 && slices.Contains(i.bridges(), defaultBridge), "has a --link", "put both containers into a network of their own"},
-		{len(h.VolumesFrom) > 0, "has --volumes-from", "name the volumes with --volume"},
-		{strings.HasPrefix(h.NetworkMode, "container:"), "is in the network of another container", fixNetwork},
+		{i.Config.Labels["com.docker.swarm.task.id"] != "", false, "is a task of a swarm, which would start another", "let the swarm move it"},
+		{i.State.Paused, false, "is paused", "docker unpause " + i.name()},
+		{!slices.Contains([]string{"runc", "io.containerd.runc.v2", seat.Runtime}, h.Runtime), false, "is run by " + h.Runtime, "start it with --runtime runc"},
+		{len(h.Links) > 0 && slices.Contains(i.bridges(), defaultBridge), false, "has a --link", "put both containers into a network of their own"},
+		{len(h.VolumesFrom) > 0, false, "has --volumes-from", "name the volumes with --volume"},
+		{joins(h.NetworkMode) || joins(h.PidMode) || joins(h.IpcMode), false, "is in a namespace of another container", "start it with namespaces of its own"},
+		{i.Config.Tty, true, "has a terminal", "start it without --tty"},
+		{h.Privileged, true, "is privileged", "start it without --privileged"},
+		{len(h.DeviceRequests) > 0, true, "has a GPU or another device", "start it without --gpus and --device"},
+		{i.ProcessLabel != "", true, "has an SELinux label", "start it with --security-opt label=disable"},
+		{h.NetworkMode != "host" && slices.ContainsFunc(h.CapAdd, mayChangeNetwork), true, "may have changed its network", "start it without --cap-add NET_ADMIN"},
 	} {
 		if rule.applies {
-			found.refuse(rule.fix, "container %s %s", i.name(), rule.what)
+			found = append(found, Remark{Refuses: true, Live: rule.live, Detail: "container " + i.name() + " " + rule.what, Mend: rule.fix})
 		}
 	}
 	if log := h.LogConfig.Type; log == "local" || log == "journald" {
 		found.note("start it with --log-driver json-file", "its output so far does not move: its log driver is %s", log)
 	}
 	return found
+}
+
+func mayChangeNetwork(capability string) bool {
+	return slices.Contains([]string{"ALL", "NET_ADMIN"}, strings.TrimPrefix(strings.ToUpper(capability), "CAP_"))
 }
 
 // process looks at the container's first process, its shim, and who shares its namespaces.
@@ -101,7 +107,7 @@ func (e *dockerLook) process(context.Context) (err error) {
 		}
 	}
 	found, err := e.c.examineBundle(e.cfg, &e.report)
-	e.remarks = append(e.remarks, found...)
+	e.remarks = append(e.remarks, found.onlyLive()...)
 	return err
 }
 

@@ -90,7 +90,8 @@ func containerdRoot(socket string) string {
 		return ""
 	}
 	for d := range proc.Descriptors(int(peer.Pid)) {
-		if root, ok := strings.CutSuffix(d.Object(), "/io.containerd.metadata.v1.bolt/meta.db"); ok {
+		file, _ := os.Readlink(d.Path()) // it may have been closed
+		if root, ok := strings.CutSuffix(file, "/io.containerd.metadata.v1.bolt/meta.db"); ok {
 			return root
 		}
 	}

@@ -115,7 +115,7 @@ func judgeReach(name, driver, link string, unmanaged bool) (found remarks) {
 // asRefusal turns an error that has advice into a remark.
 func asRefusal(err error) ([]Remark, error) {
 	if next := errs.NextOf(err); next != "" {
-		return []Remark{{true, err.Error(), next}}, nil
+		return []Remark{{Refuses: true, Detail: err.Error(), Mend: next}}, nil
 	}
 	return nil, err
 }

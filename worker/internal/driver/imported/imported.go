@@ -61,11 +61,11 @@ func standIn(h *resources.Host, name string) standin.Dir {
 	return standin.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
 }
 
-// Attach implements Owner. It refuses a container that could not move.
+// Attach implements Owner. It refuses a container that could not even move cold.
 func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	_, name := r.Spec.Container()
 	c, report, err := find(ctx, h, r.Spec, name)
-	if err := cmp.Or(err, container.Refusal(report.Remarks)); err != nil {
+	if err := cmp.Or(err, container.ColdRefusal(report.Remarks)); err != nil {
 		return err
 	}
 	if r.Place.Volumes, err = resources.OwnVolumes(r.Spec, r.Place); err != nil {

@@ -24,11 +24,13 @@ func (s *arrival) recordChosen(r *records.Record, c container.Container, group s
 	if !r.Place.Container.IsPlanned() {
 		return nil
 	}
-	if r.Place.Container, r.Service.Name = &c, c.ID; group == "" {
-		return s.Host.Store.Put(*r)
+	stored := s.Host.Store.Get(r.Spec.Name)
+	for _, r := range []*records.Record{r, &stored} {
+		if r.Place.Container, r.Service.Name = &c, c.ID; group != "" {
+			r.Place.Cgroup = filepath.Join(s.Host.Mount, group)
+		}
 	}
-	r.Place.Cgroup = filepath.Join(s.Host.Mount, group)
-	if err := s.Host.Store.Put(*r); err != nil {
+	if err := s.Host.Store.Put(stored); err != nil || group == "" {
 		return err
 	}
 	link := cgroupLink(s.Host, r.Spec.Name)

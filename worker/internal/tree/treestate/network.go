@@ -70,7 +70,7 @@ func netNSOf(pid int) string { return fmt.Sprintf("/proc/%d/ns/net", pid) }
 // Dump implements engine.Engine. It reads the networking of the frozen tree while CRIU writes its images.
 func (n networker) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	var ns *netstate.Source
-	if slices.ContainsFunc(req.Options.External, func(e string) bool { return strings.HasPrefix(e, "net[") }) {
+	if !n.spec.Traits().GivenNetwork && slices.ContainsFunc(req.Options.External, func(e string) bool { return strings.HasPrefix(e, "net[") }) {
 		ns = netstate.NewSource(netNSOf(req.Tree.Pid))
 		defer func() { time.AfterFunc(afterBlackout, ns.Close) }()
 		req.Options.Tuns = req.Options.Tuns || ns.HasTuns()
@@ -151,7 +151,7 @@ func (n networker) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 	})
 	ready := req.AtReady
 	req.AtReady = func(ctx context.Context) (_ bool, err error) {
-		if ns := inheritedNetNS(req.Inherit); ns != "" { // the source still runs
+		if ns := inheritedNetNS(req.Inherit); ns != "" && !n.spec.Traits().GivenNetwork { // the source still runs
 			if target, err = netstate.NewTarget(ns, n.own()); err != nil {
 				return false, err
 			}
