@@ -248,6 +248,9 @@ func (a *Arrival) placeLayer() error {
 	if err := errors.Join(unix.FsconfigReconfigure(overlay), unix.Stat(staged, &top)); err != nil {
 		return err
 	}
+	if a.cfg.Root.Readonly { // CRIU needs a directory to change its root by, and can make none there
+		_ = os.Mkdir(filepath.Join(root, "tmp"), 0o755) // most images have it
+	}
 	return errors.Join(unix.Chown(root, int(top.Uid), int(top.Gid)), unix.Chmod(root, top.Mode&0o7777))
 }
 

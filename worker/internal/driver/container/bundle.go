@@ -20,7 +20,10 @@ import (
 
 // config is what drover reads of a bundle's config.json (the OCI runtime specification).
 type config struct {
-	Root    struct{ Path string }
+	Root struct {
+		Path     string
+		Readonly bool
+	}
 	Process struct{ Env []string }
 	Mounts  []configMount
 	Hooks   map[string][]struct{ Args []string }

@@ -110,7 +110,9 @@ func (d Dir) startUsher(c call) error {
 	defer ready.Close()
 	cmd := exec.Command("/proc/self/exe", append([]string{asUsher, string(d)}, c...)...)
 	cmd.Args[0], cmd.SysProcAttr = Name, &syscall.SysProcAttr{Setsid: true}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = os.Stdin, os.Stdout, os.Stderr, []*os.File{theirs, lock}
+	if cmd.ExtraFiles = []*os.File{theirs, lock}; c.flag("--console-socket") == "" { // else the shim waits for the end of these
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	}
 	if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err == nil {
 		err = cmd.Start()
 	}
