@@ -94,7 +94,7 @@ func (c *struckContainer) strikeDocker(t *testing.T, p dockerPoint) {
 			t.Fatal(err)
 		}
 	case "restart": // by hand, which kills the tree
-		hosttest.Run(t, on.Host, "sh", "-c", "docker restart --time 0 db; docker start db; true")
+		hosttest.Run(t, on.Host, "sh", "-c", "docker restart --signal KILL db; docker start db; true")
 		c.has(t, on, "", "pgrep --runstates R,S,D redis")
 	default:
 		hosttest.Run(t, on.Host, "sh", "-c", "kill -9 $(pgrep --oldest "+dockerVictims[p.victim]+")")

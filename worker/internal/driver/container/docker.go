@@ -272,6 +272,11 @@ func (d docker) Rearm(ctx context.Context, id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// A dockerd that follows one which has died stops the containers as a user would, and starts them again by their policies.
+	if note, err := os.Stat(filepath.Join(c.Home, policyNote)); err == nil {
+		began := dockerapi.Began()
+		c.StoppedByUser = c.StoppedByUser && !(began.After(note.ModTime()) && c.Finished.After(began))
+	}
 	return restorePolicy(c.Home, c.StoppedByUser, func(policy string) error { return d.setPolicy(ctx, id, policy) })
 }
 

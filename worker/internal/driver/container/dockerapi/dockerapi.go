@@ -49,6 +49,15 @@ func Daemon() int {
 	return 0
 }
 
+// Began returns when dockerd has started, or the zero Time if that is not known.
+func Began() time.Time {
+	info, err := os.Stat(pidFile)
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
 // Stream makes a call and returns the answer's body, which the caller closes. It fails with errs.NotFound or errs.Conflict
 // if dockerd says so, and with errs.Unavailable if dockerd does not answer.
 func Stream(ctx context.Context, method, path, contentType string, body io.Reader) (io.ReadCloser, error) {
