@@ -15,10 +15,10 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves year year-faults mutations fuzz test-vm
+LONG := test-slow sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves year year-faults mutations fuzz test-vm
 
-.PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
-	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo lab lint apidiff clean
+.PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-long \
+	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo lab lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -56,26 +56,27 @@ test-unit: ## tests that need no test hosts; a short simulation is among them
 test-core: layers-core ## the tests on hosts that testenv/suite/core.go lists (needs root)
 	$(SUITE_RUN) core
 
-test-rest: layers-rest ## all other tests on hosts, once each (needs root)
+test-rest: layers-rest ## the tests on hosts that neither test-core nor test-slow has, once each (needs root)
 	$(SUITE_RUN) rest
+
+test-slow: layers-slow ## the tests on hosts that testenv/suite/slow.go lists, once each: a quarter of an hour (needs root)
+	$(SUITE_RUN) slow
 
 # A test would build a missing layer itself, but others would wait for it.
 layers-core:
-	$(GO) run ./testenv/testbed build podman
+	for with in podman docker; do $(GO) run ./testenv/testbed build $$with || exit; done
 
 layers-rest:
-	for with in 'podman mariadb' 'podman tools' python watching jq criu-4.3 patches tools 'python tools' bird; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' python watching jq criu-4.3 tools bird; do $(GO) run ./testenv/testbed build $$with || exit; done
+
+layers-slow:
+	for with in docker 'podman tools' patches 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
 	-$(GO) run ./testenv/testbed s3 # without it only one test fails
 
-test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
+test-hosts: test-core test-rest test-slow ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
 
 test-race: ## the unit tests of packages that start goroutines, with the race detector
 	$(SUITE_RUN) race
-
-test-sim: ## as many simulated schedules as it takes to try every fault in every phase
-	$(GO) test -timeout 30m -count 1 -run Whatever ./testenv/sim -schedules 200000
-	$(GO) test -timeout 30m -count 1 ./testenv/sim/leasesim -schedules 5000
-	$(GO) test -timeout 30m -count 1 ./testenv/sim/setsim -schedules 1000
 
 test-long: ## hours of repetitions; runs the targets that LONG lists in turn, and names those that fail
 	@for part in $(LONG); do $(MAKE) $$part || failed="$$failed $$part"; done; \
@@ -95,9 +96,6 @@ repeats: testbed ## 100 moves in a row, drawn programs for the trackers and for 
 
 mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fails if a breakage is not caught
 	$(GO) test -timeout 60m -count 1 -run Every ./testenv/mutations -all
-
-test-hosts: testbed ## real CRIU on real hosts: namespaces on this machine (needs root)
-	$(GO) test -p 1 -timeout 30m $(hosts)
 
 chaos: testbed ## whoever dies, one copy lives: every kill point three times, some hours; CHAOS='-points target.*CRIU -stop 2s' chooses
 	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints(OfAContainer|OfDocker)?$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)

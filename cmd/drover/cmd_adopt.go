@@ -22,11 +22,11 @@ Repeating the command changes nothing, also after a move. With other volumes or 
 
 --all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS here, once for each service that other machines reach. See docs/discovery.md.
 
-Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
+Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by supervisord, runit or s6, which would start a second copy after a move.
 
 A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name, so install the unit there. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/services.md.
 
-A rootful podman container moves with its image, writable layer and named volumes, and keeps its ID and name. See docs/containers.md.
+A container of root's docker or podman moves with its image, writable layer and named volumes, and keeps its name. Under docker it gets a new ID. See docs/containers.md.
 
 A tree in the host's namespaces needs a target where its ports are free and the files that it has open are identical; drover doctor checks this. Programs and libraries that differ come along. Its own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
 	example: `drover adopt db --pid 4711 --host alpha

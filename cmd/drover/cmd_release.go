@@ -15,7 +15,7 @@ var (
 	pageRelease = page{
 		use:   "release WORKLOAD",
 		short: "stop managing an adopted service, and leave it running",
-		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away.
+		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away.
 
 Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.`,
 		example: `drover release db

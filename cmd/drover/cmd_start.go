@@ -17,7 +17,7 @@ var (
 	pageStart = page{
 		use:   "start WORKLOAD",
 		short: "start a workload that has ended",
-		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by systemd or podman.
+		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager.
 
 Nothing happens if the workload runs. To continue from a restore point instead, use drover recover.`,
 		example: `drover start job

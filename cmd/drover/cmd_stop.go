@@ -16,7 +16,7 @@ import (
 var pageStop = page{
 	use:   "stop WORKLOAD",
 	short: "terminate a workload",
-	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd or podman starts it again; drover start does.
+	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 

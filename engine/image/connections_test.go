@@ -71,3 +71,25 @@ func TestConnectionsAreThoseWhosePeersMayWait(t *testing.T) {
 		t.Errorf("torn images: %v", err)
 	}
 }
+
+func TestRenumberChangesBothEndsAndNoOtherAddress(t *testing.T) {
+	at := netip.MustParseAddrPort
+	b := imageHead(magicFiles)
+	for _, ends := range [][2]string{
+		{"172.17.0.2:80", "10.0.0.9:41000"}, {"[::ffff:172.17.0.2]:80", "[::ffff:172.17.0.2]:41001"}, {"[fd00::2]:80", "[fd00::9]:41002"}, {"127.0.0.1:80", "127.0.0.1:41003"},
+	} {
+		b = withRecord(b, socketEntry(unix.SOCK_STREAM, unix.IPPROTO_TCP, tcpEstablished, at(ends[0]), at(ends[1])))
+	}
+	dir := t.TempDir()
+	to := map[netip.Addr]netip.Addr{netip.MustParseAddr("172.17.0.2"): netip.MustParseAddr("172.17.200.3"), netip.MustParseAddr("fd00::2"): netip.MustParseAddr("fd00::3")}
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, filesImage), b, 0o600), Renumber(dir, to)); err != nil {
+		t.Fatal(err)
+	}
+	want := []Connection{
+		{Local: at("172.17.200.3:80"), Peer: at("10.0.0.9:41000")}, {Local: at("172.17.200.3:80"), Peer: at("172.17.200.3:41001")},
+		{Local: at("[fd00::3]:80"), Peer: at("[fd00::9]:41002")}, {Local: at("127.0.0.1:80"), Peer: at("127.0.0.1:41003")},
+	}
+	if got, err := Connections(dir); err != nil || !slices.Equal(got, want) {
+		t.Errorf("the connections are %v: %v", got, err)
+	}
+}

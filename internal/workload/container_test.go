@@ -4,7 +4,7 @@ import "testing"
 
 func TestAContainerIsNamedWithItsManager(t *testing.T) {
 	for name, valid := range map[string]bool{
-		"podman:db": true, "podman:my_db.1": true, "db": false, "podman:": false, "docker:db": false, "podman:--all": false, "podman:a/b": false,
+		"podman:db": true, "podman:my_db.1": true, "db": false, "podman:": false, "docker:db": true, "lxc:db": false, "podman:--all": false, "podman:a/b": false,
 	} {
 		s := Spec{Name: "db", Kind: Adopt, FindVolumes: true, Find: Find{Container: name}}
 		if err := s.Validate(); (err == nil) != valid {

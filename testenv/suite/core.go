@@ -7,7 +7,7 @@ import (
 )
 
 // coreTests names, by package, the tests on hosts that `make test` runs; nil stands for all. They have to fit its ten
-// minutes. Every other test on hosts is run by `.ci/run`.
+// minutes. Every other test on hosts is run by `.ci/run`, unless it is one of slowTests.
 var coreTests = map[string][]string{
 	"testenv/e2e/moves": {
 		"TestADatabaseMovesWithItsFiles",
@@ -17,6 +17,7 @@ var coreTests = map[string][]string{
 	},
 	"testenv/e2e/networks": {"TestConnectionsSurviveMovesBetweenSubnets"},
 	"testenv/e2e/programs": {
+		"TestAContainerMovesAndDockerKnowsIt",
 		"TestAContainerMovesAndPodmanKnowsIt",
 		"TestAServiceMovesToTheSystemdOfAnotherHost",
 		"TestFinalStates",
@@ -42,6 +43,15 @@ func hasCoreTests(p goPackage) bool {
 	return has
 }
 
+// chooseFor returns the tests of the stage core, slow or rest.
+func chooseFor(stage string, all []hostTest) ([]hostTest, error) {
+	chosen, err := choose(all, coreTests, stage == "core")
+	if err != nil || stage == "core" {
+		return chosen, err
+	}
+	return choose(chosen, slowTests, stage == "slow")
+}
+
 // choose returns the tests that are in the list, or those that are not. It fails if the list names a test that does
 // not exist.
 func choose(all []hostTest, list map[string][]string, listed bool) ([]hostTest, error) {
@@ -51,7 +61,7 @@ func choose(all []hostTest, list map[string][]string, listed bool) ([]hostTest, 
 			return !slices.ContainsFunc(of, func(t hostTest) bool { return t.name == name })
 		})
 		if len(of) == 0 || len(missing) > 0 {
-			return nil, errs.New(errs.NotFound, "%s has no tests on hosts %v", pkg, missing).WithNext("correct testenv/suite/core.go")
+			return nil, errs.New(errs.NotFound, "%s has no tests on hosts %v", pkg, missing).WithNext("correct the lists in testenv/suite")
 		}
 	}
 	return filter(all, func(t hostTest) bool {

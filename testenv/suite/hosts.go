@@ -24,8 +24,8 @@ type hostTest struct {
 
 func (t hostTest) String() string { return t.pkg.name() + " " + t.name }
 
-// runOnHosts runs those tests of the packages that are core tests, or those that are not.
-func runOnHosts(ctx context.Context, r *results, packages []goPackage, core bool, parallel int) (err error) {
+// runOnHosts runs those tests of the packages that belong to a stage.
+func runOnHosts(ctx context.Context, r *results, packages []goPackage, stage string, parallel int) (err error) {
 	programs, err := os.MkdirTemp("", "drover-programs-")
 	if err != nil {
 		return err
@@ -34,14 +34,14 @@ func runOnHosts(ctx context.Context, r *results, packages []goPackage, core bool
 	if err := os.Setenv(built.DirEnv, programs); err != nil {
 		return err
 	}
-	if core {
+	if stage == "core" {
 		packages = filter(packages, hasCoreTests)
 	}
 	all, err := listTests(ctx, packages, parallel)
 	if err != nil {
 		return err
 	}
-	chosen, err := choose(all, coreTests, core)
+	chosen, err := chooseFor(stage, all)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@
 //	suite unit    the packages that need no test hosts
 //	suite race    those of them that start goroutines, with the race detector
 //	suite core    the tests on hosts that `make test` has; see core.go
+//	suite slow    those that `make test-long` has; see slow.go
 //	suite rest    all other tests on hosts
 //
 // `go test` runs the tests of a package in turn, and most tests on hosts wait for half of their time. So each of them
@@ -42,12 +43,13 @@ func run(ctx context.Context, args []string, parallel int) error {
 	stages := map[string]func([]goPackage) error{
 		"unit": func(all []goPackage) error { return runUnits(ctx, r, unitPackages(all), false) },
 		"race": func(all []goPackage) error { return runUnits(ctx, r, concurrentPackages(all), true) },
-		"core": func(all []goPackage) error { return runOnHosts(ctx, r, hostPackages(all), true, parallel) },
-		"rest": func(all []goPackage) error { return runOnHosts(ctx, r, hostPackages(all), false, parallel) },
+	}
+	for _, stage := range []string{"core", "rest", "slow"} {
+		stages[stage] = func(all []goPackage) error { return runOnHosts(ctx, r, hostPackages(all), stage, parallel) }
 	}
 	if len(args) != 1 || stages[args[0]] == nil || parallel < 1 {
 		return errs.New(errs.Invalid, "cannot run the stage %q, %d at once", args, parallel).
-			WithNext("suite [-parallel N] unit|race|core|rest")
+			WithNext("suite [-parallel N] unit|race|core|rest|slow")
 	}
 	bed, err := rootfs.Testbed()
 	if err != nil {

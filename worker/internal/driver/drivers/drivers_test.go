@@ -37,7 +37,7 @@ var samples = map[string]func(sh func(string) string) workload.Spec{
 		sh("systemd-run --quiet --service-type exec --unit sample sleep inf")
 		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Unit: "sample"}}
 	},
-	"podman": func(sh func(string) string) workload.Spec {
+	"imported": func(sh func(string) string) workload.Spec {
 		sh("podman run -d --name sample small sleep inf")
 		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Container: "podman:sample"}, FindVolumes: true}
 	},

@@ -1,0 +1,71 @@
+package main
+
+// slowTests names, by package, the tests on hosts that do not fit the half hour of `.ci/run`: the short forms of drawn
+// tests, the long walks through the manual, and those that combine features which have tests of their own. `make test-slow`
+// runs them, and is part of `make test-long`.
+var slowTests = map[string][]string{
+	"testenv/e2e/moves": {
+		"TestATreeThatIsStillFilledIn",
+		"TestAWorkerComesBackWhileAKeeperIsStopped",
+		"TestCopyingLeavesTheProcessorsToOthers",
+		"TestEveryMoveSaysHowFarItsPredictionWasOff",
+		"TestKillPointsOfAContainer",
+		"TestKillPointsOfDocker",
+		"TestMovesInARowLeaveNothingBehind",
+		"TestMovesUnderRandomFaults",
+		"TestPowerCuts",
+		"TestTwoHostsAreDrainedByLabelAndGetTheirWorkloadsBack",
+		"TestWhatIsTakenFromATreeIsGivenBack",
+		"TestWhoeverDiesOneCopyLivesOn",
+	},
+	"testenv/e2e/networks": {
+		"TestAServiceAndAContainerMoveWithTheirAddresses",
+	},
+	"testenv/e2e/programs": {
+		"TestAContainerIsDrilledRecoveredAndRestored",
+		"TestAContainerIsFollowedThroughRestartsAndReboots",
+		"TestAContainerOfDockerLivesThroughMonths",
+		"TestAContainerTakesItsQuadletUnitAlong",
+		"TestACopyThatIsLeftFenced",
+		"TestADatabaseLivesThroughDrawnEvents",
+		"TestAHardenedServiceIsRestoredDrilledAndRecovered",
+		"TestAHostsServicesAreFoundAndAdopted",
+		"TestAProtectedServiceStartsOnItsOwnerAndNowhereElse",
+		"TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit",
+		"TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger",
+		"TestAServiceWithPrivateIPCKeepsItsSystemVMemory",
+		"TestASetKeepsWhatTiesItsMembers",
+		"TestASiteOnLoopbackIsDrainedUnderLoad",
+		"TestATakeoverKeepsAServicesLogsAndItsReload",
+		"TestAUnitThatIsStoppedOrForgottenIsItsManagersAgain",
+		"TestAWorkerOfTheLeastMovesTrees",
+		"TestAdoptedTreesOutliveARollingUpgrade",
+		"TestAwkwardStates",
+		"TestConfigurationIsComparedAndMovesAlong",
+		"TestConnectionsThatCannotMoveAreMadeAnewOrReset",
+		"TestContainersOnABridgeStayTogether",
+		"TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard",
+		"TestProgramsMove",
+		"TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes",
+		"TestWorkloadsOfTheLastReleaseBecomeServices",
+		"TestZoo",
+	},
+	"testenv/e2e/recovery": {
+		"TestADatabaseComesBackFromTheBucket",
+	},
+	"testenv/e2e/upgrade": {
+		"TestSharedMemoryMovesBetweenReleases",
+		"TestWorkersAreUpgradedFirst",
+	},
+	"testenv/engine": {
+		"TestTrackersUnderDrawnChurn",
+	},
+	"testenv/install": {
+		"TestTheManualLeadsThroughEachDisaster",
+		"TestTheManualLeadsThroughPatchDay",
+		"TestThePackageTakesOverWhatWasCopiedByHand",
+	},
+	"testenv/year": {
+		"TestAYearOfOperations",
+	},
+}
