@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/proc"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/container"
@@ -23,9 +25,8 @@ const checkContainer = "container"
 
 // lookAtContainer inspects a container together with its named volumes.
 func lookAtContainer(ctx context.Context, w workload.Status, report *container.Report, facts workerapi.HostFacts) (*inspection, error) {
-	l := newInspection(w.Spec.WithFound(report.Volumes))
-	l.container = report
-	if err := l.survey(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Epoch, facts); err != nil {
+	l, err := surveyContainer(ctx, w, report, facts)
+	if err != nil {
 		return nil, err
 	}
 	l.inv.Container, l.inv.Listeners = &report.Needs, append(l.inv.Listeners, report.Needs.Ports...)
@@ -43,7 +44,6 @@ func lookAtContainer(ctx context.Context, w workload.Status, report *container.R
 		f.onlyLive()
 	}
 	if address, ok := prefixOf(w.Spec); ok && l.inv.OwnNetNS {
-		var err error
 		if l.seen.flows, err = network.Flows(address.Addr()); err != nil {
 			return nil, err
 		}
@@ -61,6 +61,19 @@ func lookAtContainer(ctx context.Context, w workload.Status, report *container.R
 	l.inv.Options, l.inv.Findings = judgeSource(l.inv, l.seen)
 	l.inv.Findings = append(f.list, l.inv.Findings...)
 	return l, nil
+}
+
+// surveyContainer looks at a container's tree. It waits a little for processes outside that, because a health check ends soon.
+func surveyContainer(ctx context.Context, w workload.Status, report *container.Report, facts workerapi.HostFacts) (*inspection, error) {
+	const within, pause = 2 * time.Second, 70 * time.Millisecond
+	for begun := time.Now(); ; {
+		l := newInspection(w.Spec.WithFound(report.Volumes))
+		l.container = report
+		err := l.survey(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Epoch, facts)
+		if err != nil || len(l.seen.strays) == 0 || time.Since(begun) > within || !wait.Sleep(ctx, pause) {
+			return l, err
+		}
+	}
 }
 
 // watchersOfRoot lists who watches a file of the container's overlay, which has no file handles that CRIU could open.

@@ -76,8 +76,6 @@ type Arrival struct {
 	Addresses []netip.Prefix
 	// Renumbered has those that take the place of the source's.
 	Renumbered map[netip.Addr]netip.Addr
-	// Cgroup is below the mount point. It is "" if it is the source's.
-	Cgroup string
 
 	c     Container
 	cfg   config

@@ -141,6 +141,8 @@ type Container struct {
 	// Planned is its ID until a manager that chooses ids has created it. Replaces is the container that gives way to it.
 	Planned  string `json:"planned,omitempty"`
 	Replaces string `json:"-"`
+	// Cgroup is below the mount point, and set once such a manager has created it.
+	Cgroup string `json:"-"`
 }
 
 // IsPlanned reports whether c has an ID that only stands for the one which its manager will choose.

@@ -251,13 +251,10 @@ func (d docker) Disarm(ctx context.Context, id string) error {
 	if err == nil {
 		err = writeNote(c.Home, policyNote, policy)
 	}
-	if err == nil {
-		err = d.setPolicy(ctx, id, "no")
+	if err != nil {
+		return err
 	}
-	if err == nil && i.State.Restarting { // a restart that is due would still happen
-		err = d.Stop(ctx, id)
-	}
-	return err
+	return d.setPolicy(ctx, id, "no")
 }
 
 // Rearm implements Manager.

@@ -3,7 +3,9 @@ package container
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -73,6 +75,11 @@ func (i dockerContainer) hostFiles() []string {
 	})
 }
 
+// fileSum tells whether two hosts have the same file. The container's origin keeps it from being looked up.
+func fileSum(origin string, content []byte) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256(append([]byte(origin), content...)))
+}
+
 func isHostPath(path string) bool { return filepath.IsAbs(path) && filepath.Clean(path) == path }
 
 // readHostFiles reads files, each after the directories above it.
@@ -138,7 +145,7 @@ func (e *dockerLook) project(context.Context) error {
 		if e.report.Needs.Secrets == nil {
 			e.report.Needs.Secrets = map[string]string{}
 		}
-		e.report.Needs.Secrets[path] = secretSum(e.report.Needs.Origin, content)
+		e.report.Needs.Secrets[path] = fileSum(e.report.Needs.Origin, content)
 	}
 	for _, path := range e.c.Definitions {
 		if isLocal(path) {
@@ -156,7 +163,7 @@ func judgeHostFiles(c *workerapi.Container) (found remarks) {
 			found.note("", "%s comes along", path)
 		case err != nil:
 			found.refuse("remove it, or choose another target", "%s cannot come along: %v", path, err)
-		case secretSum(c.Origin, content) != c.Secrets[path]:
+		case fileSum(c.Origin, content) != c.Secrets[path]:
 			found.note("compare it on both hosts; remove this one to have the source's come along", "this host has another %s, which the container gets", path)
 		}
 	}
@@ -193,7 +200,7 @@ func (c Container) removeHostFiles(others []dockerListed) (err error) {
 		used := slices.ContainsFunc(others, func(l dockerListed) bool {
 			return slices.Contains(projectFiles(l.Labels, l.Mounts), path) || slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path })
 		})
-		if content, unread := os.ReadFile(path); !used && unread == nil && secretSum(origin, content) == sum {
+		if content, unread := os.ReadFile(path); !used && unread == nil && fileSum(origin, content) == sum {
 			err = errors.Join(err, errs.Except(os.Remove(path), fs.ErrNotExist))
 		}
 	}

@@ -265,7 +265,7 @@ func (d docker) seat(ctx context.Context, planned Container, r Records, afresh b
 	a.c.Monitor = usher.Parent
 	var failed [3]error
 	a.cfg, failed[0] = c.config()
-	a.Cgroup, failed[1] = cgroup.Of(strconv.Itoa(c.Pid))
+	a.c.Cgroup, failed[1] = cgroup.Of(strconv.Itoa(c.Pid))
 	a.Root, failed[2] = a.cfg.Root.Path, d.Bar(c)
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err

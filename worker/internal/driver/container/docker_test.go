@@ -168,7 +168,7 @@ func TestAFileThatCameLeavesUnlessItWasChangedOrIsNeeded(t *testing.T) {
 	needs, files := &workerapi.Container{Origin: "first", Secrets: map[string]string{}}, []HostFile{{Path: dir, Mode: os.ModeDir | 0o700, UID: -1, GID: -1}}
 	for _, name := range []string{"plain", "changed", "needed"} {
 		f := HostFile{Path: filepath.Join(dir, name), Mode: 0o640, UID: -1, GID: -1, Content: []byte(name)}
-		needs.Secrets[f.Path], files = secretSum(needs.Origin, f.Content), append(files, f)
+		needs.Secrets[f.Path], files = fileSum(needs.Origin, f.Content), append(files, f)
 	}
 	c := Container{HostFiles: lackingHostFiles(needs)}
 	if err := writeHostFiles(files); err != nil {

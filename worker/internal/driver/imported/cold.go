@@ -27,7 +27,7 @@ func (s *arrival) createEnded(ctx context.Context, r *records.Record, exported c
 		if err != nil {
 			return err
 		}
-		return s.recordChosen(r, c, "")
+		return s.recordChosen(r, c)
 	})
 }
 

@@ -82,7 +82,10 @@ func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u
 	}
 	c, report, err := find(ctx, h, r.Spec, name)
 	if _, named := r.Spec.Container(); errs.KindOf(err) == errs.NotFound && c.ID == "" {
-		c, report, err = find(ctx, h, r.Spec, cmp.Or(was.Name, named))
+		named = cmp.Or(was.Name, named)
+		if c, report, err = find(ctx, h, r.Spec, named); err == nil && report.Needs.Name != named { // "db" is also the beginning of ids
+			err = errs.New(errs.NotFound, "this host has no container %s", named)
+		}
 	}
 	if err != nil {
 		return err

@@ -19,18 +19,16 @@ func cgroupLink(h *resources.Host, name string) string {
 // plannedCgroup returns the cgroup of a container that does not exist yet. The dot makes a walk follow the link.
 func plannedCgroup(h *resources.Host, name string) string { return cgroupLink(h, name) + "/." }
 
-// recordChosen saves what the manager has chosen for r's planned container. group is "" if it has no cgroup.
-func (s *arrival) recordChosen(r *records.Record, c container.Container, group string) error {
+// recordChosen saves what the manager has chosen for r's planned container.
+func (s *arrival) recordChosen(r *records.Record, c container.Container) error {
 	if !r.Place.Container.IsPlanned() {
 		return nil
 	}
 	stored := s.Host.Store.Get(r.Spec.Name)
 	for _, r := range []*records.Record{r, &stored} {
-		if r.Place.Container, r.Service.Name = &c, c.ID; group != "" {
-			r.Place.Cgroup = filepath.Join(s.Host.Mount, group)
-		}
+		r.Place.Container, r.Place.Cgroup, r.Service.Name = &c, filepath.Join(s.Host.Mount, c.Cgroup), c.ID
 	}
-	if err := s.Host.Store.Put(stored); err != nil || group == "" {
+	if err := s.Host.Store.Put(stored); err != nil {
 		return err
 	}
 	link := cgroupLink(s.Host, r.Spec.Name)

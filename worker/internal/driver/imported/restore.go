@@ -119,7 +119,11 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 	if err := from.Fill(ctx, staged(c)); err != nil {
 		return err
 	}
-	for _, id := range append(givingWay(h, *r, from.Container.Needs).Replaces, cmp.Or(c.Replaces, c.ID)) {
+	old := givingWay(h, *r, from.Container.Needs).Replaces
+	if c.Replaces != "" {
+		old = append(old, c.Replaces)
+	}
+	for _, id := range old {
 		aside, err := m.Displace(ctx, id, c.Store, dir)
 		if aside != "" {
 			r.Notes = append(r.Notes, "the writable layer and the log of this host's container are in "+aside)

@@ -138,7 +138,7 @@ func (s *arrival) create(ctx context.Context, r *records.Record, exported contai
 	if err != nil {
 		return nil, err
 	}
-	if err = s.recordChosen(r, a.Container(), a.Cgroup); err == nil && !cgroup.Group(r.Place.Cgroup).Exists() {
+	if err = s.recordChosen(r, a.Container()); err == nil && !cgroup.Group(r.Place.Cgroup).Exists() {
 		err = errs.New(errs.Refused, "the container's runtime has not made its cgroup %s", r.Place.Cgroup).
 			WithNext("use crun 1.21 or later, or runc, in the same version on both hosts")
 	}
@@ -220,8 +220,8 @@ func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreReque
 	}
 	defer close(i.over)
 	defer func() { go a.Close() }() // closing a mount waits for a grace period of the kernel's
-	if a.Cgroup != "" {
-		req.Cgroup = filepath.Join(r.s.Host.Mount, a.Cgroup)
+	if group := a.Container().Cgroup; group != "" {
+		req.Cgroup = filepath.Join(r.s.Host.Mount, group)
 	}
 	req.Options.Root, req.Options.External = a.Root, append(a.External(req.Cgroup), r.s.StagedTmpfs()...)
 	maps.Copy(req.Inherit, a.Inherit)
