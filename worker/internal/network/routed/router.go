@@ -196,11 +196,7 @@ func (r *Router) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	work.Go(func() { r.keepClaims(ctx) })
-	work.Go(func() {
-		for wait.On(ctx, r.dirty) == nil {
-			r.save()
-		}
-	})
+	work.Go(func() { r.keepSaved(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -235,7 +231,20 @@ func (r *Router) repair(ctx context.Context) {
 	}
 }
 
-func (r *Router) save() {
+// keepSaved stores the view whenever it has changed, until ctx is done. It repeats a write that has failed.
+func (r *Router) keepSaved(ctx context.Context) {
+	for failed := false; wait.On(ctx, r.dirty) == nil; {
+		err := r.save()
+		if err != nil && !failed {
+			r.cfg.Log.Warn("the routes are not stored, so after a reboot this host would wait for a leader; retrying", "error", err)
+		}
+		if failed = err != nil; failed && wait.Sleep(ctx, repairEvery) {
+			nudge(r.dirty)
+		}
+	}
+}
+
+func (r *Router) save() error {
 	r.mu.Lock()
 	b, err := json.Marshal(stored{storedFormat, r.view, r.cordoned})
 	none := r.view.Version == routes.Version{}
@@ -245,9 +254,7 @@ func (r *Router) save() {
 	} else if err == nil {
 		err = durable.Replace(r.file(), b)
 	}
-	if err != nil {
-		r.cfg.Log.Warn("after a reboot this host has its routes only when a leader answers", "error", err)
-	}
+	return err
 }
 
 // knownWithin is how long a workload's start waits for its network, which comes with the next heartbeats.
