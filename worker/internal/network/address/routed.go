@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"
@@ -118,12 +119,21 @@ func (a inNetwork) Senders(cgroup string) []network.Sender {
 	return groupsIn(cgroup)
 }
 
+// freedWithin is how long a host may take to hear that the last workload at an address has been removed.
+const freedWithin = 3 * time.Second
+
 // Free refuses a workload's address if Holder names somebody. In a cluster network the record gives the addresses out,
 // so there the lack of an answer does not refuse.
 func Free(ctx context.Context, a Address, s workload.Spec) error {
 	in, given := a.(inNetwork)
 	if given {
-		if other := in.host.Router.Other(s.Name, in.addr); other != "" {
+		ctx, cancel := context.WithTimeout(ctx, freedWithin)
+		defer cancel()
+		other := in.host.Router.Other(s.Name, in.addr)
+		for other != "" && wait.Sleep(ctx, 20*time.Millisecond) {
+			other = in.host.Router.Other(s.Name, in.addr)
+		}
+		if other != "" {
 			return workload.AddressTaken(s, "workload "+other)
 		}
 		return nil
