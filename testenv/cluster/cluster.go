@@ -173,6 +173,33 @@ func (c *Cluster) found(ctx context.Context) error {
 	return c.await(ctx, "a leader", func() (bool, error) { _, err := c.Leader(ctx); return err == nil, err })
 }
 
+// Refound replaces a cluster that has one coordinator and no systemd, as docs/recovery.md does after the loss of the
+// record. The workers join the new one with all that they have.
+func (c *Cluster) Refound(ctx context.Context) error {
+	forget := func(m *Member, script string) error {
+		if err := m.Daemon.Kill(ctx); err != nil {
+			return err
+		}
+		_, err := m.Run(ctx, "sh", "-ec", script)
+		return err
+	}
+	if err := forget(c.Coordinators[0], "rm -r /var/lib/drover-coordinator /etc/drover/coordinator.yaml /root/.config/drover"); err != nil {
+		return err
+	}
+	if err := c.found(ctx); err != nil {
+		return err
+	}
+	for _, m := range c.Workers {
+		if err := forget(m, "cd /var/lib/drover; mv identity identity.old; rm -f generation"); err != nil {
+			return err
+		}
+		if err := c.join(ctx, m, "worker", workerPort); err != nil {
+			return err
+		}
+	}
+	return c.equipOperator()
+}
+
 // join makes a host a member and starts its daemon. It retries while there is no leader, as the error advises. On a
 // machine that is too slow for the election timeouts, that can happen at any time.
 func (c *Cluster) join(ctx context.Context, m *Member, role, port string) error {

@@ -59,6 +59,9 @@ func (t *Takeover) TakeOver(ctx context.Context, name string, req api.TakeOverRe
 			return api.TakenOver{}, err
 		}
 	}
+	if err := t.mayRoute(w.Spec); err != nil {
+		return api.TakenOver{}, err
+	}
 	notes := t.protect(w, found, req)
 	out := result(*w, req)
 	if out.Notes = slices.Concat(notes, ageNotes(*w, found)); unvouched != nil {
@@ -73,6 +76,23 @@ func (t *Takeover) TakeOver(ctx context.Context, name string, req api.TakeOverRe
 		return out, nil
 	}
 	return out, t.record(ctx, change, found)
+}
+
+// mayRoute refuses a workload of a cluster network whose address this cluster could not route to it.
+func (t *Takeover) mayRoute(spec workload.Spec) (err error) {
+	addr, ok := spec.Routed()
+	if !ok {
+		return nil
+	}
+	t.node.Read(func(s *record.State) {
+		if _, missing := s.Network(spec.Network); missing == nil {
+			err = s.MayRoute(spec)
+		} else {
+			err = errs.New(errs.Refused, "%s has the address %s in network %s, which this cluster lacks", spec.Name, addr, spec.Network).
+				WithNext("add it as the old cluster had it, with its --announce and --mtu: drover network add %s RANGE", spec.Network)
+		}
+	})
+	return err
 }
 
 // ageNotes says how much of a workload that has no tree is left.

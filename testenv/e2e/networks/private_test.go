@@ -152,15 +152,31 @@ func TestRoutesComeBack(t *testing.T) {
 			t.Errorf("a port that is no longer published: %v", err)
 		}
 	})
+	t.Run("in a cluster that takes over", func(t *testing.T) {
+		s := s.with(t)
+		c := s.requests(s.client, s.door("beta", 81))
+		must(t, s.Refound(t.Context()))
+		hosttest.Eventually(t, "the new cluster knows of the trees", func() bool { return strings.Contains(s.drover("unknown"), "web") })
+		s.refused("take-over web --dry-run", "web has the address 10.88.0.1 in network inner", "drover network add inner RANGE")
+		s.goOn(c)
+		s.drover("network add inner 10.88.0.0/16")
+		s.drover("take-over --all")
+		s.reach(alpha.Host, db)
+		s.reach(s.client, s.door("alpha", 81))
+		s.move("web", "alpha")
+		s.goOn(c)
+	})
 	t.Run("and go with the last network", func(t *testing.T) {
 		s := s.with(t)
 		s.refused("network rm inner", "workload db has its address in network inner")
 		s.drover("rm --force web")
 		s.drover("rm --force db")
+		s.drover("network add six fd00:88::/64")
 		s.drover("network rm inner")
+		s.drover("network rm six")
 		for _, m := range s.Workers {
 			hosttest.Eventually(t, "nothing of the network is left on "+m.Name, func() bool {
-				return s.sh(m.Host, "(ip -o link; ip route show table all; ip rule; nft list tables) | grep -E 'drover-|10.88|198.19|proto 203' || true") == ""
+				return s.sh(m.Host, "(ip -o link; ip route show table all; ip rule; ip -6 rule; nft list tables) | grep -E 'drover-|10.88|198.19|proto 203' || true") == ""
 			})
 		}
 	})
