@@ -137,8 +137,8 @@ func (c Worker) checkNetworks(p *Problems) {
 		p.add("tunnel_port", "%d is not a port from 1 to 65535", c.TunnelPort)
 	}
 	const criuMark = 0xc114
-	if c.DivertMark < 0 || c.DivertMark > math.MaxInt32 || c.DivertMark == criuMark {
-		p.add("divert_mark", "%d is not a mark from 1 to %d, or is CRIU's", c.DivertMark, math.MaxInt32)
+	if c.DivertMark < 0 || c.DivertMark > math.MaxInt32 || c.DivertMark == criuMark || c.DivertMark+1 == criuMark {
+		p.add("divert_mark", "%d is not a mark from 1 to %d, or it or the next one is CRIU's", c.DivertMark, math.MaxInt32)
 	}
 	for _, t := range []struct {
 		key    string

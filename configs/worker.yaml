@@ -83,7 +83,7 @@ tunnel_address: ""
 tunnel_port: 7203
 
 # The packet mark and the routing table for traffic that waits on the target of a move. Change them if other software
-# uses the same.
+# uses the same. drover also uses the next mark, and the table whose number is 65536 higher.
 divert_mark: 53763
 divert_table: 7203
 

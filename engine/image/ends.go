@@ -2,6 +2,7 @@ package image
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -43,6 +44,8 @@ type End struct {
 	Path string `json:"path,omitempty"`
 	// Inside says that the tree has the other end of a TCP connection too.
 	Inside bool `json:"-"`
+	// Over says that a TCP connection has ended, and only its socket is left.
+	Over bool `json:"-"`
 }
 
 // Ends lists a dump's connected TCP and UDP sockets, and the unix streams whose peer is outside the tree.
@@ -106,7 +109,7 @@ func inetEnd(e End, s fields) End {
 	switch kind, protocol := s.number(4), s.number(5); {
 	case !e.Local.IsValid() || e.Peer.Port() == 0:
 	case kind == unix.SOCK_STREAM && protocol == unix.IPPROTO_TCP:
-		e.Transport = TCP
+		e.Transport, e.Over = TCP, s.number(6) == tcpClose
 	case kind == unix.SOCK_DGRAM && protocol == unix.IPPROTO_UDP:
 		e.Transport = UDP
 	}
@@ -143,6 +146,30 @@ func (t Transport) cut(entry []byte) []byte {
 		return entry
 	}
 	return withText(withNumbers(without(entry, 12, 13, 14, 15), 4, tcpClose, 8, 0), 11, "")
+}
+
+// Readdress rewrites the images so that each of these TCP sockets is restored with its Local, which must be of the family
+// that it had.
+func Readdress(dir string, ends []End) error {
+	if len(ends) == 0 {
+		return nil
+	}
+	changes := map[uint64]func([]byte) []byte{}
+	for _, e := range ends {
+		changes[e.ID] = e.readdress
+	}
+	return changeFiles(dir, changes)
+}
+
+// readdress returns the entry of a socket for Readdress. An IPv6 socket has an IPv4 address in its mapped form.
+func (e End) readdress(entry []byte) []byte {
+	s, _ := parse(entry)
+	whole, words := e.Local.Addr().As16(), len(slices.Collect(s.numbers(11)))
+	entry = withNumber(without(entry, 7, 11), 7, uint64(e.Local.Port()))
+	for word := range slices.Chunk(whole[max(0, len(whole)-4*words):], 4) {
+		entry = withNumber(entry, 11, uint64(binary.NativeEndian.Uint32(word)))
+	}
+	return entry
 }
 
 // changeFiles rewrites the entries of open files, by id.

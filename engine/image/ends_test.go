@@ -1,6 +1,8 @@
 package image
 
 import (
+	"net/netip"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -34,11 +36,27 @@ func TestACutTakesOnlyItsConnectionOutOfTheImages(t *testing.T) {
 	}
 }
 
+func TestAConnectionGetsAnotherLocalEnd(t *testing.T) {
+	dir := dirWithFiles(t, connectedFiles())
+	all, err := Ends(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all[0].Local = netip.MustParseAddrPort("10.88.0.1:61000")
+	if err := Readdress(dir, all[:1]); err != nil {
+		t.Fatal(err)
+	}
+	if now, err := Ends(dir); err != nil || !slices.Equal(now, all) {
+		t.Errorf("the ends are %+v, not %+v: %v", now, all, err)
+	}
+}
+
 func FuzzEnds(f *testing.F) {
 	f.Add(connectedFiles())
 	f.Fuzz(func(t *testing.T, image []byte) { // nothing may panic
 		dir := dirWithFiles(t, image)
 		if all, err := Ends(dir); err == nil {
+			_ = Readdress(dir, all)
 			_ = Cut(dir, all)
 		}
 		_ = Blank(dir, func(string) bool { return true }, nil)

@@ -153,31 +153,30 @@ func judgeTerminals(f *findings, o *engine.Options, inv workerapi.Inventory, s s
 	}
 }
 
-// judgeConnections checks established TCP connections. One survives only if both ends keep their addresses.
+// judgeConnections checks established TCP connections. One survives if both ends keep their addresses, or if this
+// host relays it.
 func judgeConnections(f *findings, o *engine.Options, inv workerapi.Inventory, s seen) {
-	if len(s.connections) == 0 {
+	if len(s.connections)+len(s.relayed) == 0 {
 		return
 	}
 	o.TCPEstablished = true
+	judgeRelayed(f, inv, s.relayed)
 	address, _ := prefixOf(inv.Spec)
 	inTree := func(c connection) bool {
 		return slices.ContainsFunc(s.connections, func(d connection) bool { return d.local == c.remote && d.remote == c.local })
 	}
-	var bound []owner
+	var bound []connection
+	var owners []owner
 	for _, c := range s.connections {
 		if !inv.OwnNetNS && c.local.Addr() != address.Addr() && !(c.local.Addr().IsLoopback() && inTree(c)) {
 			c.what = fmt.Sprintf("from %s to %s", c.local, c.remote)
-			bound = append(bound, c.owner)
+			bound, owners = append(bound, c), append(owners, c.owner)
 		}
 	}
 	if moving := len(s.connections) - len(bound); moving > 0 {
 		f.flag("tcp", "--tcp-established", "established connections that move with it: %d", moving)
 	}
-	otherwise := "give the workload an address of its own with --address or --network, and let its peers use that; or close the connections"
-	if address.IsValid() {
-		otherwise = fmt.Sprintf("have both ends use its address %s, or close the connections", address.Addr())
-	}
-	judgeStaying(f, inv, "tcp", bound, otherwise)
+	judgeStaying(f, inv, "tcp", owners, keepAdvice(inv, bound))
 }
 
 // judgeLostFiles looks at files that are in use and have lost their names. CRIU puts small ones into the images.

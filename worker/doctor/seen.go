@@ -37,6 +37,7 @@ type seen struct {
 	unlinked     []file  // open under a name that is gone, while another name is left
 	databases    []owner // of SQLite that are open for writing; what: the path
 	connections  []connection
+	relayed      []owner        // connections at the host's own address that it goes on relaying; what: their ends
 	flows        []network.Flow // that the host forwards to a container from its address
 	caps         uint64         // that the worker here may hand on
 

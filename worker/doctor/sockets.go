@@ -57,6 +57,9 @@ func (l *inspection) lookAtSockets(ctx context.Context) error {
 		}
 	}
 	l.dropServicePorts()
+	if err := l.findRelayed(); err != nil {
+		return err
+	}
 	return l.findPeers()
 }
 

@@ -152,6 +152,7 @@ func TestBIRDExportsAnAddress(t *testing.T) {
 func TestAServiceAndAContainerMoveWithTheirAddresses(t *testing.T) {
 	p := newProvider(t, cluster.Options{Systemd: true, With: []string{"podman"}}, time.Second)
 	alpha, beta, gamma := p.worker("alpha").Host, p.worker("beta").Host, p.worker("gamma").Host
+	p.addIPv6()
 	p.drover("network add six fd00:88::/64")
 	for _, m := range p.Workers {
 		for unit, port := range map[string]string{"web": ":7000", "six": ":7001"} {
@@ -168,14 +169,25 @@ func TestAServiceAndAContainerMoveWithTheirAddresses(t *testing.T) {
 	p.drover("adopt box --host alpha --container podman:box --network vpc")
 	box := strings.Replace(p.at("box"), ":7000", ":7002", 1)
 	web, six := p.at("web"), strings.Replace(p.at("six"), ":7000", ":7001", 1)
-	for name, all := range map[string][]*client{
-		"web": {p.requests(p.client, web), p.download(p.client, web), p.newConnections(p.client, web), p.requests(alpha, web), p.requests(beta, web), p.requests(gamma, web)},
-		"box": {p.requests(p.client, box), p.download(p.client, box), p.newConnections(p.client, box), p.requests(gamma, box)},
-		"six": {p.requests(gamma, six), p.newConnections(gamma, six)},
-	} {
+	thereAndBack := func(name string, kept []*client, all ...*client) {
 		for _, to := range []string{"beta", "alpha"} {
-			p.move(name, to)
-			p.goOn(all...)
+			p.move(name, to, "--policy", "must-move", "--probation", "1s") // the clients leave little idle CPU time
+			p.goOn(append(all, kept...)...)
+		}
+		for _, c := range all {
+			c.end()
 		}
 	}
+	thereAndBack("box", nil, p.requests(p.client, box), p.download(p.client, box), p.newConnections(p.client, box), p.requests(gamma, box))
+	p.drover("rm --force box")
+	db := p.run("db", "--host beta --network vpc")
+	p.reach(alpha, db)
+	toDB, err := ask(t.Context(), p.client, web, "relay "+db)
+	must(t, err)
+	ofWeb := append(p.atHost(p.door("alpha", 7000)), p.echoes("a connection from web to db", toDB))
+	thereAndBack("web", ofWeb,
+		p.requests(p.client, web), p.download(p.client, web), p.newConnections(p.client, web), p.requests(alpha, web), p.requests(beta, web), p.requests(gamma, web))
+	ofSix := p.atHost(net.JoinHostPort(sixOf(alpha), "7001"))
+	thereAndBack("six", ofSix, p.requests(gamma, six), p.newConnections(gamma, six))
+	p.relays(ofWeb, ofSix)
 }

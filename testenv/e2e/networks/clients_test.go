@@ -157,7 +157,11 @@ func (s *site) newConnections(from *host.Host, at string) *client {
 // outgoing has the server, which from reaches at that address, open a connection to the client.
 func (s *site) outgoing(from *host.Host, at string) (cl *client, seen string) {
 	s.t.Helper()
-	l, err := s.client.Listen(s.t.Context(), "tcp", addressOf(s.client)+":0")
+	own := addressOf(s.client)
+	if strings.HasPrefix(at, "[") {
+		own = sixOf(s.client)
+	}
+	l, err := s.client.Listen(s.t.Context(), "tcp", net.JoinHostPort(own, "0"))
 	must(s.t, err)
 	defer l.Close()
 	s.reach(from, at)

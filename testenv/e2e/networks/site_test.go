@@ -129,7 +129,9 @@ func (s *site) run(name, flags string) string {
 
 func (s *site) move(workload, to string, args ...string) api.Migration {
 	s.t.Helper()
-	m, err := s.Migrate(s.t.Context(), nil, workload, to, args...)
+	ctx, cancel := context.WithTimeout(s.t.Context(), hosttest.Patience)
+	defer cancel()
+	m, err := s.Migrate(ctx, nil, workload, to, args...)
 	must(s.t, err)
 	return m
 }

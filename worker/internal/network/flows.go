@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"drover/engine/image"
 	"drover/internal/errs"
 )
 
@@ -113,7 +114,7 @@ func ParseFlows(b []byte, public netip.Addr) (all []Flow, err error) {
 	return all, nil
 }
 
-// AddFlows installs another host's forwarded connections in this host's connection tracker, replacing existing entries.
+// AddFlows installs connections in this host's connection tracker, such as another host's, and replaces existing entries.
 func AddFlows(all []Flow) error {
 	if len(all) == 0 {
 		return nil
@@ -131,6 +132,36 @@ func AddFlows(all []Flow) error {
 	return nil
 }
 
+// Translated returns those of this host's TCP connections whose addresses or ports its firewall changes.
+func Translated(all []image.Connection) (map[image.Connection]bool, error) {
+	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "open the connection tracker: %w", err)
+	}
+	defer func() { go c.Close() }()
+	translated := map[image.Connection]bool{}
+	for _, one := range all {
+		// The kernel marks its answer as one part of several, and sends no last one: the acknowledgement ends it.
+		found, err := track(c, nl.IPCTNL_MSG_CT_GET, netlink.Acknowledge, one.Local.Addr(), func(e *netlink.AttributeEncoder) {
+			Flow{Proto: unix.IPPROTO_TCP}.tuple(e, nl.CTA_TUPLE_ORIG, one.Local, one.Peer) // this finds either direction
+		})
+		if err := errs.Except(err, unix.ENOENT); err != nil {
+			return nil, errs.New(errs.Failed, "look up the connection from %s to %s: %w", one.Local, one.Peer, err)
+		}
+		if len(found) > 0 {
+			f := flowIn(found[0], one.Local.Addr())
+			translated[one] = f.Inner != f.Public || f.Masked.IsValid()
+		}
+	}
+	return translated, nil
+}
+
+// OpenFlow returns an established TCP connection that is not translated, with the kernel's default life.
+func OpenFlow(client, server netip.AddrPort) Flow {
+	const fiveDays = 5 * 24 * 60 * 60
+	return Flow{Proto: unix.IPPROTO_TCP, Client: client, Public: server, Inner: server, State: tcpEstablished, Life: fiveDays}
+}
+
 // replace installs a flow. The restore of another member of a set may add an entry for it at the same time.
 func (f Flow) replace(c *netlink.Conn) (err error) {
 	const tries = 5
@@ -145,12 +176,18 @@ func (f Flow) replace(c *netlink.Conn) (err error) {
 	return err
 }
 
-// forget removes the entry that the client's packets match, if there is one.
+// forget removes the entries that the packets of either end match.
 func (f Flow) forget(c *netlink.Conn) error {
-	_, err := track(c, nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge, f.Public.Addr(), func(e *netlink.AttributeEncoder) {
-		f.tuple(e, nl.CTA_TUPLE_ORIG, f.Client, f.Public)
-	})
-	return errs.Except(err, unix.ENOENT)
+	remove := func(from, to netip.AddrPort) error {
+		_, err := track(c, nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge, from.Addr(), func(e *netlink.AttributeEncoder) {
+			f.tuple(e, nl.CTA_TUPLE_ORIG, from, to)
+		})
+		return errs.Except(err, unix.ENOENT)
+	}
+	if err := remove(f.Client, f.Public); err != nil {
+		return err
+	}
+	return remove(f.Inner, f.Peer())
 }
 
 // FenceFlows extends the host's fence to FINs and resets that get the address through NAT on their way out, so that

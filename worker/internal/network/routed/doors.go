@@ -2,6 +2,7 @@ package routed
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"net/netip"
@@ -27,22 +28,27 @@ type Doors struct {
 	Entry int `json:"entry,omitempty"`
 }
 
-// Tail is an outgoing connection that began on an earlier host.
+// Tail is a connection whose peer sees the address of the host where it began.
 type Tail struct {
 	routes.Connection
 	Host int `json:"host"`
 }
 
-func keyOf(c routes.Connection) string {
-	return string(slices.Concat(c.Local.Addr().AsSlice(), portField(c.Local.Port()), c.Peer.Addr().AsSlice(), portField(c.Peer.Port())))
+// endField is an end of a connection as two fields of a key or a value, and endOf reads that.
+func endField(end netip.AddrPort) []byte {
+	return slices.Concat(end.Addr().AsSlice(), portField(end.Port()))
 }
 
-func tailOf(e nftables.SetElement) Tail {
-	end := func(b []byte) netip.AddrPort {
-		return netip.AddrPortFrom(addrOf(b[:len(b)-4]), binary.BigEndian.Uint16(b[len(b)-4:]))
-	}
-	half := len(e.Key) / 2
-	return Tail{routes.Connection{Local: end(e.Key[:half]), Peer: end(e.Key[half:])}, routes.NumberOf(addrOf(e.Val))}
+func endOf(b []byte) netip.AddrPort {
+	return netip.AddrPortFrom(addrOf(b[:len(b)-4]), binary.BigEndian.Uint16(b[len(b)-4:]))
+}
+
+func keyOf(c routes.Connection) string {
+	return string(slices.Concat(endField(c.Local), endField(c.Peer)))
+}
+
+func connectionOf(key []byte) routes.Connection {
+	return routes.Connection{Local: endOf(key[:len(key)/2]), Peer: endOf(key[len(key)/2:])}
 }
 
 // DoorsOf returns the doors of a frozen workload. moves says that this host is there for it afterwards; it may not be
@@ -50,25 +56,24 @@ func tailOf(e nftables.SetElement) Tail {
 func (r *Router) DoorsOf(addr netip.Addr, moves bool) (d Doors, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n, _ := r.view.NetworkOf(addr); n.Announce != routes.Private {
-		if moves {
-			d.Entry = r.tunnel.number
-			if earlier := entryOf(addr); earlier != 0 {
-				d.Entry = earlier
-			}
-		}
-		return d, nil
-	}
-	if moves {
+	if n, _ := r.view.NetworkOf(addr); moves && n.Announce == routes.Private {
 		d.Host = r.tunnel.number
+	} else if moves {
+		d.Entry = cmp.Or(entryOf(addr), r.tunnel.number)
 	}
-	all, err := elementsOf(tails(addr))
-	for _, e := range all {
+	elsewhere, err := elementsOf(tails(addr))
+	for _, e := range elsewhere {
 		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
-			d.Tails = append(d.Tails, tailOf(e))
+			d.Tails = append(d.Tails, Tail{connectionOf(e.Key), routes.NumberOf(addrOf(e.Val))})
 		}
 	}
-	return d, errs.WrapAs(errs.Failed, err, "list the connections of %s through other hosts", addr)
+	here, unknown := elementsOf(relayed(addr)) // it has come back to where they began
+	for _, e := range here {
+		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
+			d.Tails = append(d.Tails, Tail{connectionOf(e.Key), r.tunnel.number})
+		}
+	}
+	return d, errs.WrapAs(errs.Failed, cmp.Or(err, unknown), "list the connections of %s through other hosts", addr)
 }
 
 // entryOf returns the number of the host to which the network may still deliver an address that is here, or 0.
@@ -99,14 +104,11 @@ func (r *Router) Arrive(addr netip.Addr, d Doors, open []routes.Connection) erro
 	here := Doors{Entry: d.Entry}
 	for _, c := range open {
 		_, inside := r.view.NetworkOf(c.Peer.Addr())
-		if c.Local.Addr() != addr || inside || routes.HostRange(addr).Contains(c.Peer.Addr()) {
-			continue
+		if host, older := earlier[c]; older {
+			here.Tails = append(here.Tails, Tail{c, host})
+		} else if c.Local.Addr() == addr && !inside && !routes.HostRange(addr).Contains(c.Peer.Addr()) {
+			here.Tails = append(here.Tails, Tail{c, d.Host})
 		}
-		host, older := earlier[c]
-		if !older {
-			host = d.Host
-		}
-		here.Tails = append(here.Tails, Tail{c, host})
 	}
 	return errs.WrapAs(errs.Failed, r.setDoorsLocked(addr, here), "lead the connections of %s through the hosts where they began", addr)
 }
@@ -132,26 +134,33 @@ func (r *Router) pruneTails() {
 	families := familiesOf(r.view.Networks)
 	r.mu.Unlock()
 	for _, like := range families {
-		all, _ := elementsOf(tails(like)) // repair sees to a missing table
-		byAddress := map[netip.Addr]map[string][]byte{}
-		for _, e := range all {
-			addr := tailOf(e).Local.Addr()
-			if byAddress[addr] == nil {
-				byAddress[addr] = map[string][]byte{}
-			}
-			byAddress[addr][string(e.Key)] = e.Val
-		}
-		for addr, have := range byAddress {
-			r.keepOpen(addr, have)
-		}
+		r.prune(tails(like))
+		r.prune(relayed(like))
 	}
 }
 
-// keepOpen keeps those tails of an address that have a socket. A workload that is not released may get its sockets yet.
-func (r *Router) keepOpen(addr netip.Addr, have map[string][]byte) {
-	var name string
+func (r *Router) prune(s *nftables.Set) {
+	all, _ := elementsOf(s) // repair sees to a missing table
+	byAddress := map[netip.Addr]map[string][]byte{}
+	for _, e := range all {
+		addr := connectionOf(e.Key).Local.Addr()
+		if byAddress[addr] == nil {
+			byAddress[addr] = map[string][]byte{}
+		}
+		byAddress[addr][string(e.Key)] = e.Val
+	}
+	for addr, have := range byAddress {
+		r.keepOpen(s, addr, have)
+	}
+}
+
+// keepOpen keeps those connections of an address in a set that have a socket. A workload that is not released may get
+// its sockets yet.
+func (r *Router) keepOpen(set *nftables.Set, addr netip.Addr, have map[string][]byte) {
+	var netns string
 	released := func(h *netlink.Handle, p place) error {
-		if name, _ = r.routeOfLocked(addr); name == "" || !p.released(h) {
+		name, _ := r.routeOfLocked(addr)
+		if netns = r.netNSOf(p, name); name == "" || !p.released(h) {
 			return errNotReleased
 		}
 		return nil
@@ -160,13 +169,14 @@ func (r *Router) keepOpen(addr netip.Addr, have map[string][]byte) {
 		return
 	}
 	var sockets []tcpdiag.Socket
-	if network.Within(r.cfg.NetNS(name), func() (err error) { sockets, err = tcpdiag.List(tcpdiag.Connected); return err }) != nil {
+	if network.Within(netns, func() (err error) { sockets, err = tcpdiag.List(tcpdiag.Connected); return err }) != nil {
 		return // it is being removed
 	}
 	open := map[string][]byte{}
 	for _, s := range sockets {
-		if key := keyOf(routes.Connection{Local: s.Local, Peer: s.Remote}); have[key] != nil {
-			open[key] = have[key]
+		key := keyOf(routes.Connection{Local: s.Local, Peer: s.Remote})
+		if value, ok := have[key]; ok {
+			open[key] = value
 		}
 	}
 	if len(open) == len(have) {
@@ -176,7 +186,7 @@ func (r *Router) keepOpen(addr netip.Addr, have map[string][]byte) {
 		if err := released(h, p); err != nil {
 			return err
 		}
-		_, err := replace(tails(addr), addr.AsSlice(), open)
+		_, err := replace(set, addr.AsSlice(), open)
 		return err
 	})
 }

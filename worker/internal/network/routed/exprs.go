@@ -72,10 +72,16 @@ var (
 )
 
 func isRedirect(like netip.Addr) part {
-	protocol, kind := byte(unix.IPPROTO_ICMP), byte(5)
 	if like.Is6() {
-		protocol, kind = unix.IPPROTO_ICMPV6, 137
+		return isICMP(unix.IPPROTO_ICMPV6, 137)
 	}
+	return isICMP(unix.IPPROTO_ICMP, 5)
+}
+
+// isTooBig matches IPv6's "packet too big".
+var isTooBig = isICMP(unix.IPPROTO_ICMPV6, 2)
+
+func isICMP(protocol, kind byte) part {
 	return append(metaIs(expr.MetaKeyL4PROTO, []byte{protocol}),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 1}, compare(expr.CmpOpEq, []byte{kind}))
 }
@@ -142,6 +148,19 @@ func mapped(s side, like netip.Addr, m *nftables.Set, value uint32) part {
 	return part{loadAddress(s, like, value), lookUp(m, value, value)}
 }
 
+// loadConnection matches TCP, and loads the keyOf its connection from the register first on. own is the local end.
+func loadConnection(own side, like netip.Addr) part {
+	n, peer := words(like), destination-own
+	return slices.Concat(isTCP, part{
+		loadAddress(own, like, first), loadPort(own, first+n), loadAddress(peer, like, first+n+1), loadPort(peer, first+2*n+1),
+	})
+}
+
+// among matches a segment whose connection is in a set or a map.
+func among(own side, like netip.Addr, set *nftables.Set) part {
+	return append(loadConnection(own, like), &expr.Lookup{SourceRegister: first, SetName: set.Name})
+}
+
 // note adds an address to a set, or deletes it.
 func note(s side, like netip.Addr, set *nftables.Set, operation uint32) part {
 	return part{loadAddress(s, like, 1), &expr.Dynset{SrcRegKey: 1, SetName: set.Name, Operation: operation}}
@@ -157,6 +176,11 @@ func setMeta(key expr.MetaKey, value int) part {
 }
 
 func mark(value int) part { return setMeta(expr.MetaKeyMARK, value) }
+
+// mayFragment clears the flag "don't fragment" of a whole IPv4 packet.
+var mayFragment = append(load(1, []byte{0, 0}), &expr.Payload{
+	OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 6, Len: 2, CsumType: expr.CsumTypeInet, CsumOffset: 10,
+})
 
 // duplicate sends a copy to the gateway in the first register, through the link in the second.
 var duplicate = part{&expr.Dup{RegAddr: 1, RegDev: second, IsRegDevSet: true}}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -30,6 +31,8 @@ func forgetFlows(like netip.Addr, which flowFilter) {
 func forgetFlowsOf(gone []netip.Addr) {
 	for _, like := range both {
 		if slices.ContainsFunc(gone, func(a netip.Addr) bool { return a.Is4() == like.Is4() }) {
+			isGone := func(e nftables.SetElement) bool { return slices.Contains(gone, connectionOf(e.Key).Local.Addr()) }
+			_, _ = replaceIf(relayed(like), isGone, nil) // without their translations they lead nowhere
 			forgetFlows(like, func(f *netlink.ConntrackFlow) bool {
 				return slices.Contains(gone, addrOf(f.Forward.SrcIP)) || slices.Contains(gone, addrOf(f.Reverse.SrcIP))
 			})
@@ -50,9 +53,8 @@ func forgetDatagramsTo(like netip.Addr, ports []uint16) {
 
 // census counts what passes through the host, by the addresses of the workloads that are elsewhere.
 type census struct {
-	of     map[netip.Addr]*routes.Passing
-	tunnel tunnel
-	list   bool
+	of   map[netip.Addr]*routes.Passing
+	list bool
 }
 
 // count counts a flow, and reports whether it is an open connection that the host translates for one of the workloads.
@@ -65,7 +67,7 @@ func (c census) count(f *netlink.ConntrackFlow) bool {
 		return routes.Connection{Local: netip.AddrPortFrom(addrOf(t.SrcIP), t.SrcPort), Peer: netip.AddrPortFrom(addrOf(t.DstIP), t.DstPort)}
 	}
 	out, back, passes := ends(f.Forward), ends(f.Reverse), false
-	if p := c.of[back.Local.Addr()]; p != nil && back.Local.Addr() != out.Peer.Addr() && back.Peer.Addr() == c.tunnel.own(back.Peer.Addr()) {
+	if p := c.of[back.Local.Addr()]; p != nil && back.Local.Addr() != out.Peer.Addr() {
 		if p.Incoming[out.Peer.Port()]++; c.list {
 			p.Connections = append(p.Connections, back)
 		}
@@ -84,7 +86,7 @@ func (c census) count(f *netlink.ConntrackFlow) bool {
 // forget stops translating them.
 func (r *Router) Passing(list, forget bool) ([]routes.Passing, error) {
 	r.mu.Lock()
-	c, families := census{map[netip.Addr]*routes.Passing{}, r.tunnel, list}, familiesOf(r.view.Networks)
+	c, families := census{map[netip.Addr]*routes.Passing{}, list}, familiesOf(r.view.Networks)
 	for name, route := range r.view.Routes {
 		if route.Owner != r.cfg.Host {
 			c.of[route.Address] = &routes.Passing{Workload: name, Incoming: map[uint16]int{}}
@@ -113,13 +115,18 @@ func (r *Router) Passing(list, forget bool) ([]routes.Passing, error) {
 	return all, nil
 }
 
-// Reset resets connections of a workload that has a namespace here. Its program gets an error, and the peer a reset.
+// Reset resets connections of a workload that runs here. Its program gets an error, and the peer a reset.
 func (r *Router) Reset(workload string, connections []routes.Connection) error {
+	r.mu.Lock()
+	addr := r.view.Routes[workload].Address
+	r.mu.Unlock()
+	netns := r.cfg.NetNS(workload)
+	_ = withHandle(func(h *netlink.Handle) error { netns = r.netNSOf(r.placeOf(h, addr), workload); return nil })
 	named := map[routes.Connection]bool{}
 	for _, c := range connections {
-		named[c] = true
+		named[c] = netns != "" || c.Local.Addr() == addr // the host's other connections are not the workload's
 	}
-	err := network.Within(r.cfg.NetNS(workload), func() error {
+	err := network.Within(netns, func() error {
 		all, err := tcpdiag.List(tcpdiag.Connected)
 		if err != nil {
 			return err

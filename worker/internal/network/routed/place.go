@@ -54,6 +54,14 @@ func (r *Router) placeOf(h *netlink.Handle, addr netip.Addr) place {
 	return p
 }
 
+// netNSOf returns the path of the namespace that has a workload's sockets, or "" for the host's.
+func (r *Router) netNSOf(p place, workload string) string {
+	if p.held {
+		return ""
+	}
+	return r.cfg.NetNS(workload)
+}
+
 func (p place) neighbour() *netlink.Neigh {
 	return &netlink.Neigh{LinkIndex: p.index, IP: nextHop(p.addr).AsSlice(), HardwareAddr: network.VethMAC(), State: netlink.NUD_PERMANENT}
 }
@@ -182,7 +190,7 @@ func (r *Router) Release(workload string, addr netip.Addr, open func() error) er
 func (r *Router) leadHereLocked(h *netlink.Handle, p place) error {
 	var err error
 	if p.held {
-		err = cmp.Or(take(away(p.addr), p.addr.AsSlice()), removeRoute(h, netlink.Route{Dst: only(p.addr), Priority: hereMetric}))
+		err = cmp.Or(takeBack(p.addr), take(away(p.addr), p.addr.AsSlice()), removeRoute(h, netlink.Route{Dst: only(p.addr), Priority: hereMetric}))
 	} else {
 		err = h.RouteReplace(r.via(p.addr, nextHop(p.addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
 	}
@@ -242,7 +250,7 @@ func (r *Router) Detach(addr netip.Addr) error {
 		}
 		key := addr.AsSlice()
 		return errors.Join(removeRoute(h, netlink.Route{Dst: only(addr), Table: r.cfg.Table, Priority: hereMetric}),
-			take(away(addr), key), take(waiting(addr), key), r.setDoorsLocked(addr, Doors{}))
+			take(away(addr), key), take(waiting(addr), key), setUndecided(addr, nil), r.setDoorsLocked(addr, Doors{}))
 	})
 }
 

@@ -19,7 +19,8 @@ import (
 // Priorities of the chains.
 const (
 	beforeFences = -310 // and so before the connection tracker
-	afterDNAT    = -99  // other software's translations come first
+	afterFences  = -150
+	afterDNAT    = -99 // other software's translations come first
 	beforeSNAT   = 99
 	last         = 300
 )
@@ -75,7 +76,7 @@ func (s ruleset) load(carries bool) (err error) {
 		}
 		s.c.AddTable(s.table)
 	}
-	for _, set := range []func(netip.Addr) *nftables.Set{members, published, tails, entry, unsettled, entering, away, waiting} {
+	for _, set := range []func(netip.Addr) *nftables.Set{members, published, tails, relayed, undecided, entry, unsettled, entering, away, waiting} {
 		err = errors.Join(err, s.c.AddSet(set(s.like), nil))
 	}
 	if carries {
@@ -84,6 +85,7 @@ func (s ruleset) load(carries bool) (err error) {
 	if len(s.all) > 0 {
 		s.steer()
 		s.publish()
+		s.relay()
 		s.leave()
 	}
 	if err := errors.Join(err, s.c.Flush()); err != nil || !carries {
@@ -138,6 +140,9 @@ func (s ruleset) steer() {
 		add(outside, in(destination, like, unsettled(like)), note(destination, like, unsettled(like), deleteElement))
 	}
 
+	toDoor := append(loadConnection(source, like), lookUp(tails(like), first, 1))
+	add(from("lo"), toDoor, sendOn(tunnelIndex)) // see relay
+
 	// Addresses that the host holds. Their packets are sent on or queued, and their answers come through the tunnel.
 	add(from(queueLink), mapped(destination, like, waiting(like), second), load(1, nextHop(like).AsSlice()), mark(network.CRIUMark), duplicate, drop)
 	add(mapped(destination, like, away(like), 1), sendOn(queueIndex))
@@ -146,17 +151,21 @@ func (s ruleset) steer() {
 	add(answers, is(destination, own), mark(network.CRIUMark))
 	// The host's own packets take the loopback to the rule above: TCP would hear of a drop on the way out, and count the
 	// segment as unsent. They have CRIU's mark as far as the loopback, and a priority that tells them from CRIU's own.
-	s.filter("output", nftables.ChainHookOutput, beforeFences)(
-		not(marked(network.CRIUMark)), in(destination, like, away(like)), not(in(source, like, away(like))),
+	output := s.filter("output", nftables.ChainHookOutput, beforeFences)
+	output(not(marked(network.CRIUMark)), in(destination, like, away(like)), not(in(source, like, away(like))),
 		mark(network.CRIUMark), setMeta(expr.MetaKeyPRIORITY, s.r.cfg.Mark))
+	if like.Is6() { // the answer to a relayed segment comes from the fenced address, until it is translated
+		output(isTooBig, in(source, like, away(like)), mark(network.CRIUMark))
+	}
 
-	n := words(like)
-	add(fromOurs, isTCP, part{
-		loadAddress(source, like, first), loadPort(source, first+n), loadAddress(destination, like, first+n+1), loadPort(destination, first+2*n+1),
-		lookUp(tails(like), first, 1),
-	}, load(second, native(uint32(tunnelIndex))), duplicate, drop)
+	add(fromOurs, toDoor, load(second, native(uint32(tunnelIndex))), duplicate, drop)
 
 	// Only what this host translates or receives is tracked. Of all else it may see one direction, or a packet twice.
+	// The tracker would take two kinds of packet for a second connection with the ends of a relayed one, and change their
+	// ports: those of a source that has resumed, and those that have waited for a workload that comes back.
+	output(among(source, like, undecided(like)), untracked)
+	add(among(destination, like, relayed(like)), untracked, accept)
+	add(among(source, like, relayed(like)), accept)
 	add(local(destination), accept)
 	add(is(source, probeAddress(like)), accept)
 	for _, p := range append(slices.Clip(s.all), routes.HostRange(like)) {
@@ -188,6 +197,22 @@ func (s ruleset) publish() {
 		loopback = netip.MustParsePrefix("::1/128")
 	}
 	addChain(s.c, s.table, "publish-here", nftables.ChainTypeNAT, nftables.ChainHookOutput, afterDNAT)(not(within(destination, loopback)), translate)
+}
+
+// relay writes the rest of what the connections of Router.Relay need.
+func (s ruleset) relay() {
+	// On the owner they take the loopback to the rule that sends them to their door, as in steer. If a segment is too large
+	// for the tunnel, the owner tells its own socket.
+	addChain(s.c, s.table, "relay-out", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterFences)(
+		not(marked(network.CRIUMark)), local(source), among(source, s.like, tails(s.like)), mark(s.r.loopMark()))
+
+	// The peers have agreed on segments that do not fit the tunnel, and a firewall may drop the ICMP that tells them so.
+	add := s.filter("relay-in", nftables.ChainHookPrerouting, afterDNAT+1)
+	incoming := among(destination, s.like, relayed(s.like))
+	if s.like.Is4() {
+		add(incoming, mayFragment)
+	}
+	add(incoming, mapped(destination, s.like, away(s.like), 1), sendOn(s.r.tunnel.queue)) // steer has seen the host's address
 }
 
 // leave writes what happens to a packet on its way out.

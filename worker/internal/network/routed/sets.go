@@ -46,10 +46,25 @@ func published(like netip.Addr) *nftables.Set {
 		nftables.MustConcatSetType(addressType(like), nftables.TypeInetService))
 }
 
-// tails leads from an outgoing TCP connection of a workload to the host that translates it.
-func tails(like netip.Addr) *nftables.Set {
+// connectionType is that of keyOf.
+func connectionType(like netip.Addr) nftables.SetDatatype {
 	addr, port := addressType(like), nftables.TypeInetService
-	return mapOf(like, "tails", nftables.MustConcatSetType(addr, port, addr, port), addr)
+	return nftables.MustConcatSetType(addr, port, addr, port)
+}
+
+// tails leads from a TCP connection of a workload to the host that translates it.
+func tails(like netip.Addr) *nftables.Set {
+	return mapOf(like, "tails", connectionType(like), addressType(like))
+}
+
+// relayed has the connections that this host relays, as their workloads have them.
+func relayed(like netip.Addr) *nftables.Set {
+	return &nftables.Set{Table: tableFor(like, tableName), Name: "relayed", KeyType: connectionType(like)}
+}
+
+// undecided leads from a relayed connection, as the source of a move still has it, to the end that the target has.
+func undecided(like netip.Addr) *nftables.Set {
+	return mapOf(like, "undecided", connectionType(like), nftables.MustConcatSetType(addressType(like), nftables.TypeInetService))
 }
 
 // entry leads from an announced address to the host that the network has delivered it to. The address is in unsettled
@@ -115,6 +130,11 @@ const elementsAtOnce = 512
 
 // replace makes those elements of a set whose keys begin with prefix be the wanted ones. It returns those that it has added.
 func replace(s *nftables.Set, prefix []byte, want map[string][]byte) (added []nftables.SetElement, err error) {
+	return replaceIf(s, func(e nftables.SetElement) bool { return bytes.HasPrefix(e.Key, prefix) }, want)
+}
+
+// replaceIf is replace for the elements that a function selects.
+func replaceIf(s *nftables.Set, selects func(nftables.SetElement) bool, want map[string][]byte) (added []nftables.SetElement, err error) {
 	return added, withTables(func(c *nftables.Conn) error {
 		have, err := c.GetSetElements(s)
 		if err != nil {
@@ -125,7 +145,7 @@ func replace(s *nftables.Set, prefix []byte, want map[string][]byte) (added []nf
 		for _, e := range have {
 			if value, ok := want[string(e.Key)]; ok && bytes.Equal(value, e.Val) {
 				there[string(e.Key)] = true
-			} else if bytes.HasPrefix(e.Key, prefix) {
+			} else if ok || selects(e) {
 				gone = append(gone, nftables.SetElement{Key: e.Key})
 			}
 		}

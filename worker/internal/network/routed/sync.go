@@ -125,6 +125,9 @@ func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 		wanted[n.Range.String()] = true
 		all = append(all, h.RouteReplace(&netlink.Route{Dst: ipNet(n.Range), Type: unix.RTN_UNREACHABLE, Priority: rangeMetric, Protocol: ours}))
 	}
+	for _, like := range familiesOf(r.view.Networks) {
+		all = append(all, h.RouteReplace(r.loopRoute(like)))
+	}
 	for name, route := range r.view.Routes {
 		if _, in := r.view.NetworkOf(route.Address); in {
 			wanted[only(route.Address).String()] = true
@@ -141,13 +144,26 @@ func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 	return errors.Join(append(all, err, r.syncPlacesLocked(h))...)
 }
 
-// policyLocked returns the rules that send diverted packets to their table.
+// loopMark leads a packet to loopTable, and that to the loopback.
+func (r *Router) loopMark() int  { return r.cfg.Mark + 1 }
+func (r *Router) loopTable() int { return r.cfg.Table + 1<<16 }
+
+// loopRoute returns the one route of loopTable in a family.
+func (r *Router) loopRoute(like netip.Addr) *netlink.Route {
+	const loopback = 1 // its index in every namespace
+	return &netlink.Route{
+		Dst: ipNet(netip.PrefixFrom(like, 0)), LinkIndex: loopback, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Table: r.loopTable(), Protocol: ours,
+	}
+}
+
+// policyLocked returns the rules that send diverted packets to their table, and relayed ones to the loopback.
 func (r *Router) policyLocked() (rules []*netlink.Rule) {
 	for _, like := range familiesOf(r.view.Networks) {
-		arriving, marked := netlink.NewRule(), netlink.NewRule()
-		arriving.IifName, marked.Mark = queueLink, uint32(r.cfg.Mark)
-		for _, rule := range []*netlink.Rule{arriving, marked} {
-			rule.Family, rule.Priority, rule.Table, rule.Protocol = familyOf(like), rulePriority, r.cfg.Table, ours
+		arriving, marked, looped := netlink.NewRule(), netlink.NewRule(), netlink.NewRule()
+		arriving.IifName, marked.Mark, looped.Mark = queueLink, uint32(r.cfg.Mark), uint32(r.loopMark())
+		arriving.Table, marked.Table, looped.Table = r.cfg.Table, r.cfg.Table, r.loopTable()
+		for _, rule := range []*netlink.Rule{arriving, marked, looped} {
+			rule.Family, rule.Priority, rule.Protocol = familyOf(like), rulePriority, ours
 			rules = append(rules, rule)
 		}
 	}

@@ -1,5 +1,5 @@
 // Package external handles a tree's connections that cannot leave its host: those with services that every host has,
-// and those that a user has agreed to reset.
+// those that the host goes on relaying (Readdress), and those that a user has agreed to reset.
 //
 // A dump leaves them as they are, so a rollback loses nothing. Cut takes them out of the images, Resume gives the rebuilt
 // tree sockets that have been reset, and Reset tells the other ends once the move is committed.

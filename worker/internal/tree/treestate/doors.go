@@ -2,6 +2,7 @@ package treestate
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"drover/engine"
@@ -13,6 +14,7 @@ import (
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/network/sockets"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/external"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
 )
@@ -41,6 +43,24 @@ func (d doorman) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	return d.Engine.Dump(ctx, req)
 }
 
+// relay makes this host the door for the connections that a dumped tree has at the host's own address.
+func relay(r *routed.Router, images *os.File, p external.Policy) error {
+	all, err := external.Readdress(files.Through(images), p)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	var doors routed.Doors
+	if err := readImage(images, doorsImage, &doors); err != nil {
+		return err
+	}
+	tails, err := r.Relay(p.Address, all)
+	if err != nil {
+		return err
+	}
+	doors.Tails = append(doors.Tails, tails...)
+	return writeImage(images, doorsImage, doors)
+}
+
 // Restore implements engine.Engine.
 func (d doorman) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
 	addr, ok := d.rec.Spec.Routed()
@@ -53,7 +73,12 @@ func (d doorman) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 			return err
 		}
 		var open []routes.Connection
-		if d.rec.Spec.HasOwnNetwork() && !req.Options.ClosedTCP && (doors.Host != 0 || len(doors.Tails) > 0) {
+		switch {
+		case !d.rec.Spec.HasOwnNetwork(): // only relayed connections have a door, which the resets of closed ones need too
+			for _, t := range doors.Tails {
+				open = append(open, t.Connection)
+			}
+		case !req.Options.ClosedTCP && (doors.Host != 0 || len(doors.Tails) > 0):
 			all, err := image.Connections(files.Through(req.Images))
 			if err != nil {
 				return err

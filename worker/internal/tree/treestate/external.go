@@ -45,7 +45,13 @@ func (c cutter) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, 
 	if err != nil {
 		return hold, err
 	}
-	if err := external.Cut(files.Through(req.Images), policy); err != nil {
+	if _, ok := spec.Routed(); ok && c.h.Router != nil && policy.Leaves && !policy.OwnNetwork {
+		err = relay(c.h.Router, req.Images, policy)
+	}
+	if err == nil {
+		err = external.Cut(files.Through(req.Images), policy)
+	}
+	if err != nil {
 		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
 	}
 	return hold, nil

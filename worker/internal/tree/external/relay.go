@@ -1,0 +1,98 @@
+package external
+
+import (
+	"math"
+	"net/netip"
+	"slices"
+
+	"drover/engine/image"
+	"drover/internal/errs"
+	"drover/internal/routes"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/routed"
+)
+
+// Relayable returns those TCP connections in this host's network that it can relay to a workload's address in a cluster
+// network. They join an address of the host in the same family to another machine, and no firewall here translates them.
+func Relayable(addr netip.Addr, all []image.Connection) (map[image.Connection]bool, error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(c image.Connection) bool {
+		local := c.Local.Addr()
+		return local == addr || local.Is4() != addr.Is4() || !local.IsGlobalUnicast() || !c.Peer.Addr().IsGlobalUnicast()
+	})
+	if len(all) == 0 {
+		return nil, nil //nolint:nilnil // none is
+	}
+	prefixes, err := network.Addresses("")
+	if err != nil {
+		return nil, err
+	}
+	own := map[netip.Addr]bool{}
+	for _, p := range prefixes {
+		own[p.Addr()] = true
+	}
+	translated, err := network.Translated(all)
+	can := map[image.Connection]bool{}
+	for _, c := range all {
+		can[c] = own[c.Local.Addr()] && !own[c.Peer.Addr()] && !translated[c]
+	}
+	return can, err
+}
+
+// Readdress gives the relayable connections in the images of a dump the workload's address, and returns those that are
+// open. It comes before Cut, and does not touch the tree.
+func Readdress(images string, p Policy) ([]routed.Relayed, error) {
+	ends, err := image.Ends(images)
+	if err != nil {
+		return nil, errs.WrapAs(errs.Failed, err, "find the connections in the images")
+	}
+	ends = slices.DeleteFunc(ends, func(e image.End) bool { return e.Transport != image.TCP })
+	var all []image.Connection
+	for _, e := range ends {
+		if !p.inSet(e) {
+			all = append(all, connectionOf(e))
+		}
+	}
+	can, err := Relayable(p.Address, all)
+	if err != nil {
+		return nil, err
+	}
+	changed, open, err := readdressed(ends, can, p.Address)
+	if err != nil {
+		return nil, err
+	}
+	return open, errs.WrapAs(errs.Failed, image.Readdress(images, changed), "give the connections in the images the address %s", p.Address)
+}
+
+func connectionOf(e image.End) image.Connection {
+	return image.Connection{Local: e.Local, Peer: e.Peer}
+}
+
+// firstSpare is the first port above those that Linux chooses by default.
+const firstSpare = 61000
+
+// readdressed returns the chosen ends as they are at addr. One gets another port if it would be like a second connection:
+// a peer may use the same port for each host that it has met the workload on.
+func readdressed(ends []image.End, chosen map[image.Connection]bool, addr netip.Addr) (changed []image.End, open []routed.Relayed, err error) {
+	taken := map[image.Connection]bool{}
+	for _, e := range ends {
+		taken[connectionOf(e)] = true
+	}
+	for _, e := range ends {
+		if !chosen[connectionOf(e)] {
+			continue
+		}
+		was := e.Local
+		e.Local = netip.AddrPortFrom(addr, was.Port())
+		for spare := firstSpare; taken[connectionOf(e)]; spare++ {
+			if spare > math.MaxUint16 {
+				return nil, nil, errs.New(errs.Refused, "%s has no port left for a connection with %s", addr, e.Peer)
+			}
+			e.Local = netip.AddrPortFrom(addr, uint16(spare))
+		}
+		taken[connectionOf(e)] = true
+		if changed = append(changed, e); !e.Over {
+			open = append(open, routed.Relayed{Connection: routes.Connection{Local: e.Local, Peer: e.Peer}, Was: was, Accepted: e.Accepted})
+		}
+	}
+	return changed, open, nil
+}
