@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/compat"
 	"drover/internal/releases"
+	"drover/internal/routes"
 	"drover/internal/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -48,6 +49,9 @@ func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
 		if said := f.ask(t, present, "status"); strings.Contains(said, "vesta: an older release") != behind {
 			t.Errorf("vesta reads format %d, and drover status says:\n%s", f.format, said)
 		}
+		if f.format < routes.Format {
+			f.refuses(t, addNetwork, "some coordinators run an older release")
+		}
 		f.restart(t, "vesta", present)
 		f.rises(t)
 		if behind {
@@ -58,11 +62,12 @@ func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
 		}
 
 		f.restart(t, "alpha", present)
-		moves := f.keepsWhatWouldBeLeft(t)
+		moves, routed := f.keepsWhatWouldBeLeft(t), f.keepsNetworksFromTheOld(t)
 		f.restart(t, "beta", present) // its trees keep the keepers that the old worker has started
 		moves()
 		f.move(t, f.old, "a", "alpha")
 		f.move(t, present, "b", "alpha")
+		routed()
 		f.sameOnAll(t)
 	})
 }
