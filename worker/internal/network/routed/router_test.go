@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"drover/internal/routes"
+	"drover/internal/wait"
 )
 
 func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
@@ -22,7 +22,7 @@ func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
 		r.view.Version = routes.Version{Line: 1, Count: 7}
 		go r.keepSaved(t.Context())
 		nudge(r.dirty)
-		time.Sleep(2 * repairEvery)
+		wait.For(2 * repairEvery)
 		synctest.Wait()
 
 		if err := os.Remove(dir); err != nil {
@@ -31,7 +31,7 @@ func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(repairEvery)
+		wait.For(repairEvery)
 		synctest.Wait()
 		var s stored
 		b, err := os.ReadFile(r.file())
