@@ -89,7 +89,7 @@ func (t *Takeover) mayRoute(spec workload.Spec) (err error) {
 			err = s.MayRoute(spec)
 		} else {
 			err = errs.New(errs.Refused, "%s has the address %s in network %s, which this cluster lacks", spec.Name, addr, spec.Network).
-				WithNext("add it as the old cluster had it, with its --announce and --mtu: drover network add %s RANGE", spec.Network)
+				WithNext("add it with the range and the options that it had; drover network add --help says how")
 		}
 	})
 	return err

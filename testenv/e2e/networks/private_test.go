@@ -157,7 +157,7 @@ func TestRoutesComeBack(t *testing.T) {
 		c := s.requests(s.client, s.door("beta", 81))
 		must(t, s.Refound(t.Context()))
 		hosttest.Eventually(t, "the new cluster knows of the trees", func() bool { return strings.Contains(s.drover("unknown"), "web") })
-		s.refused("take-over web --dry-run", "web has the address 10.88.0.1 in network inner", "drover network add inner RANGE")
+		s.refused("take-over web --dry-run", "web has the address 10.88.0.1 in network inner", "which this cluster lacks")
 		s.goOn(c)
 		s.drover("network add inner 10.88.0.0/16")
 		s.drover("take-over --all")

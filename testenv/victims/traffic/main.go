@@ -67,7 +67,10 @@ func answer(c net.Conn) {
 		if out, err := net.Dial("tcp", argument); err == nil {
 			defer out.Close()
 			fmt.Fprintln(out, "echo")
-			go echo(c, out)
+			go func() {
+				defer c.Close()
+				echo(c, out)
+			}()
 			echo(out, in)
 		}
 	case "call":
