@@ -161,13 +161,18 @@ func Readdress(dir string, ends []End) error {
 	return changeFiles(dir, changes)
 }
 
-// readdress returns the entry of a socket for Readdress. An IPv6 socket has an IPv4 address in its mapped form.
 func (e End) readdress(entry []byte) []byte {
+	return withAddress(withNumber(without(entry, 7), 7, uint64(e.Local.Port())), 11, e.Local.Addr())
+}
+
+// withAddress returns the entry of a socket with another address in a field. An IPv6 socket has an IPv4 address in its mapped
+// form.
+func withAddress(entry []byte, field protowire.Number, addr netip.Addr) []byte {
 	s, _ := parse(entry)
-	whole, words := e.Local.Addr().As16(), len(slices.Collect(s.numbers(11)))
-	entry = withNumber(without(entry, 7, 11), 7, uint64(e.Local.Port()))
+	whole, words := addr.As16(), len(slices.Collect(s.numbers(field)))
+	entry = without(entry, field)
 	for word := range slices.Chunk(whole[max(0, len(whole)-4*words):], 4) {
-		entry = withNumber(entry, 11, uint64(binary.NativeEndian.Uint32(word)))
+		entry = withNumber(entry, field, uint64(binary.NativeEndian.Uint32(word)))
 	}
 	return entry
 }
