@@ -198,20 +198,24 @@ func (c Container) AwaitLog(ctx context.Context) {
 		defer cancel()
 		wait.Until(ctx, 200*time.Microsecond, done)
 	}
-	first, _ := proc.Stat(c.Pid) // one that has ended has no shim
+	first, _ := proc.Stat(c.Pid)  // one that has ended has no shim
+	streams, _ := c.runcStreams() // without them the fifos remain
 	for _, reader := range []int{first.Parent, dockerapi.Daemon()} {
-		until(readsWithin, func() bool { return !hasUnread(first.Parent) })
+		until(readsWithin, func() bool { return !c.hasUnread(first.Parent, streams) })
 		until(restsWithin, func() bool {
 			return !proc.HasThread(reader, func(t proc.Process) bool { return t.State == "R" || t.State == "D" })
 		})
 	}
 }
 
-// hasUnread reports whether a shim has output in a pipe that it reads from, or in a fifo to dockerd.
-func hasUnread(shim int) bool {
+// hasUnread reports whether a shim has output of the container in its pipes, or in its fifos to dockerd. Those of an exec do
+// not count: a dockerd that has restarted leaves them unread.
+func (c Container) hasUnread(shim int, s Streams) bool {
 	for d := range proc.Descriptors(shim) {
-		name, _ := os.Readlink(d.Path()) // it may have been closed
-		if !strings.HasPrefix(name, "pipe:") && !strings.HasSuffix(name, "-stdout") && !strings.HasSuffix(name, "-stderr") {
+		name, err := os.Readlink(d.Path())
+		process, stream, _ := strings.Cut(filepath.Base(name), "-")
+		fifo := (process == c.ID || process == "init") && (stream == "stdout" || stream == "stderr")
+		if err != nil || !fifo && !slices.Contains(s[1:], name) {
 			continue
 		}
 		fd, err := osfile.DuplicateFrom(shim, d.FD)
@@ -219,9 +223,7 @@ func hasUnread(shim int) bool {
 			continue
 		}
 		n, _ := unix.IoctlGetInt(fd, unix.TIOCINQ) // a descriptor of a path has nothing
-		mode, _ := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
-		unix.Close(fd)
-		if input := strings.HasPrefix(name, "pipe:") && mode&unix.O_ACCMODE != unix.O_RDONLY; n > 0 && !input {
+		if unix.Close(fd); n > 0 {
 			return true
 		}
 	}
