@@ -200,8 +200,10 @@ func (c Container) removeHostFiles(others []dockerListed) (err error) {
 		used := slices.ContainsFunc(others, func(l dockerListed) bool {
 			return slices.Contains(projectFiles(l.Labels, l.Mounts), path) || slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path })
 		})
-		if content, unread := os.ReadFile(path); !used && unread == nil && fileSum(origin, content) == sum {
-			err = errors.Join(err, errs.Except(os.Remove(path), fs.ErrNotExist))
+		for _, file := range []string{path, path + Retired} { // a member of its set that has left earlier may have retired it
+			if content, unread := os.ReadFile(file); !used && unread == nil && fileSum(origin, content) == sum {
+				err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist))
+			}
 		}
 	}
 	return err
