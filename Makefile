@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := test-slow sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves year year-faults mutations fuzz test-vm
+LONG := test-slow sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-long \
 	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo lab lint apidiff clean
@@ -149,6 +149,10 @@ zoo: testbed ## fifteen programs as Debian ships them move there and back three 
 
 older-systemd: testbed ## hardened services, taken pids and PostgreSQL on Debian 12's systemd 252
 	$(GO) test -timeout 30m -count 1 -run 'HardenedService|PidsAreTaken|TestZoo$$/^(unit|crowded)$$' -v ./testenv/e2e/programs -args -older-systemd -zoo redis,postgres,nginx -zoo-rounds 1
+
+newer-docker: testbed ## a container and a compose project with the docker of Debian's next release, also in time namespaces as docker 29 makes them
+	$(GO) test -timeout 30m -count 1 -run 'DockerKnowsIt|AComposeProject' -v ./testenv/e2e/programs -args -newer-docker
+	$(GO) test -timeout 30m -count 1 -run 'DockerKnowsIt|AComposeProject' -v ./testenv/e2e/programs -args -newer-docker -time-namespaces
 
 fuzz: ## every decoder (docs/security.md lists them), FUZZTIME each; by default about an hour in all
 	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do \

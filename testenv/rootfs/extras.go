@@ -26,7 +26,8 @@ import (
 var extras = []extra{
 	{name: "dbus", packages: []string{"dbus"}},
 	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
-	{name: "docker", packages: []string{"docker.io", "docker-cli", "docker-compose", "containerd", "runc"}},
+	{name: "docker", packages: dockerPackages},
+	{name: NewerDocker, packages: dockerPackages, args: newerDockerArgs, check: checkNewerDocker},
 	{name: "python", packages: []string{"python3"}}, // with its whole library
 	{name: "php", packages: []string{"php-cli"}},
 	{name: "java", packages: []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file

@@ -64,6 +64,9 @@ func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 	if o.Systemd && *olderSystemd {
 		o.With = append(slices.Clone(o.With), rootfs.OlderSystemd)
 	}
+	if slices.Contains(o.With, "docker") && *newerDocker {
+		o.With = append(slices.Clone(o.With), rootfs.NewerDocker)
+	}
 	bed := hosttest.Bed(t)
 	if _, err := rootfs.Layers(t.Context(), os.Stderr, o.With...); err != nil { // the first time takes minutes
 		t.Fatal(err)

@@ -20,7 +20,13 @@ const containerdStore = `{"features": {"containerd-snapshotter": true}}`
 func dockerStage(t *testing.T, settings string, with ...string) *stage {
 	t.Helper()
 	s := newStageOf(t, cluster.Options{With: append(with, "docker"), Systemd: true})
+	if *timeNamespaces {
+		s.giveTimeNamespaces(t)
+	}
 	hosttest.StartDocker(t, settings, s.alpha.Host, s.beta.Host)
+	if *newerDocker {
+		t.Log(on(t, s.alpha, "dpkg-query --show docker.io docker-compose containerd runc criu"))
+	}
 	hosttest.ImageOf(t, s.alpha.Host, "docker", "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/bin/sh", "/bin/cat", "/bin/rm",
 		"/bin/mkdir", "/bin/sleep", "/usr/bin/perl", "/etc/skel", "/etc/issue", "/etc/debian_version")
 	t.Cleanup(func() {
@@ -89,10 +95,13 @@ func TestAContainerMovesAndDockerKnowsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	load := startLoad(t, zooProgram{clients: 2, connect: redisClient}, s, containerAddress)
+	var clock ownClock
+	clock.goesOn(t, s.alpha)
 	for i, from := range s.Workers {
 		to, want := s.Workers[1-i], on(t, from, look)
 		t.Log("it stood still for", s.move(t, "db", to.Name).Blackout)
 		load.goesOn(t)
+		clock.goesOn(t, to)
 		if got := on(t, to, look); got != want {
 			t.Fatalf("on %s:\n%s\non %s:\n%s", from.Name, want, to.Name, got)
 		}

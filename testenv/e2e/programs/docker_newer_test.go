@@ -1,0 +1,71 @@
+package programs
+
+import (
+	"flag"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/testenv/cluster"
+)
+
+var (
+	newerDocker    = flag.Bool("newer-docker", false, "hosts with docker have that of Debian's next release")
+	timeNamespaces = flag.Bool("time-namespaces", false, "docker's containers get a time namespace, as from docker 29.5 on; needs -newer-docker")
+)
+
+// clockAhead is what alpha's containers have on their clocks beyond beta's. Test hosts share one kernel, so without it a
+// tree that took its target's clock would not notice.
+const clockAhead = 1000 * time.Hour
+
+// giveTimeNamespaces puts a script before runc that adds a time namespace to each container, because Debian has no docker
+// that does. Like docker, it sets no offsets on beta.
+func (s *stage) giveTimeNamespaces(t *testing.T) {
+	t.Helper()
+	ahead := `{"secs":` + strconv.Itoa(int(clockAhead.Seconds())) + `}`
+	for m, offsets := range map[*cluster.Member]string{s.alpha: `"timeOffsets":{"monotonic":` + ahead + `,"boottime":` + ahead + `},`, s.beta: ""} {
+		script := `#!/bin/sh
+case " $* " in *" create "*) sed -i 's/{"type":"time"},\|,{"type":"time"}//; s/"namespaces":\[/` + offsets + `&{"type":"time"},/' config.json ;; esac
+PATH=/usr/sbin:/usr/bin exec runc "$@"
+`
+		if err := os.WriteFile(m.Path("/usr/local/sbin/runc"), []byte(script), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// ownClock follows the monotonic clock of the container db from host to host.
+type ownClock struct {
+	last time.Duration
+	at   time.Time // just before it was read
+}
+
+// goesOn fails unless db's processes and those of `docker exec` share a time namespace that is not their host's, and
+// its clock has neither gone back nor jumped ahead since the last call. It does nothing without -time-namespaces.
+func (c *ownClock) goesOn(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	if !*timeNamespaces {
+		return
+	}
+	at := time.Now()
+	said := on(t, m, `docker exec db perl -e 'syscall(`+strconv.Itoa(unix.SYS_CLOCK_GETTIME)+`, 1, $t = "x" x 16) == 0 or die; printf "%s %d.%09ds", readlink "/proc/self/ns/time", unpack "qq", $t'`)
+	execs, reading, _ := strings.Cut(said, " ")
+	// A health check may end before it is looked at.
+	trees := on(t, m, `for pid in $(docker top db -o pid | sed 1d); do readlink /proc/$pid/ns/time || true; done | sort -u`)
+	if hosts := on(t, m, "readlink /proc/1/ns/time"); trees == hosts || trees != execs {
+		t.Fatalf("%s has %s, its container %s, and docker exec %s", m.Name, hosts, trees, execs)
+	}
+	now, err := time.ParseDuration(reading)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("on %s it has %s, whose clock is at %s", m.Name, trees, now)
+	if now < max(c.last, clockAhead) || c.last != 0 && now-c.last > time.Since(c.at) {
+		t.Fatalf("its clock was at %s", c.last)
+	}
+	c.last, c.at = now, at
+}
