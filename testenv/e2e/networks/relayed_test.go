@@ -86,6 +86,7 @@ func (s *site) relays(passing, ofSix []*client) {
 	s.goOn(append(ofSix, passing...)...)
 	s.refused("ok-to-stop alpha", "5 connections of web pass through alpha (3 to port 7000, 2 outgoing)",
 		"3 connections of six pass through alpha (2 to port 7001, 1 outgoing)")
+	s.requestsFromOnePort(s.at("web")).end() // a relayed connection comes from that port too
 
 	t.Run("and if it is reclaimed", func(t *testing.T) {
 		s := s.with(t)

@@ -70,8 +70,8 @@ func connectionOf(e image.End) image.Connection {
 // firstSpare is the first port above those that Linux chooses by default.
 const firstSpare = 61000
 
-// readdressed returns the chosen ends as they are at addr. One gets another port if it would be like a second connection:
-// a peer may use the same port for each host that it has met the workload on.
+// readdressed returns the chosen ends as they are at addr. One gets another port if it would be like a second connection.
+// An accepted one always does: to its peer the two addresses differ, so it may later connect to addr from the same port.
 func readdressed(ends []image.End, chosen map[image.Connection]bool, addr netip.Addr) (changed []image.End, open []routed.Relayed, err error) {
 	taken := map[image.Connection]bool{}
 	for _, e := range ends {
@@ -83,7 +83,7 @@ func readdressed(ends []image.End, chosen map[image.Connection]bool, addr netip.
 		}
 		was := e.Local
 		e.Local = netip.AddrPortFrom(addr, was.Port())
-		for spare := firstSpare; taken[connectionOf(e)]; spare++ {
+		for spare := firstSpare; taken[connectionOf(e)] || e.Accepted && e.Local.Port() == was.Port(); spare++ {
 			if spare > math.MaxUint16 {
 				return nil, nil, errs.New(errs.Refused, "%s has no port left for a connection with %s", addr, e.Peer)
 			}
