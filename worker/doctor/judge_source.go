@@ -144,7 +144,11 @@ func judgeUnixPeers(f *findings, s seen) {
 func judgeTerminals(f *findings, o *engine.Options, inv workerapi.Inventory, s seen) {
 	switch {
 	case len(s.terminals) > 0:
-		f.no("terminal", "start it without one: setsid PROGRAM </dev/null >LOG 2>&1", "process %s uses terminal %s, which shows on this host", s.terminals[0], s.terminals[0].what)
+		fix := "start it without one: setsid PROGRAM </dev/null >LOG 2>&1"
+		if inv.Spec.IsContainer() {
+			fix = "start it without --tty"
+		}
+		f.no("terminal", fix, "process %s uses terminal %s, which shows on this host", s.terminals[0], s.terminals[0].what)
 	case len(s.leadOutside) > 0:
 		f.no("session", "start it with `drover run NAME -- COMMAND` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", who(s.leadOutside))
 	case s.foreignLead && !inv.OwnPidNS:

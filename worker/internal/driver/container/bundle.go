@@ -187,7 +187,7 @@ func (c Container) examineBundle(cfg config, r *Report) (found remarks, err erro
 	if err != nil {
 		return nil, err
 	}
-	known := []string{"/"}
+	known := []string{"/", "/dev/console"} // the runtime mounts a terminal there, which is refused as such
 	for _, m := range cfg.Mounts {
 		known = append(known, c.resolve(m.Destination))
 		if m.Type == "overlay" {

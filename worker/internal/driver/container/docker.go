@@ -279,7 +279,11 @@ func (d docker) Rearm(ctx context.Context, id string) (string, error) {
 
 // Start implements Manager.
 func (docker) Start(ctx context.Context, id string) error {
-	return dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/start"), nil, nil)
+	err := dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/start"), nil, nil)
+	if isMissing(err) { // the message becomes the cause of an end, which has no place for advice
+		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or drover rm the workload", err)
+	}
+	return err
 }
 
 // StartBarred implements Runner.

@@ -76,6 +76,9 @@ func (i dockerContainer) remarks() (found remarks) {
 		{i.ProcessLabel != "", true, "has an SELinux label", "start it with --security-opt label=disable"},
 		{h.NetworkMode != "host" && slices.ContainsFunc(h.CapAdd, mayChangeNetwork), true, "may have changed its network", "start it without --cap-add NET_ADMIN"},
 	} {
+		if rule.live {
+			rule.fix += ", or move it with --mode cold"
+		}
 		if rule.applies {
 			found = append(found, Remark{Refuses: true, Live: rule.live, Detail: "container " + i.name() + " " + rule.what, Mend: rule.fix})
 		}
