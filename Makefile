@@ -59,7 +59,7 @@ test-core: layers-core ## the tests on hosts that testenv/suite/core.go lists (n
 test-rest: layers-rest ## the tests on hosts that neither test-core nor test-slow has, once each (needs root)
 	$(SUITE_RUN) rest
 
-test-slow: layers-slow ## the tests on hosts that testenv/suite/slow.go lists, once each: a quarter of an hour (needs root)
+test-slow: layers-slow ## the tests on hosts that testenv/suite/slow.go lists, once each: half an hour (needs root)
 	$(SUITE_RUN) slow
 
 # A test would build a missing layer itself, but others would wait for it.
@@ -162,7 +162,7 @@ fuzz: ## every decoder (docs/security.md lists them), FUZZTIME each; by default 
 	done
 
 test-vm: testbed ## kernels with soft-dirty, in virtual machines (needs root)
-	$(GO) test -p 1 -timeout 30m ./testenv/vm/...
+	$(GO) test -p 1 -timeout 60m ./testenv/vm/...
 
 bench: testbed ## the figures that the documents state, measured here
 	$(GO) test -p 1 -timeout 60m -run '^$$' -bench . -skip Emulat -benchtime 1x ./coordinator/consensus ./testenv/...

@@ -28,7 +28,8 @@ var extras = []extra{
 	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 	{name: "docker", packages: dockerPackages},
 	{name: NewerDocker, packages: dockerPackages, args: newerDockerArgs, check: checkNewerDocker},
-	{name: "python", packages: []string{"python3"}}, // with its whole library
+	{name: "apparmor", packages: []string{"apparmor"}}, // for testenv/vm
+	{name: "python", packages: []string{"python3"}},    // with its whole library
 	{name: "php", packages: []string{"php-cli"}},
 	{name: "java", packages: []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
 	{name: "mariadb", packages: []string{"mariadb-server"}},

@@ -17,16 +17,20 @@ import (
 )
 
 // modules are what the cloud kernel has not built in and a guest needs, in the order in which they load: its disk, what criu
-// asks the kernel about sockets, locks, mounts and network namespaces, and what a fence is made of.
+// asks the kernel about sockets, locks, mounts and network namespaces, what a fence is made of, and docker's rules.
 var modules = []string{
 	"virtio_blk", "libcrc32c", "crc32c_generic", "nfnetlink", "nf_tables", "inet_diag", "tcp_diag", "udp_diag", "raw_diag",
 	"unix_diag", "af_packet_diag", "netlink_diag", "nf_defrag_ipv6", "nf_defrag_ipv4", "nf_conntrack", "nf_conntrack_netlink",
 	"nft_ct", "nf_reject_ipv4", "nf_reject_ipv6", "nft_reject", "nft_reject_ipv4", "nft_reject_ipv6", "nft_reject_inet", "x_tables",
 	"nft_compat", "tun", "veth", "llc", "stp", "bridge", "macvlan", "overlay", "autofs4",
+	"nf_nat", "nft_chain_nat", "nft_nat", "xt_nat", "xt_tcpudp", "xt_addrtype", "xt_conntrack", "xt_MASQUERADE",
 }
 
 // parts are the files a machine boots from.
-type parts struct{ kernel, initramfs, disk string }
+type parts struct {
+	kernel, initramfs, disk string
+	layers                  []string // directories, of which each becomes a further disk
+}
 
 // build makes the parts once, under the test bed's folder; it installs what it needs through apt. The guest program is built each
 // time: it is the one part that is under development with the tests.
@@ -40,7 +44,7 @@ func build(ctx context.Context, log io.Writer) (parts, error) {
 		return parts{}, err
 	}
 	dir := filepath.Join(bed, "vm")
-	p := parts{filepath.Join(dir, "vmlinuz"), filepath.Join(dir, "initramfs"), filepath.Join(dir, "disk.ext4")}
+	p := parts{kernel: filepath.Join(dir, "vmlinuz"), initramfs: filepath.Join(dir, "initramfs"), disk: filepath.Join(dir, "disk.ext4")}
 	if err := rootfs.Install(ctx, log, "qemu-system-x86", "mmdebstrap", "xz-utils", "e2fsprogs"); err != nil {
 		return p, err
 	}

@@ -20,11 +20,17 @@ const insideEnv = "DROVER_VMTEST_INSIDE"
 // this module), installs them and runs the test that called it there; inside it runs f.
 func inMachine(t *testing.T, megabytes int, packages []string, f func()) {
 	t.Helper()
+	inMachineWith(t, megabytes, nil, packages, f)
+}
+
+// inMachineWith is inMachine for test hosts with extras.
+func inMachineWith(t *testing.T, megabytes int, with, packages []string, f func()) {
+	t.Helper()
 	if os.Getenv(insideEnv) != "" {
 		f()
 		return
 	}
-	m := boot(t, megabytes)
+	m := boot(t, megabytes, with...)
 	installPrograms(t, m, packages)
 	runTests(t, m, ".", "^"+t.Name()+"$", insideEnv)
 }
@@ -33,9 +39,9 @@ func inMachine(t *testing.T, megabytes int, packages []string, f func()) {
 func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 	t.Helper()
 	at := installTests(t, m, pkg)
-	ctx, cancel := context.WithTimeout(t.Context(), 11*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 26*time.Minute)
 	defer cancel()
-	out, err := m.Run(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match)
+	out, err := m.Run(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "25m", "-test.run", match)
 	if err != nil {
 		t.Fatalf("in the machine: %v\n%s", err, out)
 	}
@@ -77,9 +83,9 @@ func install(t testing.TB, m *vm.Machine, file, at string) {
 	}
 }
 
-func boot(t testing.TB, megabytes int) *vm.Machine {
+func boot(t testing.TB, megabytes int, with ...string) *vm.Machine {
 	t.Helper()
-	m, err := vm.Boot(t.Context(), os.Stderr, megabytes)
+	m, err := vm.BootWith(t.Context(), os.Stderr, megabytes, with...)
 	if err != nil {
 		t.Fatal(err)
 	}

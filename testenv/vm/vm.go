@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/testenv/rootfs"
 )
 
 // Machine is a running virtual machine. It is safe for concurrent use; it does one thing at a time.
@@ -46,10 +47,21 @@ type Answer struct {
 // Boot starts a machine with that much memory and returns when it answers. The caller closes it. Build output goes to
 // log.
 func Boot(ctx context.Context, log io.Writer, megabytes int) (*Machine, error) {
+	return BootWith(ctx, log, megabytes)
+}
+
+// BootWith is Boot for test hosts that have those extras, all of them together (see rootfs.Extras).
+func BootWith(ctx context.Context, log io.Writer, megabytes int, with ...string) (*Machine, error) {
 	p, err := build(ctx, log)
 	if err != nil {
 		return nil, err
 	}
+	layers, err := rootfs.Layers(ctx, log, with...)
+	if err != nil {
+		return nil, err
+	}
+	// The last one is the root file system.
+	p.layers = layers[:len(layers)-1]
 	dir, err := os.MkdirTemp("", "drover-vm-") // short: the path of a unix socket may have 107 bytes
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make a machine's folder: %w", err)
@@ -78,19 +90,26 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 	defer listener.Close()
 	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests; huge pages, because one dirty byte
 	// would make 512 pages dirty. It has one processor because guests with two have crashed under load.
-	m.qemu = exec.Command("qemu-system-x86_64",
+	qemu := exec.Command("qemu-system-x86_64",
 		"-accel", "tcg,thread=multi,tb-size=128", "-cpu", "max,-cx16", "-smp", "1", "-m", fmt.Sprint(megabytes),
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.console(),
 		"-kernel", p.kernel, "-initrd", p.initramfs,
 		"-append", "console=ttyS0 quiet panic=-1 mitigations=off transparent_hugepage=never",
 		"-drive", "file="+p.disk+",format=raw,if=virtio,snapshot=on,cache=unsafe",
 		"-device", "virtio-serial", "-chardev", "socket,id=port,path="+socket, "-device", "virtserialport,chardev=port,name=drover")
+	for _, layer := range p.layers {
+		disk := filepath.Join(m.dir, filepath.Base(layer))
+		if err := run(ctx, "mkfs.ext4", "-q", "-O", "^has_journal", "-d", layer, disk, "2G"); err != nil {
+			return err
+		}
+		qemu.Args = append(qemu.Args, "-drive", "file="+disk+",format=raw,if=virtio,readonly=on")
+	}
 	var complaint bytes.Buffer
-	m.qemu.Stderr = &complaint
-	if err := m.qemu.Start(); err != nil {
-		m.qemu = nil
+	qemu.Stderr = &complaint
+	if err := qemu.Start(); err != nil {
 		return err
 	}
+	m.qemu = qemu
 	go func() {
 		_ = m.qemu.Wait() // its complaint says more
 		close(m.done)
@@ -100,7 +119,21 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 		return fmt.Errorf("qemu ended: %s", strings.TrimSpace(complaint.String()))
 	}
 	m.in = json.NewDecoder(m.port)
-	return m.greet(ctx)
+	if err := m.greet(ctx); err != nil {
+		return err
+	}
+	return m.mountLayers(ctx, p.layers)
+}
+
+// mountLayers puts the disks after the first where the machine's test bed looks for those layers.
+func (m *Machine) mountLayers(ctx context.Context, layers []string) error {
+	for i, layer := range layers {
+		const script = `mount --mkdir --read-only "$0" "$` + rootfs.TestbedEnv + `/layers/$1"`
+		if _, err := m.Run(ctx, "sh", "-c", script, fmt.Sprintf("/dev/vd%c", 'b'+i), filepath.Base(layer)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // greet returns when the guest has said that it is there.
