@@ -281,7 +281,7 @@ func (d docker) Rearm(ctx context.Context, id string) (string, error) {
 func (docker) Start(ctx context.Context, id string) error {
 	err := dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/start"), nil, nil)
 	if isMissing(err) { // the message becomes the cause of an end, which has no place for advice
-		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or drover rm the workload", err)
+		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or remove the workload", err)
 	}
 	return err
 }

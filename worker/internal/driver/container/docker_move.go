@@ -214,7 +214,7 @@ func (d docker) create(ctx context.Context, c Container, r Records, from dockerR
 			return made.ID, err
 		}
 	}
-	return "", errs.New(errs.Refused, "%w", err).WithNext("create the network here anew with --subnet, or move the container with --mode cold")
+	return "", errs.New(errs.Refused, "%w", err).WithNext("create the network here anew with a subnet of its own, or move the container with --mode cold")
 }
 
 // Import implements Manager.
