@@ -170,7 +170,9 @@ func (v adoptions) WriteText(w io.Writer) {
 	for _, one := range v {
 		why := one.Why
 		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor has seen it without
-			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool { return f.Strands || strings.HasPrefix(f.Mend, "adopt it with --address") })
+			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool {
+				return f.Strands || strings.HasPrefix(f.Mend, "adopt it with --address")
+			})
 		}
 		if one.Error != "" {
 			why = []workerapi.Finding{{Check: "adoption", Host: one.Host, Verdict: strings.ToUpper(resultFailed), Detail: one.Error, Mend: one.Next}}
