@@ -311,7 +311,7 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	if r.Migration != id || r.Boot == h.boot {
 		return nil
 	}
-	h.here.RetireUnit(ctx, r)
+	h.retireFiles(ctx, r)
 	return h.forget(ctx, e, r, resources.MoveAway)
 }
 

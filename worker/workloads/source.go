@@ -255,7 +255,7 @@ func (l *sourceTree) Leave(ctx context.Context, final migration.FinalState) erro
 		if err := l.h.remove(ctx, *r, resources.MoveAway); err != nil {
 			return err
 		}
-		l.h.here.RetireUnit(ctx, *r)
+		l.h.retireFiles(ctx, *r)
 		*r = r.Left(r.Epoch + 1)
 		return nil
 	}, "leave")
@@ -354,3 +354,14 @@ func (l *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate { return l.h.shut(l
 
 // Paused implements tree.Pausable.
 func (l *sourceTree) Paused() bool { return l.rec.Before == workload.Stopped }
+
+// retireFiles calls Driver.Retire on the source of a move. A failure is only logged.
+func (h *Host) retireFiles(ctx context.Context, r records.Record) {
+	if r.Role != migration.Source {
+		return
+	}
+	if err := drivers.For(r.Spec).Retire(ctx, r); err != nil {
+		h.log.Error("the files of a unit or a compose project stay, although its container has left", "workload", r.Spec.Name,
+			"unit", r.Service.Unit, "error", err, "next", "remove them before `drover rm WORKLOAD`, or a boot starts it here")
+	}
+}

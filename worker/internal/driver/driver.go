@@ -54,6 +54,8 @@ type Owner interface {
 	Environment(r records.Record) ([]string, error)
 	// Remove kills the tree, and removes what Attach or Prepare have made.
 	Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error
+	// Retire sets aside the files from which this host would create a workload anew that has moved away.
+	Retire(ctx context.Context, r records.Record) error
 }
 
 // Source is what a Driver does for a dump.

@@ -155,3 +155,6 @@ func (a PlainArrival) StagedTmpfs() (external []string) {
 	}
 	return external
 }
+
+// Retire implements Driver.
+func (Plain) Retire(context.Context, records.Record) error { return nil }

@@ -276,6 +276,15 @@ func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record,
 	return h.TearDown(ctx, r.Spec, r.Place, fate, func(ctx context.Context) error { return tearDownContainer(ctx, h, r.Spec, r.Place, fate) })
 }
 
+// Retire implements driver.Driver for the container's Quadlet and compose files.
+func (Driver) Retire(ctx context.Context, r records.Record) error {
+	err := r.Service.RetireUnit(ctx)
+	if c := r.Place.Container; c != nil {
+		err = errors.Join(err, c.RetireDefinitions(ctx))
+	}
+	return err
+}
+
 // tearDownContainer removes what drover created for a dead container. If the workload has moved away, it removes the
 // container too.
 func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, p records.Place, fate resources.Fate) error {

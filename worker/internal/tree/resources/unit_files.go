@@ -10,7 +10,6 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/worker/internal/driver/container"
 	"drover/worker/internal/tree/records"
 )
@@ -46,19 +45,4 @@ func (h *Host) InstallUnit(ctx context.Context, r records.Record) error {
 		return errs.New(errs.KindOf(err), "install the files of %s: %w", r.Service.Unit, err)
 	}
 	return os.Remove(h.UnitNote(r.Spec.Name))
-}
-
-// RetireUnit sets aside the unit files and compose files of a container that has moved away. A failure is only logged.
-func (h *Host) RetireUnit(ctx context.Context, r records.Record) {
-	if r.Role != migration.Source {
-		return
-	}
-	err := r.Service.RetireUnit(ctx)
-	if c := r.Place.Container; c != nil {
-		err = errors.Join(err, c.RetireDefinitions(ctx))
-	}
-	if err != nil {
-		h.Log.Error("the files of a unit stay, although its container has left", "workload", r.Spec.Name, "unit", r.Service.Unit,
-			"error", err, "next", "remove them before `drover rm WORKLOAD`, or a boot starts it here")
-	}
 }
