@@ -22,6 +22,7 @@ var slowTests = map[string][]string{
 		"TestAServiceAndAContainerMoveWithTheirAddresses",
 	},
 	"testenv/e2e/programs": {
+		"TestAComposeProjectIsNotCreatedAnewOnItsFormerHost",
 		"TestAContainerIsDrilledRecoveredAndRestored",
 		"TestAContainerIsFollowedThroughRestartsAndReboots",
 		"TestAContainerOfDockerLivesThroughMonths",

@@ -2,12 +2,14 @@ package workloads
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/freezer"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
@@ -25,7 +27,7 @@ func (h *Host) abandon(ctx context.Context, e *entry, r records.Record) error {
 	if err := h.here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
-	if err := h.disarm(ctx, &r, false); err != nil {
+	if err := errors.Join(drivers.For(r.Spec).Cede(r), h.disarm(ctx, &r, false)); err != nil {
 		return err
 	}
 	h.log.Error("a migration's source was abandoned: its workload has moved on", "workload", e.name, "migration", r.Migration)

@@ -6,6 +6,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
@@ -40,6 +41,9 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	}
 	if r.Alive() {
 		return errs.New(errs.Conflict, "workload %s is %s on this host again", name, r.State)
+	}
+	if err := drivers.For(r.Spec).Cede(r); err != nil {
+		return err
 	}
 	r.Epoch = epoch
 	if keepFiles {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"drover/internal/errs"
+	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
 )
 
@@ -108,4 +109,52 @@ func moveComposeProject(t *testing.T, settings string, rounds int) {
 	}
 	on(t, s.alpha, "cd /srv/shop; docker compose down --volumes --timeout 1 2>&1; [ ! -e compose.yaml.moved ]")
 	dockerHasNothing(t, s.alpha)
+}
+
+func TestAComposeProjectIsNotCreatedAnewOnItsFormerHost(t *testing.T) {
+	s := dockerStage(t, "")
+	const project = "cd '/srv/100% $hop'; "
+	on(t, s.alpha, `mkdir '/srv/100% $hop'; `+project+`cat > compose.yaml <<'END'
+name: shop
+services:
+  db: {image: small, container_name: db, restart: always, stop_grace_period: 0s, volumes: ["data:/data"], command: [redis-server, --dir, /data]}
+volumes: {data: {}}
+END
+		printf '[Service]\nType=oneshot\nExecStart=/bin/sh /srv/up\n[Install]\nWantedBy=multi-user.target' > /etc/systemd/system/up.service
+		printf '#!/bin/sh\ndocker rm -f db\ndocker run -d \\\n --name db small sleep inf' > /srv/up
+		docker compose up -d 2>&1; systemctl enable up 2>&1`)
+	adopt := []string{"adopt", "db", "--container", "docker:db", "--host", "alpha"}
+	s.refuses(t, errs.Refused, []string{"unit up.service creates a container db"}, adopt...)
+	on(t, s.alpha, "cat > /srv/up <<'END'\nexec 2>/srv/said; "+project+"docker compose down; docker compose up -d\nEND")
+	s.do(t, adopt...)
+	s.do(t, "protect", "db", "--every", "1h", "--tcp", "6379")
+	s.newestPoint(t, "db")
+
+	t.Log("after a boot its file returns with the cluster's confirmation")
+	w := s.workload(t, "db")
+	powerOff(t, s.alpha)
+	powerOn(t, s.alpha)
+	s.awaitNext(t, w, workload.HostDown)
+	on(t, s.alpha, project+`[ "$(ls)" = compose.yaml ]; docker compose ps --quiet | grep .`)
+	s.newestPoint(t, "db")
+
+	t.Log("after a recovery it does not")
+	powerOff(t, s.alpha)
+	s.do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
+	powerOn(t, s.alpha)
+	soon(t, s.alpha, "systemctl is-failed up && grep 'no configuration file' /srv/said")
+	on(t, s.alpha, project+"! docker compose up -d --force-recreate; ! pgrep redis; docker rm db; docker run -d --name db --stop-timeout 0 small sleep inf")
+	dockerSays(t, s.alpha, "{{.State.Status}}", "exited")
+	s.do(t, "rm", "db", "--host", "alpha")
+	on(t, s.alpha, project+"docker rm --force db; ! docker compose up -d")
+
+	t.Log("it returns with the project, but not with a move that is rolled back")
+	s.dockerRollsBack(t, "db", s.alpha)
+	on(t, s.alpha, project+"[ ! -e compose.yaml ]")
+	s.move(t, "db", "alpha")
+	soon(t, s.alpha, project+`[ "$(ls)" = compose.yaml ]`)
+	s.do(t, "rm", "--force", "db")
+	for _, m := range s.Workers {
+		soon(t, m, "! find /etc/systemd/system /etc/tmpfiles.d | grep 'drover-[0-9a-f]\\{64\\}'")
+	}
 }

@@ -56,6 +56,11 @@ type Owner interface {
 	Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error
 	// Retire sets aside the files from which this host would create a workload anew that has moved away.
 	Retire(ctx context.Context, r records.Record) error
+	// Cede does so for a workload that is still listed here, but may run elsewhere, until its service is rearmed.
+	Cede(r records.Record) error
+	// Renew makes an ended workload's record name the service that somebody has created in place of its own, if any.
+	// It changes nothing but r.
+	Renew(ctx context.Context, h *resources.Host, r *records.Record)
 }
 
 // Source is what a Driver does for a dump.

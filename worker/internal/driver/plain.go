@@ -158,3 +158,9 @@ func (a PlainArrival) StagedTmpfs() (external []string) {
 
 // Retire implements Driver.
 func (Plain) Retire(context.Context, records.Record) error { return nil }
+
+// Cede implements Owner.
+func (Plain) Cede(records.Record) error { return nil }
+
+// Renew implements Owner.
+func (Plain) Renew(context.Context, *resources.Host, *records.Record) {}

@@ -94,6 +94,9 @@ func Pin(c Container) error {
 	if HasPin(c.ID) {
 		return nil
 	}
+	if err := c.pinDefinitions(); err != nil {
+		return err
+	}
 	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
 	bar := c.barPath()
 	if err := os.MkdirAll(filepath.Dir(pinFile(c.ID)), 0o755); err != nil {
@@ -103,7 +106,13 @@ func Pin(c Container) error {
 }
 
 // Unpin undoes Pin.
-func Unpin(id string) error { return errs.Except(os.Remove(pinFile(id)), fs.ErrNotExist) }
+func Unpin(id string) (err error) {
+	unit, link := pinUnitFiles(id)
+	for _, file := range []string{link, unit, pinToken(id), pinFile(id)} {
+		err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist))
+	}
+	return err
+}
 
 // HasPin reports whether Pin has taken effect, and Unpin has not.
 func HasPin(id string) bool {

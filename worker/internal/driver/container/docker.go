@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -264,7 +265,7 @@ func (d docker) Rearm(ctx context.Context, id string) (string, error) {
 		return "no", nil
 	}
 	if err == nil {
-		err = d.unbar(c)
+		err = errors.Join(d.unbar(c), c.restoreDefinitions())
 	}
 	if err != nil {
 		return "", err

@@ -1,7 +1,6 @@
 package container
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -29,8 +28,6 @@ const (
 	projectLabel = "com.docker.compose.project"
 	// mostHostFile bounds a file that comes along. A larger one must be on the target.
 	mostHostFile = 1 << 20
-	// Retired is the suffix of a file that would start a second copy on a host that its container has left.
-	Retired = ".moved"
 )
 
 // HostFile is a file of a container's host that comes along, or a directory above one.
@@ -70,7 +67,7 @@ func projectFiles(labels map[string]string, mounted []dockerMount) []string {
 // hostFiles returns those of projectFiles that can come along.
 func (i dockerContainer) hostFiles() []string {
 	return slices.DeleteFunc(projectFiles(i.Config.Labels, i.Mounts), func(path string) bool {
-		info, err := os.Stat(path)
+		info, err := os.Stat(pastRetirement(path))
 		return err != nil || !info.Mode().IsRegular() || info.Size() > mostHostFile || !isHostPath(path)
 	})
 }
@@ -91,14 +88,14 @@ func readHostFiles(paths []string) (all []HostFile, err error) {
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(with)) {
-		info, err := os.Stat(path)
+		info, err := os.Stat(pastRetirement(path))
 		if err != nil {
 			return nil, err
 		}
 		owner := info.Sys().(*syscall.Stat_t)
 		f := HostFile{Path: path, Mode: info.Mode() & (fs.ModeDir | fs.ModePerm), UID: int(owner.Uid), GID: int(owner.Gid)}
 		if !info.IsDir() {
-			if f.Content, err = os.ReadFile(path); err != nil {
+			if f.Content, err = os.ReadFile(pastRetirement(path)); err != nil {
 				return nil, err
 			}
 		}
@@ -107,7 +104,7 @@ func readHostFiles(paths []string) (all []HostFile, err error) {
 	return all, nil
 }
 
-// writeHostFiles writes those files that this host lacks.
+// writeHostFiles writes those files that this host lacks. One that is retired here is updated, and stays retired.
 func writeHostFiles(all []HostFile) error {
 	for _, f := range all {
 		if _, err := os.Lstat(f.Path); !errors.Is(err, fs.ErrNotExist) {
@@ -117,13 +114,11 @@ func writeHostFiles(all []HostFile) error {
 		if f.Mode.IsDir() {
 			err = os.Mkdir(f.Path, 0o700)
 		} else {
+			f.Path = pastRetirement(f.Path)
 			err = durable.Replace(f.Path, f.Content)
 		}
 		if err := errors.Join(err, os.Chown(f.Path, f.UID, f.GID), os.Chmod(f.Path, f.Mode.Perm())); err != nil {
 			return errs.New(errs.Failed, "write %s: %w", f.Path, err)
-		}
-		if old, err := os.ReadFile(f.Path + Retired); err == nil && bytes.Equal(old, f.Content) {
-			_ = os.Remove(f.Path + Retired) // it does no harm
 		}
 	}
 	return nil
@@ -138,7 +133,7 @@ func (e *dockerLook) project(context.Context) error {
 		}
 	}
 	for _, path := range e.is.hostFiles() {
-		content, err := os.ReadFile(path)
+		content, err := os.ReadFile(pastRetirement(path))
 		if err != nil {
 			return err
 		}
@@ -202,37 +197,22 @@ func (c Container) removeHostFiles(others []dockerListed) (err error) {
 		})
 		for _, file := range []string{path, path + Retired} { // a member of its set that has left earlier may have retired it
 			if content, unread := os.ReadFile(file); !used && unread == nil && fileSum(origin, content) == sum {
-				err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist))
+				err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist), os.RemoveAll(path+awaySuffix))
 			}
 		}
 	}
 	return err
 }
 
-// RetireDefinitions renames the compose files of a container that has moved away, unless a container that runs here was made
-// from them. `docker compose up`, as a unit may run at a boot, would start the project on its old volumes.
-func (c Container) RetireDefinitions(ctx context.Context) error {
+// Depart retires the compose files of a container that has moved away and was removed, unless they leave with it.
+func (c Container) Depart(ctx context.Context) error {
 	if len(c.Definitions) == 0 {
 		return nil
 	}
+	retired := c.RetireDefinitions()
 	others, err := docker{}.list(ctx)
 	if err == nil { // another member of its set may have left since Remove has looked
 		err = c.removeHostFiles(others)
 	}
-	for _, path := range c.Definitions {
-		used := slices.ContainsFunc(others, func(l dockerListed) bool { return l.runs() && slices.Contains(definitionsIn(l.Labels), path) })
-		if err == nil && !used && isLocal(path) {
-			err = errs.Except(os.Rename(path, path+Retired), fs.ErrNotExist)
-		}
-	}
-	return err
-}
-
-// isLocal reports whether a file is on a file system that no other host has.
-func isLocal(path string) bool {
-	const zfs = 0x2fc12fc1
-	var at unix.Statfs_t
-	return unix.Statfs(path, &at) == nil && slices.Contains([]int64{
-		unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfs, unix.OVERLAYFS_SUPER_MAGIC, unix.TMPFS_MAGIC,
-	}, at.Type)
+	return errors.Join(retired, err)
 }

@@ -23,3 +23,30 @@ func TestARetiredFileLeavesWithItsProjectUnlessItWasChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestAComposeFileReturnsWithTheLastOfItsContainers(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "compose.yaml")
+	if err := os.WriteFile(path, []byte("services: {}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	db, web := Container{Name: "db", Definitions: []string{path}}, Container{Name: "web", Definitions: []string{path}}
+	for i, step := range []struct {
+		do    func() error
+		inUse bool
+	}{
+		{db.RetireDefinitions, false},
+		{db.RetireDefinitions, false},
+		{web.restoreDefinitions, false},
+		{web.RetireDefinitions, false},
+		{db.restoreDefinitions, false},
+		{web.restoreDefinitions, true},
+	} {
+		if err := step.do(); err != nil || exists(path) != step.inUse {
+			t.Fatalf("after step %d the file is there: %v, %v", i, exists(path), err)
+		}
+	}
+	if left, _ := os.ReadDir(dir); len(left) != 1 {
+		t.Errorf("the project has the files %v", left)
+	}
+}

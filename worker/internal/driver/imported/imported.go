@@ -280,9 +280,38 @@ func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record,
 func (Driver) Retire(ctx context.Context, r records.Record) error {
 	err := r.Service.RetireUnit(ctx)
 	if c := r.Place.Container; c != nil {
-		err = errors.Join(err, c.RetireDefinitions(ctx))
+		err = errors.Join(err, c.Depart(ctx))
 	}
 	return err
+}
+
+// Cede implements Owner for the container's compose files. A unit has its drop-in.
+func (Driver) Cede(r records.Record) error {
+	if r.Place.Container == nil {
+		return nil
+	}
+	return r.Place.Container.RetireDefinitions()
+}
+
+// Renew implements Owner for a container of the same name, as Again does. The caller's next call notices a manager that
+// does not answer.
+func (Driver) Renew(ctx context.Context, h *resources.Host, r *records.Record) {
+	was := r.Place.Container
+	if was == nil || r.Service.Unit != "" {
+		return
+	}
+	_, name := r.Spec.Container()
+	name = cmp.Or(was.Name, name)
+	c, err := managerOf(r.Spec).Inspect(ctx, name)
+	if err != nil || c.ID == was.ID || c.Name != name && strings.HasPrefix(c.ID, name) {
+		return
+	}
+	adopted := func(other records.Record) bool { return other.Service.Name == c.ID }
+	if slices.ContainsFunc(h.Store.Others(r.Spec.Name), adopted) {
+		return
+	}
+	c.Keep(*was)
+	r.Place.Container, r.Service.Name, r.Service.Disarmed = &c, c.ID, false
 }
 
 // tearDownContainer removes what drover created for a dead container. If the workload has moved away, it removes the

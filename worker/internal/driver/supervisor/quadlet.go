@@ -119,6 +119,10 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 	if err != nil {
 		return r, err
 	}
+	makers, err := makerOf(ctx, manager, r.Needs.Name, r.Needs.Unit.Name)
+	if r.Remarks = append(r.Remarks, makers...); err != nil {
+		return r, err
+	}
 	err = withQuadlet(ctx, r.Needs.Unit.Name, func(_ *dbus.Conn, q quadlet) error {
 		r.Needs.UnitFiles, r.Needs.UnitPaths = slices.Concat(q.shared, q.own), q.paths
 		r.Remarks = append(r.Remarks, q.remarks(r.Monitor)...)
