@@ -192,6 +192,9 @@ type Options struct {
 	// attached. A restore makes them in the engine's namespace, or with OwnIPC in a new one. They outlast a dead tree.
 	Segments []Segment `json:"segments,omitempty" since:"6,needed"`
 	OwnIPC   bool      `json:"own_ipc,omitempty" since:"6,needed"`
+	// JoinIPC and JoinUTS are the paths of namespaces that a restored tree joins, in place of getting new ones.
+	JoinIPC string `json:"join_ipc,omitempty" since:"8,needed"`
+	JoinUTS string `json:"join_uts,omitempty" since:"8,needed"`
 	// HostFiles are files that the tree keeps among its host's in /dev/shm or /tmp. The caller takes them along.
 	HostFiles []HostFile `json:"host_files,omitempty" since:"6,needed"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"

@@ -58,6 +58,11 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	opts.MntnsCompatMode = new(r.repairs.terminal)
 	opts.LazyPages = new(req.Lazy)
 	opts.JoinNs = slices.Concat(opts.JoinNs, r.memory.join, r.confiner.join(r.s.cmd.Process.Pid))
+	for kind, path := range map[string]string{"ipc": req.Options.JoinIPC, "uts": req.Options.JoinUTS} {
+		if path != "" {
+			opts.JoinNs = append(opts.JoinNs, &rpc.JoinNamespace{Ns: new(kind), NsFile: new(path)})
+		}
+	}
 	if req.Options.Root != "" {
 		opts.Root = new(req.Options.Root)
 	}
@@ -255,7 +260,7 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 	if r.memory, err = newSegments(osfile.Path(r.s.images, "."), req.Inherit); err != nil {
 		return err
 	}
-	if r.confiner.init == 0 && !req.Options.FromInside() { // else CRIU cannot open this process's descriptors
+	if r.confiner.init == 0 && !req.Options.FromInside() && req.Options.JoinIPC == "" { // else CRIU cannot open this process's descriptors, or join
 		if err := r.memory.useReady(req.Inherit[engine.IPC]); err != nil {
 			return err
 		}

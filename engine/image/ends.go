@@ -161,6 +161,17 @@ func Readdress(dir string, ends []End) error {
 	return changeFiles(dir, changes)
 }
 
+// Repeer is Readdress for their Peer.
+func Repeer(dir string, ends []End) error {
+	changes := map[uint64]func([]byte) []byte{}
+	for _, e := range ends {
+		changes[e.ID] = func(entry []byte) []byte {
+			return withAddress(withNumber(without(entry, 8), 8, uint64(e.Peer.Port())), 12, e.Peer.Addr())
+		}
+	}
+	return changeFiles(dir, changes)
+}
+
 func (e End) readdress(entry []byte) []byte {
 	return withAddress(withNumber(without(entry, 7), 7, uint64(e.Local.Port())), 11, e.Local.Addr())
 }

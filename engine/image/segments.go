@@ -114,3 +114,9 @@ func LeaveSegments(dir string) (names map[uint64]string, err error) {
 	}
 	return names, nil
 }
+
+// SystemVImages returns the paths of the images that have the shared memory, semaphores and queues of an IPC namespace.
+func SystemVImages(dir string) []string {
+	all, _ := filepath.Glob(filepath.Join(dir, "ipcns-[ms][seh][gm]-*.img")) // the pattern is valid
+	return all
+}

@@ -45,7 +45,7 @@ func (s Spec) checkContainer() error {
 	case !containerName().MatchString(name):
 		return errs.New(errs.Invalid, "workload %s: %q names no container", s.Name, s.Find.Container).
 			WithNext("write docker:NAME or podman:NAME; an ID will do for the name")
-	case manager != Podman && manager != Docker:
+	case manager != Podman && manager != Docker && manager != Kube:
 		return errs.New(errs.Invalid, "workload %s: drover cannot move containers of %q", s.Name, manager).
 			WithNext("run it with docker or podman, and write docker:NAME or podman:NAME")
 	case !s.FindVolumes:

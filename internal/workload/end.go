@@ -85,6 +85,8 @@ func (s Spec) WhereOutputIs(host string) string {
 	switch manager, container := s.Container(); {
 	case s.Traits().OwnOutput:
 		return "drover logs " + s.Name + " shows its output"
+	case manager == Kube:
+		return "`kubectl logs POD` shows its output"
 	case container != "":
 		return "`" + manager + " logs " + container + "` on " + host + " shows its output"
 	case s.Find.Unit != "":

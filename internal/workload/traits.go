@@ -14,6 +14,8 @@ type Traits struct {
 	Imported bool
 	// GivenNetwork says that its manager sets up all of its network namespace, differently on each host.
 	GivenNetwork bool
+	// SetNetwork says that all members of its set are in that namespace.
+	SetNetwork bool
 	// Restarts says that something other than drover may start the program again, and that its processes may outlive
 	// its root. Supervised says that the user has named what does so.
 	Restarts, Supervised bool
@@ -36,7 +38,7 @@ func (s Spec) Traits() Traits {
 		return Traits{Apart: true}
 	case s.IsContainer():
 		manager, _ := s.Container()
-		return Traits{OwnTmpfs: true, Imported: true, GivenNetwork: manager == Docker, Restarts: true, Supervised: true}
+		return Traits{OwnTmpfs: true, Imported: true, GivenNetwork: manager != Podman, SetNetwork: manager == Kube, Restarts: true, Supervised: true}
 	}
 	return Traits{Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}
 }

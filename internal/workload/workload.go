@@ -78,6 +78,8 @@ type Spec struct {
 
 	// Find names an adopted tree: exactly one of its fields is set.
 	Find Find `json:"find,omitzero"`
+	// Pod is set for a container of a pod.
+	Pod *Pod `json:"pod,omitempty" since:"8,needed"`
 }
 
 // Unresolved returns the spec without what its first host has looked up.
@@ -95,8 +97,13 @@ type Volume struct {
 	Found bool `json:"found,omitempty" since:"3,needed"`
 }
 
-// Shared returns the directories of the volumes whose files every host sees.
-func (s Spec) Shared() []string { return s.dirs(true) }
+// Shared returns the directories of the volumes whose files every host sees. Of a pod it returns their names.
+func (s Spec) Shared() []string {
+	if s.Pod != nil {
+		return s.Pod.Claims
+	}
+	return s.dirs(true)
+}
 
 // Carried returns the directories of the volumes whose files move with the tree.
 func (s Spec) Carried() []string { return s.dirs(false) }
@@ -222,6 +229,9 @@ func ValidName(what, s string) error {
 // Validate returns the first problem in a spec. It inspects no files or processes.
 func (s Spec) Validate() error {
 	if err := ValidName("workload", s.Name); err != nil {
+		return err
+	}
+	if err := s.checkPod(); err != nil {
 		return err
 	}
 	switch s.Kind {

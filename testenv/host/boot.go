@@ -48,6 +48,7 @@ func boot() error {
 		{"give it a disk", mountDisk},
 		{"prepare podman", preparePodman},
 		{"prepare docker", prepareDocker},
+		{"prepare a node of Kubernetes", prepareKube},
 		{"give the boot an id", giveBootID},
 		{"make the devices", makeDevices},
 		{"change the root", changeRoot},

@@ -1,12 +1,15 @@
 package host
 
 import (
+	"errors"
 	"fmt"
+	"golang.org/x/sys/unix"
 	"io"
 	"os"
 	"path/filepath"
 
 	"drover/internal/errs"
+	"drover/internal/thread"
 )
 
 // Path returns the machine's path to a file of a running host, including its /run and /tmp. p must not contain absolute
@@ -42,4 +45,16 @@ func (h *Host) Install(program, at string) error {
 		return errs.New(errs.Failed, "install %s on host %s: %w", at, h.Name, err)
 	}
 	return nil
+}
+
+// Share mounts a directory of the machine in the host until that goes down, as a network file system would be.
+func (h *Host) Share(dir, at string) error {
+	tree, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	if err != nil {
+		return errs.New(errs.Failed, "share %s with host %s: %w", dir, h.Name, err)
+	}
+	defer unix.Close(tree)
+	return errs.WrapAs(errs.Failed, thread.Doomed(func() error { return joinNamespaces(h.Pid()) }, func() error {
+		return errors.Join(os.MkdirAll(at, 0o755), unix.MoveMount(tree, "", unix.AT_FDCWD, at, unix.MOVE_MOUNT_F_EMPTY_PATH))
+	}), "share %s with host %s", dir, h.Name)
 }

@@ -28,6 +28,7 @@ var extras = []extra{
 	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 	{name: "docker", packages: dockerPackages},
 	{name: NewerDocker, packages: dockerPackages, args: newerDockerArgs, check: checkNewerDocker},
+	{name: Kube, packages: []string{"containerd", "runc", "containernetworking-plugins", "jq"}},
 	{name: "apparmor", packages: []string{"apparmor"}}, // for testenv/vm
 	{name: "python", packages: []string{"python3"}},    // with its whole library
 	{name: "php", packages: []string{"php-cli"}},

@@ -14,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/internal/sealed"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -43,7 +44,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	}
 	f.MemoryFree, f.Kept = max(0, room.Memory), a.Kept()
 	f.Lean = f.Engine.LazyPages && a.cfg.MemoryLimit == 0
-	f.Bridges = true
+	f.Bridges, f.Pods = true, unix.Access(workload.PodRuntime, unix.X_OK) == nil
 	f.Tunnel, f.Routes = a.router.Report()
 	if a.cfg.StoreMemory > 0 || a.cfg.StoreSpill != "" {
 		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, room.Store), Spill: room.Spill}

@@ -133,6 +133,8 @@ type HostFacts struct {
 	Lean bool `json:"lean,omitempty" since:"3"`
 	// Bridges is true if the host can move a set whose members talk over a bridge of containers.
 	Bridges bool `json:"bridges,omitempty" since:"6"`
+	// Pods is true if the host is set up to take the pods of Kubernetes.
+	Pods bool `json:"pods,omitempty" since:"8"`
 	// Tunnel is its end of the cluster's networks, and Routes the version that it has of them.
 	Tunnel routes.Report  `json:"tunnel,omitzero" since:"8"`
 	Routes routes.Version `json:"routes,omitzero" since:"8"`

@@ -94,6 +94,9 @@ func (l *inspection) watchersOfRoot() (all []owner) {
 
 // judgeForwarded refuses the connections of a container behind NAT that depend on its host's own address.
 func judgeForwarded(f *findings, inv workerapi.Inventory, all []connection, flows []network.Flow) {
+	if inv.Spec.Relays() {
+		return
+	}
 	nat := external.NewNAT(flows)
 	var bound []owner
 	for _, c := range all {

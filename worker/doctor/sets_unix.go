@@ -26,8 +26,8 @@ func (l *inspection) noteOtherEnd(o owner, name string, pid int) {
 	if err != nil {
 		return // it has ended
 	}
-	inHost := !l.inv.OwnNetNS && proc.Namespace(pid, "net") == proc.Namespace(proc.ThisThread, "net")
-	l.otherEnds[o] = otherEnd{mount + group, l.injects && inHost && !l.datagrams[name]}
+	beside := (!l.inv.OwnNetNS || l.spec.Traits().SetNetwork) && proc.Namespace(pid, "net") == proc.Namespace(l.procs[0].pid, "net")
+	l.otherEnds[o] = otherEnd{mount + group, l.injects && beside && !l.datagrams[name]}
 }
 
 // unixTies finds the workloads that have the other end of one of the tree's unix sockets. Connections that survive if

@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/worker/internal/meeting"
+	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/pairs"
 )
 
@@ -21,7 +22,9 @@ func (s *source) meetAndLook(ctx context.Context, p meeting.Point) (*pairs.Sight
 		return nil, nil //nolint:nilnil // there is nothing to see
 	}
 	own := pairs.Tree{Name: s.req.Spec.Name}
-	if t := s.tree.Tree(); !s.req.Inventory.OwnNetNS {
+	if t := s.tree.Tree(); s.req.Spec.Traits().SetNetwork {
+		own.Pids, own.NetNS = proc.Tree(t.Pid, t.Cgroup), proc.Path(t.Pid, "ns/net")
+	} else if !s.req.Inventory.OwnNetNS {
 		own.Pids = proc.Tree(t.Pid, t.Cgroup)
 	}
 	sight, err := meeting.Pool(ctx, s.set, p, own, pairs.Look)
@@ -82,6 +85,9 @@ func (t *target) meetStaged(ctx context.Context) (release func(), err error) {
 	own, err := pairs.Load(images)
 	if err != nil {
 		return release, err
+	}
+	if in, has := t.reservation.(tree.Networked); has && t.req.Spec.Traits().SetNetwork {
+		own.NetNS = in.NetNS()
 	}
 	type connected struct {
 		pairs.Sockets

@@ -224,7 +224,7 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	switch op {
 	case rules.AnswerNo:
-		if s.hold != nil {
+		if s.takeBack(); s.hold != nil {
 			err = s.hold.Abort(ctx)
 		}
 	case rules.Unfence:

@@ -7,6 +7,7 @@ import (
 	"drover/engine"
 	"drover/internal/proc"
 	"drover/worker/internal/network"
+	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/external"
 )
 
@@ -30,12 +31,24 @@ func (s *source) leftBehind() external.Connections {
 
 // resetConnections ends the connections that stay behind. Only COMMIT allows that. It is idempotent.
 func (s *source) resetConnections() {
-	all := s.leftBehind()
-	if len(all) == 0 || s.tree == nil {
-		return
+	if all := s.leftBehind(); len(all) > 0 && s.tree != nil {
+		if err := all.Reset(proc.Below(s.tree.Tree().Pid)); err != nil {
+			s.log.Warn("a peer is not told yet that its connection has ended", "error", err)
+		}
 	}
-	if err := all.Reset(proc.Below(s.tree.Tree().Pid)); err != nil {
-		s.log.Warn("a peer is not told yet that its connection has ended", "error", err)
+	if t, is := s.tree.(tree.Told); is {
+		if err := t.Committed(); err != nil {
+			s.log.Warn("new clients of the old address wait in vain", "error", err)
+		}
+	}
+}
+
+// takeBack undoes what the tree's driver has done about its connections. The tree runs again even if that fails.
+func (s *source) takeBack() {
+	if t, is := s.tree.(tree.Told); is {
+		if err := t.TakeBack(); err != nil {
+			s.log.Error("clients may not reach a tree that runs again", "error", err)
+		}
 	}
 }
 

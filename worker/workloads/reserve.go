@@ -183,6 +183,9 @@ func (s *reservation) Options() engine.Options { return s.arrival.Options() }
 func (s *reservation) Hold() engine.Hold       { return s.hold }
 func (s *reservation) Images() string          { return s.h.here.Images(s.e.name) }
 
+// NetNS implements tree.Networked.
+func (s *reservation) NetNS() string { return drivers.For(s.rec.Spec).NetNS(s.h.here, s.rec) }
+
 func (s *reservation) Engine() engine.Engine {
 	return treestate.NewRestorer(s.h.here, s.rec, s.arrival.Engine(s.client))
 }

@@ -352,6 +352,12 @@ func (l *sourceTree) Shut() tree.Gate {
 // ShutInSet implements tree.SetMember.
 func (l *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate { return l.h.shut(l.rec, false, b) }
 
+// Committed implements tree.Told.
+func (l *sourceTree) Committed() error { return l.driver.Committed(l.rec) }
+
+// TakeBack implements tree.Told.
+func (l *sourceTree) TakeBack() error { return l.driver.TakeBack(l.rec) }
+
 // Paused implements tree.Pausable.
 func (l *sourceTree) Paused() bool { return l.rec.Before == workload.Stopped }
 

@@ -1,6 +1,6 @@
 // Package driver defines what differs between the kinds of workload. Driver is the contract, Plain has the defaults, and
-// package drivertest holds each driver to the contract. A new kind is a package beside run, process, unit and imported,
-// and a line in package drivers.
+// package drivertest holds each driver to the contract. A new kind is a package beside run, process, unit, imported
+// and pod, and a line in package drivers.
 package driver
 
 import (
@@ -77,6 +77,10 @@ type Source interface {
 	External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error)
 	// Dumper returns an engine that also saves what the driver needs on the target.
 	Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine
+	// Committed tells the clients of a held tree that it has moved, unless its address does that. TakeBack undoes that and
+	// what its dump has changed outside the tree, before the tree runs again.
+	Committed(r records.Record) error
+	TakeBack(r records.Record) error
 	// Setup returns what a checkpoint or restore point keeps for the tree's manager. The tree runs, and is not touched.
 	Setup(ctx context.Context, h *resources.Host, r records.Record) (Setup, error)
 	// SaveImage writes the image of a tree with the trait Imported.

@@ -164,3 +164,9 @@ func (Plain) Cede(records.Record) error { return nil }
 
 // Renew implements Owner.
 func (Plain) Renew(context.Context, *resources.Host, *records.Record) {}
+
+// Committed implements Source.
+func (Plain) Committed(records.Record) error { return nil }
+
+// TakeBack implements Source.
+func (Plain) TakeBack(records.Record) error { return nil }

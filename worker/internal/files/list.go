@@ -33,6 +33,8 @@ const (
 	// Loose and LooseTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package loose).
 	Loose    = Root + 20
 	LooseTmp = Root + 21
+	// FirstOfPod is a pod's /dev/shm. Its emptyDirs follow.
+	FirstOfPod = Root + 100
 )
 
 // Dir is a directory whose files belong to a workload.

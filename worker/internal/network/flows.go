@@ -134,26 +134,12 @@ func AddFlows(all []Flow) error {
 
 // Translated returns those of this host's TCP connections whose addresses or ports its firewall changes.
 func Translated(all []image.Connection) (map[image.Connection]bool, error) {
-	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
-	if err != nil {
-		return nil, errs.New(errs.Failed, "open the connection tracker: %w", err)
-	}
-	defer func() { go c.Close() }()
+	flows, err := Tracked(all)
 	translated := map[image.Connection]bool{}
-	for _, one := range all {
-		// The kernel marks its answer as one part of several, and sends no last one: the acknowledgement ends it.
-		found, err := track(c, nl.IPCTNL_MSG_CT_GET, netlink.Acknowledge, one.Local.Addr(), func(e *netlink.AttributeEncoder) {
-			Flow{Proto: unix.IPPROTO_TCP}.tuple(e, nl.CTA_TUPLE_ORIG, one.Local, one.Peer) // this finds either direction
-		})
-		if err := errs.Except(err, unix.ENOENT); err != nil {
-			return nil, errs.New(errs.Failed, "look up the connection from %s to %s: %w", one.Local, one.Peer, err)
-		}
-		if len(found) > 0 {
-			f := flowIn(found[0], one.Local.Addr())
-			translated[one] = f.Inner != f.Public || f.Masked.IsValid()
-		}
+	for i, f := range flows {
+		translated[all[i]] = f.Inner != f.Public || f.Masked.IsValid()
 	}
-	return translated, nil
+	return translated, err
 }
 
 // OpenFlow returns an established TCP connection that is not translated, with the kernel's default life.

@@ -70,6 +70,17 @@ type Pausable interface {
 	Paused() bool
 }
 
+// Told is a SourceTree that acts on its verdict beyond its hold. Both methods are idempotent.
+type Told interface {
+	// Committed is called from COMMIT on.
+	Committed() error
+	// TakeBack is called before the tree runs again.
+	TakeBack() error
+}
+
+// Networked is a Reservation that knows the network namespace of its tree.
+type Networked interface{ NetNS() string }
+
 // Gated is a SourceTree whose new TCP connections can be held back, so that none is half open at the freeze.
 type Gated interface {
 	// Shut starts holding back new connections, if this host can. The caller must open the gate again.

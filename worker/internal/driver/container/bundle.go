@@ -54,7 +54,22 @@ func (c Container) config() (cfg config, err error) {
 	if err != nil {
 		return cfg, errs.New(errs.Failed, "read the bundle of container %.12s: %w", c.ID, err)
 	}
+	if !filepath.IsAbs(cfg.Root.Path) {
+		cfg.Root.Path = filepath.Join(c.Bundle, cfg.Root.Path)
+	}
 	return cfg, nil
+}
+
+// Binds returns what the container has mounted of its host, or only what it may write, by the paths in the container.
+func (c Container) Binds(writable bool) (map[string]string, error) {
+	cfg, err := c.config()
+	all := map[string]string{}
+	for _, m := range cfg.Mounts {
+		if m.isBind() && !(writable && m.has("ro", "rro")) {
+			all[m.Destination] = m.Source
+		}
+	}
+	return all, err
 }
 
 // Environment returns the variables that the container was started with.
@@ -140,6 +155,11 @@ func (c Container) External() (all []string, err error) {
 
 // NetNS returns the path of the running container's network namespace, "" if it is in the host's.
 func (c Container) NetNS() string {
+	if c.Pod != nil { // its own process may be a seat, which ends
+		if c.Pid = c.Pod.Pid; c.Pod.Namespace("net") == "" {
+			return ""
+		}
+	}
 	if proc.Namespace(c.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
 		return ""
 	}
@@ -166,7 +186,7 @@ func (c Container) resolve(path string) string {
 // examineBundle refuses what the bundle and the mounts of the running container show, and notes its masks.
 func (c Container) examineBundle(cfg config, r *Report) (found remarks, err error) {
 	for _, kind := range []string{"pid", "ipc", "uts", "mount", "cgroup"} {
-		if path, has := cfg.namespace(kind); !has || path != "" {
+		if path, has := cfg.namespace(kind); !has || path != "" && (c.Pod == nil || kind != "ipc" && kind != "uts") {
 			found.refuse("start it with one of its own, on cgroup v2", "the container shares its %s namespace", kind)
 		}
 	}
@@ -210,7 +230,7 @@ func (c Container) examineBundle(cfg config, r *Report) (found remarks, err erro
 // propagates reports whether a mount with those optional fields is tied to the host's. docker makes slaves of a container's
 // root and volumes. They do no harm until something gets mounted in them, which its manager then does not know.
 func (c Container) propagates(optional string) bool {
-	return strings.Contains(optional, "shared:") || optional != "" && c.Manager != workload.Docker
+	return strings.Contains(optional, "shared:") || optional != "" && c.Manager == ""
 }
 
 // Streams name the pipes of a container's standard input, output and error, as "pipe:[4711]"; "" for none.

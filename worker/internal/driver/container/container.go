@@ -2,9 +2,9 @@
 //
 // On the source the manager is only disarmed and asked for its records; drover dumps the tree itself. On the target the
 // manager creates the container from the records, and a descendant of its monitor starts CRIU: package standin for podman,
-// and package seat for docker.
+// and package seat for docker and for pods.
 //
-// Manager hides the differences between podman*.go and docker*.go. bundle.go and arrival.go rely only on the OCI bundle
+// Manager hides the differences between podman*.go, docker*.go and kube*.go. bundle.go and arrival.go rely only on the OCI bundle
 // and overlayfs.
 package container
 
@@ -94,8 +94,11 @@ type Restorer interface {
 
 // RestorerFor is For as a Restorer.
 func RestorerFor(name string) Restorer {
-	if name == workload.Docker {
+	switch name {
+	case workload.Docker:
 		return docker{}
+	case workload.Kube:
+		return kube{}
 	}
 	return podman{}
 }
@@ -117,6 +120,8 @@ type Container struct {
 	Home        string   `json:"home,omitempty"` // the manager's directory for it, on a disk
 	Networks    []string `json:"networks,omitempty"`
 	Definitions []string `json:"definitions,omitempty"` // the files of its compose project
+	// Pod is set for a container of a pod, as are Manager, Name and Home.
+	Pod *Pod `json:"pod,omitempty"`
 
 	Monitor int    `json:"-"` // the parent of its first process
 	IDFile  string `json:"-"` // where its unit reads which container to stop

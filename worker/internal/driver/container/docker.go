@@ -23,7 +23,6 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver/container/dockerapi"
 	"drover/worker/internal/files/mounts"
-	"drover/worker/internal/tree/cgroup"
 )
 
 // docker is root's dockerd on this host, by its API. A container gets a new id on each host. This file runs containers,
@@ -115,11 +114,7 @@ func (i dockerContainer) bridges() []string {
 }
 
 // lives reports whether its first process does. docker goes on saying so if the shim has not seen it end.
-func (i dockerContainer) lives() bool {
-	first, err := proc.Stat(i.State.Pid)
-	group, _ := cgroup.Of(strconv.Itoa(i.State.Pid)) // one that has ended has none
-	return i.State.Pid != 0 && err == nil && (!first.Zombie() || first.Threads > 1) && IDIn(group) == i.ID
-}
+func (i dockerContainer) lives() bool { return livesAs(i.State.Pid, i.ID) }
 
 func containerAt(name string, more ...string) string {
 	return "/containers/" + url.PathEscape(name) + strings.Join(more, "")

@@ -19,8 +19,11 @@ const (
 )
 
 // Bar implements Manager.
-func (docker) Bar(c Container) error {
-	bar, aside := c.barPath(), c.barPath()+asideSuffix
+func (docker) Bar(c Container) error { return barWith(c.barPath()) }
+
+// barWith puts a directory in the place of a file.
+func barWith(bar string) error {
+	aside := bar + asideSuffix
 	if isDir(bar) {
 		return nil
 	}
@@ -31,12 +34,15 @@ func (docker) Bar(c Container) error {
 	if errors.Is(err, unix.ENOENT) { // it has never been started
 		err = os.Rename(aside, bar)
 	}
-	return errors.Join(err, durable.Sync(c.Home))
+	return errors.Join(err, durable.Sync(filepath.Dir(bar)))
 }
 
 // unbar undoes Bar, and what Pin has done at a boot.
-func (docker) unbar(c Container) error {
-	bar, aside := c.barPath(), c.barPath()+asideSuffix
+func (docker) unbar(c Container) error { return unbarAt(c.barPath()) }
+
+// unbarAt undoes barWith.
+func unbarAt(bar string) error {
+	aside := bar + asideSuffix
 	if info, err := os.Lstat(aside); err == nil && !info.IsDir() && isDir(bar) {
 		if err := exchange(aside, bar); err != nil {
 			return err

@@ -190,7 +190,10 @@ const readsWithin, restsWithin = time.Second, 20 * time.Millisecond
 
 // AwaitLog waits until what a frozen container has written is in its log.
 func (c Container) AwaitLog(ctx context.Context) {
-	if c.Manager != workload.Docker || c.Log == "" {
+	daemon := dockerapi.Daemon
+	if c.Pod != nil {
+		daemon = func() int { return listenerOf(containerdSocket) }
+	} else if c.Manager != workload.Docker || c.Log == "" {
 		return
 	}
 	until := func(limit time.Duration, done func() bool) {
@@ -200,7 +203,7 @@ func (c Container) AwaitLog(ctx context.Context) {
 	}
 	first, _ := proc.Stat(c.Pid)  // one that has ended has no shim
 	streams, _ := c.runcStreams() // without them the fifos remain
-	for _, reader := range []int{first.Parent, dockerapi.Daemon()} {
+	for _, reader := range []int{first.Parent, daemon()} {
 		until(readsWithin, func() bool { return !c.hasUnread(first.Parent, streams) })
 		until(restsWithin, func() bool {
 			return !proc.HasThread(reader, func(t proc.Process) bool { return t.State == "R" || t.State == "D" })

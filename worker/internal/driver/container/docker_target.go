@@ -69,7 +69,7 @@ func (i dockerInfo) unfit() (found remarks) {
 // store returns the directory below which the writable layers are.
 func (i dockerInfo) store() (dir string, err error) {
 	if dir = i.DockerRootDir; i.Driver == containerdStore {
-		dir = cmp.Or(containerdRoot("/run/docker/containerd/containerd.sock"), containerdRoot("/run/containerd/containerd.sock"))
+		dir = cmp.Or(containerdRoot("/run/docker/containerd/containerd.sock"), containerdRoot(containerdSocket))
 	}
 	if !seat.Fits(dir) {
 		return "", errs.New(errs.Refused, "drover cannot receive files in %q, where docker has its layers", dir).
@@ -78,18 +78,25 @@ func (i dockerInfo) store() (dir string, err error) {
 	return dir, nil
 }
 
-// containerdRoot returns the directory of the containerd at a socket, or "".
-func containerdRoot(socket string) string {
+const containerdSocket = "/run/containerd/containerd.sock"
+
+// listenerOf returns the process that listens at a unix socket, or 0.
+func listenerOf(socket string) int {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket})
 	if err != nil {
-		return ""
+		return 0
 	}
 	defer conn.Close()
 	peer, err := osfile.Peer(conn)
 	if err != nil {
-		return ""
+		return 0
 	}
-	for d := range proc.Descriptors(int(peer.Pid)) {
+	return int(peer.Pid)
+}
+
+// containerdRoot returns the directory of the containerd at a socket, or "".
+func containerdRoot(socket string) string {
+	for d := range proc.Descriptors(listenerOf(socket)) {
 		file, _ := os.Readlink(d.Path()) // it may have been closed
 		if root, ok := strings.CutSuffix(file, "/io.containerd.metadata.v1.bolt/meta.db"); ok {
 			return root

@@ -32,18 +32,23 @@ type look struct {
 }
 
 // weigh notes the sizes of the image and of the writable layer.
-func (e *look) weigh(ctx context.Context, image int64) error {
+func (e *look) weigh(ctx context.Context, image int64) (err error) {
 	if e.c.Layer == "" { // it was refused for that
 		return nil
 	}
-	layer, err := os.Open(e.c.Layer)
-	if err != nil {
-		return err
-	}
-	defer layer.Close()
 	e.report.Needs.ImageBytes = image
-	e.report.Needs.LayerBytes, err = mirror.Size(ctx, mirror.Volume{Dir: layer, Skip: func(string) bool { return false }})
+	e.report.Needs.LayerBytes, err = sizeOf(ctx, e.c.Layer)
 	return err
+}
+
+// sizeOf returns the bytes of the files in a directory.
+func sizeOf(ctx context.Context, path string) (int64, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer dir.Close()
+	return mirror.Size(ctx, mirror.Volume{Dir: dir, Skip: func(string) bool { return false }})
 }
 
 // addVolume lists a named volume. plain says that it is a directory of this host's.
@@ -163,11 +168,16 @@ func judgeImage(ctx context.Context, m Manager, c *workerapi.Container, store st
 		need, image = need+3*c.ImageBytes, fmt.Sprintf("comes along (%d MiB)", c.ImageBytes>>20)
 	}
 	found.note("", "image %.12s %s; the writable layer has %d MiB", c.Image, image, c.LayerBytes>>20)
+	return append(found, judgeRoom(store, need)...), nil
+}
+
+// judgeRoom refuses a disk that lacks that many bytes.
+func judgeRoom(store string, need int64) (found remarks) {
 	var disk unix.Statfs_t
 	if unix.Statfs(store, &disk) == nil && int64(disk.Bavail)*disk.Bsize < need {
 		found.refuse("free some, or choose another target", "%s lacks room for %d MiB", store, need>>20)
 	}
-	return found, nil
+	return found
 }
 
 // hasLoaded fails if a manager lacks an image that it has just loaded.

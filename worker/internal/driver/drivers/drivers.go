@@ -7,6 +7,7 @@ import (
 	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/internal/driver/imported"
+	"drover/worker/internal/driver/pod"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/driver/run"
 	"drover/worker/internal/driver/unit"
@@ -16,6 +17,7 @@ import (
 var all = []driver.Driver{
 	run.Driver{},
 	hostmemory.Driver{Driver: drill.Driver{}},
+	pod.Driver{},
 	imported.Driver{},
 	hostmemory.Driver{Driver: unit.Driver{}},
 	hostmemory.Driver{Driver: process.Driver{}},

@@ -61,6 +61,14 @@ func standIn(h *resources.Host, name string) standin.Dir {
 	return standin.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
 }
 
+// makeStandIn makes the directory of r's stand-in, if its manager is the one that needs it.
+func makeStandIn(h *resources.Host, r records.Record) error {
+	if manager, _ := r.Spec.Container(); manager != workload.Podman {
+		return nil
+	}
+	return standIn(h, r.Spec.Name).Make(h.CRIU)
+}
+
 // Attach implements Owner. It refuses a container that could not even move cold.
 func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	_, name := r.Spec.Container()

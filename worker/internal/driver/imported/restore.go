@@ -21,7 +21,7 @@ import (
 func (Driver) Setup(ctx context.Context, h *resources.Host, r records.Record) (driver.Setup, error) {
 	c, dir := *r.Place.Container, standIn(h, r.Spec.Name)
 	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec.WithFound(nil))
-	if err := cmp.Or(err, container.Refusal(report.Remarks), dir.Make(h.CRIU)); err != nil {
+	if err := cmp.Or(err, container.Refusal(report.Remarks), makeStandIn(h, r)); err != nil {
 		return driver.Setup{}, err
 	}
 	saved := &container.Saved{Needs: report.Needs}
@@ -112,7 +112,7 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 // Recreate implements Arrival. The manager creates the container from its records, and waits for the tree.
 func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.Undo, from driver.Stored) error {
 	h, m, c, dir := s.Host, managerOf(r.Spec), *r.Place.Container, standIn(s.Host, r.Spec.Name)
-	if err := errors.Join(c.MakeStaging(), dir.Make(h.CRIU)); err != nil {
+	if err := errors.Join(c.MakeStaging(), makeStandIn(h, *r)); err != nil {
 		return err
 	}
 	u.Add(func(context.Context) error { return c.RemoveStaging() })

@@ -157,7 +157,7 @@ func (s *arrival) withRecords(exported container.Records, create func() error) e
 	if err := s.Host.NoteUnit(s.Record.Spec.Name, exported.Unit); err != nil {
 		return err
 	}
-	if err := standIn(s.Host, s.Record.Spec.Name).Make(s.Host.CRIU); err != nil {
+	if err := makeStandIn(s.Host, s.Record); err != nil {
 		return err
 	}
 	for _, volume := range s.Record.Spec.Found() { // a manager fills an empty one from the image

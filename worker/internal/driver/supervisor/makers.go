@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/workload"
 	"drover/worker/internal/driver/container"
 )
 
@@ -17,7 +18,7 @@ import (
 
 // makerOf refuses a container that a service of this host, other than its own unit, would create anew.
 func makerOf(ctx context.Context, manager, name, own string) ([]container.Remark, error) {
-	if !Booted() {
+	if !Booted() || manager == workload.Kube {
 		return nil, nil
 	}
 	c, err := connect(ctx)

@@ -113,7 +113,7 @@ func (s Service) manager() (Manager, error) {
 	if s.Manager == systemdName {
 		return systemd{}, nil
 	}
-	if s.Manager == workload.Podman || s.Manager == workload.Docker {
+	if s.Manager == workload.Podman || s.Manager == workload.Docker || s.Manager == workload.Kube {
 		return containers{container.RestorerFor(s.Manager), s.Unit}, nil
 	}
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")

@@ -19,6 +19,9 @@ type Member struct {
 // MemberOf describes a workload in a migration.
 func MemberOf(s workload.Spec, id migration.ID) Member {
 	m := Member{Name: s.Name, Migration: id}
+	if uid, _ := s.PodContainer(); uid != "" { // it stands for the pod's directories, which the driver lists
+		m.Dirs = []string{"/pod/" + uid}
+	}
 	for _, v := range s.Volumes {
 		if !v.Shared {
 			m.Dirs = append(m.Dirs, filepath.Clean(v.Host))

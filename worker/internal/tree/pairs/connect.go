@@ -20,6 +20,7 @@ import (
 // Arrived is what one tree's images say of its connections.
 type Arrived struct {
 	Ends   []End
+	NetNS  string              // as in Tree
 	queues map[uint32][][]byte // by inode
 }
 
@@ -34,7 +35,7 @@ func Load(images string) (a Arrived, err error) {
 // Sockets are the new ends of connections, by the inodes of the old ones.
 type Sockets map[uint32]*os.File
 
-// Connect makes the connections of a set in this host's network. None of its trees may be restored before, because
+// Connect makes the connections of a set in its network. None of its trees may be restored before, because
 // their abstract names must be free. Each tree's restore closes its own ends (Sockets.Lend).
 func Connect(trees []Arrived) (made Sockets, err error) {
 	ends, queues := map[uint32]End{}, map[uint32][][]byte{}
@@ -49,7 +50,7 @@ func Connect(trees []Arrived) (made Sockets, err error) {
 	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err == nil { // a thread that changes its user resets that
 		defer unix.Prctl(unix.PR_SET_DUMPABLE, uintptr(dumpable), 0, 0, 0) //nolint:errcheck // it only allows core dumps
 	}
-	err = thread.Doomed(enterScratch, func() error {
+	err = thread.Doomed(trees[0].enterNetwork, enterScratch, func() error {
 		for _, e := range ends {
 			if err := made.connect(e, ends[e.Peer]); err != nil {
 				return err
@@ -91,6 +92,19 @@ func (s Sockets) Lend(images string, ends []End) (release func(), err error) {
 func (s Sockets) fd(inode uint32) int { return int(s[inode].Fd()) }
 
 func (s Sockets) keep(e End, fd int) { s[e.Inode] = os.NewFile(uintptr(fd), "socket") }
+
+// enterNetwork moves the calling thread into the set's network.
+func (a Arrived) enterNetwork() error {
+	if a.NetNS == "" {
+		return nil
+	}
+	ns, err := os.Open(a.NetNS)
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	return os.NewSyscallError("setns", unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET))
+}
 
 // enterScratch gives the calling thread an empty root. Sockets get their old names there, and touch none of the host's.
 func enterScratch() error {

@@ -15,12 +15,14 @@ import (
 	"drover/internal/osfile"
 	"drover/internal/proc"
 	"drover/internal/unixdiag"
+	"drover/worker/internal/network"
 )
 
-// Tree is a member of a set. One with a network of its own has no Pids: CRIU cannot dump a socket of another network.
+// Tree is a member of a set. One outside the set's network has no Pids: CRIU cannot dump a socket of another network.
 type Tree struct {
-	Name string
-	Pids []int
+	Name  string
+	Pids  []int
+	NetNS string // the network of all members; "" for the host's
 }
 
 // holder says where a socket is open.
@@ -31,7 +33,8 @@ type holder struct {
 
 // Sight is what Look has seen of a set's unix sockets.
 type Sight struct {
-	sockets map[uint32]unixdiag.Socket // of the host's network
+	netns   string
+	sockets map[uint32]unixdiag.Socket // of that network
 	holders map[uint32]holder
 	shared  map[uint32]string // a second tree that has the socket
 	waiting []waiting
@@ -48,7 +51,10 @@ type waiting struct {
 // Look lists the unix sockets of a set.
 func Look(trees []Tree) *Sight {
 	s := &Sight{holders: map[uint32]holder{}, shared: map[uint32]string{}}
-	if s.sockets, s.err = list(); s.err != nil {
+	for _, t := range trees {
+		s.netns = t.NetNS
+	}
+	if s.sockets, s.err = list(s.netns); s.err != nil {
 		return s
 	}
 	for _, t := range trees {
@@ -75,8 +81,11 @@ func Look(trees []Tree) *Sight {
 	return s
 }
 
-func list() (map[uint32]unixdiag.Socket, error) {
-	all, err := unixdiag.List()
+func list(netns string) (all map[uint32]unixdiag.Socket, _ error) {
+	err := network.Within(netns, func() (err error) {
+		all, err = unixdiag.List()
+		return err
+	})
 	return all, errs.WrapAs(errs.Failed, errs.Except(err, netlink.ErrDumpInterrupted), "list unix sockets") // others' came or went
 }
 

@@ -13,10 +13,14 @@ const acceptTime = 250 * time.Millisecond
 
 // Order decides which members of a set freeze before the others, so that a busy server can empty its backlog. It is the
 // same for all members that have learnt from the same sights. The zero value lets all freeze at once.
-type Order struct{ seen []waiting }
+type Order struct {
+	seen  []waiting
+	netns string
+}
 
 // Learn notes the connections that were not accepted.
 func (o *Order) Learn(s *Sight) {
+	o.netns = s.netns
 	for _, w := range s.waiting {
 		if !slices.Contains(o.seen, w) {
 			o.seen = append(o.seen, w)
@@ -38,7 +42,7 @@ func (o *Order) AwaitAccepted(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, acceptTime)
 	defer cancel()
 	wait.Until(ctx, time.Millisecond, func() bool {
-		now, _ := list() // the look at the frozen trees decides
+		now, _ := list(o.netns) // the look at the frozen trees decides
 		return !slices.ContainsFunc(o.seen, func(w waiting) bool { return len(now[w.listener].Waiting) > 0 })
 	})
 }

@@ -16,7 +16,9 @@ import (
 type Place struct {
 	Cgroup string `json:"cgroup,omitempty"` // absolute
 	// Foreign says that the cgroup is an adopted tree's own, which drover did not make and does not remove.
-	Foreign bool             `json:"foreign,omitempty"`
+	Foreign bool `json:"foreign,omitempty"`
+	// HasSeat says that the process in it only waits to give way to the arriving tree.
+	HasSeat bool             `json:"-"`
 	Volumes []volumes.Volume `json:"volumes,omitempty"`
 	// Company is set if the tree has volumes in common with others that move with it. It counts only in that migration.
 	Company *volumes.Company `json:"company,omitempty"`

@@ -7,12 +7,12 @@
 // calls of runc go to Main. Afterwards two short scripts pass them to runc, so the container does not need drover.
 //
 // This file is the worker's side, wrapper.go takes the place of runc, and usher.go is the parent of the seat and of CRIU.
+// pod.go has what differs for a pod, and sitter.go answers the probes of a pod that is leaving.
 package seat
 
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -99,10 +99,7 @@ type place struct {
 }
 
 func (d Dir) place() (p place, err error) {
-	b, err := os.ReadFile(d.file(placeFile))
-	if err == nil {
-		err = json.Unmarshal(b, &p)
-	}
+	err = readJSON(d.file(placeFile), &p)
 	return p, err
 }
 

@@ -36,16 +36,11 @@ func usher(d Dir, c call) int {
 	unix.CloseOnExec(lockFD)
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
 	defer stop()
-	p, conn, err := d.makeSeat(c)
-	said := ""
-	if err != nil {
-		said = err.Error()
-	}
-	ready := os.NewFile(readyFD, "ready")
-	if err = errors.Join(err, json.NewEncoder(ready).Encode(said), ready.Close()); err == nil {
-		err = d.replaceSeat(ctx, p, conn)
-	} else if p.Pid != 0 {
-		_ = unix.Kill(p.Pid, unix.SIGKILL) // it is a child that has not been reaped
+	var err error
+	if r, is := d.role(); is {
+		err = d.usherPod(ctx, c, r)
+	} else {
+		err = d.usherCalling(ctx, c)
 	}
 	if err != nil {
 		_ = os.WriteFile(d.file(logFile), []byte(err.Error()+"\n"), 0o600) // the worker has its own error
@@ -54,30 +49,51 @@ func usher(d Dir, c call) int {
 	return 0
 }
 
-// makeSeat has runc create the container, and tells the worker.
-func (d Dir) makeSeat(c call) (p place, conn *net.UnixConn, err error) {
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return p, nil, err
+// tellReady tells the wrapper whether the container has a seat, and returns why not.
+func tellReady(err error) error {
+	said := ""
+	if err != nil {
+		said = err.Error()
 	}
-	runc := exec.Command("runc", c...)
-	runc.Stdin, runc.Stdout, runc.Stderr = os.Stdin, os.Stdout, os.Stderr
-	if err := runc.Run(); err != nil {
+	ready := os.NewFile(readyFD, "ready")
+	return errors.Join(err, json.NewEncoder(ready).Encode(said), ready.Close())
+}
+
+// usherCalling is the usher of a container whose worker waits for it.
+func (d Dir) usherCalling(ctx context.Context, c call) error {
+	var conn *net.UnixConn
+	p, err := d.makeSeat(c)
+	if err == nil {
+		conn, err = standin.Dir(d).Call(standin.Request{Runtime: p.Usher})
+	}
+	if err = tellReady(err); err == nil {
+		return d.replaceSeat(ctx, p, conn)
+	} else if p.Pid != 0 {
+		_ = unix.Kill(p.Pid, unix.SIGKILL) // it is a child that has not been reaped
+	}
+	return err
+}
+
+// makeSeat has runc create the container.
+func (d Dir) makeSeat(c call) (p place, err error) {
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		return p, err
+	}
+	create := exec.Command(runc(), c...)
+	create.Stdin, create.Stdout, create.Stderr = os.Stdin, os.Stdout, os.Stderr
+	if err := create.Run(); err != nil {
 		log, _ := os.ReadFile(c.flag("--log")) // without it the exit status is the reason
-		return p, nil, fmt.Errorf("runc create: %w: %s", err, log[max(0, len(log)-1000):])
+		return p, fmt.Errorf("runc create: %w: %s", err, log[max(0, len(log)-1000):])
 	}
 	text, err := os.ReadFile(c.flag("--pid-file"))
 	if err == nil {
 		p.Pid, err = strconv.Atoi(strings.TrimSpace(string(text)))
 	}
 	if err != nil {
-		return p, nil, err
+		return p, err
 	}
 	p.Usher, p.State = os.Getpid(), filepath.Join(c.flag("--root"), c[len(c)-1])
-	if err := writeJSON(d.file(placeFile), p); err != nil {
-		return p, nil, err
-	}
-	conn, err = standin.Dir(d).Call(standin.Request{Runtime: p.Usher})
-	return p, conn, err
+	return p, writeJSON(d.file(placeFile), p)
 }
 
 // replaceSeat starts the CRIU that the keeper drives, and gives runc the tree once it is released.
@@ -95,10 +111,8 @@ func (d Dir) replaceSeat(ctx context.Context, p place, conn *net.UnixConn) error
 		}
 	}
 	kill := locked(func() { _ = unix.Kill(p.Pid, unix.SIGKILL) }) // that cannot fail
-	reap := locked(func() {
-		for err := error(unix.EINTR); errors.Is(err, unix.EINTR); {
-			_, err = unix.Wait4(p.Pid, nil, 0, nil)
-		}
+	free := locked(func() {
+		reap(p.Pid)
 		taken = false
 	})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
@@ -106,14 +120,20 @@ func (d Dir) replaceSeat(ctx context.Context, p place, conn *net.UnixConn) error
 	if stop(); err == nil {
 		ctx, cancel := standin.WhileAlive(ctx, map[string]int{"shim": terms.Manager})
 		defer cancel()
-		_, err = criu.LaunchAt(ctx, conn, criu.Placeholder{Pid: p.Pid, End: kill, Reap: reap})
+		_, err = criu.LaunchAt(ctx, conn, criu.Placeholder{Pid: p.Pid, End: kill, Reap: free})
 	}
 	if err == nil {
 		return d.tellRunc(p)
 	}
 	kill()
-	exitAs(p.Pid)
+	exitAs(p.Pid, killed)
 	return err
+}
+
+func reap(child int) {
+	for err := error(unix.EINTR); errors.Is(err, unix.EINTR); {
+		_, err = unix.Wait4(child, nil, 0, nil)
+	}
 }
 
 // tellRunc changes runc's private files, which know a container by its pid and start time, and as only created while it
@@ -161,21 +181,22 @@ var (
 	cloneArgs struct{ flags, pidfd, childTid, parentTid, exitSignal, stack, stackSize, tls, setTid, setTidSize uint64 }
 )
 
-// exitAs makes a child with that pid, which exits as if it had been killed, and does not reap it. It does nothing if the
-// pid is taken.
-func exitAs(pid int) {
+// killed is the exit code that stands for SIGKILL.
+const killed = 128 + uintptr(unix.SIGKILL)
+
+// exitAs makes a child with that pid, which exits with a code, and does not reap it. It does nothing if the pid is taken.
+func exitAs(pid int, code uintptr) {
 	wantedPid = int32(pid) //nolint:gosec // it is a pid
 	cloneArgs.exitSignal, cloneArgs.setTid, cloneArgs.setTidSize = uint64(unix.SIGCHLD), uint64(uintptr(unsafe.Pointer(&wantedPid))), 1
-	cloneAndExit()
+	cloneAndExit(code)
 }
 
 // cloneAndExit has no stack check, because the child has one thread and must not enter Go's runtime.
 //
 //go:nosplit
 //go:norace
-func cloneAndExit() {
-	const killed = 128 + uintptr(unix.SIGKILL)
+func cloneAndExit(code uintptr) {
 	if child, _, e := syscall.RawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&cloneArgs)), unsafe.Sizeof(cloneArgs), 0); e == 0 && child == 0 {
-		_, _, _ = syscall.RawSyscall(unix.SYS_EXIT_GROUP, killed, 0, 0)
+		_, _, _ = syscall.RawSyscall(unix.SYS_EXIT_GROUP, code, 0, 0)
 	}
 }

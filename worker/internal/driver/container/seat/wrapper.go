@@ -1,6 +1,7 @@
 package seat
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -33,6 +35,18 @@ func (c call) flag(name string) string {
 	return ""
 }
 
+// id returns the container that it is about, or "".
+func (c call) id() string {
+	const length = 64
+	if i := slices.IndexFunc(c, func(arg string) bool { return len(arg) == length && strings.Trim(arg, "0123456789abcdef") == "" }); i >= 0 {
+		return c[i]
+	}
+	return ""
+}
+
+// runc returns the program that the wrapper stands for.
+func runc() string { return cmp.Or(os.Getenv("DROVER_RUNC"), "runc") }
+
 // fail tells the shim why, which reports the last error in runc's log.
 func (c call) fail(why error) int {
 	log, err := os.OpenFile(c.flag("--log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
@@ -56,13 +70,18 @@ func Main(args []string) int {
 		return call(nil).fail(errors.New("only a container's shim starts it under this name"))
 	case args[0] == asUsher:
 		return usher(Dir(args[1]), args[2:])
+	case args[0] == asSitter:
+		return sitter(args[1])
 	}
-	d, c := Dir(args[0]), call(args[1:])
-	done, err := d.answer(c)
+	answer, c := Dir(args[0]).answer, call(args[1:])
+	if args[0] == asPod {
+		answer = answerPod
+	}
+	done, err := answer(c)
 	if err == nil && !done {
-		var runc string
-		if runc, err = exec.LookPath("runc"); err == nil {
-			err = syscall.Exec(runc, append([]string{"runc"}, c...), os.Environ())
+		var program string
+		if program, err = exec.LookPath(runc()); err == nil {
+			err = syscall.Exec(program, append([]string{"runc"}, c...), os.Environ())
 		}
 	}
 	if err != nil {
@@ -71,7 +90,10 @@ func Main(args []string) int {
 	return 0
 }
 
-var errNoTree = errors.New("the container's move has been called off")
+var (
+	errNoTree     = errors.New("the container's move has been called off")
+	errSecondCopy = errors.New("this container is moving here, and a start would make a second copy")
+)
 
 // answer carries out a call, or prepares for runc to do so.
 func (d Dir) answer(c call) (done bool, err error) {
@@ -96,7 +118,7 @@ func (d Dir) answer(c call) (done bool, err error) {
 // startUsher returns once the container has a seat.
 func (d Dir) startUsher(c call) error {
 	if err := os.Remove(d.file(ticketFile)); err != nil {
-		return errors.New("this container is moving here, and a start would make a second copy")
+		return errSecondCopy
 	}
 	lock, err := os.Create(d.file(lockFile))
 	if err != nil {
@@ -140,6 +162,6 @@ func (d Dir) callOff() error {
 	if err := d.Await(context.Background()); err != nil || d.runs() {
 		return err
 	}
-	exitAs(p.Pid)
+	exitAs(p.Pid, killed)
 	return nil
 }

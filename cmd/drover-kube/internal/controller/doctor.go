@@ -1,0 +1,99 @@
+package controller
+
+import (
+	"context"
+	"strings"
+
+	core "k8s.io/api/core/v1"
+
+	"drover/cmd/drover-kube/internal/kapi"
+	"drover/cmd/drover-kube/internal/pods"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// examine answers `kubectl drover doctor`, in an annotation.
+func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
+	m := pods.Read[pods.Move](p, pods.MoveNote)
+	refusals, _, err := c.judge(ctx, p)
+	if err != nil {
+		return err
+	}
+	ns, err := kapi.Find[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
+	if err != nil {
+		return err
+	}
+	var found []workerapi.Finding
+	for _, why := range refusals {
+		found = append(found, workerapi.Finding{Check: "pod", Verdict: workerapi.NoGo, Detail: why})
+	}
+	if len(found) == 0 {
+		if found, err = c.examineContainers(ctx, p, ns, m.To); err != nil {
+			found = append(found, workerapi.Finding{Check: "drover", Verdict: workerapi.NoGo, Detail: err.Error(), Mend: errs.NextOf(err)})
+		}
+	}
+	const most = 50 // an annotation is small
+	found = append(found[:min(len(found), most)], forecast(p, ns, m)...)
+	if p, err = kapi.Get[core.Pod](ctx, c.Kube, kapi.Path(p)); err != nil || pods.RoleOf(p) != pods.Examined {
+		return kapi.IgnoreMissing(err)
+	}
+	return c.Kube.Mark(ctx, p, pods.Marks("", notes{pods.FindingsNote: found, pods.MoveNote: nil}))
+}
+
+// examineContainers returns what drover's doctor has against each container, or warns of.
+func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *core.Namespace, to string) (found []workerapi.Finding, err error) {
+	drover, err := c.Drover.Find(ctx)
+	if err != nil {
+		return nil, err
+	}
+	unfit, err := c.unfitNodes(ctx, drover)
+	for _, node := range []string{p.Spec.NodeName, to} {
+		if why := unfit[node]; why != "" {
+			err = errs.New(errs.Refused, "node %s %s", node, why)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, spec := range pods.Specs(p, nil, ns) {
+		report, err := api.ServicesOf(drover).Examine(ctx, api.ExamineRequest{Spec: spec, Host: hostOf(p.Spec.NodeName), Target: hostOf(to)})
+		_, name := spec.PodContainer()
+		if err != nil {
+			return found, errs.New(errs.KindOf(err), "%s", strings.ReplaceAll(err.Error(), spec.Name, "container "+name))
+		}
+		for _, f := range report.Findings {
+			if f.Verdict == workerapi.NoGo || f.Grade != "" {
+				f.Detail = name + ": " + f.Detail
+				found = append(found, f)
+			}
+		}
+	}
+	return found, nil
+}
+
+// forecast says what a move means for the pod's clients and its name, and what an eviction does.
+func forecast(p *core.Pod, ns *core.Namespace, m pods.Move) (found []workerapi.Finding) {
+	say := func(check, detail, fix string) {
+		found = append(found, workerapi.Finding{Check: check, Verdict: workerapi.Go, Detail: detail, Mend: fix})
+	}
+	if pods.Setting(pods.ConnectionsLabel, p, ns) == "keep" {
+		say("address", "it gets a new IP; its TCP connections go on through "+p.Spec.NodeName+", as long as that is up", "")
+	} else {
+		say("address", "it gets a new IP; its TCP connections with others are reset", "to keep them, give it the label "+pods.ConnectionsLabel+"=keep")
+	}
+	if m.KeepsName() {
+		say("name", "it keeps its name, and for that pauses twice, or three times if only one other node can take it", "")
+	} else {
+		say("name", "it gets a new name", "")
+	}
+	switch pods.Setting(pods.LiveLabel, p, ns) {
+	case "true":
+		say("eviction", "an eviction moves it if that is possible, and ends it otherwise", "")
+	case "only":
+		say("eviction", "an eviction moves it, or waits", "")
+	default:
+		say("eviction", "an eviction ends it", "to have it moved, give it the label "+pods.LiveLabel+"=true")
+	}
+	return found
+}

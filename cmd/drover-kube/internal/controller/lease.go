@@ -1,0 +1,63 @@
+package controller
+
+import (
+	"context"
+	"time"
+
+	coordination "k8s.io/api/coordination/v1"
+
+	"drover/cmd/drover-kube/internal/kapi"
+	"drover/internal/wait"
+)
+
+// The lease only saves work. Two instances may take steps at once, because a step changes a pod only as it has read it.
+// client-go's election is not used, because it needs the whole clientset.
+const leaseTime, renewEvery = 6 * time.Second, 2 * time.Second
+
+// whileLeading runs lead whenever this instance has the lease, until ctx ends.
+func (c *Controller) whileLeading(ctx context.Context, lead func(context.Context)) {
+	var l lease
+	for stop := func() {}; ; {
+		leads := l.renew(ctx, c)
+		if leads && !l.leading {
+			c.Log.Info("this instance moves the pods now")
+			term, cancel := context.WithCancel(ctx)
+			over := make(chan struct{})
+			go func() { defer close(over); lead(term) }()
+			stop = func() { cancel(); <-over }
+		} else if !leads {
+			stop()
+		}
+		if l.leading = leads; !wait.Sleep(ctx, renewEvery) {
+			stop()
+			return
+		}
+	}
+}
+
+// lease is what an instance has seen of it. No clocks are compared.
+type lease struct {
+	version string
+	changed time.Time // when that version was first seen
+	leading bool
+}
+
+// renew takes or keeps the lease, and reports whether this instance has it.
+func (l *lease) renew(ctx context.Context, c *Controller) bool {
+	path := "/apis/coordination.k8s.io/v1/namespaces/" + c.Namespace + "/leases/" + Name
+	now, err := kapi.Get[coordination.Lease](ctx, c.Kube, path)
+	if err != nil {
+		c.failed(ctx, "read the lease", err)
+		return false
+	}
+	if now.ResourceVersion != l.version {
+		l.version, l.changed = now.ResourceVersion, time.Now()
+	}
+	if holder := now.Spec.HolderIdentity; holder != nil && *holder != c.Name && time.Since(l.changed) < leaseTime {
+		return false
+	}
+	return c.Kube.Patch(ctx, path, kapi.Object{
+		"metadata": kapi.Object{"resourceVersion": now.ResourceVersion},
+		"spec":     kapi.Object{"holderIdentity": c.Name, "renewTime": time.Now().UTC().Format("2006-01-02T15:04:05.000000Z")},
+	}) == nil
+}

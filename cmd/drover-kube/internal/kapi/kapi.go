@@ -1,0 +1,135 @@
+// Package kapi calls Kubernetes' API. It uses client-go's REST client, because its clientset would triple the size of the
+// program.
+package kapi
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	core "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
+)
+
+// Client is a connection to an API server. Objects are named by their paths.
+type Client struct{ rest *rest.RESTClient }
+
+const patience = 10 * time.Second
+
+// New returns a Client.
+func New(cfg *rest.Config) (Client, error) {
+	scheme, own := runtime.NewScheme(), rest.CopyConfig(cfg)
+	if err := core.AddToScheme(scheme); err != nil {
+		return Client{}, err
+	}
+	own.GroupVersion, own.NegotiatedSerializer = &core.SchemeGroupVersion, serializer.NewCodecFactory(scheme).WithoutConversion()
+	own.QPS, own.Burst, own.UserAgent, own.WarningHandler = 100, 200, "drover-kube", rest.NoWarnings{}
+	c, err := rest.RESTClientFor(own)
+	return Client{c}, err
+}
+
+// In returns the path of a namespace's objects of a kind, or of the one with a name.
+func In(namespace, kind string, name ...string) string {
+	path := "/api/v1/namespaces/" + namespace + "/" + kind
+	for _, part := range name {
+		path += "/" + part
+	}
+	return path
+}
+
+// Path returns that of a pod.
+func Path(p *core.Pod) string { return In(p.Namespace, "pods", p.Name) }
+
+func do(ctx context.Context, r *rest.Request, in, out any) error {
+	if in != nil {
+		body, err := json.Marshal(in)
+		if err != nil {
+			return err
+		}
+		r.Body(body)
+	}
+	result := r.Timeout(patience).Do(ctx)
+	if err := result.Error(); err != nil || out == nil {
+		return err
+	}
+	body, _ := result.Raw() // its error is the same
+	return json.Unmarshal(body, out)
+}
+
+// Get reads an object or a list. query has pairs of a parameter and its value.
+func Get[T any](ctx context.Context, c Client, path string, query ...string) (*T, error) {
+	r, out := c.rest.Get().AbsPath(path), new(T)
+	for i := 1; i < len(query); i += 2 {
+		r.Param(query[i-1], query[i])
+	}
+	if err := do(ctx, r, nil, out); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// Find is Get, and returns nil if there is no such object.
+func Find[T any](ctx context.Context, c Client, path string) (*T, error) {
+	found, err := Get[T](ctx, c, path)
+	return found, IgnoreMissing(err)
+}
+
+// IgnoreMissing returns nil for an error that says that there is no such object.
+func IgnoreMissing(err error) error {
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+func (c Client) post(path string) *rest.Request {
+	return c.rest.Post().AbsPath(path).SetHeader("Content-Type", runtime.ContentTypeJSON)
+}
+
+// Create adds an object to those at a path.
+func (c Client) Create(ctx context.Context, path string, object any) error {
+	return do(ctx, c.post(path), object, nil)
+}
+
+// Try returns the error that Create would.
+func (c Client) Try(ctx context.Context, path string, object any) error {
+	return do(ctx, c.post(path).Param("dryRun", meta.DryRunAll), object, nil)
+}
+
+// Object is a patch, or a part of one.
+type Object = map[string]any
+
+// Patch merges a patch into an object. Lists that have a key are merged too.
+func (c Client) Patch(ctx context.Context, path string, patch Object) error {
+	return do(ctx, c.rest.Patch(types.StrategicMergePatchType).AbsPath(path), patch, nil)
+}
+
+// Mark merges a patch into a pod's metadata, unless the pod has changed since it was read.
+func (c Client) Mark(ctx context.Context, p *core.Pod, metadata Object) error {
+	metadata["resourceVersion"] = p.ResourceVersion
+	return c.Patch(ctx, Path(p), Object{"metadata": metadata})
+}
+
+// Delete deletes a pod whose containers have nothing to finish, and no other of its name.
+func (c Client) Delete(ctx context.Context, p *core.Pod) error {
+	options := meta.DeleteOptions{GracePeriodSeconds: new(int64(1)), Preconditions: &meta.Preconditions{UID: &p.UID}}
+	return IgnoreMissing(do(ctx, c.rest.Delete().AbsPath(Path(p)).SetHeader("Content-Type", runtime.ContentTypeJSON), options, nil))
+}
+
+// AwaitPods returns when a pod that a selector chooses has changed since a list's version, or after a while.
+func (c Client) AwaitPods(ctx context.Context, selector, version string, within time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	w, err := c.rest.Get().AbsPath("/api/v1/pods").Param("watch", "true").Param("labelSelector", selector).Param("resourceVersion", version).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	defer w.Stop()
+	<-w.ResultChan()
+	return nil
+}

@@ -1,0 +1,193 @@
+// Package pods knows what drover-kube reads and writes in pods. It does no I/O.
+//
+// marks.go has the labels and annotations, judge.go says whether a pod can move, and replacement.go describes the pod that
+// takes its place and the workloads that its containers are meanwhile.
+package pods
+
+import (
+	"encoding/json"
+	"time"
+
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// What users set, as a label of a pod or of its namespace.
+const (
+	// LiveLabel is "true" to have evictions move a pod, and "only" to block those that cannot.
+	LiveLabel = "drover.dev/live"
+	// ConnectionsLabel is "keep" to have its connections relayed.
+	ConnectionsLabel = "drover.dev/connections"
+)
+
+// Setting returns the value of such a label. ns may be nil.
+func Setting(label string, p *core.Pod, ns *core.Namespace) string {
+	if value, has := p.Labels[label]; has || ns == nil {
+		return value
+	}
+	return ns.Labels[label]
+}
+
+// RoleLabel has the Role of a pod that drover-kube has to look at.
+const RoleLabel = "drover.dev/role"
+
+// Role is a pod's part in a move. The guard policy keeps one that is Leaving or Arriving from being deleted.
+type Role string
+
+// The roles.
+const (
+	Examined Role = "examined" // somebody waits for its Findings
+	Leaving  Role = "leaving"  // it has a Move
+	Arriving Role = "arriving" // it has an Arrival
+	Left     Role = "left"     // it has no tree, and is to be deleted
+)
+
+// RoleOf returns "" for a pod without one.
+func RoleOf(p *core.Pod) Role { return Role(p.Labels[RoleLabel]) }
+
+// Annotations, of which all but the first have JSON.
+const (
+	ReservesNote = "drover.dev/reserves" // a name that only drover-kube may give to a new pod
+	MoveNote     = "drover.dev/move"
+	ArrivalNote  = "drover.dev/arrival"
+	OutcomeNote  = "drover.dev/outcome"
+	FindingsNote = "drover.dev/findings"
+	affinityNote = "drover.dev/affinity" // the node affinity before drover-kube added to it
+)
+
+// Gate is the condition that keeps a replacement out of its Services until it runs.
+const Gate core.PodConditionType = "drover.dev/arrived"
+
+// Request is what a move is for. It goes along with each hop.
+type Request struct {
+	Evicted bool   `json:"evicted,omitempty"`
+	To      string `json:"to,omitempty"` // "" leaves the node to the scheduler
+	// From and Name are the node and the name that the pod had then.
+	From string `json:"from"`
+	Name string `json:"name"`
+	// Owners and Hash, a ReplicaSet's label, are what its last replacement gets.
+	Owners []meta.OwnerReference `json:"owners,omitempty"`
+	Hash   string                `json:"hash,omitempty"`
+}
+
+// KeepsName reports whether the last replacement has the pod's name. No two pods can, so it stops over under another one.
+func (r Request) KeepsName() bool { return r.Hash == "" }
+
+// Attempts is how often a hop is tried before the pod is given up.
+const Attempts = 3
+
+// Move is the note of a pod that is Leaving.
+type Move struct {
+	Request
+	Since time.Time `json:"since"` // when this attempt may begin
+	// Attempt counts those that have failed, and Failure says why the last one has.
+	Attempt int    `json:"attempt,omitempty"`
+	Failure string `json:"failure,omitempty"`
+	// Back sends a stopover to Request.From, because only the node that it is on can take the pod.
+	Back bool      `json:"back,omitempty"`
+	Next types.UID `json:"next,omitempty"` // this attempt's replacement
+}
+
+// Arrival is the note of a pod that is Arriving.
+type Arrival struct {
+	Request
+	Replaces types.UID `json:"replaces"`
+	// Ordered is set before the migration is asked for, Failure before the pod is given up, and Done once it is the only copy.
+	Ordered bool     `json:"ordered,omitempty"`
+	Failure *Failure `json:"failure,omitempty"`
+	Done    bool     `json:"done,omitempty"`
+	// Pause is the longest of its containers.
+	Pause time.Duration `json:"pause_ns,omitempty"`
+}
+
+// Failure says why an attempt was given up.
+type Failure struct {
+	Why     string    `json:"why"`
+	At      time.Time `json:"at"`
+	NoPlace bool      `json:"no_place,omitempty"` // the scheduler has found no node
+}
+
+// Outcome is the note of a pod whose move is over.
+type Outcome struct {
+	Evicted bool      `json:"evicted,omitempty"`
+	Name    string    `json:"name"` // Request.Name
+	At      time.Time `json:"at"`
+	// Stays says why it has not moved, or is "".
+	Stays string        `json:"stays,omitempty"`
+	Pause time.Duration `json:"pause_ns,omitempty"`
+}
+
+// Read returns an annotation of a pod, or the zero value if it has none that parses.
+func Read[T any](p *core.Pod, note string) (v T) {
+	if json.Unmarshal([]byte(p.Annotations[note]), &v) != nil {
+		return *new(T)
+	}
+	return v
+}
+
+// Text returns an annotation's.
+func Text(v any) string {
+	b, _ := json.Marshal(v) // these types cannot fail
+	return string(b)
+}
+
+// hashLabel tells the ReplicaSets of a Deployment apart.
+const hashLabel = "pod-template-hash"
+
+// NewMove returns the note that makes a pod leave.
+func NewMove(p *core.Pod, to string, evicted bool, now time.Time) Move {
+	m := Move{Request: Request{Evicted: evicted, To: to, From: p.Spec.NodeName, Name: p.Name, Owners: p.OwnerReferences}, Since: now}
+	if owner := meta.GetControllerOf(p); owner != nil && owner.Kind == "ReplicaSet" {
+		m.Hash = p.Labels[hashLabel]
+	}
+	return m
+}
+
+// Marks returns the patch of a pod's metadata that sets its role, and notes by their names. "" and nil remove them.
+func Marks(role Role, notes map[string]any) map[string]any {
+	labels, texts := map[string]any{RoleLabel: nil}, map[string]any{}
+	if role != "" {
+		labels[RoleLabel] = role
+	}
+	for name, v := range notes {
+		if texts[name] = nil; v != nil {
+			texts[name] = Text(v)
+		}
+	}
+	return map[string]any{"labels": labels, "annotations": texts}
+}
+
+// Handover returns the patch that notes that a replacement is the only copy. The last one also goes to its owners.
+func Handover(p *core.Pod, a Arrival) map[string]any {
+	a.Done = true
+	patch := Marks(Arriving, map[string]any{ArrivalNote: a})
+	if !IsStopover(p) && len(a.Owners) > 0 {
+		patch["ownerReferences"] = a.Owners
+	}
+	if a.Hash != "" {
+		patch["labels"] = map[string]any{hashLabel: a.Hash}
+	}
+	return patch
+}
+
+// IsStopover reports whether a pod only has the tree until another can get the name that it had.
+func IsStopover(p *core.Pod) bool { return p.Annotations[ReservesNote] != "" }
+
+// IsOpen reports whether a replacement has passed its Gate.
+func IsOpen(p *core.Pod) bool { return Condition(p, Gate).Status == core.ConditionTrue }
+
+// Condition returns the zero value if the pod lacks it.
+func Condition(p *core.Pod, kind core.PodConditionType) core.PodCondition {
+	for _, c := range p.Status.Conditions {
+		if c.Type == kind {
+			return c
+		}
+	}
+	return core.PodCondition{}
+}
+
+// HasEnded reports whether a pod is being deleted, or will never run again.
+func HasEnded(p *core.Pod) bool {
+	return p.DeletionTimestamp != nil || p.Status.Phase == core.PodFailed || p.Status.Phase == core.PodSucceeded
+}

@@ -1,0 +1,211 @@
+package pods
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"drover/internal/workload"
+)
+
+// Replacement returns the pod that is to get the trees of one that is Leaving. unfit are the nodes that cannot take it.
+//
+// It has the pod's labels, so that Services, network policies and the scheduler treat it alike. But it has neither an owner
+// nor a ReplicaSet's label, and is not ready, until it runs.
+func Replacement(p *core.Pod, m Move, unfit []string) *core.Pod {
+	r := &core.Pod{TypeMeta: meta.TypeMeta{APIVersion: "v1", Kind: "Pod"}, Spec: *p.Spec.DeepCopy()}
+	r.Namespace, r.GenerateName, r.Labels, r.Annotations = p.Namespace, p.GenerateName, maps.Collect(maps.All(p.Labels)), maps.Collect(maps.All(p.Annotations))
+	maps.DeleteFunc(r.Annotations, func(name, _ string) bool { return isAboutOnePod(name) })
+	delete(r.Labels, hashLabel)
+	all := workload.Replacement{Seats: map[string]workload.Probes{}}
+	for _, c := range Running(p) {
+		all.Seats[c.Name] = probesOf(c)
+	}
+	r.Labels[RoleLabel], r.Annotations[workload.PodAnnotation] = string(Arriving), Text(all)
+	r.Annotations[ArrivalNote] = Text(Arrival{Request: m.Request, Replaces: p.UID})
+
+	suffix := fmt.Sprintf("%.3x", sha256.Sum256(fmt.Append(nil, p.UID, m.Attempt)))[:5]
+	switch {
+	case !m.KeepsName():
+		r.Name = fmt.Sprintf("%.58s%s", p.GenerateName, suffix)
+	case IsStopover(p) && !m.Back:
+		r.Name = m.Name
+	default:
+		r.Name, r.Annotations[ReservesNote] = fmt.Sprintf("%.230s-stopover-%s", m.Name, suffix), m.Name
+	}
+	s := &r.Spec
+	if s.NodeName, s.RuntimeClassName, s.EphemeralContainers = "", new(RuntimeClass), nil; m.Back {
+		s.NodeName = m.From
+	}
+	if s.Hostname == "" && s.Subdomain == "" && len(validation.IsDNS1123Label(p.Name)) == 0 {
+		s.Hostname = p.Name
+	}
+	if gate := (core.PodReadinessGate{ConditionType: Gate}); !slices.Contains(s.ReadinessGates, gate) {
+		s.ReadinessGates = append(s.ReadinessGates, gate)
+	}
+	dropMergedKeys(s)
+	unfit = append(slices.Clone(unfit), p.Spec.NodeName)
+	if m.Attempt >= Attempts { // a stopover takes any node, to get its name back
+		m.To = ""
+	} else if m.From != p.Spec.NodeName {
+		unfit = append(unfit, m.From)
+	}
+	place(r, m, unfit)
+	return r
+}
+
+// isAboutOnePod reports whether an annotation says what a network or drover-kube has done with a certain pod.
+func isAboutOnePod(name string) bool {
+	return slices.Contains([]string{
+		ReservesNote, MoveNote, OutcomeNote, FindingsNote, "cni.projectcalico.org/podIP", "cni.projectcalico.org/podIPs", "cni.projectcalico.org/containerID",
+		"k8s.v1.cni.cncf.io/network-status", "k8s.ovn.org/pod-networks",
+	}, name)
+}
+
+// dropMergedKeys removes label keys that the API server has put into their selectors. It would refuse both together.
+func dropMergedKeys(s *core.PodSpec) {
+	drop := func(selector *meta.LabelSelector, keys *[]string) {
+		*keys = slices.DeleteFunc(*keys, func(key string) bool {
+			return selector != nil && slices.ContainsFunc(selector.MatchExpressions, func(r meta.LabelSelectorRequirement) bool { return r.Key == key })
+		})
+	}
+	terms := func(required []core.PodAffinityTerm, preferred []core.WeightedPodAffinityTerm) {
+		each := func(t *core.PodAffinityTerm) {
+			drop(t.LabelSelector, &t.MatchLabelKeys)
+			drop(t.LabelSelector, &t.MismatchLabelKeys)
+		}
+		for i := range required {
+			each(&required[i])
+		}
+		for i := range preferred {
+			each(&preferred[i].PodAffinityTerm)
+		}
+	}
+	for i, c := range s.TopologySpreadConstraints {
+		drop(c.LabelSelector, &s.TopologySpreadConstraints[i].MatchLabelKeys)
+	}
+	if a := s.Affinity; a != nil && a.PodAffinity != nil {
+		terms(a.PodAffinity.RequiredDuringSchedulingIgnoredDuringExecution, a.PodAffinity.PreferredDuringSchedulingIgnoredDuringExecution)
+	}
+	if a := s.Affinity; a != nil && a.PodAntiAffinity != nil {
+		terms(a.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution, a.PodAntiAffinity.PreferredDuringSchedulingIgnoredDuringExecution)
+	}
+}
+
+// place adds to the node affinity that a pod had before its first move. It must be on none of the others. A stopover rather
+// keeps off the node that the pod is to end on, from which it could not go there.
+func place(p *core.Pod, m Move, others []string) {
+	if p.Spec.Affinity == nil {
+		p.Spec.Affinity = &core.Affinity{}
+	}
+	if _, moved := p.Annotations[affinityNote]; !moved {
+		p.Annotations[affinityNote] = Text(p.Spec.Affinity.NodeAffinity)
+	}
+	own := Read[core.NodeAffinity](p, affinityNote)
+	if p.Spec.Affinity.NodeAffinity = &own; m.Back {
+		return
+	}
+	named := func(op core.NodeSelectorOperator, node string) []core.NodeSelectorRequirement {
+		return []core.NodeSelectorRequirement{{Key: meta.ObjectNameField, Operator: op, Values: []string{node}}}
+	}
+	var must []core.NodeSelectorRequirement
+	if m.To != "" && IsStopover(p) {
+		rather := core.PreferredSchedulingTerm{Weight: 100, Preference: core.NodeSelectorTerm{MatchFields: named(core.NodeSelectorOpNotIn, m.To)}}
+		own.PreferredDuringSchedulingIgnoredDuringExecution = append(own.PreferredDuringSchedulingIgnoredDuringExecution, rather)
+	} else if m.To != "" {
+		must = named(core.NodeSelectorOpIn, m.To)
+	}
+	for _, node := range others {
+		must = append(must, named(core.NodeSelectorOpNotIn, node)...)
+	}
+	required := cmp.Or(own.RequiredDuringSchedulingIgnoredDuringExecution, &core.NodeSelector{NodeSelectorTerms: make([]core.NodeSelectorTerm, 1)})
+	for i, t := range required.NodeSelectorTerms {
+		required.NodeSelectorTerms[i].MatchFields = append(t.MatchFields, must...)
+	}
+	own.RequiredDuringSchedulingIgnoredDuringExecution = required
+}
+
+// probesOf returns the kubelet's calls to a container, with its postStart hook.
+func probesOf(c core.Container) (all workload.Probes) {
+	port := func(p intstr.IntOrString) {
+		for _, named := range c.Ports {
+			if p.Type == intstr.String && named.Name == p.StrVal {
+				p = intstr.FromInt32(named.ContainerPort)
+			}
+		}
+		if n := uint16(p.IntVal); n != 0 && !slices.Contains(all.Ports, n) {
+			all.Ports = append(all.Ports, n)
+		}
+	}
+	handlers := []core.ProbeHandler{}
+	for _, p := range []*core.Probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
+		if p != nil {
+			handlers = append(handlers, p.ProbeHandler)
+		}
+	}
+	if c.Lifecycle != nil && c.Lifecycle.PostStart != nil {
+		handlers = append(handlers, core.ProbeHandler{Exec: c.Lifecycle.PostStart.Exec, HTTPGet: c.Lifecycle.PostStart.HTTPGet})
+	}
+	for _, h := range handlers {
+		switch {
+		case h.Exec != nil:
+			all.Commands = append(all.Commands, h.Exec.Command)
+		case h.TCPSocket != nil:
+			port(h.TCPSocket.Port)
+		case h.GRPC != nil:
+			port(intstr.FromInt32(h.GRPC.Port))
+		case h.HTTPGet != nil:
+			port(h.HTTPGet.Port)
+			if u, err := url.Parse("/" + strings.TrimPrefix(h.HTTPGet.Path, "/")); err == nil {
+				all.Paths = append(all.Paths, u.Path)
+			}
+		}
+	}
+	return all
+}
+
+// Names returns those of the workloads that go into a replacement, which tell its attempt from all others. p is that pod or
+// the one that it replaces.
+func Names(p *core.Pod, next string) (names []string) {
+	for i, c := range Running(p) {
+		names = append(names, strings.TrimRight(fmt.Sprintf("pod-%.13s-%d-%.40s", next, i, c.Name), "-"))
+	}
+	return names
+}
+
+// Specs returns a workload for each container of a pod. next is nil if they are only examined. ns may be nil.
+func Specs(p, next *core.Pod, ns *core.Namespace) (all []workload.Spec) {
+	pod, uid := workload.Pod{Relay: Setting(ConnectionsLabel, p, ns) == "keep"}, p.UID
+	if next != nil {
+		pod.Next, uid = string(next.UID), next.UID
+		for _, ip := range next.Status.PodIPs {
+			if addr, err := netip.ParseAddr(ip.IP); err == nil {
+				pod.NextIPs = append(pod.NextIPs, addr)
+			}
+		}
+	}
+	for _, v := range p.Spec.Volumes {
+		if (v.PersistentVolumeClaim != nil || v.NFS != nil) && isWritten(p, v.Name) {
+			pod.Claims = append(pod.Claims, "volume "+v.Name)
+		}
+	}
+	names := Names(p, string(uid))
+	for i, c := range Running(p) {
+		pod.First, pod.Probes = i == 0, probesOf(c)
+		all = append(all, workload.Spec{
+			Name: names[i], Kind: workload.Adopt, Find: workload.Find{Container: fmt.Sprintf("%s:%s.%s", workload.Kube, p.UID, c.Name)},
+			FindVolumes: true, ResetConnections: true, Pod: new(pod),
+		})
+	}
+	return all
+}

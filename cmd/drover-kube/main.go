@@ -1,0 +1,155 @@
+// Command drover-kube lets `kubectl drain` move pods live; see docs/kubernetes.md. Under the name kubectl-drover it is a
+// plugin of kubectl.
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/crypto/ssh"
+	"k8s.io/client-go/rest"
+
+	"drover/client"
+	"drover/cmd/drover-kube/internal/controller"
+	"drover/cmd/drover-kube/internal/install"
+	"drover/cmd/drover-kube/internal/kapi"
+	"drover/internal/errs"
+)
+
+// release is set by the Makefile.
+var release = "devel"
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	stop()
+	os.Exit(code)
+}
+
+func run(ctx context.Context, args []string, out, errOut io.Writer) int {
+	root := &cobra.Command{Use: "drover-kube", Short: "move the pods of Kubernetes live", Version: release, SilenceErrors: true, SilenceUsage: true}
+	if filepath.Base(os.Args[0]) == "kubectl-drover" {
+		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl drover"}
+	}
+	root.AddCommand(migrateCommand(), doctorCommand(), manifestCommand(), nodeCommand(), controllerCommand())
+	ran := false
+	root.PersistentPreRun = func(*cobra.Command, []string) { ran = true }
+	root.SetArgs(args)
+	root.SetOut(out)
+	root.SetErr(errOut)
+	cmd, err := root.ExecuteContextC(ctx)
+	if err == nil {
+		return 0
+	}
+	if !ran {
+		err = errs.New(errs.Invalid, "%w", err).WithNext("see `%s --help`", cmd.CommandPath())
+	}
+	fmt.Fprintf(errOut, "%s: %v\n", root.DisplayName(), err)
+	if next := errs.NextOf(err); next != "" {
+		fmt.Fprintln(errOut, "  → "+next)
+	}
+	return errs.KindOf(err).ExitCode()
+}
+
+func nodeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "node", Short: "set this node up to take pods", Args: cobra.NoArgs,
+		Long: "Adds the runtime \"drover\" to /etc/containerd/config.toml, and restarts containerd if it was not there. Pods keep running.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			drover, err := exec.LookPath("drover")
+			if err != nil || os.Geteuid() != 0 {
+				return errs.New(errs.Refused, "this needs root, and drover in the PATH").WithNext("install drover's package, and repeat the command with sudo")
+			}
+			changed, err := install.Node(cmd.Context(), drover)
+			if err == nil {
+				cmd.Println(map[bool]string{true: "containerd has the runtime drover now", false: "containerd has the runtime drover already"}[changed])
+			}
+			return err
+		},
+	}
+}
+
+func manifestCommand() *cobra.Command {
+	o := install.Options{Version: release}
+	var config, key string
+	cmd := &cobra.Command{
+		Use: "manifest --key FILE", Short: "print what kubectl apply installs", Args: cobra.NoArgs,
+		Long:    "Prints drover-kube's objects. They contain the key, and the coordinators of your client configuration.",
+		Example: "  drover-kube manifest --key kube.key | kubectl apply -f -\n  drover-kube manifest --uninstall | kubectl delete --ignore-not-found -f -",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.Uninstall {
+				return install.Manifest(cmd.OutOrStdout(), o)
+			}
+			cfg, err := client.LoadConfig(config, nil)
+			if err != nil {
+				return err
+			}
+			text, err := os.ReadFile(key)
+			if err == nil {
+				_, err = ssh.ParsePrivateKey(text)
+			}
+			if err != nil {
+				return errs.New(errs.Invalid, "--key must name a private SSH key without a passphrase: %w", err).
+					WithNext("ssh-keygen -t ed25519 -N '' -f kube.key; drover operator set kube --key kube.key.pub")
+			}
+			o.Coordinators, o.Authority, o.Key = cfg.Coordinators, cfg.Authority, string(text)
+			return install.Manifest(cmd.OutOrStdout(), o)
+		},
+	}
+	own, _ := os.Executable() // else the flag is needed
+	f := cmd.Flags()
+	f.StringVar(&key, "key", "", "private SSH key of an operator of drover")
+	f.StringVar(&config, "config", "", "drover's client configuration (default: that of the drover command)")
+	f.StringVar(&o.Program, "program", own, "where the nodes have drover-kube")
+	f.StringVar(&o.Image, "image", "registry.k8s.io/pause:3.10", "any image that the nodes can pull; nothing of it runs")
+	f.StringToStringVar(&o.Nodes, "nodes", map[string]string{"kubernetes.io/os": "linux"}, "labels of the nodes that run drover-kube")
+	f.StringArrayVar(&o.Args, "arg", nil, "a flag for drover-kube controller, such as --arg=--parallel=8")
+	f.BoolVar(&o.Uninstall, "uninstall", false, "print what kubectl delete may remove")
+	return cmd
+}
+
+func controllerCommand() *cobra.Command {
+	c := controller.Controller{Namespace: "drover-system", Listen: ":8443"}
+	var config string
+	cmd := &cobra.Command{
+		Use: "controller", Short: "answer evictions and move pods; the manifest runs this", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if c.Parallel < 1 || c.CertificateLife < time.Minute {
+				return errs.New(errs.Invalid, "--parallel must be at least 1, and --certificate-life at least 1m")
+			}
+			kube, err := rest.InClusterConfig()
+			if err != nil {
+				return errs.New(errs.Invalid, "this runs only in a pod: %w", err).WithNext("see `drover-kube manifest --help`")
+			}
+			if c.Kube, err = kapi.New(kube); err != nil {
+				return err
+			}
+			cfg, err := client.LoadConfig(config, nil)
+			if err != nil {
+				return err
+			}
+			if c.Drover, err = client.Open(cfg); err != nil {
+				return err
+			}
+			defer c.Drover.Close()
+			if c.Name, err = os.Hostname(); err != nil {
+				return err
+			}
+			c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			return c.Run(cmd.Context())
+		},
+	}
+	cmd.Flags().StringVar(&config, "config", "", "drover's client configuration")
+	cmd.Flags().IntVar(&c.Parallel, "parallel", 4, "how many pods move at once")
+	cmd.Flags().DurationVar(&c.CertificateLife, "certificate-life", 90*24*time.Hour, "how long a certificate of the webhook is valid")
+	return cmd
+}

@@ -1,0 +1,93 @@
+package workload
+
+import (
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"drover/internal/errs"
+)
+
+const (
+	// Kube is the manager of a pod's containers. Their names have the form UID.NAME, with the pod's UID.
+	Kube = "kube"
+	// PodAnnotation has a Replacement in JSON, on a pod whose containers are to get the trees of another.
+	PodAnnotation = "drover.dev/seats"
+	// PodRuntime is the script by which containerd runs the containers of such a pod. A host without it takes none.
+	PodRuntime = "/usr/local/libexec/drover/pod-runc"
+)
+
+// Pod is what Kubernetes' API says of the pod of a container, which is a workload for one move.
+type Pod struct {
+	// Next is the UID of the pod that replaces it on the target, and NextIPs are that one's addresses. They are empty if
+	// it is only examined.
+	Next    string       `json:"next,omitempty"`
+	NextIPs []netip.Addr `json:"next_ips,omitempty"`
+	// First is set for the one container that takes the pod's own directories along.
+	First bool `json:"first,omitempty"`
+	// Claims name the pod's writable volumes that every node sees.
+	Claims []string `json:"claims,omitempty"`
+	// Relay makes the source pass its TCP connections on to the replacement. Otherwise they are reset.
+	Relay  bool   `json:"relay,omitempty"`
+	Probes Probes `json:"probes,omitzero"`
+}
+
+// Probes are the kubelet's calls to a container, which drover answers while the container cannot.
+type Probes struct {
+	Ports    []uint16   `json:"ports,omitempty"`
+	Paths    []string   `json:"paths,omitempty"` // of HTTP requests, without a query
+	Commands [][]string `json:"commands,omitempty"`
+}
+
+// Has reports whether a command line is one of the Commands. The kubelet has replaced $(VARIABLE) in it.
+func (p Probes) Has(args []string) bool {
+	return slices.ContainsFunc(p.Commands, func(command []string) bool {
+		return slices.EqualFunc(command, args, func(want, got string) bool {
+			start, _, varies := strings.Cut(want, "$")
+			return want == got || varies && strings.HasPrefix(got, start)
+		})
+	})
+}
+
+// Replacement tells a node what to do with the containers of a pod that replaces another.
+type Replacement struct {
+	// Seats are those that get a tree, by name. The others are init containers, which end at once.
+	Seats map[string]Probes `json:"seats"`
+}
+
+var podContainer = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9a-f-]{32,36}\.[a-z0-9][a-z0-9-]{0,62}$`) })
+
+// SplitPodContainer returns the parts of the name of a container of Kube, or "" if it is none.
+func SplitPodContainer(name string) (uid, container string) {
+	if podContainer().MatchString(name) {
+		uid, container, _ = strings.Cut(name, ".")
+	}
+	return uid, container
+}
+
+// PodContainer returns the UID of the pod that a workload was adopted from, and its container's name there.
+func (s Spec) PodContainer() (uid, container string) {
+	if manager, name := s.Container(); manager == Kube {
+		return SplitPodContainer(name)
+	}
+	return "", ""
+}
+
+// Relays reports whether the host that it leaves passes all its TCP connections on.
+func (s Spec) Relays() bool { return s.Pod != nil && s.Pod.Relay }
+
+func (s Spec) checkPod() error {
+	manager, _ := s.Container()
+	uid, container := s.PodContainer()
+	switch {
+	case manager != Kube && s.Pod == nil:
+		return nil
+	case uid == "" || s.Pod == nil || s.Address != "" || s.Network != "" || len(s.Volumes) > 0:
+		return errs.New(errs.Invalid, "workload %s: only drover-kube adopts the containers of a pod", s.Name).WithNext("kubectl drover migrate POD")
+	case s.Pod.Next != "" && !podContainer().MatchString(s.Pod.Next+"."+container):
+		return errs.New(errs.Invalid, "workload %s: %q is no UID of a pod", s.Name, s.Pod.Next)
+	}
+	return nil
+}

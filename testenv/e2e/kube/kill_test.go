@@ -1,0 +1,211 @@
+package kube
+
+import (
+	"flag"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/migration"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/kubelab"
+	"drover/worker/session/rules"
+)
+
+var killPoints = flag.String("points", "kubernetes.*(held|between)|drover-kube.*committed|source_node.*held|target_node.*committed",
+	"a regular expression for the kill points, which have the form VICTIM.MOMENT; . is all")
+
+// beacon is a pod whose two containers tell the control plane's host that they run. Each start draws another name.
+const beacon = `{terminationGracePeriodSeconds: 0, containers: [
+	{name: a, image: IMAGE, command: &beacon [perl, -MSocket, -e, 'socket S, PF_INET, SOCK_DGRAM, 0; $name = int rand 1e9;
+		for (;;) { send S, "@ARGV $name", 0, sockaddr_in(7000, inet_aton "CONTROL"); select undef, undef, undef, 0.01 }'], args: [a]},
+	{name: b, image: IMAGE, command: *beacon, args: [b]}]}`
+
+// speaker is one start of a container's program, in one pod.
+type speaker struct{ name, ip string }
+
+// listener hears the beacons.
+type listener struct {
+	mu    sync.Mutex
+	turns map[string][]speaker // by container, without repetitions
+	heard map[string]int
+}
+
+func (s *stage) listen(t *testing.T) *listener {
+	conn, err := s.Control.ListenPacket(t.Context(), "udp4", ":7000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	l := &listener{turns: map[string][]speaker{}, heard: map[string]int{}}
+	go func() {
+		for b := make([]byte, 99); ; {
+			n, from, err := conn.ReadFrom(b)
+			if err != nil {
+				return
+			}
+			container, name, _ := strings.Cut(string(b[:n]), " ")
+			l.mu.Lock()
+			l.turns[container] = slices.Compact(append(l.turns[container], speaker{name, from.(*net.UDPAddr).IP.String()}))
+			l.heard[container]++
+			l.mu.Unlock()
+		}
+	}()
+	return l
+}
+
+// await returns who has spoken for each container, once both have done so a hundred times more.
+func (l *listener) await(t *testing.T) (turns map[string][]speaker) {
+	t.Helper()
+	l.mu.Lock()
+	clear(l.heard)
+	l.mu.Unlock()
+	hosttest.Eventually(t, "both containers run", func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		turns = map[string][]speaker{"a": slices.Clone(l.turns["a"]), "b": slices.Clone(l.turns["b"])}
+		return min(l.heard["a"], l.heard["b"]) > 100
+	})
+	return turns
+}
+
+// overlap reports whether two have run at once. One may resume after a RECLAIM, but then the other never speaks again.
+func overlap(turns []speaker) bool {
+	for i := range turns {
+		if back := slices.Index(turns[:i], turns[i]); back >= 0 && slices.ContainsFunc(turns[back+1:i], func(s speaker) bool { return slices.Contains(turns[i:], s) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// moment is where a session stands still while somebody is killed.
+type moment struct {
+	name   string
+	role   migration.Role
+	op     rules.Op
+	second bool // it is in a StatefulSet's second hop
+	safe   migration.Role
+}
+
+// moments has, as safe, the side whose node may die without the loss of the pod's memory.
+var moments = []moment{
+	{"copying", migration.Source, rules.Copy, false, migration.Target},
+	{"held", migration.Target, rules.WriteHeld, false, migration.Target},
+	{"committed", migration.Target, rules.LetRun, false, migration.Target},
+	{"over", migration.Source, rules.EndTree, false, migration.Source},
+	{"between hops", migration.Source, rules.Lend, true, migration.Target},
+}
+
+// victim kills something, and returns when that is back. node is the side whose node it is, if it is one.
+type victim struct {
+	name string
+	node migration.Role
+	kill func(t *testing.T, s *stage, source, target *cluster.Member)
+}
+
+func killing(name, commandLine string) victim {
+	return victim{name: name, kill: func(t *testing.T, s *stage, source, target *cluster.Member) {
+		all := slices.Concat(source.Processes(regexp.MustCompile(commandLine)), target.Processes(regexp.MustCompile(commandLine)))
+		for _, pid := range all {
+			_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
+		}
+		if len(all) == 0 && name != "ushers" {
+			t.Fatal("nothing runs as", commandLine)
+		}
+	}}
+}
+
+func killAPIServer(t *testing.T, s *stage, _, _ *cluster.Member) {
+	if err := s.Daemons["kube-apiserver"].Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Start(t.Context(), "kube-apiserver"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func reboot(t *testing.T, m *cluster.Member) {
+	if err := m.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.PowerOn(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+var victims = []victim{
+	killing("kubelets", `^/usr/local/bin/kubelet`),
+	killing("containerds", `^/usr/bin/containerd$`),
+	{name: "API server", kill: killAPIServer},
+	killing("drover-kube", `^/drover-kube`),
+	killing("workers", `^\S*drover.worker`),
+	killing("ushers", `^drover-seat.usher`),
+	{name: "all of kubernetes", kill: func(t *testing.T, s *stage, source, target *cluster.Member) {
+		killing("daemons", `^/usr/local/bin/kubelet|^/usr/bin/containerd$`).kill(t, s, source, target)
+		killAPIServer(t, s, source, target)
+	}},
+	{"source node", migration.Source, func(t *testing.T, _ *stage, source, _ *cluster.Member) { reboot(t, source) }},
+	{"target node", migration.Target, func(t *testing.T, _ *stage, _, target *cluster.Member) { reboot(t, target) }},
+}
+
+func TestKillPoints(t *testing.T) {
+	s, chosen, ran := newStage(t, ""), regexp.MustCompile(*killPoints), 0
+	for _, v := range victims {
+		for _, m := range moments {
+			if name := strings.ReplaceAll(v.name+"."+m.name, " ", "_"); chosen.MatchString(name) {
+				ran++
+				t.Run(name, func(t *testing.T) { s.killAt(t, v, m) })
+			}
+		}
+	}
+	if ran == 0 {
+		t.Fatal("-points chooses none")
+	}
+}
+
+func (s *stage) killAt(t *testing.T, v victim, m moment) {
+	kind, source, target := "Deployment", s.alpha, s.beta
+	if m.second {
+		kind, source, target = "StatefulSet", s.beta, s.alpha
+	}
+	s.soon(t, "kubectl -n drover-system rollout status daemonset/drover-kube --timeout 1s")
+	s.start(t, owned(kind, "beacon", 1, live, strings.Replace(beacon, "CONTROL", kubelab.Address(s.Control), 1)), 1)
+	l := s.listen(t)
+	l.await(t)
+	reached := halt(t, map[migration.Role]*cluster.Member{migration.Source: source, migration.Target: target}[m.role], m.role, m.op)
+	drained := s.background(t, "until kubectl drain alpha"+drainFlags+"; do sleep 1; done")
+	letGo := reached()
+	v.kill(t, s, source, target)
+	letGo()
+	if said, err := drained(); err != nil {
+		s.tell(t)
+		t.Fatal(said, err)
+	}
+	s.settled(t, 1)
+	for container, turns := range l.await(t) {
+		same := !slices.ContainsFunc(turns, func(s speaker) bool { return s.name != turns[0].name })
+		if overlap(turns) || !same && (v.node == "" || v.node == m.safe) {
+			s.tell(t)
+			t.Errorf("container %s has run as %v", container, turns[:min(len(turns), 20)])
+		}
+		if running := len(s.alpha.Processes(beaconOf(container))) + len(s.beta.Processes(beaconOf(container))); running != 1 {
+			t.Errorf("container %s has %d processes", container, running)
+		}
+	}
+	if p := s.pod(t, "beacon"); len(p.OwnerReferences) != 1 || p.Spec.NodeName != "beta" {
+		t.Errorf("%s is on %s, with the owners %v", p.Name, p.Spec.NodeName, p.OwnerReferences)
+	}
+	s.hasNothingLeft(t)
+}
+
+func beaconOf(container string) *regexp.Regexp {
+	return regexp.MustCompile(fmt.Sprintf(`(?s)^perl.-MSocket.*\}.%s$`, container))
+}

@@ -1,0 +1,129 @@
+// Package pod is the driver of the containers of Kubernetes' pods. Each is a workload for one move, and those of a pod are a
+// set. They move as docker's do, into a replacement pod that the kubelet has created with seats; see package seat.
+//
+// This file has what differs from package imported. images.go carries what a pod has besides its containers, and
+// connections.go resets or relays its connections.
+package pod
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/container/seat"
+	"drover/worker/internal/driver/imported"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+)
+
+// Driver drives the containers of pods.
+type Driver struct{ imported.Driver }
+
+// Drives implements Driver.
+func (Driver) Drives(s workload.Spec) bool { return s.Pod != nil }
+
+// byHome names r's service by its directory, which outlasts the container and a boot.
+func byHome(r *records.Record, err error) error {
+	if c := r.Place.Container; c != nil {
+		r.Service.Name = c.Home
+	}
+	return err
+}
+
+// Attach implements Owner.
+func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	return byHome(r, d.Driver.Attach(ctx, h, r, u))
+}
+
+// Again implements Owner.
+func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	return byHome(r, d.Driver.Again(ctx, h, r, u))
+}
+
+// Renew implements Owner. A pod's bar holds for every container of that name.
+func (Driver) Renew(context.Context, *resources.Host, *records.Record) {}
+
+// Files implements Owner. The first container adds the pod's directories, which the target receives in place.
+func (d Driver) Files(h *resources.Host, r records.Record) files.List {
+	list := d.Driver.Files(h, r)
+	for i, dir := range podDirs(r) {
+		list = append(list, files.Dir{Number: files.FirstOfPod + i, Inside: filepath.Base(dir), Host: dir})
+	}
+	return list
+}
+
+func podDirs(r records.Record) []string {
+	if !r.Spec.Pod.First {
+		return nil
+	}
+	return r.Place.Container.Pod.Dirs
+}
+
+// Bar implements Source. In a move it also has the container's probes answered.
+func (d Driver) Bar(r records.Record) error {
+	if err := d.Driver.Bar(r); err != nil || r.Role != migration.Source {
+		return err
+	}
+	s := seat.Sitting{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: r.Place.Container.BarNote(), Probes: r.Spec.Pod.Probes}
+	return errs.WrapAs(errs.Failed, s.Sit(), "have the probes of workload %s answered", r.Spec.Name)
+}
+
+// Dumper implements Source.
+func (d Driver) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
+	return dumper{d.Driver.Dumper(h, r, e), r}
+}
+
+// Expect implements Target. The container exists, and no rollback may let it start.
+func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
+	if err := d.Driver.Expect(ctx, h, r, inv); err != nil {
+		return err
+	}
+	r.Place.Cgroup, r.Place.HasSeat, r.Service.New = filepath.Join(h.Mount, r.Place.Container.Cgroup), true, false
+	return byHome(r, nil)
+}
+
+// Arrive implements Target.
+func (d Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return arrival{d.Driver.Arrive(h, r), r}
+}
+
+type arrival struct {
+	driver.Arrival
+	r records.Record
+}
+
+// Options implements Arrival. The tree joins the namespaces of the pod's sandbox.
+func (a arrival) Options() engine.Options {
+	o, p := a.Arrival.Options(), a.r.Place.Container.Pod
+	o.JoinIPC, o.JoinUTS = p.Namespace("ipc"), p.Namespace("uts")
+	return o
+}
+
+func (a arrival) Engine(k engine.Engine) engine.Engine { return restorer{a.Arrival.Engine(k), a.r} }
+
+// Sync implements Arrival.
+func (a arrival) Sync(ctx context.Context) (err error) {
+	if a.r.Spec.Relays() {
+		err = network.ClearDoor(a.r.Place.Container.NetNS())
+	}
+	err = errors.Join(err, a.Arrival.Sync(ctx))
+	for _, dir := range podDirs(a.r) {
+		err = errors.Join(err, flush(dir))
+	}
+	return err
+}
+
+// flush writes the file system of a directory to its disk or its server.
+func flush(dir string) error {
+	v := volumes.Volume{Volume: workload.Volume{Host: dir, Shared: true}}
+	return v.Sync()
+}

@@ -1,0 +1,110 @@
+package network
+
+import (
+	"encoding/binary"
+	"io"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/nft"
+)
+
+// This file has the rules for a network that somebody else has set up and will remove, such as a pod's.
+
+// Redirect sends the connections that this host makes to some ports of an address to a port on its loopback, until the
+// result is closed or this process ends. It comes before other translations, so it does not take those made to a Service.
+func Redirect(name string, addr netip.Addr, ports []uint16, to uint16) (io.Closer, error) {
+	t := &nftables.Table{Family: nftables.TableFamilyINet, Name: name}
+	c, owner, err := nft.Own(t)
+	if err != nil {
+		return nil, err
+	}
+	chain := c.AddChain(&nftables.Chain{
+		Table: t, Name: "out", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 10),
+	})
+	for _, port := range ports {
+		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(
+			packets(addr)[1], meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP), transport(2, binary.BigEndian.AppendUint16(nil, port)),
+			[]expr.Any{&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, to)}, &expr.Redir{RegisterProtoMin: 1}},
+		)})
+	}
+	if err := c.Flush(); err != nil {
+		owner.Close()
+		return nil, err
+	}
+	return owner, nil
+}
+
+// doorTable has the rules of Silence or TurnAway.
+var doorTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-door"}
+
+// doorChains returns its chains, which come before the engine's lock.
+func doorChains() (in, out *nftables.Chain) {
+	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
+		return &nftables.Chain{Table: doorTable, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityMangle}
+	}
+	return chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
+}
+
+// tcpWithOthers matches TCP whose link, which key names, is not the loopback.
+func tcpWithOthers(key expr.MetaKey) []expr.Any {
+	const loopback = 1
+	return append(meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP),
+		&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(loopback)})
+}
+
+// setDoor adds one rule to each of the doorChains, before those that they have.
+func setDoor(nsPath string, arriving, leaving []expr.Any) error {
+	if nsPath == "" {
+		return errs.New(errs.NotFound, "its network is gone, or is the host's")
+	}
+	return withTables(nsPath, func(c *nftables.Conn) error {
+		in, out := doorChains()
+		c.AddTable(doorTable)
+		c.InsertRule(&nftables.Rule{Table: doorTable, Chain: c.AddChain(in), Exprs: arriving})
+		c.InsertRule(&nftables.Rule{Table: doorTable, Chain: c.AddChain(out), Exprs: leaving})
+		return errs.WrapAs(errs.Failed, c.Flush(), "change the firewall of %s", where(nsPath))
+	})
+}
+
+// Silence drops the TCP segments that a network exchanges with others, until LetIn or ClearDoor.
+func Silence(nsPath string) error {
+	drop := &expr.Verdict{Kind: expr.VerdictDrop}
+	return setDoor(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), drop), append(tcpWithOthers(expr.MetaKeyOIF), drop))
+}
+
+// LetIn undoes Silence at once. Removing rules would wait for the kernel.
+func LetIn(nsPath string) error {
+	accept := []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
+	return setDoor(nsPath, accept, accept)
+}
+
+// TurnAway answers all TCP from outside a locked network with resets, until ClearDoor.
+func TurnAway(nsPath string) error {
+	const flagsAt, reset = 13, 0x04
+	return setDoor(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}), append(tcpWithOthers(expr.MetaKeyOIF),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsAt, Len: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{reset}, Xor: []byte{0}}, equal([]byte{reset}),
+		&expr.Immediate{Register: 1, Data: binaryutil.NativeEndian.PutUint32(criuMark)}, &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1}))
+}
+
+// ClearDoor removes the rules of Silence, LetIn and TurnAway, if there are any.
+func ClearDoor(nsPath string) error {
+	if nsPath == "" {
+		return nil
+	}
+	return withTables(nsPath, func(c *nftables.Conn) error {
+		if _, err := c.ListTableOfFamily(doorTable.Name, doorTable.Family); err != nil {
+			return errs.Except(err, unix.ENOENT)
+		}
+		c.AddTable(doorTable) // another container of the pod may be removing it
+		c.DelTable(doorTable)
+		return errs.WrapAs(errs.Failed, c.Flush(), "change the firewall of %s", where(nsPath))
+	})
+}
