@@ -15,16 +15,16 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := test-slow sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
+LONG := test-slow test-kube chaos-kube sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-long \
-	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo lab lint apidiff clean
+	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo demo-kube lab lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
 
-build: ## bin/drover, static
-	$(STATIC) -o $(BIN)/drover ./cmd/drover
+build: ## bin/drover and bin/drover-kube, static
+	$(STATIC) -o $(BIN)/ ./cmd/drover ./cmd/drover-kube
 
 $(BIN)/drover: $(shell find client cmd configs coordinator engine internal transfer views worker go.mod -type f ! -name '*_test.go' ! -path '*/testdata/*')
 	$(MAKE) build
@@ -34,7 +34,7 @@ install: $(BIN)/drover ## what is built, with units, man pages and completion: b
 
 deb tarball: build ## a package for Debian, or an archive for /usr/local, in bin/; for this machine, or for ARCH='amd64 arm64'
 	@set -e; for arch in $(ARCH); do \
-		GOARCH=$$arch $(STATIC) -o $(BIN)/$$arch/drover ./cmd/drover; \
+		GOARCH=$$arch $(STATIC) -o $(BIN)/$$arch/ ./cmd/drover ./cmd/drover-kube; \
 		packaging/$@ $(BIN) $$arch '$(VERSION)'; \
 	done
 
@@ -61,6 +61,9 @@ test-rest: layers-rest ## the tests on hosts that neither test-core nor test-slo
 
 test-slow: layers-slow ## the tests on hosts that testenv/suite/slow.go lists, once each: half an hour (needs root)
 	$(SUITE_RUN) slow
+
+test-kube: testbed ## pods move on test hosts with a real control plane and kubelets; under ten minutes (needs root and micromamba)
+	$(GO) test -timeout 30m -count 1 -parallel 2 ./testenv/e2e/kube
 
 # A test would build a missing layer itself, but others would wait for it.
 layers-core:
@@ -99,6 +102,9 @@ mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fai
 
 chaos: testbed ## whoever dies, one copy lives: every kill point three times, some hours; CHAOS='-points target.*CRIU -stop 2s' chooses
 	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints(OfAContainer|OfDocker)?$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
+
+chaos-kube: testbed ## every kill point of a pod's move, and a node with 20 pods drained there and back three times; half an hour
+	$(GO) test -timeout 2h -count 1 -run 'KillPoints|TwentyPods' -v ./testenv/e2e/kube -args -points . -drains 6
 
 chaos-network: testbed ## every kill point once, with the tree in a cluster network
 	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints$$' -v ./testenv/e2e/moves -args -network -rounds 1 $(CHAOS)
@@ -193,6 +199,10 @@ bench-report-vm: testbed ## its part about kernels with soft-dirty, CRIU's pre-d
 demo: testbed ## a redis moves between three hosts while a client counts, and two hosts are patched; DEMO=--keep keeps its page open
 	$(GO) build -o bin/demo ./testenv/demo
 	bin/demo $(DEMO)
+
+demo-kube: testbed ## an unchanged kubectl drain moves pods live (needs root and micromamba); DEMO=--keep keeps the cluster
+	$(GO) build -o bin/demo-kube ./testenv/demo-kube
+	bin/demo-kube $(DEMO)
 
 lab: ## a cluster on test hosts to try things on, until ctrl-C (needs root and Debian); LAB='--coordinators 1' chooses what
 	$(GO) build -o bin/testbed ./testenv/testbed

@@ -23,9 +23,10 @@ var coreTests = map[string][]string{
 		"TestFinalStates",
 		"TestTheLifeOfAWorkload", // with an adopted process
 	},
-	"testenv/e2e/recovery": {"TestAProtectedWorkloadComesBackWhenItsHostDies"},
-	"testenv/e2e/upgrade":  {"TestCoordinatorsAreUpgradedFirst"},
-	"testenv/engine":       {"TestRealEngineKeepsTheContract"},
+	"testenv/e2e/recovery":           {"TestAProtectedWorkloadComesBackWhenItsHostDies"},
+	"testenv/e2e/upgrade":            {"TestCoordinatorsAreUpgradedFirst"},
+	"worker/internal/driver/drivers": {"TestThePodDriverKeepsTheContract"},
+	"testenv/engine":                 {"TestRealEngineKeepsTheContract"},
 
 	// These have unit tests, but import the test bed.
 	"testenv/patchday":           nil,

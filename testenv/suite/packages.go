@@ -95,6 +95,9 @@ func concurrentPackages(all []goPackage) []goPackage {
 	return filter(unitPackages(all), func(p goPackage) bool { return p.name() != "testenv/sim" && p.startsGoroutines() })
 }
 
+// hostPackages leaves out those that `make test-vm` and `make test-kube` run.
 func hostPackages(all []goPackage) []goPackage {
-	return filter(all, func(p goPackage) bool { return p.needsHosts() && !p.needsMachines() })
+	return filter(all, func(p goPackage) bool {
+		return p.needsHosts() && !p.needsMachines() && !p.uses("drover/testenv/kubelab")
+	})
 }

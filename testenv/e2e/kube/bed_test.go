@@ -92,10 +92,15 @@ func (s *stage) start(t testing.TB, objects string, pods int) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), hosttest.Patience)
 		defer cancel()
 		_, _ = s.Shell(ctx, `kubectl uncordon -l kubernetes.io/os; kubectl label pods --all drover.dev/role-
-			kubectl delete deployments,statefulsets,jobs,pods,pvc,pv,configmaps --all --grace-period 1; kubectl delete services -l '!provider'; kubectl delete events --all`)
+			kubectl delete deployments,statefulsets,jobs,pods,pvc,pv --all --grace-period 1; kubectl delete services -l '!provider'; kubectl delete events --all`)
 	})
 	s.sh(t, "kubectl cordon -l kubernetes.io/hostname!=alpha; kubectl apply -f - <<'END'\n"+objects+"\nEND")
 	s.settled(t, pods)
+	for _, p := range s.pods(t, "app") {
+		if p.Spec.NodeName != "alpha" {
+			t.Fatalf("%s has started on %s", p.Name, p.Spec.NodeName)
+		}
+	}
 	s.sh(t, "kubectl uncordon -l kubernetes.io/os")
 }
 

@@ -79,6 +79,7 @@ func openPostgres(conn net.Conn) (func(int64) error, error) {
 }
 
 func TestADrainOfTwentyPodsLosesNoWrite(t *testing.T) {
+	t.Parallel()
 	s := newStage(t, "")
 	objects := settings + owned("StatefulSet", "pg", 1, live, postgresPod) + service("pg", "10.96.0.100", 5432)
 	writers := map[string]*writer{"pg": {address: "10.96.0.100:5432", open: openPostgres}}

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"net"
@@ -123,12 +124,12 @@ func killing(name, commandLine string) victim {
 	}}
 }
 
+// killAPIServer then restarts its clients in the control plane too, which would rest for up to a minute.
 func killAPIServer(t *testing.T, s *stage, _, _ *cluster.Member) {
-	if err := s.Daemons["kube-apiserver"].Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Start(t.Context(), "kube-apiserver"); err != nil {
-		t.Fatal(err)
+	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+		if err := errors.Join(s.Daemons[program].Kill(t.Context()), s.Start(t.Context(), program), s.Await(t.Context(), "kubectl get --raw /readyz")); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
@@ -157,6 +158,7 @@ var victims = []victim{
 }
 
 func TestKillPoints(t *testing.T) {
+	t.Parallel()
 	s, chosen, ran := newStage(t, ""), regexp.MustCompile(*killPoints), 0
 	for _, v := range victims {
 		for _, m := range moments {

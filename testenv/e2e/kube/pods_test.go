@@ -17,6 +17,7 @@ import (
 
 // TestPods has its parts on one cluster, which takes half a minute to make. The webhook's certificate is renewed meanwhile.
 func TestPods(t *testing.T) {
+	t.Parallel()
 	s := newStage(t, "--arg=--certificate-life=1m")
 	for _, part := range []struct {
 		name string
@@ -301,6 +302,7 @@ func (s *stage) removal(t *testing.T) {
 
 // TestAStatefulSetsPodTakesTwoHopsAmongThreeNodes also has a volume that all nodes see.
 func TestAStatefulSetsPodTakesTwoHopsAmongThreeNodes(t *testing.T) {
+	t.Parallel()
 	s := newStage(t, "", "gamma")
 	shared := t.TempDir()
 	for _, m := range s.Workers {

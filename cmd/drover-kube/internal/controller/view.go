@@ -103,10 +103,10 @@ func recordOf(ctx context.Context, drover api.Coordinator, names []string) (r de
 	return r, nil
 }
 
-// forgotten returns the state of a workload of which the record has no migration. It keeps only the last thousand, and a
-// rebuilt one has none. A move gives a workload a new epoch, so with that nobody can tell where it has ended.
+// forgotten returns the state of a workload of which the record has no migration. It keeps only the last thousand. If the
+// workload has left its source all the same, a person has to look.
 func forgotten(w api.Workload) decide.State {
-	if w.Spec.Pod != nil && w.Status.Spec.Pod != nil && w.Owner != w.Labels[sourceLabel] {
+	if w.Spec.Pod != nil && w.Owner != w.Labels[sourceLabel] {
 		return decide.Split
 	}
 	return decide.NotBegun
@@ -122,6 +122,9 @@ func stateOf(p migration.Phase) decide.State {
 	case migration.Done:
 		return decide.Done
 	case migration.RolledBack:
+		return decide.RolledBack
+	}
+	if p.Verdict() == migration.Abort { // the replacement will never run, even if a host has yet to confirm that
 		return decide.RolledBack
 	}
 	return decide.Moving

@@ -108,7 +108,7 @@ func Next(v View) Action {
 		a.Pause = v.Record.Pause
 		return Action{Kind: Handover, Arrival: a}
 	case state == Split:
-		return Action{Kind: AskPerson, Why: "some of its containers have moved, and others have not"}
+		return Action{Kind: AskPerson, Why: "drover's record does not say that all its containers have moved, nor that none has"}
 	case a.Failure != nil:
 		return v.failed(*a.Failure)
 	case state == RolledBack:

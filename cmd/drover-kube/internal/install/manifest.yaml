@@ -59,17 +59,23 @@ spec:
   matchConstraints:
     resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods, pods/eviction]}]
   variables:
-    - name: evicts
-      expression: request.?subResource.orValue('') == 'eviction'
+    - {name: evicts, expression: "request.?subResource.orValue('') == 'eviction'"}
+    - {name: replaces, expression: "object.metadata.?labels['drover.dev/role'].orValue('') == 'arriving'"}
+    - {name: role, expression: "params.metadata.?labels['drover.dev/role'].orValue('')"}
+    - {name: runs, expression: "params.status.phase == 'Running' && !has(params.metadata.deletionTimestamp)"}
   validations:
     - expression: >-
-        object.metadata.?name.orValue('') != params.metadata.?annotations['drover.dev/reserves'].orValue('/') ||
-        object.metadata.?labels['drover.dev/role'].orValue('') == 'arriving'
+        variables.replaces || object.metadata.?name.orValue('') != params.metadata.?annotations['drover.dev/reserves'].orValue('/')
       message: drover has reserved this name for a pod that is moving
       reason: Forbidden
     - expression: >-
-        !variables.evicts || object.metadata.name != params.metadata.name ||
-        params.status.phase != 'Running' && !('drover.dev/role' in params.metadata.labels)
+        variables.replaces || variables.role != 'leaving' || variables.runs ||
+        object.metadata.?generateName.orValue('') != params.metadata.?generateName.orValue('/')
+      message: the pod that has ended was moving, and may run on in its replacement
+      reason: Forbidden
+    - expression: >-
+        !variables.evicts || request.dryRun || object.metadata.name != params.metadata.name ||
+        !(variables.role in ['leaving', 'arriving']) && (variables.role == 'left' || !variables.runs)
       message: this pod is moving or may only move live, and drover-kube does not answer
       reason: Forbidden
 {{- range $name, $selector := .Guarded}}

@@ -76,6 +76,9 @@ func Refusals(p *core.Pod, claims Claims) []string {
 	for _, v := range s.Volumes {
 		no.volume(p, v, claims)
 	}
+	for _, c := range p.Status.EphemeralContainerStatuses {
+		no.add(c.State.Running != nil, "its debugging container %s runs", c.Name)
+	}
 	no.add(NotRunning(p) != "", "container %s does not run", NotRunning(p))
 	return no
 }

@@ -41,7 +41,7 @@ func Replacement(p *core.Pod, m Move, unfit []string) *core.Pod {
 	case IsStopover(p) && !m.Back:
 		r.Name = m.Name
 	default:
-		r.Name, r.Annotations[ReservesNote] = fmt.Sprintf("%.230s-stopover-%s", m.Name, suffix), m.Name
+		r.Name, r.Annotations[ReservesNote] = strings.TrimRight(fmt.Sprintf("%.230s", m.Name), ".")+"-stopover-"+suffix, m.Name
 	}
 	s := &r.Spec
 	if s.NodeName, s.RuntimeClassName, s.EphemeralContainers = "", new(RuntimeClass), nil; m.Back {

@@ -12,6 +12,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/worker/internal/driver/container/seat"
 	"drover/worker/internal/driver/drivertest"
 	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/keeper"
@@ -20,6 +21,9 @@ import (
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "keeper" {
 		os.Exit(keeper.Main(os.Args[2:]))
+	}
+	if path.Base(os.Args[0]) == seat.Name {
+		os.Exit(seat.Main(os.Args[1:]))
 	}
 	os.Exit(m.Run())
 }
@@ -43,22 +47,44 @@ var samples = map[string]func(sh func(string) string) workload.Spec{
 	},
 }
 
-// TestEveryDriverKeepsTheContract starts itself again on a test host.
-func TestEveryDriverKeepsTheContract(t *testing.T) {
-	const inside = "/usr/local/sbin/drivers.test"
+const inside = "/usr/local/sbin/drivers.test"
+
+// startedInside runs the test again on a test host with a container manager, unless it runs there.
+// That many tests must pass.
+func startedInside(t *testing.T, manager string, tests int) bool {
 	if self, _ := os.Executable(); self != inside {
-		h, err := hosttest.Bed(t).Host(t.Context(), "alpha", host.Options{Address: "10.77.0.1/24", Systemd: true, With: []string{"podman"}})
+		h, err := hosttest.Bed(t).Host(t.Context(), "alpha", host.Options{Address: "10.77.0.1/24", Systemd: true, With: []string{manager}})
 		if err == nil {
 			err = h.Install(self, inside)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		hosttest.Image(t, h, "small", "/usr/bin/sleep")
+		if manager == "podman" {
+			hosttest.Image(t, h, "small", "/usr/bin/sleep")
+		}
 		said, err := h.Command(t.Context(), inside, "-test.v", "-test.run", t.Name()).CombinedOutput()
-		if err != nil || strings.Count(string(said), "--- PASS") != len(samples)+1 {
+		if err != nil || strings.Count(string(said), "--- PASS") != tests {
 			t.Fatalf("%v:\n%s", err, said)
 		}
+		return true
+	}
+	return false
+}
+
+// shell returns what runs a script that must succeed.
+func shell(t *testing.T) func(script string) string {
+	return func(script string) string {
+		out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v: %s", script, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+}
+
+func TestEveryDriverKeepsTheContract(t *testing.T) {
+	if startedInside(t, "podman", len(samples)+1) {
 		return
 	}
 	for _, d := range all {
@@ -66,20 +92,14 @@ func TestEveryDriverKeepsTheContract(t *testing.T) {
 		if outer, is := d.(hostmemory.Driver); is {
 			name = path.Base(reflect.TypeOf(outer.Driver).PkgPath())
 		}
-		if name == "drill" { // its trees are only restored, which the tests of drills cover
+		if name == "drill" || name == "pod" { // the tests of drills cover the one, and the other has its own
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			if samples[name] == nil {
 				t.Fatal("add a sample of its workloads")
 			}
-			sh := func(script string) string {
-				out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
-				if err != nil {
-					t.Fatalf("%s: %v: %s", script, err, out)
-				}
-				return strings.TrimSpace(string(out))
-			}
+			sh := shell(t)
 			s, dir := samples[name](sh), sh("mkdir /srv/"+name+"; echo /srv/"+name)
 			if s.Name, s.Volumes = name, []workload.Volume{{Host: dir, Inside: dir}}; For(s) != d {
 				t.Errorf("its workload goes to %T", For(s))

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"drover/engine"
@@ -20,7 +21,7 @@ import (
 )
 
 // Run attaches a workload, removes it as if it had moved away, and prepares for its return. The spec has one private
-// volume, which exists. A tree that is to be adopted runs already.
+// volume, which exists, unless it is a pod's. A tree that is to be adopted runs already, and so does a pod's replacement.
 func Run(t *testing.T, d driver.Driver, s workload.Spec) {
 	if err := s.Validate(); err != nil || !d.Drives(s) {
 		t.Fatalf("it does not drive %+v: %v", s, err)
@@ -37,7 +38,7 @@ func Run(t *testing.T, d driver.Driver, s workload.Spec) {
 
 	r = records.Record{Spec: s, State: records.Reserved}
 	c.must("Expect", d.Expect(t.Context(), c.h, &r, inv))
-	if files.Exists(string(c.h.KeeperDir(s.Name))) || r.Place.Cgroup == "" || len(r.Place.Volumes) != 1 {
+	if files.Exists(string(c.h.KeeperDir(s.Name))) || r.Place.Cgroup == "" || len(r.Place.Volumes) != len(s.Volumes) {
 		t.Errorf("Expect has started a keeper, or planned only %+v", r.Place)
 	}
 	c.must("receive its volume", c.h.ReceiveVolumes(&r, func() error { return nil }))
@@ -107,7 +108,7 @@ func (c contract) listsFiles(r records.Record) {
 	files.CloseAll(all)
 	c.must("open its files", err)
 	volume, _ := list.Find(0)
-	if _, hasOutput := list.Find(files.Output); volume.Host != r.Spec.Volumes[0].Host || hasOutput != r.Spec.Traits().OwnOutput {
+	if _, hasOutput := list.Find(files.Output); volume.Host != strings.Join(r.Spec.Carried(), "") || hasOutput != r.Spec.Traits().OwnOutput {
 		c.Errorf("its files are %+v", list)
 	}
 }
@@ -147,7 +148,7 @@ func (c contract) removes(r records.Record) {
 	if r.Pid != 0 && !resources.GonePid(r.Pid) || files.Exists(string(c.h.KeeperDir(r.Spec.Name))) || files.Exists(c.h.Store.Output(r.Spec.Name)) {
 		c.Error("its tree, its keeper or its output is left")
 	}
-	if !files.Exists(r.Spec.Volumes[0].Host) {
+	if slices.ContainsFunc(r.Spec.Carried(), func(dir string) bool { return !files.Exists(dir) }) {
 		c.Error("the directory that the host had is gone")
 	}
 }

@@ -29,7 +29,7 @@ var others = []struct{ process, manager, stop string }{
 var groups = []struct{ part, manager, stop string }{
 	{"libpod", "podman", ""},
 	{"docker", "docker", ""},
-	{"kubepods", "Kubernetes", "kubectl delete pod POD"},
+	{"kubepods", "Kubernetes", ""},
 	{"cri-containerd", "containerd", "crictl stop CONTAINER"},
 	{"crio", "CRI-O", "crictl stop CONTAINER"},
 }
@@ -109,6 +109,9 @@ func foreign(root int, manager, stop string) error {
 	if manager == workload.Podman || manager == workload.Docker {
 		return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
 			WithNext("adopt its container, with --container %s:NAME", manager)
+	}
+	if manager == "Kubernetes" {
+		return errs.New(errs.Refused, "process %d belongs to a pod", root).WithNext("kubectl drover migrate POD moves that; see docs/kubernetes.md")
 	}
 	return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
 		WithNext("stop it there (%s), and start its program with `drover run NAME -- COMMAND`, or as a service of systemd", stop)

@@ -12,7 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -68,7 +68,7 @@ func listen(like netip.Addr) (net.Listener, error) {
 
 // Serve answers the probes that arrive at a listener, until the result is closed.
 func Serve(l net.Listener, p workload.Probes) io.Closer {
-	s := &http.Server{ReadHeaderTimeout: time.Second, Protocols: new(http.Protocols), ErrorLog: log.New(io.Discard, "", 0)}
+	s := &http.Server{ReadHeaderTimeout: time.Second, Protocols: new(http.Protocols), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)}
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetUnencryptedHTTP2(true)
 	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
