@@ -3,7 +3,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -53,6 +55,10 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) int {
 	if !ran {
 		err = errs.New(errs.Invalid, "%w", err).WithNext("see `%s --help`", cmd.CommandPath())
 	}
+	if asJSON, _ := cmd.Flags().GetBool("json"); asJSON { // other commands lack the flag
+		_ = json.NewEncoder(out).Encode(map[string]string{"error": err.Error(), "next": errs.NextOf(err)}) // the exit code remains
+		return errs.KindOf(err).ExitCode()
+	}
 	fmt.Fprintf(errOut, "%s: %v\n", root.DisplayName(), err)
 	if next := errs.NextOf(err); next != "" {
 		fmt.Fprintln(errOut, "  → "+next)
@@ -81,6 +87,7 @@ func nodeCommand() *cobra.Command {
 func manifestCommand() *cobra.Command {
 	o := install.Options{Version: release}
 	var config, key string
+	tuning := new(controller.Controller)
 	cmd := &cobra.Command{
 		Use: "manifest --key FILE", Short: "print what kubectl apply installs", Args: cobra.NoArgs,
 		Long:    "Prints drover-kube's objects. They contain the key, and the coordinators of your client configuration.",
@@ -89,18 +96,15 @@ func manifestCommand() *cobra.Command {
 			if o.Uninstall {
 				return install.Manifest(cmd.OutOrStdout(), o)
 			}
+			if o.Image == "" || !filepath.IsAbs(o.Program) {
+				return errs.New(errs.Invalid, "--image must name an image, and --program must be an absolute path")
+			}
+			text, unread := readKey(key)
 			cfg, err := client.LoadConfig(config, nil)
-			if err != nil {
+			if err := cmp.Or(checkTuning(tuning), unread, err); err != nil {
 				return err
 			}
-			text, err := os.ReadFile(key)
-			if err == nil {
-				_, err = ssh.ParsePrivateKey(text)
-			}
-			if err != nil {
-				return errs.New(errs.Invalid, "--key must name a private SSH key without a passphrase: %w", err).
-					WithNext("ssh-keygen -t ed25519 -N '' -f kube.key; drover operator set kube --key kube.key.pub")
-			}
+			o.Args = []string{fmt.Sprint("--parallel=", tuning.Parallel), "--certificate-life=" + tuning.CertificateLife.String()}
 			o.Coordinators, o.Authority, o.Key = cfg.Coordinators, cfg.Authority, string(text)
 			return install.Manifest(cmd.OutOrStdout(), o)
 		},
@@ -112,7 +116,7 @@ func manifestCommand() *cobra.Command {
 	f.StringVar(&o.Program, "program", own, "where the nodes have drover-kube")
 	f.StringVar(&o.Image, "image", "registry.k8s.io/pause:3.10", "any image that the nodes can pull; nothing of it runs")
 	f.StringToStringVar(&o.Nodes, "nodes", map[string]string{"kubernetes.io/os": "linux"}, "labels of the nodes that run drover-kube")
-	f.StringArrayVar(&o.Args, "arg", nil, "a flag for drover-kube controller, such as --arg=--parallel=8")
+	addTuning(cmd, tuning)
 	f.BoolVar(&o.Uninstall, "uninstall", false, "print what kubectl delete may remove")
 	return cmd
 }
@@ -123,8 +127,8 @@ func controllerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "controller", Short: "answer evictions and move pods; the manifest runs this", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if c.Parallel < 1 || c.CertificateLife < time.Minute {
-				return errs.New(errs.Invalid, "--parallel must be at least 1, and --certificate-life at least 1m")
+			if err := checkTuning(&c); err != nil {
+				return err
 			}
 			kube, err := rest.InClusterConfig()
 			if err != nil {
@@ -149,7 +153,35 @@ func controllerCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&config, "config", "", "drover's client configuration")
+	addTuning(cmd, &c)
+	return cmd
+}
+
+// addTuning adds the flags that the manifest passes on to the controller.
+func addTuning(cmd *cobra.Command, c *controller.Controller) {
 	cmd.Flags().IntVar(&c.Parallel, "parallel", 4, "how many pods move at once")
 	cmd.Flags().DurationVar(&c.CertificateLife, "certificate-life", 90*24*time.Hour, "how long a certificate of the webhook is valid")
-	return cmd
+}
+
+func checkTuning(c *controller.Controller) error {
+	if c.Parallel < 1 || c.CertificateLife < time.Minute {
+		return errs.New(errs.Invalid, "--parallel must be at least 1, and --certificate-life at least 1m")
+	}
+	return nil
+}
+
+// readKey returns the file of a private key.
+func readKey(file string) ([]byte, error) {
+	const create = "ssh-keygen -t ed25519 -N '' -f kube.key; drover operator set kube --key kube.key.pub"
+	if file == "" {
+		return nil, errs.New(errs.Invalid, "--key must name the private SSH key of an operator").WithNext(create)
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "read the key: %w", err).WithNext(create)
+	}
+	if _, err := ssh.ParsePrivateKey(text); err != nil {
+		return nil, errs.New(errs.Invalid, "%s is no private SSH key without a passphrase: %w", file, err).WithNext("name the file without .pub")
+	}
+	return text, nil
 }

@@ -71,17 +71,17 @@ func (a *asker) connect(ctx context.Context, name string) error {
 		a.kube, err = kapi.New(cfg)
 	}
 	if err != nil {
-		return errs.New(errs.Invalid, "read kubectl's configuration: %w", err).WithNext("name it with --kubeconfig")
+		return errs.New(errs.Invalid, "read kubectl's configuration: %w", err).WithNext("see `kubectl config get-contexts`, and --kubeconfig")
 	}
 	ns, _, _ := loaded.Namespace() // ClientConfig has read the same
 	if name = strings.TrimPrefix(strings.TrimPrefix(name, "pod/"), "pods/"); len(validation.IsDNS1123Subdomain(name))+len(validation.IsDNS1123Label(ns)) > 0 {
-		return errs.New(errs.Invalid, "%q names no pod in namespace %q", name, ns).WithNext("see `kubectl get pods`")
+		return errs.New(errs.Invalid, "%q names no pod in namespace %q", name, ns).WithNext("see `kubectl get pods --all-namespaces`")
 	}
 	switch a.pod, err = kapi.Find[core.Pod](ctx, a.kube, kapi.In(ns, "pods", name)); {
 	case err != nil:
 		return errs.New(errs.Unavailable, "read pod %s: %w", name, err)
 	case a.pod == nil:
-		return errs.New(errs.NotFound, "namespace %s has no pod %s", ns, name).WithNext("see `kubectl get pods --all-namespaces`")
+		return a.missing(ctx, ns, name)
 	}
 	if a.to != "" {
 		if _, err := kapi.Get[core.Node](ctx, a.kube, "/api/v1/nodes/"+a.to); apierrors.IsNotFound(err) {
@@ -94,6 +94,18 @@ func (a *asker) connect(ctx context.Context, name string) error {
 	return nil
 }
 
+// missing returns the error for a pod that does not exist, perhaps because it is between two hops.
+func (a *asker) missing(ctx context.Context, ns, name string) error {
+	if marked, err := kapi.Get[core.PodList](ctx, a.kube, kapi.In(ns, "pods"), "labelSelector", pods.RoleLabel); err == nil {
+		for _, p := range marked.Items {
+			if p.Annotations[pods.ReservesNote] == name {
+				return errs.New(errs.Conflict, "pod %s is moving, and is called %s meanwhile", name, p.Name).WithNext("see `kubectl -n %s describe pod %s`", ns, p.Name)
+			}
+		}
+	}
+	return errs.New(errs.NotFound, "namespace %s has no pod %s", ns, name).WithNext("see `kubectl get pods --all-namespaces`")
+}
+
 // mark gives the pod a role, unless it has that one.
 func (a *asker) mark(ctx context.Context, role pods.Role) (err error) {
 	for {
@@ -101,7 +113,7 @@ func (a *asker) mark(ctx context.Context, role pods.Role) (err error) {
 		case has == role, a.to != "" && a.to == a.pod.Spec.NodeName && role == pods.Leaving:
 			return nil
 		case has != "" && has != pods.Examined:
-			return errs.New(errs.Conflict, "pod %s is part of a move", a.pod.Name).WithNext("see `kubectl describe pod %s`", a.pod.Name)
+			return errs.New(errs.Conflict, "pod %s is part of a move", a.pod.Name).WithNext("see `kubectl -n %s describe pod %s`", a.pod.Namespace, a.pod.Name)
 		}
 		notes := map[string]any{pods.MoveNote: pods.NewMove(a.pod, a.to, false, time.Now()), pods.FindingsNote: nil}
 		if err = a.kube.Mark(ctx, a.pod, pods.Marks(role, notes)); !apierrors.IsConflict(err) {
@@ -167,15 +179,15 @@ func migrateCommand() *cobra.Command {
 
 // moved is the result of migrate.
 type moved struct {
-	Pod   string        `json:"pod"`
-	Node  string        `json:"node"`
-	Pause time.Duration `json:"pause_ns"` // of its last hop
+	Pod    string      `json:"pod"`
+	Node   string      `json:"node"`
+	Pauses pods.Pauses `json:"pauses_ns"`
 }
 
 // follow shows the events of the pod and its replacements, until one of them has an outcome.
 func (a *asker) follow(ctx context.Context) error {
 	if pods.RoleOf(a.pod) == "" && a.to != "" && a.to == a.pod.Spec.NodeName {
-		return a.print(moved{a.pod.Name, a.to, 0}, fmt.Sprintf("pod %s is on %s already\n", a.pod.Name, a.to))
+		return a.print(moved{a.pod.Name, a.to, pods.Pauses{}}, fmt.Sprintf("pod %s is on %s already\n", a.pod.Name, a.to))
 	}
 	began, line, shown := pods.Read[pods.Outcome](a.pod, pods.OutcomeNote).At, map[types.UID]bool{a.pod.UID: true}, map[string]bool{}
 	a.show(ctx, line, shown, false)
@@ -219,17 +231,17 @@ func (a *asker) show(ctx context.Context, line map[types.UID]bool, seen map[stri
 
 func (a *asker) conclude(p *core.Pod) error {
 	if p == nil {
-		return errs.New(errs.NotFound, "pod %s was deleted", a.pod.Name).WithNext("see `kubectl events`")
+		return errs.New(errs.NotFound, "pod %s was deleted", a.pod.Name).WithNext("see `kubectl -n %s events`", a.pod.Namespace)
 	}
 	outcome := pods.Read[pods.Outcome](p, pods.OutcomeNote)
 	if p.UID == a.pod.UID {
 		return errs.New(errs.Refused, "pod %s stays on %s: %s", p.Name, p.Spec.NodeName, cmp.Or(outcome.Stays, "its move was called off"))
 	}
 	if a.to != "" && a.to != p.Spec.NodeName {
-		return errs.New(errs.Refused, "%s has not taken pod %s, which has moved to %s", a.to, p.Name, p.Spec.NodeName).WithNext("see `kubectl events`")
+		return errs.New(errs.Refused, "%s has not taken pod %s, which has moved to %s", a.to, p.Name, p.Spec.NodeName).WithNext("see `kubectl -n %s events`", a.pod.Namespace)
 	}
-	return a.print(moved{p.Name, p.Spec.NodeName, outcome.Pause},
-		fmt.Sprintf("pod %s runs on %s now, as %s, after a pause of %s\n", a.pod.Name, p.Spec.NodeName, p.Name, outcome.Pause.Round(time.Millisecond)))
+	return a.print(moved{p.Name, p.Spec.NodeName, outcome.Pauses},
+		fmt.Sprintf("pod %s runs on %s now, as %s, after %s\n", a.pod.Name, p.Spec.NodeName, p.Name, outcome.Pauses))
 }
 
 // callOff ends a move whose pod does not know of a replacement yet. No other may be: only the record knows where its trees are.
@@ -240,5 +252,5 @@ func (a *asker) callOff(ctx context.Context) error {
 			return errs.New(errs.Aborted, "the move of pod %s is called off", p.Name)
 		}
 	}
-	return errs.New(errs.Aborted, "the move of pod %s goes on", a.pod.Name).WithNext("see `kubectl get pods -l %s`", pods.RoleLabel)
+	return errs.New(errs.Aborted, "the move of pod %s goes on", a.pod.Name).WithNext("see `kubectl -n %s get pods -l %s`", a.pod.Namespace, pods.RoleLabel)
 }

@@ -147,7 +147,8 @@ func removeLocks(netns, lock string) error {
 	n := 0
 	for _, t := range tables {
 		if t.Name == ownLock || lock != "" && t.Name == lock {
-			c.DelTable(t)
+			// The containers of a pod share the table. With the add, the batch succeeds even if another one was faster.
+			c.DelTable(c.AddTable(t))
 			n++
 		}
 	}

@@ -50,6 +50,7 @@ const bin = "/usr/local/bin/"
 type Options struct {
 	Drover string // the program's path
 	Nodes  []string
+	With   []string  // further extras of the nodes; rootfs.NewerDocker brings containerd 2
 	Log    io.Writer // gets what is built on first use
 }
 
@@ -63,7 +64,7 @@ func New(ctx context.Context, bed *host.Bed, with Options) (*Lab, error) {
 	nodes := with.Nodes
 	o := cluster.Options{Drover: with.Drover, Coordinators: []string{"ceres"}, Workers: nodes, Systemd: true, WithOn: map[string][]string{}}
 	for _, name := range nodes {
-		o.WithOn[name] = []string{rootfs.Kube}
+		o.WithOn[name] = append([]string{rootfs.Kube}, with.With...)
 	}
 	c, err := cluster.New(ctx, bed, o)
 	if err != nil {

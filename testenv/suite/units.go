@@ -15,6 +15,9 @@ import (
 	"drover/internal/errs"
 )
 
+// slowWithRace matches tests that the race detector slows down to half a minute, and whose goroutines other tests run too.
+const slowWithRace = "^(TestTheYearOfOperationsDrawsFlagsThatExist|TestSmallChangesCostLittleAndSurvivePruningAndCopying|TestASenderKeepsToItsMemory)$"
+
 // runUnits runs the packages with `go test`.
 func runUnits(ctx context.Context, r *results, packages []goPackage, race bool) error {
 	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w",
@@ -22,7 +25,7 @@ func runUnits(ctx context.Context, r *results, packages []goPackage, race bool) 
 	if race {
 		// The unit stage has drawn all inputs. The arithmetic of SSH's handshakes shares no memory, and checking it
 		// would take a third of the time.
-		cmd.Args = append(cmd.Args, "-race", "-short",
+		cmd.Args = append(cmd.Args, "-race", "-short", "-skip", slowWithRace,
 			"-gcflags=crypto/internal/fips140/edwards25519/...=-race=false", "-gcflags=crypto/internal/fips140/mlkem=-race=false")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -18,7 +19,10 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/kubelab"
+	"drover/testenv/rootfs"
 )
+
+var newerContainerd = flag.Bool("newer-containerd", false, "use the containerd and runc of Debian's next release")
 
 // stage is a cluster with drover-kube, whose workers can be halted.
 type stage struct {
@@ -32,7 +36,11 @@ func newStage(t testing.TB, manifest string, more ...string) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := kubelab.New(t.Context(), hosttest.Bed(t), kubelab.Options{Drover: drover, Nodes: append([]string{"alpha", "beta"}, more...), Log: os.Stderr})
+	o := kubelab.Options{Drover: drover, Nodes: append([]string{"alpha", "beta"}, more...), Log: os.Stderr}
+	if *newerContainerd {
+		o.With = []string{rootfs.NewerDocker}
+	}
+	l, err := kubelab.New(t.Context(), hosttest.Bed(t), o)
 	if err == nil {
 		err = l.Install(t.Context(), manifest)
 	}
@@ -86,9 +94,6 @@ func (s *stage) start(t testing.TB, objects string, pods int) {
 	t.Helper()
 	objects = strings.NewReplacer("IMAGE", kubelab.Image, "\t", "  ").Replace(objects)
 	t.Cleanup(func() {
-		if t.Failed() && os.Getenv("DROVER_KEEP") != "" { // DEBUG
-			s.Shell(context.Background(), "while [ ! -e /tmp/go ]; do sleep 1; done; rm /tmp/go")
-		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), hosttest.Patience)
 		defer cancel()
 		_, _ = s.Shell(ctx, `kubectl uncordon -l kubernetes.io/os; kubectl label pods --all drover.dev/role-

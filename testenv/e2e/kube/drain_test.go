@@ -153,12 +153,12 @@ func BenchmarkPod(b *testing.B) {
 	for i := range moves {
 		m, err := s.Migrate(b.Context(), nil, "db", s.Workers[1-i%2].Name)
 		var pod struct {
-			Pause time.Duration `json:"pause_ns"`
+			Pauses []time.Duration `json:"pauses_ns"`
 		}
 		if err := errors.Join(err, json.Unmarshal([]byte(s.sh(b, "kubectl drover migrate --json "+s.pod(b, "cache").Name)), &pod)); err != nil {
 			b.Fatal(err)
 		}
-		pauses["`drover run`"], pauses["a pod"] = append(pauses["`drover run`"], m.Blackout.Milliseconds()), append(pauses["a pod"], pod.Pause.Milliseconds())
+		pauses["`drover run`"], pauses["a pod"] = append(pauses["`drover run`"], m.Blackout.Milliseconds()), append(pauses["a pod"], pod.Pauses[0].Milliseconds())
 	}
 	s.sh(b, "kubectl exec deployment/cache -- redis-cli dbsize | grep -x 1000000")
 	var table strings.Builder

@@ -211,3 +211,68 @@ func (s *stage) killAt(t *testing.T, v victim, m moment) {
 func beaconOf(container string) *regexp.Regexp {
 	return regexp.MustCompile(fmt.Sprintf(`(?s)^perl.-MSocket.*\}.%s$`, container))
 }
+
+// TestNodesThatStayDown also has a tree that dies in its probation.
+func TestNodesThatStayDown(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, "", "gamma")
+	gamma, spec := s.Workers[2], strings.Replace(beacon, "CONTROL", kubelab.Address(s.Control), 1)
+	s.start(t, owned("Deployment", "beacon", 1, live, spec), 1)
+	l := s.listen(t)
+	sameTree := func(node string) {
+		t.Helper()
+		for container, turns := range l.await(t) {
+			if overlap(turns) || slices.ContainsFunc(turns, func(s speaker) bool { return s.name != turns[0].name }) {
+				t.Fatalf("container %s has run as %v", container, turns[:min(len(turns), 20)])
+			}
+		}
+		s.soon(t, "kubectl get pods -l 'app,!drover.dev/role' -o wide | grep -E '2/2 +Running +0 .* "+node+" '")
+	}
+	name := func() string { return s.sh(t, "kubectl get pods -l 'app,!drover.dev/role' -o name") }
+
+	t.Log("a container dies in probation, so both resume, and the move is repeated")
+	running := halt(t, s.beta, migration.Target, rules.TellReleased)
+	moved := s.background(t, "kubectl drover migrate --to beta "+name())
+	letGo := running()
+	killing("a container", beaconOf("b").String()).kill(t, s, s.beta, gamma)
+	letGo()
+	if said, err := moved(); err != nil || !strings.Contains(said, "rolled back") {
+		t.Fatal(said, err)
+	}
+	sameTree("beta")
+
+	t.Log("the new node dies before the verdict")
+	held := halt(t, gamma, migration.Target, rules.WriteHeld)
+	moved = s.background(t, "kubectl drover migrate --to gamma "+name())
+	held()
+	if err := gamma.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if said, err := moved(); err == nil || !strings.Contains(said, "stays on beta") {
+		t.Fatal(said, err)
+	}
+	sameTree("beta")
+
+	t.Log("the old node dies after it")
+	committed := halt(t, s.alpha, migration.Target, rules.LetRun)
+	moved = s.background(t, "kubectl drover migrate --to alpha "+name())
+	s.soon(t, "kubectl get events | grep 'an earlier migration has not ended; see drover explain pod-'")
+	if err := gamma.PowerOn(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	letGo = committed()
+	if err := s.beta.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	letGo()
+	if said, err := moved(); err != nil {
+		t.Fatal(said, err)
+	}
+	sameTree("alpha")
+	if err := s.beta.PowerOn(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.settled(t, 1)
+	sameTree("alpha")
+	s.hasNothingLeft(t)
+}

@@ -18,7 +18,7 @@ import (
 // TestPods has its parts on one cluster, which takes half a minute to make. The webhook's certificate is renewed meanwhile.
 func TestPods(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, "--arg=--certificate-life=1m")
+	s := newStage(t, "--certificate-life 1m")
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T)
@@ -223,6 +223,7 @@ func (s *stage) unfitPods(t *testing.T) {
 			t.Errorf("kubectl drover %s says: %s", script, said)
 		}
 	}
+	s.sh(t, "kubectl cordon beta; kubectl drover doctor out --json | grep 'NO-GO.*beta is cordoned'; kubectl uncordon beta")
 	drained := s.background(t, "kubectl drain alpha"+drainFlags)
 	s.settled(t, 1)
 	events := s.sh(t, "kubectl get events --field-selector reason=NotMoved")

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	core "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -32,7 +31,9 @@ func (h hop) act(ctx context.Context, a decide.Action) error {
 	case decide.AskPerson:
 		h.warn(ctx, cmp.Or(h.Old, h.New), "MoveNeedsAPerson", a.Why+"; see docs/kubernetes.md")
 	case decide.NoteMove:
-		if !a.Move.Back {
+		if a.Move.Back && a.Why != "" {
+			h.event(ctx, h.Old, core.EventTypeNormal, "Moving", "no third node takes it, so it comes back to "+h.Old.Spec.NodeName+" by way of "+a.Move.From)
+		} else {
 			h.warn(ctx, h.Old, "MoveRetried", a.Why)
 		}
 		return h.Kube.Mark(ctx, h.Old, pods.Marks(pods.Leaving, notes{pods.MoveNote: a.Move}))
@@ -87,8 +88,8 @@ func (h hop) finish(ctx context.Context, a decide.Action) error {
 		return h.Kube.Mark(ctx, h.New, pods.Marks(pods.Leaving, notes{pods.MoveNote: a.Move, pods.ArrivalNote: nil, workload.PodAnnotation: nil}))
 	}
 	from := a.Arrival
-	h.event(ctx, h.New, core.EventTypeNormal, "Moved", fmt.Sprintf("it has moved live from %s on %s, with a pause of %s", from.Name, from.From, from.Pause.Round(time.Millisecond)))
-	outcome := pods.Outcome{Evicted: from.Evicted, Name: from.Name, At: h.Now, Pause: from.Pause}
+	h.event(ctx, h.New, core.EventTypeNormal, "Moved", fmt.Sprintf("it has moved live from %s on %s, with %s", from.Name, from.From, from.Pauses))
+	outcome := pods.Outcome{Evicted: from.Evicted, Name: from.Name, At: h.Now, Pauses: from.Pauses}
 	return h.Kube.Mark(ctx, h.New, pods.Marks("", notes{pods.OutcomeNote: outcome, pods.ArrivalNote: nil, workload.PodAnnotation: nil}))
 }
 
@@ -127,7 +128,7 @@ func (h hop) stay(ctx context.Context, why string) error {
 		what = "it is evicted as usual, because " + what
 	}
 	h.warn(ctx, h.Old, "NotMoved", what+why)
-	outcome := pods.Outcome{Evicted: m.Evicted, Name: h.Old.Name, At: h.Now, Stays: why}
+	outcome := pods.Outcome{Evicted: m.Evicted, Name: h.Old.Name, At: h.Now, Stays: pods.Plain(why)}
 	return h.Kube.Mark(ctx, h.Old, pods.Marks("", notes{pods.OutcomeNote: outcome, pods.MoveNote: nil}))
 }
 
@@ -144,6 +145,9 @@ func (h hop) create(ctx context.Context, m pods.Move) error {
 	next := pods.Replacement(h.Old, m, slices.Sorted(maps.Keys(unfit)))
 	switch err := h.Kube.Create(ctx, kapi.In(h.Old.Namespace, "pods"), next); {
 	case apierrors.IsAlreadyExists(err): // the last pod of that name is still being deleted
+		if h.Now.Sub(m.Since) > sweepEvery {
+			h.warn(ctx, h.Old, "MoveWaits", "another pod still has the name "+next.Name)
+		}
 		return nil
 	case apierrors.IsForbidden(err), apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		return h.act(ctx, decide.Refused(h.View, "its replacement is refused: "+err.Error()))
@@ -173,6 +177,10 @@ func (h hop) adopt(ctx context.Context, ordered pods.Arrival) error {
 	}
 	for _, w := range all { // an earlier hop may have left some
 		if uid, _ := w.Spec.PodContainer(); uid != "" && !slices.Contains(h.names, w.Name) && slices.Contains([]string{uid, w.Spec.Pod.Next}, string(h.Old.UID)) {
+			if w.Migration != "" {
+				h.warn(ctx, h.Old, "MoveWaits", "an earlier migration has not ended; see drover explain "+string(w.Migration))
+				return errs.New(errs.Conflict, "migration %s has not ended", w.Migration)
+			}
 			if err := release(ctx, h.drover, w.Name); err != nil {
 				return err
 			}
@@ -196,7 +204,7 @@ func (h hop) migrate(ctx context.Context) error {
 	}
 	m, err := h.drover.Migrate(ctx, req)
 	if err == nil {
-		h.event(ctx, h.Old, core.EventTypeNormal, "Copying", fmt.Sprintf("it is copied to %s while it runs; drover show %s has the progress", h.New.Spec.NodeName, m.ID))
+		h.event(ctx, h.Old, core.EventTypeNormal, "Copying", fmt.Sprintf("it is copied to %s while it runs; see drover show %s", h.New.Spec.NodeName, m.ID))
 	}
 	return h.refused(ctx, err)
 }
@@ -207,6 +215,7 @@ func (c *Controller) warn(ctx context.Context, p *core.Pod, reason, message stri
 
 // event adds one to a pod, unless the message is "" or that of its last one. A failure is only logged.
 func (c *Controller) event(ctx context.Context, p *core.Pod, kind, reason, message string) {
+	message = pods.Plain(message)
 	c.mu.Lock()
 	fresh := message != "" && c.said[p.UID] != message
 	if fresh {

@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	core "k8s.io/api/core/v1"
@@ -30,11 +32,14 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	}
 	if len(found) == 0 {
 		if found, err = c.examineContainers(ctx, p, ns, m.To); err != nil {
-			found = append(found, workerapi.Finding{Check: "drover", Verdict: workerapi.NoGo, Detail: err.Error(), Mend: errs.NextOf(err)})
+			found = append(found, workerapi.Finding{Check: "drover", Verdict: workerapi.NoGo, Detail: pods.Plain(err.Error())})
 		}
 	}
 	const most = 50 // an annotation is small
-	found = append(found[:min(len(found), most)], forecast(p, ns, m)...)
+	moves := !slices.ContainsFunc(found, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo })
+	if found = found[:min(len(found), most)]; moves {
+		found = append(found, forecast(p, ns, m)...)
+	}
 	if p, err = kapi.Get[core.Pod](ctx, c.Kube, kapi.Path(p)); err != nil || pods.RoleOf(p) != pods.Examined {
 		return kapi.IgnoreMissing(err)
 	}
@@ -45,22 +50,16 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *core.Namespace, to string) (found []workerapi.Finding, err error) {
 	drover, err := c.Drover.Find(ctx)
 	if err != nil {
-		return nil, err
+		return nil, unasked(err)
 	}
-	unfit, err := c.unfitNodes(ctx, drover)
-	for _, node := range []string{p.Spec.NodeName, to} {
-		if why := unfit[node]; why != "" {
-			err = errs.New(errs.Refused, "node %s %s", node, why)
-		}
-	}
-	if err != nil {
+	if to, err = c.someTarget(ctx, drover, p, to); err != nil {
 		return nil, err
 	}
 	for _, spec := range pods.Specs(p, nil, ns) {
 		report, err := api.ServicesOf(drover).Examine(ctx, api.ExamineRequest{Spec: spec, Host: hostOf(p.Spec.NodeName), Target: hostOf(to)})
 		_, name := spec.PodContainer()
 		if err != nil {
-			return found, errs.New(errs.KindOf(err), "%s", strings.ReplaceAll(err.Error(), spec.Name, "container "+name))
+			return found, err
 		}
 		for _, f := range report.Findings {
 			if f.Verdict == workerapi.NoGo || f.Grade != "" {
@@ -69,7 +68,36 @@ func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *cor
 			}
 		}
 	}
-	return found, nil
+	return append(found, workerapi.Finding{Check: "node", Verdict: workerapi.Go, Detail: "it was compared with " + to + "; only a move asks the scheduler, which may find no room"}), nil
+}
+
+// someTarget returns a node that is open to a pod: to, unless that is "".
+func (c *Controller) someTarget(ctx context.Context, drover api.Coordinator, p *core.Pod, to string) (string, error) {
+	unfit, err := c.unfitNodes(ctx, drover)
+	if err != nil {
+		return "", err
+	}
+	if why := unfit[p.Spec.NodeName]; why != "" {
+		return "", errs.New(errs.Refused, "node %s %s", p.Spec.NodeName, why)
+	}
+	nodes, err := kapi.Get[core.NodeList](ctx, c.Kube, "/api/v1/nodes")
+	if err != nil {
+		return "", err
+	}
+	var closed []string
+	for _, n := range nodes.Items {
+		switch {
+		case n.Name == p.Spec.NodeName || to != "" && n.Name != to:
+		case n.Spec.Unschedulable:
+			closed = append(closed, n.Name+" is cordoned")
+		case unfit[n.Name] != "":
+			closed = append(closed, n.Name+" "+unfit[n.Name])
+		default:
+			return n.Name, nil
+		}
+	}
+	const most = 5
+	return "", errs.New(errs.Refused, "no other node can take it: %s", cmp.Or(strings.Join(closed[:min(len(closed), most)], "; "), "it is on that one"))
 }
 
 // forecast says what a move means for the pod's clients and its name, and what an eviction does.

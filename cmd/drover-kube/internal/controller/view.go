@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -42,9 +43,17 @@ func (c *Controller) look(ctx context.Context, v decide.View) (h hop, err error)
 		h.Record, err = recordOf(ctx, h.drover, h.names)
 	}
 	if h.Now = time.Now(); err != nil {
-		h.Record = decide.Record{Why: "drover's coordinators do not answer: " + err.Error()}
+		h.Record = decide.Record{Why: unasked(err).Error(), Forbidden: errs.KindOf(err) == errs.Forbidden}
 	}
 	return h, nil
+}
+
+// unasked explains the failure of a call to drover's cluster.
+func unasked(err error) error {
+	if errs.KindOf(err) == errs.Forbidden {
+		return fmt.Errorf("drover refuses the key of drover-kube, which `drover operator set` must register: %w", err)
+	}
+	return fmt.Errorf("drover's coordinators do not answer: %w", err)
 }
 
 // judge returns decide.View.Refusals and NodeGone.
@@ -57,6 +66,10 @@ func (c *Controller) judge(ctx context.Context, p *core.Pod) (refusals []string,
 	}
 	if err != nil || p.Spec.NodeName == "" {
 		return []string{"it has no node yet"}, false, err
+	}
+	ns, err := kapi.Find[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
+	if bad := pods.BadLabel(p, ns); bad != "" || err != nil {
+		return []string{bad}, false, err
 	}
 	node, err := kapi.Find[core.Node](ctx, c.Kube, "/api/v1/nodes/"+p.Spec.NodeName)
 	off := func(t core.Taint) bool { return t.Key == core.TaintNodeOutOfService }
@@ -82,8 +95,10 @@ func recordOf(ctx context.Context, drover api.Coordinator, names []string) (r de
 		}
 		m := all[0]
 		seen[stateOf(m.Phase)], r.Pause = true, max(r.Pause, m.Blackout)
-		if r.Why = cmp.Or(r.Why, m.Reason); r.Why == "" && len(m.Reasons) > 0 && m.Phase.Decided() && time.Since(m.Transitions[len(m.Transitions)-1].Time) > time.Minute {
-			r.Why = m.Reasons[0].Text + "; see drover explain " + string(m.ID)
+		if stateOf(m.Phase) == decide.RolledBack {
+			r.Why = cmp.Or(r.Why, m.Reason)
+		} else if m.Phase.Decided() && !m.Phase.Final() && time.Since(m.Transitions[len(m.Transitions)-1].Time) > time.Minute {
+			r.Why = "its migration has not ended; see drover explain " + string(m.ID)
 		}
 	}
 	switch {

@@ -180,6 +180,7 @@ func TestEvictions(t *testing.T) {
 		"one with it moves":                  {Eviction{Pod: pod("true", "", none)}, again, true},
 		"or with its namespace's":            {Eviction{Pod: pod("", "", none), Namespace: live}, again, true},
 		"unless it opts out":                 {Eviction{Pod: pod("false", "", none), Namespace: live}, 0, false},
+		"a mistyped label blocks":            {Eviction{Pod: pod("Only", "", none), Namespace: live}, again, false},
 		"a dry run moves nothing":            {Eviction{Pod: pod("true", "", none), DryRun: true}, 0, false},
 		"any pod that moves is kept":         {Eviction{Pod: pod("", pods.Leaving, none)}, again, false},
 		"and its replacement":                {Eviction{Pod: pod("", pods.Arriving, none)}, again, false},

@@ -42,8 +42,10 @@ func Evict(e Eviction) Answer {
 	wish, last := pods.Setting(pods.LiveLabel, e.Pod, e.Namespace), pods.Read[pods.Outcome](e.Pod, pods.OutcomeNote)
 	recent := last.Evicted && last.Name == e.Pod.Name && e.Now.Sub(last.At) < remembered
 	switch {
-	case wish != "true" && wish != "only":
+	case wish == "" || wish == "false":
 		return Answer{}
+	case pods.BadLabel(e.Pod, e.Namespace) != "":
+		return Answer{Code: http.StatusTooManyRequests, Why: pods.BadLabel(e.Pod, e.Namespace)}
 	case recent && last.Stays == "" && !e.Cordoned && !e.ByUID:
 		return Answer{Code: http.StatusNotFound, Why: "drover has moved this pod to " + e.Pod.Spec.NodeName}
 	case recent && last.Stays != "" && wish == "only":
@@ -51,6 +53,5 @@ func Evict(e Eviction) Answer {
 	case recent && last.Stays != "":
 		return Answer{}
 	}
-	moving.Begin = true
-	return moving
+	return Answer{Code: http.StatusTooManyRequests, Why: "drover tries to move this pod", Begin: true}
 }

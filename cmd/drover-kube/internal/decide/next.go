@@ -44,10 +44,12 @@ const (
 
 // Record is the record's word on a hop.
 type Record struct {
-	State   State
-	Adopted bool          // one of its workloads exists
-	Why     string        // it is Unknown, waits, or was rolled back
-	Pause   time.Duration // the longest of its containers
+	State State
+	// Forbidden says that it is Unknown because the coordinators refuse drover-kube's key.
+	Forbidden bool
+	Adopted   bool          // one of its workloads exists
+	Why       string        // it is Unknown, waits, or was rolled back
+	Pause     time.Duration // the longest of its containers
 }
 
 // Kind is that of an Action.
@@ -105,7 +107,7 @@ func Next(v View) Action {
 	case state == Moving, state == Released:
 		return Action{Kind: Wait, Why: v.Record.Why}
 	case state == Done:
-		a.Pause = v.Record.Pause
+		a.Pauses = append(a.Pauses, v.Record.Pause)
 		return Action{Kind: Handover, Arrival: a}
 	case state == Split:
 		return Action{Kind: AskPerson, Why: "drover's record does not say that all its containers have moved, nor that none has"}
@@ -145,7 +147,7 @@ func (v View) alone() Action {
 		return Action{Kind: Wait}
 	case len(v.Refusals) > 0:
 		return v.giveUp(strings.Join(v.Refusals, "; "))
-	case state == Unknown && v.Now.Sub(m.Since) > noDrover:
+	case state == Unknown && (v.Record.Forbidden || v.Now.Sub(m.Since) > noDrover):
 		return v.giveUp(v.Record.Why)
 	case state == Unknown:
 		return Action{Kind: Wait, Why: v.Record.Why}

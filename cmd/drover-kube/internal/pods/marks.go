@@ -6,6 +6,9 @@ package pods
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	core "k8s.io/api/core/v1"
@@ -27,6 +30,16 @@ func Setting(label string, p *core.Pod, ns *core.Namespace) string {
 		return value
 	}
 	return ns.Labels[label]
+}
+
+// BadLabel describes such a label whose value means nothing, or returns "". Nothing is done with a pod that has one.
+func BadLabel(p *core.Pod, ns *core.Namespace) string {
+	for _, known := range [][]string{{LiveLabel, "true", "only", "false"}, {ConnectionsLabel, "keep", "reset"}} {
+		if value := Setting(known[0], p, ns); value != "" && !slices.Contains(known[1:], value) {
+			return fmt.Sprintf("it or its namespace has the label %s=%s, whose value must be one of %s", known[0], value, strings.Join(known[1:], ", "))
+		}
+	}
+	return ""
 }
 
 // RoleLabel has the Role of a pod that drover-kube has to look at.
@@ -69,6 +82,21 @@ type Request struct {
 	// Owners and Hash, a ReplicaSet's label, are what its last replacement gets.
 	Owners []meta.OwnerReference `json:"owners,omitempty"`
 	Hash   string                `json:"hash,omitempty"`
+	Pauses Pauses                `json:"pauses_ns,omitempty"`
+}
+
+// Pauses has one for each hop that is done: the longest of its containers.
+type Pauses []time.Duration
+
+func (all Pauses) String() string {
+	var each []string
+	for _, d := range all {
+		each = append(each, d.Round(time.Millisecond).String())
+	}
+	if len(all) == 1 {
+		return "a pause of " + each[0]
+	}
+	return "pauses of " + strings.Join(each, ", ")
 }
 
 // KeepsName reports whether the last replacement has the pod's name. No two pods can, so it stops over under another one.
@@ -97,8 +125,6 @@ type Arrival struct {
 	Ordered bool     `json:"ordered,omitempty"`
 	Failure *Failure `json:"failure,omitempty"`
 	Done    bool     `json:"done,omitempty"`
-	// Pause is the longest of its containers.
-	Pause time.Duration `json:"pause_ns,omitempty"`
 }
 
 // Failure says why an attempt was given up.
@@ -114,8 +140,8 @@ type Outcome struct {
 	Name    string    `json:"name"` // Request.Name
 	At      time.Time `json:"at"`
 	// Stays says why it has not moved, or is "".
-	Stays string        `json:"stays,omitempty"`
-	Pause time.Duration `json:"pause_ns,omitempty"`
+	Stays  string `json:"stays,omitempty"`
+	Pauses Pauses `json:"pauses_ns,omitempty"`
 }
 
 // Read returns an annotation of a pod, or the zero value if it has none that parses.

@@ -72,7 +72,8 @@ func TestNoOwnerSeesAReplacementBeforeItsHandover(t *testing.T) {
 	if patch := Text(Handover(r, Read[Arrival](r, ArrivalNote))); !strings.Contains(patch, `"pod-template-hash":"abc"`) || !strings.Contains(patch, "ReplicaSet") {
 		t.Errorf("its handover is %s", patch)
 	}
-	if m.Attempt++; Replacement(p, m, nil).Name == r.Name {
+	again := NewMove(p, "", true, m.Since.Add(time.Second))
+	if m.Attempt++; Replacement(p, m, nil).Name == r.Name || Replacement(p, again, nil).Name == r.Name {
 		t.Error("two attempts have one name")
 	}
 }

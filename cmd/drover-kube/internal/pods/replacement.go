@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -34,7 +35,7 @@ func Replacement(p *core.Pod, m Move, unfit []string) *core.Pod {
 	r.Labels[RoleLabel], r.Annotations[workload.PodAnnotation] = string(Arriving), Text(all)
 	r.Annotations[ArrivalNote] = Text(Arrival{Request: m.Request, Replaces: p.UID})
 
-	suffix := fmt.Sprintf("%.3x", sha256.Sum256(fmt.Append(nil, p.UID, m.Attempt)))[:5]
+	suffix := fmt.Sprintf("%.3x", sha256.Sum256(fmt.Append(nil, p.UID, m.Attempt, m.Since.UnixNano())))[:5]
 	switch {
 	case !m.KeepsName():
 		r.Name = fmt.Sprintf("%.58s%s", p.GenerateName, suffix)
@@ -181,6 +182,18 @@ func Names(p *core.Pod, next string) (names []string) {
 		names = append(names, strings.TrimRight(fmt.Sprintf("pod-%.13s-%d-%.40s", next, i, c.Name), "-"))
 	}
 	return names
+}
+
+// named matches one of Names, and in it the name of its container.
+var named = regexp.MustCompile(`(?:workload )?pod-[0-9a-f-]{13}-\d+-([a-z0-9-]+)`)
+
+// Plain returns one of drover's messages with containers in place of their workloads. Its commands stay as they are.
+func Plain(message string) string {
+	text, command, has := strings.Cut(message, "; see drover ")
+	if text = named.ReplaceAllString(text, "container $1"); has {
+		return text + "; see drover " + command
+	}
+	return text
 }
 
 // Specs returns a workload for each container of a pod. next is nil if they are only examined. ns may be nil.

@@ -28,7 +28,7 @@ func treeWith(t *testing.T, name string, sockets ...*os.File) Tree {
 	cmd.ExtraFiles = sockets
 	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	return Tree{name, []int{cmd.Process.Pid}}
+	return Tree{Name: name, Pids: []int{cmd.Process.Pid}}
 }
 
 func file(t *testing.T, fd int, err error) *os.File {
@@ -70,7 +70,7 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 		}
 		a, b := look(server, client)
 		a.PeerUser = User{33, 34, []int{35, 36}}
-		made, err := Connect([]Arrived{{[]End{a}, map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []End{b}}})
+		made, err := Connect([]Arrived{{Ends: []End{a}, queues: map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []End{b}}})
 		must(t, err)
 		defer made[a.Inode].Close()
 		defer made[b.Inode].Close()
