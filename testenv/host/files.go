@@ -3,10 +3,11 @@ package host
 import (
 	"errors"
 	"fmt"
-	"golang.org/x/sys/unix"
 	"io"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/thread"

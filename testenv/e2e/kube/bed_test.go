@@ -203,7 +203,7 @@ func (r redis) counts(t testing.TB, key string) (stop func()) {
 	go func() {
 		for n, last := 1, false; ; n++ {
 			if got, err := r.ask("INCR " + key); got != fmt.Sprint(":", n) {
-				ended <- fmt.Errorf("the client of %s has got %q for %d: %v", key, got, n, err)
+				ended <- fmt.Errorf("the client of %s has got %q for %d (%v)", key, got, n, err) //nolint:errorlint // err may be nil
 				return
 			} else if last {
 				ended <- nil

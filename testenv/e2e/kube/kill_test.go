@@ -179,6 +179,10 @@ func (s *stage) killAt(t *testing.T, v victim, m moment) {
 		kind, source, target = "StatefulSet", s.beta, s.alpha
 	}
 	s.soon(t, "kubectl -n drover-system rollout status daemonset/drover-kube --timeout 1s")
+	// A kubelet that has lost the API server learns late that the previous point's pod was deleted.
+	hosttest.Eventually(t, "no earlier beacon runs", func() bool {
+		return len(s.alpha.Processes(beaconOf("."))) == 0 && len(s.beta.Processes(beaconOf("."))) == 0
+	})
 	s.start(t, owned(kind, "beacon", 1, live, strings.Replace(beacon, "CONTROL", kubelab.Address(s.Control), 1)), 1)
 	l := s.listen(t)
 	l.await(t)
@@ -265,12 +269,12 @@ func TestNodesThatStayDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	letGo()
+	s.soon(t, "kubectl get pods -l app,drover.dev/role=arriving -o wide | grep -E '2/2 +Running +0 .* alpha .* 1/1'")
+	if err := s.beta.PowerOn(t.Context()); err != nil { // its kubelet still has the old pod, and must not start it
+		t.Fatal(err)
+	}
 	if said, err := moved(); err != nil {
 		t.Fatal(said, err)
-	}
-	sameTree("alpha")
-	if err := s.beta.PowerOn(t.Context()); err != nil {
-		t.Fatal(err)
 	}
 	s.settled(t, 1)
 	sameTree("alpha")

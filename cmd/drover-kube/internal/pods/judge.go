@@ -45,9 +45,9 @@ func NotRunning(p *core.Pod) string {
 
 type reasons []string
 
-func (r *reasons) add(applies bool, format string, args ...any) {
+func (no *reasons) add(applies bool, format string, args ...any) {
 	if applies {
-		*r = append(*r, fmt.Sprintf(format, args...))
+		*no = append(*no, fmt.Sprintf(format, args...))
 	}
 }
 

@@ -131,7 +131,7 @@ func place(p *core.Pod, m Move, others []string) {
 	}
 	required := cmp.Or(own.RequiredDuringSchedulingIgnoredDuringExecution, &core.NodeSelector{NodeSelectorTerms: make([]core.NodeSelectorTerm, 1)})
 	for i, t := range required.NodeSelectorTerms {
-		required.NodeSelectorTerms[i].MatchFields = append(t.MatchFields, must...)
+		required.NodeSelectorTerms[i].MatchFields = slices.Concat(t.MatchFields, must)
 	}
 	own.RequiredDuringSchedulingIgnoredDuringExecution = required
 }

@@ -78,7 +78,8 @@ func Serve(l net.Listener, p workload.Probes) io.Closer {
 			w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 			_, _ = w.Write([]byte{0, 0, 0, 0, 2, 8, 1}) // one message with the status SERVING; the client may have left
 		case r.Method != http.MethodGet || !slices.Contains(p.Paths, r.URL.Path):
-			panic(http.ErrAbortHandler) // no answer may look like the program's
+			// No answer may look like the program's.
+			panic(http.ErrAbortHandler) //nolint:forbidigo // net/http recovers, and drops the connection
 		}
 	})
 	go s.Serve(sniffer{l}) //nolint:errcheck // it ends when it is closed
