@@ -76,7 +76,7 @@ func exists(t *testing.T, target string) bool {
 }
 
 func TestLinksLeadToPagesAndHeadings(t *testing.T) {
-	for _, page := range glob(t, "README.md", "docs/*.md", "docs/*/*.md") {
+	for _, page := range glob(t, "*.md", "docs/*.md", "docs/*/*.md") {
 		for _, target := range links(page, read(t, page)) {
 			if !exists(t, target) {
 				t.Errorf("%s links to %s, which does not exist", page, target)
@@ -106,7 +106,7 @@ func TestPagesCitedInCodeExist(t *testing.T) {
 
 // Markdown cannot wrap table rows, and commands must stay as they are typed.
 func TestProseIsWrapped(t *testing.T) {
-	for _, page := range glob(t, "README.md", "docs/*.md") {
+	for _, page := range glob(t, "*.md", "docs/*.md", "docs/internals/*.md") {
 		for line := range strings.SplitSeq(fenced.ReplaceAllString(read(t, page), ""), "\n") {
 			prose := !strings.HasPrefix(line, "|") && !strings.HasPrefix(line, "    ")
 			if prose && utf8.RuneCountInString(line) > maxLine {
@@ -117,13 +117,14 @@ func TestProseIsWrapped(t *testing.T) {
 }
 
 func TestTheReadingPathIsShort(t *testing.T) {
-	parts, _, _ := strings.Cut(read(t, index), "\n## 3. Reference\n")
+	_, parts, _ := strings.Cut(read(t, index), "\n## Half an hour of reading\n")
+	parts, _, _ = strings.Cut(parts, "\n## ")
 	words := 0
 	for _, page := range links(index, parts) {
 		words += len(strings.Fields(strings.ReplaceAll(read(t, page), "|", " ")))
 	}
 	if words == 0 || words > pathWords {
-		t.Errorf("parts 1 and 2 have %d words, want 1 to %d: move detail to a reference page", words, pathWords)
+		t.Errorf("the reading path has %d words, want 1 to %d: move detail to a reference page", words, pathWords)
 	}
 }
 

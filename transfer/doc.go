@@ -18,7 +18,7 @@
 // The sender stores only these hashes, not pages. The target verifies the digest of the patched page.
 //
 // A target may have a page cache from an earlier move (Kept). Those pages fill its first slots, and it announces their
-// digests before the first round (HAVE). The sender then treats them as already sent. See docs/transfer.md.
+// digests before the first round (HAVE). The sender then treats them as already sent. See docs/internals/transfer.md.
 //
 // # Framing
 //

@@ -7,7 +7,7 @@ import (
 
 const (
 	// pieceSize is the unit for comparing and patching pages. Smaller pieces save more traffic but need more memory
-	// (docs/transfer.md).
+	// (docs/internals/transfer.md).
 	pieceSize  = 512
 	pagePieces = PageSize / pieceSize
 	// patchMost is the maximum number of changed pieces in a patch. A page with more is sent whole.

@@ -65,7 +65,7 @@ func (w *world) wait(d time.Duration) {
 	}
 }
 
-// burn takes a host for good, with its disk. It may not have a part in a migration: docs/protocol.md says what becomes of those.
+// burn takes a host for good, with its disk. It may not have a part in a migration: docs/internals/protocol.md says what becomes of those.
 func (w *world) burn(h *host) {
 	for _, other := range w.hosts {
 		for _, s := range other.sessions {

@@ -3,5 +3,5 @@
 // the freeze. System V segments are made ahead in an IPC namespace that the tree joins. If it has none of its own, the
 // engine creates each segment and copies a file into it.
 //
-// Memory that the engine cannot take from a file goes through images; see docs/memory.md.
+// Memory that the engine cannot take from a file goes through images; see docs/internals/memory.md.
 package sharedmem
