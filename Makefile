@@ -63,7 +63,7 @@ test-slow: layers-slow ## the tests on hosts that testenv/suite/slow.go lists, o
 	$(SUITE_RUN) slow
 
 test-kube: testbed ## pods move on test hosts with a real control plane and kubelets; under ten minutes (needs root and micromamba)
-	$(GO) test -timeout 30m -count 1 -parallel 3 -skip StayDown ./testenv/e2e/kube
+	$(GO) test -timeout 30m -count 1 -parallel 3 -skip 'StayDown|ThreeNodes' ./testenv/e2e/kube
 
 # A test would build a missing layer itself, but others would wait for it.
 layers-core:
@@ -104,7 +104,7 @@ chaos: testbed ## whoever dies, one copy lives: every kill point three times, so
 	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints(OfAContainer|OfDocker)?$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
 
 chaos-kube: testbed ## every kill point of a pod's move, and a node with 20 pods drained there and back three times; containerd 2; about an hour
-	$(GO) test -timeout 2h -count 1 -run 'KillPoints|StayDown|TwentyPods' -v ./testenv/e2e/kube -args -points . -drains 6
+	$(GO) test -timeout 2h -count 1 -run 'KillPoints|StayDown|ThreeNodes|TwentyPods' -v ./testenv/e2e/kube -args -points . -drains 6
 	$(GO) test -timeout 30m -count 1 -run 'TestPods$$' -v ./testenv/e2e/kube -args -newer-containerd
 
 chaos-network: testbed ## every kill point once, with the tree in a cluster network

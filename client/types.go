@@ -75,6 +75,10 @@ type (
 	Resolved = workload.Resolved
 	// Image holds the defaults of an OCI image.
 	Image = workload.Image
+	// Pod describes the pod of a container that drover-kube moves.
+	Pod = workload.Pod
+	// Probes are the kubelet's calls to such a container.
+	Probes = workload.Probes
 	// Volume is a directory of a workload's data.
 	Volume = workload.Volume
 	// Limits bounds a workload's resources.

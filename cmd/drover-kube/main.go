@@ -172,7 +172,7 @@ func checkTuning(c *controller.Controller) error {
 
 // readKey returns the file of a private key.
 func readKey(file string) ([]byte, error) {
-	const create = "ssh-keygen -t ed25519 -N '' -f kube.key; drover operator set kube --key kube.key.pub"
+	const create = "make one with ssh-keygen, and register its public half: drover operator set NAME --key FILE"
 	if file == "" {
 		return nil, errs.New(errs.Invalid, "--key must name the private SSH key of an operator").WithNext(create)
 	}

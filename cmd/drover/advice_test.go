@@ -211,7 +211,8 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 		specs[i].Name = "web"
 	}
 	for i, field := range reflect.VisibleFields(reflect.TypeFor[workload.Spec]()) {
-		if !slices.ContainsFunc(specs, func(s workload.Spec) bool { return !reflect.ValueOf(s).Field(i).IsZero() }) {
+		// Kubernetes starts a pod anew, so no command is shown for one.
+		if field.Name != "Pod" && !slices.ContainsFunc(specs, func(s workload.Spec) bool { return !reflect.ValueOf(s).Field(i).IsZero() }) {
 			t.Errorf("no spec here has the field %s: see that startLine knows it", field.Name)
 		}
 	}
@@ -251,4 +252,4 @@ func TestEveryFlagThatAdviceNamesExists(t *testing.T) {
 }
 
 // otherPrograms matches advice whose flags may be another program's.
-var otherPrograms = regexp.MustCompile(`\b(podman|systemctl|journalctl|rsync|unshare|criu|CRIU)\b`)
+var otherPrograms = regexp.MustCompile(`\b(podman|kubectl|systemctl|journalctl|rsync|unshare|criu|CRIU)\b`)

@@ -172,6 +172,10 @@ func suggestions(root *cobra.Command, text string) (all []suggestion) {
 		if m == nil {
 			return all
 		}
+		if strings.HasSuffix(strings.TrimSuffix(text[:m[4]], "drover "), "kubectl ") { // the plugin's verb
+			text = text[m[4]:]
+			continue
+		}
 		s, words := suggestion{cmd: root, leads: clause.MatchString(text[:m[3]])}, strings.Fields(text[m[4]:m[5]])
 		for len(words) > 0 {
 			i := slices.IndexFunc(s.cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == words[0] })

@@ -20,7 +20,7 @@ import (
 	"drover/worker/session/rules"
 )
 
-var killPoints = flag.String("points", "kubernetes.*(held|between)|drover-kube.*committed|source_node.*held|target_node.*committed",
+var killPoints = flag.String("points", "kubernetes.*held|drover-kube.*committed|source_node.*held",
 	"a regular expression for the kill points, which have the form VICTIM.MOMENT; . is all")
 
 // beacon is a pod whose two containers tell the control plane's host that they run. Each start draws another name.

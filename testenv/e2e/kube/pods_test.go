@@ -294,7 +294,8 @@ func (s *stage) removal(t *testing.T) {
 
 	s.sh(t, "drover-kube manifest --uninstall | kubectl delete --ignore-not-found --wait=false -f -")
 	hosttest.Run(t, s.beta.Host, "sh", "-ec", "systemctl disable --now drover-worker; rm /usr/local/bin/drover /usr/local/bin/drover-kube")
-	s.sh(t, "kubectl exec deployment/cache -- redis-cli get word | grep kept; kubectl drain alpha"+drainFlags)
+	s.sh(t, "kubectl exec deployment/cache -- redis-cli get word | grep kept")
+	s.soon(t, "kubectl drain alpha"+drainFlags) // the API server keeps a deleted policy for a second
 	if err := errors.Join(s.beta.Kill(t.Context()), s.beta.Boot(t.Context())); err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,7 @@ func (c *Controller) look(ctx context.Context, v decide.View) (h hop, err error)
 // unasked explains the failure of a call to drover's cluster.
 func unasked(err error) error {
 	if errs.KindOf(err) == errs.Forbidden {
-		return fmt.Errorf("drover refuses the key of drover-kube, which `drover operator set` must register: %w", err)
+		return fmt.Errorf("drover refuses the key of drover-kube; register it with `drover operator set NAME --key FILE`: %w", err)
 	}
 	return fmt.Errorf("drover's coordinators do not answer: %w", err)
 }

@@ -52,6 +52,10 @@ func (c *Controller) serve(ctx context.Context) error {
 	return errs.Except(s.ListenAndServeTLS("", ""), http.ErrServerClosed)
 }
 
+// reviewed marks an eviction for the policy drover-guard. That sees pods a moment late, and would refuse the eviction of one
+// whose move has just ended, in a way that `kubectl drain` does not retry.
+const reviewed = `[{"op": "add", "path": "/metadata/annotations", "value": {"drover.dev/reviewed": ""}}]`
+
 func (c *Controller) review(w http.ResponseWriter, r *http.Request) {
 	var review admission.AdmissionReview
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<20)).Decode(&review)
@@ -68,6 +72,8 @@ func (c *Controller) review(w http.ResponseWriter, r *http.Request) {
 	if a.Code != 0 {
 		reason := map[int32]meta.StatusReason{http.StatusNotFound: meta.StatusReasonNotFound, http.StatusTooManyRequests: meta.StatusReasonTooManyRequests}
 		review.Response.Result = &meta.Status{Code: a.Code, Reason: reason[a.Code], Message: a.Why}
+	} else {
+		review.Response.PatchType, review.Response.Patch = new(admission.PatchTypeJSONPatch), []byte(reviewed)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(review) // the API server has its own timeout

@@ -59,7 +59,8 @@ spec:
   matchConstraints:
     resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods, pods/eviction]}]
   variables:
-    - {name: evicts, expression: "request.?subResource.orValue('') == 'eviction'"}
+    # The parameters come from a cache, so the webhook's word counts if it has answered.
+    - {name: evicts, expression: "request.?subResource.orValue('') == 'eviction' && !object.metadata.?annotations['drover.dev/reviewed'].hasValue()"}
     - {name: replaces, expression: "object.metadata.?labels['drover.dev/role'].orValue('') == 'arriving'"}
     - {name: role, expression: "params.metadata.?labels['drover.dev/role'].orValue('')"}
     - {name: runs, expression: "params.status.phase == 'Running' && !has(params.metadata.deletionTimestamp)"}
