@@ -163,7 +163,7 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 		{Kind: workload.Run, Command: []string{"x"}, Tmp: workload.Own, Run: workload.Hosts, Network: "inner", Address: "fd00::5/128", Publish: []workload.Port{{Host: 80, Inside: 8080}, {Host: 53, Inside: 53, UDP: true}}},
 	}
 	for i, field := range reflect.VisibleFields(reflect.TypeFor[workload.Spec]()) {
-		if field.Name != "Name" && !slices.ContainsFunc(specs, func(s workload.Spec) bool { return !reflect.ValueOf(s).Field(i).IsZero() }) {
+		if field.Name != "Name" && field.Name != "Pod" && !slices.ContainsFunc(specs, func(s workload.Spec) bool { return !reflect.ValueOf(s).Field(i).IsZero() }) {
 			t.Errorf("no spec here has the field %s: give it a key", field.Name)
 		}
 	}
@@ -177,6 +177,14 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 		w := api.Workload{Name: spec.Name, Spec: spec, Labels: map[string]string{"a.b/c": "", "no": "1.0"}, Protection: protections[i%2]}
 		readBack(t, w, true)
 		readBack(t, w, false)
+	}
+}
+
+func TestAContainerOfAPodIsNotWritten(t *testing.T) {
+	var text strings.Builder
+	Write(&text, []api.Workload{{Name: "pod-a", Spec: workload.Spec{Kind: workload.Adopt, Pod: &workload.Pod{}}}}, nil, false)
+	if text.String() != "workloads: []\n" {
+		t.Errorf("got %q", text.String())
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 // Write writes the definitions of workloads, and the rules of those groups that they are in. Without values, it names
 // the variables of their environments under env_keep.
 func Write(w io.Writer, workloads []api.Workload, groups []api.WorkloadGroup, values bool) {
+	// Kubernetes defines the containers of pods.
+	workloads = slices.DeleteFunc(slices.Clone(workloads), func(l api.Workload) bool { return l.Spec.Pod != nil })
 	used := map[string]bool{}
 	for _, l := range workloads {
 		used[l.Group] = true
