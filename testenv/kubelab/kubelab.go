@@ -134,7 +134,7 @@ func (l *Lab) Start(ctx context.Context, program string) (err error) {
 	args := map[string]string{
 		"etcd": "--data-dir /run/etcd --unsafe-no-fsync --log-level error --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379" +
 			" --listen-peer-urls http://127.0.0.1:2380",
-		"kube-apiserver": "--etcd-servers http://127.0.0.1:2379 --advertise-address " + own + " --service-cluster-ip-range 10.96.0.0/24 --authorization-mode RBAC" +
+		"kube-apiserver": "--etcd-servers http://127.0.0.1:2379 --advertise-address " + own + " --service-cluster-ip-range 10.96.0.0/16 --authorization-mode RBAC" +
 			" --tls-cert-file /etc/kube/tls.crt --tls-private-key-file /etc/kube/tls.key --token-auth-file /etc/kube/tokens.csv --service-account-issuer https://" + own +
 			" --service-account-key-file /etc/kube/tls.key --service-account-signing-key-file /etc/kube/tls.key --kubelet-preferred-address-types InternalIP" +
 			" --enable-aggregator-routing --allow-privileged",

@@ -28,6 +28,7 @@ func TestPods(t *testing.T) {
 		{"all parts of a pod move", s.allPartsMove},
 		{"the probes of a held pod are answered", s.probesAreAnswered},
 		{"what cannot move is evicted or blocks", s.unfitPods},
+		{"a pod whose name is still reserved is evicted", s.reservedName},
 		{"a rollout and a scale-down wait for a move", s.ownersWait},
 		{"removing drover harms no pod", s.removal},
 	} {
@@ -241,6 +242,17 @@ func (s *stage) unfitPods(t *testing.T) {
 		t.Error(said, err)
 	}
 	s.hasNothingLeft(t)
+}
+
+// reservedName holds the moment after a move has been given up, in which the unused replacement is still there.
+func (s *stage) reservedName(t *testing.T) {
+	s.start(t, bare("stays", "", redisPod)+bare("unused", "", redisPod), 2)
+	// The date keeps the controller from ending this move.
+	s.sh(t, `kubectl annotate pod unused drover.dev/reserves=stays 'drover.dev/move={"name":"stays","since":"2999-01-01T00:00:00Z"}'
+		kubectl label pod unused drover.dev/role=leaving`)
+	defer s.sh(t, "kubectl patch pod unused -p '{\"metadata\": {\"labels\": {\"drover.dev/role\": null}, \"annotations\": null}}'")
+	s.soon(t, "kubectl run stays --image none --dry-run=server 2>&1 | grep 'reserved this name'")
+	s.sh(t, "kubectl drain alpha --pod-selector app=stays"+drainFlags)
 }
 
 func (s *stage) ownersWait(t *testing.T) {

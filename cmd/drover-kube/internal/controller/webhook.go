@@ -52,8 +52,8 @@ func (c *Controller) serve(ctx context.Context) error {
 	return errs.Except(s.ListenAndServeTLS("", ""), http.ErrServerClosed)
 }
 
-// reviewed marks an eviction for the policy drover-guard. That sees pods a moment late, and would refuse the eviction of one
-// whose move has just ended, in a way that `kubectl drain` does not retry.
+// reviewed exempts an eviction from the policy drover-guard, whose refusals `kubectl drain` does not retry. The policy
+// would refuse a pod whose move has been given up, while the unused replacement still reserves its name.
 const reviewed = `[{"op": "add", "path": "/metadata/annotations", "value": {"drover.dev/reviewed": ""}}]`
 
 func (c *Controller) review(w http.ResponseWriter, r *http.Request) {

@@ -58,9 +58,11 @@ spec:
   paramKind: {apiVersion: v1, kind: Pod}
   matchConstraints:
     resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods, pods/eviction]}]
+  matchConditions:
+    - name: the-webhook-has-not-decided
+      expression: request.?subResource.orValue('') != 'eviction' || !object.metadata.?annotations['drover.dev/reviewed'].hasValue()
   variables:
-    # The parameters come from a cache, so the webhook's word counts if it has answered.
-    - {name: evicts, expression: "request.?subResource.orValue('') == 'eviction' && !object.metadata.?annotations['drover.dev/reviewed'].hasValue()"}
+    - {name: evicts, expression: "request.?subResource.orValue('') == 'eviction'"}
     - {name: replaces, expression: "object.metadata.?labels['drover.dev/role'].orValue('') == 'arriving'"}
     - {name: role, expression: "params.metadata.?labels['drover.dev/role'].orValue('')"}
     - {name: runs, expression: "params.status.phase == 'Running' && !has(params.metadata.deletionTimestamp)"}
