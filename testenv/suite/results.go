@@ -15,6 +15,9 @@ import (
 // causeLines is how many lines of a failed test's output the summary repeats.
 const causeLines = 15
 
+// testFrame matches a line of a stack that lies in a test.
+var testFrame = regexp.MustCompile(`\t\S+_test\.go:\d+`)
+
 var (
 	message = regexp.MustCompile(`^\s+\w+\.go:\d+: `) // begins what a test has logged
 	hostLog = regexp.MustCompile(`^\s+(\w+\.go:\d+: )?--- [a-z]`)
@@ -37,6 +40,9 @@ func cause(output string) []string {
 		if left > 0 {
 			picked, left = append(picked, line), left-1
 		}
+	}
+	if _, stacks, hangs := strings.Cut(output, "panic: test timed out"); hangs {
+		picked = append(picked, testFrame.FindAllString(stacks, causeLines/2)...)
 	}
 	if picked == nil {
 		return lines[:min(len(lines), causeLines)]

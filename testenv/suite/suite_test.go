@@ -72,9 +72,10 @@ func TestTheSummaryHasTheLastWordsBeforeTheLogs(t *testing.T) {
 	steps := strings.Repeat("    a_test.go:1: a step\n"+strings.Repeat("        its output\n", 20), 20)
 	logs := "    logs.go:3: --- alpha: the journal\n" + strings.Repeat("    logs.go:3: noise\n", 20)
 	for output, want := range map[string]string{
-		steps + "    a_test.go:2: the cause\n" + logs:          "the cause",
-		steps + "panic: the cause\n" + logs:                    "the cause",
-		"p.go:3:1: undefined\n" + strings.Repeat("more\n", 50): "undefined",
+		steps + "    a_test.go:2: the cause\n" + logs:                                "the cause",
+		steps + "panic: the cause\n" + logs:                                          "the cause",
+		steps + "panic: test timed out\n\n\n\n\tos/exec.go:1\n\ta_test.go:77 +0x1\n": "a_test.go:77",
+		"p.go:3:1: undefined\n" + strings.Repeat("more\n", 50):                       "undefined",
 	} {
 		if got := cause(output); len(got) > causeLines || !strings.Contains(strings.Join(got, "\n"), want) {
 			t.Errorf("the summary should have %q, and is %q", want, got)

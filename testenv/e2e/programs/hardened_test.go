@@ -2,6 +2,7 @@ package programs
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -216,7 +217,9 @@ while True:
 // staysOnBeta moves the service to alpha, which must be rolled back and leave nothing there.
 func (h *hardened) staysOnBeta(without string, at func(api.Migration)) {
 	h.t.Helper()
-	if back, _ := h.Migrate(h.t.Context(), at, "tight", "alpha", "--probation", "30s"); back.Phase != migration.RolledBack {
+	ctx, cancel := context.WithTimeout(h.t.Context(), hosttest.Patience)
+	defer cancel()
+	if back, _ := h.Migrate(ctx, at, "tight", "alpha", "--probation", "30s"); back.Phase != migration.RolledBack {
 		h.t.Fatalf("without %s the move has ended as %s: %s", without, back.Phase, back.Reason)
 	}
 	h.hasNoSeat(h.alpha)
