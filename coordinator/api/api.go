@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"drover/internal/labels"
@@ -382,4 +383,10 @@ type DoctorReport struct {
 	Findings []workerapi.Finding `json:"findings"`
 	// Cold says that the findings are those of a cold move.
 	Cold bool `json:"cold,omitempty" since:"7"`
+}
+
+// WorstFirst returns the findings in the order in which they matter.
+func (r DoctorReport) WorstFirst() []workerapi.Finding {
+	rank := map[string]int{workerapi.NoGo: -2, "WARNING": -1, workerapi.Go: 1}
+	return slices.SortedStableFunc(slices.Values(r.Findings), func(a, b workerapi.Finding) int { return rank[a.Shown()] - rank[b.Shown()] })
 }

@@ -27,6 +27,8 @@ type OverviewQuery struct {
 	Host      string `json:"host,omitempty"`      // keeps that host, its workloads, and moves from and to it
 	Protected bool   `json:"protected,omitempty"` // keeps only the protected ones of the workloads
 	Audit     bool   `json:"audit,omitempty"`     // asks for Overview.Audit
+	// Ends adds to Overview.Audit what nobody has asked for: ends and restarts of trees, and automatic recoveries.
+	Ends bool `json:"ends,omitempty" since:"8"`
 }
 
 // Check validates the query.
@@ -90,6 +92,7 @@ type HostRow struct {
 	Workloads   int             `json:"workloads"`     // that have not ended
 	In          int             `json:"in,omitempty"`  // moves under way to it
 	Out         int             `json:"out,omitempty"` // and from it
+	Booted      time.Time       `json:"booted,omitzero" since:"8"`
 	Reasons     []reason.Reason `json:"reasons,omitempty"`
 }
 
@@ -115,6 +118,9 @@ type WorkloadRow struct {
 	Offsite time.Time `json:"offsite,omitzero" since:"5"`
 	// Stale says that it maps files which its host has replaced.
 	Stale bool `json:"stale,omitempty" since:"7"`
+	// CPU is that of its Status, and Verified that of its NewestPoint.
+	CPU      int       `json:"cpu_percent,omitempty" since:"8"`
+	Verified time.Time `json:"verified,omitzero" since:"8"`
 }
 
 // MoveRow summarises a Migration.
@@ -165,4 +171,6 @@ type AuditEntry struct {
 	By    string    `json:"by,omitempty"`
 	What  string    `json:"what"`
 	On    string    `json:"on,omitempty"`
+	// End is set if the entry is the first to tell how a tree of the workload has ended.
+	End *workload.End `json:"end,omitempty" since:"8"`
 }

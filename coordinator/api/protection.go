@@ -115,6 +115,8 @@ type NewestPoint struct {
 	Hosts []string        `json:"hosts"` // that have it
 	// Number is workerapi.Point.Number.
 	Number uint64 `json:"number,omitempty" since:"5"`
+	// Verified is when a host last read a point of the workload to its end.
+	Verified time.Time `json:"verified,omitzero" since:"8"`
 }
 
 // Point is a restore point and the host that keeps it.

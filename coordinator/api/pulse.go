@@ -25,10 +25,11 @@ type Pulse struct {
 	Load1      float64              `json:"load1"`
 	Routes     routes.Version       `json:"routes,omitzero" since:"8"`
 
-	// Workloads is nil if Usage and Points cover all changes. Both refer to indexes in the earlier list.
+	// Workloads is nil if Usage, Points and CPU cover all changes. They refer to indexes in the earlier list.
 	Workloads *[]workload.Status       `json:"workloads,omitempty"`
 	Usage     [][5]int64               `json:"usage,omitempty"` // index, RSS, Apart, Processes, Threads
 	Points    map[int]*workload.Points `json:"points,omitempty"`
+	CPU       map[int]int              `json:"cpu,omitempty" since:"8"`
 
 	Sessions []workerapi.SessionState `json:"sessions,omitempty"`
 }
@@ -52,12 +53,12 @@ func NewPulse(id, base uint64, before, now Heartbeat) Pulse {
 	}
 	if base == 0 || !p.noteChanges(before.Workloads, now.Workloads) {
 		all := append([]workload.Status{}, now.Workloads...) // not null in JSON
-		p.Workloads, p.Usage, p.Points = &all, nil, nil
+		p.Workloads, p.Usage, p.Points, p.CPU = &all, nil, nil, nil
 	}
 	return p
 }
 
-// noteChanges fills in Usage and Points, and says whether those are all that differs.
+// noteChanges fills in Usage, Points and CPU, and says whether those are all that differs.
 func (p *Pulse) noteChanges(before, now []workload.Status) bool {
 	if len(before) != len(now) {
 		return false
@@ -72,6 +73,12 @@ func (p *Pulse) noteChanges(before, now []workload.Status) bool {
 				p.Points = map[int]*workload.Points{}
 			}
 			p.Points[i], st.Points = now[i].Points, now[i].Points
+		}
+		if st.CPU != now[i].CPU {
+			if p.CPU == nil {
+				p.CPU = map[int]int{}
+			}
+			p.CPU[i], st.CPU = now[i].CPU, now[i].CPU
 		}
 		if !reflect.DeepEqual(&st, &now[i]) {
 			return false
@@ -104,6 +111,12 @@ func (p Pulse) After(before Heartbeat) (Heartbeat, error) {
 			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", i)
 		}
 		hb.Workloads[i].Points = points
+	}
+	for i, cpu := range p.CPU {
+		if i < 0 || i >= len(hb.Workloads) {
+			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", i)
+		}
+		hb.Workloads[i].CPU = cpu
 	}
 	return hb, nil
 }

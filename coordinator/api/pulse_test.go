@@ -16,7 +16,7 @@ func drawHeartbeat(t *rapid.T) (hb Heartbeat) {
 	few := func() int { return rapid.IntRange(0, 2).Draw(t, "n") }
 	hb.Facts.CPUs, hb.Facts.MemoryFree, hb.Facts.Load1 = few(), int64(few()), float64(few())
 	for range few() {
-		st := workload.Status{Pid: few() / 2, RSS: int64(few()), Threads: few()}
+		st := workload.Status{Pid: few() / 2, RSS: int64(few()), Threads: few(), CPU: few()}
 		if n := few(); n > 0 {
 			st.Points = &workload.Points{Sent: int64(n)}
 		}
@@ -46,7 +46,7 @@ func TestPulsesSayTheSameAsHeartbeats(t *testing.T) {
 
 func TestAPulseThatFitsNoBaseIsRefused(t *testing.T) {
 	for _, p := range []Pulse{
-		{Base: 1}, {ID: 1}, {ID: 2, Base: 1, Usage: [][5]int64{{0}}}, {ID: 2, Base: 1, Points: map[int]*workload.Points{-1: nil}},
+		{Base: 1}, {ID: 1}, {ID: 2, Base: 1, CPU: map[int]int{0: 1}}, {ID: 2, Base: 1, Usage: [][5]int64{{0}}}, {ID: 2, Base: 1, Points: map[int]*workload.Points{-1: nil}},
 	} {
 		if _, err := p.After(Heartbeat{}); err == nil {
 			t.Errorf("%+v was taken", p)

@@ -114,7 +114,7 @@ func (f *Fleet) addHosts(s Source) {
 		row := api.HostRow{
 			Name: name, State: h.State, Cordoned: h.Cordoned, LastSeen: h.LastSeen, Version: h.Facts.Version,
 			CPUs: h.Facts.CPUs, Load1: h.Facts.Load1, MemoryTotal: h.Facts.MemoryTotal, MemoryFree: h.Facts.MemoryFree,
-			DiskFree: h.Facts.DiskFree, In: in[name], Out: out[name], Reasons: h.Reasons,
+			DiskFree: h.Facts.DiskFree, In: in[name], Out: out[name], Reasons: h.Reasons, Booted: h.Facts.Booted,
 		}
 		for _, owned := range s.Record.Owned(name) {
 			if !s.Record.Workloads[owned].Ended() {
@@ -165,14 +165,14 @@ func (f *Fleet) addOffsite(w *api.Workload) {
 
 func workloadRow(w *api.Workload) api.WorkloadRow {
 	row := api.WorkloadRow{
-		Name: w.Name, Host: w.Owner, State: w.Status.State, Memory: w.Status.RSS, Migration: w.Migration,
+		Name: w.Name, Host: w.Owner, State: w.Status.State, Memory: w.Status.RSS, CPU: w.Status.CPU, Migration: w.Migration,
 		Reasons: w.Reasons, End: w.Status.End, Last: w.Status.Last, Restarts: w.Restarts, Stale: len(w.Status.Stale) > 0,
 	}
 	if w.Protection != nil {
 		row.Every = w.Protection.Every
 	}
 	if w.Newest != nil {
-		row.Point = w.Newest.Time
+		row.Point, row.Verified = w.Newest.Time, w.Newest.Verified
 	}
 	if w.Offsite != nil {
 		row.Offsite = w.Offsite.Newest
@@ -241,10 +241,11 @@ func (f *Fleet) Overview(cluster api.ClusterStatus, mutes map[string]record.Mute
 		if e.What == record.TypeMaintenancePut { // its command may hold secrets
 			e.On, _, _ = strings.Cut(e.On, ":")
 		}
-		if !strings.HasPrefix(e.By, pki.RoleOperator+":") || !named(e.By, e.On) {
+		happened := q.Ends && (e.End != nil || e.What == record.TypeWorkloadRestarted || e.What == record.TypeWorkloadRecover)
+		if !happened && !strings.HasPrefix(e.By, pki.RoleOperator+":") || !named(e.By, e.On) {
 			continue
 		}
-		o.Audit = append(o.Audit, api.AuditEntry{Index: e.Index, Time: e.Time, By: e.By, What: string(e.What), On: e.On})
+		o.Audit = append(o.Audit, api.AuditEntry{Index: e.Index, Time: e.Time, By: e.By, What: string(e.What), On: e.On, End: e.End})
 	}
 	return o
 }

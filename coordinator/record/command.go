@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/reason"
 	"drover/internal/routes"
+	"drover/internal/workload"
 )
 
 // Type names a command. Never remove or change a name, because existing logs contain it.
@@ -273,13 +274,32 @@ func (s *State) Apply(index uint64, c Command) error {
 	if err := s.sparesHostsOut(change); err != nil {
 		return err
 	}
+	end := s.newEnd(change)
 	if err := change.apply(s, meta{index: index, term: c.Term, time: c.Time, by: c.By}); err != nil {
 		return err
 	}
 	s.Index = index
 	s.Applied = ring(s.Applied, c.ID, maxApplied)
-	s.Audit = ring(s.Audit, Entry{Index: index, Time: c.Time, By: c.By, What: c.Type, On: change.subject()}, maxAudit)
+	s.Audit = ring(s.Audit, Entry{Index: index, Time: c.Time, By: c.By, What: c.Type, On: change.subject(), End: end}, maxAudit)
 	return nil
+}
+
+// newEnd returns the end of a tree that a change reports, unless the record has it already or cannot hold it.
+func (s *State) newEnd(change Change) (end *workload.End) {
+	switch c := change.(type) {
+	case WorkloadExited:
+		end = c.End
+	case WorkloadRestarted:
+		end = &c.Last
+	}
+	const format = 8 // of Entry.End
+	if end == nil || s.Format < format {
+		return nil
+	}
+	if w := s.Workloads[change.subject()]; end.Same(w.End) || end.Same(w.Last) {
+		return nil
+	}
+	return end
 }
 
 // ring appends v and drops the oldest beyond limit, without changing what earlier views of list see.

@@ -297,6 +297,8 @@ type Entry struct {
 	By    string    `json:"by,omitempty"`
 	What  Type      `json:"what"`
 	On    string    `json:"on,omitempty"`
+	// End is api.AuditEntry.End.
+	End *workload.End `json:"end,omitempty" since:"8"`
 }
 
 // New returns an empty record.

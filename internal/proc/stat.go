@@ -2,6 +2,7 @@ package proc
 
 import (
 	"fmt"
+	"golang.org/x/sys/unix"
 	"os"
 	"slices"
 	"strconv"
@@ -79,10 +80,18 @@ func ParseStat(line string) (p Process, ok bool) {
 		Kernel: number(9)&kernelThread != 0, Threads: int(number(20)), RSS: number(24) * int64(os.Getpagesize()),
 	}
 	p.Group = int(number(5))
-	const tick = 10 * time.Millisecond // USER_HZ is 100
 	p.CPU = time.Duration(number(14)+number(15)) * tick
 	p.Pid, _ = strconv.Atoi(strings.TrimSpace(line[:open]))
 	var err error
 	p.Birth, err = strconv.ParseUint(f[22-3], 10, 64)
 	return p, p.Pid > 0 && err == nil
+}
+
+const tick = 10 * time.Millisecond // USER_HZ is 100
+
+// Age returns how long ago the process was started.
+func (p Process) Age() time.Duration {
+	var up unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &up)               // every supported kernel has this clock
+	return time.Duration(up.Nano()) - time.Duration(p.Birth)*tick //nolint:gosec // ticks since the boot
 }

@@ -158,6 +158,8 @@ type Status struct {
 	Signal    int             `json:"signal,omitempty"`    // state exited: the signal that ended it, 0 if none
 	Started   time.Time       `json:"started,omitzero"`
 	Exited    time.Time       `json:"exited,omitzero"`
+	// CPU is its use during the last seconds, in per cent of one processor. An older worker reports none.
+	CPU int `json:"cpu_percent,omitempty" since:"8"`
 	// KeepStopped are the processes of a stopped tree that were stopped before it was, in its own pid namespace.
 	KeepStopped []int `json:"-"`
 	// Trouble describes a problem with the tree that its host keeps retrying, or is "".

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/sys/unix"
@@ -30,6 +32,7 @@ func (a *Agent) knownHost(ctx context.Context) (workerapi.HostFacts, error) {
 // with its trees.
 func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: Version, Format: compat.Format, CPUs: runtime.NumCPU(), Started: a.started}
+	f.Booted = booted()
 	can := a.engine.soon(ctx)
 	if f.Engine = can.Features; can.err != nil {
 		f.Engine.Unfit, f.Engine.Missing = can.err.Error(), []string{can.err.Error()}
@@ -114,3 +117,12 @@ func memory() (total, available int64, err error) {
 	}
 	return info.Bytes("MemTotal"), info.Bytes("MemAvailable"), nil
 }
+
+// booted returns when the host's init was started, or the zero time.
+var booted = sync.OnceValue(func() time.Time {
+	first, err := proc.Stat(1)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Now().Add(-first.Age()).Truncate(time.Second).UTC()
+})

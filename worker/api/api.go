@@ -123,6 +123,7 @@ type HostFacts struct {
 	Load1       float64         `json:"load1"`
 	SetAside    []SetAside      `json:"set_aside,omitempty" since:"2"`
 	Started     time.Time       `json:"started"` // of the worker
+	Booted      time.Time       `json:"booted,omitzero" since:"8"`
 	// CertificateUntil is when the worker's certificates expire unless renewed.
 	CertificateUntil time.Time `json:"certificate_until,omitzero"`
 	// Trusts and SignedBy are fingerprints: the authorities that the worker trusts, and the one that signed its
@@ -402,4 +403,12 @@ type Finding struct {
 	Live bool `json:"live,omitempty" since:"7"`
 	// Strands says that it is about clients on other machines, which a move would leave behind.
 	Strands bool `json:"strands,omitempty" since:"7"`
+}
+
+// Shown returns the verdict as people see it, where a warning counts as one.
+func (f Finding) Shown() string {
+	if f.Grade == Warning {
+		return "WARNING"
+	}
+	return f.Verdict
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"time"
 
 	"drover/engine"
 	"drover/internal/migration"
@@ -36,6 +37,8 @@ type Inventory struct {
 	// StoppedPids that `drover continue` leaves alone.
 	Paused      bool  `json:"left_stopped,omitempty" since:"7,needed"`
 	KeepStopped []int `json:"keep_stopped,omitempty" since:"7"`
+	// Started is Status.Started, which a live move keeps.
+	Started time.Time `json:"started,omitzero" since:"8"`
 	// Format is the newest format that the source reads and writes (compat.Format); 0 is the first release, which
 	// compares no file's content.
 	Format int `json:"format,omitempty" since:"2"`

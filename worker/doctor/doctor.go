@@ -57,6 +57,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		return workerapi.Inventory{}, err
 	}
 	l.watches()
+	l.inv.Started = w.Started
 	l.inv.Paused, l.inv.KeepStopped = w.State == workload.Stopped, w.KeepStopped
 	m := memory.Of(slices.Collect(maps.Keys(l.in)))
 	l.inv.RSS, l.inv.Distinct = m.Apart, m.Distinct

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/internal/workload"
@@ -51,13 +49,9 @@ func usersOfVolumes(ctx context.Context, host mounts.Table, paths []string, whic
 
 // wrote reports whether a process lived at a time.
 func wrote(pid int, at time.Time) bool {
-	const tick, slack = 10 * time.Millisecond, 2 * time.Second
-	var up unix.Timespec
+	const slack = 2 * time.Second
 	p, err := proc.Stat(pid)
-	if err != nil || p.Zombie() || unix.ClockGettime(unix.CLOCK_BOOTTIME, &up) != nil {
-		return false
-	}
-	return time.Duration(up.Nano())-time.Duration(p.Birth)*tick+slack > time.Since(at) //nolint:gosec // ticks since the boot
+	return err == nil && !p.Zombie() && p.Age()+slack > time.Since(at)
 }
 
 // singleFiles lists the volumes that are single files, and refuses those that could not be mounted as they are now.

@@ -233,7 +233,7 @@ func (h *Host) letRun(ctx context.Context, r records.Record) error {
 // keepStarted records a running tree whose worker died before recording it.
 func (h *Host) keepStarted(e *entry, r records.Record, s keeper.State) (err error) {
 	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
-	r.Started = time.Now().UTC()
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
 	r.Service.MarkReturn()
 	if r.Place.Cgroup == "" { // the record was written before its place was known
 		if r.Place, err = h.here.Plan(r.Spec, false, r.Place); err != nil {

@@ -101,6 +101,7 @@ type entry struct {
 	troubleSince time.Time     // Status.TroubleSince
 
 	memory memory.Gauge
+	cpu    cgroup.Meter
 	stale  programs.StaleGauge
 	logs   output.Tender
 	// keeperYields is set when the keeper was told to quit in order to be replaced.

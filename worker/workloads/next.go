@@ -233,7 +233,7 @@ func (h *Host) attachNext(ctx context.Context, e *entry, old records.Record) err
 		return err
 	}
 	u.Keep()
-	r.Started = time.Now().UTC()
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
 	h.keep(e, r)
 	h.follow(e)
 	h.log.Info("a service has another tree", "workload", e.name, "pid", r.Pid)

@@ -96,6 +96,7 @@ func (h *Host) reserve(
 	r := records.Record{
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: h.boot,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
+		Began: inv.Started,
 	}
 	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles)
 	d := drivers.For(r.Spec)

@@ -136,7 +136,7 @@ func (h *Host) replaceTree(ctx context.Context, e *entry, old, r records.Record,
 	if err := begin(ctx, &r, &u); err != nil {
 		return err
 	}
-	r.Started = time.Now().UTC()
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
 	if err := h.store.Put(r); err != nil {
 		return err
 	}

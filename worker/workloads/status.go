@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -37,7 +38,8 @@ func (h *Host) status(e *entry) workload.Status {
 	trouble, ailing := e.trouble, e.troubleSince
 	h.mu.Unlock()
 	s := workload.Status{
-		Name: e.name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Started: r.Started, Exited: r.Exited, Signal: r.Signal,
+		Name: e.name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Exited: r.Exited, Signal: r.Signal,
+		Started: cmp.Or(r.Began, r.Started),
 	}
 	s.Root = r.Place.Root
 	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
@@ -65,10 +67,12 @@ func (h *Host) status(e *entry) workload.Status {
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)
 	var pids []int
+	var groups []cgroup.Group
 	for _, t := range drivers.For(r.Spec).Trees(r) {
 		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
-		pids = append(pids, some...)
+		pids, groups = append(pids, some...), append(groups, cgroup.Group(t.Cgroup))
 	}
+	s.CPU = e.cpu.Percent(groups, r.Started, time.Now())
 	for _, pid := range pids {
 		if p, err := proc.Stat(pid); err == nil {
 			s.Processes++

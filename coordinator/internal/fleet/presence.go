@@ -230,9 +230,15 @@ func (p *presence) NewestPoint(w record.Workload) *api.NewestPoint {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out *api.NewestPoint
+	var verified time.Time
 	for host, kept := range p.points[w.Name] {
+		if !w.Explains(host, kept) || host == w.Owner && !w.Ended() {
+			continue
+		}
+		if kept.Verified.After(verified) {
+			verified = kept.Verified
+		}
 		switch {
-		case !w.Explains(host, kept), host == w.Owner && !w.Ended():
 		case out == nil || kept.Compare(workerapi.KeptPoints{Epoch: out.Epoch, Number: out.Number, Newest: out.Time}) > 0:
 			out = &api.NewestPoint{Time: kept.Newest, Epoch: kept.Epoch, Number: kept.Number, Hosts: []string{host}}
 		case kept.Newest.Equal(out.Time):
@@ -241,6 +247,7 @@ func (p *presence) NewestPoint(w record.Workload) *api.NewestPoint {
 	}
 	if out != nil {
 		slices.Sort(out.Hosts)
+		out.Verified = verified
 	}
 	return out
 }

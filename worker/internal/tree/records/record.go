@@ -58,8 +58,10 @@ type Record struct {
 	ExitKnown bool      `json:"exit_known,omitempty"`
 	ExitCode  int       `json:"exit_code,omitempty"`
 	Signal    int       `json:"signal,omitempty"`
-	Started   time.Time `json:"started,omitzero"`
+	Started   time.Time `json:"started,omitzero"` // on this host
 	Exited    time.Time `json:"exited,omitzero"`
+	// Began is when a tree that has moved here live was started. It is zero for other trees.
+	Began time.Time `json:"began,omitzero"`
 	// Uncleared is true while an exited tree's host resources may still exist. Afterwards its address may be reused.
 	Uncleared bool `json:"uncleared,omitempty"`
 
