@@ -30,6 +30,7 @@ type app struct {
 	unknown string   // an unknown command whose help was requested
 	code    int      // the exit code of a command that ran in a workload
 	json    bool     // --json
+	verbose bool     // --verbose
 	config  string   // --config, "" is the verb's default
 	render.Printer
 }
@@ -52,7 +53,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	root := newRoot(a)
 	root.SetArgs(args)
 	a.args = args
-	a.Printer = &render.TextPrinter{Out: a.out, Err: a.err, Terminal: a.terminal, Width: a.width}
+	a.Printer = a.textPrinter()
 	cmd, err := root.ExecuteContextC(ctx)
 	if a.unknown != "" {
 		err = cmd.RunE(cmd, []string{a.unknown})
@@ -76,7 +77,13 @@ func (a *app) run(ctx context.Context, args []string) int {
 func (a *app) choosePrinter() {
 	if a.json {
 		a.Printer = &render.JSONPrinter{Out: a.out, Err: a.err}
+	} else if a.verbose {
+		a.Printer = a.textPrinter()
 	}
+}
+
+func (a *app) textPrinter() render.Printer {
+	return &render.TextPrinter{Out: a.out, Err: a.err, Terminal: a.terminal, Width: a.width, Verbose: a.verbose}
 }
 
 // interruptible returns a context that ends when the user or the system asks the process to stop.

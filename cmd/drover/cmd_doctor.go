@@ -23,7 +23,7 @@ var pageDoctor = page{
 	short: "check whether a workload can move to a host",
 	long: `Checks a workload and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
-  GO            no obstacle
+  GO            no obstacle; only --verbose prints these in full
   GO-WITH-FLAG  needs special handling, which drover applies
   WARNING       does not prevent the move, but read it first
   NO-GO         prevents the move; the finding says how to fix it

@@ -18,7 +18,7 @@ var pageMigrate = page{
 	short: "move a running workload to another host",
 	long: `Moves a running workload to another host. The doctor checks the move first. Memory and files are then copied in rounds while the tree runs. When the predicted blackout fits --downtime, the tree is frozen, the rest is sent, and the target rebuilds the tree without starting it. The coordinators then record one verdict: the target starts, or the source resumes.
 
-The command shows progress, followed by a table of rounds and the measured blackout.
+The command shows progress, and then the measured pause. --verbose adds tables of the phases and rounds.
 
 ctrl-C offers to abort and waits for the rollback; without a terminal it aborts at once. A second ctrl-C exits, and the cluster finishes on its own.
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	_ "embed"
 	"html/template"
 	"io"
@@ -9,14 +10,19 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/views/web"
 )
 
 //go:embed drills.html
 var drillPageText string
 
 var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
-	"at":      func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
-	"span":    func(d time.Duration) string { return render.OrDash(positive(d)) },
+	"at":    func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
+	"span":  func(d time.Duration) string { return render.OrDash(positive(d)) },
+	"style": web.Style,
+	"tone": func(s api.DrillState) string {
+		return cmp.Or(map[api.DrillState]string{api.DrillPassed: "ok", api.DrillFailed: "bad"}[s], "warn")
+	},
 	"probe":   api.ProbesText,
 	"outcome": func(d api.Drill) string { return render.Drill(d).Outcome() },
 	"asker":   render.Asker,

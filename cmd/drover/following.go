@@ -143,7 +143,7 @@ func (f *following) abort(ctx context.Context) {
 }
 
 func (f *following) end(ctx context.Context) error {
-	if err := f.Conclude(render.Migration(f.last)); err != nil {
+	if err := f.Conclude(render.Moved(f.last)); err != nil {
 		return err
 	}
 	return cmp.Or(outcome(f.last), f.awaitMates(ctx, f.last.With))

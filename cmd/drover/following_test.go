@@ -77,7 +77,7 @@ func watching(t *testing.T, workload string) watched {
 		cancel()
 	})
 	go func() { w.outcome <- f.run(ctx) }()
-	w.out.until(t, "COPYING")
+	w.out.until(t, "copying")
 	return w
 }
 

@@ -63,6 +63,7 @@ func newRoot(a *app) *cobra.Command {
 		return badUse(cmd, "%s", badFlag(err))
 	})
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print results and errors as JSON, one value per line")
+	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "also print details: passed checks, a move's rounds, a workload's epoch")
 	root.PersistentFlags().StringVar(&a.config, "config", "", "configuration file (default: DROVER_CONFIG, ~/.config/drover/client.yaml or /etc/drover/client.yaml; for daemons, their file in /etc/drover)")
 	root.AddGroup(groups...)
 	for id, verbs := range map[string][]*cobra.Command{

@@ -47,7 +47,7 @@ func (s *stage) obeys(t *testing.T, on *cluster.Member, name, command, want stri
 // doctorSays wants a GO with those words.
 func (s *stage) doctorSays(t *testing.T, name, to string, words ...string) {
 	t.Helper()
-	said := s.do(t, "doctor", name, "--to", to, "--json")
+	said := s.do(t, "doctor", name, "--to", to, "--json", "--verbose")
 	for _, w := range words {
 		if !strings.Contains(said, w) {
 			t.Errorf("the doctor does not say %q:\n%s", w, said)

@@ -86,7 +86,7 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 		"migrate", "db", "--to", "beta")
 	s.refuses(t, errs.Refused, []string{"when it leaves this host"}, "migrate", "db", "--to", "beta", "--alone")
 	hosttest.Eventually(t, "the doctor has seen nginx use the published port, and misses the names on gamma", func() bool {
-		said := s.ask(t, "doctor", "web", "--to", "gamma").out
+		said := s.ask(t, "doctor", "web", "--to", "gamma", "--verbose").out
 		return strings.Contains(said, "web talks to app at 127.0.0.1:8000") && strings.Contains(said, "does not resolve the names")
 	})
 

@@ -80,7 +80,7 @@ func moveComposeProject(t *testing.T, settings string, rounds int) {
 	s.do(t, "adopt", "shop-web-1", "--container", "docker:shop-web-1", "--host", "alpha", "--address", "10.77.0.63/24")
 	s.refuses(t, errs.Refused, []string{"container shop-app-1, which is no workload, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
 	s.do(t, "adopt", "--all", "--host", "alpha")
-	if said := s.do(t, "doctor", "shop-db-1", "--to", "beta"); !strings.Contains(said, "belong to the compose project shop") {
+	if said := s.do(t, "doctor", "shop-db-1", "--to", "beta", "--verbose"); !strings.Contains(said, "belong to the compose project shop") {
 		t.Errorf("the doctor says:\n%s", said)
 	}
 

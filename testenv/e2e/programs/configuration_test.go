@@ -26,12 +26,12 @@ func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 	betas := on(t, s.beta, etc)
 	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
 	s.refuses(t, errs.Refused, []string{"defaults", "sites-enabled/shop (only on alpha)"}, "migrate", "web", "--to", "beta")
-	said := s.ask(t, "doctor", "web", "--to", "beta").out
+	said := s.ask(t, "doctor", "web", "--to", "beta", "--verbose").out
 	if !strings.Contains(said, "nice.conf") || !strings.Contains(said, "drover update web --volume /etc/nginx") {
 		t.Fatalf("the doctor says:\n%s", said)
 	}
 	s.do(t, "update", "web", "--volume", "/etc/nginx")
-	said = s.ask(t, "doctor", "web", "--to", "beta").out
+	said = s.ask(t, "doctor", "web", "--to", "beta", "--verbose").out
 	if !strings.Contains(said, "drover update web --volume /var/www/shop`") || !strings.Contains(said, "drover update web --address") {
 		t.Fatalf("the doctor says:\n%s", said)
 	}

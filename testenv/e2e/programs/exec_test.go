@@ -357,7 +357,7 @@ func TestAnOpenExecDisturbsNeitherPointsNorMoves(t *testing.T) {
 	s.do(t, "unprotect", "db")
 
 	subscriber := s.enter(t, "db", subscribe)
-	if said := s.do(t, "doctor", "db", "--to", "beta"); strings.Count(said, "has had sh open") != 2 || !strings.Contains(said, "operator:") {
+	if said := s.do(t, "doctor", "db", "--to", "beta", "--verbose"); strings.Count(said, "has had sh open") != 2 || !strings.Contains(said, "operator:") {
 		t.Errorf("the doctor does not name both commands, and who runs them:\n%s", said)
 	}
 	s.do(t, "migrate", "db", "--to", "beta", "--dry-run")

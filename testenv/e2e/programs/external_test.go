@@ -159,7 +159,7 @@ func connectionsAreReset(t *testing.T, s *stage) {
 	p.says(`call("bus", socket.AF_UNIX, socket.SOCK_STREAM, "/run/dbus/system_bus_socket") or held["bus"].send(b"\0")`, "1")
 	p.says(`call("udp", socket.AF_INET, socket.SOCK_DGRAM, ("10.77.0.40", 8125))`, "None")
 	s.refuses(t, errs.Refused, []string{"to 10.77.0.40:5432", "system_bus_socket", "UDP"}, "migrate", "tied", "--to", "beta")
-	if said := s.ask(t, "doctor", "tied", "--to", "beta", "--reset-connections"); said.code != 0 || !strings.Contains(said.out, "to 10.77.0.40:5432") {
+	if said := s.ask(t, "doctor", "tied", "--to", "beta", "--reset-connections", "--verbose"); said.code != 0 || !strings.Contains(said.out, "to 10.77.0.40:5432") {
 		t.Fatalf("the doctor does not accept and list what would be reset:\n%s", said.out)
 	}
 

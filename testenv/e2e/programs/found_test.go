@@ -29,7 +29,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 		`cp /bin/sleep $0/.program; exec 3<>$0/b; echo open >&3; exec $0/.program 100000`, dir}
 	s.do(t, run...)
 	holds(alpha, "closed open")
-	if said := s.do(t, "doctor", "diary", "--to", "beta"); !strings.Contains(said, dir+" moves along") {
+	if said := s.do(t, "doctor", "diary", "--to", "beta", "--verbose"); !strings.Contains(said, dir+" moves along") {
 		t.Errorf("the doctor does not say what it takes:\n%s", said)
 	}
 

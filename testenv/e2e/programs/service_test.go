@@ -64,7 +64,7 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks", "talks.timer")
 	first := show(s.alpha, "MainPID")
 	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
-	said := s.do(t, "doctor", "talks", "--to", "beta")
+	said := s.do(t, "doctor", "talks", "--to", "beta", "--verbose")
 	for _, words := range []string{"takes the tree over as talks.service", "talks.timer", "this host's journal"} {
 		if !strings.Contains(said, words) {
 			t.Errorf("the doctor does not say %q:\n%s", words, said)
@@ -73,7 +73,7 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 
 	hosttest.Run(t, s.alpha.Host, "systemd-run", "--unit=shut", "-p", "TemporaryFileSystem=/opt", "-p", "ProtectHome=yes", "sleep", "100000")
 	s.do(t, "adopt", "shut", "--unit", "shut", "--host", "alpha")
-	if said := s.ask(t, "doctor", "shut", "--to", "beta"); said.code == 0 || !strings.Contains(said.out, "'[Service]' TemporaryFileSystem= >>") {
+	if said := s.ask(t, "doctor", "shut", "--to", "beta", "--verbose"); said.code == 0 || !strings.Contains(said.out, "'[Service]' TemporaryFileSystem= >>") {
 		t.Errorf("the doctor does not say how a service with a tmpfs of its own can move:\n%s%s", said.out, said.complaint)
 	}
 

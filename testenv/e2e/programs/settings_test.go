@@ -67,7 +67,7 @@ func TestWhatWasSetStaysSet(t *testing.T) {
 	}
 
 	hosttest.Eventually(t, "beta answers", func() bool { return s.ask(t, "doctor", "tuned", "--to", "beta").code == 0 })
-	said := s.do(t, "doctor", "tuned", "--to", "beta")
+	said := s.do(t, "doctor", "tuned", "--to", "beta", "--verbose")
 	for _, words := range []string{"come along: cgroup.max.descendants=7", "stay on this host: cgroup.max.depth=5"} {
 		if !strings.Contains(said, words) {
 			t.Errorf("the doctor does not say %q:\n%s", words, said)
@@ -101,14 +101,14 @@ func TestUsersAreComparedByName(t *testing.T) {
 	hosttest.Run(t, s.beta.Host, "sh", "-ec", "groupadd -g 716 shop; useradd -r -u 715 -g 716 shop")
 	s.do(t, "run", "shop", "--host", "alpha", "--user", "712", "--", "sleep", "9999")
 	mends := []string{"usermod -u 712 shop", "groupmod -g 712 shop"}
-	said := s.do(t, "doctor", "shop", "--to", "beta")
+	said := s.do(t, "doctor", "shop", "--to", "beta", "--verbose")
 	for _, words := range append(mends, "user shop is 712 on alpha and 715 here", "group shop is 712 on alpha and 716 here") {
 		if !strings.Contains(said, words) {
 			t.Errorf("the doctor does not say %q:\n%s", words, said)
 		}
 	}
 	hosttest.Run(t, s.beta.Host, "sh", "-ec", strings.Join(mends, "; "))
-	if said := s.do(t, "doctor", "shop", "--to", "beta"); strings.Contains(said, " users ") {
+	if said := s.do(t, "doctor", "shop", "--to", "beta", "--verbose"); strings.Contains(said, " users ") {
 		t.Errorf("its advice was followed, and the doctor says:\n%s", said)
 	}
 	s.move(t, "shop", "beta")

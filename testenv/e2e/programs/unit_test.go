@@ -107,7 +107,7 @@ func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
 	s := unitStage(t)
 	first := s.unit(t, "MainPID")
 	s.do(t, "adopt", "beats", "--unit", "beats.service", "--host", "alpha")
-	if said := s.do(t, "doctor", "beats", "--to", "beta"); !strings.Contains(said, "systemd's beats.service") {
+	if said := s.do(t, "doctor", "beats", "--to", "beta", "--verbose"); !strings.Contains(said, "systemd's beats.service") {
 		t.Errorf("the doctor does not name the service manager:\n%s", said)
 	}
 

@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -15,12 +16,20 @@ type Doctor api.DoctorReport
 // WriteText implements View.
 func (v Doctor) WriteText(w io.Writer) {
 	var rows [][]string
-	for _, f := range v.Findings {
-		rows = append(rows, []string{verdictOf(f), f.Check, OrDash(f.Host), FindingText(f)})
+	var passed []string
+	for _, f := range api.DoctorReport(v).WorstFirst() {
+		if f.Shown() != workerapi.Go || screenOf(w).verbose {
+			rows = append(rows, []string{f.Shown(), f.Check, OrDash(f.Host), FindingText(f)})
+		} else if !slices.Contains(passed, f.Check) {
+			passed = append(passed, f.Check)
+		}
 	}
 	if len(rows) > 0 {
 		Table(w, "VERDICT CHECK HOST FINDING", rows)
 		fmt.Fprintln(w)
+	}
+	if len(passed) > 0 {
+		writeWrapped(w, "passed: ", "        ", strings.Join(passed, ", ")+" (--verbose has the details)", screenOf(w).width)
 	}
 	fmt.Fprintf(w, "%s: %s%s from %s to %s\n", v.Verdict, v.Workload, ifCold(v.Cold), v.Source, v.Target)
 }
@@ -31,14 +40,6 @@ func ifCold(cold bool) string {
 		return " cold"
 	}
 	return ""
-}
-
-// verdictOf formats a finding's verdict.
-func verdictOf(f workerapi.Finding) string {
-	if f.Grade == workerapi.Warning {
-		return "WARNING"
-	}
-	return f.Verdict
 }
 
 // FindingText formats a finding, with the flag that drover sets or the advice.

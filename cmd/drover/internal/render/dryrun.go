@@ -45,7 +45,7 @@ func (v DryRun) WriteText(w io.Writer) {
 		Table(w, "ROUND SCANNED CHANGED SENT WIRE TOOK", rows)
 	}
 	for _, finding := range v.Findings {
-		fmt.Fprintf(w, "%s %s on %s: %s\n", verdictOf(finding), finding.Check, finding.Host, FindingText(finding))
+		fmt.Fprintf(w, "%s %s on %s: %s\n", finding.Shown(), finding.Check, finding.Host, FindingText(finding))
 	}
 	fmt.Fprintf(w, "\nnothing was changed: %s runs on %s\n", v.Workload, v.Source)
 }

@@ -5,26 +5,22 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"drover/internal/labels"
 )
 
-// Table writes columns; cells of a row that is shorter than the head stay empty.
-func Table(w io.Writer, head string, rows [][]string) {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, strings.ReplaceAll(head, " ", "\t"))
-	for _, row := range rows {
-		fmt.Fprintln(t, strings.Join(row, "\t"))
-	}
-	t.Flush()
-}
-
 // Fact writes one line of a description, unless value is empty.
 func Fact(w io.Writer, name, value string) {
 	if value != "" {
 		fmt.Fprintf(w, "%-12s %s\n", name, value)
+	}
+}
+
+// detail is Fact for what only --verbose shows.
+func detail(w io.Writer, name, value string) {
+	if screenOf(w).verbose {
+		Fact(w, name, value)
 	}
 }
 

@@ -17,6 +17,8 @@ type (
 	Migrations []api.Migration
 	// Migration is one migration in full.
 	Migration api.Migration
+	// Moved is the summary of a migration that has ended.
+	Moved api.Migration
 	// Admitted is a migration that goes on unwatched.
 	Admitted api.Migration
 )
@@ -62,12 +64,39 @@ func (v Admitted) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "drover watch %s\n", v.ID)
 }
 
+// WriteText implements View. The command's error tells why a migration was rolled back.
+func (v Moved) WriteText(w io.Writer) {
+	m := api.Migration(v)
+	if screenOf(w).verbose {
+		Migration(v).WriteText(w)
+		return
+	}
+	if fmt.Fprintln(w, headline(m)); m.Phase == migration.RolledBack {
+		return
+	}
+	pause := "paused for " + Span(m.Blackout)
+	switch d := m.Downtime; {
+	case m.Blackout == 0:
+		pause = "the pause was not measured"
+	case m.Options.IsCold():
+		pause = "down for " + Span(m.Blackout) + ", from the order to stop until it served"
+	case d.Missed:
+		pause += fmt.Sprintf(", %s longer than the %s of --downtime", Span(d.Measured-d.Budget), Span(d.Budget))
+	default:
+		pause += fmt.Sprintf(", within the %s of --downtime", Span(d.Budget))
+	}
+	if n := m.Progress.Stranded; n > 0 {
+		pause += "; " + Plural(n, "connection") + " broke while opening or closing"
+	}
+	fmt.Fprintf(w, "%s\ndetails: drover show %s\n", pause, m.ID)
+}
+
 // WriteText implements View.
 func (v Migration) WriteText(w io.Writer) {
 	m := api.Migration(v)
 	fmt.Fprintln(w, headline(m))
 	Fact(w, "migration", string(m.ID))
-	Fact(w, "epoch", m.Epoch.String())
+	detail(w, "epoch", m.Epoch.String())
 	Fact(w, "plan", m.Plan)
 	Fact(w, "asked by", m.By)
 	Fact(w, "tracker", m.Progress.Tracker)
@@ -87,7 +116,7 @@ func (v Migration) WriteText(w io.Writer) {
 		Table(w, "ROUND SCANNED CHANGED SENT WIRE TOOK", rows)
 	}
 	for _, f := range m.Findings {
-		fmt.Fprintf(w, "%s %s on %s: %s\n", verdictOf(f), f.Check, f.Host, FindingText(f))
+		fmt.Fprintf(w, "%s %s on %s: %s\n", f.Shown(), f.Check, f.Host, FindingText(f))
 	}
 	if m.Blackout > 0 && m.Options.IsCold() {
 		fmt.Fprintf(w, "\ndown for %s, from the order to stop until it served; %s was predicted\n", Span(m.Blackout), Span(m.Downtime.Predicted))

@@ -37,10 +37,21 @@ func controls(r rune) bool {
 	return r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r))
 }
 
-// plainWriter filters text through plain. A write must not end in the middle of a character.
-type plainWriter struct{ to io.Writer }
+// screen is what a TextPrinter hands to a view. It filters text through Plain; a write must not end in the middle of a
+// character.
+type screen struct {
+	to      io.Writer
+	width   int // 0 unless it is a terminal
+	verbose bool
+}
 
-func (w plainWriter) Write(p []byte) (int, error) {
+// screenOf returns w if it is a screen, and else one without a width.
+func screenOf(w io.Writer) screen {
+	s, _ := w.(screen)
+	return s
+}
+
+func (w screen) Write(p []byte) (int, error) {
 	if _, err := io.WriteString(w.to, Plain(string(p))); err != nil {
 		return 0, err
 	}

@@ -89,6 +89,7 @@ type TextPrinter struct {
 	Out, Err io.Writer // what comes from trees, hosts and people goes through Plain first
 	Terminal bool
 	Width    func() int // of the terminal, in columns
+	Verbose  bool       // views print their details too
 
 	drawn  int // lines of the block on the screen
 	asking bool
@@ -99,12 +100,26 @@ type TextPrinter struct {
 // Show implements Printer.
 func (p *TextPrinter) Show(v View) error {
 	p.settle()
-	v.WriteText(plainWriter{p.Out})
+	to := screen{to: p.Out, verbose: p.Verbose}
+	if p.Terminal {
+		to.width = p.width()
+	}
+	v.WriteText(to)
 	return nil
 }
 
-// Conclude implements Printer.
-func (p *TextPrinter) Conclude(v View) error { return p.Show(v) }
+// Conclude implements Printer. The summary takes the place of the progress.
+func (p *TextPrinter) Conclude(v View) error {
+	fmt.Fprint(p.Out, p.erase())
+	return p.Show(v)
+}
+
+func (p *TextPrinter) width() int {
+	if p.Width == nil {
+		return 80
+	}
+	return p.Width()
+}
 
 // Update implements Printer.
 func (p *TextPrinter) Update(v Progress) error {
@@ -126,10 +141,7 @@ func (p *TextPrinter) Update(v Progress) error {
 
 // fitting truncates lines that the terminal would wrap, so that the block takes one row per line.
 func (p *TextPrinter) fitting(block []string) []string {
-	width := 80
-	if p.Width != nil {
-		width = p.Width()
-	}
+	width := p.width()
 	for i, line := range block {
 		line = Plain(line)
 		block[i] = line

@@ -66,7 +66,7 @@ func TestProgressSaysOnlyWhatIsKnown(t *testing.T) {
 		t.Errorf("got %q", line)
 	}
 	block := strings.Join(MigrationProgress(m).block(), "\n")
-	for _, say := range []string{"web  alpha → beta  ADMITTED", "copying has not begun", "blackout not predicted yet"} {
+	for _, say := range []string{"web  alpha → beta  preparing", "copying has not begun", "pause not predicted yet"} {
 		if !strings.Contains(block, say) {
 			t.Errorf("%q is not in\n%s", say, block)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/migration"
 	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
@@ -38,12 +39,27 @@ func (v MigrationProgress) details() (parts []string) {
 	say(p.Limit > 0, "of %s allowed", rateOf(float64(p.Limit)))
 	say(p.Waits.Code == reason.WaitsForQuiet, "waiting for a quiet moment")
 	say(p.Throttle > 0, "slowed down by %d%%", p.Throttle)
-	say(p.BlackoutGuess > 0 && v.Blackout == 0, "blackout ~%s", Span(p.BlackoutGuess))
+	say(p.BlackoutGuess > 0 && v.Blackout == 0, "pause ~%s", Span(p.BlackoutGuess))
 	say(p.TimeLeft > 0, "%s", roundLeft(p.TimeLeft))
-	say(v.Blackout > 0, "blackout %s", Span(v.Blackout))
+	say(v.Blackout > 0, "paused for %s", Span(v.Blackout))
 	say(v.Filling != nil, "%s", filledText(v.Filling))
 	say(v.Reason != "", "%s", v.Reason)
 	return parts
+}
+
+// doing names a phase for those who do not know the protocol.
+func doing(p migration.Phase) string {
+	switch p {
+	case migration.Admitted:
+		return "preparing"
+	case migration.Frozen, migration.Staged, migration.Held, migration.Committed:
+		return "paused"
+	case migration.Released:
+		return "runs there, and can still go back"
+	case migration.Aborted, migration.Reclaimed:
+		return "going back"
+	}
+	return strings.ReplaceAll(strings.ToLower(string(p)), "_", " ")
 }
 
 // roundLeft says when the round ends. It rounds up to seconds, because the estimate is no better than that.
@@ -70,9 +86,6 @@ func (v MigrationProgress) block() []string {
 		if p.Round <= v.Options.MaxRounds { // waiting, throttling and catching up add rounds
 			rounds += fmt.Sprintf(" of at most %d", v.Options.MaxRounds)
 		}
-		if p.Tracker != "" {
-			rounds += fmt.Sprintf(", tracker %s, compression %s", p.Tracker, OrDash(p.Compression))
-		}
 	}
 	if p.Waits.Code == reason.WaitsForQuiet {
 		rounds += "; waiting for a quiet moment"
@@ -80,24 +93,24 @@ func (v MigrationProgress) block() []string {
 	if p.Throttle > 0 {
 		rounds += fmt.Sprintf("; slowed down by %d%%", p.Throttle)
 	}
-	blackout := "  blackout not predicted yet"
+	blackout := "  pause not predicted yet"
 	if p.BlackoutGuess > 0 {
-		blackout = "  blackout if cut over now ~" + Span(p.BlackoutGuess)
+		blackout = "  pause if it moved now ~" + Span(p.BlackoutGuess)
 	}
 	if p.TimeLeft > 0 {
 		blackout += "; " + roundLeft(p.TimeLeft)
 	}
 	if v.Blackout > 0 {
-		blackout = "  blackout " + Span(v.Blackout)
+		blackout = "  paused for " + Span(v.Blackout)
 	}
 	if v.Filling != nil {
 		blackout += ", " + filledText(v.Filling)
 	}
 	return []string{
-		fmt.Sprintf("%s  %s → %s  %s  %s", v.Workload, v.Source, v.Target, v.Phase, Span(lasted(api.Migration(v)).Truncate(time.Second))),
+		fmt.Sprintf("%s  %s → %s  %s  %s", v.Workload, v.Source, v.Target, doing(v.Phase), Span(lasted(api.Migration(v)).Truncate(time.Second))),
 		"  " + rounds,
 		fmt.Sprintf("  %s %s of %s pages left", bar(p.PagesTotal-min(p.PagesLeft, p.PagesTotal), p.PagesTotal, 24), count(p.PagesLeft), count(p.PagesTotal)),
-		fmt.Sprintf("  %s pages, %s on the wire at %s; the tree dirties %s pages/s", count(p.PagesSent), BytesOf(p.WireBytes), rateOf(p.Rate), count(uint64(p.DirtyRate))),
+		fmt.Sprintf("  %s sent at %s; it changes %s pages a second", BytesOf(p.WireBytes), rateOf(p.Rate), count(uint64(p.DirtyRate))),
 		blackout,
 	}
 }

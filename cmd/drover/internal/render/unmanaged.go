@@ -81,7 +81,7 @@ func (v Discovered) WriteText(w io.Writer) {
 // Objections writes the doctor's findings, indented, each with its advice.
 func Objections(w io.Writer, all []workerapi.Finding) {
 	for _, f := range all {
-		IndentedReason(w, "  ", reason.Reason{Text: fmt.Sprintf("%s, %s on %s: %s", verdictOf(f), f.Check, f.Host, f.Detail), Command: f.Mend})
+		IndentedReason(w, "  ", reason.Reason{Text: fmt.Sprintf("%s, %s on %s: %s", f.Shown(), f.Check, f.Host, f.Detail), Command: f.Mend})
 	}
 }
 

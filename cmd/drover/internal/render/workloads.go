@@ -100,17 +100,21 @@ func (v Workload) WriteText(w io.Writer) {
 	}
 	for _, left := range l.Copies {
 		if left.State == workload.Silent {
-			Fact(w, "copy", fmt.Sprintf("on %s, of epoch %d; its state is unknown: the host is silent", left.Host, left.Epoch))
+			Fact(w, "copy", fmt.Sprintf("on %s; its state is unknown, because the host does not answer", left.Host))
 			continue
 		}
-		Fact(w, "copy", fmt.Sprintf("on %s, %s since epoch %d", left.Host, left.State, left.Epoch))
+		state := string(left.State)
+		if left.State == workload.Fenced {
+			state = "stopped and cut off from the network"
+		}
+		Fact(w, "copy", fmt.Sprintf("on %s, %s", left.Host, state))
 	}
 	Fact(w, "labels", l.Labels.String())
 	protectionFacts(w, l)
 	Fact(w, "group", l.Group)
 	Fact(w, "drained from", strings.Join(l.Drained, ", "))
 	Fact(w, "migration", string(l.Migration))
-	Fact(w, "epoch", l.Epoch.String())
+	detail(w, "epoch", l.Epoch.String())
 	Fact(w, "adopted", spec.Find.Text())
 	Fact(w, "command", quoted(spec.Command))
 	Fact(w, "address", spec.Address)
@@ -122,7 +126,7 @@ func (v Workload) WriteText(w io.Writer) {
 	Fact(w, "rootfs", spec.Rootfs)
 	Fact(w, "own root", l.Status.Root)
 	if own := spec.OwnDirs(); len(own) > 0 {
-		Fact(w, "own", strings.Join(own, ", "))
+		Fact(w, "private", strings.Join(own, ", "))
 	}
 	Fact(w, "limits", LimitsText(spec.Limits))
 	Fact(w, "user", spec.User)
@@ -139,12 +143,12 @@ func (v Workload) WriteText(w io.Writer) {
 	}
 	if s.Pid != 0 {
 		Fact(w, "pid", fmt.Sprint(s.Pid))
-		Fact(w, "tree", fmt.Sprintf("%s, %s, %s", Plural(s.Processes, "process"), Plural(s.Threads, "thread"), BytesOf(s.RSS)))
+		Fact(w, "uses", fmt.Sprintf("%s, %s, %s, %d%% CPU", Plural(s.Processes, "process"), Plural(s.Threads, "thread"), BytesOf(s.RSS), s.CPU))
 	}
 	if len(l.Reasons) == 0 { // an older coordinator gives none
 		Fact(w, "trouble", s.Trouble)
 	}
-	Fact(w, "cgroup", s.Cgroup)
+	detail(w, "cgroup", s.Cgroup)
 	Fact(w, "started", Clock(s.Started))
 	Fact(w, "exited", Clock(s.Exited))
 	Fact(w, "created", Clock(l.Created))

@@ -11,19 +11,25 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
+	"drover/views"
 )
 
-// answerWithin bounds one refresh.
-const answerWithin = 5 * time.Second
+const (
+	// answerWithin bounds one refresh.
+	answerWithin = 5 * time.Second
+	outputLines  = 20
+)
 
 // request is what the screen needs from the cluster.
 type request struct {
-	query  api.OverviewQuery
-	detail api.Subject
+	query    api.OverviewQuery
+	detail   api.Subject
+	networks bool
 }
 
 type reply struct {
 	overview api.Overview
+	networks []api.Network
 	detail   string
 	err      error
 }
@@ -35,6 +41,7 @@ type Feed struct {
 	Find func(ctx context.Context, c api.Coordinator, name string) (render.View, error)
 
 	cluster *client.Client
+	others  unmanaged
 }
 
 // Close closes the connection, if there is one.
@@ -71,6 +78,8 @@ func (f *Feed) fetch(ctx context.Context, req request) (answer reply) {
 		f.Close()
 	} else if req.detail.Name != "" {
 		answer.detail = f.detail(ctx, req.detail)
+	} else if req.networks {
+		answer.networks, answer.err = f.cluster.Networks(ctx)
 	}
 	return answer
 }
@@ -90,6 +99,10 @@ func (f *Feed) detail(ctx context.Context, of api.Subject) string {
 		if o, err := c.Overview(ctx, api.OverviewQuery{Host: of.Name}); err == nil {
 			writeTables(&text, hostsTable(&o), workloadsTable(&o), movesTable(&o))
 		}
+		if others, err := f.others.of(ctx, c, of.Name); err == nil {
+			text.WriteString("\n")
+			render.Discovered(others).WriteText(&text)
+		}
 	case api.KindMaintenance:
 		all, _ := c.Maintenances(ctx) // without them, the explanation stands alone
 		if m, err := api.FindMaintenance(all, of.Name); err == nil {
@@ -100,5 +113,24 @@ func (f *Feed) detail(ctx context.Context, of api.Subject) string {
 			v.WriteText(&text)
 		}
 	}
+	if of.Kind == api.KindWorkload {
+		if output, err := views.Output(ctx, c, of.Name, outputLines); err == nil && output != "" {
+			text.WriteString("\nLATEST OUTPUT\n" + output)
+		}
+	}
 	return text.String()
+}
+
+// unmanaged remembers a host's unmanaged services for a while, because finding them costs the host more than a refresh.
+type unmanaged struct {
+	at   time.Time
+	list []api.Unmanaged
+}
+
+func (u *unmanaged) of(ctx context.Context, c *client.Client, host string) (_ []api.Unmanaged, err error) {
+	if len(u.list) == 0 || u.list[0].Host != host || time.Since(u.at) > 10*refresh {
+		u.list, err = c.Unmanaged(ctx, api.UnmanagedQuery{Hosts: []string{host}})
+		u.at = time.Now()
+	}
+	return u.list, err
 }

@@ -20,8 +20,11 @@ var tabs = []struct {
 	table func(*api.Overview) table
 }{
 	{"all", nil}, {"problems", problemsTable}, {"hosts", hostsTable}, {"moves", movesTable}, {"plans", plansTable},
-	{"workloads", workloadsTable}, {"points", pointsTable},
+	{"workloads", workloadsTable}, {"points", pointsTable}, {networksTab, nil},
 }
+
+// networksTab is the screen whose list is not in an overview.
+const networksTab = "nets"
 
 // screenLine is one line of the screen.
 type screenLine struct {
@@ -34,6 +37,7 @@ type screenLine struct {
 // model is the state of drover top. It does no input or output.
 type model struct {
 	overview api.Overview
+	networks []api.Network
 	stale    error // why the overview is out of date
 
 	tab    int
@@ -52,13 +56,13 @@ type model struct {
 }
 
 func (m *model) request() request {
-	return request{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: tabs[m.tab].name == "points"}, m.detail}
+	return request{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: tabs[m.tab].name == "points"}, m.detail, tabs[m.tab].name == networksTab}
 }
 
 // update stores an answer, unless the user has requested something else meanwhile.
 func (m *model) update(asked request, a reply) {
 	if m.stale = a.err; a.err == nil && asked == m.request() {
-		m.overview, m.detailText = a.overview, a.detail
+		m.overview, m.networks, m.detailText = a.overview, a.networks, a.detail
 	}
 }
 
@@ -139,6 +143,9 @@ func (m *model) render(width, height int) []screenLine {
 		keys = "up/down scroll  esc back  q quit"
 	case m.tab == 0:
 		copy(body, m.choose(m.allLines(width)))
+	case tabs[m.tab].name == networksTab:
+		copy(body, networksTable(m.networks).lines(width))
+		keys = "q quit"
 	default:
 		t := tabs[m.tab].table(&m.overview)
 		all := m.choose(t.lines(width))
@@ -219,14 +226,13 @@ func (m *model) detailLines(width int) (lines []screenLine) {
 	const indent = "    "
 	text := strings.ReplaceAll(render.Plain(cmp.Or(m.detailText, "asking...")), "\t", " ")
 	for line := range strings.Lines(text) {
-		for line = strings.TrimRight(line, " \n"); ; {
-			head, rest := splitAtWidth(line, max(width, 4*len(indent)))
-			if space := strings.LastIndexByte(head, ' '); rest != "" && space > len(head)/2 {
-				head, rest = line[:space], line[space+1:]
-			}
-			if lines, line = append(lines, screenLine{text: head}), indent+rest; rest == "" {
-				break
-			}
+		line = strings.TrimRight(line, " \n")
+		head := render.Wrap(line, width)[0]
+		if lines = append(lines, screenLine{text: head}); head == line {
+			continue
+		}
+		for _, more := range render.Wrap(strings.TrimLeft(line[len(head):], " "), width-len(indent)) {
+			lines = append(lines, screenLine{text: indent + more})
 		}
 	}
 	m.detailOffset = max(0, min(m.detailOffset, len(lines)-m.height))

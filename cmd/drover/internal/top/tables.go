@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -71,22 +72,41 @@ func hostsTable(o *api.Overview) table {
 }
 
 func workloadsTable(o *api.Overview) table {
-	t := table{head: "WORKLOAD HOST STATE RESTARTS MEMORY POINT REASON", total: o.Matched.Workloads}
+	t := table{head: "WORKLOAD HOST STATE RESTARTS CPU MEMORY POINT REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
-		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, w.State.Text(w.End), fmt.Sprint(w.Restarts), render.BytesOf(w.Memory), ageAt(o, w.Point))
+		restarts := fmt.Sprint(w.Restarts)
+		if w.Restarts > 0 && w.Last != nil {
+			restarts += " " + string(w.Last.Cause)
+		}
+		t.add(o, api.KindWorkload, w.Name, w.Reasons,
+			w.Name, w.Host, w.State.Text(w.End), restarts, fmt.Sprint(w.CPU, "%"), render.BytesOf(w.Memory), ageAt(o, w.Point))
 	}
 	return t
 }
 
 func pointsTable(o *api.Overview) table {
-	t := table{head: "PROTECTED HOST EVERY AGE PAUSE REASON", total: o.Matched.Workloads}
+	t := table{head: "PROTECTED HOST EVERY AGE PAUSE VERIFIED OFFSITE REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
 		if w.Every == 0 {
 			t.total--
 			continue
 		}
 		t.add(o, api.KindWorkload, w.Name, w.Reasons,
-			w.Name, w.Host, render.Span(w.Every), ageAt(o, w.Point), spanIfKnown(w.PointPause))
+			w.Name, w.Host, render.Span(w.Every), ageAt(o, w.Point), spanIfKnown(w.PointPause), ageAt(o, w.Verified), ageAt(o, w.Offsite))
+	}
+	return t
+}
+
+func networksTable(all []api.Network) table {
+	t := table{head: "NETWORK RANGE ANNOUNCED WORKLOADS UNROUTED", total: len(all)}
+	for _, n := range all {
+		row := tableRow{cells: []string{
+			n.Name, n.Range.String(), render.OrDash(string(n.Announce)), fmt.Sprint(n.Workloads), strings.Join(slices.Sorted(maps.Keys(n.Lacking)), " "),
+		}}
+		if len(n.Lacking) > 0 {
+			row.severity = api.HealthWarning
+		}
+		t.rows = append(t.rows, row)
 	}
 	return t
 }
@@ -182,23 +202,11 @@ func padCell(s string, width int) string {
 	return s + strings.Repeat(" ", max(0, width-uniseg.StringWidth(s)))
 }
 
-// splitAtWidth returns the beginning of s that fills at most so many columns, and the rest.
-func splitAtWidth(s string, width int) (head, rest string) {
-	for rest = s; rest != ""; {
-		_, after, w, _ := uniseg.FirstGraphemeClusterInString(rest, -1)
-		if width -= w; width < 0 {
-			break
-		}
-		rest = after
-	}
-	return s[:len(s)-len(rest)], rest
-}
-
 func cutEnd(s string, width int) string {
 	if uniseg.StringWidth(s) <= width {
 		return s
 	}
-	head, _ := splitAtWidth(s, width-1)
+	head, _ := render.SplitAtWidth(s, width-1)
 	return head + "~"
 }
 
@@ -208,7 +216,7 @@ func cutMiddle(s string, width int) string {
 	if whole <= width {
 		return s
 	}
-	_, tail := splitAtWidth(s, whole-width/2)
+	_, tail := render.SplitAtWidth(s, whole-width/2)
 	return cutEnd(s, width-uniseg.StringWidth(tail)) + tail
 }
 

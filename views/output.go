@@ -1,0 +1,38 @@
+package views
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	workerapi "drover/worker/api"
+)
+
+const (
+	// maxOutput bounds Output, because one line can be of any length.
+	maxOutput = 64 << 10
+	// outputWithin is short, so that a view can show other things while the workload's host is silent.
+	outputWithin = 2 * time.Second
+)
+
+var colours = regexp.MustCompile(`\x1b\[[0-9;:]*m`)
+
+// Output returns the last lines that a workload has printed, without colours. It may have other control characters.
+func Output(ctx context.Context, c api.Coordinator, workload string, lines int) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, outputWithin)
+	defer cancel()
+	var last tail
+	err := c.Logs(ctx, workload, workerapi.LogOptions{Tail: lines}, &last)
+	return strings.ToValidUTF8(strings.ReplaceAll(colours.ReplaceAllString(string(last), ""), "\r\n", "\n"), "\uFFFD"), err
+}
+
+// tail keeps the last maxOutput bytes that are written to it.
+type tail []byte
+
+func (t *tail) Write(p []byte) (int, error) {
+	*t = append(*t, p...)
+	*t = (*t)[max(0, len(*t)-maxOutput):]
+	return len(p), nil
+}
