@@ -58,6 +58,9 @@ var slowTests = map[string][]string{
 		"TestSharedMemoryMovesBetweenReleases",
 		"TestWorkersAreUpgradedFirst",
 	},
+	"testenv/e2e/watching": {
+		"TestThePageTakesAWorkloadThroughItsLife",
+	},
 	"testenv/engine": {
 		"TestTrackersUnderDrawnChurn",
 	},

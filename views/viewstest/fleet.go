@@ -22,7 +22,10 @@ const ada = "operator:ada:admin"
 
 // Fleet implements the read calls that views use. It must not be changed during a call.
 type Fleet struct {
-	api.Coordinator // nil: any other call is a mistake
+	// They are nil: any other call is a mistake.
+	api.Coordinator
+	api.Discoverer
+	api.Networker
 
 	All  api.Overview
 	text string
@@ -51,6 +54,8 @@ func New(hosts int, text string) *Fleet {
 		},
 		Audit: []api.AuditEntry{
 			{Index: 912, Time: now.Add(-3 * time.Minute), By: ada, What: "plan-put", On: "drain-node-1"},
+			{Index: 800, Time: now.Add(-time.Hour), By: "coordinator:ceres", What: "workload-restarted", On: "billing-13", End: new(workload.OwnEnd(now, 0, 11))},
+			{Index: 700, Time: now.Add(-2 * time.Hour), By: "coordinator:ceres", What: "workload-exited", On: "search-24", End: &workload.End{Cause: workload.HostDown}},
 			{Index: 407, Time: now.Add(-30 * time.Hour), By: ada, What: "maintenance-put", On: "kernel: " + text},
 		},
 	}}
@@ -59,6 +64,7 @@ func New(hosts int, text string) *Fleet {
 	f.All.Plans[1].Reasons = f.reasons("command-failed")
 	silent := reason.New("host-silent", "node-0 has sent no heartbeat for 4 min").WithCommand("drover explain host/node-0")
 	f.All.Hosts[0].State, f.All.Hosts[0].Reasons = "silent", []reason.Reason{silent}
+	f.All.Hosts[2].Booted = now.Add(-119 * time.Minute)
 	f.All.Hosts[1].Cordoned, f.All.Hosts[1].Out = true, 2
 	f.All.Workloads[10].Reasons = f.reasons("points-late")
 	f.All.Health = api.Health{Status: api.HealthError, Checks: []api.Check{
@@ -78,7 +84,7 @@ func Check(kind api.Kind, name string, s api.Severity, r reason.Reason) api.Chec
 func Pages() []string {
 	return []string{
 		"", "health", "hosts", "host/node-1", "workloads", "workload/postgres-10", "migrations", "migration/m-1", "plans",
-		"plan/drain-node-1", "maintenance/kernel", "points", "drills", "activity",
+		"plan/drain-node-1", "maintenance/kernel", "points", "drills", "activity", "networks", "logs/postgres-10", "unmanaged/node-1",
 	}
 }
 
@@ -101,13 +107,14 @@ func (f *Fleet) addHosts(n int) {
 	for i := range 10 * n {
 		w := api.WorkloadRow{
 			Name: fmt.Sprint([]string{"postgres-", "redis-", "nginx-", "billing-", "search-"}[i%5], i),
-			Host: f.All.Hosts[i/10].Name, State: workload.Running, Memory: int64(1+i*37%90) * 97e6,
+			Host: f.All.Hosts[i/10].Name, State: workload.Running, Memory: int64(1+i*37%90) * 97e6, CPU: i * i % 130,
 		}
 		if i < 10 {
 			w.State = workload.Silent
 		}
 		if i%2 == 0 {
 			w.Every, w.Point, w.PointPause = time.Minute, f.All.Time.Add(-time.Duration(i%60)*time.Second), 32*time.Millisecond
+			w.Verified, w.Offsite = f.All.Time.Add(-3*time.Hour), f.All.Time.Add(-9*time.Minute)
 		}
 		f.All.Workloads = append(f.All.Workloads, w)
 	}
@@ -166,9 +173,10 @@ func (f *Fleet) Workload(_ context.Context, name string) (api.Workload, error) {
 	}
 	return api.Workload{
 		Name: name, Owner: "node-1", Epoch: 3, Created: f.All.Time.AddDate(0, -2, 0), Reasons: f.reasons("points-late"),
-		Spec:   workload.Spec{Command: []string{"postgres", f.text}, Env: []string{"PASSWORD=hidden"}, Address: "10.0.0.50/24"},
-		Status: workload.Status{State: workload.Running, RSS: 1.2e9, Processes: 14, Threads: 14},
-		Labels: map[string]string{"tier": "db"}, Protection: &api.Protection{Every: time.Minute},
+		Spec:    workload.Spec{Command: []string{"postgres", f.text}, Env: []string{"PASSWORD=hidden"}, Address: "10.0.0.50/24"},
+		Status:  workload.Status{State: workload.Running, Pid: 812, RSS: 1.2e9, CPU: 37, Processes: 14, Threads: 14, Stale: []string{"/usr/lib/libssl.so.3"}},
+		Offsite: &workerapi.OffsiteStatus{Target: "s3://backups/prod", Newest: f.All.Time.Add(-9 * time.Minute)},
+		Labels:  map[string]string{"tier": "db"}, Protection: &api.Protection{Every: time.Minute},
 		Copies:   []api.Copy{{Host: "node-3", State: workload.Fenced}},
 		Newest:   &api.NewestPoint{Time: f.All.Time.Add(-3 * time.Minute), Hosts: []string{"node-2"}},
 		Recovery: &api.Recovery{From: "node-0", To: "node-1", Time: f.All.Time.AddDate(0, 0, -9), By: ada, Reason: f.text},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -17,8 +18,8 @@ import (
 // actWithin bounds an action, which may wait for the doctor.
 const actWithin = 2 * time.Minute
 
-// action is an operation that --control allows. No action ends a workload or declares a host off; those need the
-// command line.
+// action is an operation that --control allows. No action removes a workload or forces anything; that needs the command
+// line.
 type action struct {
 	Name, Verb, Effect string
 	kind               api.Kind // of what it acts on; "" is a code
@@ -29,9 +30,15 @@ type action struct {
 // order holds an action's arguments.
 type order struct {
 	api.Coordinator
-	name, to string
-	moves    workerapi.MoveOptions
+	name  string
+	form  url.Values
+	moves workerapi.MoveOptions
 }
+
+func (o order) field(name string) string { return strings.TrimSpace(o.form.Get(name)) }
+
+// target returns the host that a move is to go to.
+func (o order) target() string { return cmp.Or(o.field("to"), "anywhere") }
 
 var actions = []action{
 	{"cordon", "Cordon", "Nothing new is placed on the host. What runs there stays.", api.KindHost, cordon(true)},
@@ -39,6 +46,11 @@ var actions = []action{
 	{"drain", "Drain", "The host is cordoned, and its workloads move to other hosts.", api.KindHost, drain},
 	{"return", "Return workloads to", "The host is uncordoned, and gets back what drains took from it.", api.KindHost, bringBack},
 	{"migrate", "Migrate", "The workload is copied while it runs, pauses, and continues on the target.", api.KindWorkload, migrate},
+	{"start", "Start", "The workload starts anew on its host, with the files that it has left.", api.KindWorkload, start},
+	{"stop", "Stop", "The workload gets SIGTERM, and SIGKILL after 10 seconds. Its files stay.", api.KindWorkload, stop},
+	{"protect", "Protect", "Another host keeps a restore point. Each point pauses the workload briefly.", api.KindWorkload, protect},
+	{"drill", "Drill", "A copy starts from the newest restore point, cut off from the network, and is removed again.", api.KindWorkload, drill},
+	{"recover", "Recover", "The workload continues from its newest restore point. What it has done since is lost.", api.KindWorkload, recoverIt},
 	{"abort", "Abort", "The workload stays on its source, unless the move is already decided.", api.KindMigration, abort},
 	{"pause", "Pause", "The plan begins no further move. Those under way continue.", api.KindPlan, steer(api.PlanPaused)},
 	{"resume", "Resume", "The plan begins moves again.", api.KindPlan, steer(api.PlanRunning)},
@@ -84,7 +96,7 @@ func planPage(r api.DrainReport, err error) (string, error) {
 }
 
 func migrate(ctx context.Context, o order) (string, error) {
-	m, err := o.Migrate(ctx, api.MigrateRequest{Workload: o.name, To: cmp.Or(o.to, "anywhere"), Options: o.moves})
+	m, err := o.Migrate(ctx, api.MigrateRequest{Workload: o.name, To: o.target(), Options: o.moves})
 	return "migration/" + string(m.ID), err
 }
 
@@ -97,7 +109,10 @@ func abort(ctx context.Context, o order) (string, error) {
 type question struct {
 	action
 	Back    string
+	To      string
 	Preview *api.DrainReport
+	Doctor  *findings
+	Recover *recovery
 }
 
 // prepare finds a request's action, and a coordinator that answers.
@@ -130,13 +145,26 @@ func (s *Server) serveQuestion(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	p := s.newPage(r)
 	q, err := s.prepare(ctx, r, p)
-	if err == nil && q.Name == "drain" {
-		var report api.DrainReport
-		report, err = s.cluster.Coordinator().Drain(ctx, api.DrainRequest{Host: p.Name, Options: s.options.Moves, DryRun: true})
-		q.Preview = &report
+	if err == nil {
+		err = q.foresee(ctx, order{s.cluster.Coordinator(), p.Name, r.URL.Query(), s.options.Moves})
 	}
 	p.Detail = q
 	s.render(w, p, "question", err)
+}
+
+// foresee asks what the action would do, if the cluster can tell.
+func (q *question) foresee(ctx context.Context, o order) (err error) {
+	switch q.Name {
+	case "drain":
+		var report api.DrainReport
+		report, err = o.Drain(ctx, api.DrainRequest{Host: o.name, Options: o.moves, DryRun: true})
+		q.Preview = &report
+	case "migrate":
+		q.To, q.Doctor = o.field("to"), examine(ctx, o)
+	case "recover":
+		q.Recover, err = foreseeRecovery(ctx, o)
+	}
+	return err
 }
 
 // serveAction acts once. It does not try again after an error, because the call may have had its effect.
@@ -149,7 +177,7 @@ func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
 		err = errs.New(errs.Invalid, "the form cannot be read")
 	}
 	if err == nil {
-		result, err = q.do(ctx, order{s.cluster.Coordinator(), p.Name, strings.TrimSpace(r.PostForm.Get("to")), s.options.Moves})
+		result, err = q.do(ctx, order{s.cluster.Coordinator(), p.Name, r.PostForm, s.options.Moves})
 	}
 	if err != nil {
 		s.render(w, p, "", err)

@@ -9,6 +9,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/views"
 )
 
 // route is one kind of page. Every page begins with an overview.
@@ -24,8 +25,10 @@ var routes = []route{
 	{"health", "health", "health", "Health", func(p *page) { p.Query.Rows = 20 }, nil},
 	{"hosts", "hosts", "hosts", "Hosts", nil, nil},
 	{"host/{name}", "host", "hosts", "Host", func(p *page) { p.Query.Host = p.Name }, readHost},
+	{"unmanaged/{name}", "unmanaged", "hosts", "Unmanaged services of", oneRow, readUnmanaged},
 	{"workloads", "workloads", "workloads", "Workloads", nil, nil},
 	{"workload/{name}", "workload", "workloads", "Workload", oneRow, readWorkload},
+	{"logs/{name}", "logs", "workloads", "Output of", oneRow, readOutput},
 	{"migrations", "migrations", "migrations", "Migrations", upToPage, cutToPage},
 	{"migration/{name}", "migration", "migrations", "Migration", oneRow, readMigration},
 	{"plans", "plans", "plans", "Plans", upToPage, cutToPage},
@@ -34,6 +37,7 @@ var routes = []route{
 	{"points", "points", "points", "Restore points", func(p *page) { p.Query.Protected = true }, nil},
 	{"drills", "drills", "drills", "Drills", oneRow, readDrills},
 	{"activity", "activity", "activity", "Activity", withAudit, readActivity},
+	{"networks", "networks", "networks", "Networks", oneRow, readNetworks},
 }
 
 func oneRow(p *page) { p.Query.Rows = 1 }
@@ -84,6 +88,20 @@ func readHost(ctx context.Context, c api.Coordinator, p *page) (any, error) {
 	}
 	p.Moves = first(20, p.Moves)
 	return hosts[0], nil
+}
+
+func readUnmanaged(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	p.Every = 10 // the host looks through all its processes
+	return api.DiscovererOf(c).Unmanaged(ctx, api.UnmanagedQuery{Hosts: []string{p.Name}})
+}
+
+func readOutput(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	p.Every = 2
+	return views.Output(ctx, c, p.Name, 200)
+}
+
+func readNetworks(ctx context.Context, c api.Coordinator, _ *page) (any, error) {
+	return api.NetworkerOf(c).Networks(ctx)
 }
 
 type workloadDetail struct {
@@ -217,18 +235,6 @@ func readDrills(ctx context.Context, c api.Coordinator, p *page) (any, error) {
 type list[T any] struct {
 	Total int
 	Rows  []T
-}
-
-// withAudit asks for all of the audit trail that the record keeps.
-func withAudit(p *page) { p.Query.Audit, p.Query.Rows = true, 1000 }
-
-func readActivity(_ context.Context, _ api.Coordinator, p *page) (any, error) {
-	all := slices.CompactFunc(slices.Clone(p.Audit), func(a, b api.AuditEntry) bool {
-		return a.What == "drill-put" && b.What == a.What && b.On == a.On // a drill is recorded at its start and its end
-	})
-	rows := window(p, all)
-	p.Every = 1 + (len(p.Hosts)+len(p.Workloads)+len(p.Moves))/1000 // the other lists come as long
-	return list[api.AuditEntry]{len(all), rows}, nil
 }
 
 // Moving returns how many migrations of the fleet are under way.

@@ -69,6 +69,12 @@ func New(cluster *views.Cluster, o Options) (*Server, error) {
 	return s, nil
 }
 
+// Style returns the page's style sheet, for reports that are to look like it.
+func Style() template.CSS {
+	text, _ := files.ReadFile("assets/page.css") // it is embedded
+	return template.CSS(text)                    //nolint:gosec // drover's own
+}
+
 // Path returns the path below which all pages lie. It is the secret.
 func (s *Server) Path() string { return "/" + s.secret + "/" }
 

@@ -1,12 +1,14 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/workload"
 	"drover/views/viewstest"
 	workerapi "drover/worker/api"
 )
@@ -33,7 +36,7 @@ func ask(s *Server, method, path string, headers ...string) (int, string) {
 	if !strings.HasPrefix(path, "/") {
 		path = s.Path() + path
 	}
-	r, w := httptest.NewRequest(method, origin+path, strings.NewReader("to=node-3")), httptest.NewRecorder()
+	r, w := httptest.NewRequest(method, origin+path, strings.NewReader("to=node-3&every=90s&off=node-0&reason=burnt")), httptest.NewRecorder()
 	r.Header = http.Header{"Host": {r.Host}, "Origin": {origin}, "Content-Type": {"application/x-www-form-urlencoded"}}
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -79,7 +82,7 @@ func TestNoPageHasMarkupOfUsersOrAnEnvironment(t *testing.T) {
 	if len(viewstest.Pages()) != len(routes) {
 		t.Error("viewstest.Pages does not have one page of each kind")
 	}
-	for _, page := range append(viewstest.Pages(), "hosts?q="+url.QueryEscape(text), "host/"+url.PathEscape(text)) {
+	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10?to=node-3", "do/migrate/postgres-10?to="+url.QueryEscape(text), "hosts?q="+url.QueryEscape(text), "host/"+url.PathEscape(text)) {
 		_, body := ask(s, "GET", page)
 		for _, bad := range []string{"<em>", "\u202e", "\x1b", "PASSWORD", "ZgotmplZ", "template:"} {
 			if strings.Contains(body, bad) {
@@ -117,13 +120,32 @@ func TestWithoutALeaderNoListLooksEmpty(t *testing.T) {
 type wire struct{ calls string }
 
 func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
-	if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), `"dry_run":true`) {
+	if body, _ := io.ReadAll(cmp.Or[io.ReadCloser](r.Body, http.NoBody)); !strings.Contains(string(body), `"dry_run":true`) {
 		w.calls += fmt.Sprintf("%s %s", r.URL.Path, body)
+	}
+	if r.URL.Path == "/v1/drills" {
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"value":{}}`))}, nil
 	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
 }
 
-type acting struct{ api.Coordinator }
+// acting sends the calls that change something, and answers the others itself.
+type acting struct {
+	api.Coordinator
+	api.Services
+}
+
+func (acting) Workload(context.Context, string) (api.Workload, error) {
+	return api.Workload{Owner: "node-0", Status: workload.Status{State: workload.Silent}}, nil
+}
+
+func (acting) Doctor(ctx context.Context, name, to string) (api.DoctorReport, error) {
+	return viewstest.New(4, "").Doctor(ctx, name, to)
+}
+
+func (acting) CheckRecover(context.Context, api.RecoverCheck) ([]api.RecoverForecast, error) {
+	return []api.RecoverForecast{{To: "node-2"}}, nil
+}
 
 func (acting) Overview(ctx context.Context, q api.OverviewQuery) (api.Overview, error) {
 	return viewstest.New(4, "").Overview(ctx, q)
@@ -135,13 +157,17 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		"drain":   `/v1/drains {"host":"x","options":{"policy":"gentle"}}`,
 		"return":  `/v1/returns {"hosts":["x"],"options":{"policy":"gentle"}}`,
 		"migrate": `/v1/migrations {"workload":"x","to":"node-3","options":{"policy":"gentle"}}`,
+		"start":   `/v1/workloads/x/start`, "stop": `/v1/workloads/x/stop {"signal":15,"grace_ns":10000000000}`,
+		"protect": `/v1/workloads/x/protect {"every_ns":90000000000,"copies":1}`, "drill": `/v1/drills {"workloads":["x"]}`,
+		"recover": `/v1/workloads/x/recover {"off":"node-0","reason":"burnt"}`,
 		"abort":   `/v1/migrations/x/abort {"reason":"aborted on the page"}`,
 		"pause":   `/v1/plans/x/steer {"to":"paused"}`, "resume": `/v1/plans/x/steer {"to":"running"}`,
 		"cancel": `/v1/plans/x/steer {"to":"cancelled"}`,
 		"mute":   `/v1/mutes {"code":"x","for_ns":3600000000000}`, "unmute": `/v1/mutes {"code":"x","for_ns":0}`,
 	}
 	var w wire
-	c := acting{api.NewClient(&http.Client{Transport: &w})}
+	client := api.NewClient(&http.Client{Transport: &w})
+	c := acting{client, api.ServicesOf(client)}
 	reads, controls := newServer(t, c, false), newServer(t, c, true)
 	for _, a := range actions {
 		w.calls = ""
@@ -184,5 +210,35 @@ func TestTheListOfWorkloadsSaysHowTreesHaveEnded(t *testing.T) {
 		if strings.Count(page, want) == 0 {
 			t.Errorf("the page lacks %s", want)
 		}
+	}
+}
+
+func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
+	s := newServer(t, viewstest.New(4, "").WithCrashes(), true)
+	markup := regexp.MustCompile(`(<[^>]*>|\s)+`)
+	for path, wants := range map[string][]string{
+		"activity":                         {"billing-13 crashed (signal SEGV), and runs again", "host node-2 booted", "search-24 went down with its host", "ada made plan"},
+		"workload/postgres-10":             {"CPU 37 %", "libssl.so.3", "Off-site point 9 min old", "Output Migrate Stop Drill points-late"},
+		"workloads":                        {"3 crashed, signal SEGV"},
+		"points":                           {"3 h ago 9 min old"},
+		"logs/postgres-10":                 {"LOG checkpoint 199 complete"},
+		"unmanaged/node-1":                 {"nginx.service 80, 443 702 in the way"},
+		"networks":                         {"inner 10.88.0.0/16", "do not route them node-3"},
+		"do/migrate/postgres-10":           {"warning users", "Passed checks: 1", "Migrate postgres-10 to node-2"},
+		"do/migrate/postgres-10?to=node-3": {"no-go no-go disk", "continues on the target. Go back"},
+	} {
+		_, body := ask(s, "GET", path)
+		text := markup.ReplaceAllString(body, " ")
+		for _, want := range wants {
+			if !strings.Contains(text, want) {
+				t.Errorf("/%s lacks %q: %.1500s", path, want, text)
+			}
+		}
+	}
+}
+
+func TestThePageDoesNotResetAProtection(t *testing.T) {
+	if code, body := ask(newServer(t, viewstest.New(4, ""), true), "POST", "do/protect/postgres-10"); code != http.StatusConflict {
+		t.Error(code, body)
 	}
 }

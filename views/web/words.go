@@ -19,19 +19,12 @@ import (
 const none = "–"
 
 func templateFuncs() template.FuncMap {
-	deeds := deeds()
 	return template.FuncMap{
 		"size": size, "count": count, "span": span, "between": between, "clock": clock, "word": word, "tone": tone,
 		"who": who, "brief": brief, "hostState": hostState, "pageOf": pageOf, "menu": menu, "join": strings.Join,
 		"next": errs.NextOf, "pauses": pauses, "planSegments": planSegments, "memorySegments": memorySegments,
-		"reasonTone": reasonTone, "commandLine": commandLine,
+		"reasonTone": reasonTone, "commandLine": commandLine, "offers": offers, "isCommand": isCommand,
 		"rate": func(bytes float64) string { return size(int64(bytes)) + "/s" },
-		"deed": func(what string) deed {
-			if d, ok := deeds[what]; ok {
-				return d
-			}
-			return deed{Text: strings.ReplaceAll(what, "-", " ")}
-		},
 	}
 }
 
@@ -101,9 +94,9 @@ func tone(state any) string {
 		return "busy"
 	}
 	switch word(state) {
-	case "ok", "up", "running", "done", "moved", "passed":
+	case "ok", "up", "running", "done", "moved", "passed", "go", "go-with-flag":
 		return "ok"
-	case "error", "silent", "lost", "failed", "rolled back", "aborted", "reclaimed":
+	case "error", "silent", "lost", "failed", "rolled back", "aborted", "reclaimed", "no-go":
 		return "bad"
 	case "warning", "cordoned", "paused", "skipped", "interrupted", "moved-back", "frozen", "staged", "held", "committed", "restarting":
 		return "warn"
@@ -145,6 +138,11 @@ func brief(s string) string {
 	return s
 }
 
+// isCommand tells advice that can be pasted from advice in words.
+func isCommand(advice string) bool {
+	return strings.HasPrefix(advice, "drover ") && !strings.Contains(advice, "; ") && !strings.Contains(advice, " says ")
+}
+
 // commandLine writes arguments as a shell would read them.
 func commandLine(argv []string) string {
 	words := make([]string, len(argv))
@@ -163,47 +161,4 @@ func pageOf(s api.Subject) string {
 		return string(s.Kind) + "/" + url.PathEscape(s.Name)
 	}
 	return ""
-}
-
-// deed puts a type of audit entry into words. Kind is set if the entry's subject has a page.
-type deed struct {
-	Text string
-	Kind api.Kind
-}
-
-func deeds() map[string]deed {
-	return map[string]deed{
-		"admit":              {"began migration", api.KindMigration},
-		"step":               {"aborted migration", api.KindMigration}, // the only step that a person proposes
-		"bandwidth":          {"limited migration", api.KindMigration},
-		"resolve":            {"resolved migration", api.KindMigration},
-		"host-cordon":        {"changed the cordon of", api.KindHost},
-		"host-bandwidth":     {"limited host", api.KindHost},
-		"host-remove":        {"removed host", ""},
-		"member-remove":      {"removed coordinator", ""},
-		"workload-add":       {"added workload", api.KindWorkload},
-		"workload-started":   {"started or adopted", api.KindWorkload},
-		"workload-raise":     {"asked to restore or continue", api.KindWorkload},
-		"workload-return":    {"could not restore or continue", api.KindWorkload},
-		"workload-restarted": {"restarted", api.KindWorkload},
-		"workload-update":    {"changed", api.KindWorkload},
-		"workload-exec":      {"ran", ""},
-		"workload-copy":      {"copied", ""},
-		"workload-exited":    {"ended", api.KindWorkload},
-		"workload-protect":   {"changed the protection of", api.KindWorkload},
-		"workload-recover":   {"recovered", api.KindWorkload},
-		"workload-remove":    {"removed workload", ""},
-		"plan-put":           {"made plan", api.KindPlan},
-		"plan-state":         {"steered plan", api.KindPlan},
-		"plan-limit":         {"limited the fleet's moves to", ""},
-		"maintenance-put":    {"began maintenance", ""},
-		"maintenance-step":   {"steered maintenance", ""},
-		"drill-put":          {"ran drill", ""},
-		"group-set":          {"changed group", ""},
-		"mute-end":           {"unmuted", ""},
-		"mute-set":           {"muted", ""},
-		"label":              {"labelled", ""},
-		"token-new":          {"made a token for a", ""},
-		"operator-set":       {"changed the access of", ""},
-	}
 }

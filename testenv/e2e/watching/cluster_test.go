@@ -7,9 +7,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
+	"drover/coordinator/api"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -74,6 +76,7 @@ func TestAllViewsFollowARealCluster(t *testing.T) {
 	p.await(`drover_host_workloads{host="alpha"} == 1`)
 	url := must(c.Page(ctx, listen(t, b.host), "--control"))(t)
 	b.open(url)
+	started := startOf(t, c, "job")
 	b.click("#h-alpha")
 	b.click("[href='do/drain/alpha']")
 	b.screenshot("real-question")
@@ -84,6 +87,9 @@ func TestAllViewsFollowARealCluster(t *testing.T) {
 	b.awaitText("#phases", "copying.*frozen.*done")
 	b.awaitText("#rounds tbody", `\d [kM]B`)
 	b.screenshot("real-migration")
+	if now := startOf(t, c, "job"); !now.Equal(started) {
+		t.Errorf("job was started at %s, and says %s after a live move", started, now)
+	}
 	b.click("nav [href=activity]")
 	b.awaitText("main", `admin\s+made plan drain-alpha`)
 	b.screenshot("real-activity")
@@ -105,4 +111,64 @@ func TestAllViewsFollowARealCluster(t *testing.T) {
 	b.awaitText("#h-alpha", "cordoned")
 	p.await(`drover_host_cordoned{host="alpha"} == 1 and on () drover_migration_blackout_seconds_count == 1`)
 	must(0, notifier.Stop(ctx))(t)
+}
+
+// startOf returns when a workload was started, once its host has said so.
+func startOf(t *testing.T, c *cluster.Cluster, name string) time.Time {
+	var w api.Workload
+	hosttest.Eventually(t, name+" has reported", func() bool {
+		return c.JSON(t.Context(), &w, "show", name) == nil && !w.Status.Started.IsZero()
+	})
+	return w.Status.Started
+}
+
+func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
+	t.Parallel()
+	ctx, bed := t.Context(), hosttest.Bed(t)
+	b, c := newBrowser(t, deskHost(t, bed)), newCluster(t, bed)
+	must(c.Drover(ctx, "run", "spin", "--host", "alpha", "--restart", "on-failure", "--", "sh", "-c", "echo '<hello>'; while :; do :; done"))(t)
+	url := must(c.Page(ctx, listen(t, b.host), "--control"))(t)
+	shows := func(path, pattern string) {
+		b.open(url + path)
+		b.awaitText("main", pattern)
+	}
+	do := func(action string) {
+		b.open(url + "workload/spin")
+		b.click("[href='do/" + action + "/spin']")
+		b.screenshot("life-" + action)
+		b.click(".primary")
+	}
+	shows("workload/spin", `CPU\s+[1-9]\d+ %`)
+	shows("logs/spin", "<hello>")
+	shows("unmanaged/alpha", "Every service here is a workload")
+	first := startOf(t, c, "spin")
+	do("migrate")
+	b.awaitText("header .state", "done")
+	hosttest.Run(t, c.Workers[1].Host, "pkill", "-SEGV", "-f", "^sh -c echo")
+	shows("activity", `spin crashed \(signal SEGV\).*host alpha booted`)
+	shows("workload/spin", `running.*Restarts\s+1`)
+	if !startOf(t, c, "spin").After(first) {
+		t.Error("it has kept the start of the tree that crashed")
+	}
+	do("stop")
+	b.awaitText("header .state", "exited")
+	do("start")
+	b.awaitText("header .state", "running")
+	do("protect")
+	do("drill")
+	b.awaitText("main tbody .state", "passed")
+	must(c.Drover(ctx, "points", "verify", "spin"))(t)
+	shows("points", `spin.* ago`)
+
+	must(0, c.Workers[1].Kill(ctx))(t)
+	b.open(url + "workload/spin")
+	b.click("[href='do/recover/spin']")
+	b.awaitText("main", "would run on alpha.*beta does not answer")
+	b.screenshot("life-recover")
+	b.eval("document.forms[0].off.value = 'beta'; document.forms[0].reason.value = 'its power is off'")
+	b.click(".primary")
+	b.awaitText("main", "running.*from beta to alpha: its power is off")
+	b.screenshot("life-recovered")
+	shows("activity", "recovered spin")
+	b.screenshot("life-activity")
 }

@@ -44,10 +44,10 @@ func TestThePageInABrowser(t *testing.T) {
 
 func everyPageFitsEveryScreen(b *browser) {
 	url, _ := b.serveFleet(12, diskFull)
-	for _, page := range viewstest.Pages() {
+	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10") {
 		b.emulate(1360, "light", false)
 		b.open(url + page)
-		b.await("document.querySelector('main tbody tr') && !document.querySelector('[role=alert]')")
+		b.await("document.querySelector('main tbody tr, main pre') && !document.querySelector('[role=alert]')")
 		page = cmp.Or(page, "overview")
 		b.screenshot(page + "-light-noscript")
 		light := b.eval("getComputedStyle(document.body).backgroundColor")
@@ -128,7 +128,7 @@ func (b *browser) measure(what, url string) {
 	fmt.Printf("%-40s first content %4.0f ms, %3.0f kB\n", what, paints[4], weight.(float64)/1000)
 }
 
-// BenchmarkPage prints the page's figures in docs/watching.md.
+// BenchmarkPage prints how soon pages show, and what they weigh.
 func BenchmarkPage(t *testing.B) {
 	bed := hosttest.Bed(t)
 	b := newBrowser(t, deskHost(t, bed))

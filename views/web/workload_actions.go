@@ -1,0 +1,123 @@
+package web
+
+import (
+	"context"
+	"syscall"
+	"time"
+
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// offers returns the actions that make sense for a workload as it is.
+func offers(w api.Workload) (some []action) {
+	s := w.Status.State
+	lives, gone := s == workload.Running || s == workload.Stopped, s == workload.Exited || s == workload.Lost
+	fits := map[string]bool{
+		"migrate": lives, "stop": lives, "start": gone, "protect": lives && w.Protection == nil,
+		"drill": w.Newest != nil, "recover": w.Newest != nil && (gone || s == workload.Silent),
+	}
+	for _, a := range actions {
+		if fits[a.Name] && w.Migration == "" {
+			some = append(some, a)
+		}
+	}
+	return some
+}
+
+func start(ctx context.Context, o order) (string, error) {
+	_, err := api.ServicesOf(o.Coordinator).StartWorkload(ctx, o.name)
+	return "", err
+}
+
+func stop(ctx context.Context, o order) (string, error) {
+	_, err := o.Stop(ctx, o.name, int(syscall.SIGTERM), 10*time.Second)
+	return "", err
+}
+
+// protect refuses a protected workload: the form lacks most settings, and would reset them.
+func protect(ctx context.Context, o order) (string, error) {
+	every, err := configs.ParseDuration(o.field("every"))
+	if err != nil {
+		return "", errs.New(errs.Invalid, "the time between points: %w", err)
+	}
+	w, err := o.Workload(ctx, o.name)
+	if err != nil {
+		return "", err
+	}
+	if w.Protection != nil {
+		return "", errs.New(errs.Conflict, "%s is protected already", o.name).WithNext("drover protect %s --every %s", o.name, every)
+	}
+	_, err = o.Protect(ctx, o.name, api.Protection{Every: every, Copies: 1})
+	return "", err
+}
+
+// drill returns once the drill has begun. A drill ends with its call, so that goes on after the request.
+func drill(ctx context.Context, o order) (string, error) {
+	begun := make(chan error, 1)
+	tell := func(err error) error {
+		select {
+		case begun <- err:
+		default:
+		}
+		return nil
+	}
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 24*time.Hour)
+		defer cancel()
+		_ = tell(o.Drill(ctx, api.DrillRequest{Workloads: []string{o.name}}, func(api.DrillProgress) error { return tell(nil) }))
+	}()
+	select {
+	case err := <-begun:
+		return "drills", err
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
+func recoverIt(ctx context.Context, o order) (string, error) {
+	_, err := o.Recover(ctx, o.name, api.RecoverOptions{Off: o.field("off"), Reason: o.field("reason")})
+	return "", err
+}
+
+// recovery is what a recovery would do. Silent is the host that has to be declared off first, or "".
+type recovery struct {
+	Forecasts []api.RecoverForecast
+	Silent    string
+}
+
+func foreseeRecovery(ctx context.Context, o order) (*recovery, error) {
+	w, err := o.Workload(ctx, o.name)
+	if err != nil {
+		return nil, err
+	}
+	r, check := &recovery{}, api.RecoverCheck{Workloads: []string{o.name}}
+	if w.Status.State == workload.Silent {
+		r.Silent, check.Off = w.Owner, []string{w.Owner}
+	}
+	r.Forecasts, err = o.CheckRecover(ctx, check)
+	return r, err
+}
+
+// findings is the doctor's report on a move, or why there is none.
+type findings struct {
+	api.DoctorReport
+	Matter, Passed []workerapi.Finding
+	Err            error
+}
+
+func examine(ctx context.Context, o order) *findings {
+	f := &findings{}
+	f.DoctorReport, f.Err = o.Doctor(ctx, o.name, o.target())
+	for _, one := range f.WorstFirst() {
+		if one.Shown() == workerapi.Go {
+			f.Passed = append(f.Passed, one)
+		} else {
+			f.Matter = append(f.Matter, one)
+		}
+	}
+	return f
+}
