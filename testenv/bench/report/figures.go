@@ -77,6 +77,9 @@ func headline(best []series) []goal {
 		b := ours[0].of(blackout)
 		typical = typical.against(b.median, 120, millisText)
 		worst = worst.against(b.max, 250, func(ms float64) string { return fmt.Sprintf("%s of %d", millisText(ms), b.n) })
+		if b.n < 20 && worst.verdict == reached {
+			worst.verdict = notMeasured
+		}
 	}
 	return []goal{typical, worst}
 }
