@@ -53,13 +53,13 @@ func (a *app) cmdDoctor() *cobra.Command {
 		named := tree.given.Find != workload.Find{}
 		switch stray := slices.IndexFunc(treeFlagNames, cmd.Flags().Changed); {
 		case !named && len(args) == 0:
-			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted")
+			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted; drover health checks the cluster")
 		case !named && stray >= 0:
 			return badUse(cmd, "--%s is for a tree that is not adopted: give --unit, --container, --cgroup or --pid", treeFlagNames[stray])
 		case named && setRequest(set) != nil:
 			return badUse(cmd, "--with and --alone are for a workload; a tree that is not adopted is checked alone")
 		case to == "":
-			return badUse(cmd, "--to is missing")
+			return badUse(cmd, "--to is missing: give a host, or anywhere")
 		case named && len(args) == 0:
 			spec, err = tree.spec(nameFor(tree.given.Find))
 		case named:

@@ -62,7 +62,7 @@ func (a *app) cmdMigrate() *cobra.Command {
 	cmd := a.command(pageMigrate, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if to == "" {
-			return badUse(cmd, "--to is missing")
+			return badUse(cmd, "--to is missing: give a host, or anywhere")
 		}
 		if _, err := set.Checked(); err != nil {
 			return err

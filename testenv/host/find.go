@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/testenv/rootfs"
 )
 
 // Listed is a bed as another process sees it.
@@ -190,5 +191,6 @@ func find(bed string) (Listed, error) {
 	case len(open) > 0:
 		return Listed{}, errs.New(errs.NotFound, "no bed %q is open", bed).WithNext("these are: %s", strings.Join(open, ", "))
 	}
-	return Listed{}, errs.New(errs.NotFound, "no bed %q is open, nor any other", bed).WithNext("open one: `go run ./testenv/testbed cluster %s`", bed)
+	return Listed{}, errs.New(errs.NotFound, "no bed %q is open, nor any other", bed).
+		WithNext("set %s as it was for that bed, or open one: `go run ./testenv/testbed cluster %s`", rootfs.TestbedEnv, bed)
 }

@@ -38,6 +38,9 @@ func events(o api.Overview) (all []event) {
 	for _, e := range slices.CompactFunc(slices.Clone(o.Audit), func(a, b api.AuditEntry) bool {
 		return a.What == "drill-put" && b.What == a.What && b.On == a.On // a drill is recorded at its start and its end
 	}) {
+		if e.What == "workload-started" { // it confirms the entry before
+			continue
+		}
 		row := event{deed: deeds[e.What], ID: fmt.Sprint(e.Index), Time: e.Time, Who: "drover", On: e.On}
 		if strings.HasPrefix(e.By, pki.RoleOperator+":") {
 			row.Who = who(e.By)
@@ -83,10 +86,9 @@ func deeds() map[string]deed {
 		"host-bandwidth":     {"limited host", api.KindHost},
 		"host-remove":        {"removed host", ""},
 		"member-remove":      {"removed coordinator", ""},
-		"workload-add":       {"added workload", api.KindWorkload},
-		"workload-started":   {"started or adopted", api.KindWorkload},
-		"workload-raise":     {"asked to restore or continue", api.KindWorkload},
-		"workload-return":    {"could not restore or continue", api.KindWorkload},
+		"workload-add":       {"started or adopted", api.KindWorkload},
+		"workload-raise":     {"asked to start or restore", api.KindWorkload},
+		"workload-return":    {"could not start or restore", api.KindWorkload},
 		"workload-restarted": {"restarted", api.KindWorkload},
 		"workload-update":    {"changed", api.KindWorkload},
 		"workload-exec":      {"ran", ""},

@@ -222,7 +222,7 @@ func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
 		"workloads":                        {"3 crashed, signal SEGV"},
 		"points":                           {"3 h ago 9 min old"},
 		"logs/postgres-10":                 {"LOG checkpoint 199 complete"},
-		"unmanaged/node-1":                 {"nginx.service 80, 443 702 in the way"},
+		"unmanaged/node-1":                 {"nginx.service 80, 443 702 needs adopting first"},
 		"networks":                         {"inner 10.88.0.0/16", "do not route them node-3"},
 		"do/migrate/postgres-10":           {"warning users", "Passed checks: 1", "Migrate postgres-10 to node-2"},
 		"do/migrate/postgres-10?to=node-3": {"no-go no-go disk", "continues on the target. Go back"},

@@ -243,12 +243,12 @@ func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.Recove
 	state, err := rc.fleet.StateOn(ctx, w.Owner, w.Name)
 	switch {
 	case err != nil && errs.KindOf(err) != errs.NotFound:
-		return errs.New(errs.KindOf(err), "host %s was heard of a moment ago: %w", w.Owner, err).
-			WithNext("see that it is off, and try again in %s with --off %s", fleet.Silence, w.Owner)
+		return errs.New(errs.KindOf(err), "host %s does not answer, but was up a moment ago: %w", w.Owner, err).
+			WithNext("see that it is off, and try again in %s with --off %s --reason TEXT", fleet.Silence, w.Owner)
 	case err != nil && w.Life == record.Started:
 		why := status.Missing(w)
 		return errs.New(errs.Conflict, "%s", why.Text).
-			WithNext("look on %s whether it runs; if not, switch %[1]s off and try again with --off %[1]s", w.Owner)
+			WithNext("look on %s whether it runs; if not, switch %[1]s off and try again with --off %[1]s --reason TEXT", w.Owner)
 	case err != nil, fleet.Ended(state):
 		return errs.New(errs.Unavailable, "%s has ended on %s: %w", w.Name, w.Owner, errEndUnrecorded).
 			WithNext("try again in %s", fleet.Silence)

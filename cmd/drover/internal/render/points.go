@@ -89,10 +89,13 @@ func (v Points) writeLacks(w io.Writer) {
 
 // newestAge returns how old the newest restore point of a workload is.
 func newestAge(w api.Workload) string {
-	if w.Newest == nil {
-		return "-"
+	switch {
+	case w.Newest != nil:
+		return Since(w.Newest.Time)
+	case w.Protection != nil:
+		return "none yet"
 	}
-	return Since(w.Newest.Time)
+	return "-"
 }
 
 // protectionFacts writes how a workload is protected, and what it was recovered from.

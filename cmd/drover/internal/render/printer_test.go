@@ -62,7 +62,7 @@ func TestWithoutATerminalEachStageIsSaidOnce(t *testing.T) {
 
 func TestProgressSaysOnlyWhatIsKnown(t *testing.T) {
 	m := api.Migration{Workload: "web", Source: "alpha", Target: "beta", Phase: migration.Admitted, Options: workerapi.MoveOptions{MaxRounds: 8}}
-	if line := MigrationProgress(m).line(); !strings.HasSuffix(line, "  web  ADMITTED") {
+	if line := MigrationProgress(m).line(); !strings.HasSuffix(line, "  web  preparing") {
 		t.Errorf("got %q", line)
 	}
 	block := strings.Join(MigrationProgress(m).block(), "\n")

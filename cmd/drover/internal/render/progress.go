@@ -18,10 +18,10 @@ type MigrationProgress api.Migration
 // WriteText implements View.
 func (v MigrationProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 
-func (v MigrationProgress) stage() string { return fmt.Sprintf("%s %d", v.Phase, v.Progress.Round) }
+func (v MigrationProgress) stage() string { return fmt.Sprintf("%s %d", doing(v.Phase), v.Progress.Round) }
 
 func (v MigrationProgress) line() string {
-	return strings.Join(append([]string{time.Now().Format("15:04:05"), v.Workload, string(v.Phase)}, v.details()...), "  ")
+	return strings.Join(append([]string{time.Now().Format("15:04:05"), v.Workload, doing(v.Phase)}, v.details()...), "  ")
 }
 
 // details returns the figures that are known so far.
@@ -95,7 +95,7 @@ func (v MigrationProgress) block() []string {
 	}
 	blackout := "  pause not predicted yet"
 	if p.BlackoutGuess > 0 {
-		blackout = "  pause if it moved now ~" + Span(p.BlackoutGuess)
+		blackout = "  predicted pause ~" + Span(p.BlackoutGuess)
 	}
 	if p.TimeLeft > 0 {
 		blackout += "; " + roundLeft(p.TimeLeft)

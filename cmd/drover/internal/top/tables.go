@@ -207,7 +207,7 @@ func cutEnd(s string, width int) string {
 		return s
 	}
 	head, _ := render.SplitAtWidth(s, width-1)
-	return head + "~"
+	return head + "…"
 }
 
 // cutMiddle shortens a name but keeps its end, where the names in a fleet differ.
