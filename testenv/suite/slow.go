@@ -9,6 +9,7 @@ var slowTests = map[string][]string{
 		"TestAWorkerComesBackWhileAKeeperIsStopped",
 		"TestCopyingLeavesTheProcessorsToOthers",
 		"TestEveryMoveSaysHowFarItsPredictionWasOff",
+		"TestKillPointsOfAColdMove",
 		"TestKillPointsOfAContainer",
 		"TestKillPointsOfDocker",
 		"TestMovesInARowLeaveNothingBehind",
@@ -20,9 +21,11 @@ var slowTests = map[string][]string{
 	},
 	"testenv/e2e/networks": {
 		"TestAServiceAndAContainerMoveWithTheirAddresses",
+		"TestClientsFindARecoveredWorkloadInAnotherSubnet",
 	},
 	"testenv/e2e/programs": {
 		"TestAComposeProjectIsNotCreatedAnewOnItsFormerHost",
+		"TestAComposeProjectMovesAsASet",
 		"TestAContainerIsDrilledRecoveredAndRestored",
 		"TestAContainerIsFollowedThroughRestartsAndReboots",
 		"TestAContainerOfDockerLivesThroughMonths",

@@ -27,7 +27,7 @@ func runUnits(ctx context.Context, r *results, packages []goPackage, race bool) 
 		// would take a third of the time.
 		cmd.Args = append(cmd.Args, "-race", "-short", "-skip", slowWithRace,
 			"-gcflags=crypto/internal/fips140/edwards25519/...=-race=false", "-gcflags=crypto/internal/fips140/mlkem=-race=false")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0", "GOGC=400")
 	}
 	for _, p := range packages {
 		cmd.Args = append(cmd.Args, p.ImportPath)
