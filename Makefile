@@ -18,7 +18,7 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/
 LONG := test-slow test-kube chaos-kube sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-long \
-	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo demo-kube lab lint apidiff clean
+	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo demo-kube lab lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -171,10 +171,13 @@ fuzz: ## every decoder (docs/security.md lists them), FUZZTIME each; by default 
 test-vm: testbed ## kernels with soft-dirty, in virtual machines (needs root)
 	$(GO) test -p 1 -timeout 60m ./testenv/vm/...
 
-bench: testbed ## the figures that the documents state, measured here
+bench: testbed ## all benchmarks on test hosts, without writing a page
 	$(GO) test -p 1 -timeout 60m -run '^$$' -bench . -skip Emulat -benchtime 1x ./coordinator/consensus ./testenv/...
 
-bench-fleet: ## the figures of docs/fleets.md: 1,000 and 10,000 model hosts, and drains against simulated links
+bench-features: testbed ## docs/benchmarks/features.md: the figures of each feature, in about an hour; run it again after a failure
+	$(GO) run ./testenv/bench/features
+
+bench-fleet: ## 1,000 and 10,000 model hosts, and drains against simulated links
 	$(GO) test -v -count 1 ./coordinator -run TestFleetFigures -fleet.hosts 1000 -fleet.rest 30s
 	$(GO) test -v -count 1 -timeout 30m ./coordinator -run TestFleetFigures -fleet.hosts 10000 -fleet.rest 10s
 	$(GO) test -v -count 1 -timeout 30m ./coordinator/plan -run TestFigure -figures -bench Planning -benchtime 5x

@@ -27,7 +27,7 @@ var (
 	fleetReal    = flag.Bool("fleet.real-time", false, "run by the clock, so that a lack of processors shows")
 )
 
-// TestFleetFigures prints the figures of docs/fleets.md; make bench-fleet runs it at their sizes. Simulated time passes
+// TestFleetFigures prints what a fleet costs its coordinators; make bench-fleet runs it at their sizes. Simulated time passes
 // only while nobody works, so that a busy machine changes little.
 func TestFleetFigures(t *testing.T) {
 	asks, answers := make(chan func()), make(chan struct{})
