@@ -87,6 +87,17 @@ func overlap(turns []speaker) bool {
 	return false
 }
 
+// overlapOfCopies is overlap for a Deployment whose pod has died with its node. The kubelet starts that anew, and after an
+// ordinary eviction its successor may start while it ends. So two new starts may overlap, but none with the first
+// program, and none with a copy of itself.
+func overlapOfCopies(turns []speaker) bool {
+	return slices.ContainsFunc(turns, func(one speaker) bool {
+		return overlap(slices.Compact(slices.DeleteFunc(slices.Clone(turns), func(s speaker) bool {
+			return s.name != one.name && s.name != turns[0].name
+		})))
+	})
+}
+
 // moment is where a session stands still while somebody is killed.
 type moment struct {
 	name   string
@@ -198,7 +209,12 @@ func (s *stage) killAt(t *testing.T, v victim, m moment) {
 	s.settled(t, 1)
 	for container, turns := range l.await(t) {
 		same := !slices.ContainsFunc(turns, func(s speaker) bool { return s.name != turns[0].name })
-		if overlap(turns) || !same && (v.node == "" || v.node == m.safe) {
+		lost := v.node != "" && v.node != m.safe
+		twice := overlap(turns)
+		if lost && kind == "Deployment" {
+			twice = overlapOfCopies(turns)
+		}
+		if twice || !same && !lost {
 			s.tell(t)
 			t.Errorf("container %s has run as %v", container, turns[:min(len(turns), 20)])
 		}
