@@ -2,12 +2,13 @@ package proc
 
 import (
 	"fmt"
-	"golang.org/x/sys/unix"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Process is one process, as this host sees it.

@@ -58,17 +58,19 @@ func protect(ctx context.Context, o order) (string, error) {
 // drill returns once the drill has begun. A drill ends with its call, so that goes on after the request.
 func drill(ctx context.Context, o order) (string, error) {
 	begun := make(chan error, 1)
-	tell := func(err error) error {
+	tell := func(err error) {
 		select {
 		case begun <- err:
 		default:
 		}
-		return nil
 	}
 	go func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 24*time.Hour)
 		defer cancel()
-		_ = tell(o.Drill(ctx, api.DrillRequest{Workloads: []string{o.name}}, func(api.DrillProgress) error { return tell(nil) }))
+		tell(o.Drill(ctx, api.DrillRequest{Workloads: []string{o.name}}, func(api.DrillProgress) error {
+			tell(nil)
+			return nil
+		}))
 	}()
 	select {
 	case err := <-begun:

@@ -18,7 +18,9 @@ type MigrationProgress api.Migration
 // WriteText implements View.
 func (v MigrationProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 
-func (v MigrationProgress) stage() string { return fmt.Sprintf("%s %d", doing(v.Phase), v.Progress.Round) }
+func (v MigrationProgress) stage() string {
+	return fmt.Sprintf("%s %d", doing(v.Phase), v.Progress.Round)
+}
 
 func (v MigrationProgress) line() string {
 	return strings.Join(append([]string{time.Now().Format("15:04:05"), v.Workload, doing(v.Phase)}, v.details()...), "  ")

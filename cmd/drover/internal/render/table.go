@@ -20,7 +20,10 @@ const (
 // Table writes columns; cells of a row that is shorter than the head stay empty. On a terminal no line is wider than
 // that: the last column is wrapped, or else the columns that do not fit go below their row. Nothing is cut off.
 func Table(w io.Writer, head string, rows [][]string) {
-	names := strings.Fields(head)
+	names := strings.Split(head, " ")
+	for _, row := range rows {
+		names = append(names, make([]string, max(0, len(row)-len(names)))...)
+	}
 	all, widths := [][]string{names}, make([]int, len(names))
 	for _, row := range rows {
 		cells := make([]string, len(names))

@@ -74,11 +74,12 @@ func (f *Feed) fetch(ctx context.Context, req request) (answer reply) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	answer.overview, answer.err = f.cluster.Overview(ctx, req.query)
-	if answer.err != nil || answer.overview.Cluster.Leader == "" { // another coordinator may know a leader
+	switch {
+	case answer.err != nil || answer.overview.Cluster.Leader == "": // another coordinator may know a leader
 		f.Close()
-	} else if req.detail.Name != "" {
+	case req.detail.Name != "":
 		answer.detail = f.detail(ctx, req.detail)
-	} else if req.networks {
+	case req.networks:
 		answer.networks, answer.err = f.cluster.Networks(ctx)
 	}
 	return answer
