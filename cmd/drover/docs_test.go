@@ -28,7 +28,7 @@ func TestDocuments(t *testing.T) {
 	for file, parts := range map[string]map[string]string{
 		"cli.md":                {"verbs": verbsDoc(), "exit-codes": exitsDoc()},
 		"internals/protocol.md": {"diagram": diagramDoc(), "table": tableDoc(), "programs": programsDoc()},
-		"final-states.md":       {"final-states": finalStatesDoc()},
+		"workloads.md":          {"final-states": finalStatesDoc()},
 		"security.md":           {"routes": routesDoc()},
 		"reasons.md":            {"codes": codesDoc()},
 		"configuration.md":      {"worker": sampleDoc(t, "worker"), "coordinator": sampleDoc(t, "coordinator"), "client": sampleDoc(t, "client")},

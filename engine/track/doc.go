@@ -5,5 +5,5 @@
 // record writes.
 //
 // Start with Tracker and Exact in track.go, then wp.go. watch.go tracks one process, and package inject creates its
-// userfaultfd. docs/internals/tracking.md explains the design.
+// userfaultfd. docs/internals/memory.md#tracking-changed-pages explains the design.
 package track

@@ -9,7 +9,7 @@ import (
 	"drover/worker/internal/snapshot/points"
 )
 
-// heldOutput is the state of a workload whose packets wait for restore points (docs/held-output.md).
+// heldOutput is the state of a workload whose packets wait for restore points (docs/failover.md#held-output).
 type heldOutput struct {
 	mu       sync.Mutex
 	wanted   bool             // by the last order
