@@ -1,4 +1,4 @@
-// Command features writes docs/benchmarks/features.md. It fills page.md, which has the methods, with what the benchmarks
+// Command features writes the figures of each feature. It fills page.md, which has the methods, with what the benchmarks
 // named there report. Their output is kept by commit, so an interrupted run continues, and the page can be written again.
 package main
 
@@ -24,7 +24,7 @@ import (
 var pageText string
 
 func main() {
-	to := flag.String("to", "docs/benchmarks/features.md", "the page to write")
+	to := flag.String("to", "features.md", "the page to write")
 	earlier := flag.String("commit", "", "measure nothing, and write the page from the run of this commit")
 	flag.Parse()
 	if err := write(*to, *earlier); err != nil {
