@@ -3,7 +3,6 @@ package render
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -17,12 +16,14 @@ type Doctor api.DoctorReport
 func (v Doctor) WriteText(w io.Writer) {
 	var rows [][]string
 	var passed []string
+	met := map[string]bool{} // a check has passed only if its worst finding is GO
 	for _, f := range api.DoctorReport(v).WorstFirst() {
 		if f.Shown() != workerapi.Go || screenOf(w).verbose {
 			rows = append(rows, []string{f.Shown(), f.Check, OrDash(f.Host), FindingText(f)})
-		} else if !slices.Contains(passed, f.Check) {
+		} else if !met[f.Check] {
 			passed = append(passed, f.Check)
 		}
+		met[f.Check] = true
 	}
 	if len(rows) > 0 {
 		Table(w, "VERDICT CHECK HOST FINDING", rows)

@@ -42,6 +42,7 @@ func TestTheDoctorSaysWhatMattersFirst(t *testing.T) {
 	report := Doctor{Verdict: "NO-GO", Workload: "web", Source: "alpha", Target: "beta", Findings: []workerapi.Finding{
 		{Verdict: "GO", Check: "cpu", Host: "alpha", Detail: "fine"},
 		{Verdict: "GO", Check: "cpu", Host: "beta", Detail: "fine"},
+		{Verdict: "GO", Check: "ports", Host: "alpha", Detail: "fine"},
 		{Verdict: "GO", Grade: workerapi.Warning, Check: "users", Host: "beta", Detail: "differ"},
 		{Verdict: "NO-GO", Check: "ports", Host: "beta", Detail: "port 80 is taken by a program with a long name", Mend: "stop it"},
 	}}
