@@ -112,7 +112,7 @@ func TestTopOnATerminalOf80Columns(t *testing.T) {
 		p.press("7", `^web +alpha +1m0s +12 s`)
 		p.press("6", `row 1 of 301`)
 		p.press("jj", `row 3 of 301`)
-		p.press("/299\r", `^job-0+~0+299 `, `row 1 of 1 `)
+		p.press("/299\r", `^job-0+…0+299 `, `row 1 of 1 `)
 		p.press("\x1b", `row 1 of 301`)
 		f.fail.Store(true)
 		p.press("", `^OUT OF DATE: `)
