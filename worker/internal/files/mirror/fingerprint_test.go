@@ -18,7 +18,7 @@ func (p *pair) fingerprint(dir string, depth Depth) string {
 
 func TestAFingerprintTellsWhateverIsChanged(t *testing.T) {
 	p := dirPair(t)
-	p.sh(`mkdir -p a/b; head -c 3000000 /dev/urandom > a/big; echo one > a/b/small; ln -s ../nowhere a/link; ln a/b/small hard; mkfifo fifo
+	p.sh(`mkdir -p a/b; head -c 3000000 /dev/urandom | tr y z > a/big; echo one > a/b/small; ln -s ../nowhere a/link; ln a/b/small hard; mkfifo fifo
 		truncate -s 20M sparse; printf x | dd of=sparse bs=1 seek=9000000 conv=notrunc status=none; chown 33:44 a/b/small; touch -d 2001-02-03 a/b/small`)
 	p.pass(Still)
 	was := p.fingerprint(p.from, All)

@@ -172,7 +172,7 @@ func TestADirectoryIsClosedBeforeNewFilesComeIntoIt(t *testing.T) {
 
 func TestDigestsTakeNoMoreMemoryThanTheyMay(t *testing.T) {
 	p := dirPair(t)
-	p.sh("head -c 3000000 /dev/urandom > a; head -c 9000000 /dev/urandom > b; head -c 3000000 /dev/urandom > c")
+	p.sh("head -c 3000000 /dev/urandom | tr x z > a; head -c 9000000 /dev/urandom | tr x z > b; head -c 3000000 /dev/urandom | tr x z > c")
 	const most = 30000 // of 58600 bytes that all would take
 	for _, step := range []struct {
 		script string
