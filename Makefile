@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := test-slow test-kube chaos-kube sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
+LONG := test-slow test-race-slow test-kube chaos-kube sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-long \
 	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo demo-kube lab lint apidiff clean
@@ -80,6 +80,9 @@ test-hosts: test-core test-rest test-slow ## real CRIU on real hosts: namespaces
 
 test-race: ## the unit tests of packages that start goroutines, with the race detector
 	$(SUITE_RUN) race
+
+test-race-slow: ## the tests that the race detector slows down too much for test-race
+	$(SUITE_RUN) race-slow
 
 test-long: ## hours of repetitions; runs the targets that LONG lists in turn, and names those that fail
 	@for part in $(LONG); do $(MAKE) $$part || failed="$$failed $$part"; done; \

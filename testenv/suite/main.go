@@ -1,7 +1,7 @@
 // Command suite runs one stage of drover's tests; the Makefile puts the stages together into tiers.
 //
 //	suite unit    the packages that need no test hosts
-//	suite race    those of them that start goroutines, with the race detector
+//	suite race    those of them that start goroutines, with the race detector; race-slow has their slowest tests
 //	suite core    the tests on hosts that `make test` has; see core.go
 //	suite slow    those that `make test-long` has; see slow.go
 //	suite rest    all other tests on hosts
@@ -42,14 +42,19 @@ func run(ctx context.Context, args []string, parallel int) error {
 	r := &results{out: os.Stdout}
 	stages := map[string]func([]goPackage) error{
 		"unit": func(all []goPackage) error { return runUnits(ctx, r, unitPackages(all), false) },
-		"race": func(all []goPackage) error { return runUnits(ctx, r, concurrentPackages(all), true) },
+		"race": func(all []goPackage) error {
+			return runUnits(ctx, r, concurrentPackages(all), true, "-skip", slowWithRace)
+		},
+		"race-slow": func(all []goPackage) error {
+			return runUnits(ctx, r, concurrentPackages(all), true, "-run", slowWithRace)
+		},
 	}
 	for _, stage := range []string{"core", "rest", "slow"} {
 		stages[stage] = func(all []goPackage) error { return runOnHosts(ctx, r, hostPackages(all), stage, parallel) }
 	}
 	if len(args) != 1 || stages[args[0]] == nil || parallel < 1 {
 		return errs.New(errs.Invalid, "cannot run the stage %q, %d at once", args, parallel).
-			WithNext("suite [-parallel N] unit|race|core|rest|slow")
+			WithNext("suite [-parallel N] unit|race|race-slow|core|rest|slow")
 	}
 	bed, err := rootfs.Testbed()
 	if err != nil {
