@@ -159,8 +159,11 @@ func (p *pair) dial(ctx context.Context, from string, to workerapi.Peer, sent pk
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "%w", err)
 	}
-	_, err = fmt.Fprintf(conn, "%s\n", text)
-	return conn, err
+	if _, err = fmt.Fprintf(conn, "%s\n", text); err != nil { // as SSH's handshake fails
+		conn.Close()
+		return nil, errs.New(errs.Unavailable, "%w", err)
+	}
+	return conn, nil
 }
 
 // cut breaks the connections that there are.
