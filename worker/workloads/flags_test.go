@@ -46,15 +46,10 @@ var settable = strings.Fields("gd lo nr ht dp sr rr dc dd mg hg nh wf")
 func (s site) adviceOf(name string) (all []string) {
 	s.t.Helper()
 	pid := s.do(step{Do: "get", Name: name}).Status.Pid
-	place, smaps := "", ""
-	for range 100 { // the kernel has been seen to list nothing
-		if smaps = s.sh(fmt.Sprintf("cat /proc/%d/smaps", pid)); strings.Contains(smaps, "VmFlags:") {
-			break
-		}
-	}
-	for line := range strings.Lines(smaps) {
+	place, kernels := "", false
+	for line := range strings.Lines(s.sh(fmt.Sprintf("cat /proc/%d/smaps", pid))) {
 		if before, _, ok := strings.Cut(line, " "); ok && strings.Contains(before, "-") {
-			place = before
+			place, kernels = before, strings.Contains(line, " [v") // vdso and vvar, which CRIU may put elsewhere
 		}
 		flags, ok := strings.CutPrefix(line, "VmFlags:")
 		if !ok {
@@ -66,7 +61,7 @@ func (s site) adviceOf(name string) (all []string) {
 				set = append(set, flag)
 			}
 		}
-		if len(set) > 0 && !strings.HasPrefix(place, "7ff") { // where the kernel's own mappings are, each time elsewhere
+		if len(set) > 0 && !kernels {
 			all = append(all, place+" "+strings.Join(set, " "))
 		}
 	}
