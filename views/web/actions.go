@@ -40,6 +40,17 @@ func (o order) field(name string) string { return strings.TrimSpace(o.form.Get(n
 // target returns the host that a move is to go to.
 func (o order) target() string { return cmp.Or(o.field("to"), "anywhere") }
 
+// options returns the options of a single move, with the mode that the form has chosen.
+func (o order) options() workerapi.MoveOptions {
+	m := o.moves
+	if m.Mode = cmp.Or(migration.Mode(o.field("mode")), m.Mode); m.Mode == migration.Live {
+		m.Mode = "" // which older coordinators understand too
+	}
+	return m
+}
+
+const coldEffect = "The workload's files are copied while it runs. Then it is stopped, and starts anew on the target: its memory and connections are lost."
+
 var actions = []action{
 	{"cordon", "Cordon", "Nothing new is placed on the host. What runs there stays.", api.KindHost, cordon(true)},
 	{"uncordon", "Uncordon", "Workloads may be placed on the host again.", api.KindHost, cordon(false)},
@@ -96,7 +107,7 @@ func planPage(r api.DrainReport, err error) (string, error) {
 }
 
 func migrate(ctx context.Context, o order) (string, error) {
-	m, err := o.Migrate(ctx, api.MigrateRequest{Workload: o.name, To: o.target(), Options: o.moves})
+	m, err := o.Migrate(ctx, api.MigrateRequest{Workload: o.name, To: o.target(), Options: o.options()})
 	return "migration/" + string(m.ID), err
 }
 
@@ -161,6 +172,9 @@ func (q *question) foresee(ctx context.Context, o order) (err error) {
 		q.Preview = &report
 	case "migrate":
 		q.To, q.Doctor = o.field("to"), examine(ctx, o)
+		if q.Doctor.Cold {
+			q.Effect = coldEffect
+		}
 	case "recover":
 		q.Recover, err = foreseeRecovery(ctx, o)
 	}

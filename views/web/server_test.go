@@ -143,6 +143,11 @@ func (acting) Doctor(ctx context.Context, name, to string) (api.DoctorReport, er
 	return viewstest.New(4, "").Doctor(ctx, name, to)
 }
 
+// Examine allows a cold move only.
+func (acting) Examine(_ context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
+	return api.DoctorReport{Target: req.Target, Verdict: workerapi.Go, Cold: req.Mode != ""}, nil
+}
+
 func (acting) CheckRecover(context.Context, api.RecoverCheck) ([]api.RecoverForecast, error) {
 	return []api.RecoverForecast{{To: "node-2"}}, nil
 }
@@ -184,6 +189,31 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 	for _, page := range viewstest.Pages() {
 		if _, body := ask(reads, "GET", page); strings.Contains(body, `"do/`) {
 			t.Errorf("/%s offers an action without control", page)
+		}
+	}
+}
+
+func TestWhatCannotMoveLiveMovesColdIfThatIsChosen(t *testing.T) {
+	var w wire
+	client := api.NewClient(&http.Client{Transport: &w})
+	s := newServer(t, acting{client, api.ServicesOf(client)}, true)
+	if _, page := ask(s, "GET", "do/migrate/x?to=node-3&mode=live"); strings.Contains(page, "Migrate x to") || !strings.Contains(page, `value="cold">`) {
+		t.Errorf("after a NO-GO:\n%s", page)
+	}
+	for _, mode := range []string{"cold", "auto"} {
+		_, page := ask(s, "GET", "do/migrate/x?to=node-3&mode="+mode)
+		for _, want := range []string{"Migrate x to node-3, cold", `type="hidden" name="mode" value="cold"`, "connections are lost"} {
+			if !strings.Contains(page, want) {
+				t.Errorf("%s: the page lacks %s", mode, want)
+			}
+		}
+	}
+	// The form says what was confirmed, whatever the configuration would choose.
+	for mode, want := range map[string]string{"cold": `"options":{"mode":"cold"}`, "live": `"options":{}`} {
+		w.calls = ""
+		_, err := migrate(t.Context(), order{client, "x", url.Values{"mode": {mode}}, workerapi.MoveOptions{Mode: migration.Auto}})
+		if err != nil || !strings.Contains(w.calls, want) {
+			t.Errorf("%s: %s, %v", mode, w.calls, err)
 		}
 	}
 }

@@ -113,7 +113,13 @@ type findings struct {
 
 func examine(ctx context.Context, o order) *findings {
 	f := &findings{}
-	f.DoctorReport, f.Err = o.Doctor(ctx, o.name, o.target())
+	if m := o.options(); m.Mode == "" && !m.ResetConnections {
+		f.DoctorReport, f.Err = o.Doctor(ctx, o.name, o.target())
+	} else {
+		req := api.ExamineRequest{Workload: o.name, Target: o.target(), Mode: m.Mode, Spec: workload.Spec{ResetConnections: m.ResetConnections}}
+		f.DoctorReport, f.Err = api.ServicesOf(o.Coordinator).Examine(ctx, req)
+		f.Cold = f.Cold || m.IsCold() // also after an error
+	}
 	for _, one := range f.WorstFirst() {
 		if one.Shown() == workerapi.Go {
 			f.Passed = append(f.Passed, one)
