@@ -94,7 +94,11 @@ func (f *failingOverviews) Overview(ctx context.Context, q api.OverviewQuery) (a
 	if f.fail.Load() {
 		return api.Overview{}, errs.New(errs.Unavailable, "no coordinator leads")
 	}
-	return f.fake.Overview(ctx, q)
+	o, err := f.fake.Overview(ctx, q)
+	if q.Match == "beta" { // the host that has unmanaged services
+		o.Hosts[0].Name = "beta"
+	}
+	return o, err
 }
 
 func TestTopOnATerminalOf80Columns(t *testing.T) {
@@ -118,6 +122,11 @@ func TestTopOnATerminalOf80Columns(t *testing.T) {
 		p.press("", `^OUT OF DATE: `)
 		f.fail.Store(false)
 		p.press("\r", `hosts up`, `^workload web: running`, `^address +10.0.0.50`)
+		p.press("\x1b[F", `^LATEST OUTPUT`, `^second line`) // End
+		p.press("\x1b", `row 1 of 301`)
+		p.press("3/beta\r", `^beta +up`)
+		p.press("\r", `^host beta`)
+		p.press("\x1b[F", `nginx.service`)
 		p.press("q")
 		go io.Copy(io.Discard, p.master) // it ends when the terminal is closed
 		ts.Check(p.cmd.Wait())
