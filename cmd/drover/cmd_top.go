@@ -15,7 +15,7 @@ import (
 var pageTop = page{
 	use:   "top",
 	short: "watch the fleet live in the terminal",
-	long: `Shows problems, hosts, moves with their predicted and measured blackouts, plans with their expected end, and
+	long: `Shows problems, hosts, moves with their predicted and measured pauses, plans with their expected end, and
 workloads with the age of their restore points. It refreshes every second, fits 80 columns and changes nothing. It
 survives a change of leader, and says when what it shows is out of date.
 

@@ -61,7 +61,7 @@ func (f *following) awaitMates(ctx context.Context, with []migration.ID) (failed
 			}
 		}
 		if err := outcome(last); err == nil {
-			f.Say("%s has moved too, with a blackout of %s", last.Workload, render.Span(last.Blackout))
+			f.Say("%s has moved too, and was paused for %s", last.Workload, render.Span(last.Blackout))
 		} else if failed == nil {
 			failed = err
 		}

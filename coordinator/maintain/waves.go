@@ -147,7 +147,11 @@ func (d *decider) planGoesOn(stop bool) bool {
 			moved++
 		}
 	}
-	d.wait(reason.New(reason.WaitsForPlan, "plan %s is %s: %d of %d moved", d.m.Plan, d.Plan.State, moved, len(d.Plan.Items)).
+	progress := ""
+	if len(d.Plan.Items) > 0 {
+		progress = fmt.Sprintf(": %d of %d moved", moved, len(d.Plan.Items))
+	}
+	d.wait(reason.New(reason.WaitsForPlan, "plan %s is %s%s", d.m.Plan, d.Plan.State, progress).
 		WithCommand("drover plan show %s", d.m.Plan))
 	return true
 }

@@ -29,7 +29,7 @@ func (v DryRun) WriteText(w io.Writer) {
 	}
 	fmt.Fprintf(w, "%s%s from %s to %s: %s\n", v.Workload, ifCold(v.Options.IsCold()), v.Source, v.Target, v.ends())
 	Fact(w, "policy", string(v.Options.Policy))
-	Fact(w, "blackout", fmt.Sprintf("%s expected, %s allowed", Span(f.Blackout), Span(v.Options.Downtime)))
+	Fact(w, "pause", fmt.Sprintf("%s expected, %s allowed", Span(f.Blackout), Span(v.Options.Downtime)))
 	if f.File != "" {
 		Fact(w, "because of", f.File+", which is written all the time")
 	}

@@ -37,7 +37,7 @@ func (v Migrations) WriteText(w io.Writer) {
 		}
 		rows = append(rows, []string{string(m.ID), m.Workload, m.Source, m.Target, string(m.Phase), Clock(began(m)), Span(lasted(m)), blackout, m.Reason})
 	}
-	Table(w, "ID WORKLOAD FROM TO PHASE BEGAN TOOK BLACKOUT REASON", rows)
+	Table(w, "ID WORKLOAD FROM TO PHASE BEGAN TOOK PAUSE REASON", rows)
 }
 
 func began(m api.Migration) time.Time {
@@ -141,9 +141,9 @@ func (v Migration) reasons(w io.Writer) {
 
 // blackoutText formats the blackout, compared with its budget and its forecast.
 func blackoutText(d api.Downtime) string {
-	text := fmt.Sprintf("blackout %s, within the %s of --downtime", Span(d.Measured), Span(d.Budget))
+	text := fmt.Sprintf("paused for %s, within the %s of --downtime", Span(d.Measured), Span(d.Budget))
 	if d.Missed {
-		text = fmt.Sprintf("blackout %s, %s longer than the %s of --downtime", Span(d.Measured), Span(d.Measured-d.Budget), Span(d.Budget))
+		text = fmt.Sprintf("paused for %s, %s longer than the %s of --downtime", Span(d.Measured), Span(d.Measured-d.Budget), Span(d.Budget))
 	}
 	switch {
 	case d.Predicted == 0:
