@@ -65,6 +65,9 @@ func startByHand(b *testing.B, g *ground, name string, c report.Case) *byHand {
 		hosttest.Run(b, m.on.Host, "ip", "address", "add", byHandAddress+"/24", "dev", "eth0")
 		hosttest.Run(b, m.on.Host, "arping", "-q", "-U", "-c", "1", "-I", "eth0", byHandAddress) // it may have been elsewhere
 	}
+	// CRIU restores a tree with the ids that it had, so they must be ones that the other host has not given out.
+	theirs := hosttest.Run(b, m.off.Host, "cat", "/proc/sys/kernel/ns_last_pid")
+	hosttest.Run(b, m.on.Host, "sh", "-c", "echo $(($0 + 3000)) > /proc/sys/kernel/ns_last_pid", strings.TrimSpace(theirs))
 	m.pid = hosttest.Start(b, m.on.Host, name, commandOf(c)...).Pid
 	return m
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -34,21 +35,25 @@ func BenchmarkCompare(b *testing.B) {
 			roads.take(b, s.Link)
 			progress("%s: case %d of %d: %+v", time.Since(began).Round(time.Second), i+1, len(chosen), s.Case)
 			d.Runs = append(d.Runs, g.compare(b, fmt.Sprintf("case%d", i+1), s)...)
+			d.Links, d.Loop, d.Took = roads.known, g.loop, report.InMillis(time.Since(began))
+			writeReport(b, d) // after each case, or a failure would lose those before it
 		}
-		d.Links, d.Loop = roads.known, g.loop
-		d.Took = report.InMillis(time.Since(began))
 		tell(b, d)
-		if *reportTo == "" {
-			continue
-		}
-		whole, err := report.Read(*reportTo)
-		if err != nil {
-			b.Fatal(err)
-		}
-		whole.Data = d
-		if err := report.Write(*reportTo, whole); err != nil {
-			b.Fatal(err)
-		}
+	}
+}
+
+func writeReport(b *testing.B, d report.Data) {
+	b.Helper()
+	if *reportTo == "" {
+		return
+	}
+	whole, err := report.Read(*reportTo)
+	if err != nil {
+		b.Fatal(err)
+	}
+	whole.Data = d
+	if err := report.Write(*reportTo, whole); err != nil {
+		b.Fatal(err)
 	}
 }
 
@@ -273,7 +278,7 @@ func machineData(b *testing.B, g *ground, load float64) report.Machine {
 	return report.Machine{
 		Processor: processor(b), Processors: runtime.NumCPU(), Memory: int64(info.Totalram) * int64(info.Unit),
 		Kernel: unix.ByteSliceToString(u.Release[:]), CRIU: strings.TrimPrefix(first, "Version: "), Go: runtime.Version(),
-		Drover: hosttest.Commit(b), Load: load,
+		Drover: cmp.Or(*ofRelease, hosttest.Commit(b)), Load: load,
 	}
 }
 
