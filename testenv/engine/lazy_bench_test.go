@@ -151,6 +151,7 @@ func (h *hoardTree) measure(b *testing.B, beside bool, laps map[string][]time.Du
 	must(b, err)
 	lap("dump", begin)
 	lap("frozen", frozen)
+	must(b, image.MapReservations(dir)) // CRIU alone cannot restore a reservation that exceeds the host's memory
 	var f *lazy.Filler
 	if beside {
 		f = startFiller(b, h.e, h.tree, dir, copyMemory(b, h.tree, dir))
