@@ -177,7 +177,7 @@ test-vm: testbed ## kernels with soft-dirty, in virtual machines (needs root)
 bench: testbed ## all benchmarks on test hosts, without writing a page
 	$(GO) test -p 1 -timeout 60m -run '^$$' -bench . -skip Emulat -benchtime 1x ./coordinator/consensus ./testenv/...
 
-bench-features: testbed ## docs/benchmarks/features.md: the figures of each feature, in about an hour and a half; run it again to continue
+bench-features: testbed ## docs/benchmarks/features.md: the figures of each feature, in about an hour; run it again to continue
 	$(GO) run ./testenv/bench/features -to docs/benchmarks/features.md
 
 bench-fleet: ## 1,000 and 10,000 model hosts, and drains against simulated links

@@ -75,25 +75,23 @@ func (r *run) Machine() string {
 }
 
 // Lines runs go test, and returns the command and the lines of its output that match a pattern.
-func (r *run) Lines(args, pattern string) (string, error) {
+func (r *run) Lines(args, pattern string) (string, error) { return r.show(args, pattern, lines) }
+
+// Metrics runs go test, and returns the command and those results of its benchmarks that match a pattern.
+func (r *run) Metrics(args, pattern string) (string, error) { return r.show(args, pattern, metrics) }
+
+func (r *run) show(args, pattern string, pick func(output string, keep *regexp.Regexp) string) (string, error) {
 	keep, err := regexp.Compile(pattern)
 	if err != nil {
 		return "", err
 	}
-	return r.show(args, func(output string) string { return lines(output, keep) }), nil
-}
-
-// Metrics runs go test, and returns the command and what the benchmarks report. Times of whole runs are left out.
-func (r *run) Metrics(args string) string { return r.show(args, metrics) }
-
-func (r *run) show(args string, pick func(output string) string) string {
 	command := "go test " + args
 	output := r.output("go test -count 1 -timeout 60m -v " + args)
-	figures := pick(output)
+	figures := pick(output, keep)
 	if figures == "" && output != "" {
 		r.failures = append(r.failures, errs.New(errs.Failed, "%s: its output has no figures", command))
 	}
-	return "    " + command + "\n\n" + figures
+	return "    " + command + "\n\n" + figures, nil
 }
 
 // output returns what a command has printed in this run. A failure is noted, so that the other commands get their turn.
