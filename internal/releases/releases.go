@@ -10,7 +10,7 @@ import (
 )
 
 // Current is the number of the release that this source becomes. packaging/version reads it from this line.
-const Current = "0.3.0"
+const Current = "0.4.0"
 
 // Release is an earlier release.
 type Release struct {
@@ -23,6 +23,7 @@ type Release struct {
 var Earlier = []Release{
 	{"0.1.0", "7af9d65", 1},
 	{"0.2.0", "3783d0c", 3},
+	{"0.3.0", "ef5b214", 8},
 }
 
 // At returns the earlier release that was made from a commit.
