@@ -66,6 +66,11 @@ func sig(name, expr string, kind errs.Kind, is error, why, next string) signatur
 	return signature{name, sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) }), kind, is, why, next}
 }
 
+const (
+	packetPipe  = "it has a pipe in packet mode (O_DIRECT), which CRIU cannot dump"
+	untilClosed = "try again when it has closed that, or move it with --mode cold"
+)
+
 // catalogue lists every failure that drover can explain. The expressions match the format strings of CRIU 4.1 and 4.2.
 // Each has a real log line in explain_test.go.
 var catalogue = []signature{
@@ -87,12 +92,19 @@ var catalogue = []signature{
 		"it has established TCP connections and --tcp-established was not set", "look again with `drover doctor WORKLOAD --to HOST`: a connection was opened since"),
 	sig("connection in flight", `In-flight connection`, errs.Failed, engine.ErrMoment,
 		"a connection is waiting in its accept queue and would be lost", "try again; if it happens again and again, the program does not accept its connections"),
+	sig("unix connection in flight", `on an in-flight socket|Found a closed in-flight socket`, errs.Failed, engine.ErrMoment,
+		"a unix connection that has data, or was closed, waits to be accepted", "try again; if it happens again and again, the program does not accept its connections"),
+	sig("packet pipe", `packetized mode for pipes`, errs.Refused, engine.ErrMoment, packetPipe, untilClosed),
+	sig("shared process", `Can't make (VM|FS) id for`, errs.Refused, engine.ErrMoment,
+		"two of its processes that are not threads were made with CLONE_$1, which CRIU cannot dump", "try again when one of the two has ended, or move it with --mode cold"),
+	sig("mapped socket", `BUG at criu/sockets.c`, errs.Refused, engine.ErrMoment,
+		"it has mapped a TCP socket, which CRIU cannot dump", untilClosed),
 	sig("control message", `Control messages in queue`, errs.Failed, engine.ErrMoment,
 		"a message with credentials or a time stamp is waiting in one of its unix sockets", "try again; if it happens again and again, the program does not read that socket"),
 	sig("file locks", `Some file locks are hold`, errs.Refused, engine.ErrUnsupported,
 		"it holds file locks and --file-locks was not set", "look again with `drover doctor WORKLOAD --to HOST`: a lock was taken since"),
 	sig("ghost file", `Can't dump ghost file (\S+) of (\d+) size, increase limit`, errs.Refused, engine.ErrUnsupported,
-		"it holds the deleted file $1 of $2 bytes, larger than the ghost limit", "close or truncate the file"),
+		"it holds the deleted file $1 of $2 bytes, too large for the images", "try again when it has closed that file, or restart it"),
 	sig("link remap", `Can't create link remap for (\S+)\. `, errs.Refused, engine.ErrUnsupported,
 		"it has $1 open, whose name is gone while other links remain", "look again with `drover doctor WORKLOAD --to HOST`, which sets --link-remap"),
 	sig("terminal", `Found dangling tty with sid (\d+)|Found slave peer index \d+ without correspond master peer|Can't dump dead (?:ctty|tty)|is not a session leader|Don't have tty to inherit`, errs.Refused, engine.ErrUnsupported,

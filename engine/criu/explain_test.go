@@ -9,6 +9,11 @@ import (
 var lines = []struct{ name, line, want string }{
 	{"io_uring", `pie: 1018: Error (criu/pie/parasite.c:588): send_fds failed (-22)`, "io_uring"},
 	{"connection in flight", `(00.250987) Error (criu/sk-inet.c:185): inet: In-flight connection (l) for 98433`, "try again"},
+	{"unix connection in flight", `(00.021203) Error (criu/sk-unix.c:506): unix: Non-empty write queue on an in-flight socket 0x2f1c3`, "try again"},
+	{"unix connection in flight", `(00.021203) Error (criu/sk-unix.c:525): unix: Found a closed in-flight socket to 0x2f1c0`, "try again"},
+	{"packet pipe", `(00.019822) Error (criu/pipes.c:490): The packetized mode for pipes is not supported yet`, "packet mode"},
+	{"shared process", `(00.007012) Error (criu/cr-dump.c:668): Can't make VM id for 4711`, "CLONE_VM"},
+	{"mapped socket", `(00.008311) Error (criu/sockets.c:437): sockets: BUG at criu/sockets.c:437`, "mapped a TCP socket"},
 	{"userfaultfd", `(00.012345) Error (criu/files-ext.c:91): Can't dump file 5 of that type [600] (unknown /anon_inode:[userfaultfd])`, "userfaultfd"},
 	{"mptcp", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 262 for socket 4f3a`, "GODEBUG=multipathtcp=0"},
 	{"inet protocol", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 132 for socket 4f3a`, "protocol 132"},

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
@@ -19,6 +22,9 @@ func amendImages(root int, images string, s survey) error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(all.FIFOs, func(p image.FIFO) bool { return p.Flags&unix.O_DIRECT != 0 }) { // no restore could open it
+		return errs.New(errs.Refused, "dump pid %d: %s: %w", root, packetPipe, engine.ErrMoment).WithNext("%s", untilClosed)
+	}
 	for i, socket := range all.Sockets {
 		all.Sockets[i].Options, err = s.options[socket.Inode], errors.Join(err, s.failed[socket.Inode])
 	}
@@ -29,7 +35,10 @@ func amendImages(root int, images string, s survey) error {
 	if err != nil {
 		return errs.New(errs.Failed, "dump pid %d: read the state of its open files: %w", root, err)
 	}
-	return image.WriteFragile(images, all)
+	if err := image.WriteFragile(images, all); err != nil {
+		return err
+	}
+	return image.SeparatePrograms(images)
 }
 
 func amendFiles(root int, images string, all image.Fragile, s survey) error {

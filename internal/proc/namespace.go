@@ -36,9 +36,28 @@ func ClockOffset(pid int, clock string) time.Duration {
 
 // SharesMemory reports whether two processes have one address space, as they have during vfork(2).
 func SharesMemory(a, b int) bool {
-	const memory = 1 // KCMP_VM of kcmp(2)
-	order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(a), uintptr(b), memory, 0, 0, 0)
-	return errno == 0 && order == 0
+	order, known := Compare(a, b, Memory)
+	return known && order == 0
+}
+
+// Part is something that processes can have in common.
+type Part uintptr
+
+// The types of kcmp(2).
+const (
+	Memory      Part = 1
+	Directories Part = 3 // the root, the working directory and the umask
+	UndoList    Part = 6 // what SEM_UNDO has to undo
+)
+
+// Compare orders two threads by the identity of a part: 0 says that it is the same, or that both lack it. Nothing is
+// known if one of them is gone.
+func Compare(a, b int, part Part) (order int, known bool) {
+	result, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(a), uintptr(b), uintptr(part), 0, 0, 0)
+	if errno != 0 || result > 2 {
+		return 0, false
+	}
+	return []int{0, -1, 1}[result], true
 }
 
 // Cgroup returns the cgroup v2 path of a process that is named as in /proc, relative to the mount point. It returns ""

@@ -64,6 +64,7 @@ func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 		}
 	case kind == "pipe":
 		l.pipe(p, fd, path, info)
+		l.suspectPackets(p, info)
 	case path == "anon_inode:[pidfd]":
 		l.suspectPidfd(p, fd, info)
 	case path == "anon_inode:inotify":
@@ -96,6 +97,9 @@ func (l *inspection) opened(p *process, link, path, info string) {
 		l.device(p, link, path, info, st)
 	case unix.S_IFREG, unix.S_IFDIR, unix.S_IFIFO:
 		flags := flagsIn(info)
+		if st.Mode&unix.S_IFMT == unix.S_IFIFO {
+			l.suspectPackets(p, info)
+		}
 		if isWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(l.opener, link, st.Size) {
 			l.seen.databases = append(l.seen.databases, p.has(path))
 		}
@@ -117,6 +121,8 @@ func (l *inspection) mappings(p *process) error {
 			l.seen.anon = append(l.seen.anon, p.has("dmabuf"))
 		case strings.HasPrefix(path, "anon_inode:"):
 			l.anonymous(p, path)
+		case isMappedTCP(p.pid, m):
+			l.suspectMappedTCP(p)
 		case strings.HasPrefix(path, "/"):
 			link := proc.Path(p.pid, "map_files/"+m.Span())
 			var st unix.Stat_t
@@ -217,7 +223,7 @@ func (l *inspection) lost(p *process, link, path string, st unix.Stat_t) {
 	l.deletedIno[id] = true
 	f := file{owner: p.has(""), path: path, size: st.Blocks * 512} // CRIU counts and writes no holes
 	_, f.carried = volumeOf(l.spec, path)
-	f.carried = f.carried || l.sandbox.Carries(path) || l.seen.memory.has(st)
+	f.carried = f.carried || l.sandbox.Carries(path) || l.seen.memory.has(st) || isOn(link, unix.TMPFS_MAGIC) && l.comesAlong(link, path)
 	if mount, _ := mountID(link); l.seen.seated {
 		f.sealed = !l.sandbox.MayWrite(path, mount)
 	}
@@ -257,6 +263,12 @@ func (l *inspection) comesAlong(link, path string) bool {
 }
 
 const mqueueMagic = 0x19800202 // linux/magic.h has it only in ipc/mqueue.c
+
+// isOn reports whether a file is on a file system of that type.
+func isOn(link string, magic uint32) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(link, &fs) == nil && uint32(fs.Type) == magic
+}
 
 // onRoot reports whether a file is on the file system of the tree's root, which drover mounts and does not carry.
 func onRoot(link string, root int) bool {

@@ -82,7 +82,7 @@ func TestWhatNeedsAnOptionGetsIt(t *testing.T) {
 		set        func(engine.Options) bool
 	}{
 		{"lock", "--file-locks", func(o engine.Options) bool { return o.FileLocks }},
-		{"deleted", "--ghost-limit 4M", func(o engine.Options) bool { return o.GhostLimit == 4<<20 }},
+		{"deleted", "--ghost-limit 1024M", func(o engine.Options) bool { return o.GhostLimit == 1<<30 }},
 		{"unlinked", "--link-remap", func(o engine.Options) bool { return o.LinkRemap }},
 		{"loopback", "--tcp-established", func(o engine.Options) bool { return o.TCPEstablished }},
 	} {

@@ -8,13 +8,14 @@ import (
 
 	"drover/engine"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree/treestate"
 )
 
 const (
 	mebibyte      = 1 << 20
 	ghostDefault  = mebibyte // CRIU's own limit on the size of a deleted file
-	ghostMost     = 1 << 30  // the most that goes into the images, which are in memory
-	namesInDetail = 5        // how many names a finding lists
+	ghostMost     = treestate.MostDeleted
+	namesInDetail = 5 // how many names a finding lists
 )
 
 // findings collects one host's findings.
@@ -201,7 +202,7 @@ func judgeLostFiles(f *findings, o *engine.Options, s seen) {
 	case largest.size > ghostMost:
 		f.no("files", "restart it, or keep it from deleting files it has open", "process %s uses the deleted file %s of %d MiB, too large for the images", largest.owner, largest.path, largest.size/mebibyte)
 	case largest.size > ghostDefault:
-		o.GhostLimit = uint32((largest.size + mebibyte) / mebibyte * mebibyte)
+		o.GhostLimit = ghostMost // it may grow until the freeze
 		f.flag("files", fmt.Sprintf("--ghost-limit %dM", o.GhostLimit/mebibyte), "deleted files that are in use move in the images: %s", largest.path)
 	case len(s.deleted) > 0:
 		f.ok("files", "%d deleted files that are in use move in the images", len(s.deleted))

@@ -38,9 +38,30 @@ func (l *inspection) suspect(h *hindrance, o owner, lasts func() bool) {
 	}
 }
 
+// recurs is the test of a suspect that a busy program ends and begins again and again. It lasts while it is found more
+// often than not: a few dumps are then unlikely to meet a moment without it.
+func recurs(found func() bool) (lasts func() bool) {
+	lead := 2
+	return func() bool {
+		if found() {
+			lead++
+		} else {
+			lead--
+		}
+		return lead > 0
+	}
+}
+
+// now returns the processes that the tree has by now. A tree that is gone has none.
+func (l *inspection) now() []process {
+	procs, _ := treeOf(l.procs[0].pid)
+	return procs
+}
+
 // lasting adds a finding for each kind of hindrance that lasts. It waits only while there is a suspect.
 func (l *inspection) lasting(ctx context.Context) error {
 	l.suspectSessions()
+	l.suspectSharing()
 	end := time.Now().Add(lastsFor)
 	for rest := firstRest; ; rest = wait.Backoff(rest, firstRest, lastsFor/10) {
 		over := time.Now().After(end)

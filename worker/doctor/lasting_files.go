@@ -20,7 +20,27 @@ var (
 	threadPidfd = &hindrance{"descriptors", "has a pidfd of a thread, which CRIU cannot dump", "close it before the move"}
 	outerPidfd  = &hindrance{"descriptors", "has a pidfd of a process that stays behind: ",
 		"close it before the move, or adopt the tree's common parent"}
+	packetPipe = &hindrance{"pipes", "has a pipe in packet mode (O_DIRECT), which CRIU cannot dump",
+		"try again when it has closed that pipe, or move it with --mode cold"}
 )
+
+// suspectPackets looks whether a pipe or a FIFO is in packet mode.
+func (l *inspection) suspectPackets(p *process, info string) {
+	if flagsIn(info)&unix.O_DIRECT == 0 || l.suspected[packetPipe] > 0 {
+		return
+	}
+	l.suspect(packetPipe, p.has(""), recurs(func() bool {
+		for _, p := range l.now() {
+			for d := range proc.Descriptors(p.pid) {
+				var st unix.Stat_t
+				if flagsIn(fdinfo(p.pid, d.Name))&unix.O_DIRECT != 0 && unix.Stat(d.Path(), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+					return true
+				}
+			}
+		}
+		return false
+	}))
+}
 
 // suspectCovered looks whether a path still leads to the mount on which a process uses a file.
 func (l *inspection) suspectCovered(p *process, link, path string) {

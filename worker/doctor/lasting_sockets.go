@@ -19,7 +19,31 @@ var (
 	corked         = &hindrance{"sockets", "has a corked UDP socket, which CRIU cannot dump", "try again when it has cleared UDP_CORK"}
 	unacceptedUnix = &hindrance{"sockets", "has a unix connection that waits to be accepted, and that CRIU cannot dump: ", acceptFix}
 	unacceptedTCP  = &hindrance{"tcp", "does not accept a connection, which CRIU cannot dump, at ", acceptFix}
+	mappedTCP      = &hindrance{"sockets", "has mapped a TCP socket, as for TCP_ZEROCOPY_RECEIVE, which CRIU cannot dump",
+		"try again when it has unmapped that socket, or move it with --mode cold"}
 )
+
+// isMappedTCP reports whether a mapping is of a TCP socket. CRIU dumps only the rings of packet sockets.
+func isMappedTCP(pid int, m proc.Mapping) bool {
+	if !strings.HasPrefix(m.Path, "socket:") {
+		return false
+	}
+	var protocol [32]byte
+	_, err := unix.Getxattr(proc.Path(pid, "map_files/"+m.Span()), "system.sockprotoname", protocol[:])
+	return err == nil && strings.Contains(string(protocol[:]), "TCP")
+}
+
+func (l *inspection) suspectMappedTCP(p *process) {
+	if l.suspected[mappedTCP] > 0 {
+		return
+	}
+	l.suspect(mappedTCP, p.has(""), recurs(func() (found bool) {
+		for _, p := range l.now() {
+			_ = proc.EachMapping(p.pid, func(m proc.Mapping) { found = found || isMappedTCP(p.pid, m) }) // it may have ended
+		}
+		return found
+	}))
+}
 
 // suspectInternet looks for hindrances in an IP socket, of which fd is a duplicate.
 func (l *inspection) suspectInternet(s heldSocket, fd, family, protocol int, listens bool) {

@@ -6,8 +6,11 @@ import (
 	"drover/engine"
 )
 
+// MostDeleted is the size of the largest deleted file that goes into the images, which are in memory.
+const MostDeleted = 1 << 30
+
 // SafeOptions are those that cost nothing where they are not needed.
-var SafeOptions = engine.Options{TCPEstablished: true, FileLocks: true, LinkRemap: true, GhostLimit: 64 << 20}
+var SafeOptions = engine.Options{TCPEstablished: true, FileLocks: true, LinkRemap: true, GhostLimit: MostDeleted}
 
 // WithSafe adds SafeOptions, because the tree may come to need them between the inspection and the dump.
 func WithSafe(o engine.Options) engine.Options {
