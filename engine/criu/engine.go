@@ -216,10 +216,7 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 		f.LazyPages = true
 	}
 	if wp != nil {
-		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v): rounds use another tracker", wp))
-	}
-	if !f.SoftDirty {
-		f.Missing = append(f.Missing, "soft-dirty page tracking (CONFIG_MEM_SOFT_DIRTY): CRIU's own pre-dump does not work, rounds use another tracker")
+		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v): memory is hashed, and every pause grows by about 0.3 s for each GiB", wp))
 	}
 	return f, nil
 }

@@ -25,8 +25,8 @@ func probeSaysWhatTheEngineIs(b *bench) {
 	if f.Engine == "" || f.Version == "" || f.Kernel == "" {
 		b.Errorf("got %+v", f)
 	}
-	if !f.SoftDirty && len(f.Missing) == 0 {
-		b.Error("soft-dirty is missing and Missing does not say so")
+	if !f.WPAsync && len(f.Missing) == 0 {
+		b.Error("the wp tracker is missing and Missing does not say so")
 	}
 }
 

@@ -7,18 +7,14 @@ import (
 	"drover/internal/errs"
 )
 
-// Choose returns the name of the best tracker for the features. If asked is not empty, it checks that tracker and
-// returns it instead.
+// Choose returns the name of the best tracker for the features. If asked is "wp" or "hash", it checks that tracker and
+// returns it instead. It accepts "softdirty" and never returns it, because that tracker can miss changes (see
+// NewSoftDirty).
 func Choose(f engine.Features, asked string) (string, error) {
 	switch asked {
-	case "":
-		switch {
-		case f.Engine != "criu":
-			return "hash", nil
-		case f.WPAsync:
+	case "", "softdirty":
+		if f.Engine == "criu" && f.WPAsync {
 			return "wp", nil
-		case f.SoftDirty:
-			return "softdirty", nil
 		}
 		return "hash", nil
 	case "hash":
@@ -28,22 +24,14 @@ func Choose(f engine.Features, asked string) (string, error) {
 			return "", errs.New(errs.Refused, "tracker wp: %w", ErrNoWatching).WithNext("leave --tracker out, or use --tracker hash")
 		}
 		return asked, nil
-	case "softdirty":
-		if !f.SoftDirty {
-			return "", errs.New(errs.Refused, "tracker softdirty: %w", engine.ErrNoTracking).WithNext("leave --tracker out, or use --tracker hash")
-		}
-		return asked, nil
 	}
-	return "", errs.New(errs.Invalid, "there is no tracker %q", asked).WithNext("choose wp, softdirty or hash")
+	return "", errs.New(errs.Invalid, "there is no tracker %q", asked).WithNext("choose wp or hash")
 }
 
 // After returns the fallbacks for the named tracker, best first.
-func After(f engine.Features, name string) []string {
-	switch {
-	case name == "hash":
+func After(_ engine.Features, name string) []string {
+	if name == "hash" {
 		return nil
-	case name == "wp" && f.SoftDirty:
-		return []string{"softdirty", "hash"}
 	}
 	return []string{"hash"}
 }

@@ -157,8 +157,8 @@ func TestChooseNamesWhatWorks(t *testing.T) {
 		asked string
 		want  string
 	}{
-		{with, "", "softdirty"}, {without, "", "hash"}, {both, "", "wp"}, {model, "", "hash"}, {with, "hash", "hash"}, {both, "softdirty", "softdirty"},
-		{both, "wp", "wp"}, {with, "wp", ""}, {without, "softdirty", ""}, {with, "magic", ""},
+		{with, "", "hash"}, {without, "", "hash"}, {both, "", "wp"}, {model, "", "hash"}, {with, "hash", "hash"}, {both, "softdirty", "wp"},
+		{both, "wp", "wp"}, {with, "wp", ""}, {with, "softdirty", "hash"}, {without, "softdirty", "hash"}, {with, "magic", ""},
 	} {
 		got, err := Choose(c.f, c.asked)
 		if got != c.want || (err == nil) != (c.want != "") {
@@ -174,7 +174,7 @@ func TestEveryTrackerButTheLastHasOneToFallBackOn(t *testing.T) {
 		name string
 		want []string
 	}{
-		{soft, "wp", []string{"softdirty", "hash"}}, {engine.Features{WPAsync: true}, "wp", []string{"hash"}}, {soft, "softdirty", []string{"hash"}}, {soft, "hash", nil},
+		{soft, "wp", []string{"hash"}}, {engine.Features{WPAsync: true}, "wp", []string{"hash"}}, {soft, "softdirty", []string{"hash"}}, {soft, "hash", nil},
 	} {
 		if got := After(c.f, c.name); !slices.Equal(got, c.want) {
 			t.Errorf("after %s comes %v, want %v", c.name, got, c.want)

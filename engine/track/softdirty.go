@@ -24,6 +24,9 @@ type PreDumper interface {
 // NewSoftDirty returns the tracker that uses the engine's pre-dump. CRIU finds written pages by the kernel's soft-dirty
 // bits and stops the tree only while it scans. The tracker needs engine.Features.SoftDirty. It keeps the last round's
 // images in dir, which must be empty and its own; Close removes them.
+//
+// The tracker misses pages that mremap has moved together with their page table, because the kernel sets no soft-dirty
+// bits for them (move_normal_pmd in mm/mremap.c). A dump with its Parent misses them too, so drover does not use it.
 func NewSoftDirty(e PreDumper, t engine.Tree, o engine.Options, dir string) Tracker {
 	return &softDirty{engine: e, tree: t, options: o, dir: dir}
 }

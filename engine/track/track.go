@@ -17,7 +17,8 @@ type Tracker interface {
 	// Each call passes up to 256 consecutive pages, and data is valid only during the call. Round handles processes
 	// that started or exited since. It stops at emit's first error and returns it.
 	Round(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) (RoundStats, error)
-	// Parent returns the last round's image directory for engine.DumpRequest.Parent, or "" if there is none.
+	// Parent returns the last round's image directory for engine.DumpRequest.Parent, or "" if there is none. drover's
+	// own dumps take no parent.
 	Parent() string
 	// Close stops tracking and leaves no trace in the tree.
 	Close() error

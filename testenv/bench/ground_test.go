@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
+	"drover/engine/criu"
 	"drover/engine/track"
 	"drover/testenv/bench/report"
 	"drover/testenv/cluster"
@@ -60,16 +61,16 @@ func (g *ground) findTrackers(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	_, err = track.Choose(features, "softdirty")
-	if g.softDirty = err == nil; !g.softDirty {
-		g.leftOut = append(g.leftOut, "Here, CRIU's own iterative pre-dump, go-criu's phaul, and drover with the tracker softdirty: this kernel has no soft-dirty tracking.")
+	kernel, _ := criu.New(criu.Config{}).Probe(b.Context()) // the hosts' kernel is this one; CRIU itself need not be here
+	if g.softDirty = kernel.SoftDirty; !g.softDirty {
+		g.leftOut = append(g.leftOut, "Here, CRIU's own iterative pre-dump and go-criu's phaul: this kernel has no soft-dirty tracking.")
 	}
 	if g.trackers = []string{own}; *trackers != "" {
 		g.trackers = strings.Split(*trackers, ",")
 		return
 	}
-	for _, name := range []string{"wp", "softdirty", "hash"} {
-		if name == own || name == "softdirty" && !g.softDirty {
+	for _, name := range []string{"wp", "hash"} {
+		if name == own {
 			continue
 		}
 		if _, err := track.Choose(features, name); err != nil {

@@ -37,6 +37,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if f.Engine = can.Features; can.err != nil {
 		f.Engine.Unfit, f.Engine.Missing = can.err.Error(), []string{can.err.Error()}
 	}
+	f.Engine.SoftDirty = false // to its peers, true marks an older worker, which would use the softdirty tracker
 	var err error
 	if f.MemoryTotal, _, err = memory(); err != nil {
 		return f, err

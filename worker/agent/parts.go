@@ -69,7 +69,7 @@ func (a *Agent) features(ctx context.Context) engine.Features {
 
 // chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
 // over.
-func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error) {
+func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree, _ string) (track.Tracker, error) {
 	can := a.engine.now()
 	if can.err != nil {
 		return nil, can.err
@@ -80,11 +80,8 @@ func (a *Agent) chooseTracker(_ context.Context, name string, source tree.Source
 		return nil, err
 	}
 	return track.NewFalling(append([]string{chosen}, track.After(f, chosen)...), func(name string) track.Tracker {
-		switch name {
-		case "wp":
+		if name == "wp" {
 			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
-		case "softdirty":
-			return track.NewSoftDirty(source.Engine(), source.Tree(), source.Options(), dir)
 		}
 		return track.NewHash(source.Tree())
 	}, a.log), nil

@@ -117,7 +117,7 @@ func judgeRoom(f *findings, inv workerapi.Inventory, p place) {
 	}
 	switch {
 	case lean && p.facts.Room().FitsLean(inv.Memory()):
-		f.ok("memory", "%d MiB free, %d MiB needed: the store is given back while the tree is filled in, which rules out --fill held and the tracker softdirty",
+		f.ok("memory", "%d MiB free, %d MiB needed: the store is given back while the tree is filled in, which rules out --fill held",
 			p.facts.MemoryFree/mebibyte, need/mebibyte)
 	case !ok && p.facts.Stores != nil:
 		f.no("memory", "free some, raise the target's store_memory, allow or free room for store_spill, or choose another target",

@@ -194,8 +194,8 @@ type eof struct{}
 func (eof) Read([]byte) (int, error) { return 0, io.EOF }
 
 // takeImage serves CRIU's page-server protocol on conn and forwards each page to the stream.
-func (o *outgoing) takeImage(conn io.ReadWriter, hasParent bool) error {
-	return image.ServePages(conn, &imageSink{out: o}, func(image.Space) bool { return hasParent })
+func (o *outgoing) takeImage(conn io.ReadWriter) error {
+	return image.ServePages(conn, &imageSink{out: o}, func(image.Space) bool { return false })
 }
 
 // imageSink forwards a dump's pages to the stream.
@@ -213,10 +213,10 @@ func (k *imageSink) Run(addr uint64, flags uint32, data []byte) error {
 	return k.out.Map(k.space, addr, flags, data)
 }
 
-// Hole maps pages of the parent image to those sent in its round, because the target's image has no parent.
+// Hole records pages that the dump omits. It refuses those that CRIU calls unchanged, because CRIU cannot know that.
 func (k *imageSink) Hole(addr uint64, flags uint32, n uint64) error {
 	if flags&image.PEParent != 0 {
-		return k.out.MapHole(k.space, addr, flags&^image.PEParent|image.PEPresent, n)
+		return errs.New(errs.Failed, "CRIU has left page %#x to a parent image, and the dump has none", addr)
 	}
 	return k.out.MapAbsent(k.space, addr, flags, n)
 }

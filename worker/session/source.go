@@ -125,6 +125,9 @@ func (s *source) connect(ctx context.Context) (err error) {
 		p := &st.Progress
 		p.Bandwidth, p.PagesKept, p.Tracker, p.Compression = own, kept, tracker, s.req.Options.Compression
 	})
+	if s.req.Options.Tracker == "softdirty" && !s.cold() {
+		s.publish("using the tracker "+tracker+", because softdirty can miss changed pages", func(*workerapi.SessionState) {})
+	}
 	return nil
 }
 

@@ -17,10 +17,9 @@ import (
 	"drover/worker/session/cutover"
 )
 
-// lazy reports whether the final dump omits the memory, so that CRIU need not read all of it during the freeze. If the
-// tracker makes parent images, CRIU finds the changes itself.
+// lazy reports whether the final dump omits the memory, so that CRIU need not read all of it during the freeze.
 func (s *source) lazy() bool {
-	return s.req.Inventory.Engine.LazyPages && !s.whole && s.tracker.Parent() == ""
+	return s.req.Inventory.Engine.LazyPages && !s.whole
 }
 
 // costs returns the cost model for the way the memory will be sent, with the past moves that calibrate it. It assumes

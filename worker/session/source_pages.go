@@ -211,7 +211,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 	served := make(chan error, 1)
 	go func() {
 		defer ours.Close()
-		err := s.out.takeImage(ours, s.tracker.Parent() != "")
+		err := s.out.takeImage(ours)
 		if err != nil {
 			cancel(err) // CRIU would block writing pages that nobody reads
 		}
@@ -219,7 +219,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 	}()
 	hold, err := s.tree.Engine().Dump(ctx, engine.DumpRequest{
 		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final,
-		Images: dir, Parent: s.tracker.Parent(), Pages: theirs,
+		Images: dir, Pages: theirs,
 		AtFreeze: func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
 	})
 	if err != nil {

@@ -132,11 +132,6 @@ func (s *source) mayThrottle() (err error) {
 	if s.limits.Throttle == 0 {
 		return nil
 	}
-	if s.tracker.Name() == "softdirty" { // its rounds are CRIU pre-dumps, which fail while a throttle freezes the tree
-		s.limits.Throttle = 0
-		s.publish("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
-		return nil
-	}
 	s.throttle, err = s.tree.Throttle()
 	return errs.Wrap(err, "prepare to throttle %s", s.req.Spec.Name)
 }

@@ -69,6 +69,8 @@ func newTarget(s *session) *target {
 func (t *target) reserve(ctx context.Context) (err error) {
 	if t.cold() {
 		t.req.Inventory = t.req.Inventory.ForCold()
+	} else if err := checkTracker(t.req); err != nil {
+		return err
 	} else if err := t.reserveMemory(); err != nil {
 		return err
 	}

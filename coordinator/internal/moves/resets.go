@@ -38,5 +38,5 @@ func (e Examination) options(asked workerapi.MoveOptions) workerapi.MoveOptions 
 	if asked.ResetConnections, asked.Mode, asked.Clients = e.resets, "", ""; e.Cold() {
 		asked.Mode = migration.Cold
 	}
-	return asked.Resolved()
+	return withSafeTracker(asked, e.Inventory.Engine).Resolved()
 }

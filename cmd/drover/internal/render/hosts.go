@@ -127,9 +127,6 @@ func (v Host) WriteText(w io.Writer) {
 
 func trackersOf(h api.Host) string {
 	trackers := "hash"
-	if h.Facts.Engine.SoftDirty {
-		trackers = "softdirty, " + trackers
-	}
 	if h.Facts.Engine.WPAsync {
 		trackers = "wp, " + trackers
 	}
