@@ -163,6 +163,9 @@ type Options struct {
 	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds them by itself; the field
 	// keeps the request from an older one, which would break them.
 	WriteLeases bool `json:"write_leases,omitempty" since:"4,needed"`
+	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds them
+	// by itself; the field keeps the tree from an older one, which would lose them.
+	IPCState bool `json:"message_queues_or_creators,omitempty" since:"9,needed"`
 	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
 	// cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`

@@ -36,7 +36,7 @@ func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, e
 		c = Explain("Error (log): No space left on device")
 	}
 	if c != nil {
-		return errs.New(c.Kind, "%s: %s: %w", what, c.Why, c.Is).WithNext("%s", c.Next)
+		return errs.New(c.Kind, "%s: %s%s: %w", what, c.Why, quoted(lastErrors(log)), c.Is).WithNext("%s", c.Next)
 	}
 	why := lastErrors(log)
 	if why == "" {
@@ -54,8 +54,15 @@ func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, e
 	return errs.New(errs.Failed, "%s: CRIU: %s: %w", what, why, err).WithNext("%s", unexplained)
 }
 
-// unexplained is the advice for a failure that is not in the catalogue. It does not mention the log, which is deleted
-// with the images before anyone can read it.
+func quoted(errors string) string {
+	if errors == "" {
+		return ""
+	}
+	return " (CRIU: " + errors + ")"
+}
+
+// unexplained is the advice for a failure that is not in the catalogue. It names no log: the images' is deleted with
+// them, and only the caller can keep a copy.
 const unexplained = "look at the tree with `drover doctor WORKLOAD --to HOST`; if that finds nothing, search for these words at https://github.com/checkpoint-restore/criu/issues"
 
 // full reports whether a directory's file system has no space left.

@@ -11,6 +11,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/sysv"
 )
 
 // CRIU restores some kernel state wrongly, without an error. A dump adds to the images what is needed to do better, and
@@ -38,7 +39,7 @@ func amendImages(root int, images string, s survey) error {
 	if err := image.WriteFragile(images, all); err != nil {
 		return err
 	}
-	return image.SeparatePrograms(images)
+	return errors.Join(image.SeparatePrograms(images), saveCreators(root, images))
 }
 
 func amendFiles(root int, images string, all image.Fragile, s survey) error {
@@ -58,8 +59,9 @@ func amendFiles(root int, images string, all image.Fragile, s survey) error {
 // repairs are what a restored tree needs before it may run.
 type repairs struct {
 	image.Fragile
-	locks  []image.Lock
-	images string
+	locks    []image.Lock
+	creators []sysv.Object
+	images   string
 	// terminal says that CRIU must mount in its older way. The newer one opens the master of a mounted terminal in a
 	// mount that it removes again, and the tree could then never be dumped.
 	terminal bool
@@ -77,12 +79,20 @@ func readRepairs(images string) (r repairs, err error) {
 	if r.terminal, err = image.MountsTerminal(images); err != nil {
 		return r, err
 	}
+	if r.creators, err = loadList[sysv.Object](images, creatorsImage); err != nil {
+		return r, err
+	}
 	r.locks, err = image.Locks(images)
 	return r, err
 }
 
 // apply repairs the tree, which CRIU has rebuilt and holds.
 func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
+	if len(r.creators) > 0 && !sharesIPC(root) { // the images of another host do not decide about this one's objects
+		if err := sysv.In(root, func() error { return sysv.Renew(r.creators) }); err != nil {
+			return errs.New(errs.Failed, "restore: %w", err)
+		}
+	}
 	if len(r.locks) > 0 {
 		if err := e.relock(ctx, pidsOf(root), r.locks); err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/mqueue"
 	"drover/internal/proc"
 )
 
@@ -159,7 +160,7 @@ func outsideFiles(t engine.Tree) (map[string][]byte, error) {
 	all := map[string][]byte{}
 	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
 		path := d.Target()
-		if !strings.HasPrefix(path, "/") || strings.HasSuffix(path, " (deleted)") {
+		if !strings.HasPrefix(path, "/") || strings.HasSuffix(path, " (deleted)") || mqueue.IsQueue(d) {
 			continue
 		}
 		var st unix.Statx_t

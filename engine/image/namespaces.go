@@ -15,6 +15,9 @@ const (
 	magicIPC = 0x53115007
 )
 
+// MessageQueues names drover's own image of a tree's POSIX message queues. A tree without any has none.
+const MessageQueues = "drover-queues.img"
+
 // Fields of a task_kobj_ids_entry (images/core.proto).
 const (
 	idOfIPC = 7

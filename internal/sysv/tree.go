@@ -128,7 +128,7 @@ func Whole(memory []byte) []byte {
 // Others names the semaphore sets and message queues that one of these processes was the last to use, or that have the key
 // of one of their segments. The kernel does not say more about who uses them.
 func Others(pids []int, segments []Held) (names []string, err error) {
-	const getPid, mostAsked = 11, 256 // GETPID in include/uapi/linux/sem.h
+	const mostAsked = 256
 	hasKey := func(key int64) bool {
 		return key != 0 && slices.ContainsFunc(segments, func(h Held) bool { return h.Key == int32(key) })
 	}

@@ -8,6 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
@@ -49,6 +50,20 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if lacksMainThread(w.Pid) { // /proc shows nothing of such a process
 		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, endedMainThread.detail).WithNext("%s", endedMainThread.fix)
 	}
+	inv, err := d.inspect(ctx, w, all, facts)
+	if isEnding(w.Pid) { // errors and findings then say only that parts of it were gone
+		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s has ended while it was looked at", name, facts.Name).WithNext("drover show %s says how it ended", name)
+	}
+	return inv, err
+}
+
+// isEnding reports whether a process has ended, or is so far with it that it has left its namespaces. The first process
+// of a pid namespace waits for all others after that.
+func isEnding(pid int) bool { return proc.Namespace(pid, "mnt") == "" && !lacksMainThread(pid) }
+
+// inspect returns the inventory of a workload that has a tree. all are this host's workloads.
+func (d Doctor) inspect(ctx context.Context, w workload.Status, all []workload.Status, facts workerapi.HostFacts) (workerapi.Inventory, error) {
+	name := w.Name
 	l, err := lookAndFind(ctx, w, all, facts)
 	if err != nil {
 		return workerapi.Inventory{}, err

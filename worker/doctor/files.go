@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/mqueue"
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -71,6 +72,8 @@ func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 		l.suspectEvents(p, fd)
 	case kind == "anon_inode":
 		l.anonymous(p, path)
+	case strings.HasPrefix(path, "/") && path != "/dev/mqueue" && isOn(link, mqueue.Magic):
+		l.openQueues = append(l.openQueues, openQueue{p.has(strings.TrimSuffix(path, deletedMark)), link})
 	case strings.HasPrefix(path, "/"):
 		l.opened(p, link, path, info)
 	}
@@ -253,7 +256,7 @@ func (l *inspection) comesAlong(link, path string) bool {
 	}
 	switch uint32(fs.Type) {
 	case unix.PROC_SUPER_MAGIC, unix.SYSFS_MAGIC, unix.DEVPTS_SUPER_MAGIC, unix.CGROUP2_SUPER_MAGIC, unix.CGROUP_SUPER_MAGIC,
-		unix.NSFS_MAGIC, mqueueMagic, unix.DEBUGFS_MAGIC, unix.TRACEFS_MAGIC, unix.SECURITYFS_MAGIC, unix.BPF_FS_MAGIC:
+		unix.NSFS_MAGIC, mqueue.Magic, unix.DEBUGFS_MAGIC, unix.TRACEFS_MAGIC, unix.SECURITYFS_MAGIC, unix.BPF_FS_MAGIC:
 		return true
 	case unix.TMPFS_MAGIC:
 		return l.hasOwnMounts() && !onRoot(link, l.procs[0].pid) && !l.onHost(link)
@@ -261,8 +264,6 @@ func (l *inspection) comesAlong(link, path string) bool {
 	// A started tree's output is mounted below its /dev and carried.
 	return l.spec.Traits().Sandboxed && strings.HasPrefix(path, "/dev/")
 }
-
-const mqueueMagic = 0x19800202 // linux/magic.h has it only in ipc/mqueue.c
 
 // isOn reports whether a file is on a file system of that type.
 func isOn(link string, magic uint32) bool {

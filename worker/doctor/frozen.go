@@ -35,6 +35,7 @@ func frozen(spec workload.Spec, t engine.Tree, held, injects bool) error {
 		_ = p.complete() // only for its pid in the message
 		f.no(lostSession.check, lostSession.fix, "process %s %s", p.has(""), lostSession.detail)
 	}
+	l.frozenSemaphores(f)
 	if held = held && l.seesSharedStorage(); held || !injects {
 		l.injects = injects
 		for i := range l.procs {

@@ -56,6 +56,8 @@ type inspection struct {
 	datagrams map[string]bool    // those of peers that are no streams
 	otherEnds map[owner]otherEnd // of seen.unixPeers and seen.unixStaying
 
+	openQueues []openQueue
+
 	together bool // see findForMove
 	injects  bool // a restore can make the tree's processes issue calls
 
@@ -138,6 +140,9 @@ func (l *inspection) run(ctx context.Context, t engine.Tree) error {
 	l.lookAtOtherEnds()
 	l.lookAtTerminals()
 	l.lookAtLeases()
+	if err := l.lookAtIPC(t.Pid); err != nil {
+		return err
+	}
 	if l.inv.Weights, err = weigh(ctx, l.spec); err != nil {
 		return err
 	}

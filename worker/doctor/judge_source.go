@@ -56,6 +56,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeConnections(f, &o, inv, s)
 	judgeUnixStaying(f, inv, s)
 	judgeHostMemory(f, &o, inv, s)
+	judgeIPC(f, &o, s.ipc)
 	judgeLostFiles(f, &o, s)
 	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
 	judgeDatabases(f, s)

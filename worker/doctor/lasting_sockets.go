@@ -115,9 +115,12 @@ func (l *inspection) suspectUnix(all map[uint32]unixdiag.Socket) {
 			default:
 				continue
 			}
+			queued := len(listener.Waiting)
 			l.suspect(unacceptedUnix, o, func() bool {
-				now, _ := l.unixSockets() // without a list, nothing is known to last
-				return slices.Contains(now[inode].Waiting, client)
+				now, _ := l.unixSockets()                   // without a list, nothing is known to last
+				accepts := len(now[inode].Waiting) < queued // closed clients cannot be told apart
+				queued = len(now[inode].Waiting)
+				return !accepts && slices.Contains(now[inode].Waiting, client)
 			})
 			break // the oldest stands for the queue
 		}

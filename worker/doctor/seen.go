@@ -42,6 +42,7 @@ type seen struct {
 	caps         uint64         // that the worker here may hand on
 
 	memory hostMemory
+	ipc    ipcState
 
 	droppedEvents []owner // whose inotify queue has events, and also gets them for reads
 

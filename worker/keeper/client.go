@@ -22,6 +22,8 @@ import (
 // new connection, so a replaced keeper is found automatically.
 type Client struct {
 	Dir Dir
+	// FailedLog is where CRIU's log of the last failed dump or restore is kept, or "". Its directory holds only such logs.
+	FailedLog string
 }
 
 // answerTime is how long a keeper may take to report the result of a cancelled call.

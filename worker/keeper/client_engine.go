@@ -45,7 +45,7 @@ func (c *Client) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		if errors.Is(err, engine.ErrLost) { // the keeper died; a living one cleans up itself
 			err = errors.Join(err, c.Undo(context.WithoutCancel(ctx), req.Tree))
 		}
-		return nil, err
+		return nil, c.keepLog(err, req.Images, "dump.log")
 	}
 	return newHold(c, h), nil
 }
@@ -62,7 +62,7 @@ func (c *Client) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	req.Images, req.Inherit = nil, nil
 	var h holdAnswer
 	if err := c.callAsking(ctx, opRestore, restoreBody{Request: req, Inherit: keys, Ask: atReady != nil}, files, asked, &h); err != nil {
-		return nil, err
+		return nil, c.keepLog(err, files[0], "restore.log")
 	}
 	return newHold(c, h), nil
 }

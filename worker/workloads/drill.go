@@ -46,6 +46,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
+	own.here.DrillLog = h.here.FailedLog(name)
 	var saved *container.Saved
 	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
 		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {

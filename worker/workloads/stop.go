@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -179,6 +180,7 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	if err := h.forget(ctx, e, r, resources.DropOutput); err != nil {
 		return err
 	}
+	_ = os.Remove(h.here.FailedLog(name)) // most have none
 	if err := h.giveBackLocked(ctx, e); err != nil {
 		h.giveBack(e)
 	}

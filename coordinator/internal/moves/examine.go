@@ -114,6 +114,11 @@ func (mv *Moves) Judge(ctx context.Context, w record.Workload, to string, inv wo
 	if err != nil {
 		return seen, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
 	}
+	if slices.ContainsFunc(judged, func(f workerapi.Finding) bool { return f.Check == "address" && f.Verdict == workerapi.NoGo }) && w.Owner != to {
+		if _, err := mv.Inspect(ctx, w); errs.KindOf(err) == errs.Conflict { // a tree that has ended meanwhile answers for no address
+			return seen, err
+		}
+	}
 	seen.Findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here)), true
 	if w.Spec.ResetConnections {
 		seen.acceptResets()

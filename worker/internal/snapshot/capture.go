@@ -8,10 +8,12 @@ import (
 	"errors"
 	"io"
 	"math"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/wait"
@@ -184,6 +186,9 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 	}
 	if manager, _ := m.Spec.Container(); m.Spec.Network != "" || manager == workload.Docker {
 		m.Format = routedFormat
+	}
+	if m.Options.IPCState || files.Exists(filepath.Join(files.Through(req.Images), image.MessageQueues)) {
+		m.Format = queuesFormat
 	}
 	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files
 }

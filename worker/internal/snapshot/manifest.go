@@ -52,6 +52,10 @@ const seatedFormat = 5
 // routedFormat is that of a workload in a cluster network, whose address an older release would put on its own link.
 const routedFormat = 6
 
+// queuesFormat is that of a tree with POSIX message queues, or with System V objects whose creators matter. An older
+// release would restore it without them.
+const queuesFormat = 7
+
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type Manifest struct {
 	Format      int                  `json:"format"` // 1, 2 with copies of files, or one of the constants
@@ -250,7 +254,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > routedFormat:
+	case err == nil && m.Format > queuesFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():

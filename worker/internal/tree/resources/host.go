@@ -39,6 +39,8 @@ type Host struct {
 	// Peers groups this Host with those of the worker's drills. Drill says that it is one of those.
 	Peers *Peers
 	Drill bool
+	// DrillLog is the FailedLog of the workload that is drilled, which outlasts the drill's directories.
+	DrillLog string
 
 	// Wants returns the programs or root that this host lacks for an incoming tree. Vacant fails if a restore must not
 	// replace dir with a discovered directory. Both may be nil.

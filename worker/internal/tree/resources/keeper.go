@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -22,8 +23,12 @@ func (h *Host) KeeperDir(name string) keeper.Dir {
 
 // Keeper returns a client for a workload's keeper, which may not be running.
 func (h *Host) Keeper(name string) *keeper.Client {
-	return &keeper.Client{Dir: h.KeeperDir(name)}
+	return &keeper.Client{Dir: h.KeeperDir(name), FailedLog: cmp.Or(h.DrillLog, h.FailedLog(name))}
 }
+
+// FailedLog returns the path of CRIU's log of a workload's last failed dump or restore. It is not in the keeper's
+// directory, which a target removes when a restore has failed.
+func (h *Host) FailedLog(name string) string { return filepath.Join(h.RunDir, "failed", name+".log") }
 
 // Spawn returns a client for the workload's keeper, starting one if none is alive. A replacement watches the same tree.
 func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*keeper.Client, error) {
@@ -41,10 +46,14 @@ func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*ke
 	if _, ok := s.Routed(); ok && names != "" {
 		cluster = routed.NamesFile(h.RunDir)
 	}
-	return keeper.Spawn(ctx, h.KeeperDir(s.Name), keeper.Config{
+	c, err := keeper.Spawn(ctx, h.KeeperDir(s.Name), keeper.Config{
 		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: Rootfs(p.Rooted(s)), Names: names, CRIU: h.CRIU, Debug: h.Debug,
 		Apart: s.Traits().Apart, OwnPids: p.PidCounter != 0, Cluster: cluster,
 	}, h.Binary)
+	if err == nil {
+		c.FailedLog = h.Keeper(s.Name).FailedLog
+	}
+	return c, err
 }
 
 func (h *Host) lockSpawning(name string) (unlock func()) {

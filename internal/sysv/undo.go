@@ -1,0 +1,62 @@
+package sysv
+
+import (
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
+	"drover/internal/thread"
+)
+
+// In calls f on a thread of its own in the IPC namespace of a process.
+func In(pid int, f func() error) error {
+	ns, err := os.Open(proc.Path(pid, "ns/ipc"))
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	return thread.Doomed(func() error { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC) }, f)
+}
+
+// Undo is what can be told of SEM_UNDO from outside. The kernel shows no adjustment, only whether a process has a list for
+// them. It gets one with its first use of SEM_UNDO, and also with its first thread.
+type Undo struct {
+	Users []int // the processes that have a list, if there is a semaphore set
+	// Holder is one of those that has no threads, and that has made the last operation on a semaphore which is 0: it has
+	// most likely taken a lock with SEM_UNDO. It is 0 if there is none.
+	Holder int
+	Held   Object // the set of that semaphore
+}
+
+// UndoOf looks at some processes. The calling thread must be one of In, which has no list to compare with theirs.
+func UndoOf(pids []int) (u Undo, err error) {
+	sets, err := Objects(Semaphores)
+	if err != nil || len(sets) == 0 {
+		return u, err
+	}
+	var certain []int
+	for _, pid := range pids {
+		if order, _ := proc.Compare(unix.Gettid(), pid, proc.UndoList); order == 0 {
+			continue
+		}
+		u.Users = append(u.Users, pid)
+		if p, err := proc.Stat(pid); err == nil && p.Threads == 1 {
+			certain = append(certain, pid)
+		}
+	}
+	for _, set := range sets {
+		for n := 0; n < set.size && set.Used && len(certain) > 0; n++ {
+			last, _, e := unix.Syscall6(unix.SYS_SEMCTL, uintptr(set.ID), uintptr(n), getPid, 0, 0, 0)
+			if e != 0 || !slices.Contains(certain, int(last)) {
+				continue
+			}
+			if value, _, e := unix.Syscall6(unix.SYS_SEMCTL, uintptr(set.ID), uintptr(n), getValue, 0, 0, 0); e == 0 && value == 0 {
+				u.Holder, u.Held = int(last), set
+				return u, nil
+			}
+		}
+	}
+	return u, nil
+}
