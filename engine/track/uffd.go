@@ -58,14 +58,19 @@ func ProbeWP() error {
 	return probeWatching(int(fd))
 }
 
-// probeWatching checks that each write is reported once, and that a remapped page counts as written. Before Linux 6.13
-// such a page could stay marked as unwritten and be missed.
+// tableBytes is the memory that one page table maps.
+const tableBytes = 512 * image.PageSize
+
+// probeWatching checks that each write is reported once, and that a remapped page counts as written, whether the kernel
+// moves its entry or its whole page table. Before Linux 6.12.11 such a page could stay marked as unwritten and be missed.
 func probeWatching(uffd int) error {
-	b, err := unix.Mmap(-1, 0, 3*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	all, err := unix.Mmap(-1, 0, 4*tableBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return fmt.Errorf("map pages: %w", err)
 	}
-	defer unix.Munmap(b)
+	defer unix.Munmap(all)
+	_ = unix.Madvise(all, unix.MADV_NOHUGEPAGE) // a kernel without huge pages refuses
+	b := all[-uintptr(unsafe.Pointer(&all[0]))%tableBytes:]
 	start := uint64(uintptr(unsafe.Pointer(&b[0])))
 	p, err := openProcess(unix.Getpid())
 	if err != nil {
@@ -73,21 +78,23 @@ func probeWatching(uffd int) error {
 	}
 	defer p.close()
 	for _, c := range []struct {
-		page uint64 // the page to register and scan
-		act  func() // runs before the scan
-		want int
+		at, size uint64 // the range to register and scan
+		act      func() // runs before the scan
+		want     int
 	}{
-		{0, func() { b[0]++ }, 1},
-		{0, func() {}, 0},
-		{0, func() { b[0]++ }, 1},
-		{2, func() { move(start, start+2*image.PageSize) }, 1},
+		{0, image.PageSize, func() { b[0]++ }, 1},
+		{0, image.PageSize, func() {}, 0},
+		{0, image.PageSize, func() { b[0]++ }, 1},
+		{2 * image.PageSize, image.PageSize, func() { move(start, start+2*image.PageSize, image.PageSize) }, 1},
+		{tableBytes, tableBytes, func() { b[tableBytes]++ }, 1},
+		{2 * tableBytes, tableBytes, func() { move(start+tableBytes, start+2*tableBytes, tableBytes) }, 1},
 	} {
 		c.act()
-		from, found := start+c.page*image.PageSize, 0
-		if err := register(uffd, from, from+image.PageSize); err != nil {
+		from, found := start+c.at, 0
+		if err := register(uffd, from, from+c.size); err != nil {
 			return fmt.Errorf("register a page for write protection: %w", err)
 		}
-		if err := p.scan(from, from+image.PageSize, written, func(region) error { found++; return nil }); err != nil {
+		if err := p.scan(from, from+c.size, written, func(region) error { found++; return nil }); err != nil {
 			return fmt.Errorf("PAGEMAP_SCAN: %w", err)
 		}
 		if found != c.want {
@@ -97,9 +104,9 @@ func probeWatching(uffd int) error {
 	return nil
 }
 
-// move moves a page of this process. The old address stays mapped: another thread could map memory into a hole, and
+// move moves pages of this process. The old address stays mapped: another thread could map memory into a hole, and
 // would lose it when the probe unmaps its pages.
-func move(from, to uint64) {
+func move(from, to, size uint64) {
 	const how = unix.MREMAP_MAYMOVE | unix.MREMAP_FIXED | unix.MREMAP_DONTUNMAP
-	_, _, _ = unix.Syscall6(unix.SYS_MREMAP, uintptr(from), image.PageSize, image.PageSize, how, uintptr(to), 0)
+	_, _, _ = unix.Syscall6(unix.SYS_MREMAP, uintptr(from), uintptr(size), uintptr(size), how, uintptr(to), 0)
 }

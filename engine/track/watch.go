@@ -142,24 +142,33 @@ func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *
 	if err := r.addAll(subtract(subtract(recent, w.recent), left)); err != nil {
 		return err
 	}
-	if usesDirectIO(w.process.pid) {
-		return errDirect
+	if err := checkUnpinned(w.process.pid); err != nil {
+		return err
 	}
 	st.Scanned += w.process.pages()
 	return r.flush()
 }
 
-// errDirect means that a device may write to a process's page at any time after it was protected.
-var errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA writes to its memory cannot be tracked")
+// The kernel and devices write to pinned pages past the page tables, at any time after a page was protected.
+var (
+	errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA writes to its memory cannot be tracked")
+	errPinned = errors.New("it may have pinned memory, for io_uring or a device: writes to that cannot be tracked")
+)
 
-// usesDirectIO reports whether a process has a file open with O_DIRECT.
-func usesDirectIO(pid int) bool {
+// checkUnpinned returns an error if a process may keep pages pinned from one round to the next.
+func checkUnpinned(pid int) error {
+	if proc.Status(pid).Int("VmPin") > 0 {
+		return errPinned
+	}
 	for d := range proc.Descriptors(pid) {
-		if strings.HasPrefix(d.Target(), "/") && proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_DIRECT != 0 {
-			return true
+		switch to := d.Target(); {
+		case to == "anon_inode:[io_uring]": // VmPin can omit the buffers of a process with CAP_IPC_LOCK
+			return errPinned
+		case strings.HasPrefix(to, "/") && proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_DIRECT != 0:
+			return errDirect
 		}
 	}
-	return false
+	return nil
 }
 
 // protect returns the ranges of a mapping that match, and protects them.

@@ -189,6 +189,8 @@ func afflict(what string) (err error) {
 	case "reads past the page cache":
 		_, err = unix.Open("/usr/local/bin/enginetest", unix.O_RDONLY|unix.O_DIRECT, 0)
 		return err
+	case "has pinned memory":
+		return pinMemory()
 	case "runs program after program":
 		time.AfterFunc(pause, func() { _ = unix.Exec("/proc/self/exe", os.Args, os.Environ()) })
 	case "takes a descriptor that appears":
