@@ -34,7 +34,7 @@ func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
 	}
 	unlimited := mayExceedLimits()
 	limit, why := descriptors(unlimited), "its limit is %d"
-	if o.TCPEstablished && netnsOf(t.Pid) == "" && limit > fdSetSize {
+	if locksConnections(o) && netnsOf(t.Pid) == "" && limit > fdSetSize {
 		limit, why = fdSetSize, "it cannot lock the connections of a tree in the host's network namespace with more than %d"
 	}
 	if need := pipeDescriptors(pages, pipeCapacity(unlimited)); need > limit {
@@ -43,6 +43,9 @@ func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
 	}
 	return nil
 }
+
+// locksConnections reports whether CRIU locks a tree's connections in a dump with these options.
+func locksConnections(o engine.Options) bool { return o.TCPEstablished && !o.ClosedTCP && !o.QuietTCP }
 
 // pipeDescriptors returns how many descriptors CRIU needs, given each process's page count. It adds a tenth, because
 // the processes may grow before the freeze.

@@ -44,6 +44,22 @@ func TestATreeWithTooMuchMemoryIsNotDumpedLazily(t *testing.T) {
 	}
 }
 
+func TestOnlyADumpThatLocksConnectionsIsHeldToFewDescriptors(t *testing.T) {
+	for _, c := range []struct {
+		options engine.Options
+		locks   bool
+	}{
+		{engine.Options{}, false},
+		{engine.Options{TCPEstablished: true}, true},
+		{engine.Options{TCPEstablished: true, ClosedTCP: true}, false},
+		{engine.Options{TCPEstablished: true, QuietTCP: true}, false},
+	} {
+		if got := locksConnections(c.options); got != c.locks {
+			t.Errorf("%+v: %v", c.options, got)
+		}
+	}
+}
+
 func TestCRIUMayHaveAllTheDescriptorsThereAre(t *testing.T) {
 	s := impostor(t, "read never <&3")
 	pid := s.cmd.Process.Pid

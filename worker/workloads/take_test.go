@@ -31,7 +31,8 @@ func watching(_ context.Context, _ string, source tree.SourceTree, _ string) (tr
 }
 
 // failing is an engine that fails in the freeze of a dump, when the program's memory and files are being copied: by
-// "moment" every other time, each time for the moment only; by "broken" the second time.
+// "moment" every other time, each time for the moment only; by "broken" the second time. By "full" it refuses lazy dumps
+// from the second on, and by "full-once" only the first.
 type failing struct {
 	engine.Engine
 	how   string
@@ -42,6 +43,8 @@ func (f *failing) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold
 	f.dumps++
 	atFreeze, why := req.AtFreeze, error(nil)
 	switch {
+	case req.Lazy && (f.how == "full" && f.dumps > 1 || f.how == "full-once" && f.dumps == 1):
+		return nil, engine.ErrNotLazy
 	case f.how == "moment" && f.dumps%2 == 1:
 		why = engine.ErrMoment
 	case f.how == "broken" && f.dumps == 2:
@@ -252,6 +255,23 @@ func TestAPointAfterAFailedFreezeIsTheTree(t *testing.T) {
 		if whole := next > first/2; whole != (how == "broken") {
 			t.Errorf("%s: the first point has %d bytes, the next one %d", how, first, next)
 		}
+		alpha.do(step{Do: "stop", Name: how, Signal: 9})
+		alpha.do(step{Do: "restore", Name: how, Dir: took.Point.Dir, Epoch: 1})
+		alpha.waitCount(how)
+		inSequence(t, alpha.do(step{Do: "logs", Name: how}).Logs)
+		alpha.do(step{Do: "rm", Name: how, Force: true})
+	}
+}
+
+func TestATreeThatCannotBeDumpedLazilyGetsPoints(t *testing.T) {
+	_, sites := newSites(t, "alpha")
+	alpha := sites[0]
+	for _, how := range []string{"full", "full-once"} {
+		spec := counterSpec(how)
+		spec.Command = []string{"python3", "-c", exact}
+		alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
+		alpha.waitCount(how)
+		took := alpha.do(step{Do: "points", Name: how, Epoch: 1, Dir: "/root/points-" + how, Count: 2, Grace: 300 * time.Millisecond, Fails: how})
 		alpha.do(step{Do: "stop", Name: how, Signal: 9})
 		alpha.do(step{Do: "restore", Name: how, Dir: took.Point.Dir, Epoch: 1})
 		alpha.waitCount(how)

@@ -27,6 +27,8 @@ type Points struct {
 	capture
 	Images string   // the directory of each point's images, on a tmpfs
 	sent   []string // the names of the previous point's
+
+	warnedOfFull bool // the log says that CRIU dumps all memory
 }
 
 // NewPoints takes ownership of the tree's tracker. thawed limits a context to the time in which the tree can be
@@ -93,6 +95,13 @@ func (p *Points) Dump(
 	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
 	m.Format, m.Point, m.Options.ClosedTCP = max(m.Format, 2), true, true // the connections move on, so only a special restore resumes them
 	hold, err := p.dump(ctx, req, &m, frozen)
+	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
+		if !p.warnedOfFull {
+			p.Host.Log.Warn("lazy dump refused; restore points are full CRIU dumps", "workload", r.Spec.Name, "reason", err)
+		}
+		p.warnedOfFull, req.Lazy, req.LazyShared = true, false, false
+		hold, err = p.dump(ctx, req, &m, frozen)
+	}
 	if err == nil {
 		err = p.keepsNames(r, m)
 	}
