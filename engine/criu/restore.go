@@ -285,6 +285,9 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
 	if req.Lazy {
+		if err := withoutHugePages(osfile.Path(r.s.images, ".")); err != nil {
+			return errs.New(errs.Failed, "restore: keep huge pages out of the memory that is to be filled: %w", err)
+		}
 		if r.relay, err = lazy.NewRelay(r.s.images, r.killTree); err != nil {
 			return err
 		}

@@ -25,6 +25,8 @@ type Config struct {
 	// Kill kills every process of the tree and returns nil when none is left. If filling fails after the Filler has
 	// vouched, Kill is retried until it succeeds.
 	Kill func() error
+	// Failed, if not nil, is told why the memory cannot be filled, once and before the tree is killed.
+	Failed func(error)
 	// Eager fills at full speed as soon as the restore is held. By default only faults are served until the release, so
 	// as not to delay it, and faults have priority afterwards.
 	Eager bool
@@ -122,6 +124,9 @@ func (f *Filler) fail(err error) {
 	vouched := f.vouched
 	f.changed.Broadcast()
 	f.mu.Unlock()
+	if f.config.Failed != nil {
+		f.config.Failed(err)
+	}
 	for vouched && f.config.Kill() != nil {
 		wait.For(killRetryDelay) // faults stay blocked; retrying is the only safe option
 	}

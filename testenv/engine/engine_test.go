@@ -38,7 +38,7 @@ func TestRealEngineKeepsTheContract(t *testing.T) {
 }
 
 // onHost runs a test or benchmark on a host of its own: outside it builds this package's tests and the programs (packages of this
-// module), installs them and runs the one that called it there; inside it runs f.
+// module, or C files of libraries), installs them and runs the one that called it there; inside it runs f.
 func onHost(t testing.TB, f func(), programs ...string) {
 	t.Helper()
 	if os.Getenv(insideEnv) != "" {
@@ -55,6 +55,10 @@ func onHost(t testing.TB, f func(), programs ...string) {
 		t.Fatal(err)
 	}
 	for _, p := range programs {
+		if name, isC := strings.CutSuffix(filepath.Base(p), ".c"); isC {
+			must(t, h.Install(library(t, p), "/usr/local/lib/"+name+".so"))
+			continue
+		}
 		hosttest.Install(t, p, "/usr/local/bin/"+filepath.Base(p), h)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute+time.Duration(*churned+*kills+*injectionKills)*time.Second)

@@ -52,8 +52,15 @@ type Filling struct {
 	CPU      time.Duration `json:"-"`
 }
 
-// ReadFilling returns the latest progress of dir's filler. It fails with errs.Failed if the filler exited early, and
-// with errs.NotFound if there never was one.
+// fillingRecord is what a filler stores in the keeper's directory. It has the filler's error, because a rollback removes
+// the log.
+type fillingRecord struct {
+	Filling
+	Error string `json:"error,omitempty"`
+}
+
+// ReadFilling returns the latest progress of dir's filler. It fails with errs.Failed if the filler has failed or exited
+// early, and with errs.NotFound if there never was one.
 func ReadFilling(dir Dir) (Filling, error) {
 	lock, err := os.Open(dir.fillLock())
 	if errors.Is(err, os.ErrNotExist) {
@@ -64,16 +71,21 @@ func ReadFilling(dir Dir) (Filling, error) {
 	}
 	defer lock.Close()
 	ended := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil // check first, so its last write is seen
-	var f Filling
-	if err := readJSON(dir.filling(), &f); err != nil && !errors.Is(err, os.ErrNotExist) {
+	var stored fillingRecord
+	err = readJSON(dir.filling(), &stored)
+	f := stored.Filling
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return f, errs.New(errs.Unavailable, "read the filler's progress: %w", err)
 	}
 	p := readPulse(lock)
 	if f.Beats = p.beats; !ended && overdue(lock) {
 		f.Runnable, f.CPU = activity(p.pid)
 	}
-	if ended && !f.Over {
-		return f, errs.New(errs.Failed, "the filler exited after %d of %d MiB", f.Done>>20, f.All>>20).WithNext("see %s", dir.Log())
+	switch {
+	case stored.Error != "":
+		return f, errs.New(errs.Failed, "the filler failed after %d of %d MiB: %s", f.Done>>20, f.All>>20, stored.Error)
+	case ended && !f.Over:
+		return f, errs.New(errs.Failed, "the filler exited after %d of %d MiB without an error: it was killed, or has crashed", f.Done>>20, f.All>>20)
 	}
 	return f, nil
 }
@@ -127,7 +139,7 @@ func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy
 	if err != nil {
 		leash.Close()
 		_ = cmd.Process.Kill()
-		return nil, errs.New(errs.KindOf(err), "start the filler: %w", err).WithNext("see %s", dir.Log())
+		return nil, errs.New(errs.KindOf(err), "start the filler: %w", err)
 	}
 	return func() { leash.Close() }, nil
 }
@@ -205,6 +217,7 @@ func beginFilling(dir Dir, c lazy.Config, images string) (*lazy.Filler, *filling
 	if err := n.write(Filling{}); err != nil {
 		return nil, nil, err
 	}
+	c.Failed = n.failed
 	f, err := lazy.Listen(images, c)
 	return f, n, err
 }
@@ -220,8 +233,9 @@ type fillingNote struct {
 	dir  *os.File
 	lock *os.File // held until this process exits
 
-	mu   sync.Mutex
-	last time.Time
+	mu     sync.Mutex
+	last   time.Time
+	stored fillingRecord
 }
 
 func (n *fillingNote) progress(done, all uint64) {
@@ -239,8 +253,17 @@ func (n *fillingNote) over(all uint64, took time.Duration) error {
 	return n.write(Filling{Done: all, All: all, Over: true, Took: took})
 }
 
+// failed records why the memory cannot be filled.
+func (n *fillingNote) failed(why error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stored.Error = why.Error()
+	_ = n.write(n.stored.Filling) // its exit shows the failure too
+}
+
 func (n *fillingNote) write(f Filling) error {
-	return writeJSON(through(n.dir, filepath.Base(Dir("").filling())), f)
+	n.stored.Filling = f
+	return writeJSON(through(n.dir, filepath.Base(Dir("").filling())), n.stored)
 }
 
 // gone reports whether the directory has been removed.

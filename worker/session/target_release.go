@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -151,7 +153,15 @@ func (t *target) recordExit(code *int, signal int) {
 	t.filling = tree.Filling{Over: true} // nobody waits for its memory any more
 	t.mu.Unlock()
 	t.log.Warn("released tree ended in probation", "signal", signal, "code", *cmp.Or(code, new(-1)))
-	t.event("the tree's root has ended", func(st *rules.Session) { st.Passed(code, signal) })
+	var unfilled error
+	if t.fills && signal == int(unix.SIGKILL) {
+		_, unfilled = t.reservation.Filling()
+	}
+	t.event("the tree's root has ended", func(st *rules.Session) {
+		if st.Passed(code, signal); unfilled != nil && errs.KindOf(unfilled) == errs.Failed {
+			st.Error = unfilled.Error()
+		}
+	})
 }
 
 func (t *target) refreshLocked(st *workerapi.SessionState) {

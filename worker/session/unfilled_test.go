@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -32,6 +33,9 @@ func TestTheSourceIsNeededUntilAnUnfilledTreeIsDead(t *testing.T) {
 	}
 	close(killed)
 	p.until(p.target, func(st workerapi.SessionState) bool { return !st.Alive && st.ExitSignal != 0 })
+	if why := p.state(p.target).Error; !strings.Contains(why, errBroken.Error()) {
+		t.Errorf("the target does not quote the filler: %q", why)
+	}
 	p.reclaimed()
 }
 
