@@ -311,6 +311,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		w.said.Late = ""
 	case errors.Is(err, ErrOver):
 		g.dismissLocked(w)
+	case w.ctx.Err() != nil: // the order has ended, which has cut the point short
 	case w.rests.After(begun):
 		w.said.Late = errMoved.Error()
 	default:
