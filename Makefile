@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := test-slow test-race-slow test-kube chaos-kube sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
+LONG := test-slow test-race-slow test-kube chaos-kube sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo suites older-systemd newer-docker service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-long \
 	layers-core layers-rest layers-slow $(LONG) lost-site failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo demo-kube lab lint apidiff clean
@@ -70,7 +70,7 @@ layers-core:
 	for with in podman docker; do $(GO) run ./testenv/testbed build $$with || exit; done
 
 layers-rest:
-	for with in 'podman mariadb' python watching jq criu-4.3 tools bird; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' python watching jq criu-4.3 tools bird stress-ng; do $(GO) run ./testenv/testbed build $$with || exit; done
 
 layers-slow:
 	for with in docker 'podman tools' patches 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
@@ -156,6 +156,9 @@ drills: testbed ## 30 workloads are drilled together on test hosts, and nothing 
 
 zoo: testbed ## fifteen programs as Debian ships them move there and back three times, under load, by hand and as units, also onto taken pids, nine in containers; ZOO=nginx,redis chooses
 	$(GO) test -timeout 150m -count 1 -parallel 2 -run 'TestZoo$$' -v ./testenv/e2e/programs -args -zoo '$(or $(ZOO),all)'
+
+suites: testbed ## stress-ng and the tests of CPython and PostgreSQL are moved, rolled back and protected; SUITES=python,pipe chooses, LANES=1 runs them in turn
+	$(GO) test -timeout 3h -count 1 -run 'TestSuites$$' -v ./testenv/e2e/suites -args -suites '$(or $(SUITES),all)' $(if $(LANES),-lanes $(LANES))
 
 older-systemd: testbed ## hardened services, taken pids and PostgreSQL on Debian 12's systemd 252
 	$(GO) test -timeout 30m -count 1 -run 'HardenedService|PidsAreTaken|TestZoo$$/^(unit|crowded)$$' -v ./testenv/e2e/programs -args -older-systemd -zoo redis,postgres,nginx -zoo-rounds 1

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,7 +24,7 @@ const starvedBytes = 64 << 10
 // The caller ends it with Feed. The machine's memory controller is looked for in cgroup v1: a v2 group with processes
 // cannot be given one.
 func (h *Host) Starve(pid int) (*Starved, error) {
-	home, err := memoryGroup(os.Getpid())
+	home, err := groupV1("memory")
 	if err != nil {
 		return nil, errs.New(errs.Refused, "starve pid %d on host %s: %w", pid, h.Name, err)
 	}
@@ -50,22 +51,23 @@ func (s *Starved) Feed() {
 	_ = os.Remove(string(s.group))
 }
 
-// memoryGroup is a process's group in the v1 memory hierarchy.
-func memoryGroup(pid int) (group, error) {
-	text, err := os.Open(fmt.Sprintf("/proc/%d/cgroup", pid))
+// groupV1 returns this process's group in the v1 hierarchy of a controller.
+func groupV1(controller string) (group, error) {
+	top := "/sys/fs/cgroup/" + controller
+	text, err := os.Open("/proc/self/cgroup")
 	if err != nil {
 		return "", err
 	}
 	defer text.Close()
 	for lines := bufio.NewScanner(text); lines.Scan(); {
 		parts := strings.SplitN(lines.Text(), ":", 3)
-		if len(parts) == 3 && parts[1] == "memory" {
-			for _, g := range []string{"/sys/fs/cgroup/memory" + parts[2], "/sys/fs/cgroup/memory"} { // in a container the path may be the outer one's
+		if len(parts) == 3 && slices.Contains(strings.Split(parts[1], ","), controller) {
+			for _, g := range []string{top + parts[2], top} { // in a container the path may be the outer one's
 				if _, err := os.Stat(filepath.Join(g, "cgroup.procs")); err == nil {
 					return group(g), nil
 				}
 			}
 		}
 	}
-	return "", fmt.Errorf("no cgroup v1 memory controller is mounted at /sys/fs/cgroup/memory")
+	return "", fmt.Errorf("no cgroup v1 %s controller is mounted at %s", controller, top)
 }

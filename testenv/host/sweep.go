@@ -102,6 +102,7 @@ func erase(ctx context.Context, dir string, cgroup group) error {
 		}
 		_ = os.Remove(filepath.Dir(string(cgroup))) // fails while there are other beds, rightly
 	}
+	removeQuotas(filepath.Base(dir))
 	for { // a host's mount namespace goes a moment after its last process
 		err := os.RemoveAll(dir)
 		if err == nil {

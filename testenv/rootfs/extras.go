@@ -40,6 +40,9 @@ var extras = []extra{
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
 	{name: "tools", packages: []string{"tmux", "logrotate", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
 	{name: "bird", packages: []string{"bird2"}},
+	{name: StressNG, packages: []string{"stress-ng"}},
+	{name: PythonTests, packages: []string{"python3", "libpython3.13-testsuite"}},
+	{name: PostgresTests, packages: []string{"postgresql-17", "bzip2"}, args: postgresTestsArgs}, // the server too, so that it is as new as the tests
 	{name: OlderSystemd, packages: []string{"libgcrypt20", "libkmod2", "libip4tc2"}, suite: olderSystemdSuite, args: olderSystemdArgs},
 	{name: Patches, packages: []string{"apt"}, args: patchesArgs()},
 	// This one stays last, so that hosts with and without it share all other layers.

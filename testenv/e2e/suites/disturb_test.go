@@ -1,0 +1,186 @@
+package suites
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/testenv/host/hosttest"
+	"drover/worker/session/rules"
+)
+
+// run is one program on its way through the disturbances.
+type run struct {
+	lane    *lane
+	program program
+	record  *record
+
+	tree      *tree
+	protected bool
+	newest    time.Time // the last restore point that was seen
+}
+
+// disturb does each thing to the tree at least once, and leaves it protected. It calls goesOn after each step.
+func (r *run) disturb(t *testing.T, goesOn func()) {
+	t.Cleanup(r.noteMissedPoints)
+	for _, step := range []func(){
+		func() { r.move(t, "--fill", "held") },
+		func() { r.rollBack(t) },
+		func() { r.move(t, "--fill", "running") },
+		func() { r.protect(t); r.awaitPoints(t, 2, nil); r.drill(t) },
+		func() { r.move(t) },
+		func() { r.awaitPoints(t, 1, nil) },
+	} {
+		step()
+		goesOn()
+	}
+}
+
+// migrate returns the migration's last state. The downtime is no concern here, so the tree is frozen after few rounds.
+func (r *run) migrate(ctx context.Context, args ...string) (api.Migration, error) {
+	ctx, cancel := context.WithTimeout(ctx, hosttest.Patience)
+	defer cancel()
+	return r.lane.Migrate(ctx, nil, r.tree.name, r.tree.other.Name, append([]string{
+		"--policy", "must-move", "--throttle", "0", "--downtime", "20s", "--max-rounds", "2", "--probation", "100ms",
+	}, args...)...)
+}
+
+func (r *run) move(t *testing.T, args ...string) {
+	t.Helper()
+	m, err := r.migrate(t.Context(), args...)
+	if err != nil {
+		r.didNotMove(t, m, err)
+		return
+	}
+	r.record.moves++
+	r.tree.on, r.tree.other = r.tree.other, r.tree.on
+}
+
+// didNotMove records a move that drover has refused or given up.
+func (r *run) didNotMove(t *testing.T, m api.Migration, err error) {
+	t.Helper()
+	switch {
+	case r.refused(t, err):
+	case m.Phase == migration.RolledBack:
+		r.record.broken++
+		t.Errorf("the doctor said GO, and then: %v", err)
+	default:
+		t.Fatalf("the move stands at %q: %v", m.Phase, err)
+	}
+}
+
+// refused reports whether a command was refused beforehand. That fails the test, unless the program lists the reason.
+func (r *run) refused(t *testing.T, err error) bool {
+	t.Helper()
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != errs.Refused.ExitCode() {
+		return false
+	}
+	i := slices.IndexFunc(r.program.refusals, func(words string) bool { return strings.Contains(err.Error(), words) })
+	if i < 0 {
+		r.record.unlisted++
+		t.Errorf("refused: %v", err)
+		return true
+	}
+	r.record.listed++
+	r.record.note("refused: " + r.program.refusals[i])
+	t.Logf("refused, as listed: %v", err)
+	return true
+}
+
+// rollBack aborts a move as late as possible: the source is dumped, and the target has rebuilt it. The target waits at a
+// kill point meanwhile; see worker/session/halt.go.
+func (r *run) rollBack(t *testing.T) {
+	t.Helper()
+	at := r.tree.other.Path("/run/drover-halts/" + string(migration.Target) + "." + rules.WriteHeld.String())
+	if err := errors.Join(os.MkdirAll(filepath.Dir(at), 0o700), unix.Mkfifo(at, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Remove(at)
+	pipe, err := os.OpenFile(at, os.O_RDWR, 0) // both ends, so that reading meets no end of file
+	if err != nil {
+		t.Fatal(err)
+	}
+	aborted := make(chan error, 1)
+	go func() {
+		defer pipe.Close()
+		_, err := pipe.Read(make([]byte, 1))
+		if err == nil {
+			_, err = r.lane.ask(t, "abort", r.tree.name, "--detach")
+		}
+		aborted <- err
+	}()
+	m, err := r.migrate(t.Context())
+	pipe.Close()
+	if <-aborted != nil || m.Phase != migration.RolledBack {
+		r.didNotMove(t, m, err)
+		return
+	}
+	r.record.rollbacks++
+}
+
+func (r *run) protect(t *testing.T) {
+	t.Helper()
+	_, err := r.lane.ask(t, "protect", r.tree.name, "--every", "1s", "--to", r.lane.hosts[0].Name, "--to", r.lane.hosts[1].Name)
+	if r.protected = err == nil; !r.protected && !r.refused(t, err) {
+		t.Fatal(err)
+	}
+}
+
+// awaitPoints returns when a protected tree has n more restore points, or when enough is true. enough may be nil.
+func (r *run) awaitPoints(t *testing.T, n int, enough func() bool) {
+	t.Helper()
+	for ; r.protected && n > 0; n-- {
+		hosttest.Eventually(t, "there is a new restore point", func() bool {
+			if enough != nil && enough() {
+				return true
+			}
+			status := r.tree.show(t).Status
+			if status.End != nil {
+				t.Fatalf("it has ended early, and says:\n%s", r.lane.do(t, "logs", r.tree.name, "--tail", "30"))
+			}
+			if status.Points == nil || !status.Points.Newest.After(r.newest) {
+				time.Sleep(250 * time.Millisecond) // each question starts a process, and the answer changes once a second
+				return false
+			}
+			r.newest = status.Points.Newest
+			r.record.points++
+			return true
+		})
+	}
+}
+
+// drill restores the newest point.
+func (r *run) drill(t *testing.T) {
+	t.Helper()
+	if !r.protected {
+		return
+	}
+	if out, err := r.lane.ask(t, "drill", r.tree.name); err != nil {
+		r.record.broken++
+		t.Errorf("its restore point fails a drill: %v\n%s", err, out)
+	}
+}
+
+// noteMissedPoints records how often the workers had to try a restore point again, and why.
+func (r *run) noteMissedPoints() {
+	for _, m := range r.lane.hosts {
+		for line := range strings.Lines(m.Daemon.Log()) {
+			_, why, _ := strings.Cut(line, " workload="+r.tree.name+" error=")
+			if why != "" && strings.Contains(line, "no restore point could be taken") {
+				r.record.missed++
+				r.record.note("a point was put off: " + strings.TrimSpace(why))
+			}
+		}
+	}
+}
