@@ -1,6 +1,7 @@
 package criu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,6 +120,10 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 		}
 		osfile.CloseAll(beside)
 	}()
+	if d.messages, err = findMessageQueues(d.tree); err != nil {
+		return nil, err
+	}
+	beside = append(beside, d.messages)
 	if !req.Options.FromInside() {
 		d.joined, d.accounts = joinable(d.tree), newAccounts(d.tree)
 	}
@@ -177,6 +182,7 @@ type dump struct {
 	confined image.Confinement
 	frozen   time.Time
 	queues   []queue
+	messages *messageQueues
 	stopped  bool // CRIU has stopped the whole tree
 	reading  bool // and it was let go on from there
 
@@ -207,8 +213,12 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		switch n.GetScript() {
 		case "pre-dump": // CRIU has not touched the tree yet
 			refused = d.beforeFreeze(looking, req.BeforeFreeze)
-			if refused == nil && d.needsStill() {
-				d.frozen = time.Now()
+			if refused != nil {
+				return false, false
+			}
+			defer d.stopClients(moving)()
+			if d.needsStill() {
+				d.frozen = cmp.Or(d.frozen, time.Now())
 				thaw, refused = holdStill(moving, d.tree.Cgroup)
 			}
 			return refused == nil, false
@@ -255,6 +265,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 					d.s.external, refused = looseEnds(d.tree, req.Options)
 				}
 			}
+			if refused == nil {
+				refused = d.messages.lookFrozen(&d.s.external)
+			}
 			if refused == nil && d.accounts != nil {
 				refused = d.accounts.write()
 			}
@@ -274,6 +287,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			}
 			if refused == nil {
 				refused = amendImages(d.tree.Pid, osfile.Path(d.s.images, "."), <-surveyed)
+			}
+			if refused == nil {
+				refused = d.messages.describe(osfile.Path(d.s.images, "."))
 			}
 			if req.Options.PidNS {
 				d.confined.HostPids = hostPids(d.tree.Pid)
@@ -307,6 +323,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		err = refused
 	default:
 		err = failure(fmt.Sprintf("dump pid %d", d.tree.Pid), d.s.images, dumpLog, resp, err)
+		d.noteUnaccepted()
 		if raced := d.raced(); raced != nil && moving.Err() == nil {
 			err = raced
 		}
