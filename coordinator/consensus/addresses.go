@@ -49,5 +49,7 @@ func (n *Node) Redirect(p Peer) {
 // Readdress writes a member's address into the configuration. A voter keeps its vote. The caller must know that p is
 // still a member, or it would be added again.
 func (n *Node) Readdress(ctx context.Context, p Peer) error {
-	return n.member("readdress", p, wait(ctx, n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)))
+	return n.member("readdress", p, n.change(ctx, func() raft.Future {
+		return n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)
+	}))
 }

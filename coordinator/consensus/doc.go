@@ -8,4 +8,7 @@
 // checksum (store.go, snapshots.go) and is verified at startup (verify.go). Truncated, changed or missing data is an
 // error that names the file; the node must then be removed and join again. bbolt's free list has no checksum, so each
 // start copies the values into a new file.
+//
+// The library has faults that lose entries or stop replication. transport.go, incoming.go, lead.go and guardedlog.go
+// guard against them, and docs/internals/protocol.md lists them.
 package consensus

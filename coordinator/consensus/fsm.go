@@ -19,7 +19,7 @@ type fsm struct {
 	mu      sync.RWMutex
 	state   *record.State
 	changed notify.Signal
-	// outdated is set by the first command that this release does not know. The state stays as it was before that command.
+	// outdated is set by the first command that this release does not know, or by stop. The state then stays as it is.
 	outdated error
 	stopped  chan struct{} // closed when outdated is set
 	// generation is that of state. No command changes it.
@@ -51,6 +51,25 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	f.changed.Broadcast()
 	return nil
+}
+
+// stop makes the node useless for a reason. Only the first reason is kept.
+func (f *fsm) stop(why error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.outdated == nil {
+		f.outdated = why
+		close(f.stopped)
+	}
+}
+
+func (f *fsm) hasStopped() bool {
+	select {
+	case <-f.stopped:
+		return true
+	default:
+		return false
+	}
 }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -39,29 +38,31 @@ func serversOf(c raft.Configuration) (servers []Server) {
 	return servers
 }
 
-func (n *Node) hasNonvoter() bool {
-	return slices.ContainsFunc(n.Servers(), func(s Server) bool { return !s.Voter })
-}
-
 // AddNonvoter adds a member that receives the log but has no vote, so it does not count towards the majority while it
 // starts.
 func (n *Node) AddNonvoter(ctx context.Context, p Peer) error {
-	return n.member("add", p, wait(ctx, n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)))
+	return n.member("add", p, n.change(ctx, func() raft.Future {
+		return n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)
+	}))
 }
 
 // Promote gives a member a vote. It should be up and have the log.
 func (n *Node) Promote(ctx context.Context, p Peer) error {
-	return n.member("promote", p, wait(ctx, n.raft.AddVoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)))
+	return n.member("promote", p, n.change(ctx, func() raft.Future {
+		return n.raft.AddVoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)
+	}))
 }
 
 // Expel removes a member.
 func (n *Node) Expel(ctx context.Context, p Peer) error {
-	return n.member("remove", p, wait(ctx, n.raft.RemoveServer(raft.ServerID(p.Name), 0, enqueueTimeout)))
+	return n.member("remove", p, n.change(ctx, func() raft.Future {
+		return n.raft.RemoveServer(raft.ServerID(p.Name), 0, enqueueTimeout)
+	}))
 }
 
 // HandOverTo brings a voter up to date and transfers the leadership to it.
 func (n *Node) HandOverTo(ctx context.Context, p Peer) error {
-	return n.member("hand the lead to", p, wait(ctx, n.raft.LeadershipTransferToServer(raft.ServerID(p.Name), p.raft())))
+	return n.member("hand the lead to", p, n.handOver(ctx, func(name string) bool { return name == p.Name }))
 }
 
 func (n *Node) member(what string, p Peer, err error) error {

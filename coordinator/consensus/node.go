@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,23 +35,28 @@ type Config struct {
 	Heartbeat time.Duration
 	// Key is the node's public key, as the record has those of members. With it, a node that joins is a novice at first.
 	Key string
+
+	beforeWrite func() error // lets tests delay or fail the writes to the log's file
 }
 
 // Node is one coordinator's Raft node. It is safe for concurrent use.
 type Node struct {
 	self      Peer
 	raft      *raft.Raft
-	transport *raft.NetworkTransport
+	transport *transport
 	store     *store
+	log       *guardedLog
 	fsm       *fsm
 	lock      *os.File
 	detours   *detours
 	unapplied atomic.Pointer[logged] // see ReadLatest
 	novitiate *novitiate
+	logger    *slog.Logger
+	heartbeat time.Duration // see Config
 
-	asking  sync.Mutex
-	closing bool           // refuse further leadership checks
-	asked   sync.WaitGroup // pending leadership checks
+	leadership chan bool
+	changes    atomic.Int32 // calls of change that are under way
+	handovers  atomic.Int32 // calls of handOver that are under way
 
 	fresh atomic.Uint64 // the term in which a barrier has passed: the record holds all that earlier leaders acknowledged
 }
@@ -64,8 +68,7 @@ const (
 	cachedEntries  = 512
 	streamTimeout  = 5 * time.Second
 	enqueueTimeout = 2 * time.Second
-	handOver       = time.Second
-	answersWithin  = 5 * time.Second // for Raft, before it is shut down
+	handOverWithin = time.Second // when a leader is closed
 )
 
 // Open verifies the node's directory and starts the node. If a file is damaged, the error names it. A new node takes
@@ -122,7 +125,8 @@ func openNode(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errs.New(errs.Failed, "open the log %s: %w", file, err)
 	}
-	if err := dropCoveredLog(store, snapshots); err != nil { // Refound was cut short
+	store.beforeWrite = cfg.beforeWrite
+	if err := dropCoveredLog(store, snapshots); err != nil { // Refound or the installation of a snapshot was cut short
 		return nil, errors.Join(errs.New(errs.Failed, "trim the log %s: %w", file, err), store.Close())
 	}
 	if err := durable.Write(begunMark(cfg.Dir), nil); err != nil {
@@ -139,24 +143,25 @@ func openNode(cfg Config) (*Node, error) {
 }
 
 func (n *Node) start(cfg Config, snapshots raft.SnapshotStore) error {
-	log := newRaftLog(cfg.Log)
 	cache, err := raft.NewLogCache(cachedEntries, n.store)
 	if err != nil {
 		return err
 	}
 	config := raftConfig(cfg)
+	n.heartbeat = config.HeartbeatTimeout
 	if err := n.novitiate.begin(cfg, config, n.store, snapshots); err != nil {
 		return err
 	}
 	dial := func(ctx context.Context, p Peer) (net.Conn, error) { return cfg.Dial(ctx, n.detours.follow(p)) }
-	n.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: newStreams(cfg.Listener, dial), MaxPool: 3, Timeout: streamTimeout, Logger: log,
-	})
-	n.raft, err = raft.NewRaft(config, n.fsm, cache, n.store, snapshots, advertised{n.transport, cfg.Self.raft()})
+	n.log, n.logger, n.leadership = &guardedLog{LogCache: cache, fsm: n.fsm}, cfg.Log, make(chan bool, 1)
+	n.transport = newTransport(newStreams(cfg.Listener, dial), cfg)
+	n.raft, err = raft.NewRaft(config, n.fsm, n.log, n.store, snapshots, n.transport)
 	if err != nil {
 		n.transport.Close()
 		return errs.New(errs.Failed, "start consensus from %s: %w", cfg.Dir, err)
 	}
+	n.receive()
+	n.transport.running.Go(n.watchLead)
 	n.watchNovice(cfg.Key)
 	return nil
 }
@@ -177,23 +182,14 @@ func raftConfig(cfg Config) *raft.Config {
 	return c
 }
 
-// advertised is a transport that reports the advertised address instead of the listener's.
-type advertised struct {
-	*raft.NetworkTransport
-	self raft.ServerAddress
-}
-
-func (a advertised) LocalAddr() raft.ServerAddress { return a.self }
-
 // Close stops the node. A leader first makes a brief attempt to transfer its leadership.
 func (n *Node) Close() error {
-	if n.Leads() && len(n.Servers()) > 1 {
-		ctx, cancel := context.WithTimeout(context.Background(), handOver)
-		_ = wait(ctx, n.raft.LeadershipTransfer()) // nobody took it: the others elect one
+	if n.Leads() && len(n.voters()) > 1 {
+		ctx, cancel := context.WithTimeout(context.Background(), handOverWithin)
+		_ = n.handOver(ctx, func(string) bool { return true }) // nobody took it: the others elect one
 		cancel()
 	}
 	n.novitiate.close()
-	n.answered()
 	err := n.raft.Shutdown().Error()
 	return errors.Join(err, n.transport.Close(), n.store.Close(), n.lock.Close())
 }
@@ -278,8 +274,8 @@ func (n *Node) ProposeCommand(ctx context.Context, c record.Command) (uint64, er
 	if err != nil {
 		return 0, errs.New(errs.Invalid, "encode %s: %w", c.Type, err)
 	}
-	f := n.raft.Apply(data, enqueueTimeout)
-	if err := wait(ctx, f); err != nil {
+	var f raft.ApplyFuture
+	if err := n.change(ctx, func() raft.Future { f = n.raft.Apply(data, enqueueTimeout); return f }); err != nil {
 		return 0, n.notLeader(err)
 	}
 	if err, refused := f.Response().(error); refused {
@@ -303,68 +299,8 @@ func (n *Node) View() *record.State {
 	return n.fsm.state.Clone()
 }
 
-// Fresh verifies that this node is the leader and has applied everything that any leader acknowledged before the call.
-// A following Read is linearizable.
-func (n *Node) Fresh(ctx context.Context) error {
-	if err := n.Outdated(); err != nil {
-		return err
-	}
-	if term := n.raft.CurrentTerm(); n.fresh.Load() != term {
-		if err := wait(ctx, n.raft.Barrier(enqueueTimeout)); err != nil {
-			return n.notLeader(err)
-		}
-		n.fresh.Store(term)
-	}
-	// Raft's check also counts the answers of members without a vote. Only voters can commit a barrier.
-	if !n.hasNonvoter() {
-		if err := n.verify(ctx); err != nil || !n.hasNonvoter() {
-			return n.notLeader(err)
-		}
-	}
-	return n.notLeader(wait(ctx, n.raft.Barrier(enqueueTimeout)))
-}
-
-// verify waits until a majority confirms that this node is the leader. Raft never answers a check that is still queued
-// at shutdown, so Close waits for pending checks.
-func (n *Node) verify(ctx context.Context) error {
-	n.asking.Lock()
-	if n.closing {
-		n.asking.Unlock()
-		return raft.ErrRaftShutdown
-	}
-	n.asked.Add(1)
-	n.asking.Unlock()
-	f, done := n.raft.VerifyLeader(), make(chan error, 1)
-	go func() {
-		defer n.asked.Done()
-		done <- f.Error()
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// answered waits until Raft has answered all pending leadership checks. A leader that has lost its majority soon steps
-// down, which answers them.
-func (n *Node) answered() {
-	n.asking.Lock()
-	n.closing = true
-	n.asking.Unlock()
-	all := make(chan struct{})
-	go func() {
-		n.asked.Wait()
-		close(all)
-	}()
-	select {
-	case <-all:
-	case <-time.After(answersWithin):
-	}
-}
-
-// Outdated returns an error if the log contains a command from a newer release. The node must then stop.
+// Outdated returns an error if the node must stop: the log contains a command from a newer release, or it is no longer
+// what Raft takes it for.
 func (n *Node) Outdated() error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -382,10 +318,18 @@ func (n *Node) Changed() <-chan struct{} {
 }
 
 // Leads reports whether this node thinks that it leads.
-func (n *Node) Leads() bool { return n.raft.State() == raft.Leader }
+func (n *Node) Leads() bool { return n.raft.State() == raft.Leader && !n.hasResigned() }
+
+func (n *Node) hasResigned() bool {
+	term := n.transport.resigned.Load()
+	return term != 0 && term == n.raft.CurrentTerm()
+}
 
 // Leader returns the leader that this node knows, or the zero Peer.
 func (n *Node) Leader() Peer {
+	if n.hasResigned() {
+		return Peer{}
+	}
 	address, _ := n.raft.LeaderWithID()
 	return leaderSeen(n.raft.State(), address)
 }
@@ -402,7 +346,7 @@ func leaderSeen(state raft.RaftState, address raft.ServerAddress) Peer {
 
 // Leadership returns a channel that receives true when this node becomes leader and false when it steps down. It keeps
 // only the latest value, so two trues in a row mean that leadership was lost in between.
-func (n *Node) Leadership() <-chan bool { return n.raft.LeaderCh() }
+func (n *Node) Leadership() <-chan bool { return n.leadership }
 
 // LastContact returns when this node last heard from a leader, voted for a candidate, or gave up the lead.
 func (n *Node) LastContact() time.Time { return n.raft.LastContact() }

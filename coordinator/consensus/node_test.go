@@ -32,13 +32,19 @@ func (l lab) open(name, dir string) *Node {
 // openAs opens a node that has a key.
 func (l lab) openAs(name, key, dir string) *Node {
 	l.t.Helper()
+	return l.openOn(new(disk), name, key, dir)
+}
+
+// openOn opens a node whose writes a test can delay or fail.
+func (l lab) openOn(d *disk, name, key, dir string) *Node {
+	l.t.Helper()
 	p := Peer{Name: name, Address: name + ":1"}
 	listener, err := l.net.Listen(p.Address)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	from := l.net.From(name)
-	n, err := Open(Config{Self: p, Key: key, Dir: dir, Listener: listener, Log: slog.New(slog.DiscardHandler),
+	n, err := Open(Config{Self: p, Key: key, Dir: dir, Listener: listener, Log: slog.New(slog.DiscardHandler), beforeWrite: d.write,
 		Dial: func(ctx context.Context, p Peer) (net.Conn, error) { return from(ctx, p.Address) }})
 	if err != nil {
 		l.t.Fatal(err)

@@ -47,7 +47,10 @@ func OpenOffline(dir string, log *slog.Logger) (o *Offline, err error) {
 	if err != nil {
 		return nil, errors.Join(err, o.lock.Close())
 	}
-	l, err := replay(o.store, o.snapshots)
+	var l logged
+	if err = dropCoveredLog(o.store, o.snapshots); err == nil {
+		l, err = replay(o.store, o.snapshots)
+	}
 	if err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "read the record in %s: %w", dir, err), o.Close())
 	}
@@ -79,13 +82,20 @@ func (o *Offline) Refound(self Peer) error {
 	return nil
 }
 
-// dropCoveredLog empties a log that ends before the newest snapshot. The next entry would leave a gap in it.
+// dropCoveredLog empties a log that does not continue the newest snapshot: it ends before it, or has another entry at
+// the snapshot's index.
 func dropCoveredLog(store *store, snapshots *snapshots) error {
 	all, err := snapshots.List()
 	first, err1 := store.FirstIndex()
 	last, err2 := store.LastIndex()
-	if err := errors.Join(err, err1, err2); err != nil || len(all) == 0 || last == 0 || last >= all[0].Index {
+	if err := errors.Join(err, err1, err2); err != nil || len(all) == 0 || last == 0 || first > all[0].Index {
 		return err
+	}
+	if last >= all[0].Index {
+		var entry raft.Log
+		if err := store.GetLog(all[0].Index, &entry); err != nil || entry.Term == all[0].Term {
+			return err
+		}
 	}
 	return store.DeleteRange(first, last)
 }

@@ -1,12 +1,14 @@
 package consensus
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,12 +25,21 @@ import (
 type store struct {
 	db   *bbolt.DB
 	path string
+
+	beforeWrite func() error // see Config
+
+	mu       sync.Mutex
+	writes   int       // under way
+	progress time.Time // when the last write ended, or the first of those under way began
+	voteTerm []byte    // of a vote whose candidate is yet to be set
 }
 
 var (
-	logBucket    = []byte("log")    // index, big endian → entry
-	stableBucket = []byte("stable") // key → value
-	boundsKey    = []byte("bounds") // in stableBucket: the log's first and last index, absent while it is empty
+	logBucket    = []byte("log")          // index, big endian → entry
+	stableBucket = []byte("stable")       // key → value
+	boundsKey    = []byte("bounds")       // in stableBucket: the log's first and last index, absent while it is empty
+	voteTermKey  = []byte("LastVoteTerm") // Raft's name
+	voteForKey   = []byte("LastVoteCand") // Raft's name
 	castagnoli   = crc32.MakeTable(crc32.Castagnoli)
 	errDamaged   = errors.New("its checksum is wrong")
 	errKey       = errors.New("not found") // the text by which Raft knows it
@@ -45,7 +56,7 @@ func openStore(path string) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &store{db, path}, nil
+	return &store{db: db, path: path}, nil
 }
 
 // writeStore makes a store with what fill puts into its empty buckets. The file gets its name only when it is whole, so
@@ -76,6 +87,36 @@ func writeStore(path string, fill func(*bbolt.Tx) error) error {
 }
 
 func (s *store) Close() error { return s.db.Close() }
+
+// update runs a transaction that writes.
+func (s *store) update(write func(*bbolt.Tx) error) error {
+	s.mu.Lock()
+	if s.writes++; s.writes == 1 {
+		s.progress = time.Now()
+	}
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.writes, s.progress = s.writes-1, time.Now()
+	}()
+	if s.beforeWrite != nil {
+		if err := s.beforeWrite(); err != nil {
+			return err
+		}
+	}
+	return s.db.Update(write)
+}
+
+// stalled returns for how long writes have been waiting for the disk without one of them ending.
+func (s *store) stalled() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.writes == 0 {
+		return 0
+	}
+	return time.Since(s.progress)
+}
 
 // IsMonotonic tells Raft that the log allows no gaps, so Raft clears it after installing a snapshot.
 func (s *store) IsMonotonic() bool { return true }
@@ -177,7 +218,7 @@ func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 
 // StoreLogs implements raft.LogStore. It returns when they are on the disk.
 func (s *store) StoreLogs(logs []*raft.Log) error {
-	return s.db.Update(func(tx *bbolt.Tx) error {
+	return s.update(func(tx *bbolt.Tx) error {
 		if err := closeGap(tx, logs); err != nil {
 			return err
 		}
@@ -209,7 +250,7 @@ func closeGap(tx *bbolt.Tx, logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (s *store) DeleteRange(first, last uint64) error {
-	return s.db.Update(func(tx *bbolt.Tx) error {
+	return s.update(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(logBucket)
 		c := b.Cursor()
 		var keys [][]byte // a cursor loses its place when it deletes
@@ -236,9 +277,26 @@ func writeBounds(tx *bbolt.Tx) error {
 	return tx.Bucket(stableBucket).Put(boundsKey, sealed(boundsKey, append(append([]byte(nil), first...), last...)))
 }
 
-// Set implements raft.StableStore.
+// Set implements raft.StableStore. Raft sets a vote's term and then its candidate, and Set writes both together. A crash
+// between them would leave a vote for the candidate of an earlier term, whose log nobody has checked.
 func (s *store) Set(key, value []byte) error {
-	return s.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(stableBucket).Put(key, sealed(key, value)) })
+	s.mu.Lock()
+	if bytes.Equal(key, voteTermKey) {
+		defer s.mu.Unlock()
+		s.voteTerm = value
+		return nil
+	}
+	term := s.voteTerm
+	s.mu.Unlock()
+	return s.update(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(stableBucket)
+		if bytes.Equal(key, voteForKey) {
+			if err := b.Put(voteTermKey, sealed(voteTermKey, term)); err != nil {
+				return err
+			}
+		}
+		return b.Put(key, sealed(key, value))
+	})
 }
 
 // Get implements raft.StableStore.

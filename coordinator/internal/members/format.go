@@ -64,7 +64,7 @@ func (mb *Members) mayRead(req api.JoinRequest) error {
 	return nil
 }
 
-// AwaitOutdated fails once the log has a command that only a newer release knows.
+// AwaitOutdated fails once the node must stop, as for a command that only a newer release knows.
 func (mb *Members) AwaitOutdated(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
