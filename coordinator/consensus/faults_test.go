@@ -71,10 +71,10 @@ func (l lab) trio() trio {
 		d := new(disk)
 		n := l.openOn(d, name, "", l.t.TempDir())
 		l.t.Cleanup(func() {
-			if d.set(nil); l.t.Failed() { // if Raft is blocked, the bubble can then tell
-				n.transport.Close()
-			}
-			n.Close()
+			d.set(nil)
+			closed := make(chan error, 1)
+			go func() { closed <- n.Close() }()
+			l.waitFor(name+" is closed", func() bool { return len(closed) > 0 }) // a Raft that is blocked never is
 		})
 		c.disks[n] = d
 		return n
