@@ -379,8 +379,9 @@ func (s *stage) keepsNewKindsFrom(t *testing.T, older *cluster.Member) {
 	}
 }
 
+// Release 0.2.0 is the last one whose workloads end with their trees.
 func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
-	old, err := release.Build(t.Context(), release.Commits[len(release.Commits)-1], release.Drover)
+	old, err := release.Build(t.Context(), release.Commits[1], release.Drover)
 	if err != nil {
 		t.Fatal(err)
 	}

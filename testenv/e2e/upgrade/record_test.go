@@ -98,10 +98,11 @@ func (f *fleet) sameOnAll(t *testing.T) {
 func TestAReleaseReadsTheSnapshotsOfThePresentSource(t *testing.T) {
 	for _, commit := range release.Commits {
 		t.Run(commit[:7], func(t *testing.T) {
-			old, err := released(t.Context(), commit)
+			contents, err := release.Build(t.Context(), commit, "testenv/release/contents")
 			if err != nil {
 				t.Fatal(err)
 			}
+			old := version{name: commit[:7], contents: contents}
 			dir := filepath.Join(kept.Unpack(t, commit, "coordinator"), recordDir)
 			want, s := replayed(t, dir)
 			snapshot := filepath.Join(dir, "snapshots", "1")

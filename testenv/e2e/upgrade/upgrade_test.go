@@ -16,20 +16,32 @@ import (
 )
 
 // each runs a test with every release that the present one must work together with.
-func each(t *testing.T, test func(t *testing.T, f *fleet)) {
-	for i, commit := range release.Commits {
+func each(t *testing.T, test func(t *testing.T, f *fleet)) { among(t, release.Commits, test) }
+
+// among runs a test with some of the releases.
+func among(t *testing.T, commits []string, test func(t *testing.T, f *fleet)) {
+	for _, commit := range commits {
 		t.Run(commit[:7], func(t *testing.T) {
 			old, err := released(t.Context(), commit)
 			if err != nil {
 				t.Fatal(err)
 			}
-			test(t, newFleet(t, old, releases.Earlier[i].Format))
+			r, _ := releases.At(commit)
+			test(t, newFleet(t, old, r.Format))
 		})
 	}
 }
 
 func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
-	each(t, func(t *testing.T, f *fleet) {
+	coordinatorsFirst(t, release.Commits[len(release.Commits)-1:])
+}
+
+func TestCoordinatorsOfOlderReleasesAreUpgradedFirst(t *testing.T) {
+	coordinatorsFirst(t, release.Commits[:len(release.Commits)-1])
+}
+
+func coordinatorsFirst(t *testing.T, commits []string) {
+	among(t, commits, func(t *testing.T, f *fleet) {
 		f.restart(t, "ceres", present)
 		f.serves(t)
 		f.ledBy(t, present)
