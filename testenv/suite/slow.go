@@ -58,6 +58,7 @@ var slowTests = map[string][]string{
 		"TestADatabaseComesBackFromTheBucket",
 	},
 	"testenv/e2e/upgrade": {
+		"TestCoordinatorsOfOlderReleasesAreUpgradedFirst",
 		"TestSharedMemoryMovesBetweenReleases",
 		"TestWorkersAreUpgradedFirst",
 	},
