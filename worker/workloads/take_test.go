@@ -32,7 +32,8 @@ func watching(_ context.Context, _ string, source tree.SourceTree, _ string) (tr
 
 // failing is an engine that fails in the freeze of a dump, when the program's memory and files are being copied: by
 // "moment" every other time, each time for the moment only; by "broken" the second time. By "full" it refuses lazy dumps
-// from the second on, and by "full-once" only the first.
+// from the second on, and by "full-once" only the first. By "locked" it puts all pages into the images, as for a program that
+// has called mlockall.
 type failing struct {
 	engine.Engine
 	how   string
@@ -45,6 +46,9 @@ func (f *failing) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold
 	switch {
 	case req.Lazy && (f.how == "full" && f.dumps > 1 || f.how == "full-once" && f.dumps == 1):
 		return nil, engine.ErrNotLazy
+	case f.how == "locked":
+		req.Lazy, req.LazyShared = false, false
+		return f.Engine.Dump(ctx, req)
 	case f.how == "moment" && f.dumps%2 == 1:
 		why = engine.ErrMoment
 	case f.how == "broken" && f.dumps == 2:
@@ -266,12 +270,15 @@ func TestAPointAfterAFailedFreezeIsTheTree(t *testing.T) {
 func TestATreeThatCannotBeDumpedLazilyGetsPoints(t *testing.T) {
 	_, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	for _, how := range []string{"full", "full-once"} {
+	for _, how := range []string{"full", "full-once", "locked"} {
 		spec := counterSpec(how)
 		spec.Command = []string{"python3", "-c", exact}
 		alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 		alpha.waitCount(how)
 		took := alpha.do(step{Do: "points", Name: how, Epoch: 1, Dir: "/root/points-" + how, Count: 2, Grace: 300 * time.Millisecond, Fails: how})
+		if first, next := took.Points[0].Sent, took.Points[1].Sent; how != "locked" && next > first/2 {
+			t.Errorf("%s: the first point has %d bytes, the next one %d", how, first, next)
+		}
 		alpha.do(step{Do: "stop", Name: how, Signal: 9})
 		alpha.do(step{Do: "restore", Name: how, Dir: took.Point.Dir, Epoch: 1})
 		alpha.waitCount(how)

@@ -97,10 +97,10 @@ func (p *Points) Dump(
 	hold, err := p.dump(ctx, req, &m, frozen)
 	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
 		if !p.warnedOfFull {
-			p.Host.Log.Warn("lazy dump refused; restore points are full CRIU dumps", "workload", r.Spec.Name, "reason", err)
+			p.Host.Log.Warn("lazy dump refused; CRIU reads all memory for each restore point", "workload", r.Spec.Name, "reason", err)
 		}
-		p.warnedOfFull, req.Lazy, req.LazyShared = true, false, false
-		hold, err = p.dump(ctx, req, &m, frozen)
+		p.warnedOfFull = true
+		hold, err = p.dumpFull(ctx, req, &m, frozen)
 	}
 	if err == nil {
 		err = p.keepsNames(r, m)

@@ -62,6 +62,12 @@ func (p *pointImages) assemble(ctx context.Context) error {
 	if err := p.h.MakeImages(p.name); err != nil {
 		return err
 	}
+	if p.lazily { // the images have all pages of a tree that has locked its memory, and a filler would wait in vain
+		var err error
+		if p.lazily, err = omitsPages(p.stored); err != nil {
+			return err
+		}
+	}
 	if err := p.kept.AssembleContext(ctx, p.stored, p.h.Images(p.name), p.lazily); err != nil {
 		return err
 	}
@@ -69,6 +75,15 @@ func (p *pointImages) assemble(ctx context.Context) error {
 		return err
 	}
 	return p.kept.ReadSmall(ctx)
+}
+
+// omitsPages reports whether the images leave any page of a process to a filler.
+func omitsPages(images string) (omits bool, err error) {
+	err = eachLazy(images, func(s image.Space, _ image.Entry) error {
+		omits = omits || s.Kind == image.Process
+		return nil
+	})
+	return omits, err
 }
 
 // open makes the images ready for the restore of a tree in that cgroup.
