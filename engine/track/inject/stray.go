@@ -7,14 +7,14 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/injected"
 )
 
-const (
-	kcmpFile = 0                          // KCMP_FILE of kcmp(2)
-	link     = "anon_inode:[userfaultfd]" // a userfaultfd's link target in /proc/PID/fd
-)
+const kcmpFile = 0 // KCMP_FILE of kcmp(2)
 
-// Stray reports whether process pid holds a copy of u. That happens if it was forked while u was open in its parent.
+// Stray reports whether process pid holds a copy of u. That happens if it was forked while u was open in its parent,
+// and the injector could not stop it to close the copy.
 func Stray(pid int, u Uffd) bool {
 	return checkUffd(strconv.Itoa(pid), u.Number) == nil && checkSameFile(pid, u.Number, u.FD) == nil
 }
@@ -27,7 +27,7 @@ func checkUffd(pid string, number int) error {
 		return fmt.Errorf("descriptor %d was closed: %w", number, ErrTaken)
 	case err != nil:
 		return err
-	case is != link:
+	case is != injected.Link:
 		return fmt.Errorf("descriptor %d is %s: %w", number, is, ErrTaken)
 	}
 	return nil

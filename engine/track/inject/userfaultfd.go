@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/injected"
 	"drover/internal/proc"
 )
 
@@ -20,31 +21,52 @@ const userModeOnly = 1
 const maxThreads = 4
 
 // userfaultfd creates a userfaultfd in a process and moves it to this one. The caller owns the descriptor, which is -1
-// on error.
+// on error. Before it returns, it closes the copies that the process's children have inherited meanwhile.
 func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err error) {
+	s, err := newStrays()
+	if err != nil {
+		return -1, err
+	}
+	defer s.sweep(pid)
 	fd = -1
 	err = inThread(ctx, pid, pidfd, func(t *thread) error {
-		n, err := t.call(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|userModeOnly)
-		if err != nil {
-			return fmt.Errorf("userfaultfd in pid %d: %w", pid, err)
-		}
-		a.Number = int(n)
-		got, err := copyUffd(pidfd, int(n))
-		if err != nil {
-			err = fmt.Errorf("take descriptor %d out of pid %d: %w", n, pid, err)
-		} else {
-			fd = got
-		}
-		if closing := t.closeOwn(int(n), got); closing != nil {
-			err = errors.Join(err, fmt.Errorf("close descriptor %d in pid %d: %w", n, pid, closing))
-		}
-		return err
+		return t.withUffd(pid, pidfd, s, func(_, sentinel int) error {
+			return errors.Join(s.follow(sentinel), t.withUffd(pid, pidfd, s, func(number, copied int) (err error) {
+				if a.Number = number; fd >= 0 { // made by a thread that could not finish
+					unix.Close(fd)
+				}
+				fd, err = unix.FcntlInt(uintptr(copied), unix.F_DUPFD_CLOEXEC, 0)
+				return err
+			}))
+		})
 	}, &a.Stopped)
 	if err != nil && fd >= 0 {
 		unix.Close(fd)
 		fd = -1
 	}
 	return fd, err
+}
+
+// withUffd creates a userfaultfd in the thread, and adds it to s. It calls f with its number there and with a copy in this
+// process, and then closes both.
+func (t *thread) withUffd(pid, pidfd int, s *strays, f func(number, copied int) error) error {
+	n, err := t.call(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|userModeOnly)
+	if err != nil {
+		return fmt.Errorf("userfaultfd in pid %d: %w", pid, err)
+	}
+	copied, err := copyUffd(pidfd, int(n))
+	if err != nil {
+		err = fmt.Errorf("take descriptor %d out of pid %d: %w", n, pid, err)
+	} else {
+		defer unix.Close(copied)
+		if err = errors.Join(injected.Mark(copied), s.add(int(n), copied)); err == nil {
+			err = f(int(n), copied)
+		}
+	}
+	if closing := t.closeOwn(int(n), copied); closing != nil {
+		err = errors.Join(err, fmt.Errorf("close descriptor %d in pid %d: %w", n, pid, closing))
+	}
+	return err
 }
 
 // copyUffd duplicates a process's userfaultfd for the caller, or returns -1 and an error. It checks the copy, because
