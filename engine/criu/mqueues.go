@@ -67,7 +67,11 @@ func (m *messageQueues) Close() error {
 }
 
 // lookFrozen finds the queues of the frozen tree, and adds the external resources for their descriptors to a list.
+// m may be nil.
 func (m *messageQueues) lookFrozen(external *[]string) (err error) {
+	if m == nil {
+		return nil
+	}
 	var paths []string
 	if m.own != nil {
 		paths, err = m.own.Paths()
@@ -116,8 +120,11 @@ func (m *messageQueues) note(path, name string) (q *savedQueue, key string, err 
 	return m.found[st.Ino], image.ExternalFile(st.Mnt_id, st.Ino), nil
 }
 
-// describe adds the queues to the images in dir.
+// describe adds the queues to the images in dir. m may be nil.
 func (m *messageQueues) describe(dir string) error {
+	if m == nil {
+		return nil
+	}
 	var all []savedQueue
 	alone := sync.OnceValue(m.alone)
 	for _, inode := range slices.Sorted(maps.Keys(m.found)) {

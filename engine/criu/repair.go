@@ -11,6 +11,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/sysv"
 )
 
@@ -26,6 +27,10 @@ func amendImages(root int, images string, s survey) error {
 	if slices.ContainsFunc(all.FIFOs, func(p image.FIFO) bool { return p.Flags&unix.O_DIRECT != 0 }) { // no restore could open it
 		return errs.New(errs.Refused, "dump pid %d: %s: %w", root, packetPipe, engine.ErrMoment).WithNext("%s", untilClosed)
 	}
+	if s.fromMemory != 0 {
+		return errs.New(errs.Refused, "dump pid %d: process %d runs its program from a memfd, which CRIU cannot restore: %w", root, s.fromMemory, engine.ErrMoment).
+			WithNext("try again when that process has ended, or move it with --mode cold")
+	}
 	for i, socket := range all.Sockets {
 		all.Sockets[i].Options, err = s.options[socket.Inode], errors.Join(err, s.failed[socket.Inode])
 	}
@@ -39,7 +44,11 @@ func amendImages(root int, images string, s survey) error {
 	if err := image.WriteFragile(images, all); err != nil {
 		return err
 	}
-	return errors.Join(image.SeparatePrograms(images), saveCreators(root, images))
+	err = image.RepairEntries(images, proc.Path(root, "root"))
+	if errors.Is(err, engine.ErrMoment) {
+		return errs.New(errs.Refused, "dump pid %d: %w", root, err).WithNext("%s", untilClosed)
+	}
+	return errors.Join(err, saveCreators(root, images))
 }
 
 func amendFiles(root int, images string, all image.Fragile, s survey) error {

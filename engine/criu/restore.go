@@ -247,7 +247,11 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 		return nil, err
 	}
 	outside, err := r.confiner.prepare(ctx, r.s.cmd.Process.Pid, osfile.Path(r.s.images, "."))
-	return slices.Concat(semaphores, borrowed, outside), unconfined(err)
+	if err != nil {
+		return nil, unconfined(err)
+	}
+	queues, err := r.makeMessageQueues(ctx, req)
+	return slices.Concat(semaphores, borrowed, outside, queues), err
 }
 
 // ready waits for the images and checks them. For a lazy restore, it also sets up the relay to the filler.

@@ -1,6 +1,8 @@
 package criu
 
 import (
+	"slices"
+
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/proc"
@@ -11,13 +13,18 @@ type survey struct {
 	options    map[uint64][]image.SocketOption // by the socket's inode
 	semaphores map[image.Descriptor]bool
 	failed     map[uint64]error // by the socket's inode; CRIU's own sockets come and go
+	fromMemory int              // a process whose program is a memfd, by its pid in the tree; 0 if there is none
 }
 
 // surveyOf looks at a frozen tree while CRIU dumps it.
 func surveyOf(t engine.Tree) survey {
-	s := survey{map[uint64][]image.SocketOption{}, map[image.Descriptor]bool{}, map[uint64]error{}}
+	s := survey{options: map[uint64][]image.SocketOption{}, semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{}}
 	defaults := socketDefaults{t.Pid, map[socketKind][]image.SocketOption{}}
-	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+	pids := proc.Tree(t.Pid, t.Cgroup)
+	if i := slices.IndexFunc(pids, proc.RunsMemfd); i >= 0 {
+		s.fromMemory = proc.InnerPid(pids[i])
+	}
+	for d := range proc.Descriptors(pids...) {
 		object := d.Object()
 		if inode, is := proc.SocketInode(object); is {
 			if _, seen := s.options[inode]; !seen {

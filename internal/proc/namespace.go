@@ -40,6 +40,12 @@ func SharesMemory(a, b int) bool {
 	return known && order == 0
 }
 
+// RunsMemfd reports whether the program of a process is a memfd.
+func RunsMemfd(pid int) bool {
+	program, _ := os.Readlink(Path(pid, "exe")) // a zombie has none
+	return strings.HasPrefix(program, "/memfd:")
+}
+
 // Part is something that processes can have in common.
 type Part uintptr
 

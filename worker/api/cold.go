@@ -37,7 +37,7 @@ func (o MoveOptions) checkMode() error {
 // fails for a check of which nobody has decided that.
 var aboutDumps = []string{
 	"tree", "processes", "namespaces", "descriptors", "sockets", "devices", "pipes", "terminal", "session", "tcp", "files", "locks",
-	"shared locks", "memory", "shm", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services", "mounts",
+	"shared locks", "memory", "shm", "message queues", "semaphores", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services", "mounts",
 }
 
 // ForCold returns the inventory as it counts for a cold move: without what only the processes need, and without the

@@ -58,6 +58,7 @@ func locksIn(info string) bool {
 func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 	kind, _, _ := strings.Cut(path, ":")
 	switch {
+	case l.suspectLocated(p, link, path, info):
 	case kind == "socket":
 		if _, known := l.sockets[path]; !known {
 			n, _ := strconv.Atoi(fd)

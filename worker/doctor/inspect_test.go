@@ -16,6 +16,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -27,6 +28,16 @@ func find(list []workerapi.Finding, check, verdict string) (workerapi.Finding, b
 		return workerapi.Finding{}, false
 	}
 	return list[i], true
+}
+
+func TestATreeThatEndsWhileItIsLookedAtIsSaidToHaveEnded(t *testing.T) {
+	tree, _ := victim(t, "nothing")
+	unix.Kill(tree.Pid, unix.SIGKILL)
+	waitFor(func() bool { p, _ := proc.Stat(tree.Pid); return p.Zombie() && p.Threads == 1 })
+	w := workload.Status{Name: "late", Spec: adopted(), State: workload.Running, Pid: tree.Pid} // its host has not noticed yet
+	if _, err := doctorOf(here, w).Inspect(t.Context(), w.Name); errs.KindOf(err) != errs.Conflict {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestAPlainTreeIsGo(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"drover/internal/mqueue"
 	"drover/internal/proc"
 	"drover/internal/sysv"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
@@ -100,6 +101,9 @@ func (l *inspection) lookAtHostQueues(root int) error {
 	return err
 }
 
+// undoLooks is how often the doctor looks for a lock that may be free for a moment.
+const undoLooks = 4
+
 // lookAtSystemV looks at the objects of the calling thread's IPC namespace, which is the tree's.
 func (l *inspection) lookAtSystemV(root int) error {
 	s := &l.seen.ipc
@@ -114,6 +118,10 @@ func (l *inspection) lookAtSystemV(root int) error {
 		}
 	}
 	u, failed := sysv.UndoOf(l.pids())
+	for look := 1; look < undoLooks && u.Holder == 0 && len(u.Certain) > 0 && failed == nil; look++ {
+		wait.For(firstRest)
+		u, failed = sysv.UndoOf(l.pids())
+	}
 	for _, p := range l.procs {
 		if slices.Contains(u.Users, p.pid) {
 			s.undo = append(s.undo, p.has(""))

@@ -41,7 +41,7 @@ func (l *inspection) suspect(h *hindrance, o owner, lasts func() bool) {
 // recurs is the test of a suspect that a busy program ends and begins again and again. It lasts while it is found more
 // often than not: a few dumps are then unlikely to meet a moment without it.
 func recurs(found func() bool) (lasts func() bool) {
-	lead := 2
+	lead := 3
 	return func() bool {
 		if found() {
 			lead++

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +23,28 @@ var (
 		"close it before the move, or adopt the tree's common parent"}
 	packetPipe = &hindrance{"pipes", "has a pipe in packet mode (O_DIRECT), which CRIU cannot dump",
 		"try again when it has closed that pipe, or move it with --mode cold"}
+	located = &hindrance{"descriptors", "has an O_PATH descriptor that CRIU cannot restore, of ",
+		"try again when it has closed that descriptor, or move it with --mode cold"}
 )
+
+// suspectLocated reports whether a descriptor was opened with O_PATH, and is of something that CRIU restores by other
+// means than its path.
+func (l *inspection) suspectLocated(p *process, link, path, info string) bool {
+	var st unix.Stat_t
+	if flagsIn(info)&unix.O_PATH == 0 || unix.Stat(link, &st) != nil {
+		return false
+	}
+	switch kind := st.Mode & unix.S_IFMT; {
+	case strings.HasPrefix(path, "/memfd:"), strings.HasPrefix(path, "anon_inode:"):
+	case kind == unix.S_IFREG, kind == unix.S_IFDIR, kind == unix.S_IFLNK, kind == unix.S_IFCHR && unix.Major(st.Rdev) == majorMemory:
+		return false
+	}
+	l.suspect(located, p.has(path), func() bool {
+		now, _ := os.Readlink(link)
+		return now == path && flagsIn(fdinfo(p.pid, filepath.Base(link)))&unix.O_PATH != 0
+	})
+	return true
+}
 
 // suspectPackets looks whether a pipe or a FIFO is in packet mode.
 func (l *inspection) suspectPackets(p *process, info string) {

@@ -17,6 +17,8 @@ var (
 		"try again when it has taken the signal"}
 	// drover itself traces a process for a moment, for a tracker or a restore point.
 	traced     = &hindrance{"processes", "is traced by process ", "detach the debugger"}
+	fromMemory = &hindrance{"processes", "runs its program from a memfd, which CRIU cannot restore",
+		"start that program from a file, or move it with --mode cold"}
 	otherClock = &hindrance{"namespaces", "has made a time namespace for its children, which CRIU cannot dump",
 		"run it without time namespaces of its own"}
 )
@@ -43,6 +45,9 @@ func (l *inspection) suspectProcess(p *process) {
 				l.suspect(inVfork, p.has(strconv.Itoa(inside)), waits)
 			}
 		}
+	}
+	if proc.RunsMemfd(p.pid) {
+		l.suspect(fromMemory, p.has(""), func() bool { return proc.RunsMemfd(p.pid) })
 	}
 	if hasOtherClock(p.pid) {
 		l.suspect(otherClock, p.has(""), func() bool { return hasOtherClock(p.pid) })

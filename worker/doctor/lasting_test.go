@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"os"
@@ -66,9 +67,36 @@ func init() {
 			dir, _ := filepath.Abs("sockets")
 			return errors.Join(os.Mkdir(dir, 0o700), keep(net.Listen("unix", dir+"/s")))
 		},
+		"packet pipe":        func() error { return unix.Pipe2(make([]int, 2), unix.O_DIRECT) },
+		"shared directories": func() error { return cloneWith(unix.CLONE_FS) },
+		"mapped tcp": func() error {
+			fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
+			return errors.Join(err, keep(unix.Mmap(fd, 0, 4096, unix.PROT_READ, unix.MAP_SHARED)))
+		},
+		"located fifo": func() error { return errors.Join(unix.Mkfifo("fifo", 0o600), keep(unix.Open("fifo", unix.O_PATH, 0))) },
+		"located files": func() error {
+			return errors.Join(keep(unix.Open("/proc/self/exe", unix.O_PATH, 0)), keep(unix.Open("/", unix.O_PATH, 0)), keep(unix.Open("/dev/null", unix.O_PATH, 0)))
+		},
+		"memfd program": func() error {
+			program, err := os.ReadFile("/bin/sleep")
+			fd, failed := unix.MemfdCreate("sleep", 0)
+			if err = errors.Join(err, failed, keep(unix.Write(fd, program))); err != nil {
+				return err
+			}
+			return (&exec.Cmd{Path: fmt.Sprint("/proc/self/fd/", fd), Args: []string{"sleep", "600"}}).Start()
+		},
 		"lease":            func() error { return lease(os.O_RDWR) },
 		"write-only lease": func() error { return lease(os.O_WRONLY) },
 	})
+}
+
+// cloneWith makes a child that only waits.
+func cloneWith(flags uintptr) error {
+	pid, _, errno := unix.RawSyscall(unix.SYS_CLONE, flags|uintptr(unix.SIGCHLD), 0, 0)
+	for errno == 0 && pid == 0 {
+		unix.RawSyscall6(unix.SYS_PPOLL, 0, 0, 0, 0, 0, 0)
+	}
+	return errnoOrNil(errno)
 }
 
 // call connects to a listener of its own, which accepts nothing.
@@ -110,6 +138,8 @@ func TestLastingStatesThatCRIUCannotDumpAreNoGo(t *testing.T) {
 			endedMainThread, pendingTrap, coveredFile, threadPidfd, outerPidfd, corked, unacceptedTCP, unacceptedUnix, otherClock,
 		},
 		"unix closed,vfork": {unacceptedUnix, inVfork},
+		"packet pipe,mapped tcp,located fifo,shared directories": {packetPipe, mappedTCP, located, sharedParts[1].hindrance},
+		"memfd program": {fromMemory},
 	} {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
@@ -133,8 +163,33 @@ func TestAStateThatPassesIsNoFinding(t *testing.T) {
 	}
 }
 
+func TestAStateThatRecursLastsIfItIsMostlyThere(t *testing.T) {
+	for pattern, want := range map[string]bool{"xx.xxx.x..xxx": true, "x...x...x...": false, "....": false} {
+		i := 0
+		lasts, got := recurs(func() bool { i++; return pattern[i-1] == 'x' }), true
+		for got && i < len(pattern) {
+			got = lasts()
+		}
+		if got != want {
+			t.Errorf("%s: it lasts: %v", pattern, got)
+		}
+	}
+}
+
+func TestProcessesThatShareTheirMemoryAreFound(t *testing.T) {
+	tree, _ := victim(t, "shared directories,vfork")
+	var procs []process
+	waitFor(func() bool { procs, _ = treeOf(tree.Pid); return len(procs) == 3 })
+	if a, b, found := sharing(procs, proc.Memory); !found || a.pid != tree.Pid || !proc.SharesMemory(a.pid, b.pid) {
+		t.Errorf("%+v and %+v: %v", a, b, found)
+	}
+	if _, _, found := sharing(procs[1:], proc.Memory); found {
+		t.Error("the children are said to share their memory")
+	}
+}
+
 func TestWhatCRIUCanDumpIsNotRefused(t *testing.T) {
-	tree, _ := victim(t, "waiting unix,raw,lock")
+	tree, _ := victim(t, "waiting unix,raw,lock,located files")
 	if got := noGoDetails(inspect(t, tree, adopted())); len(got) > 0 {
 		t.Errorf("%q", got)
 	}

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -100,6 +101,23 @@ func (s *stage) runUntilReady(t *testing.T, name string, args ...string) {
 	})
 }
 
+// checksQueues has sundry compare its queues with what it has put there. dir is its directory, as the test reaches it.
+func (s *stage) checksQueues(t *testing.T, name, dir string) {
+	t.Helper()
+	_ = os.Remove(dir + "/result")
+	if err := os.WriteFile(dir+"/check", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var result []byte
+	hosttest.Eventually(t, "it has checked its queues", func() bool {
+		result, _ = os.ReadFile(dir + "/result")
+		return len(result) > 0 || s.workload(t, name).Status.State == workload.Exited
+	})
+	if string(result) != "right" {
+		t.Fatalf("its queues are wrong: %s\n%+v", result, s.ask(t, "logs", name))
+	}
+}
+
 func TestAwkwardStates(t *testing.T) {
 	s := newStage(t, "sundry")
 	t.Run("threads that end fail no move and no checkpoint", func(t *testing.T) {
@@ -132,6 +150,51 @@ func TestAwkwardStates(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 		s.awaitState(t, "joined", workload.Running)
+	})
+	t.Run("message queues and creators come along, and stay on the source", func(t *testing.T) {
+		s.runSundry(t, "post", "/disk/post", "-only", "queues")
+		s.checksQueues(t, "post", s.alpha.Path("/disk/post"))
+		s.move(t, "post", "beta", "--probation", "50ms")
+		s.do(t, "protect", "post", "--every", "1h")
+		s.checksQueues(t, "post", s.beta.Path("/disk/post"))
+		s.do(t, "stop", "post", "--signal", "KILL")
+		s.awaitState(t, "post", workload.Exited)
+		s.do(t, "recover", "post")
+		s.checksQueues(t, "post", s.alpha.Path("/disk/post"))
+	})
+	t.Run("a unix listener whose queue is never empty moves", func(t *testing.T) {
+		s.runSundry(t, "busy", "/disk/busy", "-only", "busy listener")
+		answers := func() int { return strings.Count(s.do(t, "logs", "busy"), "answered") }
+		for _, to := range []string{"beta", "alpha"} {
+			s.move(t, "busy", to, "--probation", "50ms", "--policy", "must-move", "--downtime", "20s", "--max-rounds", "1")
+		}
+		before := answers()
+		hosttest.Eventually(t, "its clients get answers", func() bool { return answers() > before })
+		if said := s.do(t, "logs", "busy"); strings.Contains(said, "sundry:") {
+			t.Errorf("it says:\n%s", said)
+		}
+	})
+	t.Run("the log of a failed dump is quoted, and stays until the workload is removed", func(t *testing.T) {
+		s.runSundry(t, "packets", "/disk/packets", "-only", "packet pipe")
+		a := s.ask(t, "checkpoint", "packets", "--dir", "/var/tmp/packets")
+		named := regexp.MustCompile(`packetized mode.* log is (\S+) on alpha`).FindStringSubmatch(a.complaint)
+		if named == nil {
+			t.Fatalf("%+v", a)
+		}
+		if log, err := os.ReadFile(s.alpha.Path(named[1])); !strings.Contains(string(log), "packetized mode") {
+			t.Errorf("%s has %q: %v", named[1], log, err)
+		}
+		s.do(t, "rm", "--force", "packets")
+		if _, err := os.Stat(s.alpha.Path(named[1])); err == nil {
+			t.Errorf("%s is left", named[1])
+		}
+	})
+	t.Run("images that no restore could use are not kept", func(t *testing.T) {
+		s.runSundry(t, "fifo", "/disk/fifo", "-only", "packet FIFO")
+		if a := s.ask(t, "checkpoint", "fifo", "--dir", "/var/tmp/fifo", "--final-state", "dead"); a.code == 0 || !strings.Contains(a.complaint, "packet mode") {
+			t.Errorf("%+v", a)
+		}
+		s.awaitState(t, "fifo", workload.Running)
 	})
 	t.Run("events that drover causes are no obstacle", func(t *testing.T) {
 		s.runSundry(t, "nosy", "/disk/nosy", "-only", "watch for reads")

@@ -25,6 +25,11 @@ var awkward = []kind{
 		create("read", 0)
 		got(unix.InotifyAddWatch(got(unix.InotifyInit1(0)), "read", unix.IN_OPEN|unix.IN_ACCESS))
 	}},
+	{"queues", queues},
+	{"busy listener", busyListener},
+	{"client of the busy listener", busyClient},
+	{"packet pipe", func(*rand.Rand) { must(unix.Pipe2(make([]int, 2), unix.O_DIRECT)) }},
+	{"packet FIFO", func(*rand.Rand) { got(unix.FcntlInt(uintptr(fifo("packets")), unix.F_SETFL, unix.O_DIRECT)) }},
 	{"console", func(*rand.Rand) {
 		master := got(unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY, 0))
 		must(unix.IoctlSetPointerInt(master, unix.TIOCSPTLCK, 0))

@@ -17,6 +17,13 @@ var files = []kind{
 		got(unix.Open(".", unix.O_PATH, 0))
 		got(unix.Open(".", unix.O_DIRECTORY, 0))
 	}},
+	{"its program with O_PATH", func(*rand.Rand) { got(unix.Open("/proc/self/exe", unix.O_PATH, 0)) }},
+	{"its directory in /proc", func(*rand.Rand) { got(unix.Open("/proc/self", unix.O_RDONLY, 0)) }},
+	{"named semaphore", func(*rand.Rand) { // as sem_open makes it
+		must(unix.Close(mapped("/dev/shm/sem.XXXXXX", unix.MAP_SHARED)))
+		must(os.Link("/dev/shm/sem.XXXXXX", "/dev/shm/sem.named"))
+		must(os.Remove("/dev/shm/sem.XXXXXX"))
+	}},
 	{"deleted file", func(*rand.Rand) { create("deleted", 0); must(os.Remove("deleted")) }},
 	{"flock", func(d *rand.Rand) { must(unix.Flock(create("flock", 0), oneOf(d, unix.LOCK_SH, unix.LOCK_EX))) }},
 	{"POSIX locks", func(d *rand.Rand) { lock(d, create("posix", 0), unix.F_SETLK, 3) }},

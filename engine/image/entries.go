@@ -1,0 +1,158 @@
+package image
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+)
+
+const (
+	fieldProgram = 12 // exe_file_id of an mm_entry (images/mm.proto)
+
+	// Fields of a file_entry (images/fdinfo.proto).
+	fieldPipe  = 18
+	fieldMemfd = 20
+)
+
+// RepairEntries corrects the descriptions of open files that CRIU writes without an error and cannot restore. It fails with
+// engine.ErrMoment for those that have no correct one. root leads to the root directory of the tree, which is frozen.
+func RepairEntries(dir, root string) error {
+	e, err := readEntries(dir, root)
+	if err == nil && len(e.names) > 0 {
+		err = rename(dir, e.names)
+	}
+	if err != nil || len(e.located) == 0 {
+		return err
+	}
+	return separatePrograms(dir, e.located, e.last)
+}
+
+// entries are those of the files image that need a repair.
+type entries struct {
+	located map[uint64][]byte // the reg_file_entry of each regular file that is open with O_PATH, by its id
+	names   map[uint64]string // the right ones, by id
+	last    uint64            // the highest id of all
+}
+
+// inProcess matches a path below the directory of a process. CRIU describes that directory itself so, with whatever its
+// buffer has after the slash (check_path_remap in criu/files-reg.c).
+var inProcess = regexp.MustCompile(`^(/proc/\d+)/`)
+
+func readEntries(dir, root string) (entries, error) {
+	e := entries{located: map[uint64][]byte{}, names: map[uint64]string{}}
+	var f, file fields
+	err := eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
+		if f, _ = parseInto(f, b); len(f) == 0 {
+			return bad(filesImage, "its entry cannot be read")
+		}
+		id, inner := f.number(2), f[len(f)-1] // its last field is the one of its kind
+		if e.last = max(e.last, id); inner.num != fieldRegular && inner.num != fieldPipe && inner.num != fieldMemfd {
+			return nil
+		}
+		file, _ = parseInto(file, inner.bytes)
+		flags, kind := file.number(2), file.number(10)&unix.S_IFMT
+		if inner.num == fieldPipe {
+			flags = file.number(3)
+		}
+		switch {
+		case inner.num != fieldRegular && flags&unix.O_PATH != 0:
+			return fmt.Errorf("it has a pipe or a memfd open with O_PATH, which CRIU cannot restore: %w", engine.ErrMoment)
+		case kind == unix.S_IFREG && flags&unix.O_PATH != 0:
+			e.located[id] = slices.Clone(inner.bytes)
+		case kind == unix.S_IFDIR:
+			if m := inProcess.FindStringSubmatch(file.text(6)); m != nil && isDir(root+m[1]) && !isDir(root+file.text(6)) {
+				e.names[id] = m[1]
+			}
+		}
+		return nil
+	})
+	return e, err
+}
+
+func isDir(path string) bool {
+	st, err := os.Stat(path)
+	return err == nil && st.IsDir()
+}
+
+func rename(dir string, names map[uint64]string) error {
+	files, err := rewriteFiles(dir, nil, func(record []byte) ([]byte, error) {
+		if f, _ := parse(record); names[f.number(1)] != "" {
+			record = withText(record, 6, names[f.number(1)])
+		}
+		return record, nil
+	})
+	if err != nil {
+		return err
+	}
+	return replace(filepath.Join(dir, filesImage), files)
+}
+
+// separatePrograms gives each program that the tree also has open with O_PATH an entry of its own. CRIU describes a
+// process's program by the last entry that it has written for that file (fd_id_generate_special in criu/file-ids.c), and a
+// restore opens it with that entry's flags. The kernel takes no O_PATH descriptor as a program.
+func separatePrograms(dir string, located map[uint64][]byte, last uint64) error {
+	tasks, err := ReadTasks(dir)
+	if err != nil {
+		return err
+	}
+	copies := map[uint64]uint64{} // the id of a new entry, by that of the descriptor's
+	var added [][]byte
+	for _, t := range slices.DeleteFunc(tasks, func(t Task) bool { return t.State != Alive && t.State != Stopped }) {
+		name := fmt.Sprintf("mm-%d.img", t.Pid)
+		err := eachRecordOf(dir, name, magicMM, maxMM, func(mm []byte) error {
+			f, _ := parse(mm)
+			id := f.number(fieldProgram)
+			if located[id] == nil {
+				return nil
+			}
+			if copies[id] == 0 {
+				last++
+				file := withNumbers(located[id], 1, last, 2, unix.O_RDONLY)
+				copies[id], added = last, append(added, withText(withNumbers(nil, 1, typeRegular, 2, last), fieldRegular, string(file)))
+			}
+			return replace(filepath.Join(dir, name), withRecord(imageHead(magicMM), withNumber(mm, fieldProgram, copies[id])))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := appendRecords(dir, filesImage, magicFiles, added); err != nil {
+		return err
+	}
+	return copyRemaps(dir, copies)
+}
+
+// copyRemaps lets copied entries of files whose names are gone lead to the same files as their originals.
+func copyRemaps(dir string, copies map[uint64]uint64) error {
+	var remaps [][]byte
+	err := eachRecordIfAny(dir, remapsImage, magicRemaps, func(b []byte) error {
+		if f, _ := parse(b); copies[f.number(1)] != 0 {
+			remaps = append(remaps, withNumber(b, 1, copies[f.number(1)]))
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return appendRecords(dir, remapsImage, magicRemaps, remaps)
+}
+
+func appendRecords(dir, name string, magic uint32, records [][]byte) error {
+	if len(records) == 0 {
+		return nil
+	}
+	out := imageHead(magic)
+	if err := eachRecord(dir, name, magic, func(b []byte) error { out = withRecord(out, b); return nil }); err != nil {
+		return err
+	}
+	for _, r := range records {
+		out = withRecord(out, r)
+	}
+	return replace(filepath.Join(dir, name), out)
+}
