@@ -65,6 +65,12 @@ func Lapsed(cgroup string) bool {
 	return leased && left <= 0
 }
 
+// Frozen reports whether a freeze of the cgroup has been requested.
+func Frozen(cgroup string) bool {
+	state, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.freeze")) // one that is gone is not frozen
+	return strings.TrimSpace(string(state)) == "1"
+}
+
 // Hold freezes a cgroup until Release. No task runs user code once it returns.
 func Hold(cgroup string) error {
 	leased := deadline.get(cgroup) != "" // a lease may be dropped, or begin, beside the write
@@ -115,8 +121,7 @@ func Enforce(cgroup string) error {
 
 // pause freezes a cgroup whose lease has expired. It leaves an already frozen cgroup to whoever froze it.
 func pause(cgroup string) error {
-	state, err := os.ReadFile(filepath.Join(cgroup, "cgroup.freeze"))
-	if err == nil && strings.TrimSpace(string(state)) == "1" || inDump(cgroup) {
+	if Frozen(cgroup) || inDump(cgroup) {
 		return nil
 	}
 	// Set the mark before the freeze in case of a crash, and again after it in case a renewal has removed it.

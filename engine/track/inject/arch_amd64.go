@@ -2,9 +2,10 @@ package inject
 
 import (
 	"bytes"
-	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/calls"
 )
 
 // Supported reports whether this package works on this architecture.
@@ -53,20 +54,16 @@ func (r *registers) call() (nr, first uint64) { return r.Orig_rax, r.Rdi }
 
 func (r *registers) result() int64 { return int64(r.Rax) }
 
-// interrupted lists the calls that fail with EINTR when a thread is stopped, even if no handler runs (signal(7)). All
-// are safe to restart.
-var interrupted = []uint64{
-	unix.SYS_EPOLL_WAIT, unix.SYS_EPOLL_PWAIT, unix.SYS_EPOLL_PWAIT2, unix.SYS_SEMOP, unix.SYS_SEMTIMEDOP, unix.SYS_IO_GETEVENTS,
-	unix.SYS_IO_PGETEVENTS, unix.SYS_RT_SIGTIMEDWAIT, unix.SYS_RECVFROM, unix.SYS_RECVMSG, unix.SYS_ACCEPT, unix.SYS_ACCEPT4,
+// setCall says which call the thread was in.
+func (r *registers) setCall(nr int64) { r.Orig_rax = uint64(nr) }
+
+// decide makes the call that a stop has interrupted go on.
+func (r *registers) decide(t calls.Thread) calls.Plan {
+	return calls.Decide(&r.PtraceRegs, t, calls.Now())
 }
 
-// restart makes the kernel restart a call that our stop interrupted with EINTR.
-func (r *registers) restart() {
-	restartNoHandler := int64(-514) // ERESTARTNOHAND: EINTR if a handler runs, otherwise restart
-	if int64(r.Rax) == -int64(unix.EINTR) && int64(r.Orig_rax) >= 0 && slices.Contains(interrupted, r.Orig_rax) {
-		r.Rax = uint64(restartNoHandler)
-	}
-}
+// setResult sets what the thread's call returns.
+func (r *registers) setResult(result int64) { r.Rax = uint64(result) }
 
 // indexEntry returns the offset of a system call instruction in code, or -1.
 func indexEntry(code []byte) int { return bytes.Index(code, entryCode) }

@@ -2,6 +2,8 @@
 
 package inject
 
+import "drover/internal/calls"
+
 // Supported reports whether this package works on this architecture.
 //
 // A port to arm64 needs PTRACE_GETREGSET with NT_PRSTATUS and NT_ARM_SYSTEM_CALL, and the instruction `svc #0` from the
@@ -21,6 +23,8 @@ func (*registers) enter(uint64, uint64, []uint64) {}
 func (*registers) skip()                          {}
 func (*registers) call() (nr, first uint64)       { return 0, 0 }
 func (*registers) result() int64                  { return 0 }
-func (*registers) restart()                       {}
+func (*registers) setCall(int64)                  {}
+func (*registers) setResult(int64)                {}
+func (*registers) decide(calls.Thread) calls.Plan { return calls.Plan{} }
 
 func indexEntry([]byte) int { return -1 }

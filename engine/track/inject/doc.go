@@ -10,6 +10,7 @@
 // separate process, the injector. It survives its client and always restores the thread before it exits (see Serve).
 //
 // The injector makes other calls in the same way, in a tree or in CRIU. As an usher (usher.go) it follows a restore.
+// It also thaws a frozen tree so that its interrupted system calls go on (resume.go).
 //
 // The caller registers and scans memory from outside. Start with Injector in injector.go, then serve.go, userfaultfd.go
 // and thread.go. The arch files hold the architecture-specific code.

@@ -75,8 +75,16 @@ func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a a
 	case r.Nothing:
 	case r.Ushered && *ushered != nil:
 		err, *ushered = <-*ushered, nil
+	case r.Watch:
+		err = watch()
+	case r.Waits != 0:
+		fd, err = listWaits(r.Waits)
 	case pidfd < 0:
 		err = fmt.Errorf("the request for pid %d has no pidfd", r.Pid)
+	case r.Resume:
+		err = resume(pidfd)
+	case r.Peek != nil:
+		err = peekSignals(ctx, r.Pid, pidfd, *r.Peek, &a)
 	case r.Close != nil:
 		err = closeIn(ctx, r.Pid, pidfd, *r.Close, &a)
 	case r.Foothold != 0:
@@ -98,6 +106,7 @@ func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a a
 	case r.Filter != nil:
 		fd, err = listen(ctx, r.Pid, pidfd, r.Filter, &a)
 	default:
+		_ = watch() // without it, a timeout that the injection interrupts starts over
 		fd, err = userfaultfd(ctx, r.Pid, pidfd, &a)
 	}
 	if err != nil {

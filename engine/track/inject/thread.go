@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/calls"
 	"drover/internal/proc"
 )
 
@@ -41,22 +42,35 @@ type thread struct {
 	mask  uint64 // signals blocked
 	away  bool   // release must restore its registers and signal mask
 	runs  bool   // it has been resumed and its next stop not seen
+
+	since  calls.Instant // just before it was stopped
+	halted bool          // a signal has stopped its process
 }
 
-// withThread stops a thread, runs f and resumes the thread unchanged. It uses an OS thread that exits afterwards, so
-// the kernel detaches whatever goes wrong.
+// withThread stops a thread, runs f and resumes the thread unchanged.
 func withThread(tid, pidfd int, entry uint64, f func(*thread) error, stopped *time.Duration) error {
-	done := make(chan error, 1)
+	return asTracer(func() error { return traced(&thread{tid: tid, entry: entry}, pidfd, f, stopped) })
+}
+
+// asTracer runs f on an OS thread that has exited when it returns. The kernel then has detached from whatever f has
+// left traced, also from a thread that is not stopped.
+func asTracer(f func() error) error {
+	done, tracer := make(chan error, 1), 0
 	go func() {
 		runtime.LockOSThread() // never unlocked
 		if unix.Gettid() == os.Getpid() {
 			defer runtime.UnlockOSThread() // the main thread cannot end
-			done <- withThread(tid, pidfd, entry, f, stopped)
+			done <- asTracer(f)
 			return
 		}
-		done <- traced(&thread{tid: tid, entry: entry}, pidfd, f, stopped)
+		tracer = unix.Gettid()
+		done <- f()
 	}()
-	return <-done
+	err := <-done
+	for tracer != 0 && unix.Tgkill(os.Getpid(), tracer, 0) == nil {
+		nap()
+	}
+	return err
 }
 
 func traced(t *thread, pidfd int, f func(*thread) error, stopped *time.Duration) error {
@@ -66,6 +80,7 @@ func traced(t *thread, pidfd int, f func(*thread) error, stopped *time.Duration)
 	if err := unix.PidfdSendSignal(pidfd, 0, nil, 0); err != nil {
 		return fmt.Errorf("%w: pid %d ended", unix.ESRCH, t.tid) // the pid may be reused; our thread's exit detaches
 	}
+	t.since = calls.Now()
 	if err := t.stop(stopWithin); err != nil {
 		return err
 	}
@@ -103,18 +118,30 @@ func (t *thread) stop(within time.Duration) error {
 	if err := unix.PtraceInterrupt(t.tid); err != nil {
 		return fmt.Errorf("interrupt thread %d: %w", t.tid, err)
 	}
+	return t.awaitStop(within)
+}
+
+// awaitStop is the part of stop that follows the interruption.
+func (t *thread) awaitStop(within time.Duration) error {
 	for {
 		ws, err := t.wait(within)
 		if err != nil {
 			return err
 		}
 		if int(ws)>>16 == eventStop {
+			t.halted = ws.StopSignal() != unix.SIGTRAP
 			return nil
 		}
-		if err := unix.PtraceCont(t.tid, signalOf(ws)); err != nil {
+		if err := t.pass(signalOf(ws)); err != nil {
 			return fmt.Errorf("pass a signal on to thread %d: %w", t.tid, err)
 		}
 	}
+}
+
+// pass delivers the signal that has stopped the thread, which stops again before it runs the handler. Any stop cancels
+// an earlier interruption.
+func (t *thread) pass(signal int) error {
+	return errors.Join(unix.PtraceInterrupt(t.tid), unix.PtraceCont(t.tid, signal))
 }
 
 // signalOf returns the signal to forward after a stop, or 0 if ptrace itself caused the stop.
@@ -155,6 +182,11 @@ func (t *thread) prepare() error {
 			return err
 		}
 	}
+	return t.blockSignals()
+}
+
+// blockSignals saves the signal mask, and blocks all signals.
+func (t *thread) blockSignals() error {
 	if err := ptrace(ptraceGetSigMask, t.tid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))); err != nil {
 		return fmt.Errorf("read the signal mask of thread %d: %w", t.tid, err)
 	}
@@ -223,22 +255,31 @@ func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, er
 // release restores the thread and detaches. It writes the registers in the same kind of stop in which they were read,
 // so the kernel decides as usual whether to restart an interrupted system call.
 func (t *thread) release() error {
-	if !t.away {
-		return t.detach()
+	if t.away {
+		if err := t.stopAgain(); err != nil {
+			return err
+		}
+		if err := t.putBack(); err != nil {
+			return err
+		}
 	}
-	if err := t.stopAgain(); err != nil {
+	if err := t.continueCall(); err != nil || t.runs {
 		return err
 	}
-	back := t.saved
-	back.restart()
-	err := back.write(t.tid)
+	return t.detach()
+}
+
+// putBack restores the registers and the signal mask.
+func (t *thread) putBack() error {
+	err := t.saved.write(t.tid)
 	if e := ptrace(ptraceSetSigMask, t.tid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))); err == nil {
 		err = e
 	}
 	if err != nil {
 		return fmt.Errorf("put back the registers of thread %d: %w", t.tid, err)
 	}
-	return t.detach()
+	t.away = false
+	return nil
 }
 
 // stopAgain brings the thread from any state to the same kind of stop as stop does.
@@ -306,10 +347,13 @@ func (t *thread) wait(within time.Duration) (unix.WaitStatus, error) {
 		case time.Now().After(deadline):
 			return ws, fmt.Errorf("thread %d has not stopped within %s: %w", t.tid, within, ErrStuck)
 		default:
-			_ = unix.Nanosleep(&unix.Timespec{Nsec: 50_000}, nil)
+			nap()
 		}
 	}
 }
+
+// nap lets other threads run for a moment. Go's timers would sleep for a millisecond.
+func nap() { _ = unix.Nanosleep(&unix.Timespec{Nsec: 20_000}, nil) }
 
 // inSequence reports whether the thread is inside a restartable sequence (rseq(2)). An injection there would hide the
 // interruption from the kernel, and the thread could continue with stale data.

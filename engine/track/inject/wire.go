@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/calls"
 	"drover/internal/fdpass"
 )
 
@@ -37,10 +38,17 @@ type (
 		// Usher comes with a file that has an Ushering, in place of the pidfd.
 		Usher   bool `json:"usher,omitempty"`
 		Ushered bool `json:"ushered,omitempty"`
+
+		Watch bool          `json:"watch,omitempty"`
+		Waits calls.Instant `json:"waits,omitempty"` // since then; the answer's descriptor is a file with them
+		// Resume comes with a file that has a calls.Resumption, in place of the pidfd.
+		Resume bool  `json:"resume,omitempty"`
+		Peek   *peek `json:"peek,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`
 		Numbers []int         `json:"numbers,omitempty"` // of borrowed descriptors
+		Signals []byte        `json:"signals,omitempty"` // that were peeked at
 		Stopped time.Duration `json:"stopped_ns"`
 		Error   string        `json:"error,omitempty"`
 		Is      []int         `json:"is,omitempty"` // indexes into known of the errors that Error wraps

@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"github.com/cilium/ebpf"
-	"github.com/cilium/ebpf/btf"
 	"github.com/cilium/ebpf/link"
 	"github.com/cilium/ebpf/ringbuf"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/kerneltypes"
 )
 
 const (
@@ -120,14 +121,14 @@ func (l *listener) start() (err error) {
 }
 
 func (l *listener) attach(on []tracepoint) error {
-	a := assembler{types: btf.NewCache()}
+	a := assembler{kerneltypes.New("xfs")}
 	for _, t := range on {
 		if l.programs[t] != nil {
 			continue
 		}
 		code := a.program(t, l.watched, l.ring, l.overflows)
-		if a.err != nil {
-			return a.err
+		if a.Err != nil {
+			return a.Err
 		}
 		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{
 			Name: "drover_files", Type: ebpf.RawTracepoint, Instructions: code, License: "Dual MIT/GPL",

@@ -1,14 +1,13 @@
 package cachewatch
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
-	"github.com/cilium/ebpf/btf"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/kerneltypes"
 )
 
 // key names a file as the kernel does.
@@ -77,10 +76,7 @@ var ofFileSystem = map[int64][]tracepoint{
 }
 
 // assembler writes programs for the running kernel, whose BTF gives the offsets of fields.
-type assembler struct {
-	types *btf.Cache
-	err   error // what the kernel lacks
-}
+type assembler struct{ *kerneltypes.Types }
 
 // program returns one that puts an event into ring if the file is in files. If the ring is full it counts up lost.
 func (a *assembler) program(t tracepoint, files, ring, lost *ebpf.Map) asm.Instructions {
@@ -94,8 +90,7 @@ func (a *assembler) program(t tracepoint, files, ring, lost *ebpf.Map) asm.Instr
 	case "kiocb":
 		findInode = slices.Concat(a.read(argument, "kiocb", "ki_filp"), a.read(asm.R0, "file", "f_inode"))
 	case "xfs_inode":
-		offset, _ := a.field("xfs_inode", "i_vnode")
-		findInode = append(findInode, asm.Add.Imm(asm.R0, offset))
+		findInode = append(findInode, asm.Add.Imm(asm.R0, a.Offset("xfs_inode", "i_vnode")))
 	}
 	number := append(a.read(inode, "inode", "i_ino"), put(atInode))
 	if t.kind == stamped { // the whole file system is watched
@@ -132,7 +127,7 @@ func (a *assembler) describeFolio(folio asm.Register) asm.Instructions {
 	return slices.Concat(
 		a.read(folio, "folio", "index"), asm.Instructions{put(atPage)},
 		a.read(folio, "folio", "flags"), asm.Instructions{
-			asm.RSh.Imm(asm.R0, a.constant("pageflags", "PG_head")),
+			asm.RSh.Imm(asm.R0, a.Constant("pageflags", "PG_head")),
 			asm.And.Imm(asm.R0, 1),
 			asm.JEq.Imm(asm.R0, 0, "order"),
 		},
@@ -150,83 +145,5 @@ func mapAnd(m *ebpf.Map, at int32) asm.Instructions {
 
 // read loads a field of the struct that a register points to into R0.
 func (a *assembler) read(from asm.Register, structure, field string) asm.Instructions {
-	offset, size := a.field(structure, field)
-	width := asm.DWord
-	if size == 4 {
-		width = asm.Word
-	}
-	return asm.Instructions{
-		asm.Mov.Reg(asm.R3, from), asm.Add.Imm(asm.R3, offset),
-		asm.Mov.Reg(asm.R1, asm.RFP), asm.Add.Imm(asm.R1, scratch),
-		asm.Mov.Imm(asm.R2, int32(width.Sizeof())),
-		asm.FnProbeReadKernel.Call(),
-		asm.LoadMem(asm.R0, asm.RFP, scratch, width),
-	}
-}
-
-// find looks for a type in the kernel, then in the module of XFS.
-func (a *assembler) find(name string, into any) bool {
-	spec, err := a.types.Kernel()
-	if err == nil {
-		err = spec.TypeByName(name, into)
-	}
-	if errors.Is(err, btf.ErrNotFound) {
-		if spec, err = a.types.Module("xfs"); err == nil {
-			err = spec.TypeByName(name, into)
-		}
-	}
-	if err != nil {
-		a.err = fmt.Errorf("find the kernel's type %s: %w", name, err)
-	}
-	return err == nil
-}
-
-func (a *assembler) field(structure, name string) (offset int32, size int) {
-	var s *btf.Struct
-	if !a.find(structure, &s) {
-		return 0, 0
-	}
-	m, ok := member(s, name)
-	if !ok {
-		a.err = fmt.Errorf("the kernel's %s has no field %s", structure, name)
-		return 0, 0
-	}
-	size, _ = btf.Sizeof(m.Type) // every member has one
-	return int32(m.Offset.Bytes()), size
-}
-
-// member finds a field, also within parts that have no name.
-func member(t btf.Type, name string) (btf.Member, bool) {
-	var all []btf.Member
-	switch t := btf.UnderlyingType(t).(type) {
-	case *btf.Struct:
-		all = t.Members
-	case *btf.Union:
-		all = t.Members
-	}
-	for _, m := range all {
-		if m.Name == name {
-			return m, true
-		}
-		if m.Name == "" {
-			if inner, ok := member(m.Type, name); ok {
-				inner.Offset += m.Offset
-				return inner, true
-			}
-		}
-	}
-	return btf.Member{}, false
-}
-
-func (a *assembler) constant(enum, name string) int32 {
-	var e *btf.Enum
-	if !a.find(enum, &e) {
-		return 0
-	}
-	i := slices.IndexFunc(e.Values, func(v btf.EnumValue) bool { return v.Name == name })
-	if i < 0 {
-		a.err = fmt.Errorf("the kernel's %s has no %s", enum, name)
-		return 0
-	}
-	return int32(e.Values[i].Value)
+	return a.Read(from, structure, field, scratch)
 }

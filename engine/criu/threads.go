@@ -1,0 +1,110 @@
+package criu
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"drover/engine/image"
+	"drover/internal/calls"
+	"drover/internal/errs"
+	"drover/internal/osfile"
+	"drover/internal/parallel"
+	"drover/internal/proc"
+)
+
+// stoppedThread is a thread of a tree that does not run.
+type stoppedThread struct {
+	pid, tid           int  // on this host
+	innerPid, innerTid int  // in the images
+	pending, shared    bool // signals wait for it, and for its process
+}
+
+func stoppedThreads(pids []int) (all []stoppedThread) {
+	for _, pid := range pids {
+		tids, _ := proc.Threads(pid) // it may have been killed
+		for _, tid := range tids {
+			all = append(all, stoppedThread{pid: pid, tid: tid})
+		}
+	}
+	all, _ = parallel.Map(all, func(t stoppedThread) (stoppedThread, error) {
+		status := proc.ThreadStatus(t.pid, t.tid)
+		t.innerPid, t.innerTid = status.Last("NStgid"), status.Last("NSpid")
+		if status.First("State") != "Z" {
+			t.pending, t.shared = status.Bits("SigPnd") != 0, t.tid == t.pid && status.Bits("ShdPnd") != 0
+		}
+		return t, nil
+	})
+	return all
+}
+
+// waitsImage is drover's own. CRIU and releases before 0.4.0 ignore it.
+const waitsImage, waitsVersion = "drover-waits.img", 1
+
+// dumpedWaits is the content of waitsImage. Its times are those of the tree's own clock, which goes on in a restored
+// tree.
+type dumpedWaits struct {
+	Version int           `json:"version"`
+	Now     calls.Instant `json:"now"`
+	Waits   calls.Waits   `json:"waits"` // by the ids of the images
+}
+
+func clockOffset(pid int) time.Duration { return proc.ClockOffset(pid, "monotonic") }
+
+func writeWaits(images string, root int, threads []stoppedThread, waits calls.Waits) error {
+	path := filepath.Join(images, waitsImage)
+	if waits == nil {
+		return errs.Except(os.Remove(path), fs.ErrNotExist) // of an earlier attempt
+	}
+	offset := clockOffset(root)
+	dumped := dumpedWaits{waitsVersion, calls.Now().Add(offset), calls.Waits{}}
+	for _, t := range threads {
+		if w, has := waits[t.tid]; has {
+			dumped.Waits[t.innerTid] = w.Shift(offset)
+		}
+	}
+	text, err := json.Marshal(dumped)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, text, 0o600)
+}
+
+// readWaits returns the waits of the threads that were dumped, or restored from the images. They are nil if the images
+// have none.
+func readWaits(images string, root int, threads []stoppedThread) (calls.Waits, error) {
+	text, err := osfile.ReadPlain(filepath.Join(images, waitsImage))
+	var dumped dumpedWaits
+	if err == nil {
+		err = json.Unmarshal(text, &dumped)
+	}
+	if err != nil || dumped.Version != waitsVersion {
+		return nil, errs.Except(err, fs.ErrNotExist)
+	}
+	// A clock that has gone back must not make a timeout longer.
+	shift := min(-clockOffset(root), time.Duration(calls.Now()-dumped.Now))
+	waits := calls.Waits{}
+	for _, t := range threads {
+		if w, has := dumped.Waits[t.innerTid]; has {
+			waits[t.tid] = w.Shift(shift)
+		}
+	}
+	return waits, nil
+}
+
+// restoredCalls returns how the calls of a restored tree go on.
+func restoredCalls(images, cgroup string, root int) (r calls.Resumption, err error) {
+	r = calls.Resumption{Cgroup: cgroup, Pids: proc.Below(root), Restored: map[int]int64{}}
+	threads := stoppedThreads(r.Pids)
+	r.Waits, err = readWaits(images, root, threads)
+	for _, t := range threads {
+		call, unread := image.SystemCall(images, t.innerTid)
+		if err = errors.Join(err, unread); call >= 0 {
+			r.Restored[t.tid] = call
+		}
+	}
+	return r, err
+}

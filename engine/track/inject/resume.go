@@ -1,0 +1,130 @@
+package inject
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/calls"
+	"drover/internal/errs"
+	"drover/internal/freezer"
+	"drover/internal/proc"
+)
+
+// Resume thaws a frozen tree, and makes the system calls go on that the freeze has interrupted. It leaves out threads
+// that another process traces. After an error the tree may still be frozen.
+func (i *Injector) Resume(ctx context.Context, r calls.Resumption) error {
+	file, err := jsonFile(r)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, _, err = i.ask(ctx, request{Resume: true}, int(file.Fd()))
+	return err
+}
+
+// sleeper is a thread of a tree that is being resumed.
+type sleeper struct {
+	thread
+	pid   int
+	alone bool // its process has no other thread
+	plan  calls.Plan
+}
+
+// resume holds all threads by ptrace from before the thaw until their calls are ready, and then lets them go together.
+func resume(file int) error {
+	var r calls.Resumption
+	if err := readJSON(file, &r); err != nil {
+		return err
+	}
+	return asTracer(func() error {
+		all, err := takeOver(r)
+		if err := freezer.Release(r.Cgroup); err != nil {
+			return fmt.Errorf("thaw the cgroup: %w", err)
+		}
+		if freezer.Lapsed(r.Cgroup) { // it is still frozen, so its threads can make no call
+			return err
+		}
+		return errors.Join(err, finishCalls(all))
+	})
+}
+
+// takeOver stops the frozen threads, and sets their registers.
+func takeOver(r calls.Resumption) (all []*sleeper, failed error) {
+	var interrupted []*sleeper
+	for _, pid := range r.Pids {
+		tids, _ := proc.Threads(pid) // it may have been killed
+		for _, tid := range tids {
+			s := &sleeper{thread: thread{tid: tid}, pid: pid, alone: len(tids) == 1}
+			if s.seize() == nil && unix.PtraceInterrupt(tid) == nil { // else it has ended, or has a tracer
+				interrupted = append(interrupted, s)
+			}
+		}
+	}
+	patience := stopWithin
+	for _, s := range interrupted {
+		switch err := s.awaitStop(patience); {
+		case err == nil:
+			all = append(all, s)
+		case errors.Is(err, ErrStuck): // it sleeps uninterruptibly, as during vfork, and so has no call to continue
+			patience = 0
+		}
+	}
+	if r.Since != 0 {
+		r.Waits, _ = waitsSince(r.Since) // the client knows if there is no Watcher
+	}
+	for _, s := range all {
+		failed = cmp.Or(failed, errs.Except(s.setRegisters(r), unix.ESRCH))
+	}
+	return all, failed
+}
+
+func (s *sleeper) setRegisters(r calls.Resumption) (err error) {
+	if err := s.saved.read(s.tid); err != nil {
+		return err
+	}
+	if call, was := r.Restored[s.tid]; was {
+		s.saved.setCall(call)
+	}
+	s.plan, err = s.decide(calls.Thread{Wait: r.Waits[s.tid], Watched: r.Waits != nil, KeptBlock: r.Restored == nil && s.tid != s.pid})
+	return err
+}
+
+// finishCalls carries out the plans of a thawed tree. No thread runs its own code meanwhile.
+func finishCalls(all []*sleeper) (failed error) {
+	// Signals go first: a thread that makes a call could take SIGSTOP, and hide that its process is to stop.
+	stopping := map[int]bool{}
+	steps := []func(*sleeper) error{
+		func(s *sleeper) (err error) {
+			if s.tid == s.pid && (!s.alone || s.plan.Timeout != nil) {
+				stopping[s.pid] = s.halted || stopPending(proc.Status(s.pid))
+			}
+			return nil
+		},
+		func(s *sleeper) error { return s.rearm(s.plan.Rearm) },
+		// The kernel gives a process's signal to its first thread if it can, and programs rely on that. After a stop it
+		// goes to whichever thread runs first.
+		func(s *sleeper) error {
+			if s.tid != s.pid || s.alone || stopping[s.pid] {
+				return nil
+			}
+			return s.takeSignals()
+		},
+		func(s *sleeper) error { return s.shorten(s.pid, s.plan.Timeout, !stopping[s.pid]) },
+	}
+	for _, step := range steps {
+		for _, s := range all {
+			err := errs.Except(step(s), unix.ESRCH)
+			if errors.Is(err, ErrStuck) { // the cgroup has been frozen again
+				return err
+			}
+			if failed == nil && err != nil {
+				failed = fmt.Errorf("continue the call of thread %d: %w", s.tid, err)
+			}
+		}
+	}
+	return failed
+}

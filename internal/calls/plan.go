@@ -1,0 +1,65 @@
+package calls
+
+import "time"
+
+// Results with which the kernel interrupts a call (include/linux/errno.h). It turns them into a restart or into EINTR
+// when the thread goes on.
+const (
+	restartSys       = -512 // EINTR if a handler without SA_RESTART runs
+	restartNoIntr    = -513 // never EINTR
+	RestartNoHandler = -514 // EINTR if a handler runs
+	restartBlock     = -516 // likewise; the restart goes through the restart block
+)
+
+// Thread is what is known about a stopped thread besides its registers.
+type Thread struct {
+	Wait
+	// Watched says that a Watcher has supplied Wait.
+	Watched bool
+	// KeptBlock says that the restart block is as the stop left it. A restored thread has none, and CRIU resets that of
+	// a process's first thread by rt_sigreturn.
+	KeptBlock bool
+	// Once says that the stop will not be repeated soon. A timeout whose rest cannot be set then starts over. After
+	// repeated stops it would never end, so the call fails with EINTR instead.
+	Once bool
+	// Memory reads the process's memory, and returns how many bytes it has got.
+	Memory func(address uint64, into []byte) int
+}
+
+// Plan is what a thread needs besides the registers that Decide has changed. It has at most one part.
+type Plan struct {
+	Rearm   *Rearm
+	Timeout *Timeout
+}
+
+// Rearm is a call that gives a thread its restart block again, if it is interrupted as soon as it has begun. Its result
+// is that of the thread's own call.
+type Rearm struct {
+	Call     uint64
+	Args     [6]uint64
+	Deadline Instant
+	// Arg is the argument that gets the time left: as the address of a timespec, or else in milliseconds.
+	Arg      int
+	Timespec bool
+}
+
+// Timeout is a relative timeout that a restarted call reads anew, and that must be shortened to the time left.
+type Timeout struct {
+	Deadline Instant
+	// Address is that of a timespec, or of a timeval if Micro is set.
+	Address uint64
+	Micro   bool
+	// Scratch says that the call itself writes there. Any other timeout is put back once the call has read it.
+	Scratch bool
+	// Option is the timeout's socket option if Address is 0, and FD the socket.
+	FD, Option int
+}
+
+// Left returns the time until i, or 0 if that has passed.
+func (i Instant) Left(now Instant) time.Duration { return time.Duration(max(0, i-now)) }
+
+// Milliseconds returns a timeout as poll takes it, rounded up.
+func Milliseconds(d time.Duration) uint64 {
+	const most = 1<<31 - 1
+	return uint64(min((d+time.Millisecond-1)/time.Millisecond, most))
+}
