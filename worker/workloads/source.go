@@ -12,6 +12,7 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/resume"
 	"drover/internal/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drivers"
@@ -152,7 +153,9 @@ func (l *sourceTree) Thaw(ctx context.Context) error {
 }
 
 // Throttle implements tree.SourceTree.
-func (l *sourceTree) Throttle() (tree.Throttle, error) { return cgroup.NewThrottle(l.group()) }
+func (l *sourceTree) Throttle() (tree.Throttle, error) {
+	return cgroup.NewResumingThrottle(l.group(), resume.New(keeper.StartInjector, l.h.log))
+}
 
 // Unthrottle implements tree.SourceTree.
 func (l *sourceTree) Unthrottle(before string) error { return l.group().Unthrottle(before) }

@@ -37,8 +37,8 @@ func TestAGroupRunsOnlyIfNeitherAHoldNorItsLeaseForbidsIt(t *testing.T) {
 			}
 			for i, step := range strings.Fields(steps) {
 				step, frozen := strings.CutSuffix(step, "*")
-				if err := do[step](); err != nil || g.told() != frozen {
-					t.Fatalf("step %d, %s: frozen: %t, %v", i+1, step, g.told(), err)
+				if err := do[step](); err != nil || freezer.Frozen(string(g)) != frozen {
+					t.Fatalf("step %d, %s: frozen: %t, %v", i+1, step, freezer.Frozen(string(g)), err)
 				}
 			}
 		})
@@ -58,10 +58,10 @@ func TestALeaseLeavesATreeToItsDumpUntilThatEnds(t *testing.T) {
 	if !freezer.BeginDump(string(g), cmd.Process.Pid) {
 		t.Fatal("no dump may begin under a lease")
 	}
-	if err := leaseFor(g, 0); err != nil || g.told() {
+	if err := leaseFor(g, 0); err != nil || freezer.Frozen(string(g)) {
 		t.Fatalf("it is frozen beneath the dump: %v", err)
 	}
-	if freezer.EndDump(string(g)); !g.told() {
+	if freezer.EndDump(string(g)); !freezer.Frozen(string(g)) {
 		t.Error("it is not frozen after the dump")
 	}
 	if freezer.BeginDump(string(g), cmd.Process.Pid) {

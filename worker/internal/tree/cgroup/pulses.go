@@ -1,13 +1,13 @@
 package cgroup
 
 import (
-	"os"
-	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"drover/internal/calls"
 	"drover/internal/freezer"
+	"drover/internal/proc"
+	"drover/internal/resume"
 )
 
 // pulsePeriod is the length of one freeze-and-run cycle. It is short enough to delay a request no more than a slow disk
@@ -17,13 +17,14 @@ const pulsePeriod = 50 * time.Millisecond
 // pulses freezes a group for part of each period, from a goroutine. If this process dies, the group may be left frozen.
 type pulses struct {
 	group   Group
+	freeze  *resume.Freeze
 	percent atomic.Int64
 	stop    chan struct{}
 	stopped chan struct{}
 }
 
-func startPulses(g Group) *pulses {
-	p := &pulses{group: g, stop: make(chan struct{}), stopped: make(chan struct{})}
+func startPulses(g Group, r *resume.Resumer) *pulses {
+	p := &pulses{group: g, freeze: r.Watching(), stop: make(chan struct{}), stopped: make(chan struct{})}
 	go p.run()
 	return p
 }
@@ -36,13 +37,15 @@ func (p *pulses) end() {
 
 func (p *pulses) run() {
 	defer close(p.stopped)
+	defer p.freeze.Close()
+	group := string(p.group)
 	for {
 		frozen := pulsePeriod * time.Duration(p.percent.Load()) / 100
 		// Leave a group alone that somebody else froze. There is no need to wait for the freeze: after the write no
 		// task runs user code.
-		if frozen > 0 && !p.group.told() && freezer.Hold(string(p.group)) == nil {
+		if p.freeze.Begin(); frozen > 0 && !freezer.Frozen(group) && freezer.Hold(group) == nil {
 			p.wait(frozen)
-			for freezer.Release(string(p.group)) != nil && p.group.told() {
+			for p.freeze.Thaw(calls.Resumption{Cgroup: group, Pids: proc.InCgroup(group)}) != nil && freezer.Frozen(group) {
 				if !p.wait(pulsePeriod) {
 					return // Throttle.End thaws it or reports the error
 				}
@@ -62,10 +65,4 @@ func (p *pulses) wait(d time.Duration) bool {
 	case <-p.stop:
 		return false
 	}
-}
-
-// told reports whether cgroup.freeze is set.
-func (g Group) told() bool {
-	b, err := os.ReadFile(filepath.Join(string(g), "cgroup.freeze"))
-	return err == nil && strings.TrimSpace(string(b)) == "1"
 }

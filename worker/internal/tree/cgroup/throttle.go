@@ -12,17 +12,19 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/resume"
 )
 
 // Throttle reduces a group's CPU time, through cpu.max if the controller is available and otherwise by freezer pulses.
 // Nobody else may freeze or thaw the group until End returns, because each pulse ends in a thaw that would release a
 // held tree. It is not safe for concurrent use.
 type Throttle struct {
-	group  Group
-	before string // the original cpu.max; "" if pulses are used
-	used   usage  // when the throttle was made
-	cores  float64
-	pulses *pulses
+	group   Group
+	before  string // the original cpu.max; "" if pulses are used
+	used    usage  // when the throttle was made
+	cores   float64
+	pulses  *pulses
+	resumer *resume.Resumer // thaws after each pulse
 }
 
 const (
@@ -32,8 +34,12 @@ const (
 )
 
 // NewThrottle returns an inactive throttle and starts measuring the group's CPU use, which Set takes as its base.
-func NewThrottle(g Group) (*Throttle, error) {
-	t := &Throttle{group: g}
+// Its pulses interrupt system calls as SIGSTOP does.
+func NewThrottle(g Group) (*Throttle, error) { return NewResumingThrottle(g, nil) }
+
+// NewResumingThrottle is like NewThrottle, but lets system calls go on after each pulse.
+func NewResumingThrottle(g Group, r *resume.Resumer) (*Throttle, error) {
+	t := &Throttle{group: g, resumer: r}
 	g.offerCPU()
 	max, err := os.ReadFile(filepath.Join(string(g), "cpu.max"))
 	switch {
@@ -71,7 +77,7 @@ func (t *Throttle) How() string {
 func (t *Throttle) Set(percent int) error {
 	if t.before == "" {
 		if t.pulses == nil {
-			t.pulses = startPulses(t.group)
+			t.pulses = startPulses(t.group, t.resumer)
 		}
 		t.pulses.percent.Store(int64(percent))
 		return nil

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"drover/internal/freezer"
 )
 
 // controlled is a directory that looks like a group with the cpu controller, whose processes use one processor and a half.
@@ -113,7 +115,7 @@ func TestPulsesTakeTheirShareAndLeaveTheGroupRunning(t *testing.T) {
 	for tick := time.NewTicker(time.Millisecond); ; {
 		select {
 		case <-tick.C:
-			if g.told() {
+			if freezer.Frozen(string(g)) {
 				frozen++
 			} else {
 				running++
@@ -127,8 +129,8 @@ func TestPulsesTakeTheirShareAndLeaveTheGroupRunning(t *testing.T) {
 		t.Errorf("it was frozen %d %% of the time", share)
 	}
 	for range 2 {
-		if err := th.End(context.Background()); err != nil || g.Frozen() || g.told() {
-			t.Fatalf("afterwards: %v, frozen %v, told %v", err, g.Frozen(), g.told())
+		if err := th.End(context.Background()); err != nil || g.Frozen() || freezer.Frozen(string(g)) {
+			t.Fatalf("afterwards: %v, frozen %v, told %v", err, g.Frozen(), freezer.Frozen(string(g)))
 		}
 	}
 }
@@ -140,7 +142,7 @@ func TestAPulseNeverThawsWhatSomebodyElseHasFrozen(t *testing.T) {
 		if err := os.WriteFile(freeze, []byte("1"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		p := startPulses(g)
+		p := startPulses(g, nil)
 		p.percent.Store(80)
 		for range 100 {
 			time.Sleep(3 * time.Millisecond) //nolint:forbidigo // a bubble's time
