@@ -66,6 +66,7 @@ var slowTests = map[string][]string{
 		"TestThePageTakesAWorkloadThroughItsLife",
 	},
 	"testenv/engine": {
+		"TestSignalsThatCannotBeBlockedHarmNoDump",
 		"TestTrackersUnderDrawnChurn",
 	},
 	"testenv/install": {
