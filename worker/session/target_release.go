@@ -20,6 +20,9 @@ import (
 // lookAlive is the interval for polling a released tree during probation.
 const lookAlive = 100 * time.Millisecond
 
+// lookEnded is the interval for asking again how a tree has ended.
+const lookEnded = time.Second
+
 // settle executes an op that follows a verdict or a restart.
 func (t *target) settle(ctx context.Context, op rules.Op) error {
 	switch op {
@@ -110,10 +113,13 @@ func (t *target) discard(ctx context.Context) error {
 
 // probation polls a released tree until its migration ends. If the root crashes, the remaining processes are killed at
 // once. That proves the tree dead and makes a RECLAIM safe.
+//
+// An end without an exit status leaves the move waiting for a person. The keeper may only have been slow to tell it, so
+// polling goes on then.
 func (t *target) probation(ctx context.Context) {
 	tick := time.NewTicker(lookAlive)
 	defer tick.Stop()
-	for {
+	for ended := false; ; {
 		if wait.On(ctx, tick.C) != nil {
 			return
 		}
@@ -123,11 +129,20 @@ func (t *target) probation(ctx context.Context) {
 		if over {
 			return
 		}
+		if ended {
+			if alive, code, signal := t.reservation.Alive(); alive || code == nil && signal == 0 {
+				continue
+			}
+		}
 		alive, err := t.seeAlive(ctx)
 		if err != nil {
 			t.log.Error("cannot kill the tree's remaining processes", "error", err)
 		} else if !alive {
-			return
+			if st := t.snapshot(); st.ExitCode != nil || st.ExitSignal != 0 {
+				return
+			}
+			ended = true
+			tick.Reset(lookEnded)
 		}
 	}
 }

@@ -449,6 +449,9 @@ func (s reservation) Alive() (bool, *int, int) {
 	}
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
+	if c.world.faults[s.host.name+":status"] != nil { // its keeper does not answer
+		return c.state != Dead, nil, 0
+	}
 	return c.state != Dead, new(int), c.killed
 }
 
