@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// Pids returns the machine's pids of all the host's processes.
+func (h *Host) Pids() []int { return h.pids() }
+
 // Processes returns the machine's pids of the host's processes whose space-separated command line matches. The caller
 // can signal them without starting anything in the host.
 func (h *Host) Processes(commandLine *regexp.Regexp) (pids []int) {

@@ -220,7 +220,7 @@ func (h *hardened) staysOnBeta(without string, at func(api.Migration)) {
 	ctx, cancel := context.WithTimeout(h.t.Context(), hosttest.Patience)
 	defer cancel()
 	if back, _ := h.Migrate(ctx, at, "tight", "alpha", "--probation", "30s"); back.Phase != migration.RolledBack {
-		h.t.Fatalf("without %s the move has ended as %s: %s", without, back.Phase, back.Reason)
+		h.t.Fatalf("without %s the move has ended as %s: %s\n%s", without, back.Phase, back.Reason, h.ask(h.t, "explain", "tight").out)
 	}
 	h.hasNoSeat(h.alpha)
 	hasNoInit(h.t, h.alpha)

@@ -7,8 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"drover/testenv/host"
 )
@@ -23,14 +25,50 @@ var told = []struct {
 	{"/run/drover", 4 << 10},
 }
 
-// TellIfFailed prints the end of the daemon, keeper and CRIU logs on all hosts if the test fails. Call it after
+// TellIfFailed prints what all hosts are doing if the test fails, or is about to reach the time limit of its binary: their
+// threads, the end of the daemon, keeper and CRIU logs, and the daemons' goroutines. That ends the daemons. Call it after
 // registering the bed's cleanup and before the test's own.
 func TellIfFailed(t testing.TB, bed *host.Bed) {
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(logs(bed))
+			t.Log(evidence(bed))
 		}
 	})
+	timed, ok := t.(interface{ Deadline() (time.Time, bool) })
+	if !ok {
+		return
+	}
+	deadline, ok := timed.Deadline()
+	if !ok {
+		return
+	}
+	told := make(chan struct{})
+	late := time.AfterFunc(max(time.Until(deadline)-tellWithin, time.Until(deadline)*3/4), func() {
+		defer close(told)
+		fmt.Printf("    --- about to time out: %s\n%s\n", t.Name(), evidence(bed)) // the panic at the limit runs no cleanup
+	})
+	t.Cleanup(func() {
+		if !late.Stop() {
+			<-told
+		}
+	})
+}
+
+// tellWithin is how long before the time limit the evidence is collected.
+const tellWithin = 45 * time.Second
+
+// evidence collects what TellIfFailed prints, in the order in which looking changes the hosts.
+func evidence(bed *host.Bed) string {
+	up := slices.DeleteFunc(slices.Clone(bed.Hosts()), func(h *host.Host) bool { return !h.Up() })
+	var doing strings.Builder
+	for _, h := range up {
+		fmt.Fprintf(&doing, "--- %s: the threads\n%s", h.Name, threads(h))
+	}
+	logged := logs(bed)
+	for _, h := range up {
+		doing.WriteString(goroutines(h))
+	}
+	return logged + doing.String()
 }
 
 // logs is the end of every log on the hosts that are up.
