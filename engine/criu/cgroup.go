@@ -57,18 +57,6 @@ func kill(ctx context.Context, cgroup string) error {
 	}
 }
 
-// isFrozen reports whether a freeze of the cgroup has been requested.
-func isFrozen(cgroup string) bool {
-	f, err := os.Open(filepath.Join(cgroup, "cgroup.freeze"))
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	var b [1]byte // the file is "0\n" or "1\n"
-	n, _ := f.Read(b[:])
-	return n == 1 && b[0] == '1'
-}
-
 // moveHere moves a process out of a cgroup into this process's own.
 func moveHere(pid int, from string) error {
 	path, err := proc.Cgroup("self")

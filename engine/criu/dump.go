@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -21,6 +23,7 @@ import (
 	"drover/internal/freezer"
 	"drover/internal/migration"
 	"drover/internal/osfile"
+	"drover/internal/resume"
 	"drover/internal/wait"
 )
 
@@ -40,8 +43,12 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	}
 	for try := 1; ; try++ {
 		d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
-		d.quiet = req.Options.QuietTCP
+		d.quiet, d.insidePids, d.freeze = req.Options.QuietTCP, req.Options.PidNS, e.resumer.Watching()
 		h, err := d.run(ctx, req)
+		err = e.closeStrays(ctx, req.Tree, err)
+		if err != nil {
+			_ = d.freeze.Close() // it cannot fail
+		}
 		// Other callers take part in their dumps, and repeat them themselves.
 		unnoticed := !req.Lazy && req.Pages == nil && req.BeforeFreeze == nil && !d.reading
 		if !errors.Is(err, engine.ErrMoment) || !unnoticed || try == momentTries {
@@ -98,6 +105,9 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	}
 	h := newHold(d.s, req.Tree.Pid, engine.Stats{Frozen: time.Since(d.frozen)})
 	h.committed, h.aborted = d.commit, d.abort
+	if d.untouched() {
+		h.ready = d.holdForHandover
+	}
 	return h, nil
 }
 
@@ -154,7 +164,7 @@ func mayDump(t engine.Tree) error {
 	if left, leased := freezer.Left(t.Cgroup); leased && left < leastLease {
 		return leaseEnds(t)
 	}
-	if t.Cgroup != "" && isFrozen(t.Cgroup) {
+	if t.Cgroup != "" && freezer.Frozen(t.Cgroup) {
 		return errs.New(errs.Conflict, "dump pid %d: its cgroup is frozen: %w", t.Pid, engine.ErrBusy).WithNext("a migration or checkpoint holds it; see `drover show WORKLOAD`")
 	}
 	return nil
@@ -186,6 +196,11 @@ type dump struct {
 	stopped  bool // CRIU has stopped the whole tree
 	reading  bool // and it was let go on from there
 
+	insidePids bool // CRIU is in the tree's pid namespace
+	freeze     *resume.Freeze
+	handsOver  atomic.Bool // CRIU may have stopped the tree, and an injector is to let it go
+	held       atomic.Bool // the cgroup was frozen for that
+
 	// network is the path of the tree's network namespace if CRIU runs in it, else "". drover then locks that
 	// namespace, unless open or quiet is set.
 	network string
@@ -210,23 +225,34 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 	thaw := func() error { return nil } // ends holdStill
 	surveyed := make(chan survey, 1)
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
+		defer func() {
+			if !ok && !hold && d.stopped {
+				refused = errors.Join(refused, thaw(), d.holdForHandover())
+			}
+		}()
 		switch n.GetScript() {
 		case "pre-dump": // CRIU has not touched the tree yet
+			injects := d.freeze.Injector() != nil // the freeze should not wait for its start
 			refused = d.beforeFreeze(looking, req.BeforeFreeze)
 			if refused != nil {
 				return false, false
 			}
+			d.freeze.Begin()
+			d.handsOver.Store(injects && d.tree.Cgroup != "")
 			defer d.stopClients(moving)()
 			if d.needsStill() {
 				d.frozen = cmp.Or(d.frozen, time.Now())
-				thaw, refused = holdStill(moving, d.tree.Cgroup)
+				thaw, refused = d.holdStill(moving)
 			}
 			return refused == nil, false
 		case "query-ext-files": // sent in every dump, after the freeze and network lock, before any reading
 			if d.stopped = true; d.frozen.IsZero() {
 				d.frozen = time.Now()
 			}
-			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues)); refused != nil {
+			var noting sync.WaitGroup
+			defer noting.Wait()
+			noting.Go(func() { d.freeze.Waits() })
+			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues), d.noSignalInterferes()); refused != nil {
 				return false, false
 			}
 			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
@@ -290,6 +316,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			}
 			if refused == nil {
 				refused = d.messages.describe(osfile.Path(d.s.images, "."))
+			}
+			if refused == nil {
+				refused = d.describeThreads()
 			}
 			if req.Options.PidNS {
 				d.confined.HostPids = hostPids(d.tree.Pid)
@@ -380,7 +409,10 @@ func (d *dump) giveUp(cause error) error {
 	defer d.s.kill()
 	takeNone(d.pages)
 	if d.s.leave(undoTime) {
-		return errors.Join(cause, d.unlock())
+		if cause = errors.Join(cause, d.unlock()); d.held.Load() {
+			return errors.Join(cause, errs.Except(d.thaw(), fs.ErrNotExist))
+		}
+		return cause
 	}
 	if d.tree.Cgroup != "" {
 		_ = setFrozen(d.tree.Cgroup, true) // keep the tree from reading sockets in repair mode; release reports errors
@@ -402,10 +434,11 @@ func takeNone(pages *os.File) {
 
 // commit waits for CRIU to apply the final state. The verdict is final: if CRIU dies meanwhile, drover applies it.
 func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
+	defer d.freeze.Close()
 	stats := engine.Stats{}
 	resp, err := d.s.result(ctx, true)
-	if err == nil && resp.GetSuccess() {
-		stats = d.s.dumpStats()
+	applied := err == nil && resp.GetSuccess()
+	if applied {
 		defer d.s.close() // the tree does not wait for CRIU's end
 	} else {
 		d.engine.log.Warn("CRIU did not apply the verdict; applying it without CRIU", "pid", d.tree.Pid, "final", d.final, "error", err)
@@ -414,21 +447,27 @@ func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
 	}
-	if d.untouched() && stats.Frozen > 0 { // the tree has been running since CRIU detached
-		stats.Frozen += stats.Freezing
-		return stats, nil
-	}
-	stats.Frozen = time.Since(d.frozen)
 	if d.final == migration.Running {
 		if err := d.unlock(); err != nil {
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
 	}
-	if d.tree.Cgroup != "" { // thaw an empty cgroup too, or a process added later would freeze
-		err := setFrozen(d.tree.Cgroup, false)
+	if d.final == migration.Dead {
+		d.handsOver.Store(false)
+	}
+	if d.tree.Cgroup != "" && (d.held.Load() || !d.untouched()) { // thaw an empty cgroup too, or a process added later would freeze
+		err := d.thaw()
 		if err != nil && (d.final != migration.Dead || isCgroup(d.tree.Cgroup)) { // else its creator, such as systemd, removed it with the tree
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
+	}
+	// CRIU's own figure leaves out the handover, and is meaningless if it has run its page server.
+	frozen := time.Since(d.frozen)
+	if applied {
+		stats = d.s.dumpStats()
+	}
+	if stats.Frozen = frozen; d.untouched() && !d.needsStill() {
+		stats.Frozen += stats.Freezing
 	}
 	return stats, nil
 }
@@ -447,6 +486,9 @@ func (d *dump) applyFinal(ctx context.Context) error {
 
 // abort rolls the dump back and resumes the tree.
 func (d *dump) abort(ctx context.Context) error {
+	if !d.s.ended() && d.untouched() {
+		_ = d.holdForHandover() // the tree is to run at any rate
+	}
 	if !d.s.ended() && d.s.answer(false) == nil {
 		// CRIU reports a failure, as expected. Only a broken connection needs the cleanup below.
 		if _, err := d.s.result(ctx, false); err == nil {
@@ -455,9 +497,9 @@ func (d *dump) abort(ctx context.Context) error {
 				return err
 			}
 			if d.tree.Cgroup == "" {
-				return nil
+				return d.freeze.Close()
 			}
-			return setFrozen(d.tree.Cgroup, false)
+			return d.thaw()
 		}
 	}
 	d.s.kill()
@@ -470,5 +512,5 @@ func (d *dump) release() error {
 		d.engine.log.Error("CRIU's log does not name its nft lock table: if CRIU locked the tree's connections, they stay locked",
 			"pid", d.tree.Pid, "log", filepath.Join(d.s.images.Name(), dumpLog), "next", "run nft list tables and delete the tables named "+lockPrefix+"… that no other dump uses")
 	}
-	return release(d.tree, d.lock)
+	return release(d.tree, d.lock, d.thaw)
 }

@@ -23,6 +23,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/internal/resume"
 )
 
 // defaultTimeout bounds a pre-dump, and how long CRIU may take to carry a verdict out.
@@ -33,7 +34,7 @@ type Config struct {
 	Path string       // path of the criu program; "" looks for criu in PATH
 	Log  *slog.Logger // nil discards
 	// Injector starts an injector (inject.Start). If it is nil, processes that need an injection before a dump are
-	// refused.
+	// refused, and a freeze interrupts system calls as with CRIU alone.
 	Injector func() (*inject.Injector, error)
 }
 
@@ -42,6 +43,7 @@ type Engine struct {
 	path     string
 	log      *slog.Logger
 	injector func() (*inject.Injector, error)
+	resumer  *resume.Resumer
 	restless sync.Map // of engine.Tree; see restless.go
 	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree
 }
@@ -54,7 +56,7 @@ func New(c Config) *Engine {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Engine{path: c.Path, log: c.Log, injector: c.Injector}
+	return &Engine{path: c.Path, log: c.Log, injector: c.Injector, resumer: resume.New(c.Injector, c.Log)}
 }
 
 // PreDump implements engine.Engine.

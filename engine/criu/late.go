@@ -102,7 +102,7 @@ func (l *lateStandIn) attach(ctx context.Context, s *standIn, pid, pidfd int) (e
 			return err
 		}
 	}
-	filter := scanFilter()
+	filter := s.filter()
 	if !sharesIPC(pid) { // it was put where it is to dump; see proxies
 		filter = append(stayInIPC(), filter...)
 	}

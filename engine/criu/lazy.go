@@ -49,6 +49,7 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 		return nil, err
 	}
 	if d.left = d.engine.newUnseen(req); d.left != nil {
+		d.interceptDetach(&d.left.standIn)
 		prepare = append(prepare, d.left.prepare)
 		if d.left.ownFilter {
 			prepare = append(prepare, hideFilters)

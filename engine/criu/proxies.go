@@ -97,17 +97,24 @@ func (p *proxies) prepare() (err error) {
 // Close lets the proxies end with CRIU.
 func (p *proxies) Close() error { return p.ns.Close() }
 
-// filterLate sees that the started CRIU will get its filter, if it has none yet.
+// filterLate sees that the started CRIU will get the filter that the proxies or the handover need, if it has none yet.
 func (d *dump) filterLate() error {
-	if d.proxies == nil || !d.proxies.late || d.left != nil && d.left.late != nil {
+	idle := &unseen{} // it hides nothing
+	if d.left == nil {
+		d.interceptDetach(&idle.standIn)
+	}
+	forProxies := d.proxies != nil && d.proxies.late && (d.left == nil || d.left.late == nil)
+	if !forProxies && idle.detaches == nil {
 		return nil
 	}
-	late, err := d.engine.newLateStandIn(osfile.Path(d.s.images, "."))
-	if err != nil {
+	var err error
+	if idle.late, err = d.engine.newLateStandIn(osfile.Path(d.s.images, ".")); err != nil {
+		if !forProxies {
+			d.engine.log.Info("if this dump fails, it may interrupt system calls", "pid", d.tree.Pid, "reason", err)
+			return nil
+		}
 		return errs.New(errs.Refused, "dump pid %d, which has a seccomp filter and System V memory among its host's: %w: %w", d.tree.Pid, err, engine.ErrUnsupported)
 	}
-	idle := &unseen{late: late} // it hides nothing
-	idle.answer = func(scanCall) (int, bool) { return 0, false }
 	idle.serve(d.s.cmd.Process.Pid)
 	d.s.beside = append(d.s.beside, idle)
 	return nil

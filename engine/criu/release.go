@@ -21,7 +21,7 @@ import (
 // release resumes a tree that CRIU left without rolling back, for example because it was killed. It takes the sockets
 // out of repair mode, unlocks the network and thaws the cgroup. In this order, the tree never reads a socket in repair
 // mode (EPERM). lock names the dump's lock table, as for removeLocks. It is not an error if the tree is gone.
-func release(t engine.Tree, lock string) error {
+func release(t engine.Tree, lock string, thaw func() error) error {
 	var failed []error
 	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		if err := Unrepair(pid); err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, fs.ErrNotExist) {
@@ -32,7 +32,7 @@ func release(t engine.Tree, lock string) error {
 		failed = append(failed, err)
 	}
 	if t.Cgroup != "" {
-		if err := setFrozen(t.Cgroup, false); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := thaw(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = append(failed, fmt.Errorf("the tree stays frozen: %w", err))
 		}
 	}
@@ -42,14 +42,18 @@ func release(t engine.Tree, lock string) error {
 
 // Undo resumes a tree after an abandoned dump: CRIU and its caller died at any point, or CRIU rolled back only its own
 // part. images is the dump's directory. Undo is idempotent.
-func Undo(t engine.Tree, images string) error {
+func Undo(t engine.Tree, images string) error { return undo(t, images, onlyThaw(t)) }
+
+func onlyThaw(t engine.Tree) func() error { return func() error { return setFrozen(t.Cgroup, false) } }
+
+func undo(t engine.Tree, images string, thaw func() error) error {
 	if lock := LockName(images); lock != "" {
-		return release(t, lock)
+		return release(t, lock, thaw)
 	}
 	if t.Cgroup == "" { // CRIU had not begun: nothing of the tree is locked or in repair mode
 		return nil
 	}
-	err := errs.Except(setFrozen(t.Cgroup, false), fs.ErrNotExist)
+	err := errs.Except(thaw(), fs.ErrNotExist)
 	return errs.WrapAs(errs.Failed, err, "let pid %d run", t.Pid)
 }
 
@@ -175,7 +179,7 @@ func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int)
 	if len(proc.Tree(t.Pid, t.Cgroup)) == 0 {
 		return errs.New(errs.NotFound, "continue pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show WORKLOAD` for how it ended")
 	}
-	if err := release(t, t.Lock); err != nil {
+	if err := release(t, t.Lock, onlyThaw(t)); err != nil {
 		return err
 	}
 	err := signalAll(t, unix.SIGCONT, keepStopped)

@@ -21,8 +21,8 @@ import (
 // restless: from then on its cgroup is frozen while CRIU takes the threads. Other trees are spared the longer pause.
 // CRIU's own --freeze-cgroup would poll every 100 ms, and would thaw a tree whose lease has ended.
 
-// vanished matches CRIU's log if a thread was gone when CRIU came to it.
-var vanished = regexp.MustCompile(`Unable to interrupt task|Unseizable non-zombie|Zombie thread|No such (process|file)`)
+// vanished matches CRIU's log if a thread was gone when CRIU came to it, or a SIGSTOP had reached only some threads.
+var vanished = regexp.MustCompile(`Unable to interrupt task|Unseizable non-zombie|Zombie thread|No such (process|file)|Individually stopped threads`)
 
 // lasting matches causes that look the same but would come again.
 var lasting = regexp.MustCompile(`found, state D|Zombies with threads`)
@@ -36,7 +36,7 @@ func (d *dump) raced() error {
 	if _, was := d.engine.restless.Swap(d.tree, true); was && strings.Contains(log, "Timeout reached") {
 		return nil // the freeze has not helped, and each attempt takes ten seconds
 	}
-	return errs.New(errs.Failed, "dump pid %d: one of its threads ended while they were being stopped: %w", d.tree.Pid, engine.ErrMoment).
+	return errs.New(errs.Failed, "dump pid %d: one of its threads ended or got SIGSTOP while they were being stopped: %w", d.tree.Pid, engine.ErrMoment).
 		WithNext("try again: they are then stopped all at once")
 }
 
@@ -57,11 +57,17 @@ func onlyCRIUTraces(t engine.Tree, criu int) bool {
 // has to run for that.
 const frozenAtMost, frozenPerThread = 250 * time.Millisecond, 5 * time.Millisecond
 
-// holdStill freezes a cgroup until thaw is called, or that time is over. It returns when all threads have stopped.
-func holdStill(ctx context.Context, cgroup string) (thaw func() error, err error) {
+// holdStill freezes the tree until thaw is called, or that time is over. It returns when all threads have stopped.
+func (d *dump) holdStill(ctx context.Context) (thaw func() error, err error) {
+	cgroup := d.tree.Cgroup
 	threads, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.threads")) // the freeze reports a cgroup that is gone
 	most := frozenAtMost + time.Duration(bytes.Count(threads, []byte("\n")))*frozenPerThread
-	thaw = sync.OnceValue(func() error { return setFrozen(cgroup, false) })
+	thaw = sync.OnceValue(func() error {
+		if d.held.Load() { // CRIU has given up
+			return nil
+		}
+		return setFrozen(cgroup, false)
+	})
 	if err := setFrozen(cgroup, true); err != nil {
 		return thaw, err
 	}

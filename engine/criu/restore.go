@@ -3,10 +3,10 @@ package criu
 import (
 	"context"
 	"errors"
-	"io"
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -14,10 +14,12 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/lazy"
+	"drover/internal/calls"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/internal/resume"
 )
 
 const restoreLog = "restore.log"
@@ -38,6 +40,8 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if err != nil {
 		return nil, err
 	}
+	r.freeze = e.resumer.Late()
+	r.s.beside = append(r.s.beside, r.freeze)
 	late, err := r.prepare(ctx, &req, inherit)
 	if err != nil {
 		r.giveUp()
@@ -188,6 +192,9 @@ type restore struct {
 	repairs  repairs     // set by ready
 	blank    *os.File    // see image.Blank; ready fills it
 	confiner confiner
+	freeze   *resume.Freeze
+	calls    func() calls.Resumption // set by planHandover
+	outside  func() bool             // set by leaveCgroup
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
 	// network is the namespace that the caller provided for the tree, or nil. It is locked until the hold ends.
@@ -323,6 +330,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			r.pid = r.confiner.onHost(n.GetPid())
 		case "post-setup-namespaces": // the namespaces are complete, but the root has no children yet
 			r.memory.begin(ctx, r.pid)
+			r.leaveCgroup()
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
@@ -336,7 +344,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		return true, false
 	})
 	if err == nil && resp.GetType() == rpc.CriuReqType_NOTIFY {
-		r.s.beside = append(r.s.beside, r.leaveCgroup())
+		r.planHandover()
 		return nil
 	}
 	if errors.Is(err, engine.ErrLost) && unfinished == nil { // an usher that fails kills CRIU
@@ -351,24 +359,25 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	return err
 }
 
-// leaveCgroup moves CRIU out of the tree's cgroup in the background, so that the verdict need not wait. Closing the
-// result waits for the move.
-func (r *restore) leaveCgroup() io.Closer {
-	moved := make(closer)
-	go func() {
-		defer close(moved)
-		if err := moveHere(r.s.cmd.Process.Pid, r.cgroup); err != nil {
-			r.engine.log.Debug("CRIU stays in the tree's cgroup until the hold ends", "cgroup", r.cgroup, "error", err)
+// leaveCgroup moves CRIU out of the tree's cgroup in the background, so that the verdict need not wait. outside waits for
+// the move, and reports whether it has worked.
+func (r *restore) leaveCgroup() {
+	r.outside = sync.OnceValue(func() bool {
+		err := moveHere(r.s.cmd.Process.Pid, r.cgroup)
+		if err != nil {
+			r.engine.log.Warn("CRIU stays in the tree's cgroup, so the restore may interrupt system calls", "cgroup", r.cgroup, "error", err)
 		}
-	}()
-	return moved
+		return err == nil
+	})
+	go r.outside()
+	r.s.beside = append(r.s.beside, closer(func() { r.outside() }))
 }
 
-// closer is a channel whose Close method waits until another goroutine closes the channel.
-type closer chan struct{}
+// closer is a function as an io.Closer.
+type closer func()
 
 func (c closer) Close() error {
-	<-c
+	c()
 	return nil
 }
 
@@ -388,7 +397,7 @@ func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 	if r.relay != nil {
 		defer r.relay.Runs()
 	}
-	resp, err := r.s.result(ctx, true)
+	resp, err := r.release(ctx)
 	if err == nil && resp.GetSuccess() && r.s.forked.by.released(r.pid) == nil {
 		stats := r.s.restoreStats()
 		go r.s.close() // the tree runs: the blackout does not wait for CRIU to end

@@ -16,14 +16,18 @@ import (
 
 // standIn answers two of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
 // PAGEMAP_SCAN, which lists a process's pages, and lseek with SEEK_DATA, which finds a file's pages. CRIU blocks until
-// each call is answered. Closing the stand-in before CRIU's last call fails that call, and with it the dump.
+// each call is answered. Closing the stand-in before CRIU's last call fails that call, and with it the dump. It also
+// delays the call with which CRIU begins to detach from the tree.
 type standIn struct {
 	// answer handles a PAGEMAP_SCAN, and returns how many regions it wrote to CRIU's buffer. If ok is false, the kernel
-	// handles the call. It is called from one goroutine.
+	// handles the call. It is called from one goroutine. If answer is nil, neither of the two calls is intercepted.
 	answer func(scanCall) (regions int, ok bool)
 	// empty reports whether CRIU, or a child of it, should be told that a file has no pages. It is called from the same
 	// goroutine, and the file is closed afterwards. If empty is nil, the kernel handles the call.
 	empty func(file *os.File) bool
+	// detaches, if not nil, is called before CRIU detaches from the process that it knows as root.
+	detaches func()
+	root     int
 
 	listener *os.File
 	pid      int
@@ -82,12 +86,31 @@ func scanFilter() []unix.SockFilter {
 	}
 }
 
-// listen installs scanFilter permanently on the calling thread and its future children, and returns the listener.
-func listen() (*os.File, error) {
+// filter returns the seccomp filter for the calls that s intercepts.
+func (s *standIn) filter() (filter []unix.SockFilter) {
+	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+	if s.detaches != nil {
+		filter = []unix.SockFilter{
+			{Code: load, K: 0}, // nr
+			{Code: equal, K: unix.SYS_PTRACE, Jf: 5},
+			{Code: load, K: 16},
+			{Code: equal, K: unix.PTRACE_DETACH, Jf: 3},
+			{Code: load, K: 16 + 8},
+			{Code: equal, K: uint32(s.root), Jf: 1},
+			{Code: end, K: unix.SECCOMP_RET_USER_NOTIF},
+		}
+	}
+	if s.answer == nil {
+		return append(filter, unix.SockFilter{Code: end, K: unix.SECCOMP_RET_ALLOW})
+	}
+	return append(filter, scanFilter()...)
+}
+
+// listen installs a filter permanently on the calling thread and its future children, and returns the listener.
+func listen(filter []unix.SockFilter) (*os.File, error) {
 	if auditArch == 0 {
 		return nil, errors.New("this CPU architecture is not supported")
 	}
-	filter := scanFilter()
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	fd, _, e := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER,
 		unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW, uintptr(unsafe.Pointer(&prog)))
@@ -109,7 +132,7 @@ var mayStandIn = sync.OnceValue(func() error {
 		return err
 	}
 	return onDoomedThread([]func() error{func() error {
-		l, err := listen()
+		l, err := listen(scanFilter())
 		if err != nil {
 			return err
 		}
@@ -119,7 +142,7 @@ var mayStandIn = sync.OnceValue(func() error {
 
 // prepare intercepts the calls of the calling thread and its future children. They are answered once serve is called.
 func (s *standIn) prepare() (err error) {
-	s.listener, err = listen()
+	s.listener, err = listen(s.filter())
 	return err
 }
 
@@ -198,6 +221,10 @@ type rawReader interface {
 // respond returns the response to one intercepted call. By default, it lets the kernel handle the call.
 func (s *standIn) respond(raw rawReader, n seccompNotif) seccompResp {
 	kernels := seccompResp{id: n.id, flags: seccompContinue}
+	if n.nr == unix.SYS_PTRACE {
+		s.detaches()
+		return kernels
+	}
 	asksForFile := n.nr == unix.SYS_LSEEK // also from a child of CRIU, for System V memory (dump_ipc_shm, criu/ipc_ns.c)
 	if int(n.pid) != s.pid && !asksForFile || asksForFile && s.empty == nil {
 		return kernels

@@ -210,7 +210,7 @@ func TestWithoutAnInjectorATreeWithAFilterIsShownWhole(t *testing.T) {
 	begin, end := make(chan error), make(chan struct{})
 	go func() {
 		begin <- onDoomedThread([]func() error{func() error {
-			l, err := listen()
+			l, err := listen(scanFilter())
 			if err != nil {
 				return err
 			}

@@ -24,10 +24,24 @@ const DirEnv = "DROVER_PROGRAMS"
 // Drover is the package of the drover program.
 const Drover = "./cmd/drover"
 
-// Program returns the path of a program, such as "./testenv/victims/counter", built with the tags.
+// Program returns the path of a program, such as "./testenv/victims/counter", built with the tags. A folder with a
+// main.c is a C program.
 func Program(ctx context.Context, pkg string, tags ...string) (string, error) {
 	name := strings.Join(append([]string{filepath.Base(pkg)}, tags...), "-")
-	return Once(ctx, name, func(path string) error { return link(ctx, path, pkg, "build", "-tags", strings.Join(tags, ",")) })
+	return Once(ctx, name, func(path string) error {
+		root, err := rootfs.ModuleRoot()
+		if err != nil {
+			return err
+		}
+		source := filepath.Join(root, pkg, "main.c")
+		if _, err := os.Stat(source); err != nil {
+			return link(ctx, path, pkg, "build", "-tags", strings.Join(tags, ","))
+		}
+		if said, err := exec.CommandContext(ctx, "gcc", "-O2", "-Wall", "-static", "-pthread", "-o", path, source).CombinedOutput(); err != nil {
+			return errs.New(errs.Failed, "build %s: %w\n%s", pkg, err, said).WithNext("apt-get install gcc libc6-dev")
+		}
+		return nil
+	})
 }
 
 // Tests returns the path of a package's test binary.

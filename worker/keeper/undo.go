@@ -82,7 +82,7 @@ func (c *Client) Undo(ctx context.Context, t engine.Tree) error {
 // undo reverts a dump without the help of the keeper or CRIU.
 func (c *Client) undo(ctx context.Context, t engine.Tree) error {
 	if images := c.Images(); images != "" {
-		if err := criu.Undo(t, images); err != nil {
+		if err := criu.New(criu.Config{Injector: StartInjector}).Undo(t, images); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,274 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/engine/criu"
+	"drover/internal/calls"
+	"drover/internal/freezer"
+	"drover/internal/migration"
+	"drover/internal/proc"
+	"drover/internal/resume"
+)
+
+// The waiter's timeouts are 4 s long. A freeze begins when most of that has passed, so one that starts over ends
+// seconds later than a sleep until the same time.
+const (
+	waiterTimeout = 4 * time.Second
+	freezeAfter   = 2500 * time.Millisecond
+	lateAfter     = 2 * time.Second
+)
+
+// ways are the ways to freeze a tree. Each calls signal once, while the tree does not run.
+var ways = map[string]func(*waiting){
+	"restore point": func(w *waiting) {
+		w.finish(w.dump(engine.DumpRequest{Lazy: true, FinalState: migration.Running, Options: engine.Options{ClosedTCP: true}}, w.signal))
+	},
+	"points in a row": func(w *waiting) {
+		for signal := w.signal; !w.timedOut(); signal = func() {} {
+			w.finish(w.dump(engine.DumpRequest{Lazy: true, FinalState: migration.Running, Options: engine.Options{ClosedTCP: true}}, signal))
+			w.beforeLong()
+		}
+	},
+	"checkpoint": func(w *waiting) { w.finish(w.dump(engine.DumpRequest{FinalState: migration.Running}, w.signal)) },
+	"rollback":   func(w *waiting) { must(w, w.dump(engine.DumpRequest{Lazy: true}, w.signal).Abort(w.Context())) },
+	"rollback without the keeper": func(w *waiting) {
+		h := w.dump(engine.DumpRequest{Lazy: true}, w.signal)
+		must(w, unix.Kill(proc.Status(w.tree.Pid).Int("TracerPid"), unix.SIGKILL))
+		<-h.Lost()
+		must(w, w.e.Undo(w.tree, w.images.Name()))
+	},
+	"undumpable lazily":  func(w *waiting) { w.failToDump(true) },
+	"undumpable in full": func(w *waiting) { w.failToDump(false) },
+	"move with signals on the source": func(w *waiting) {
+		w.finish(w.dump(engine.DumpRequest{AtFreeze: func(context.Context) error {
+			eventually(w, "CRIU has read the signals", func() bool { _, err := os.Stat(filepath.Join(w.images.Name(), "inventory.img")); return err == nil })
+			w.signal()
+			return nil
+		}}, func() {}))
+		w.finish(w.restore())
+	},
+	"point, then move with signals on the target": func(w *waiting) {
+		w.finish(w.dump(engine.DumpRequest{FinalState: migration.Running}, func() {}))
+		w.finish(w.dump(engine.DumpRequest{}, func() {}))
+		h := w.restore()
+		w.signal()
+		w.finish(h)
+	},
+	"pulses of the freezer": func(w *waiting) {
+		freeze := resume.New(startInjector, w.log).Watching()
+		defer freeze.Close()
+		for signal := w.signal; !w.timedOut(); signal = func() {} {
+			freeze.Begin()
+			must(w, freezer.Hold(w.tree.Cgroup))
+			signal()
+			must(w, freeze.Thaw(calls.Resumption{Cgroup: w.tree.Cgroup, Pids: w.pids()}))
+			w.beforeLong()
+		}
+	},
+	"injection": func(w *waiting) {
+		tracker := newWP(w.tree)
+		_, err := tracker.Round(w.Context(), received{}.take)
+		must(w, err)
+		must(w, tracker.Close())
+		w.signal()
+	},
+}
+
+// A blocking call ends as it does in a tree that nobody freezes: with the same result, after the same handlers, and
+// at the same time.
+func TestNoSystemCallNoticesAFreeze(t *testing.T) {
+	onHost(t, func() {
+		unfrozen := startWaiting(t, "").outcomes((*waiting).signal)
+		for name, want := range map[string]string{
+			"pause/signal/later":       "result=-1,errno=4,handled=1,at-the-end=0",
+			"read/restarting/later":    "result=1,errno=0,handled=1,at-the-end=1",
+			"epoll_wait/timeout/first": "result=0,errno=0,handled=0,at-the-end=0",
+		} {
+			if unfrozen[name] != want {
+				t.Fatalf("without a freeze, %s ends with %s, not %s", name, unfrozen[name], want)
+			}
+		}
+		t.Logf("%d waiters, %d ways", len(unfrozen), len(ways))
+		for way, freeze := range ways {
+			t.Run(way, func(t *testing.T) {
+				t.Parallel()
+				got := startWaiting(t, strings.Fields(way)[0]).outcomes(freeze)
+				for _, name := range slices.Sorted(maps.Keys(unfrozen)) {
+					if got[name] != unfrozen[name] {
+						t.Errorf("%s ends with %q, and without a freeze with %q", name, got[name], unfrozen[name])
+					}
+				}
+			})
+		}
+	}, "./testenv/victims/waiter")
+}
+
+// waiting is a running testenv/victims/waiter.
+type waiting struct {
+	*testing.T
+	*outside
+	e       *criu.Engine
+	log     *slog.Logger
+	images  *os.File
+	began   time.Time
+	waiters map[string]waiter
+}
+
+type waiter struct {
+	pid, tid int
+	took     time.Duration
+	outcome  string // "" while it waits
+}
+
+func startWaiting(t *testing.T, argument string) *waiting {
+	w := &waiting{T: t, outside: startOutside(t, "unshare", "--ipc", "waiter", argument)}
+	w.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	w.e = criu.New(criu.Config{Injector: startInjector, Log: w.log})
+	eventually(t, "all wait", func() bool { return w.read() && w.asleep() })
+	w.began = time.Now()
+	return w
+}
+
+// read updates the waiters, and reports whether all have begun.
+func (w *waiting) read() bool {
+	expected := -1
+	w.waiters = map[string]waiter{}
+	for _, line := range w.reports(w) {
+		var name string
+		var one waiter
+		if n, _ := fmt.Sscanf(line, "waits %s %d %d", &name, &one.pid, &one.tid); n == 3 {
+			w.waiters[name] = one
+		} else if n, _ := fmt.Sscanf(line, "ended %s %d %s", &name, &one.took, &one.outcome); n == 3 {
+			w.waiters[name] = waiter{w.waiters[name].pid, w.waiters[name].tid, one.took * time.Millisecond, one.outcome}
+		}
+		fmt.Sscanf(line, "expect %d", &expected)
+	}
+	return len(w.waiters) == expected
+}
+
+func (w *waiting) asleep() bool {
+	for _, one := range w.waiters {
+		if p, err := proc.ThreadStat(one.pid, one.tid); one.outcome == "" && (err != nil || p.State != "S") {
+			return false
+		}
+	}
+	return true
+}
+
+// pending returns the waiters that have not ended, of those whose names have one of the parts.
+func (w *waiting) pending(parts ...string) (names []string) {
+	w.read()
+	for name, one := range w.waiters {
+		if one.outcome == "" && slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(name, part) }) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (w *waiting) timedOut() bool { return len(w.pending("/timeout/")) == 0 }
+
+// beforeLong lets the tree run for a moment between two freezes, and fails if those have gone on for too long.
+func (w *waiting) beforeLong() {
+	if time.Since(w.began) > time.Minute {
+		w.Fatalf("these never time out: %s", w.pending("/timeout/"))
+	}
+	ran := time.Now()
+	eventually(w, "the tree has run", func() bool { return time.Since(ran) > 200*time.Millisecond })
+}
+
+// await waits until those waiters have ended, and the others are asleep.
+func (w *waiting) await(parts ...string) {
+	w.Helper()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for from := time.Now(); len(w.pending(parts...)) > 0 || !w.asleep(); <-tick.C {
+		if time.Since(from) > 30*time.Second {
+			w.Fatalf("these hang: %s", w.pending(parts...))
+		}
+	}
+}
+
+// signal sends each waiter the signal that its name asks for. That of a first thread goes to its process.
+func (w *waiting) signal() {
+	for name, one := range w.waiters {
+		signal := map[string]unix.Signal{"signal": unix.SIGUSR1, "restarting": unix.SIGUSR2, "ignored": unix.SIGWINCH}[strings.Split(name, "/")[1]]
+		switch {
+		case signal == 0:
+		case one.pid == one.tid:
+			must(w, unix.Kill(one.pid, signal))
+		default:
+			must(w, unix.Tgkill(one.pid, one.tid, signal))
+		}
+	}
+}
+
+// outcomes freezes the tree, ends its calls, and returns how each has ended. It checks the timeouts.
+func (w *waiting) outcomes(freeze func(*waiting)) map[string]string {
+	<-time.After(time.Until(w.began.Add(freezeAfter)))
+	freeze(w)
+	w.await("/timeout/", "/signal/")
+	for _, pid := range w.pids() {
+		must(w, unix.Kill(pid, unix.SIGHUP))
+	}
+	w.await("")
+	all, due := map[string]string{}, w.waiters["sleep_until/timeout/later"].took
+	for name, one := range w.waiters {
+		const tick = 10 * time.Millisecond // sockets count in those
+		if strings.Contains(name, "/timeout/") && (one.took < waiterTimeout-tick || one.took > due+lateAfter) {
+			w.Errorf("%s has taken %s, and a sleep until the same time %s", name, one.took, due)
+		}
+		all[name] = one.outcome
+	}
+	return all
+}
+
+func (w *waiting) request(req engine.DumpRequest) engine.DumpRequest {
+	images, err := os.Open(w.TempDir())
+	must(w, err)
+	w.Cleanup(func() { images.Close() })
+	w.images, req.Tree, req.Images, req.Options.FileLocks = images, w.tree, images, true
+	return req
+}
+
+// dump dumps the tree, and calls held.
+func (w *waiting) dump(req engine.DumpRequest, held func()) engine.Hold {
+	h, err := w.e.Dump(w.Context(), w.request(req))
+	must(w, err)
+	held()
+	return h
+}
+
+func (w *waiting) failToDump(lazy bool) {
+	_, err := w.e.Dump(w.Context(), w.request(engine.DumpRequest{Lazy: lazy, AtFreeze: func(context.Context) error { w.signal(); return nil }}))
+	if _, unread := os.Stat(filepath.Join(w.images.Name(), fmt.Sprintf("core-%d.img", w.tree.Pid))); err == nil || unread != nil {
+		w.Fatalf("the dump was to fail after the first process: %v, %v", err, unread)
+	}
+}
+
+func (w *waiting) restore() engine.Hold {
+	eventually(w, "the tree is gone", func() bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Values(w.waiters)), func(one waiter) bool { return unix.Kill(one.pid, 0) == nil })
+	})
+	h, err := w.e.Restore(w.Context(), engine.RestoreRequest{Images: w.images, Cgroup: w.tree.Cgroup, Options: engine.Options{FileLocks: true}})
+	must(w, err)
+	return h
+}
+
+func (w *waiting) finish(h engine.Hold) {
+	_, err := h.Commit(w.Context())
+	must(w, err)
+}
