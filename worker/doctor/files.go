@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/injected"
 	"drover/internal/mqueue"
 	"drover/internal/proc"
 	"drover/internal/workload"
@@ -72,7 +73,9 @@ func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 	case path == "anon_inode:inotify":
 		l.suspectEvents(p, fd)
 	case kind == "anon_inode":
-		l.anonymous(p, path)
+		if n, _ := strconv.Atoi(fd); !injected.Is(p.pid, n, path) { // the dump closes what drover has left
+			l.anonymous(p, path)
+		}
 	case strings.HasPrefix(path, "/") && path != "/dev/mqueue" && isOn(link, mqueue.Magic):
 		l.openQueues = append(l.openQueues, openQueue{p.has(strings.TrimSuffix(path, deletedMark)), link})
 	case strings.HasPrefix(path, "/"):
