@@ -91,6 +91,7 @@ func (a *app) cmdProtect() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		a.warn(w.Losses)
 		if a.warnOfNoRecoveryKey(ctx, c); detach {
 			return a.Show(render.Workload(w))
 		}

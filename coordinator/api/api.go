@@ -228,6 +228,8 @@ type Workload struct {
 	Drained []string `json:"drained,omitempty" since:"3"`
 	// Restarts counts the times that a new tree has followed an ended one. Status.Last says how the last one ended.
 	Restarts int `json:"restarts,omitempty" since:"4"`
+	// Losses are the doctor's warnings of state that its restore points lack. Only the answer to Protect has them.
+	Losses []workerapi.Finding `json:"losses,omitempty" since:"9"`
 }
 
 // Copy describes a workload's remains on a host other than its owner, usually a fenced tree.

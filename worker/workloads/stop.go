@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -154,6 +155,7 @@ func closedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool 
 func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	e, err := h.known(name)
 	if err != nil {
+		h.dropFailedLog(name) // a restore that has failed leaves nothing else
 		return err
 	}
 	if force {
@@ -180,11 +182,17 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	if err := h.forget(ctx, e, r, resources.DropOutput); err != nil {
 		return err
 	}
-	_ = os.Remove(h.here.FailedLog(name)) // most have none
+	h.dropFailedLog(name)
 	if err := h.giveBackLocked(ctx, e); err != nil {
 		h.giveBack(e)
 	}
 	return nil
+}
+
+func (h *Host) dropFailedLog(name string) {
+	if filepath.Base(name) == name {
+		_ = os.Remove(h.here.FailedLog(name)) // most have none
+	}
 }
 
 // Continue resumes a stopped tree. epoch is the one at which the cluster's record names this host as the owner. A tree

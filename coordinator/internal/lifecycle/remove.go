@@ -3,7 +3,11 @@ package lifecycle
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/fleet"
@@ -66,7 +70,35 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 		stays.Unit, stays.Points = unitLeft(w), l.pointHosts(w)
 		return nil
 	})
+	if err == nil {
+		l.removeLogs(ctx, w)
+	}
 	return stays, err
+}
+
+// removeLogs has the hosts that know nothing else of a removed workload drop the log of its last failed dump or restore.
+// A host that does not answer in time keeps it.
+func (l *Lifecycle) removeLogs(ctx context.Context, w record.Workload) {
+	const within, atOnce = 2 * time.Second, 32
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var hosts []string
+	l.node.Read(func(s *record.State) { hosts = slices.Collect(maps.Keys(s.Hosts)) })
+	var calls errgroup.Group
+	calls.SetLimit(atOnce)
+	for _, name := range hosts {
+		host, err := l.fleet.Awake(name)
+		if err != nil || name == w.Owner {
+			continue
+		}
+		calls.Go(func() error {
+			if _, err := l.fleet.StatusOn(ctx, name, w.Name); errs.KindOf(err) == errs.NotFound {
+				_ = host.Remove(ctx, w.Name, false) // it drops the log, and answers that it has no such workload
+			}
+			return nil
+		})
+	}
+	_ = calls.Wait()
 }
 
 // forgetWithin bounds forget. The owner may have to end a tree first.

@@ -242,6 +242,7 @@ func (pr *Protector) examinePointHost(
 			return none, err
 		}
 		pr.noteSet(ctx, w, inv.Findings)
+		pr.noteLosses(w.Name, inv.Findings)
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
 		inv.SetAddresses = pr.addressesOfSet(w)
 		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv, whole))

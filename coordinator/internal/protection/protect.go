@@ -5,6 +5,7 @@ package protection
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"drover/coordinator/api"
@@ -27,6 +28,7 @@ type Protector struct {
 	moves   *moves.Moves
 
 	protections protections
+	losses      sync.Map // see noteLosses
 }
 
 // New returns the Protector of a term that begins.
@@ -106,7 +108,9 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	if err := pr.node.Record(ctx, record.WorkloadProtect{Name: name, Protection: &p}); err != nil {
 		return api.Workload{}, err
 	}
-	return pr.status.Workload(ctx, name)
+	protected, err := pr.status.Workload(ctx, name)
+	protected.Losses = pr.takeLosses(name)
+	return protected, err
 }
 
 // Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.

@@ -1,9 +1,11 @@
 package programs
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -155,7 +157,9 @@ func TestAwkwardStates(t *testing.T) {
 		s.runSundry(t, "post", "/disk/post", "-only", "queues")
 		s.checksQueues(t, "post", s.alpha.Path("/disk/post"))
 		s.move(t, "post", "beta", "--probation", "50ms")
-		s.do(t, "protect", "post", "--every", "1h")
+		if a := s.ask(t, "protect", "post", "--every", "1h"); a.code != 0 || !strings.Contains(a.out+a.complaint, "SEM_UNDO") {
+			t.Fatalf("it has semaphores and threads, and gets no warning: %+v", a)
+		}
 		s.checksQueues(t, "post", s.beta.Path("/disk/post"))
 		s.do(t, "stop", "post", "--signal", "KILL")
 		s.awaitState(t, "post", workload.Exited)
@@ -184,9 +188,14 @@ func TestAwkwardStates(t *testing.T) {
 		if log, err := os.ReadFile(s.alpha.Path(named[1])); !strings.Contains(string(log), "packetized mode") {
 			t.Errorf("%s has %q: %v", named[1], log, err)
 		}
+		if err := errors.Join(os.MkdirAll(filepath.Dir(s.beta.Path(named[1])), 0o700), os.WriteFile(s.beta.Path(named[1]), nil, 0o600)); err != nil {
+			t.Fatal(err) // as a failed restore leaves it
+		}
 		s.do(t, "rm", "--force", "packets")
-		if _, err := os.Stat(s.alpha.Path(named[1])); err == nil {
-			t.Errorf("%s is left", named[1])
+		for _, m := range s.Workers {
+			if _, err := os.Stat(m.Path(named[1])); err == nil {
+				t.Errorf("%s is left on %s", named[1], m.Name)
+			}
 		}
 	})
 	t.Run("images that no restore could use are not kept", func(t *testing.T) {
