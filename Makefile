@@ -174,7 +174,7 @@ fuzz: ## every decoder (docs/security.md lists them), FUZZTIME each; by default 
 		done; \
 	done
 
-test-vm: testbed ## kernels with soft-dirty, in virtual machines (needs root)
+test-vm: testbed ## the kernels of Debian 12 and 13, in virtual machines (needs root)
 	$(GO) test -p 1 -timeout 60m ./testenv/vm/...
 
 bench: testbed ## all benchmarks on test hosts, without writing a page
