@@ -99,6 +99,7 @@ var catalogue = []signature{
 		"two of its processes that are not threads were made with CLONE_$1, which CRIU cannot dump", "try again when one of the two has ended, or move it with --mode cold"),
 	sig("mapped socket", `BUG at criu/sockets.c`, errs.Refused, engine.ErrMoment,
 		"it has mapped a TCP socket, which CRIU cannot dump", untilClosed),
+	sig("job signal", `Unexpected (\d+) task interruption`, errs.Failed, engine.ErrMoment, "process $1 got SIGSTOP or SIGCONT during the dump", "try again"),
 	sig("control message", `Control messages in queue`, errs.Failed, engine.ErrMoment,
 		"a message with credentials or a time stamp is waiting in one of its unix sockets", "try again; if it happens again and again, the program does not read that socket"),
 	sig("file locks", `Some file locks are hold`, errs.Refused, engine.ErrUnsupported,
