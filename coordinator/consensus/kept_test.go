@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -54,6 +55,11 @@ func TestTheKeptRecordsHaveWhatTheirFormatAdded(t *testing.T) {
 						"maintenances": len(s.Maintenances) == 2, "a drained workload": len(w["drained"].Drained) > 0,
 						"a lease": w["leased"].Lease != nil, "held output": w["held"].Output != nil, "a mute": len(s.Mutes) == 1,
 					},
+					4: {"a restart": w["front"].Last != nil},
+					5: {"the hosts of points": w["aged"].Points != nil, "the recovery key": s.RecoveryKey != ""},
+					6: {"a set": w["front"].Labels["drover/set"] == "shop"},
+					7: {"a fallback": w["front"].Spec.Fallback != "", "rules for unmanaged services": !reflect.ValueOf(s.Unmanaged).IsZero()},
+					8: {"a network": w["routed"].Spec.Network == "inner" && !reflect.ValueOf(s.Routing).IsZero()},
 				} {
 					for what, has := range added {
 						if !has && format <= s.FormatNow() {

@@ -48,16 +48,20 @@ const bin = "/usr/local/bin/"
 
 // Options say what a Lab consists of.
 type Options struct {
-	Drover string // the program's path
-	Nodes  []string
-	With   []string  // further extras of the nodes; rootfs.NewerDocker brings containerd 2
-	Log    io.Writer // gets what is built on first use
+	Drover     string // the program's path
+	Controller string // the path of drover-kube; "" builds it from this source
+	Nodes      []string
+	With       []string  // further extras of the nodes; rootfs.NewerDocker brings containerd 2
+	Log        io.Writer // gets what is built on first use
 }
 
 // New returns when the nodes are ready.
 func New(ctx context.Context, bed *host.Bed, with Options) (*Lab, error) {
 	programs, missing := rootfs.Kubernetes(ctx, with.Log)
-	own, err := built.Program(ctx, "./cmd/drover-kube")
+	own, err := with.Controller, error(nil)
+	if own == "" {
+		own, err = built.Program(ctx, "./cmd/drover-kube")
+	}
 	if err := errors.Join(missing, err); err != nil {
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func (k *keeper) points(ctx context.Context) error {
 		return err
 	}
 	return k.sh(ctx, `
-		drover protect guarded --reset --every 24h --to beta
+		drover protect guarded --reset --every 24h --keep 1x1d --to beta
 		drover drill guarded
 		drover run leased --host alpha`+small+` -- still
 		drover protect leased --every 24h --to beta --auto --lease 5m
@@ -169,19 +169,18 @@ func (k *keeper) lostJournal(ctx context.Context) error {
 	return k.keep(ctx, "found", source.Host, "journal", journal, journal)
 }
 
-// otherClusters keeps what needs a cluster of another shape.
-func (k *keeper) otherClusters(ctx context.Context) error {
+// keylessCluster keeps plain restore points.
+func (k *keeper) keylessCluster(ctx context.Context) error {
 	older, err := release.Build(ctx, keyless, release.Drover)
 	if err != nil {
 		return err
 	}
-	workers := []string{"alpha", "beta"}
-	fmt.Println("plain restore points")
-	if err := k.in(ctx, cluster.Options{Drover: older, Coordinators: []string{"ceres"}, Workers: workers}, k.plainPoints); err != nil {
-		return fmt.Errorf("plain restore points: %w", err)
-	}
-	fmt.Println("a service and a rebuild")
-	o := cluster.Options{Drover: k.drover, Coordinators: []string{"ceres", "pallas"}, Workers: workers, Systemd: true}
+	return k.in(ctx, cluster.Options{Drover: older, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}}, k.plainPoints)
+}
+
+// rebuiltCluster keeps a service, and what a rebuild stores.
+func (k *keeper) rebuiltCluster(ctx context.Context) error {
+	o := cluster.Options{Drover: k.drover, Coordinators: []string{"ceres", "pallas"}, Workers: []string{"alpha", "beta"}, Systemd: true}
 	return k.in(ctx, o, func(ctx context.Context) error {
 		if err := k.service(ctx); err != nil {
 			return fmt.Errorf("a service: %w", err)

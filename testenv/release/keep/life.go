@@ -43,6 +43,8 @@ func (k *keeper) live(ctx context.Context) error {
 		{"migrations", k.migrations},
 		{"labels, groups and a maintenance", k.unlessFirst(k.fleet)},
 		{"restore points", k.unlessFirst(k.points)},
+		{"older and off-site points", k.sinceThird(k.history)},
+		{"services, a set and a network", k.sinceThird(k.services)},
 		{"a host that is lost", k.lostHost},
 		{"plans", k.plans},
 		{"the authority's key", k.keys},

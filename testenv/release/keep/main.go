@@ -1,7 +1,7 @@
-// Command keep generates the test data in testenv/release/kept. It runs a small cluster of one release on test hosts
-// (life.go, features.go) and archives its stored state.
+// Command keep generates the test data in testenv/release/kept. It runs small clusters of one release on test hosts, and
+// archives their stored state. Without names it runs all clusters. The one with pods needs micromamba.
 //
-//	go run ./testenv/release/keep COMMIT
+//	go run ./testenv/release/keep COMMIT [CLUSTER...]
 package main
 
 import (
@@ -46,6 +46,7 @@ func main() {
 type keeper struct {
 	*cluster.Cluster
 	release  releases.Release
+	commit   string
 	drover   string // the release's
 	contents string // testenv/release/contents with the release's code
 	dir      string // of the archives
@@ -54,7 +55,7 @@ type keeper struct {
 }
 
 func run(ctx context.Context, args []string) (err error) {
-	at := slices.IndexFunc(release.Commits, func(c string) bool { return len(args) == 1 && len(args[0]) >= 7 && strings.HasPrefix(c, args[0]) })
+	at := slices.IndexFunc(release.Commits, func(c string) bool { return len(args) > 0 && len(args[0]) >= 7 && strings.HasPrefix(c, args[0]) })
 	if at < 0 {
 		return errs.New(errs.Invalid, "want the commit of a release, and got %q", args).WithNext("name one that testenv/release/release.go lists, or add it there")
 	}
@@ -63,7 +64,7 @@ func run(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	k := keeper{dir: filepath.Join(root, "testenv/release/kept/testdata", commit[:7])}
+	k := keeper{commit: commit, dir: filepath.Join(root, "testenv/release/kept/testdata", commit[:7])}
 	var numbered bool
 	if k.release, numbered = releases.At(commit); !numbered {
 		return errs.New(errs.Invalid, "release %.7s has no number", commit).WithNext("add it to Earlier in internal/releases")
@@ -79,7 +80,9 @@ func run(ctx context.Context, args []string) (err error) {
 	}
 	defer os.RemoveAll(k.scratch)
 	programs := exec.CommandContext(ctx, "sh", "-ec", `
-		gcc -O1 -static -nostdlib -ffreestanding -fno-stack-protector -o "$0/still" testenv/release/keep/testdata/still.c
+		for name in still ties; do
+			gcc -O1 -static -nostdlib -ffreestanding -fno-stack-protector -o "$0/$name" testenv/release/keep/testdata/$name.c
+		done
 		CGO_ENABLED=0 go build -o "$0/dirtier" ./testenv/victims/dirtier`, k.scratch)
 	programs.Dir = root
 	if said, err := programs.CombinedOutput(); err != nil {
@@ -91,11 +94,40 @@ func run(ctx context.Context, args []string) (err error) {
 	if err := k.hidePaths(root); err != nil {
 		return err
 	}
-	err = k.in(ctx, cluster.Options{Drover: k.drover, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta", "gamma"}}, k.live)
-	if err != nil || k.first() {
-		return err
+	return k.clusters(ctx, args[1:])
+}
+
+// clusters runs those with the given names, or all that the release can form.
+func (k *keeper) clusters(ctx context.Context, names []string) error {
+	all := []struct {
+		name string
+		run  func(context.Context) error
+	}{
+		{"life", func(ctx context.Context) error {
+			return k.in(ctx, cluster.Options{Drover: k.drover, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta", "gamma"}}, k.live)
+		}},
+		{"plain-points", k.unlessFirst(k.keylessCluster)},
+		{"rebuild", k.unlessFirst(k.rebuiltCluster)},
+		{"kinds", k.sinceThird(k.clusterOfKinds)},
+		{"pod", k.sinceThird(k.pod)},
 	}
-	return k.otherClusters(ctx)
+	var known []string
+	for _, c := range all {
+		known = append(known, c.name)
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(known, name) }) {
+		return errs.New(errs.Invalid, "want the names of clusters, and got %q", names).WithNext("choose from %s", strings.Join(known, ", "))
+	}
+	for _, c := range all {
+		if len(names) > 0 && !slices.Contains(names, c.name) {
+			continue
+		}
+		fmt.Println("cluster", c.name)
+		if err := c.run(ctx); err != nil {
+			return fmt.Errorf("cluster %s: %w", c.name, err)
+		}
+	}
+	return nil
 }
 
 // first reports whether the release is the first one, which lacks what features.go uses.
@@ -124,7 +156,7 @@ func (k *keeper) in(ctx context.Context, o cluster.Options, do func(context.Cont
 		return err
 	}
 	for _, w := range k.Workers {
-		for _, program := range []string{"still", "dirtier"} {
+		for _, program := range []string{"still", "ties", "dirtier"} {
 			if err := w.Install(filepath.Join(k.scratch, program), "/usr/local/bin/"+program); err != nil {
 				return err
 			}
@@ -175,8 +207,8 @@ func (k *keeper) pack(archive string, contents map[string]string) error {
 		return err
 	}
 	for _, path := range k.private {
-		if bytes.Contains(plain, []byte(path)) {
-			return errors.Join(errs.New(errs.Refused, "the archive %s would name %s", archive, path), os.Remove(file))
+		if at := bytes.Index(plain, []byte(path)); at >= 0 {
+			return errors.Join(errs.New(errs.Refused, "the archive %s would name a path of this machine: %.120q", archive, plain[at:]), os.Remove(file))
 		}
 	}
 	return nil

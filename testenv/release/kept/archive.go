@@ -80,7 +80,7 @@ func create(path string, h *tar.Header, content io.Reader) (err error) {
 	if err != nil {
 		return err
 	}
-	return os.Chmod(path, h.FileInfo().Mode().Perm()) // whatever the umask is
+	return os.Chmod(path, h.FileInfo().Mode()) // whatever the umask is
 }
 
 func write(path string, h *tar.Header, content io.Reader) error {
@@ -136,7 +136,7 @@ func add(w *tar.Writer, name, from string) error {
 		if err != nil {
 			return err
 		}
-		h := &tar.Header{Name: filepath.Join(name, rel), Mode: int64(info.Mode().Perm()), ModTime: info.ModTime().Truncate(time.Second)}
+		h := &tar.Header{Name: filepath.Join(name, rel), Mode: int64(info.Sys().(*syscall.Stat_t).Mode &^ unix.S_IFMT), ModTime: info.ModTime().Truncate(time.Second)}
 		switch d.Type() {
 		case 0:
 			h.Typeflag, h.Size = tar.TypeReg, info.Size()

@@ -27,6 +27,7 @@ const Suffix = ".tar.zst"
 var since = map[string]string{
 	"found": "0.2.0", "points": "0.2.0", "plain-points": "0.2.0", "notify": "0.2.0",
 	"service": "0.2.0", "rebuilt": "0.2.0", "replaced": "0.2.0",
+	"history": "0.3.0", "cold": "0.3.0", "backup": "0.3.0", "checkpoints": "0.3.0", "set": "0.3.0", "pod": "0.3.0",
 }
 
 // Each runs test once per release, with the named archive unpacked in a new directory. It leaves out the releases that
@@ -85,4 +86,27 @@ func SameAsFile(t *testing.T, v any, file string) {
 	if diff := cmp.Diff(string(want), string(got)); diff != "" || err1 != nil || err2 != nil {
 		t.Errorf("%s was not read whole: %v, %v\n%s", file, err1, err2, diff)
 	}
+}
+
+// SameAsJSON fails the test unless v, written again, has the values of a JSON file.
+func SameAsJSON(t *testing.T, v any, file string) {
+	t.Helper()
+	var got any
+	text, err := json.Marshal(v)
+	if err == nil {
+		err = json.Unmarshal(text, &got)
+	}
+	if diff := cmp.Diff(JSON[any](t, "", file), got); diff != "" || err != nil {
+		t.Errorf("%s was not read whole: %v\n%s", file, err, diff)
+	}
+}
+
+// One returns the only file of an unpacked archive that matches a pattern.
+func One(t *testing.T, dir, pattern string) string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, pattern))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("want one %s, found %q: %v", pattern, files, err)
+	}
+	return files[0]
 }

@@ -16,25 +16,50 @@ import (
 // probe finds the versions of a kind of data in a release's archives.
 type probe struct {
 	archives string // their names
-	files    string // a pattern
+	files    string // patterns, of which each must match in one of the archives
 	version  func(t *testing.T, file string) int
-	every    bool // each of the archives must have every version
+	every    bool // each of the archives must have the newest version
 }
 
-const worker = "var/lib/drover/"
+const (
+	worker = "var/lib/drover/"
+	images = "var/tmp/checkpoints/*/"
+	aged   = worker + "points/aged/"
+)
 
 // probes has one for each kind of data in the table of docs/compatibility.md.
 var probes = map[string]probe{
 	"the record":               {"coordinator snapshot", "record.json", field("format"), true},
-	"journal":                  {"source found", worker + "journal", journalVersion, false},
+	"journal":                  {"source found cold", worker + "journal", journalVersion, false},
 	"workload records":         {"source target", worker + "workloads/*/record.json", field("format"), true},
 	"set-aside list":           {"target", worker + "set-aside.json", unnumbered, false},
-	"checkpoint":               {"checkpoint", "var/tmp/checkpoint/drover-manifest.json", field("format"), false},
-	"restore point":            {"points plain-points", worker + "points/*/*/point.json", field("format"), false},
+	"checkpoint":               {"checkpoint checkpoints", "var/tmp/checkpoint/drover-manifest.json " + images + "drover-manifest.json", field("format"), false},
+	"restore point":            {"points plain-points history", worker + "points/*/*/point.json", field("format"), false},
 	"restore point log":        {"points plain-points", worker + "points/*/changes-*.json", field("format"), true},
 	"state of `drover notify`": {"notify", "var/tmp/notify.json", field("drover_notify"), false},
 	"a worker's generation":    {"replaced", worker + "generation", unnumbered, false},
 	"a replaced coordinator":   {"replaced", "var/lib/drover-coordinator/replaced", unnumbered, false},
+
+	"a host's routes":       {"checkpoints", worker + "routes.json", field("format"), false},
+	"a container of docker": {"checkpoints", images + "drover-manifest.json", ifItHas(`"docker.json"`), false},
+	"a container of a pod":  {"pod", "run/drover/images/*/drover-pod.img var/lib/kubelet/pods/*/drover/*/* pods.json", unnumbered, false},
+	"members of a set that have left a volume to others": {"set", worker + "departures.json", unnumbered, false},
+	"Unix connections between members of a set":          {"set", "run/drover/images/*/drover-pairs.img", unnumbered, false},
+	"hosts that a workload's connections pass through":   {"checkpoints", images + "drover-doors.img", unnumbered, false},
+	"confinement of a service":                           {"checkpoints", images + "drover-confinement.img", unnumbered, false},
+	"connections and caches that were left behind":       {"checkpoints", images + "drover-cut.img " + images + "drover-blank.img", unnumbered, false},
+	"shared memory among the host's": {
+		"checkpoints", images + "drover-segments.img " + images + "drover-loose-files.img run/drover/memory-*.json", unnumbered, false,
+	},
+
+	"repository of points":                   {"history", aged + "repository/* srv/offsite/aged/*", unnumbered, false},
+	"seal of a restore point":                {"history", aged + "*/memory/seal", unnumbered, false},
+	"mark of an unfinished restore point":    {"history", aged + "*/point.json.unfinished", unnumbered, false},
+	"notes on restore points":                {"history", aged + "notes.json", field("format"), false},
+	"notes on off-site copies and evictions": {"history", aged + "history.json", unnumbered, false},
+	"wrapped key of a restore point":         {"history", aged + "*/key.age", unnumbered, false},
+	"times of the last points of epochs":     {"history", aged + "last.json", unnumbered, false},
+	"backup of the record":                   {"backup", "var/tmp/home.backup", unnumbered, false},
 }
 
 // unstored are the rows of protocols, which testenv/e2e/upgrade tests.
@@ -50,15 +75,19 @@ func field(name string) func(*testing.T, string) int {
 	}
 }
 
+// ifItHas takes a file with that text for version 1, and any other for version 0.
+func ifItHas(text string) func(*testing.T, string) int {
+	return func(t *testing.T, file string) int {
+		content, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return min(1, bytes.Count(content, []byte(text)))
+	}
+}
+
 func journalVersion(t *testing.T, file string) int {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if bytes.Contains(text, []byte(`"found"`)) {
-		return 2
-	}
-	return 1
+	return max(1, 2*ifItHas(`"found"`)(t, file), 3*ifItHas(`"step":"serve"`)(t, file))
 }
 
 // written returns the versions that a release writes of each kind of data, according to docs/compatibility.md: those
@@ -108,7 +137,11 @@ func TestEveryReleaseHasKeptEveryFormatThatItWrites(t *testing.T) {
 					t.Errorf("nothing is kept of %s: have testenv/release/keep store it, open it in a test, and add a probe here", data)
 					continue
 				}
+				if p.every {
+					want = want[len(want)-1:]
+				}
 				found := map[string][]int{} // by where they must be
+				matched := map[string]bool{}
 				for archive := range strings.FieldsSeq(p.archives) {
 					if at < numbered(since[archive]) {
 						continue
@@ -117,10 +150,15 @@ func TestEveryReleaseHasKeptEveryFormatThatItWrites(t *testing.T) {
 					if p.every {
 						where = archive
 					}
-					found[where] = append(found[where], p.versions(t, commit, archive)...)
+					found[where] = append(found[where], p.versions(t, commit, archive, matched)...)
 				}
 				if len(found) == 0 {
 					t.Errorf("it has no archive for %s", data)
+				}
+				for pattern := range strings.FieldsSeq(p.files) {
+					if !matched[pattern] && !(strings.HasPrefix(pattern, images) && at < numbered(since["checkpoints"])) {
+						t.Errorf("%s: %s has no %s", data, p.archives, pattern)
+					}
 				}
 				for where, got := range found {
 					if slices.ContainsFunc(want, func(v int) bool { return !slices.Contains(got, v) }) {
@@ -132,13 +170,17 @@ func TestEveryReleaseHasKeptEveryFormatThatItWrites(t *testing.T) {
 	}
 }
 
-func (p probe) versions(t *testing.T, commit, archive string) (all []int) {
-	files, err := filepath.Glob(filepath.Join(Unpack(t, commit, archive), p.files))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
-		all = append(all, p.version(t, file))
+// versions returns those of the files in an archive, and notes which patterns match there.
+func (p probe) versions(t *testing.T, commit, archive string, matched map[string]bool) (all []int) {
+	dir := Unpack(t, commit, archive)
+	for pattern := range strings.FieldsSeq(p.files) {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range files {
+			all, matched[pattern] = append(all, p.version(t, file)), true
+		}
 	}
 	return all
 }

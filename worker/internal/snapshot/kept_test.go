@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -9,11 +10,16 @@ import (
 	"slices"
 	"testing"
 
+	"drover/engine/image"
 	"drover/internal/atrest"
+	"drover/internal/recoverykey"
+	"drover/internal/sysv"
 	"drover/testenv/release/kept"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/external"
 )
 
 func TestTheCheckpointsOfEveryReleaseOpenWhole(t *testing.T) {
@@ -29,6 +35,88 @@ func TestTheCheckpointsOfEveryReleaseOpenWhole(t *testing.T) {
 			hasNote(t, d, "first\n")
 		}
 	})
+}
+
+func TestEveryKindOfCheckpointOfEveryReleaseOpensWhole(t *testing.T) {
+	kept.Each(t, "checkpoints", func(t *testing.T, dir string) {
+		dir = filepath.Join(dir, "var/tmp/checkpoints")
+		for _, name := range []string{"boxed", "cached", "hardened", "routed", "ruled", "sharer"} {
+			d, m, err := Open(t.Context(), filepath.Join(dir, name), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			d.Close()
+			kept.SameAsFile(t, m, filepath.Join(dir, name, manifestFile))
+		}
+		confinement, err1 := image.ReadConfinement(dir + "/hardened")
+		segments, err2 := sysv.Load(dir + "/sharer")
+		cut, err3 := external.Read(dir + "/cached")
+		blank, err4 := os.Create(dir + "/blank")
+		if err := errors.Join(err1, err2, err3, err4, image.FillBlank(dir+"/cached", blank), blank.Close()); err != nil {
+			t.Fatal(err)
+		}
+		kept.SameAsJSON(t, confinement, dir+"/hardened/drover-confinement.img")
+		kept.SameAsJSON(t, segments, dir+"/sharer/drover-segments.img")
+		kept.SameAsJSON(t, cut, dir+"/cached/drover-cut.img")
+		if cache, err := os.ReadFile(blank.Name()); err != nil || len(cache) != 4096 || confinement.DenyWriteExec == 0 || len(segments) != 1 || len(cut) != 1 {
+			t.Errorf("a cache of %d bytes, %+v, the segments %+v and the connections %+v: %v", len(cache), confinement, segments, cut, err)
+		}
+		const doors = "routed/drover-doors.img"
+		kept.SameAsJSON(t, kept.JSON[routed.Doors](t, dir, doors), filepath.Join(dir, doors))
+	})
+}
+
+// The workload has moved once. The last point of its first epoch stays, and one point is off-site.
+func TestTheOlderAndOffsitePointsOfEveryReleaseOpenWhole(t *testing.T) {
+	kept.Each(t, "history", func(t *testing.T, dir string) {
+		secret := keyOf(t, "aged")
+		s, err := points.OpenStore(filepath.Join(dir, "var/lib/drover/points"), slog.New(slog.NewTextHandler(t.Output(), nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		got, want := s.Points("aged"), kept.JSON[struct{ Points []workerapi.Point }](t, dir, "points.json").Points
+		same := func(a, b workerapi.Point) bool { return a.Compare(b) == 0 && a.Until.Equal(b.Until) }
+		if !slices.EqualFunc(got, want, same) || !slices.ContainsFunc(got, func(p workerapi.Point) bool { return !p.Until.IsZero() }) {
+			t.Fatalf("the points are %+v, and the release listed %+v", got, want)
+		}
+		if repaired, err := s.Verify(t.Context(), "aged", secret); err != nil || len(repaired) > 0 {
+			t.Errorf("a verification repairs %q: %v", repaired, err)
+		}
+		for _, p := range s.Points("aged") {
+			if memory := memoryOfPoint(t, s, p, secret, "first\n"); p.Damage != "" || !bytes.Contains(memory, []byte("still\x00")) {
+				t.Errorf("the memory of %+v lacks the tree's arguments", p)
+			}
+		}
+		target := filepath.Join(dir, "srv/offsite")
+		far, err := s.OffsitePoints(t.Context(), "aged", target)
+		if err == nil {
+			err = s.VerifyOffsite(t.Context(), "aged", workerapi.PointRef{Target: target, Key: secret}, func(workerapi.Copied) error { return nil })
+		}
+		if noted := s.Summary()[0].Offsite; err != nil || len(far) == 0 || noted.Target != "/srv/offsite" {
+			t.Errorf("off-site are %+v, and the store has noted %+v: %v", far, noted, err)
+		}
+		key, err := recoverykey.Load(filepath.Join(kept.Beside(t, "backup"), "root/.config/drover/recovery.key"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wrapped, err := key.Unwrap("aged", s.WrappedKeys("aged")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		memoryOfPoint(t, s, got[0], wrapped.Keys, "first\n")
+	})
+}
+
+// keyOf returns the key of a workload's points in the record of the release that a test runs for.
+func keyOf(t *testing.T, name string) atrest.Secret {
+	t.Helper()
+	type keys struct {
+		Workloads map[string]struct {
+			Key atrest.Secret `json:"points_key"`
+		}
+	}
+	return kept.JSON[keys](t, kept.Beside(t, "coordinator"), "record.json").Workloads[name].Key
 }
 
 // hasNote fails the test unless the first volume of a checkpoint has that text behind its link.
@@ -51,17 +139,12 @@ func hasNote(t *testing.T, d *Dir, want string) {
 
 // The newest point is a base and a log, in which a file and the memory change. The oldest is a copy of its own.
 func TestTheRestorePointsOfEveryReleaseOpenWhole(t *testing.T) {
-	type keys struct {
-		Workloads map[string]struct {
-			Key atrest.Secret `json:"points_key"`
-		}
-	}
 	for _, archive := range []string{"points", "plain-points"} {
 		t.Run(archive, func(t *testing.T) {
 			kept.Each(t, archive, func(t *testing.T, dir string) {
 				var secret atrest.Secret
 				if archive == "points" {
-					secret = kept.JSON[keys](t, kept.Beside(t, "coordinator"), "record.json").Workloads["guarded"].Key
+					secret = keyOf(t, "guarded")
 				}
 				s, err := points.OpenStore(filepath.Join(dir, "var/lib/drover/points"), slog.New(slog.NewTextHandler(t.Output(), nil)))
 				if err != nil {

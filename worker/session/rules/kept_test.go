@@ -16,7 +16,7 @@ import (
 
 // The sessions in what a release has written must be those that the release's own code read from it.
 func TestTheJournalOfEveryReleaseOpensWhole(t *testing.T) {
-	for _, host := range []string{"source", "target", "found"} {
+	for _, host := range []string{"source", "target", "found", "cold"} {
 		t.Run(host, func(t *testing.T) {
 			kept.Each(t, host, func(t *testing.T, dir string) {
 				j, got, err := journal.Open(filepath.Join(dir, "var/lib/drover/journal"))

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheWorkloadRecordsOfEveryReleaseOpenWhole(t *testing.T) {
-	for _, host := range []string{"source", "target", "service"} {
+	for _, host := range []string{"source", "target", "service", "pod"} {
 		t.Run(host, func(t *testing.T) {
 			kept.Each(t, host, func(t *testing.T, dir string) {
 				s := &Store{dir: filepath.Join(dir, "var/lib/drover")}

@@ -27,3 +27,16 @@ func TestWhatEveryReleaseHasSetAsideIsStillListed(t *testing.T) {
 		}
 	})
 }
+
+func TestTheDeparturesOfEveryReleaseOpenWhole(t *testing.T) {
+	kept.Each(t, "set", func(t *testing.T, dir string) {
+		h := hostIn(t, filepath.Join(dir, "var/lib"))
+		err := h.changeDepartures(func(all []departure) ([]departure, error) {
+			kept.SameAsJSON(t, all, h.departureList())
+			return all, nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
