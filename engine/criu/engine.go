@@ -19,6 +19,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/engine/track/inject"
+	"drover/internal/calls"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/osfile"
@@ -217,11 +218,26 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	} else {
 		f.LazyPages = true
 	}
+	if err := watchesCalls(); err != nil {
+		f.Missing = append(f.Missing, fmt.Sprintf("the continuation of system calls (%v): a freeze can end a wait early, with EINTR", err))
+	}
 	if wp != nil {
 		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v): memory is hashed, and every pause grows by about 0.3 s for each GiB", wp))
 	}
 	return f, nil
 }
+
+// watchesCalls returns nil if all that package calls needs works on this host, and otherwise the reason.
+var watchesCalls = sync.OnceValue(func() error {
+	if !inject.Supported {
+		return inject.ErrMachine
+	}
+	w, err := calls.Watch()
+	if err == nil {
+		w.Close()
+	}
+	return err
+})
 
 // newestTried is the newest minor version of CRIU 4 that drover's tests run with.
 const newestTried = 3

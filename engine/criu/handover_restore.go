@@ -32,7 +32,7 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 	defer cancel()
 	held := false
 	resp, err := r.s.listen(ctx, func(n *rpc.CriuNotify) (ok, hold bool) {
-		if n.GetScript() == "pre-resume" && r.calls != nil && r.freeze.Injector() != nil && r.outside() {
+		if n.GetScript() == "pre-resume" && r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() {
 			held = freezer.Hold(r.cgroup) == nil
 		}
 		return true, false

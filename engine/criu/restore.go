@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -40,8 +39,8 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if err != nil {
 		return nil, err
 	}
-	r.freeze = e.resumer.Late()
-	r.s.beside = append(r.s.beside, r.freeze)
+	r.freeze, r.leaves = e.resumer.Late(), r.newDeparture()
+	r.s.beside = append(r.s.beside, r.freeze, r.leaves)
 	late, err := r.prepare(ctx, &req, inherit)
 	if err != nil {
 		r.giveUp()
@@ -194,7 +193,7 @@ type restore struct {
 	confiner confiner
 	freeze   *resume.Freeze
 	calls    func() calls.Resumption // set by planHandover
-	outside  func() bool             // set by leaveCgroup
+	leaves   *departure
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
 	// network is the namespace that the caller provided for the tree, or nil. It is locked until the hold ends.
@@ -325,12 +324,13 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		switch n.GetScript() {
 		case "pre-restore":
 			unfinished = unconfined(errors.Join(r.s.forked.by.yield(), r.confiner.usherRestore(ctx, r.s.cmd.Process.Pid)))
+			r.leaves.afterFork(ctx, osfile.Path(r.s.images, "."))
 			return unfinished == nil, false
 		case "setup-namespaces":
 			r.pid = r.confiner.onHost(n.GetPid())
 		case "post-setup-namespaces": // the namespaces are complete, but the root has no children yet
 			r.memory.begin(ctx, r.pid)
-			r.leaveCgroup()
+			r.leaves.begin()
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
@@ -344,6 +344,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		return true, false
 	})
 	if err == nil && resp.GetType() == rpc.CriuReqType_NOTIFY {
+		r.leaves.begin()
 		r.planHandover()
 		return nil
 	}
@@ -357,28 +358,6 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		r.engine.log.Error("half-restored processes are left", "cgroup", r.cgroup, "error", err)
 	}
 	return err
-}
-
-// leaveCgroup moves CRIU out of the tree's cgroup in the background, so that the verdict need not wait. outside waits for
-// the move, and reports whether it has worked.
-func (r *restore) leaveCgroup() {
-	r.outside = sync.OnceValue(func() bool {
-		err := moveHere(r.s.cmd.Process.Pid, r.cgroup)
-		if err != nil {
-			r.engine.log.Warn("CRIU stays in the tree's cgroup, so the restore may interrupt system calls", "cgroup", r.cgroup, "error", err)
-		}
-		return err == nil
-	})
-	go r.outside()
-	r.s.beside = append(r.s.beside, closer(func() { r.outside() }))
-}
-
-// closer is a function as an io.Closer.
-type closer func()
-
-func (c closer) Close() error {
-	c()
-	return nil
 }
 
 // sweep kills CRIU and every process that it created, and unlocks the network.
