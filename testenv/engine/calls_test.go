@@ -31,7 +31,7 @@ const (
 	lateAfter     = 2 * time.Second
 )
 
-// ways are the ways to freeze a tree. Each calls signal once, while the tree does not run.
+// ways are the ways to freeze a tree. Each calls signal once, and most while the tree does not run.
 var ways = map[string]func(*waiting){
 	"restore point": func(w *waiting) {
 		w.finish(w.dump(engine.DumpRequest{Lazy: true, FinalState: migration.Running, Options: engine.Options{ClosedTCP: true}}, w.signal))
@@ -49,6 +49,15 @@ var ways = map[string]func(*waiting){
 		must(w, unix.Kill(proc.Status(w.tree.Pid).Int("TracerPid"), unix.SIGKILL))
 		<-h.Lost()
 		must(w, w.e.Undo(w.tree, w.images.Name()))
+	},
+	"stopped, then continued": func(w *waiting) {
+		w.finish(w.dump(engine.DumpRequest{FinalState: migration.Stopped}, func() {}))
+		eventually(w, "the tree has stopped", func() bool { return !slices.ContainsFunc(w.pids(), func(pid int) bool { return !stopped(pid) }) })
+		w.mayStartOver = true
+		w.tree.Lock = criu.LockName(w.images.Name())
+		must(w, w.e.Continue(w.Context(), w.tree, nil))
+		eventually(w, "all wait again", func() bool { w.read(); return w.asleep() })
+		w.signal()
 	},
 	"undumpable lazily":  func(w *waiting) { w.failToDump(true) },
 	"undumpable in full": func(w *waiting) { w.failToDump(false) },
@@ -125,6 +134,8 @@ type waiting struct {
 	images  *os.File
 	began   time.Time
 	waiters map[string]waiter
+
+	mayStartOver bool // timeouts may end late
 }
 
 type waiter struct {
@@ -228,7 +239,7 @@ func (w *waiting) outcomes(freeze func(*waiting)) map[string]string {
 	all, due := map[string]string{}, w.waiters["sleep_until/timeout/later"].took
 	for name, one := range w.waiters {
 		const tick = 10 * time.Millisecond // sockets count in those
-		if strings.Contains(name, "/timeout/") && (one.took < waiterTimeout-tick || one.took > due+lateAfter) {
+		if strings.Contains(name, "/timeout/") && (one.took < waiterTimeout-tick || one.took > due+lateAfter && !w.mayStartOver) {
 			w.Errorf("%s has taken %s, and a sleep until the same time %s", name, one.took, due)
 		}
 		all[name] = one.outcome
