@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Pids returns the machine's pids of all the host's processes.
+// Pids returns the machine's pids of the host's processes, except its first.
 func (h *Host) Pids() []int { return h.pids() }
 
 // Processes returns the machine's pids of the host's processes whose space-separated command line matches. The caller

@@ -22,7 +22,7 @@ import (
 // host, and takes no lock that a stuck process may hold. Threads of a process that look the same are counted.
 func threads(h *host.Host) string {
 	var b strings.Builder
-	for _, pid := range h.Pids() {
+	for _, pid := range append([]int{h.Pid()}, h.Pids()...) {
 		status := proc.Status(pid)
 		fmt.Fprintf(&b, "%s: pids %s, parent %d, cgroup %s\n", status.Value("Name"), strings.Join(status.Words("NSpid"), " "), status.Int("PPid"), cgroupOf(pid))
 		same := map[string]int{}
