@@ -94,6 +94,11 @@ func lastLines(text string, n int) string {
 
 // Extract unpacks Debian packages of the hosts' suite, and what they depend on, into a folder without installing them.
 func Extract(ctx context.Context, dir string, packages ...string) error {
+	return ExtractFrom(ctx, suite, dir, packages...)
+}
+
+// ExtractFrom is Extract for the packages of another suite.
+func ExtractFrom(ctx context.Context, suite, dir string, packages ...string) error {
 	if err := requireDebian(); err != nil {
 		return err
 	}

@@ -19,22 +19,34 @@ import (
 // modules are what the cloud kernel has not built in and a guest needs, in the order in which they load: its disk, what criu
 // asks the kernel about sockets, locks, mounts and network namespaces, what a fence is made of, and docker's rules.
 var modules = []string{
+	"virtio", "virtio_ring", "virtio_pci_legacy_dev", "virtio_pci_modern_dev", "virtio_pci", "virtio_console",
 	"virtio_blk", "libcrc32c", "crc32c_generic", "nfnetlink", "nf_tables", "inet_diag", "tcp_diag", "udp_diag", "raw_diag",
 	"unix_diag", "af_packet_diag", "netlink_diag", "nf_defrag_ipv6", "nf_defrag_ipv4", "nf_conntrack", "nf_conntrack_netlink",
 	"nft_ct", "nf_reject_ipv4", "nf_reject_ipv6", "nft_reject", "nft_reject_ipv4", "nft_reject_ipv6", "nft_reject_inet", "x_tables",
 	"nft_compat", "tun", "veth", "llc", "stp", "bridge", "macvlan", "overlay", "autofs4",
 	"nf_nat", "nft_chain_nat", "nft_nat", "xt_nat", "xt_tcpudp", "xt_addrtype", "xt_conntrack", "xt_MASQUERADE",
+	"nf_socket_ipv4", "nf_socket_ipv6", "nft_socket",
 }
+
+// Kernel names the suite of Debian whose kernel a machine runs.
+type Kernel string
+
+// The kernels of Debian's releases.
+const (
+	Debian12 Kernel = "bookworm" // Linux 6.1, without PAGEMAP_SCAN
+	Debian13 Kernel = "trixie"   // Linux 6.12
+)
 
 // parts are the files a machine boots from.
 type parts struct {
 	kernel, initramfs, disk string
+	counted                 bool     // the guest's clock counts instructions
 	layers                  []string // directories, of which each becomes a further disk
 }
 
 // build makes the parts once, under the test bed's folder; it installs what it needs through apt. The guest program is built each
 // time: it is the one part that is under development with the tests.
-func build(ctx context.Context, log io.Writer) (parts, error) {
+func build(ctx context.Context, log io.Writer, k Kernel) (parts, error) {
 	root, err := rootfs.Build(ctx, log)
 	if err != nil {
 		return parts{}, err
@@ -43,7 +55,7 @@ func build(ctx context.Context, log io.Writer) (parts, error) {
 	if err != nil {
 		return parts{}, err
 	}
-	dir := filepath.Join(bed, "vm")
+	dir := filepath.Join(bed, "vm-"+string(k))
 	p := parts{kernel: filepath.Join(dir, "vmlinuz"), initramfs: filepath.Join(dir, "initramfs"), disk: filepath.Join(dir, "disk.ext4")}
 	if err := rootfs.Install(ctx, log, "qemu-system-x86", "mmdebstrap", "xz-utils", "e2fsprogs"); err != nil {
 		return p, err
@@ -54,7 +66,7 @@ func build(ctx context.Context, log io.Writer) (parts, error) {
 		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(dir, "modules"), 0o755)); err != nil {
 			return p, errs.New(errs.Failed, "make the machines' folder: %w", err)
 		}
-		if err := fetchKernel(ctx, dir, p.kernel); err != nil {
+		if err := fetchKernel(ctx, k, dir, p.kernel); err != nil {
 			return p, err
 		}
 		if err := run(ctx, "mkfs.ext4", "-q", "-F", "-d", root, p.disk, "2G"); err != nil {
@@ -72,10 +84,10 @@ func recipe() string {
 }
 
 // fetchKernel unpacks Debian's cloud kernel and keeps of it what a machine boots.
-func fetchKernel(ctx context.Context, dir, kernel string) error {
+func fetchKernel(ctx context.Context, k Kernel, dir, kernel string) error {
 	scratch := filepath.Join(dir, "unpacked")
 	defer os.RemoveAll(scratch)
-	if err := rootfs.Extract(ctx, scratch, "linux-image-cloud-amd64"); err != nil {
+	if err := rootfs.ExtractFrom(ctx, string(k), scratch, "linux-image-cloud-amd64"); err != nil {
 		return err
 	}
 	images, err := filepath.Glob(filepath.Join(scratch, "boot", "vmlinuz-*"))
@@ -86,8 +98,8 @@ func fetchKernel(ctx context.Context, dir, kernel string) error {
 		return errs.New(errs.Failed, "keep the kernel: %w", err)
 	}
 	found := map[string]string{}
-	err = filepath.WalkDir(filepath.Join(scratch, "usr/lib/modules"), func(path string, _ fs.DirEntry, err error) error {
-		if name, ok := strings.CutSuffix(filepath.Base(path), ".ko.xz"); ok {
+	err = filepath.WalkDir(scratch, func(path string, _ fs.DirEntry, err error) error {
+		if name, ok := strings.CutSuffix(strings.TrimSuffix(filepath.Base(path), ".xz"), ".ko"); ok {
 			found[strings.ReplaceAll(name, "-", "_")] = path
 		}
 		return err
@@ -99,7 +111,7 @@ func fetchKernel(ctx context.Context, dir, kernel string) error {
 		if found[name] == "" {
 			continue // built in
 		}
-		plain, err := exec.CommandContext(ctx, "xz", "-dc", found[name]).Output()
+		plain, err := exec.CommandContext(ctx, "xz", "-dcf", found[name]).Output() // it copies a module that is not compressed
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, "modules", fmt.Sprintf("%02d-%s.ko", i, name)), plain, 0o644)
 		}

@@ -1,5 +1,5 @@
-// Package vm boots small virtual machines with soft-dirty page tracking, which CRIU's pre-dump needs and a development
-// machine may lack.
+// Package vm boots small virtual machines with the kernels of Debian 12 and 13. They have what a development machine may
+// lack: soft-dirty page tracking, AppArmor, and transparent huge pages for all memory.
 //
 // A machine runs Debian's cloud kernel under QEMU's software emulation, on a disposable copy of the test hosts' root
 // file system. It needs no KVM and has no network. Its pid 1 is the guest program, which executes requests from a

@@ -10,7 +10,7 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-func TestAMigrationMakesItsRoundsBySoftDirtyWhereTheKernelHasIt(t *testing.T) {
+func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
 	inMachine(t, 2048, []string{"./cmd/drover", "./testenv/victims/dirtier"}, func() {
 		c := newCluster(t)
 		drover := func(args ...string) string {
@@ -35,7 +35,7 @@ func TestAMigrationMakesItsRoundsBySoftDirtyWhereTheKernelHasIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m.Phase != migration.Done || m.Progress.Tracker != "softdirty" {
+		if m.Phase != migration.Done || m.Progress.Tracker != "wp" {
 			t.Errorf("it ended as %s with the tracker %q", m.Phase, m.Progress.Tracker)
 		}
 		rounds := m.Progress.Rounds
@@ -44,7 +44,7 @@ func TestAMigrationMakesItsRoundsBySoftDirtyWhereTheKernelHasIt(t *testing.T) {
 		}
 		for i, r := range rounds {
 			t.Logf("round %d: %d of %d pages emitted, %d sent, %d bytes on the wire, final %v", r.N, r.Track.Emitted, r.Track.Scanned, r.PagesSent, r.WireBytes, r.Final)
-			if !r.Final && r.Track.Tracker != "softdirty" {
+			if !r.Final && r.Track.Tracker != "wp" {
 				t.Errorf("round %d was made by %q", r.N, r.Track.Tracker)
 			}
 			if i > 0 && r.PagesSent > rounds[0].PagesSent/4 {

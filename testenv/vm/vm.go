@@ -52,10 +52,25 @@ func Boot(ctx context.Context, log io.Writer, megabytes int) (*Machine, error) {
 
 // BootWith is Boot for test hosts that have those extras, all of them together (see rootfs.Extras).
 func BootWith(ctx context.Context, log io.Writer, megabytes int, with ...string) (*Machine, error) {
-	p, err := build(ctx, log)
+	p, err := build(ctx, log, Debian13)
 	if err != nil {
 		return nil, err
 	}
+	return boot(ctx, log, p, megabytes, with)
+}
+
+// BootKernel is Boot for a kernel of choice. The machine's clock counts instructions, so no timeout in it depends on the
+// load outside.
+func BootKernel(ctx context.Context, log io.Writer, megabytes int, k Kernel) (*Machine, error) {
+	p, err := build(ctx, log, k)
+	if err != nil {
+		return nil, err
+	}
+	p.counted = true
+	return boot(ctx, log, p, megabytes, nil)
+}
+
+func boot(ctx context.Context, log io.Writer, p parts, megabytes int, with []string) (*Machine, error) {
 	layers, err := rootfs.Layers(ctx, log, with...)
 	if err != nil {
 		return nil, err
@@ -88,15 +103,20 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 		return err
 	}
 	defer listener.Close()
-	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests; huge pages, because one dirty byte
-	// would make 512 pages dirty. It has one processor because guests with two have crashed under load.
+	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests. It has one processor because guests
+	// with two have crashed under load.
 	qemu := exec.Command("qemu-system-x86_64",
-		"-accel", "tcg,thread=multi,tb-size=128", "-cpu", "max,-cx16", "-smp", "1", "-m", fmt.Sprint(megabytes),
+		"-smp", "1", "-m", fmt.Sprint(megabytes),
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.console(),
 		"-kernel", p.kernel, "-initrd", p.initramfs,
-		"-append", "console=ttyS0 quiet panic=-1 mitigations=off transparent_hugepage=never",
+		"-append", "console=ttyS0 quiet panic=-1 mitigations=off",
 		"-drive", "file="+p.disk+",format=raw,if=virtio,snapshot=on,cache=unsafe",
 		"-device", "virtio-serial", "-chardev", "socket,id=port,path="+socket, "-device", "virtserialport,chardev=port,name=drover")
+	if p.counted { // a string instruction would count once for each byte
+		qemu.Args = append(qemu.Args, "-accel", "tcg,tb-size=128", "-icount", "shift=0,sleep=on", "-cpu", "max,-cx16,-erms,-fsrm,-la57")
+	} else {
+		qemu.Args = append(qemu.Args, "-accel", "tcg,thread=multi,tb-size=128", "-cpu", "max,-cx16")
+	}
 	for _, layer := range p.layers {
 		disk := filepath.Join(m.dir, filepath.Base(layer))
 		if err := run(ctx, "mkfs.ext4", "-q", "-O", "^has_journal", "-d", layer, disk, "2G"); err != nil {
@@ -138,7 +158,7 @@ func (m *Machine) mountLayers(ctx context.Context, layers []string) error {
 
 // greet returns when the guest has said that it is there.
 func (m *Machine) greet(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute) // ready in 4 to 10 s on a machine that is not busy
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // ready in 4 to 16 s on a machine that is not busy
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { m.port.Close() })
 	defer stop()
