@@ -56,7 +56,12 @@ var stressorLines = []string{
 
 // stressorRefusals lists the stressors that have a state which cannot move, with the doctor's words for it.
 var stressorRefusals = map[string][]string{
-	"clone": {"user namespace"},
+	"clone":    {"lives in a user namespace below the tree's own"},
+	"mq":       {"mq_notify"},
+	"pipe":     {"has a pipe in packet mode"},
+	"sem-sysv": {"SEM_UNDO"},
+	"sock":     {"has mapped a TCP socket"},
+	"vm-rw":    {"has its whole memory (CLONE_VM) in common"},
 }
 
 func stressors() (all []program) {
