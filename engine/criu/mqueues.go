@@ -36,11 +36,15 @@ type savedQueue struct {
 
 // messageQueues are those of a tree that is being dumped.
 type messageQueues struct {
-	tree  engine.Tree
-	own   *mqueue.Namespace // nil if the tree is in the engine's namespace
-	open  bool              // it had a descriptor of one before the freeze
-	found map[uint64]*savedQueue
+	tree    engine.Tree
+	own     *mqueue.Namespace // nil if the tree is in the engine's namespace
+	open    bool              // it had a descriptor of one before the freeze
+	found   map[uint64]*savedQueue
+	mounted []string // where it has them as files, if there are any with names
 }
+
+// queuesMount is the key of those mounts during a dump. CRIU refuses one that is not empty, unless it is external.
+const queuesMount = "drover-queues"
 
 // findMessageQueues looks at a running tree, so that the freeze of one without queues is no longer.
 func findMessageQueues(t engine.Tree) (m *messageQueues, err error) {
@@ -75,6 +79,12 @@ func (m *messageQueues) lookFrozen(external *[]string) (err error) {
 	var paths []string
 	if m.own != nil {
 		paths, err = m.own.Paths()
+	}
+	if len(paths) > 0 && err == nil {
+		m.mounted, err = m.own.MountPoints(m.tree.Pid)
+	}
+	for _, point := range m.mounted {
+		*external = append(*external, "mnt["+point+"]:"+queuesMount)
 	}
 	for _, path := range paths {
 		_, _, failed := m.note(path, path)
@@ -135,6 +145,11 @@ func (m *messageQueues) describe(dir string) error {
 		}
 		copied.Name = q.Name
 		all = append(all, savedQueue{Queue: copied, Keys: q.Keys})
+	}
+	if len(m.mounted) > 0 {
+		if err := image.OwnMounts(dir, queuesMount); err != nil {
+			return err
+		}
 	}
 	return saveList(dir, image.MessageQueues, all)
 }

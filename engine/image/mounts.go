@@ -84,6 +84,32 @@ func (m mount) restricts(parent mount) bool {
 		f.text(6) == filepath.Join(p.text(6), strings.TrimPrefix(f.text(7), p.text(7)))
 }
 
+// OwnMounts turns the external mounts with that key into ordinary ones, which a restore mounts anew.
+func OwnMounts(dir, key string) error {
+	const fieldKey = 18
+	all, err := filepath.Glob(filepath.Join(dir, mountImages))
+	if err != nil {
+		return err
+	}
+	for _, path := range all {
+		list, err := readMounts(dir, filepath.Base(path))
+		if err != nil {
+			return err
+		}
+		out := imageHead(magicMounts)
+		for _, m := range list {
+			if m.key == key {
+				m.record = without(m.record, fieldKey)
+			}
+			out = withRecord(out, m.record)
+		}
+		if err := replace(path, out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // MountKeys lists the keys of the external mounts in dir that begin with prefix.
 func MountKeys(dir, prefix string) (keys []string, err error) {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/osfile"
@@ -79,6 +80,22 @@ func (n *Namespace) Paths() (paths []string, err error) {
 func (n *Namespace) Has(path string) bool {
 	var st unix.Stat_t
 	return n.mount != nil && unix.Stat(path, &st) == nil && st.Dev == n.device
+}
+
+// MountPoints returns where a process sees the namespace's queues as files.
+func (n *Namespace) MountPoints(pid int) (points []string, err error) {
+	table, err := os.Open(proc.Path(pid, "mountinfo"))
+	if err != nil {
+		return nil, err
+	}
+	defer table.Close()
+	all, err := mountinfo.GetMountsFromReader(table, mountinfo.FSTypeFilter("mqueue"))
+	for _, m := range all {
+		if unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == n.device {
+			points = append(points, m.Mountpoint)
+		}
+	}
+	return points, err
 }
 
 // IsQueue reports whether a descriptor is of a queue, in any namespace. It asks no file system whose path rules that out.

@@ -21,6 +21,8 @@ func queues(*rand.Rand) {
 	must(unix.Fchown(writer, 4711, 4712))
 	must(unix.Fchmod(writer, 0o640))
 	must(unix.Close(messageQueue("closed", unix.O_RDWR, 3, "kept")))
+	must(os.Mkdir("/dev/shm/mqueue", 0o755))
+	must(unix.Mount("mqueue", "/dev/shm/mqueue", "mqueue", 0, "")) // as in a container
 	poll := got(unix.EpollCreate1(0))
 	must(unix.EpollCtl(poll, unix.EPOLL_CTL_ADD, unlinked, &unix.EpollEvent{Events: unix.EPOLLIN}))
 	set, queue := givenAway()
@@ -30,7 +32,7 @@ func queues(*rand.Rand) {
 		for i := range flags {
 			flags[i] &= unix.O_ACCMODE | unix.O_NONBLOCK
 		}
-		all := []string{fmt.Sprint(ready, flags), describeQueue(unlinked), describeSystemV(set, queue)}
+		all := []string{fmt.Sprint(ready, flags, len(got(os.ReadDir("/dev/shm/mqueue")))), describeQueue(unlinked), describeSystemV(set, queue)}
 		for _, name := range []string{"jobs", "closed"} {
 			fd := int(call(unix.SYS_MQ_OPEN, text(name), unix.O_RDWR))
 			all = append(all, fmt.Sprint(describeQueue(fd), inodeOf(fd) == inodeOf(writer)))
