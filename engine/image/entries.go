@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"drover/engine"
 )
@@ -16,8 +17,9 @@ const (
 	fieldProgram = 12 // exe_file_id of an mm_entry (images/mm.proto)
 
 	// Fields of a file_entry (images/fdinfo.proto).
-	fieldPipe  = 18
-	fieldMemfd = 20
+	fieldUnixSocket = 16
+	fieldPipe       = 18
+	fieldMemfd      = 20
 )
 
 // RepairEntries corrects the descriptions of open files that CRIU writes without an error and cannot restore. It fails with
@@ -26,6 +28,9 @@ func RepairEntries(dir, root string) error {
 	e, err := readEntries(dir, root)
 	if err == nil && len(e.names) > 0 {
 		err = rename(dir, e.names)
+	}
+	if err == nil && len(e.early) > 0 {
+		err = putLast(dir, e.early)
 	}
 	if err != nil || len(e.located) == 0 {
 		return err
@@ -37,7 +42,10 @@ func RepairEntries(dir, root string) error {
 type entries struct {
 	located map[uint64][]byte // the reg_file_entry of each regular file that is open with O_PATH, by its id
 	names   map[uint64]string // the right ones, by id
-	last    uint64            // the highest id of all
+	// early has the ids of unaccepted unix clients that precede their listeners. A restore looks for the listener only among
+	// the entries that it has read (try_resolve_unix_peer in criu/sk-unix.c).
+	early map[uint64]bool
+	last  uint64 // the highest id of all
 }
 
 // inProcess matches a path below the directory of a process. CRIU describes that directory itself so, with whatever its
@@ -45,17 +53,28 @@ type entries struct {
 var inProcess = regexp.MustCompile(`^(/proc/\d+)/`)
 
 func readEntries(dir, root string) (entries, error) {
-	e := entries{located: map[uint64][]byte{}, names: map[uint64]string{}}
+	e := entries{located: map[uint64][]byte{}, names: map[uint64]string{}, early: map[uint64]bool{}}
+	clients := map[uint64][]uint64{} // the ids of unix sockets, by their peers' inodes
 	var f, file fields
 	err := eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
 		if f, _ = parseInto(f, b); len(f) == 0 {
 			return bad(filesImage, "its entry cannot be read")
 		}
 		id, inner := f.number(2), f[len(f)-1] // its last field is the one of its kind
-		if e.last = max(e.last, id); inner.num != fieldRegular && inner.num != fieldPipe && inner.num != fieldMemfd {
+		if e.last = max(e.last, id); !slices.Contains([]protowire.Number{fieldRegular, fieldUnixSocket, fieldPipe, fieldMemfd}, inner.num) {
 			return nil
 		}
 		file, _ = parseInto(file, inner.bytes)
+		if inner.num == fieldUnixSocket {
+			const inode, state, peer = 2, 4, 8 // images/sk-unix.proto
+			clients[file.number(peer)] = append(clients[file.number(peer)], id)
+			for _, client := range clients[file.number(inode)] {
+				if file.number(state) == unix.BPF_TCP_LISTEN {
+					e.early[client] = true
+				}
+			}
+			return nil
+		}
 		flags, kind := file.number(2), file.number(10)&unix.S_IFMT
 		if inner.num == fieldPipe {
 			flags = file.number(3)
@@ -91,6 +110,23 @@ func rename(dir string, names map[uint64]string) error {
 		return err
 	}
 	return replace(filepath.Join(dir, filesImage), files)
+}
+
+// putLast moves entries to the end of the files image.
+func putLast(dir string, ids map[uint64]bool) error {
+	first, last := imageHead(magicFiles), []byte(nil)
+	err := eachRecord(dir, filesImage, magicFiles, func(b []byte) error {
+		if f, _ := parse(b); ids[f.number(2)] {
+			last = withRecord(last, b)
+		} else {
+			first = withRecord(first, b)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return replace(filepath.Join(dir, filesImage), append(first, last...))
 }
 
 // separatePrograms gives each program that the tree also has open with O_PATH an entry of its own. CRIU describes a
