@@ -20,6 +20,9 @@ var pythonModuleNames = []string{
 func pythonModules() (all []program) {
 	for _, module := range pythonModuleNames {
 		script := "exec python3 -m test --verbose --randseed 1 --junit-xml $PWD/results.xml --tempdir $PWD " + module
+		if module == "test_eintr" {
+			script += " --use walltime" // all its tests count as long ones
+		}
 		all = append(all, program{suite: pythonSuite, name: module, try: regression{"nobody", script, readJUnit}.try})
 	}
 	return all
