@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -23,7 +22,6 @@ import (
 	"drover/internal/freezer"
 	"drover/internal/migration"
 	"drover/internal/osfile"
-	"drover/internal/resume"
 	"drover/internal/wait"
 )
 
@@ -43,11 +41,12 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	}
 	for try := 1; ; try++ {
 		d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
-		d.quiet, d.insidePids, d.freeze = req.Options.QuietTCP, req.Options.PidNS, e.resumer.Watching()
+		d.quiet, d.insidePids = req.Options.QuietTCP, req.Options.PidNS
+		d.handover = &handover{Freeze: e.resumer.Watching(), tree: req.Tree}
 		h, err := d.run(ctx, req)
 		err = e.closeStrays(ctx, req.Tree, err)
 		if err != nil {
-			_ = d.freeze.Close() // it cannot fail
+			_ = d.handover.Close() // it cannot fail
 		}
 		// Other callers take part in their dumps, and repeat them themselves.
 		unnoticed := !req.Lazy && req.Pages == nil && req.BeforeFreeze == nil && !d.reading
@@ -106,7 +105,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	h := newHold(d.s, req.Tree.Pid, engine.Stats{Frozen: time.Since(d.frozen)})
 	h.committed, h.aborted = d.commit, d.abort
 	if d.untouched() {
-		h.ready = d.holdForHandover
+		h.ready = d.handover.hold
 	}
 	return h, nil
 }
@@ -197,9 +196,7 @@ type dump struct {
 	reading  bool // and it was let go on from there
 
 	insidePids bool // CRIU is in the tree's pid namespace
-	freeze     *resume.Freeze
-	handsOver  atomic.Bool // CRIU may have stopped the tree, and an injector is to let it go
-	held       atomic.Bool // the cgroup was frozen for that
+	handover   *handover
 
 	// network is the path of the tree's network namespace if CRIU runs in it, else "". drover then locks that
 	// namespace, unless open or quiet is set.
@@ -227,18 +224,17 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		defer func() {
 			if !ok && !hold && d.stopped {
-				refused = errors.Join(refused, thaw(), d.holdForHandover())
+				refused = errors.Join(refused, thaw(), d.handover.hold())
 			}
 		}()
 		switch n.GetScript() {
 		case "pre-dump": // CRIU has not touched the tree yet
-			injects := d.freeze.Injector() != nil // the freeze should not wait for its start
+			d.handover.Injector() // wait for its start before the last round, not after it
 			refused = d.beforeFreeze(looking, req.BeforeFreeze)
 			if refused != nil {
 				return false, false
 			}
-			d.freeze.Begin()
-			d.handsOver.Store(injects && d.tree.Cgroup != "")
+			d.handover.begin()
 			defer d.stopClients(moving)()
 			if d.needsStill() {
 				d.frozen = cmp.Or(d.frozen, time.Now())
@@ -251,7 +247,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			}
 			var noting sync.WaitGroup
 			defer noting.Wait()
-			noting.Go(func() { d.freeze.Waits() })
+			noting.Go(func() { d.handover.Waits() })
 			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues), d.noSignalInterferes()); refused != nil {
 				return false, false
 			}
@@ -409,8 +405,8 @@ func (d *dump) giveUp(cause error) error {
 	defer d.s.kill()
 	takeNone(d.pages)
 	if d.s.leave(undoTime) {
-		if cause = errors.Join(cause, d.unlock()); d.held.Load() {
-			return errors.Join(cause, errs.Except(d.thaw(), fs.ErrNotExist))
+		if cause = errors.Join(cause, d.unlock()); d.handover.holds() {
+			return errors.Join(cause, errs.Except(d.handover.thaw(), fs.ErrNotExist))
 		}
 		return cause
 	}
@@ -434,7 +430,7 @@ func takeNone(pages *os.File) {
 
 // commit waits for CRIU to apply the final state. The verdict is final: if CRIU dies meanwhile, drover applies it.
 func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
-	defer d.freeze.Close()
+	defer d.handover.Close()
 	stats := engine.Stats{}
 	resp, err := d.s.result(ctx, true)
 	applied := err == nil && resp.GetSuccess()
@@ -453,10 +449,10 @@ func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 		}
 	}
 	if d.final == migration.Dead {
-		d.handsOver.Store(false)
+		d.handover.skip()
 	}
-	if d.tree.Cgroup != "" && (d.held.Load() || !d.untouched()) { // thaw an empty cgroup too, or a process added later would freeze
-		err := d.thaw()
+	if d.tree.Cgroup != "" && (d.handover.holds() || !d.untouched()) { // thaw an empty cgroup too, or a process added later would freeze
+		err := d.handover.thaw()
 		if err != nil && (d.final != migration.Dead || isCgroup(d.tree.Cgroup)) { // else its creator, such as systemd, removed it with the tree
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
@@ -487,7 +483,7 @@ func (d *dump) applyFinal(ctx context.Context) error {
 // abort rolls the dump back and resumes the tree.
 func (d *dump) abort(ctx context.Context) error {
 	if !d.s.ended() && d.untouched() {
-		_ = d.holdForHandover() // the tree is to run at any rate
+		_ = d.handover.hold() // the tree is to run at any rate
 	}
 	if !d.s.ended() && d.s.answer(false) == nil {
 		// CRIU reports a failure, as expected. Only a broken connection needs the cleanup below.
@@ -497,9 +493,9 @@ func (d *dump) abort(ctx context.Context) error {
 				return err
 			}
 			if d.tree.Cgroup == "" {
-				return d.freeze.Close()
+				return d.handover.Close()
 			}
-			return d.thaw()
+			return d.handover.thaw()
 		}
 	}
 	d.s.kill()
@@ -512,5 +508,5 @@ func (d *dump) release() error {
 		d.engine.log.Error("CRIU's log does not name its nft lock table: if CRIU locked the tree's connections, they stay locked",
 			"pid", d.tree.Pid, "log", filepath.Join(d.s.images.Name(), dumpLog), "next", "run nft list tables and delete the tables named "+lockPrefix+"… that no other dump uses")
 	}
-	return release(d.tree, d.lock, d.thaw)
+	return release(d.tree, d.lock, d.handover.thaw)
 }

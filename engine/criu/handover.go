@@ -2,26 +2,74 @@ package criu
 
 import (
 	"fmt"
+	"sync"
 
 	"drover/engine"
 	"drover/internal/calls"
 	"drover/internal/freezer"
 	"drover/internal/proc"
+	"drover/internal/resume"
 )
 
-// CRIU leaves the system calls that it has interrupted in a wrong state (see package calls), which only a tracer can put
-// right. So a tree's cgroup is frozen whenever CRIU lets it go, and an injector takes it over from there.
+// handover passes a dumped tree from CRIU to an injector. CRIU leaves the system calls that it has interrupted in a wrong
+// state (see package calls), which only a tracer can put right. So the tree's cgroup is frozen whenever CRIU lets it go.
+type handover struct {
+	*resume.Freeze
+	tree engine.Tree
 
-// holdForHandover freezes the tree, which CRIU has stopped and is about to let go. Call it only while CRIU waits.
-func (d *dump) holdForHandover() error {
-	if !d.handsOver.Load() {
-		return nil
-	}
-	d.held.Store(true)
-	return setFrozen(d.tree.Cgroup, true)
+	mu     sync.Mutex // a stand-in calls hold
+	wanted bool       // CRIU may have stopped the tree, and an injector is to let it go
+	held   bool       // hold has frozen the cgroup
 }
 
-// interceptDetach makes a stand-in freeze the tree when CRIU detaches from it. A CRIU that fails does so without notice.
+// begin is called just before the tree is stopped.
+func (h *handover) begin() {
+	h.Begin()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.wanted = h.Injector() != nil && h.tree.Cgroup != ""
+}
+
+// hold freezes the tree, which CRIU has stopped and is about to let go. Call it only while CRIU waits.
+func (h *handover) hold() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.wanted || h.held {
+		return nil
+	}
+	h.held = true
+	return setFrozen(h.tree.Cgroup, true)
+}
+
+func (h *handover) holds() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.held
+}
+
+// thaw lets the tree run that CRIU has let go, and ends the handover.
+func (h *handover) thaw() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	defer h.Close()
+	r := calls.Resumption{Cgroup: h.tree.Cgroup}
+	if h.wanted {
+		h.wanted, r.Pids = false, proc.Tree(h.tree.Pid, h.tree.Cgroup)
+	}
+	if err := h.Thaw(r); err != nil {
+		return fmt.Errorf("thaw cgroup: %w", err)
+	}
+	return nil
+}
+
+// skip leaves the injector out, because the tree is being killed.
+func (h *handover) skip() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.wanted = false
+}
+
+// interceptDetach makes a stand-in hold the tree when CRIU detaches from it. A CRIU that fails does so without notice.
 func (d *dump) interceptDetach(s *standIn) {
 	if d.engine.resumer == nil || d.tree.Cgroup == "" {
 		return
@@ -29,24 +77,7 @@ func (d *dump) interceptDetach(s *standIn) {
 	if s.root = d.tree.Pid; d.insidePids {
 		s.root = proc.InnerPid(d.tree.Pid)
 	}
-	s.detaches = func() {
-		if !d.held.Load() {
-			_ = d.holdForHandover() // the tree runs on at any rate
-		}
-	}
-}
-
-// thaw lets the tree run that CRIU has let go.
-func (d *dump) thaw() error {
-	defer d.freeze.Close()
-	r := calls.Resumption{Cgroup: d.tree.Cgroup}
-	if d.handsOver.Load() {
-		r.Pids = proc.Tree(d.tree.Pid, d.tree.Cgroup)
-	}
-	if err := d.freeze.Thaw(r); err != nil {
-		return fmt.Errorf("thaw cgroup: %w", err)
-	}
-	return nil
+	s.detaches = func() { _ = d.handover.hold() } // the tree runs on at any rate
 }
 
 // Undo is like the function Undo, and also lets the system calls go on that the dump has interrupted.

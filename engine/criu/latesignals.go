@@ -14,7 +14,7 @@ import (
 // describeThreads adds to the images what the threads are waiting for, and the signals that have come during the dump.
 func (d *dump) describeThreads() error {
 	images, threads := osfile.Path(d.s.images, "."), stoppedThreads(proc.Below(d.tree.Pid))
-	err := writeWaits(images, d.tree.Pid, threads, d.freeze.Waits())
+	err := writeWaits(images, d.tree.Pid, threads, d.handover.Waits())
 	for _, t := range threads {
 		if err == nil && t.shared {
 			err = d.addSignals(images, t, true)
@@ -27,7 +27,7 @@ func (d *dump) describeThreads() error {
 }
 
 func (d *dump) addSignals(images string, t stoppedThread, shared bool) error {
-	injector, criu := d.freeze.Injector(), d.s.cmd.Process.Pid
+	injector, criu := d.handover.Injector(), d.s.cmd.Process.Pid
 	if injector == nil {
 		return nil
 	}

@@ -63,7 +63,7 @@ func (d *dump) holdStill(ctx context.Context) (thaw func() error, err error) {
 	threads, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.threads")) // the freeze reports a cgroup that is gone
 	most := frozenAtMost + time.Duration(bytes.Count(threads, []byte("\n")))*frozenPerThread
 	thaw = sync.OnceValue(func() error {
-		if d.held.Load() { // CRIU has given up
+		if d.handover.holds() { // CRIU has given up
 			return nil
 		}
 		return setFrozen(cgroup, false)
