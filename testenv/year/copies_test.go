@@ -30,9 +30,9 @@ type copies struct {
 // rollback fits between two.
 const together = 3
 
-var ledgerName = regexp.MustCompile(`^L\.([a-z]+)\.(\d+)`)
+var ledgerName = regexp.MustCompile(`^[LW]\.([a-z]+)\.(\d+)`)
 
-// watchCopies looks once, and checks the first half of rule 1.
+// watchCopies looks once, and checks the first half of rule 1, and rule 7.
 func (w *world) watchCopies() {
 	w.copies.mu.Lock()
 	defer w.copies.mu.Unlock()
@@ -55,6 +55,9 @@ func (w *world) watchCopies() {
 		}
 		c := treeCopy{workload: m[1], pid: pid, count: m[2]}
 		c.host, _, _ = strings.Cut(group, "/")
+		if name[0] == 'W' && !w.old {
+			w.broke(7, "a freeze has ended the sleep of %s on %s", c.workload, c.host)
+		}
 		if was, known := w.copies.all[pid]; known && was.count != c.count {
 			c.streak = was.streak + 1
 		} else if known {

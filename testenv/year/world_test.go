@@ -35,6 +35,7 @@ const (
 type world struct {
 	manager string // of the container
 	routed  bool   // see inNetwork
+	old     bool   // it has begun under the last release
 
 	t    *testing.T
 	ctx  context.Context // ends with the first breach, which is its cause
@@ -111,7 +112,7 @@ func open(t *testing.T, old bool) *world {
 			t.Fatal(err)
 		}
 	}
-	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}, routed: !old}
+	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}, routed: !old, old: old}
 	if w.manager = *manager; old {
 		w.manager = "podman"
 	}

@@ -4,7 +4,7 @@
 //	ledger NAME [IP]:PORT --to ADDRESS
 //
 // It answers a line with the same line, and "?" with all the lines of the file, separated by spaces. Its process name is
-// L.NAME.COUNT, and the count rises while it executes.
+// L.NAME.COUNT, and the count rises while it executes. W takes the place of L once a freeze has ended its sleep.
 package main
 
 import (
@@ -12,12 +12,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"os/signal"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -54,8 +56,13 @@ func run(args []string) error {
 		return err
 	}
 	go serve(l, answer)
+	var woken atomic.Bool
+	go func() { sleep(); woken.Store(true) }()
 	for count, tick := 0, time.Tick(50*time.Millisecond); ; count++ {
 		name := fmt.Appendf(nil, "L.%s.%d\x00", args[0], count%1e6)
+		if woken.Load() {
+			name[0] = 'W'
+		}
 		if err := unix.Prctl(unix.PR_SET_NAME, uintptr(unsafe.Pointer(&name[0])), 0, 0, 0); err != nil {
 			return err
 		}
@@ -65,6 +72,17 @@ func run(args []string) error {
 			return nil
 		}
 	}
+}
+
+// sleep sleeps for a year in a thread that takes no signal.
+func sleep() {
+	runtime.LockOSThread()
+	var all unix.Sigset_t
+	for i := range all.Val {
+		all.Val[i] = math.MaxUint64
+	}
+	_ = unix.PthreadSigmask(unix.SIG_BLOCK, &all, nil) // the arguments are valid
+	_ = unix.Nanosleep(&unix.Timespec{Sec: 365 * 24 * 3600}, nil)
 }
 
 // serve answers one line at a time, and closes a connection whose line it cannot answer.
