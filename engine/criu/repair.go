@@ -48,7 +48,7 @@ func amendImages(root int, images string, s survey) error {
 	if errors.Is(err, engine.ErrMoment) {
 		return errs.New(errs.Refused, "dump pid %d: %w", root, err).WithNext("%s", untilClosed)
 	}
-	return errors.Join(err, saveCreators(root, images))
+	return errors.Join(err, saveCreators(root, images), saveTerminals(root, images))
 }
 
 func amendFiles(root int, images string, all image.Fragile, s survey) error {
@@ -101,6 +101,9 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 		if err := sysv.In(root, func() error { return sysv.Renew(r.creators) }); err != nil {
 			return errs.New(errs.Failed, "restore: %w", err)
 		}
+	}
+	if err := restoreTerminals(root, r.images); err != nil {
+		return err
 	}
 	if len(r.locks) > 0 {
 		if err := e.relock(ctx, pidsOf(root), r.locks); err != nil {
