@@ -139,6 +139,7 @@ func (d *decision) continueEpoll() {
 	case int32(d.r.R10) <= 0, d.t.Watched && d.t.Deadline == 0:
 	case d.t.Deadline != 0 && ignoresR10(d.r.Rip, d.t.Memory):
 		d.r.R10 = min(Milliseconds(d.t.Deadline.Left(d.now)), uint64(uint32(d.r.R10)))
+		d.plan.Timeout = &Timeout{Deadline: d.t.Deadline, Register: true, Scratch: true}
 	case !d.t.Once:
 		return
 	}

@@ -68,6 +68,7 @@ func TestWhatBecomesOfAnInterruptedCall(t *testing.T) {
 		"epoll_wait in a wrapper": {
 			from: in(unix.SYS_EPOLL_WAIT, eintr, 3, 0, 1, 5000), to: in(unix.SYS_EPOLL_WAIT, RestartNoHandler, 3, 0, 1, 2),
 			thread: Thread{Wait: Wait{Deadline: soon}, Watched: true, Memory: memory(ret)},
+			plan:   Plan{Timeout: &Timeout{Deadline: soon, Register: true, Scratch: true}},
 		},
 		"epoll_wait in a loop that keeps the timeout in r10": {
 			from: in(unix.SYS_EPOLL_WAIT, eintr, 3, 0, 1, 5000), thread: Thread{Wait: Wait{Deadline: soon}, Watched: true, Memory: loops},

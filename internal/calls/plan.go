@@ -49,9 +49,11 @@ type Timeout struct {
 	// Address is that of a timespec, or of a timeval if Micro is set.
 	Address uint64
 	Micro   bool
-	// Scratch says that the call itself writes there. Any other timeout is put back once the call has read it.
+	// Register says that it is in milliseconds, in the register of the fourth argument.
+	Register bool
+	// Scratch says that the program does not read it again. Any other timeout is put back once the call has read it.
 	Scratch bool
-	// Option is the timeout's socket option if Address is 0, and FD the socket.
+	// Option is the timeout's socket option if it is not 0, and FD the socket.
 	FD, Option int
 }
 

@@ -62,6 +62,9 @@ func (r *registers) decide(t calls.Thread) calls.Plan {
 	return calls.Decide(&r.PtraceRegs, t, calls.Now())
 }
 
+// setFourth sets the fourth argument of the thread's call.
+func (r *registers) setFourth(arg uint64) { r.R10 = arg }
+
 // setResult sets what the thread's call returns.
 func (r *registers) setResult(result int64) { r.Rax = uint64(result) }
 

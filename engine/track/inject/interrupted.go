@@ -45,7 +45,7 @@ func (t *thread) continueCall() error {
 	}
 	status := proc.Status(t.tid)
 	private := status.Int("Threads") == 1 || plan.Timeout.Address-t.saved.freeStack() < ownStack
-	return t.shorten(status.Int("Tgid"), plan.Timeout, private && !t.halted && !stopPending(status))
+	return t.shorten(status.Int("Tgid"), *plan.Timeout, private && !t.halted && !stopPending(status))
 }
 
 // rearm gives the thread its restart block again, unless r is nil.
@@ -96,8 +96,7 @@ const signalWithin = 100 * time.Millisecond
 // mostSignals bounds the signals that a thread takes at once, in case they keep coming.
 const mostSignals = 64
 
-// takeSignals lets the thread take its pending signals, and stops it before it runs a handler. A handler is a new place
-// in saved.
+// takeSignals lets the thread take its pending signals, and stops it before it runs a handler.
 func (t *thread) takeSignals() error {
 	for range mostSignals {
 		if t.halted || deliverable(proc.Status(t.tid)) == 0 {
@@ -117,28 +116,32 @@ func (t *thread) takeSignals() error {
 	return nil
 }
 
-// shorten sets the timeout of the thread's call to the time left, unless timeout is nil. If that timeout is the
-// program's own, the thread must enter the call, and nobody may read the timeout meanwhile: mayEnter says so. The thread
-// then runs.
-func (t *thread) shorten(pid int, timeout *calls.Timeout, mayEnter bool) error {
-	if timeout == nil || !timeout.Scratch && !mayEnter {
+// stillInCall reports whether no handler has ended the thread's call since its registers were saved.
+func (t *thread) stillInCall() bool {
+	var now registers
+	return now.read(t.tid) == nil && now == t.saved
+}
+
+// shorten sets the timeout of the thread's call to the time left. Unless the timeout is scratch, the thread must enter
+// the call, and then runs. mayEnter says that it may, and that nobody else reads the timeout meanwhile.
+func (t *thread) shorten(pid int, timeout calls.Timeout, mayEnter bool) error {
+	if !timeout.Scratch && !mayEnter {
 		return nil
 	}
 	if timeout.Scratch {
-		_, err := t.setTimeout(pid, *timeout)
+		_, err := t.setTimeout(pid, timeout)
 		return err
 	}
 	if err := t.takeSignals(); err != nil {
 		return err
 	}
-	var now registers
-	if err := now.read(t.tid); err != nil || now != t.saved || t.halted {
-		return err // a handler has ended the call
+	if !t.stillInCall() || t.halted {
+		return nil
 	}
 	if entered, err := t.enterCall(); !entered {
 		return err
 	}
-	undo, failed := t.setTimeout(pid, *timeout)
+	undo, failed := t.setTimeout(pid, timeout)
 	err := unix.PtraceSyscall(t.tid, 0) // detaching would interrupt the call again
 	t.runs = true
 	for deadline := time.Now().Add(callWithin); err == nil && failed == nil && time.Now().Before(deadline); nap() {

@@ -95,11 +95,19 @@ func (s *sleeper) setRegisters(r calls.Resumption) (err error) {
 
 // finishCalls carries out the plans of a thawed tree. No thread runs its own code meanwhile.
 func finishCalls(all []*sleeper) (failed error) {
-	// Signals go first: a thread that makes a call could take SIGSTOP, and hide that its process is to stop.
 	stopping := map[int]bool{}
+	shorten := func(scratch bool) func(*sleeper) error {
+		return func(s *sleeper) error {
+			if s.plan.Timeout == nil || s.plan.Timeout.Scratch != scratch {
+				return nil
+			}
+			return s.shorten(s.pid, *s.plan.Timeout, !stopping[s.pid])
+		}
+	}
 	steps := []func(*sleeper) error{
-		func(s *sleeper) (err error) {
-			if s.tid == s.pid && (!s.alone || s.plan.Timeout != nil) {
+		// A thread that makes a call can take SIGSTOP, which would hide that its process is to stop.
+		func(s *sleeper) error {
+			if s.tid == s.pid && (!s.alone || s.plan.Timeout != nil && !s.plan.Timeout.Scratch) {
 				stopping[s.pid] = s.halted || stopPending(proc.Status(s.pid))
 			}
 			return nil
@@ -113,7 +121,8 @@ func finishCalls(all []*sleeper) (failed error) {
 			}
 			return s.takeSignals()
 		},
-		func(s *sleeper) error { return s.shorten(s.pid, s.plan.Timeout, !stopping[s.pid]) },
+		shorten(false),
+		shorten(true), // these timeouts begin when the threads are let go
 	}
 	for _, step := range steps {
 		for _, s := range all {

@@ -24,8 +24,15 @@ func encodeTime(d, unit time.Duration) []byte {
 // setTimeout sets a timeout of process pid to the time left. undo puts the earlier one back, and is never nil.
 func (t *thread) setTimeout(pid int, timeout calls.Timeout) (undo func() error, err error) {
 	left := timeout.Deadline.Left(calls.Now())
-	if timeout.Address == 0 {
+	switch {
+	case timeout.Option != 0:
 		return setSocketTimeout(pid, timeout, left)
+	case timeout.Register:
+		if !t.stillInCall() {
+			return nothing, nil
+		}
+		t.saved.setFourth(calls.Milliseconds(left))
+		return nothing, t.saved.write(t.tid)
 	}
 	unit := time.Nanosecond
 	if timeout.Micro {
