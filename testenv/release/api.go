@@ -2,6 +2,7 @@ package release
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path"
@@ -39,7 +40,7 @@ func Breaks(ctx context.Context, commit string) ([]string, error) {
 	return breaksBetween(ctx, scratch, root)
 }
 
-// breaksBetween compares two source trees of the module drover. It writes a file into the old one.
+// breaksBetween compares two source trees of the module drover.
 func breaksBetween(ctx context.Context, old, present string) (breaks []string, err error) {
 	tool, err := installApidiff(ctx)
 	if err != nil {
@@ -49,17 +50,24 @@ func breaksBetween(ctx context.Context, old, present string) (breaks []string, e
 	if err != nil {
 		return nil, err
 	}
-	exported := filepath.Join(old, "api.zip")
-	if _, err := output(ctx, old, nil, tool, "-m", "-w", exported, "drover"); err != nil {
-		return nil, err
-	}
-	unmoved, err := os.MkdirTemp("", "drover-api-")
+	scratch, err := os.MkdirTemp("", "drover-api-")
 	if err != nil {
-		return nil, errs.New(errs.Failed, "make a folder for the present source: %w", err)
+		return nil, errs.New(errs.Failed, "make a folder for the sources: %w", err)
 	}
-	defer os.RemoveAll(unmoved)
-	if breaks, err = undoMoves(old, present, unmoved); err != nil {
+	defer os.RemoveAll(scratch)
+	before, unmoved, exported := filepath.Join(scratch, "old"), filepath.Join(scratch, "present"), filepath.Join(scratch, "api.zip")
+	released, err1 := undoMoves(old, before)
+	forwarders, err2 := undoMoves(present, unmoved)
+	err = errors.Join(err1, err2)
+	for _, f := range forwarders {
+		lacking, unread := f.lacks(old)
+		breaks, err = append(breaks, lacking...), errors.Join(err, unread)
+	}
+	if err != nil {
 		return nil, errs.New(errs.Failed, "follow the forwarders: %w", err)
+	}
+	if _, err := output(ctx, before, nil, tool, "-m", "-w", exported, "drover"); err != nil {
+		return nil, err
 	}
 	report, err := output(ctx, unmoved, nil, tool, "-m", "-incompatible", exported, "drover")
 	if err != nil {
@@ -68,7 +76,8 @@ func breaksBetween(ctx context.Context, old, present string) (breaks []string, e
 	for line := range strings.Lines(report) {
 		change := strings.TrimPrefix(strings.TrimSpace(line), "- ")
 		inCommand := slices.ContainsFunc(strings.Fields(commands), func(pkg string) bool { return concerns(change, pkg) })
-		if !inCommand && !raisesVersion(change) {
+		hidden := slices.ContainsFunc(released, func(f forwarder) bool { return f.hides(change) })
+		if !inCommand && !hidden && !raisesVersion(change) {
 			breaks = append(breaks, change)
 		}
 	}

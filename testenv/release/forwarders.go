@@ -23,25 +23,24 @@ type forwarder struct {
 	names   map[string]bool
 }
 
-// undoMoves copies the present tree to dir, with each moved package back in the place of its forwarder. apidiff takes
-// a type in another package for another type, even behind an alias, and does not compare its fields and methods. In
-// the copy it does. The breaks are the names of the old tree that a forwarder lacks.
-func undoMoves(old, present, dir string) (breaks []string, err error) {
+// undoMoves copies a tree to dir, with each moved package back in the place of its forwarder, and returns the
+// forwarders. apidiff takes a type in another package for another type, even behind an alias, and does not compare its
+// fields and methods. In the copy it does.
+func undoMoves(tree, dir string) (all []forwarder, err error) {
 	var files, imports []string
 	back := map[string]string{}
-	err = fs.WalkDir(os.DirFS(present), ".", func(name string, d fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(tree), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir() && name != "." && (d.Name()[0] == '.' || name == "bin"):
 			return fs.SkipDir
 		case d.Name() == forwarderFile:
-			if f, ok := readForwarder(present, name); ok {
+			if f, ok := readForwarder(tree, name); ok {
 				back[f.to] = f.dir
 				imports = append(imports, strconv.Quote("drover/"+f.to), path.Base(f.to)+" "+strconv.Quote("drover/"+f.dir))
-				lacking, err := f.lacks(old)
-				breaks = append(breaks, lacking...)
-				return err
+				all = append(all, f)
+				return nil
 			}
 		}
 		if d.Type().IsRegular() {
@@ -54,7 +53,7 @@ func undoMoves(old, present, dir string) (breaks []string, err error) {
 	}
 	rewrite := strings.NewReplacer(imports...)
 	for _, name := range files {
-		text, err := os.ReadFile(filepath.Join(present, name))
+		text, err := os.ReadFile(filepath.Join(tree, name))
 		if err != nil {
 			return nil, err
 		}
@@ -71,7 +70,7 @@ func undoMoves(old, present, dir string) (breaks []string, err error) {
 			return nil, err
 		}
 	}
-	return breaks, nil
+	return all, nil
 }
 
 // readForwarder reads a generated file that imports one package. Any other file is not a forwarder.
@@ -112,4 +111,12 @@ func (f forwarder) lacks(old string) (breaks []string, err error) {
 		}
 	}
 	return breaks, nil
+}
+
+// hides reports whether a change concerns a name of the moved package that f does not forward, and so no importer has.
+func (f forwarder) hides(change string) bool {
+	rest, inside := strings.CutPrefix(change, "./"+f.dir+".")
+	name := strings.TrimLeft(rest, "(*")
+	end := strings.IndexAny(name, ".:)[,")
+	return inside && end > 0 && !f.names[name[:end]]
 }
