@@ -23,7 +23,7 @@ import (
 type namespaces struct {
 	uts, ipc *os.File
 	pid      int
-	read     chan struct{} // closed when content and err are known
+	read     chan struct{} // closed when content and err are known; nil before lookFrozen
 	content  image.Namespaces
 	err      error
 }
@@ -31,7 +31,7 @@ type namespaces struct {
 // joinable returns a tree's UTS and IPC namespaces if CRIU can start in them. It returns nil if the tree shares one
 // with this process, has processes in different ones, or has System V IPC objects, which only CRIU can dump.
 func joinable(t engine.Tree) *namespaces {
-	n := &namespaces{pid: t.Pid, read: make(chan struct{})}
+	n := &namespaces{pid: t.Pid}
 	for kind, file := range map[string]**os.File{"uts": &n.uts, "ipc": &n.ipc} {
 		theirs := proc.Namespace(t.Pid, kind)
 		if theirs == "" || theirs == proc.Namespace(os.Getpid(), kind) || !proc.InNamespace(proc.Tree(t.Pid, t.Cgroup), kind, theirs) {
@@ -70,18 +70,29 @@ func (n *namespaces) look() {
 
 // lookFrozen runs look in the background. The tree must be frozen.
 func (n *namespaces) lookFrozen() {
+	n.read = make(chan struct{})
 	go func() {
 		defer close(n.read)
 		n.look()
 	}()
 }
 
-// describe adds the namespaces to the images in dir. It fails if the tree has created an IPC object since joinable
-// checked. The next dump then leaves the namespaces to CRIU.
+// outdated returns an engine.ErrMoment if the frozen tree has an IPC object that it has created since joinable checked.
+// CRIU itself fails on a segment that is attached. The next dump leaves the namespaces to CRIU. n may be nil.
+func (n *namespaces) outdated() error {
+	if n == nil || n.read == nil {
+		return nil
+	}
+	if <-n.read; !errors.Is(n.err, errSystemV) {
+		return nil
+	}
+	return errs.New(errs.Failed, "pid %d has just created an IPC object: %w: %w", n.pid, n.err, engine.ErrMoment)
+}
+
+// describe adds the namespaces to the images in dir, unless they are outdated.
 func (n *namespaces) describe(dir string) error {
-	<-n.read
-	if errors.Is(n.err, errSystemV) {
-		return errs.New(errs.Failed, "pid %d has just created an IPC object: %w: %w", n.pid, n.err, engine.ErrMoment)
+	if err := n.outdated(); err != nil {
+		return err
 	}
 	if n.err != nil {
 		return errs.New(errs.Failed, "describe the UTS and IPC namespaces of pid %d: %w", n.pid, n.err)

@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -8,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 
 	"drover/engine"
@@ -93,4 +96,26 @@ func TestATreesUTSAndIPCNamespacesAreAsCRIUDescribesThem(t *testing.T) {
 			})
 		}
 	})
+}
+
+func TestAFirstSegmentJustBeforeTheFreezePutsTheDumpOff(t *testing.T) {
+	onHost(t, func() {
+		const script = "until [ -e /run/attach ]; do echo working; sleep 0.01; done; exec shm -kind sysv"
+		v := startOutside(t, "unshare", "--uts", "--ipc", "sh", "-c", script)
+		v.works(t)
+		images, err := os.Open(t.TempDir())
+		must(t, err)
+		defer images.Close()
+		_, err = criu.New(criu.Config{}).Dump(t.Context(), engine.DumpRequest{Tree: v.tree, Images: images, BeforeFreeze: func(context.Context) error {
+			must(t, os.WriteFile("/run/attach", nil, 0o600))
+			eventually(t, "it has attached a segment", func() bool {
+				mapped, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", v.tree.Pid))
+				return strings.Contains(string(mapped), "/SYSV")
+			})
+			return nil
+		}})
+		if !errors.Is(err, engine.ErrMoment) || !strings.Contains(err.Error(), "has just created an IPC object") {
+			t.Errorf("got %v, want that it is put off", err)
+		}
+	}, "./testenv/victims/shm")
 }
