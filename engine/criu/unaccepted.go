@@ -2,11 +2,9 @@ package criu
 
 import (
 	"context"
-	"errors"
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -62,10 +60,10 @@ func (d *dump) stopClients(ctx context.Context) (release func()) {
 			return nil
 		}})
 	}()
-	thread := proc.Path(os.Getpid(), "task/"+strconv.Itoa(<-tracer))
+	thread := <-tracer
 	return func() {
 		close(released)
-		for _, err := os.Stat(thread); !errors.Is(err, os.ErrNotExist); _, err = os.Stat(thread) {
+		for proc.ThreadStatus(os.Getpid(), thread) != "" {
 			wait.For(50 * time.Microsecond)
 		}
 	}
