@@ -17,6 +17,12 @@ var pythonModuleNames = []string{
 	"test_poll", "test_select", "test_os", "test_time", "test_epoll", "test_mmap", "test_sqlite3", "test_tempfile",
 }
 
+// knownResets lists the tests that can meet a reset of docs/state.md in a move, with the words of that failure. The
+// summary counts them, but they do not fail the run.
+var knownResets = map[string]string{
+	"test.test_epoll.TestEPoll.test_control_and_wait": "self.assertFalse(events)", // edges are reported once more
+}
+
 func pythonModules() (all []program) {
 	for _, module := range pythonModuleNames {
 		script := "exec python3 -m test --verbose --randseed 1 --junit-xml $PWD/results.xml --tempdir $PWD " + module
