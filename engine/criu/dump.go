@@ -42,7 +42,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	for try := 1; ; try++ {
 		d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
 		d.quiet, d.insidePids = req.Options.QuietTCP, req.Options.PidNS
-		d.handover = &handover{Freeze: e.resumer.Watching(), tree: req.Tree}
+		d.handover = e.newHandover(req.Tree)
 		h, err := d.run(ctx, req)
 		err = e.closeStrays(ctx, req.Tree, err)
 		if err != nil {
@@ -248,7 +248,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			var noting sync.WaitGroup
 			defer noting.Wait()
 			noting.Go(func() { d.handover.Waits() })
-			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues), d.noSignalInterferes()); refused != nil {
+			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues), d.checkSignals()); refused != nil {
 				return false, false
 			}
 			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
@@ -349,7 +349,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 	default:
 		err = failure(fmt.Sprintf("dump pid %d", d.tree.Pid), d.s.images, dumpLog, resp, err)
 		d.noteUnaccepted()
-		if raced := d.raced(); raced != nil && moving.Err() == nil {
+		if raced := cmp.Or(d.joined.outdated(), d.raced()); raced != nil && moving.Err() == nil {
 			err = raced
 		}
 	}

@@ -54,6 +54,7 @@ func TestATreeRunsOnBeforeCRIUHasEnded(t *testing.T) {
 				t.Fatal(err)
 			}
 			d := &dump{engine: New(Config{}), tree: engine.Tree{Cgroup: group}, final: migration.Running}
+			d.handover = d.engine.newHandover(d.tree)
 			d.s = impostor(t, saying(t, &rpc.CriuResp{Type: rpc.CriuReqType_DUMP.Enum(), Success: new(what != "abort")}))
 			ended := make(chan error, 1)
 			go func() { ended <- end(d) }()

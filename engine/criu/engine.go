@@ -46,6 +46,7 @@ type Engine struct {
 	injector func() (*inject.Injector, error)
 	resumer  *resume.Resumer
 	restless sync.Map // of engine.Tree; see restless.go
+	faulting sync.Map // of engine.Tree; see faults.go
 	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree
 }
 
@@ -57,7 +58,11 @@ func New(c Config) *Engine {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Engine{path: c.Path, log: c.Log, injector: c.Injector, resumer: resume.New(c.Injector, c.Log)}
+	e := &Engine{path: c.Path, log: c.Log, injector: c.Injector}
+	if inject.Supported {
+		e.resumer = resume.New(c.Injector, c.Log)
+	}
+	return e
 }
 
 // PreDump implements engine.Engine.

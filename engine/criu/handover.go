@@ -22,6 +22,10 @@ type handover struct {
 	held   bool       // hold has frozen the cgroup
 }
 
+func (e *Engine) newHandover(t engine.Tree) *handover {
+	return &handover{Freeze: e.resumer.Watching(), tree: t}
+}
+
 // begin is called just before the tree is stopped.
 func (h *handover) begin() {
 	h.Begin()

@@ -53,8 +53,8 @@ func onlyCRIUTraces(t engine.Tree, criu int) bool {
 	return true
 }
 
-// Such a freeze lasts at most so long, and so much longer for each thread. CRIU waits for a parent in vfork, whose child
-// has to run for that.
+// Such a freeze may take so long to begin, and then last as long, and so much longer for each thread. CRIU waits for a
+// parent in vfork, whose child has to run for that.
 const frozenAtMost, frozenPerThread = 250 * time.Millisecond, 5 * time.Millisecond
 
 // holdStill freezes the tree until thaw is called, or that time is over. It returns when all threads have stopped.
@@ -71,17 +71,22 @@ func (d *dump) holdStill(ctx context.Context) (thaw func() error, err error) {
 	if err := setFrozen(cgroup, true); err != nil {
 		return thaw, err
 	}
+	awaitFrozen(ctx, cgroup, most)
+	d.enterHandlers()
 	time.AfterFunc(most, func() { _ = thaw() }) // the caller gets its result
+	return thaw, nil
+}
+
+// awaitFrozen waits until all threads of a cgroup have stopped, for at most that long. CRIU then tries without.
+func awaitFrozen(ctx context.Context, cgroup string, most time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Microsecond)
 	defer tick.Stop()
 	for {
-		if events, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.events")); bytes.Contains(events, []byte("frozen 1")) {
-			return thaw, nil
-		}
-		if wait.On(ctx, tick.C) != nil {
-			return thaw, nil // CRIU tries without it
+		events, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.events"))
+		if bytes.Contains(events, []byte("frozen 1")) || wait.On(ctx, tick.C) != nil {
+			return
 		}
 	}
 }

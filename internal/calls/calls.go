@@ -96,6 +96,9 @@ type Resumption struct {
 	Waits  Waits  `json:"waits"`
 	// Since, if it is not 0, is when the freeze began. The injector then asks its own Watcher for the waits.
 	Since Instant `json:"since,omitempty"`
+	// Faulted, if it is not nil, lists threads that have a fault's signal pending. They only enter their handlers, and
+	// the tree stays frozen.
+	Faulted []int `json:"faulted,omitempty"`
 	// Restored has the number of the call that each thread of a restored tree was in, which its registers lack. It is
 	// nil for a tree that has only been frozen.
 	Restored map[int]int64 `json:"restored"`

@@ -4,39 +4,47 @@ package resume
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
 
-	"drover/engine/track/inject"
 	"drover/internal/calls"
 	"drover/internal/freezer"
 )
+
+// Injector is the client of an injector process, as package inject describes it.
+type Injector interface {
+	Await(context.Context) error
+	Watch(context.Context) error
+	Waits(ctx context.Context, since calls.Instant) (calls.Waits, error)
+	Resume(context.Context, calls.Resumption) error
+	PendingSignals(ctx context.Context, tracer, pidfd, thread int, shared bool) ([][]byte, error)
+	Close()
+}
 
 // keepIdle is how long an injector waits for the next freeze, which saves frequent restore points its start.
 const keepIdle = 2 * time.Second
 
 // Resumer has the injectors for the freezes of one process. A nil Resumer only thaws.
 type Resumer struct {
-	start func() (*inject.Injector, error)
+	start func() (Injector, error)
 	log   *slog.Logger
 	blind sync.Once // for the warning that timeouts cannot be watched
 
 	mu   sync.Mutex
-	idle *inject.Injector
+	idle Injector
 	ends *time.Timer // closes idle
 }
 
-// New returns a Resumer, or nil if start is nil or this machine has no injector.
-func New(start func() (*inject.Injector, error), log *slog.Logger) *Resumer {
-	if start == nil || !inject.Supported {
+// New returns a Resumer, or nil if start is nil.
+func New[I Injector](start func() (I, error), log *slog.Logger) *Resumer {
+	if start == nil {
 		return nil
 	}
-	return &Resumer{start: start, log: log}
+	return &Resumer{start: func() (Injector, error) { return start() }, log: log}
 }
 
-func (r *Resumer) take() (*inject.Injector, error) {
+func (r *Resumer) take() (Injector, error) {
 	r.mu.Lock()
 	i := r.idle
 	if r.idle = nil; i != nil && !r.ends.Stop() {
@@ -60,7 +68,7 @@ func (r *Resumer) take() (*inject.Injector, error) {
 	return i, nil
 }
 
-func (r *Resumer) giveBack(i *inject.Injector) {
+func (r *Resumer) giveBack(i Injector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.idle != nil {
@@ -75,7 +83,7 @@ type Freeze struct {
 	resumer *Resumer
 	ready   func() // waits for the next two fields
 
-	injector *inject.Injector // nil if there is none
+	injector Injector // nil if there is none
 	watches  bool
 
 	since calls.Instant // 0 before Begin
@@ -110,7 +118,7 @@ func (r *Resumer) prepare(watch bool) *Freeze {
 }
 
 // Injector returns the injector, or nil.
-func (f *Freeze) Injector() *inject.Injector {
+func (f *Freeze) Injector() Injector {
 	f.ready()
 	return f.injector
 }
@@ -149,7 +157,7 @@ func (f *Freeze) Thaw(r calls.Resumption) error {
 		return nil
 	}
 	f.resumer.log.Warn("the freeze may have interrupted a system call of the tree", "cgroup", r.Cgroup, "error", err)
-	if errors.Is(err, inject.ErrEnded) {
+	if f.injector.Await(context.Background()) != nil {
 		f.injector.Close()
 		f.injector, f.watches = nil, false
 	}

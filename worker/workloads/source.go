@@ -10,6 +10,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/track"
+	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/resume"
@@ -154,6 +155,9 @@ func (l *sourceTree) Thaw(ctx context.Context) error {
 
 // Throttle implements tree.SourceTree.
 func (l *sourceTree) Throttle() (tree.Throttle, error) {
+	if !inject.Supported {
+		return cgroup.NewThrottle(l.group())
+	}
 	return cgroup.NewResumingThrottle(l.group(), resume.New(keeper.StartInjector, l.h.log))
 }
 

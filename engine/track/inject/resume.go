@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -41,7 +42,11 @@ func resume(file int) error {
 		return err
 	}
 	return asTracer(func() error {
-		all, err := takeOver(r)
+		all := stopAll(r.Pids)
+		if r.Faulted != nil {
+			return enterHandlers(all, r)
+		}
+		err := setAllRegisters(all, r)
 		if err := freezer.Release(r.Cgroup); err != nil {
 			return fmt.Errorf("thaw the cgroup: %w", err)
 		}
@@ -52,10 +57,21 @@ func resume(file int) error {
 	})
 }
 
-// takeOver stops the frozen threads, and sets their registers.
-func takeOver(r calls.Resumption) (all []*sleeper, failed error) {
+// enterHandlers thaws the stopped tree for as long as its faulted threads need to take their signals.
+func enterHandlers(all []*sleeper, r calls.Resumption) error {
+	err := freezer.Release(r.Cgroup)
+	for _, s := range all {
+		if err == nil && slices.Contains(r.Faulted, s.tid) && !freezer.Lapsed(r.Cgroup) {
+			err = errs.Except(s.takeSignals(), unix.ESRCH)
+		}
+	}
+	return errors.Join(err, freezer.Hold(r.Cgroup))
+}
+
+// stopAll traces and stops the threads of frozen processes.
+func stopAll(pids []int) (all []*sleeper) {
 	var interrupted []*sleeper
-	for _, pid := range r.Pids {
+	for _, pid := range pids {
 		tids, _ := proc.Threads(pid) // it may have been killed
 		for _, tid := range tids {
 			s := &sleeper{thread: thread{tid: tid}, pid: pid, alone: len(tids) == 1}
@@ -73,13 +89,17 @@ func takeOver(r calls.Resumption) (all []*sleeper, failed error) {
 			patience = 0
 		}
 	}
+	return all
+}
+
+func setAllRegisters(all []*sleeper, r calls.Resumption) (failed error) {
 	if r.Since != 0 {
 		r.Waits, _ = waitsSince(r.Since) // the client knows if there is no Watcher
 	}
 	for _, s := range all {
 		failed = cmp.Or(failed, errs.Except(s.setRegisters(r), unix.ESRCH))
 	}
-	return all, failed
+	return failed
 }
 
 func (s *sleeper) setRegisters(r calls.Resumption) (err error) {
