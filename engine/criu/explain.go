@@ -100,6 +100,8 @@ var catalogue = []signature{
 	sig("mapped socket", `BUG at criu/sockets.c`, errs.Refused, engine.ErrMoment,
 		"it has mapped a TCP socket, which CRIU cannot dump", untilClosed),
 	sig("job signal", `Unexpected (\d+) task interruption`, errs.Failed, engine.ErrMoment, "process $1 got SIGSTOP or SIGCONT during the dump", "try again"),
+	sig("pending reset", `recvmsg fail: error: Connection reset by peer`, errs.Failed, engine.ErrMoment, // CRIU has taken that error
+		"the peer of one of its unix sockets has closed it with data unread", "try again"),
 	sig("control message", `Control messages in queue`, errs.Failed, engine.ErrMoment,
 		"a message with credentials or a time stamp is waiting in one of its unix sockets", "try again; if it happens again and again, the program does not read that socket"),
 	sig("file locks", `Some file locks are hold`, errs.Refused, engine.ErrUnsupported,

@@ -16,6 +16,7 @@ var lines = []struct{ name, line, want string }{
 	{"mapped socket", `(00.008311) Error (criu/sockets.c:437): sockets: BUG at criu/sockets.c:437`, "mapped a TCP socket"},
 	{"new queue", `(00.011920) Error (criu/files-reg.c:1790): Can't lookup mount=912 for fd=3 path=/jobs (deleted)`, "queue /jobs"},
 	{"job signal", `(00.171838) Error (compel/src/lib/infect.c:608): Unexpected 43401 task interruption, aborting`, "process 43401"},
+	{"pending reset", `(00.031002) Error (criu/sk-queue.c:237): skqueue: recvmsg fail: error: Connection reset by peer`, "data unread"},
 	{"userfaultfd", `(00.012345) Error (criu/files-ext.c:91): Can't dump file 5 of that type [600] (unknown /anon_inode:[userfaultfd])`, "userfaultfd"},
 	{"mptcp", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 262 for socket 4f3a`, "GODEBUG=multipathtcp=0"},
 	{"inet protocol", `(00.010123) Error (criu/sk-inet.c:190): inet: Unsupported proto 132 for socket 4f3a`, "protocol 132"},
