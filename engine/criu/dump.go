@@ -311,7 +311,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 				refused = amendImages(d.tree.Pid, osfile.Path(d.s.images, "."), <-surveyed)
 			}
 			if refused == nil {
-				refused = d.messages.describe(osfile.Path(d.s.images, "."))
+				refused = d.messages.describe(d.engine, osfile.Path(d.s.images, "."))
 			}
 			if refused == nil {
 				refused = d.describeThreads()

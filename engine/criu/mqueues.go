@@ -16,6 +16,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/mqueue"
 	"drover/internal/osfile"
@@ -131,15 +132,21 @@ func (m *messageQueues) note(path, name string) (q *savedQueue, key string, err 
 }
 
 // describe adds the queues to the images in dir. m may be nil.
-func (m *messageQueues) describe(dir string) error {
+func (m *messageQueues) describe(e *Engine, dir string) error {
 	if m == nil {
 		return nil
 	}
 	var all []savedQueue
 	alone := sync.OnceValue(m.alone)
+	peek := func(fd int) ([]mqueue.Message, error) {
+		if err := alone(); err != nil {
+			return nil, err
+		}
+		return e.peek(fd)
+	}
 	for _, inode := range slices.Sorted(maps.Keys(m.found)) {
 		q := m.found[inode]
-		copied, err := mqueue.Copy(q.path, alone)
+		copied, err := mqueue.Copy(q.path, peek)
 		if err != nil {
 			return errs.Wrap(err, "dump pid %d: copy the POSIX message queue /%s", m.tree.Pid, q.Name)
 		}
@@ -152,6 +159,19 @@ func (m *messageQueues) describe(dir string) error {
 		}
 	}
 	return saveList(dir, image.MessageQueues, all)
+}
+
+// peek leaves mqueue.Peek to an injector if there is one, because that outlives this process.
+func (e *Engine) peek(queue int) ([]mqueue.Message, error) {
+	injector, err := e.startInjector()
+	if errors.Is(err, inject.ErrMachine) {
+		return mqueue.Peek(queue)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer injector.Close()
+	return injector.Messages(context.Background(), queue)
 }
 
 // alone fails if a process that is not frozen has one of the queues open, such as one of `drover exec`.

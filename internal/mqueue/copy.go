@@ -37,10 +37,9 @@ type attributes struct {
 	_                                         [4]int64
 }
 
-// Copy reads the queue at a path, and leaves the name to the caller. The kernel shows no message without taking it, so
-// Copy takes all and puts them back. Nobody else may use the queue meanwhile, or wait for a notification of it. alone is
-// called before anything is taken, and may object.
-func Copy(path string, alone func() error) (q Queue, err error) {
+// Copy reads the queue at a path, and leaves the name to the caller. If the queue has messages, it calls peek, which
+// works as Peek does.
+func Copy(path string, peek func(fd int) ([]Message, error)) (q Queue, err error) {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return q, err
@@ -50,27 +49,41 @@ func Copy(path string, alone func() error) (q Queue, err error) {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return q, err
 	}
-	var a attributes
-	if _, _, e := unix.Syscall(unix.SYS_MQ_GETSETATTR, uintptr(fd), 0, uintptr(unsafe.Pointer(&a))); e != 0 {
-		return q, e
-	}
-	q = Queue{Unlinked: st.Nlink == 0, Mode: st.Mode &^ unix.S_IFMT, UID: st.Uid, GID: st.Gid, MaxMessages: a.maxMessages, MessageSize: a.messageSize}
-	if a.messages == 0 {
-		return q, nil
-	}
-	if err := alone(); err != nil {
+	a, err := attributesOf(fd)
+	if err != nil {
 		return q, err
 	}
-	for room := make([]byte, a.messageSize); int64(len(q.Messages)) < a.messages; {
+	q = Queue{Unlinked: st.Nlink == 0, Mode: st.Mode &^ unix.S_IFMT, UID: st.Uid, GID: st.Gid, MaxMessages: a.maxMessages, MessageSize: a.messageSize}
+	if a.messages > 0 {
+		q.Messages, err = peek(fd)
+	}
+	return q, err
+}
+
+func attributesOf(fd int) (a attributes, err error) {
+	if _, _, e := unix.Syscall(unix.SYS_MQ_GETSETATTR, uintptr(fd), 0, uintptr(unsafe.Pointer(&a))); e != 0 {
+		return a, e
+	}
+	return a, nil
+}
+
+// Peek returns the messages of a queue that is open without blocking. The kernel shows no message without taking it, so
+// Peek takes all and puts them back. Nobody else may use the queue meanwhile, or wait for a notification of it.
+func Peek(fd int) (all []Message, err error) {
+	a, err := attributesOf(fd)
+	if err != nil {
+		return nil, err
+	}
+	for room := make([]byte, a.messageSize); int64(len(all)) < a.messages; {
 		var priority uint32
 		n, _, e := unix.Syscall6(unix.SYS_MQ_TIMEDRECEIVE, uintptr(fd), uintptr(unsafe.Pointer(&room[0])), uintptr(len(room)), uintptr(unsafe.Pointer(&priority)), 0, 0)
 		if e != 0 {
 			err = fmt.Errorf("take a message: %w", e)
 			break
 		}
-		q.Messages = append(q.Messages, Message{priority, append([]byte{}, room[:n]...)})
+		all = append(all, Message{priority, append([]byte{}, room[:n]...)})
 	}
-	return q, errors.Join(err, send(fd, q.Messages))
+	return all, errors.Join(err, send(fd, all))
 }
 
 func send(fd int, messages []Message) error {

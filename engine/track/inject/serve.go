@@ -10,6 +10,8 @@ import (
 	"os/signal"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/mqueue"
 )
 
 // Serve is the injector's main loop. It handles requests one at a time until the client closes the socket or dies, and
@@ -78,11 +80,13 @@ func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a a
 	case r.Watch:
 		err = watch()
 	case r.Waits != 0:
-		fd, err = listWaits(r.Waits)
+		fd, err = inFile(waitsSince(r.Waits))
 	case pidfd < 0:
 		err = fmt.Errorf("the request for pid %d has no pidfd", r.Pid)
 	case r.Resume:
 		err = resume(pidfd)
+	case r.Messages:
+		fd, err = inFile(mqueue.Peek(pidfd))
 	case r.Peek != nil:
 		err = peekSignals(ctx, r.Pid, pidfd, *r.Peek, &a)
 	case r.Close != nil:

@@ -44,6 +44,8 @@ type (
 		// Resume comes with a file that has a calls.Resumption, in place of the pidfd.
 		Resume bool  `json:"resume,omitempty"`
 		Peek   *peek `json:"peek,omitempty"`
+		// Messages comes with a message queue, in place of the pidfd. The answer's descriptor is a file with them.
+		Messages bool `json:"messages,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`
