@@ -36,7 +36,7 @@ func judgeDatabases(f *findings, s seen) {
 			paths = append(paths, d.what)
 		}
 	}
-	f.warn("sqlite", "move it while it has the database closed, or see that it keeps to the connections that it has until all are closed",
-		"%s has databases of SQLite open: %s. If it opens one again after the move while an old connection is open, the two do not see each other's locks and may damage it",
+	f.warn("sqlite", "move it while it has the database closed, or see that it uses WAL mode and keeps to the connections that it has until all are closed",
+		"%s has databases of SQLite open: %s. If it opens one again after the move while an old connection is open, the two do not see each other's locks and may damage it. Without WAL mode, an old connection can no longer write",
 		who(s.databases), some(paths))
 }
