@@ -1,0 +1,52 @@
+package upgrade
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"drover/testenv/built"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/release"
+)
+
+// BenchmarkPause moves an idle redis of 64 MiB with the last release and with this source, in turn.
+func BenchmarkPause(b *testing.B) {
+	const moves, address = 40, "10.77.0.50"
+	must := func(_ any, err error) {
+		b.Helper()
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	last, err := release.Build(b.Context(), release.Commits[len(release.Commits)-1], release.Drover)
+	must(last, err)
+	var clusters []*cluster.Cluster
+	for _, program := range []string{last, hosttest.Build(b, built.Drover)} {
+		c, err := cluster.New(b.Context(), hosttest.Bed(b), cluster.Options{Drover: program, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
+		must(c, err)
+		must(c.Drover(b.Context(), "run", "cache", "--host", "alpha", "--address", address+"/24", "--",
+			"redis-server", "--save", "", "--protected-mode", "no", "--enable-debug-command", "yes"))
+		hosttest.Eventually(b, "redis is filled", func() bool {
+			return c.Coordinators[0].Command(b.Context(), "redis-cli", "-h", address, "debug", "populate", "60000", "key", "1000").Run() == nil
+		})
+		clusters = append(clusters, c)
+	}
+	var pauses [2][]time.Duration
+	for move := range moves {
+		for i, c := range clusters {
+			m, err := c.Migrate(b.Context(), nil, "cache", c.Workers[(move+1)%2].Name, "--probation", "100ms")
+			must(m, err)
+			pauses[i] = append(pauses[i], m.Blackout)
+		}
+	}
+	var medians [2]float64
+	for i, name := range []string{"the last release", "this source"} {
+		slices.Sort(pauses[i])
+		ms := func(at int) float64 { return pauses[i][at].Seconds() * 1000 }
+		medians[i] = ms(moves / 2)
+		b.Logf("pause with %s: median %.1f ms, quartiles %.1f and %.1f ms", name, medians[i], ms(moves/4), ms(moves*3/4))
+	}
+	b.Logf("pause of this source: %+.1f %%", 100*(medians[1]/medians[0]-1))
+}
