@@ -248,7 +248,8 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			var noting sync.WaitGroup
 			defer noting.Wait()
 			noting.Go(func() { d.handover.Waits() })
-			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues), d.checkSignals()); refused != nil {
+			signals := inBackground(d.checkSignals)
+			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues)); refused != nil {
 				return false, false
 			}
 			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
@@ -273,14 +274,15 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 					return false, false
 				}
 			}
+			if refused = signals(); refused != nil {
+				return false, false
+			}
 			if d.left != nil {
 				d.left.lookAhead()
 			}
 			go func() { surveyed <- surveyOf(d.tree) }()
 			if d.reading = true; req.AtFreeze != nil {
-				ended := make(chan error, 1)
-				go func() { ended <- req.AtFreeze(looking) }()
-				looked = sync.OnceValue(func() error { return <-ended })
+				looked = inBackground(func() error { return req.AtFreeze(looking) })
 			}
 			if req.Options.InSet {
 				if refused = looked(); refused == nil { // until then another tree could accept a connection
@@ -297,8 +299,11 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			return refused == nil, false
 		case "post-dump":
 			freezer.EndDump(d.tree.Cgroup)
-			refused = looked()
-			if refused == nil && d.left != nil {
+			if refused = looked(); refused != nil {
+				return false, false
+			}
+			threads := inBackground(d.describeThreads)
+			if d.left != nil {
 				refused = d.left.describe(osfile.Path(d.s.images, "."))
 			}
 			if refused == nil {
@@ -313,9 +318,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if refused == nil {
 				refused = d.messages.describe(d.engine, osfile.Path(d.s.images, "."))
 			}
-			if refused == nil {
-				refused = d.describeThreads()
-			}
+			refused = cmp.Or(refused, threads())
 			if req.Options.PidNS {
 				d.confined.HostPids = hostPids(d.tree.Pid)
 			}
@@ -354,6 +357,13 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		}
 	}
 	return d.giveUp(err)
+}
+
+// inBackground starts f, and returns a function that waits for its result.
+func inBackground(f func() error) func() error {
+	result := sync.OnceValue(f)
+	go result() //nolint:errcheck // the caller gets it
+	return result
 }
 
 // needsStill reports whether the tree is restless, or its dump cannot be repeated because its pages leave the host.

@@ -106,15 +106,26 @@ func (r *Resumer) prepare(watch bool) *Freeze {
 		var err error
 		if f.injector, err = r.take(); err != nil {
 			r.log.Warn("no injector: the freeze may interrupt the tree's system calls", "error", err)
-		} else if watch {
+			return
+		}
+		if watch {
 			if err = f.injector.Watch(context.Background()); err != nil {
 				r.blind.Do(func() { r.log.Warn("a freeze will end system calls that have a timeout with EINTR", "error", err) })
 			}
 			f.watches = err == nil
 		}
+		f.warmUp()
 	})
 	go f.ready()
 	return f
+}
+
+// warmUp makes requests that change nothing. The first of each kind takes a millisecond longer, which the pause is spared.
+func (f *Freeze) warmUp() {
+	_ = f.injector.Resume(context.Background(), calls.Resumption{Waits: calls.Waits{0: {}}, Restored: map[int]int64{0: 0}})
+	if f.watches {
+		_, _ = f.injector.Waits(context.Background(), calls.Now())
+	}
 }
 
 // Injector returns the injector, or nil.

@@ -16,7 +16,7 @@ import (
 )
 
 // Resume thaws a frozen tree, and makes the system calls go on that the freeze has interrupted. It leaves out threads
-// that another process traces. After an error the tree may still be frozen.
+// that another process traces. After an error the tree may still be frozen. Without pids it does nothing.
 func (i *Injector) Resume(ctx context.Context, r calls.Resumption) error {
 	file, err := jsonFile(r)
 	if err != nil {
@@ -42,6 +42,11 @@ func resume(file int) error {
 		return err
 	}
 	return asTracer(func() error {
+		if len(r.Pids) == 0 {
+			return nil
+		}
+		// The tree waits for this thread, so it should not wait for other programs.
+		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
 		all := stopAll(r.Pids)
 		if r.Faulted != nil {
 			return enterHandlers(all, r)
@@ -74,7 +79,7 @@ func stopAll(pids []int) (all []*sleeper) {
 	for _, pid := range pids {
 		tids, _ := proc.Threads(pid) // it may have been killed
 		for _, tid := range tids {
-			s := &sleeper{thread: thread{tid: tid}, pid: pid, alone: len(tids) == 1}
+			s := &sleeper{thread: thread{tid: tid, yields: true}, pid: pid, alone: len(tids) == 1}
 			if s.seize() == nil && unix.PtraceInterrupt(tid) == nil { // else it has ended, or has a tracer
 				interrupted = append(interrupted, s)
 			}

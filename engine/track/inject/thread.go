@@ -44,6 +44,7 @@ type thread struct {
 	runs  bool   // it has been resumed and its next stop not seen
 
 	since  calls.Instant // just before it was stopped
+	yields bool          // waiting for it leaves the CPU to others
 	halted bool          // a signal has stopped its process
 }
 
@@ -343,7 +344,7 @@ func (t *thread) wait(within time.Duration) (unix.WaitStatus, error) {
 			return ws, fmt.Errorf("thread %d ended: %w", t.tid, unix.ESRCH)
 		case pid == t.tid:
 			return ws, nil
-		case i < eager:
+		case i < eager && !t.yields:
 		case time.Now().After(deadline):
 			return ws, fmt.Errorf("thread %d has not stopped within %s: %w", t.tid, within, ErrStuck)
 		default:
