@@ -38,9 +38,15 @@ func (d *departure) begin() {
 	}
 }
 
+// forkTime is how long CRIU usually takes to fork the root.
+const forkTime = 3 * time.Millisecond
+
 // afterFork calls begin when the root exists, unless ctx ends. CRIU tells that only of a tree with namespaces.
 func (d *departure) afterFork(ctx context.Context, images string) {
 	go func() {
+		if !wait.Sleep(ctx, forkTime) || d.begun.Load() {
+			return
+		}
 		tasks, err := image.ReadTasks(images)
 		if err != nil || tasks[0].Pid == 1 {
 			return

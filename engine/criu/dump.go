@@ -245,9 +245,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if d.stopped = true; d.frozen.IsZero() {
 				d.frozen = time.Now()
 			}
-			var noting sync.WaitGroup
-			defer noting.Wait()
-			noting.Go(func() { d.handover.Waits() })
+			if d.handover.note(osfile.Path(d.s.images, ".")); d.left == nil { // else its stand-in waits for that
+				defer d.handover.awaitWaits()
+			}
 			signals := inBackground(d.checkSignals)
 			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues)); refused != nil {
 				return false, false
@@ -302,7 +302,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if refused = looked(); refused != nil {
 				return false, false
 			}
-			threads := inBackground(d.describeThreads)
+			threads := inBackground(d.addLateSignals)
 			if d.left != nil {
 				refused = d.left.describe(osfile.Path(d.s.images, "."))
 			}

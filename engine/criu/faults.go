@@ -28,7 +28,7 @@ func (d *dump) enterHandlers() {
 	}
 	r := calls.Resumption{Cgroup: d.tree.Cgroup, Pids: proc.Tree(d.tree.Pid, d.tree.Cgroup)}
 	for _, t := range stoppedThreads(r.Pids) {
-		if t.pending && interferingSignals(proc.ThreadStatus(t.pid, t.tid))&faultSignals != 0 {
+		if interferingSignals(proc.ThreadStatus(t.pid, t.tid))&faultSignals != 0 {
 			r.Faulted = append(r.Faulted, t.tid)
 		}
 	}

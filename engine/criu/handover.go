@@ -20,6 +20,9 @@ type handover struct {
 	mu     sync.Mutex // a stand-in calls hold
 	wanted bool       // CRIU may have stopped the tree, and an injector is to let it go
 	held   bool       // hold has frozen the cgroup
+	// Both are set by note. The first waits until the kernel was asked, the second until the answer is in the images.
+	asked func() calls.Waits
+	noted func() ([]stoppedThread, error)
 }
 
 func (e *Engine) newHandover(t engine.Tree) *handover {
@@ -32,6 +35,36 @@ func (h *handover) begin() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.wanted = h.Injector() != nil && h.tree.Cgroup != ""
+}
+
+// note begins to add to the images what the stopped tree is waiting for.
+func (h *handover) note(images string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	asked := sync.OnceValue(h.Waits)
+	h.asked, h.noted = asked, sync.OnceValues(func() ([]stoppedThread, error) {
+		waits := asked()
+		threads := stoppedThreads(proc.Below(h.tree.Pid))
+		return threads, writeWaits(images, h.tree.Pid, threads, waits)
+	})
+	go h.noted() //nolint:errcheck // the end of the dump gets the result
+}
+
+// awaitWaits returns when CRIU may let a process return from its code, which resets the first thread's restart block.
+func (h *handover) awaitWaits() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.asked != nil {
+		h.asked()
+	}
+}
+
+// Close implements io.Closer.
+func (h *handover) Close() error {
+	if h.noted != nil {
+		_, _ = h.noted() // nobody uses the injector or the images afterwards
+	}
+	return h.Freeze.Close()
 }
 
 // hold freezes the tree, which CRIU has stopped and is about to let go. Call it only while CRIU waits.
@@ -53,6 +86,7 @@ func (h *handover) holds() bool {
 
 // thaw lets the tree run that CRIU has let go, and ends the handover.
 func (h *handover) thaw() error {
+	h.awaitWaits()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.Close()
@@ -81,6 +115,7 @@ func (d *dump) interceptDetach(s *standIn) {
 	if s.root = d.tree.Pid; d.insidePids {
 		s.root = proc.InnerPid(d.tree.Pid)
 	}
+	s.scans = d.handover.awaitWaits               // CRIU scans a process's pages while its code runs there
 	s.detaches = func() { _ = d.handover.hold() } // the tree runs on at any rate
 }
 

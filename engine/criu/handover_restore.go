@@ -2,6 +2,7 @@ package criu
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -30,15 +31,14 @@ func (r *restore) planHandover() {
 func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
 	defer cancel()
-	held := false
+	thawed := func() error { return nil }
 	resp, err := r.s.listen(ctx, func(n *rpc.CriuNotify) (ok, hold bool) {
-		if n.GetScript() == "pre-resume" && r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() {
-			held = freezer.Hold(r.cgroup) == nil
+		if n.GetScript() == "pre-resume" && r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() && freezer.Hold(r.cgroup) == nil {
+			resumption := r.calls()
+			resumption.Detaching = true
+			thawed = inBackground(func() error { return r.freeze.Thaw(resumption) })
 		}
 		return true, false
 	})
-	if held && err == nil && resp.GetSuccess() {
-		err = r.freeze.Thaw(r.calls())
-	}
-	return resp, err
+	return resp, errors.Join(err, thawed())
 }

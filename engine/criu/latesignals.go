@@ -8,18 +8,23 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/osfile"
+	"drover/internal/parallel"
 	"drover/internal/proc"
 )
 
-// describeThreads adds to the images what the threads are waiting for, and the signals that have come during the dump.
-func (d *dump) describeThreads() error {
-	images, threads := osfile.Path(d.s.images, "."), stoppedThreads(proc.Below(d.tree.Pid))
-	err := writeWaits(images, d.tree.Pid, threads, d.handover.Waits())
-	for _, t := range threads {
-		if err == nil && t.shared {
+// addLateSignals adds to the images the signals that have come during the dump.
+func (d *dump) addLateSignals() error {
+	images := osfile.Path(d.s.images, ".")
+	threads, err := d.handover.noted()
+	statuses, _ := parallel.Map(threads, func(t stoppedThread) (proc.Fields, error) { return proc.ThreadStatus(t.pid, t.tid), nil })
+	for i, t := range threads {
+		if statuses[i].First("State") == "Z" {
+			continue
+		}
+		if err == nil && t.tid == t.pid && statuses[i].Bits("ShdPnd") != 0 {
 			err = d.addSignals(images, t, true)
 		}
-		if err == nil && t.pending {
+		if err == nil && statuses[i].Bits("SigPnd") != 0 {
 			err = d.addSignals(images, t, false)
 		}
 	}

@@ -328,9 +328,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			return unfinished == nil, false
 		case "setup-namespaces":
 			r.pid = r.confiner.onHost(n.GetPid())
+			r.leaves.begin()
 		case "post-setup-namespaces": // the namespaces are complete, but the root has no children yet
 			r.memory.begin(ctx, r.pid)
-			r.leaves.begin()
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {

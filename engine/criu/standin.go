@@ -28,6 +28,8 @@ type standIn struct {
 	// detaches, if not nil, is called before CRIU detaches from the process that it knows as root.
 	detaches func()
 	root     int
+	// scans, if not nil, is called before a PAGEMAP_SCAN is answered.
+	scans func()
 
 	listener *os.File
 	pid      int
@@ -226,6 +228,9 @@ func (s *standIn) respond(raw rawReader, n seccompNotif) seccompResp {
 		return kernels
 	}
 	asksForFile := n.nr == unix.SYS_LSEEK // also from a child of CRIU, for System V memory (dump_ipc_shm, criu/ipc_ns.c)
+	if !asksForFile && s.scans != nil {
+		s.scans()
+	}
 	if int(n.pid) != s.pid && !asksForFile || asksForFile && s.empty == nil {
 		return kernels
 	}

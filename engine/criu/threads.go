@@ -18,9 +18,8 @@ import (
 
 // stoppedThread is a thread of a tree that does not run.
 type stoppedThread struct {
-	pid, tid           int  // on this host
-	innerPid, innerTid int  // in the images
-	pending, shared    bool // signals wait for it, and for its process
+	pid, tid           int // on this host
+	innerPid, innerTid int // in the images
 }
 
 func stoppedThreads(pids []int) (all []stoppedThread) {
@@ -33,9 +32,6 @@ func stoppedThreads(pids []int) (all []stoppedThread) {
 	all, _ = parallel.Map(all, func(t stoppedThread) (stoppedThread, error) {
 		status := proc.ThreadStatus(t.pid, t.tid)
 		t.innerPid, t.innerTid = status.Last("NStgid"), status.Last("NSpid")
-		if status.First("State") != "Z" {
-			t.pending, t.shared = status.Bits("SigPnd") != 0, t.tid == t.pid && status.Bits("ShdPnd") != 0
-		}
 		return t, nil
 	})
 	return all

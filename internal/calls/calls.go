@@ -96,6 +96,8 @@ type Resumption struct {
 	Waits  Waits  `json:"waits"`
 	// Since, if it is not 0, is when the freeze began. The injector then asks its own Watcher for the waits.
 	Since Instant `json:"since,omitempty"`
+	// Detaching says that another tracer is about to let the threads go, and that they are to be waited for.
+	Detaching bool `json:"detaching,omitempty"`
 	// Faulted, if it is not nil, lists threads that have a fault's signal pending. They only enter their handlers, and
 	// the tree stays frozen.
 	Faulted []int `json:"faulted,omitempty"`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -47,7 +48,7 @@ func resume(file int) error {
 		}
 		// The tree waits for this thread, so it should not wait for other programs.
 		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
-		all := stopAll(r.Pids)
+		all := stopAll(r.Pids, r.Detaching)
 		if r.Faulted != nil {
 			return enterHandlers(all, r)
 		}
@@ -74,13 +75,17 @@ func enterHandlers(all []*sleeper, r calls.Resumption) error {
 }
 
 // stopAll traces and stops the threads of frozen processes.
-func stopAll(pids []int) (all []*sleeper) {
+func stopAll(pids []int, detaching bool) (all []*sleeper) {
+	var until time.Time // another tracer is waited for
+	if detaching {
+		until = time.Now().Add(callWithin)
+	}
 	var interrupted []*sleeper
 	for _, pid := range pids {
 		tids, _ := proc.Threads(pid) // it may have been killed
 		for _, tid := range tids {
 			s := &sleeper{thread: thread{tid: tid, yields: true}, pid: pid, alone: len(tids) == 1}
-			if s.seize() == nil && unix.PtraceInterrupt(tid) == nil { // else it has ended, or has a tracer
+			if s.seizeBy(until) == nil && unix.PtraceInterrupt(tid) == nil { // else it has ended, or has a tracer
 				interrupted = append(interrupted, s)
 			}
 		}
@@ -95,6 +100,21 @@ func stopAll(pids []int) (all []*sleeper) {
 		}
 	}
 	return all
+}
+
+// seizeBy is seize for a thread that may have another tracer until then.
+func (s *sleeper) seizeBy(until time.Time) error {
+	for time.Now().Before(until) {
+		err := ptrace(unix.PTRACE_SEIZE, s.tid, 0, unix.PTRACE_O_TRACESYSGOOD|ptraceSuspendSeccomp)
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, unix.EPERM) {
+			break
+		}
+		nap()
+	}
+	return s.seize()
 }
 
 func setAllRegisters(all []*sleeper, r calls.Resumption) (failed error) {
