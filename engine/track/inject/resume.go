@@ -105,11 +105,10 @@ func stopAll(pids []int, detaching bool) (all []*sleeper) {
 // seizeBy is seize for a thread that may have another tracer until then.
 func (s *sleeper) seizeBy(until time.Time) error {
 	for time.Now().Before(until) {
-		err := ptrace(unix.PTRACE_SEIZE, s.tid, 0, unix.PTRACE_O_TRACESYSGOOD|ptraceSuspendSeccomp)
-		if err == nil {
+		if ptrace(unix.PTRACE_SEIZE, s.tid, 0, unix.PTRACE_O_TRACESYSGOOD|ptraceSuspendSeccomp) == nil {
 			return nil
 		}
-		if !errors.Is(err, unix.EPERM) {
+		if proc.StatusHead(s.tid).Int("TracerPid") == 0 {
 			break
 		}
 		nap()
