@@ -62,6 +62,7 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 			return stays, err
 		}
 	}
+	visited := l.visitedBy(w)
 	err = l.forget(ctx, w, func(ctx context.Context) *errs.Error {
 		if err := host.Remove(ctx, name, o.Force); err != nil && errs.KindOf(err) != errs.NotFound {
 			return errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
@@ -71,21 +72,40 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 		return nil
 	})
 	if err == nil {
-		l.removeLogs(ctx, w)
+		l.removeLogs(ctx, w, visited)
 	}
 	return stays, err
 }
 
-// removeLogs has the hosts that know nothing else of a removed workload drop the log of its last failed dump or restore.
+// askedAtOnce is how many hosts are asked for their logs at a time.
+const askedAtOnce = 32
+
+// visitedBy returns the hosts on which a restore of a workload may have failed. In a large cluster it names only those of
+// its moves and points.
+func (l *Lifecycle) visitedBy(w record.Workload) []string {
+	hosts := l.pointHosts(w)
+	l.node.Read(func(s *record.State) {
+		if len(s.Hosts) <= askedAtOnce {
+			hosts = slices.AppendSeq(hosts, maps.Keys(s.Hosts))
+		}
+		for _, m := range s.Migrations {
+			if m.Workload == w.Name {
+				hosts = append(hosts, m.Source, m.Target)
+			}
+		}
+	})
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// removeLogs has those hosts that know nothing else of a removed workload drop the log of its last failed dump or restore.
 // A host that does not answer in time keeps it.
-func (l *Lifecycle) removeLogs(ctx context.Context, w record.Workload) {
-	const within, atOnce = 2 * time.Second, 32
+func (l *Lifecycle) removeLogs(ctx context.Context, w record.Workload, hosts []string) {
+	const within = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	var hosts []string
-	l.node.Read(func(s *record.State) { hosts = slices.Collect(maps.Keys(s.Hosts)) })
 	var calls errgroup.Group
-	calls.SetLimit(atOnce)
+	calls.SetLimit(askedAtOnce)
 	for _, name := range hosts {
 		host, err := l.fleet.Awake(name)
 		if err != nil || name == w.Owner {
