@@ -87,7 +87,10 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	}
 	opts.Pid = new(int32(req.Tree.Pid))
 	opts.LeaveRunning = new(d.final == migration.Running)
-	opts.LeaveStopped = new(d.final == migration.Stopped)
+	// CRIU empties a tree's terminals and makes them non-blocking. It undoes that only if it is not told to kill the tree
+	// (tty_dump_queued_data in criu/tty.c), whatever the verdict is.
+	d.kills = d.final == migration.Dead && d.tree.Cgroup != "" && hasTerminal(d.tree.Pid)
+	opts.LeaveStopped = new(d.final == migration.Stopped || d.kills)
 	opts.IrmapScanPaths = watchedPaths(req.Tree)
 	setParent(opts, req.Parent)
 	usePages(opts)
@@ -195,6 +198,7 @@ type dump struct {
 	stopped  bool // CRIU has stopped the whole tree
 	reading  bool // and it was let go on from there
 
+	kills      bool // CRIU leaves the frozen tree stopped, and the commit kills it
 	insidePids bool // CRIU is in the tree's pid namespace
 	handover   *handover
 
@@ -443,6 +447,9 @@ func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 	defer d.handover.Close()
 	stats := engine.Stats{}
 	resp, err := d.s.result(ctx, true)
+	if err == nil && d.kills {
+		err = signalAll(engine.Tree{Pid: d.tree.Pid}, unix.SIGKILL, nil)
+	}
 	applied := err == nil && resp.GetSuccess()
 	if applied {
 		defer d.s.close() // the tree does not wait for CRIU's end

@@ -64,6 +64,16 @@ func restoreTerminals(root int, images string) error {
 	return nil
 }
 
+// hasTerminal reports whether a tree has the master of a pseudo-terminal open.
+func hasTerminal(root int) bool {
+	for d := range proc.Descriptors(proc.Below(root)...) {
+		if strings.HasSuffix(d.Target(), "/ptmx") {
+			return true
+		}
+	}
+	return false
+}
+
 // isMaster reports whether a descriptor is the master of a pseudo-terminal.
 func isMaster(pid, fd int) bool { return proc.FDInfo(pid, fd).Value("tty-index") != "" }
 
