@@ -114,7 +114,7 @@ func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) raft.RPCR
 	if _, err := io.Copy(io.Discard, rpc.Reader); err != nil {
 		return raft.RPCResponse{Error: err}
 	}
-	answer := n.deliver(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}})
+	answer := n.deliver(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}})
 	if resp, ok := answer.Response.(*raft.AppendEntriesResponse); ok {
 		answer.Response = &raft.InstallSnapshotResponse{RPCHeader: resp.RPCHeader, Term: resp.Term, Success: resp.Success}
 	}

@@ -74,10 +74,10 @@ func awaitWork(t *testing.T, w *tree) {
 		t.Helper()
 		stat, err := os.ReadFile(w.on.Path(cgroup + "/cpu.stat"))
 		mustRun(err)
-		var micros time.Duration
+		var micros int64
 		_, err = fmt.Sscanf(string(stat), "usage_usec %d", &micros)
 		mustRun(err)
-		return micros * time.Microsecond
+		return time.Duration(micros) * time.Microsecond
 	}
 	if host.CanSlow() {
 		mustRun(w.on.Slow(cgroup, w.name, stressPercent))
