@@ -31,10 +31,23 @@ func Decide(r *unix.PtraceRegs, t Thread, now Instant) Plan {
 	case int64(r.Orig_rax) < 0 || r.Rcx != r.Rip: // it is in no call, or has entered a handler
 	case int64(r.Rax) == -int64(unix.EINTR):
 		d.continueFailed()
-	case int64(r.Rax) == RestartNoHandler:
+	case int64(r.Rax) == RestartNoHandler, int64(r.Rax) == restartSys:
 		d.shortenRestarted()
 	}
 	return d.plan
+}
+
+// LockWords returns the addresses that may be the word of a lock with priority inheritance, which a thread is about to
+// hand to the kernel. The kernel does not wait for a missing page there: the call fails with EFAULT, and glibc aborts.
+// A running thread has always touched the word before. Call it after Decide.
+func LockWords(r *unix.PtraceRegs) []uint64 {
+	switch {
+	case int64(r.Orig_rax) < 0:
+		return []uint64{r.Rax, r.Rbx, r.Rcx, r.Rdx, r.Rsi, r.Rdi, r.Rbp, r.R8, r.R9, r.R10, r.R11, r.R12, r.R13, r.R14, r.R15}
+	case r.Orig_rax == unix.SYS_FUTEX && slices.Contains(futexLocks, r.Rsi&futexCommand):
+		return []uint64{r.Rdi, r.R8}
+	}
+	return nil
 }
 
 type decision struct {
@@ -90,10 +103,12 @@ func (d *decision) shortenRestarted() {
 		timeout.Address = d.r.Rdx
 	case unix.SYS_IO_PGETEVENTS:
 		timeout.Scratch = false
+	case unix.SYS_READ, unix.SYS_READV:
+		timeout = Timeout{Deadline: d.t.Deadline, FD: int(int32(d.r.Rdi)), Terminal: true}
 	default:
 		return
 	}
-	if timeout.Address != 0 && timeout.Deadline != 0 {
+	if (timeout.Address != 0 || timeout.Terminal) && timeout.Deadline != 0 {
 		d.plan.Timeout = &timeout
 	}
 }

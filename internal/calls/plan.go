@@ -55,6 +55,8 @@ type Timeout struct {
 	Scratch bool
 	// Option is the timeout's socket option if it is not 0, and FD the socket.
 	FD, Option int
+	// Terminal says that it is the VTIME of FD, if that is a terminal.
+	Terminal bool
 }
 
 // Left returns the time until i, or 0 if that has passed.

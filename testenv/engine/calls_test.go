@@ -160,10 +160,11 @@ func (w *waiting) read() bool {
 	for _, line := range w.reports(w) {
 		var name string
 		var one waiter
+		var ms int
 		if n, _ := fmt.Sscanf(line, "waits %s %d %d", &name, &one.pid, &one.tid); n == 3 {
 			w.waiters[name] = one
-		} else if n, _ := fmt.Sscanf(line, "ended %s %d %s", &name, &one.took, &one.outcome); n == 3 {
-			w.waiters[name] = waiter{w.waiters[name].pid, w.waiters[name].tid, one.took * time.Millisecond, one.outcome}
+		} else if n, _ := fmt.Sscanf(line, "ended %s %d %s", &name, &ms, &one.outcome); n == 3 {
+			w.waiters[name] = waiter{w.waiters[name].pid, w.waiters[name].tid, time.Duration(ms) * time.Millisecond, one.outcome}
 		}
 		fmt.Sscanf(line, "expect %d", &expected)
 	}

@@ -62,6 +62,9 @@ func (r *registers) decide(t calls.Thread) calls.Plan {
 	return calls.Decide(&r.PtraceRegs, t, calls.Now())
 }
 
+// lockWords returns addresses whose pages a restored thread needs before it goes on.
+func (r *registers) lockWords() []uint64 { return calls.LockWords(&r.PtraceRegs) }
+
 // setFourth sets the fourth argument of the thread's call.
 func (r *registers) setFourth(arg uint64) { r.R10 = arg }
 

@@ -25,6 +25,7 @@ func (*registers) call() (nr, first uint64)       { return 0, 0 }
 func (*registers) result() int64                  { return 0 }
 func (*registers) setCall(int64)                  {}
 func (*registers) setFourth(uint64)               {}
+func (*registers) lockWords() []uint64            { return nil }
 func (*registers) setResult(int64)                {}
 func (*registers) decide(calls.Thread) calls.Plan { return calls.Plan{} }
 

@@ -134,6 +134,11 @@ func (s *sleeper) setRegisters(r calls.Resumption) (err error) {
 		s.saved.setCall(call)
 	}
 	s.plan, err = s.decide(calls.Thread{Wait: r.Waits[s.tid], Watched: r.Waits != nil, KeptBlock: r.Restored == nil && s.tid != s.pid})
+	if r.Restored != nil {
+		for _, address := range s.saved.lockWords() {
+			s.readMemory(address, make([]byte, 1)) // which the filler answers
+		}
+	}
 	return err
 }
 

@@ -27,6 +27,8 @@ func (t *thread) setTimeout(pid int, timeout calls.Timeout) (undo func() error, 
 	switch {
 	case timeout.Option != 0:
 		return setSocketTimeout(pid, timeout, left)
+	case timeout.Terminal:
+		return setTerminalTimeout(pid, timeout.FD, left)
 	case timeout.Register:
 		if !t.stillInCall() {
 			return nothing, nil
@@ -60,6 +62,23 @@ func setSocketTimeout(pid int, timeout calls.Timeout, left time.Duration) (undo 
 	return func() error {
 		return errors.Join(unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, timeout.Option, before), unix.Close(fd))
 	}, unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, timeout.Option, &short)
+}
+
+func setTerminalTimeout(pid, number int, left time.Duration) (undo func() error, err error) {
+	const unit = 100 * time.Millisecond
+	fd, err := osfile.DuplicateFrom(pid, number)
+	if err != nil {
+		return nothing, err
+	}
+	before, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil || before.Cc[unix.VMIN] != 0 {
+		return nothing, unix.Close(fd) // the timeout is another one
+	}
+	short := *before
+	short.Cc[unix.VTIME] = uint8(min((left+unit-1)/unit, time.Duration(before.Cc[unix.VTIME])))
+	return func() error {
+		return errors.Join(unix.IoctlSetTermios(fd, unix.TCSETS, before), unix.Close(fd))
+	}, unix.IoctlSetTermios(fd, unix.TCSETS, &short)
 }
 
 // readMemory reads the process's memory and returns how much it has got. Unlike ptrace it waits for a page that the

@@ -3,6 +3,7 @@ package programs
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -27,6 +28,23 @@ func (s *stage) sleepsThroughAll(t *testing.T, name string) {
 	pid := s.awaitState(t, name, workload.Running).Status.Pid
 	if waits := on(t, s.alpha, fmt.Sprintf("{ echo %d; pgrep -P %[1]d || true; } | xargs -I@ cat /proc/@/syscall", pid)); !restarted.MatchString(waits) {
 		t.Errorf("its processes are in these calls:\n%s", waits)
+	}
+}
+
+// The kernel does not wait for the filler at the word of a lock with priority inheritance.
+func TestNoCallEndsWhileItsMemoryIsFilledIn(t *testing.T) {
+	s := newStage(t, "waiter")
+	s.do(t, "run", "waiter", "--host", "alpha", "--", "waiter")
+	hosttest.Eventually(t, "the timeouts are over", func() bool {
+		said := s.do(t, "logs", "waiter")
+		return strings.Contains(said, "expect ") && strings.Count(said, "/timeout/") == 2*strings.Count(said, "ended ")
+	})
+	before := s.do(t, "logs", "waiter")
+	s.move(t, "waiter", "beta", "--fill", "running")
+	for line := range strings.Lines(s.do(t, "logs", "waiter")) {
+		if !strings.Contains(before, line) {
+			t.Errorf("after the move it says %q", line)
+		}
 	}
 }
 

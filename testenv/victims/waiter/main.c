@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/msg.h>
 #include <sys/select.h>
 #include <sys/sem.h>
@@ -24,6 +25,7 @@
 #include <sys/time.h>
 #include <sys/un.h>
 #include <sys/wait.h>
+#include <termios.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -37,6 +39,7 @@ struct waiter {
 	int first;                  /* it is its process's first thread */
 	struct timespec time;       /* its timeout, which must not change */
 	int fd[2], id, word;
+	int *lock;
 	sem_t sem;
 	struct sockaddr_un address;
 	pthread_t thread;
@@ -74,6 +77,19 @@ static void lock_twice(W w) {
 	for (int i = 0; i < 2; i++) w->fd[i] = open(name, O_RDWR | O_CREAT, 0600);
 	flock(w->fd[1], LOCK_EX);
 }
+static void terminal(W w) {
+	struct termios t; char name[64];
+	w->fd[1] = posix_openpt(O_RDWR | O_NOCTTY); unlockpt(w->fd[1]); ptsname_r(w->fd[1], name, sizeof name);
+	w->fd[0] = open(name, O_RDWR | O_NOCTTY);
+	tcgetattr(w->fd[0], &t); cfmakeraw(&t);
+	if (w->event == TIMES_OUT) t.c_cc[VMIN] = 0, t.c_cc[VTIME] = 10 * TIMEOUT;
+	tcsetattr(w->fd[0], TCSANOW, &t);
+}
+/* The first thread has it. Nothing else is in its page, or near it. */
+static void taken_lock(W w) {
+	w->lock = (int *)((char *)mmap(0, 8 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) + (4 << 20));
+	*w->lock = getpid();
+}
 static void semaphore(W w) { w->id = semget(IPC_PRIVATE, 1, 0600); }
 static void queue(W w) { w->id = msgget(IPC_PRIVATE, 0600); }
 static void full(W w) { static char b[1024]; socketpair(AF_UNIX, SOCK_DGRAM, 0, w->fd); while (send(w->fd[0], b, sizeof b, MSG_DONTWAIT) > 0) {} }
@@ -107,6 +123,8 @@ static long in_timed_recv(W w) { char c; set_timeout(w, w->fd[0], SO_RCVTIMEO); 
 static long in_timed_write(W w) { set_timeout(w, w->fd[0], SO_SNDTIMEO); return kept(w, w->fd[0], SO_SNDTIMEO, write(w->fd[0], "", 1)); }
 static long in_accept(W w) { return accept(w->fd[0], 0, 0) < 0 ? -1 : 0; }
 static long in_timed_accept(W w) { set_timeout(w, w->fd[0], SO_RCVTIMEO); return kept(w, w->fd[0], SO_RCVTIMEO, in_accept(w)); }
+static long in_terminal_read(W w) { struct termios t; long r = in_read(w); return !r && (tcgetattr(w->fd[0], &t) || t.c_cc[VTIME] != 10 * TIMEOUT) ? 999 : r; }
+static long in_inheriting_lock(W w) { return syscall(SYS_futex, w->lock, FUTEX_LOCK_PI_PRIVATE, 0, 0); }
 static long in_flock(W w) { return flock(w->fd[0], LOCK_EX); }
 /* These two wait for one short timer after the other. A timer that gets lost leaves them waiting. */
 static long in_alarms(W w) {
@@ -126,7 +144,8 @@ static long in_timers(W w) {
 }
 
 static void interrupt(W w) { while (!w->ended) { pthread_kill(w->thread, SIGQUIT); usleep(100000); } }
-static void feed(W w) { send(w->fd[1], "", 1, 0); }
+static void feed(W w) { while (write(w->fd[1], "x", 1) < 0) {} }
+static void hand_on(W w) { syscall(SYS_futex, w->lock, FUTEX_UNLOCK_PI_PRIVATE); }
 static void drain(W w) { char c; while (recv(w->fd[1], &c, 1, MSG_DONTWAIT) > 0) {} }
 static void wake(W w) { syscall(SYS_futex, &w->word, FUTEX_WAKE_PRIVATE, 1); }
 static void post(W w) { sem_post(&w->sem); }
@@ -137,7 +156,7 @@ static void dial(W w) { connect(socket(AF_UNIX, SOCK_STREAM, 0), (void *)&w->add
 static void unlock(W w) { flock(w->fd[1], LOCK_UN); }
 static void nothing(W w) { (void)w; }
 
-enum { TIMED = 1, FIRST = 2, ALONE = 4 }; /* has a timeout; is also made by first threads; only by one */
+enum { TIMED = 1, FIRST = 2, ALONE = 4, DEAF = 8 }; /* has a timeout; is also made by first threads; only by one; no signal ends it */
 #define CALL(name, prepare, satisfy, flags) {#name, prepare, in_##name, satisfy, flags}
 static const struct call { const char *name; void (*prepare)(W); long (*wait)(W); void (*satisfy)(W); int flags; } calls[] = {
 	CALL(nanosleep, nothing, interrupt, TIMED | FIRST), CALL(sleep, nothing, interrupt, TIMED | FIRST),
@@ -153,6 +172,7 @@ static const struct call { const char *name; void (*prepare)(W); long (*wait)(W)
 	CALL(io_getevents, nothing, interrupt, TIMED),
 	CALL(read, pair, feed, FIRST), CALL(timed_recv, pair, feed, TIMED), CALL(timed_write, full, drain, TIMED),
 	CALL(accept, listener, dial, 0), CALL(timed_accept, listener, dial, TIMED), CALL(flock, lock_twice, unlock, 0),
+	CALL(terminal_read, terminal, feed, TIMED), CALL(inheriting_lock, taken_lock, hand_on, DEAF),
 	CALL(alarms, nothing, nothing, ALONE), CALL(timers, nothing, nothing, ALONE),
 };
 
@@ -221,7 +241,7 @@ int main(int argc, char **argv) {
 	only(&s, SIGHUP); sigaddset(&s, SIGPWR); sigaddset(&s, SIGALRM); sigaddset(&s, SIGRTMIN);
 	sigprocmask(SIG_BLOCK, &s, 0);
 	fcntl(1, F_SETFL, O_APPEND);
-#define EACH for (const struct call *c = calls; c < calls + sizeof calls / sizeof *calls; c++) for (enum event e = 0; e < (c->flags & ALONE ? 1 : c->flags & TIMED ? EVENTS : TIMES_OUT); e++)
+#define EACH for (const struct call *c = calls; c < calls + sizeof calls / sizeof *calls; c++) for (enum event e = 0; e < (c->flags & (ALONE | DEAF) ? 1 : c->flags & TIMED ? EVENTS : TIMES_OUT); e++)
 	EACH if (c->flags & (FIRST | ALONE) && e != RESTARTING && e != IGNORED) expected++, in_first_thread(c, e);
 	/* CRIU comes to this child last, and fails at its pipe. */
 	if (argc > 1 && !strcmp(argv[1], "undumpable") && !fork() && !pipe2(packets, O_DIRECT))
