@@ -67,8 +67,14 @@ func Lapsed(cgroup string) bool {
 
 // Frozen reports whether a freeze of the cgroup has been requested.
 func Frozen(cgroup string) bool {
-	state, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.freeze")) // one that is gone is not frozen
-	return strings.TrimSpace(string(state)) == "1"
+	f, err := os.Open(filepath.Join(cgroup, "cgroup.freeze"))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var b [1]byte // the file is "0\n" or "1\n"
+	n, _ := f.Read(b[:])
+	return n == 1 && b[0] == '1'
 }
 
 // Hold freezes a cgroup until Release. No task runs user code once it returns.

@@ -178,5 +178,6 @@ func TestAHalfRestoredTreeIsSwept(t *testing.T) {
 	alpha.waitCount("counter")
 	inSequence(t, alpha.do(step{Do: "logs", Name: "counter"}).Logs)
 	alpha.do(step{Do: "rm", Name: "counter", Force: true})
+	beta.try(step{Do: "rm", Name: "counter"}) // as the leader does, for the log of the restore
 	nothingLeft(t, bed, before)
 }

@@ -191,7 +191,8 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 
 func (h *Host) dropFailedLog(name string) {
 	if filepath.Base(name) == name {
-		_ = os.Remove(h.here.FailedLog(name)) // most have none
+		_ = os.Remove(h.here.FailedLog(name))               // most have none
+		_ = os.Remove(filepath.Dir(h.here.FailedLog(name))) // unless others have one
 	}
 }
 
