@@ -123,7 +123,7 @@ func TestAProcessOfManyMappingsIsAskedAboutOnce(t *testing.T) {
 		if told := a.within(image.Range{Start: hidden, End: hidden + many*image.PageSize}); len(told) > 0 {
 			t.Errorf("told of %d pages that are not shown", len(told))
 		}
-		if most := 1 + len(a.found)/int(room); a.questions > most {
+		if most := 1 + a.regions/int(room); a.questions > most {
 			t.Errorf("%d questions about %d mappings, want %d at most", a.questions, strings.Count(string(maps), "\n"), most)
 		}
 	}
@@ -161,6 +161,7 @@ type asker struct {
 	pagemap   *os.File
 	room      uint64
 	questions int
+	regions   int // in all answers
 	reach     image.Range
 	found     []scanRegion
 }
@@ -185,7 +186,9 @@ func (a *asker) ask(t *testing.T, m image.Range) {
 		if _, err2 := memory.ReadAt(bytesOf(&found[0], n), 4096); !ok || err != nil || n > 0 && err2 != nil || arg.walkEnd <= at {
 			t.Fatalf("%#x-%#x: %d, %t, %v, %v, up to %#x", at, m.End, n, ok, err, err2, arg.walkEnd)
 		}
-		a.found = append(a.found, found[:n]...)
+		// An earlier answer may have reached into this mapping. CRIU forgets that part when it asks again.
+		a.found = slices.DeleteFunc(a.found, func(r scanRegion) bool { return r.start >= at })
+		a.found, a.regions = append(a.found, found[:n]...), a.regions+n
 		a.reach = image.Range{Start: at, End: arg.walkEnd}
 	}
 }
