@@ -43,6 +43,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
 		d.quiet, d.insidePids = req.Options.QuietTCP, req.Options.PidNS
 		d.handover = e.newHandover(req.Tree)
+		d.handover.Recurs = req.Lazy && final == migration.Running // a restore point
 		h, err := d.run(ctx, req)
 		err = e.closeStrays(ctx, req.Tree, err)
 		if err != nil {

@@ -80,6 +80,9 @@ func (r *Resumer) giveBack(i Injector) {
 // Freeze follows a tree from before a freeze until its thaw, and may then begin again. If its injector fails, the tree
 // is thawed all the same. It is not safe for concurrent use.
 type Freeze struct {
+	// Recurs says that another freeze may follow soon. Close then keeps the injector for a while.
+	Recurs bool
+
 	resumer *Resumer
 	ready   func() // waits for the next two fields
 
@@ -179,7 +182,7 @@ func (f *Freeze) Thaw(r calls.Resumption) error {
 func (f *Freeze) Close() error {
 	switch i := f.Injector(); {
 	case i == nil:
-	case f.watches:
+	case f.watches && f.Recurs:
 		f.resumer.giveBack(i)
 	default:
 		i.Close()
