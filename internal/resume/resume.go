@@ -34,6 +34,7 @@ type Resumer struct {
 	mu   sync.Mutex
 	idle Injector
 	ends *time.Timer // closes idle
+	last time.Time   // when an injector was given back
 }
 
 // New returns a Resumer, or nil if start is nil.
@@ -68,9 +69,15 @@ func (r *Resumer) take() (Injector, error) {
 	return i, nil
 }
 
+// giveBack keeps an injector if the freeze before has ended less than keepIdle ago, and else closes it.
 func (r *Resumer) giveBack(i Injector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	frequent := time.Since(r.last) < keepIdle
+	if r.last = time.Now(); !frequent {
+		i.Close()
+		return
+	}
 	if r.idle != nil {
 		r.idle.Close()
 	}
@@ -80,7 +87,7 @@ func (r *Resumer) giveBack(i Injector) {
 // Freeze follows a tree from before a freeze until its thaw, and may then begin again. If its injector fails, the tree
 // is thawed all the same. It is not safe for concurrent use.
 type Freeze struct {
-	// Recurs says that another freeze may follow soon. Close then keeps the injector for a while.
+	// Recurs says that another freeze may follow soon. Close may then keep the injector for a while.
 	Recurs bool
 
 	resumer *Resumer
