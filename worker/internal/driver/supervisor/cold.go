@@ -20,7 +20,7 @@ const disarmedCold = coldMark + `: a start here would make a second copy.
 # drover removes this file when the service is this host's again. By hand: drover rearm UNIT --host HOST, or, if
 # drover is gone, remove the file and run systemctl daemon-reload.
 [Unit]
-AssertPathExists=%s
+ConditionPathExists=%s
 FailureAction=none
 SuccessAction=none
 StartLimitAction=none
@@ -32,6 +32,14 @@ RestartForceExitStatus=
 const coldMark = "# drover moves this service cold, or has moved it so"
 
 func startToken(unit string) string { return filepath.Join("/run", "drover-"+unit+".may-start") }
+
+// disarming returns the drop-in that disarms a unit, without its watchdogLine.
+func (s systemd) disarming(unit string) string {
+	if s.cold {
+		return fmt.Sprintf(disarmedCold, startToken("%n"))
+	}
+	return fmt.Sprintf(disarmed, dropIn(unit)) + s.ifMonitor(monitorDisarmed)
+}
 
 // writeDisarming writes the drop-in that disarms a unit, unless it has one of the right kind. It reports whether it did.
 func (s systemd) writeDisarming(unit string, watchdog uint64) (written bool, err error) {
@@ -46,14 +54,10 @@ func (s systemd) writeDisarming(unit string, watchdog uint64) (written bool, err
 	if err == nil && bytes.HasPrefix(has, []byte(coldMark)) == s.cold {
 		return false, nil
 	}
-	text := fmt.Sprintf(disarmed, path) + s.ifMonitor(monitorDisarmed)
-	if s.cold {
-		text = fmt.Sprintf(disarmedCold, startToken("%n"))
-	}
 	if saved := watchdogIn(has); saved != 0 {
 		watchdog = saved
 	}
-	if err := writeDropIn(path, text+fmt.Sprintf(watchdogLine, watchdog)); err != nil {
+	if err := writeDropIn(path, s.disarming(unit)+fmt.Sprintf(watchdogLine, watchdog)); err != nil {
 		return false, errs.New(errs.Failed, "write %s: %w", path, err).WithNext("let the worker write below %s", units)
 	}
 	return true, nil

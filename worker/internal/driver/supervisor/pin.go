@@ -18,7 +18,7 @@ const pinned = `# drover keeps restore points of this service. If this host goes
 # so after a boot it starts here only when the cluster has confirmed that. drover start WORKLOAD asks for it.
 # If drover is gone, remove this file and run systemctl daemon-reload.
 [Unit]
-AssertPathExists=%s
+ConditionPathExists=%s
 `
 
 func pinDropIn(unit string) string {
