@@ -39,6 +39,8 @@ type history struct {
 type historyNotes struct {
 	Evicted workerapi.Evicted       `json:"evicted,omitzero"`
 	Offsite workerapi.OffsiteStatus `json:"offsite,omitzero"`
+	// ReadFrom is where the monthly reading of the off-site objects must go on. It is zero if no reading is owed.
+	ReadFrom time.Time `json:"read_from,omitzero"`
 }
 
 const (
