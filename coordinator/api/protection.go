@@ -125,6 +125,8 @@ type Point struct {
 	Host string `json:"host"`
 	// Offsite is the target of a point that no host keeps. Host has listed it there, if it is not "".
 	Offsite string `json:"offsite,omitempty" since:"5"`
+	// Earlier is Recovery.Earlier. It is set only in a point that was chosen for a recovery.
+	Earlier time.Time `json:"-"`
 }
 
 // PointList lists restore points.
@@ -193,6 +195,9 @@ type Recovery struct {
 	FilesOnly bool `json:"files_only,omitempty" since:"5"`
 	// PointNumber is the point's workerapi.Point.Number.
 	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
+	// Earlier is the time of the last point of a tree that had ended before the point's own was started, or zero. That
+	// point may have what the recovered tree lacks.
+	Earlier time.Time `json:"earlier,omitzero" since:"9"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`
 }

@@ -233,4 +233,5 @@ type RecoverForecast struct {
 	Already  bool      `json:"already,omitempty"` // it has been recovered, and runs
 	Error    string    `json:"error,omitempty"`   // why it would fail
 	Next     string    `json:"next,omitempty"`
+	Earlier  time.Time `json:"earlier,omitzero" since:"9"` // as in Recovery
 }

@@ -129,8 +129,17 @@ func (p Part) keeps(all []time.Time, i int, now time.Time) bool {
 	return n < p.Count
 }
 
-// Grace returns how long the last point of an epoch stays at least, once a later epoch has one. moved says that the
-// workload has only moved since, so that the later point has all that the last one has.
+// SameTree reports whether a point and a later one are of one tree. taken is the first point's instant, and started and
+// later are when the trees of the two were started. An older release leaves those zero.
+func SameTree(taken, started, later time.Time) bool {
+	if started.IsZero() || later.IsZero() {
+		return !later.After(taken)
+	}
+	return started.Equal(later)
+}
+
+// Grace returns how long the last point of a tree or an epoch stays at least, once a later one has a point. moved says
+// that the tree has only moved since, so that the later point has all that the last one has.
 func Grace(moved bool) time.Duration {
 	if moved {
 		return 10 * time.Minute

@@ -11,7 +11,8 @@ import (
 // looked up. restart says that a running tree cannot take the change. It fails for a change that makes another workload.
 func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 	next = want.WithFound(nil).Unresolved().Addressed(s)
-	if err := next.Validate(); err != nil {
+	next.Revision = max(s.Revision, want.Revision)
+	if err := next.ValidateStored(); err != nil {
 		return s, false, err
 	}
 	sandboxed := s.Traits().Sandboxed
@@ -42,17 +43,18 @@ func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 			next = next.WithFound(append(next.Found(), dir))
 		}
 	}
-	live := s
-	live.Restart, live.Limits, live.FindVolumes = next.Restart, next.Limits, next.FindVolumes
-	live.ResetConnections, live.Fallback, live.Publish = next.ResetConnections, next.Fallback, next.Publish
-	return next, sandboxed && !live.Equal(next), next.Validate()
+	if s.WithSettingsOf(next).Equal(next) {
+		return next, false, next.ValidateStored()
+	}
+	return next, sandboxed, next.Validate()
 }
 
-// Equal reports whether two specs say the same.
+// Equal reports whether two specs say the same, whatever their revisions.
 func (s Spec) Equal(o Spec) bool {
 	if !slices.Equal(s.Command, o.Command) || !slices.Equal(s.Env, o.Env) || !slices.Equal(s.Volumes, o.Volumes) || !slices.Equal(s.Publish, o.Publish) {
 		return false
 	}
 	s.Command, s.Env, s.Volumes, s.Publish = o.Command, o.Env, o.Volumes, o.Publish // an empty list is as good as none
+	s.Revision = o.Revision
 	return reflect.DeepEqual(s, o)
 }

@@ -80,6 +80,9 @@ type Spec struct {
 	Find Find `json:"find,omitzero"`
 	// Pod is set for a container of a pod.
 	Pod *Pod `json:"pod,omitempty" since:"8,needed"`
+
+	// Revision rises with each update, which keeps the epoch. The leader sets it, and an older worker drops it.
+	Revision uint64 `json:"revision,omitempty" since:"9"`
 }
 
 // Unresolved returns the spec without what its first host has looked up.
@@ -229,7 +232,10 @@ func ValidName(what, s string) error {
 }
 
 // Validate returns the first problem in a spec. It inspects no files or processes.
-func (s Spec) Validate() error {
+func (s Spec) Validate() error { return cmp.Or(s.ValidateStored(), s.checkSize()) }
+
+// ValidateStored is Validate for the spec of a workload that exists. An earlier release may have accepted any size.
+func (s Spec) ValidateStored() error {
 	if err := ValidName("workload", s.Name); err != nil {
 		return err
 	}

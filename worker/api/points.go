@@ -96,7 +96,10 @@ type Point struct {
 	Branch time.Time `json:"branch,omitzero" since:"5"`
 	// KeyID names the key that encrypts it. It is "" if the point is plain, or the storing host has an older release.
 	KeyID string `json:"key_id,omitempty" since:"5"`
-	// Until is set in the last point of an earlier epoch, which stays at least until then.
+	// Started is when the tree was started. It tells the trees of an epoch apart, and a live move keeps it. It is zero if
+	// the source or the storing host has an older release.
+	Started time.Time `json:"started,omitzero" since:"9"`
+	// Until is set in the last point of an earlier tree or epoch, which stays at least until then.
 	Until time.Time `json:"until,omitzero" since:"5"`
 	// Contents is zero for a point that release 0.2.0 has taken or stored.
 	Contents Contents `json:"contents,omitzero" since:"5"`
@@ -126,6 +129,8 @@ type KeptPoints struct {
 	Damaged int `json:"damaged,omitempty" since:"5"`
 	// Overdue says that a point has not been read within the host's verification period.
 	Overdue bool `json:"overdue,omitempty" since:"5"`
+	// Unread is why the last reading of a point has failed without a finding. Overdue is then set too.
+	Unread string `json:"unread,omitempty" since:"9"`
 	// NeedsKey says that the host cannot verify a point until Verifier.VerifyPoints brings its key.
 	NeedsKey bool      `json:"needs_key,omitempty" since:"5"`
 	Order    uint64    `json:"order,omitempty" since:"5"`  // of the newest
@@ -134,6 +139,9 @@ type KeptPoints struct {
 	// Evicted and Offsite are zero if no point was removed for want of room, and if none is to go off-site.
 	Evicted Evicted       `json:"evicted,omitzero" since:"5"`
 	Offsite OffsiteStatus `json:"offsite,omitzero" since:"5"`
+	// Started and Branch are those of the newest.
+	Started time.Time `json:"started,omitzero" since:"9"`
+	Branch  time.Time `json:"branch,omitzero" since:"9"`
 }
 
 // Evicted counts the points that a host has removed for want of room, though their rule would keep them.

@@ -3,6 +3,7 @@ package api
 import (
 	"drover/internal/migration"
 	"drover/internal/recoverykey"
+	"drover/internal/routes"
 	"drover/internal/workload"
 )
 
@@ -26,6 +27,8 @@ type Survey struct {
 	// Sources are the hosts on which the newest points were taken, and Wrapped the points' keys; both by workload.
 	Sources map[string]string                `json:"sources,omitempty" since:"5"`
 	Wrapped map[string][]recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
+	// Routes has the cluster's networks as the host knows them, their version, and the host's own end of the tunnel.
+	Routes routes.View `json:"routes,omitzero" since:"9"`
 }
 
 // Part is a host's part in a migration.

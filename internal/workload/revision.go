@@ -1,0 +1,28 @@
+package workload
+
+// WithSettingsOf returns the spec with the revision of another, and with those of its settings that a running tree can
+// take. The spec of another program gives nothing.
+func (s Spec) WithSettingsOf(o Spec) Spec {
+	if s.Kind != o.Kind || s.Find != o.Find {
+		return s
+	}
+	s.Revision, s.Restart, s.Limits, s.FindVolumes = o.Revision, o.Restart, o.Limits, o.FindVolumes
+	if s.ResetConnections, s.Fallback = o.ResetConnections, o.Fallback; s.Network != "" {
+		s.Publish = o.Publish
+	}
+	return s
+}
+
+// Revised returns the spec of a tree with the settings of recorded, if that is a later revision. A tree that comes
+// from a restore point or a checkpoint has the spec of that instant.
+func (s Spec) Revised(recorded Spec) Spec {
+	if recorded.Revision <= s.Revision {
+		return s
+	}
+	return s.WithSettingsOf(recorded)
+}
+
+// Same reports whether two specs are equal, apart from what their hosts have found or looked up.
+func (s Spec) Same(o Spec) bool {
+	return s.WithFound(nil).Unresolved().Equal(o.WithFound(nil).Unresolved())
+}
