@@ -41,6 +41,8 @@ const (
 	BackupFailed       = "backup-failed"
 	HostUnfit          = "host-unfit"
 	EngineUntested     = "engine-untested"
+	RepairFailed       = "repair-failed"
+	NetworkOverlaps    = "network-overlaps"
 	CertificateExpires = "certificate-expires"
 	WorkloadStopped    = "workload-stopped"
 	WorkloadStale      = "workload-stale"
@@ -158,6 +160,8 @@ var Codes = []struct{ Code, Meaning string }{
 
 	{HostUnfit, "The host has no CRIU or no kernel that drover can use, so no workload can move from or to it."},
 	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
+	{RepairFailed, "Something that drover has set up on a host was changed or removed, and its worker cannot put it back."},
+	{NetworkOverlaps, "A host has an address or a route in the range of a cluster network."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},
 	{WorkloadStopped, "All processes of the workload are stopped, and can be continued."},
 	{WorkloadStale, "The workload maps programs or libraries that its host has replaced, so a patch has not reached it."},

@@ -25,6 +25,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/internal/backups"
+	"drover/worker/internal/host/drift"
 	"drover/worker/internal/host/hostcommands"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/network"
@@ -157,6 +158,7 @@ type Agent struct {
 	hostCommands *hostcommands.Runner
 	addresses    network.Prober
 	router       *routed.Router
+	drift        *drift.Board
 	strangers    map[string]bool
 }
 
@@ -172,6 +174,7 @@ func New(cfg Config) (*Agent, error) {
 		return nil, err
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
+	a.drift = &drift.Board{Log: a.log}
 	a.warden = quarantine.New(warded{a}, a.log)
 	a.hostCommands = &hostcommands.Runner{
 		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: bootID(), Objection: a.objectToCommand, Log: a.log,

@@ -50,6 +50,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f.Lean = f.Engine.LazyPages && a.cfg.MemoryLimit == 0
 	f.Bridges, f.Pods = true, unix.Access(workload.PodRuntime, unix.X_OK) == nil
 	f.Tunnel, f.Routes = a.router.Report()
+	f.Problems = a.drift.All()
 	if a.cfg.StoreMemory > 0 || a.cfg.StoreSpill != "" {
 		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, room.Store), Spill: room.Spill}
 	}

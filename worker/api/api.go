@@ -139,6 +139,8 @@ type HostFacts struct {
 	// Tunnel is its end of the cluster's networks, and Routes the version that it has of them.
 	Tunnel routes.Report  `json:"tunnel,omitzero" since:"8"`
 	Routes routes.Version `json:"routes,omitzero" since:"8"`
+	// Problems are what the worker has found wrong on its host, and cannot repair. Their texts do not name the host.
+	Problems []reason.Reason `json:"problems,omitempty" since:"9"`
 }
 
 // Stores is a host's room for page stores, if that differs from its free memory.

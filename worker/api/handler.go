@@ -19,6 +19,7 @@ func NewHandler(w Worker) http.Handler {
 	verifierCalls(mux, VerifierOf(w))
 	discovererCalls(mux, DiscovererOf(w))
 	routerCalls(mux, RouterOf(w))
+	rangeCalls(mux, RangeCheckerOf(w))
 	serviceCalls(mux, ServicesOf(w))
 	disasterCalls(mux, DisastersOf(w))
 	HandleExec(mux, "POST /v1/workloads/{name}/exec", ExecerOf(w))

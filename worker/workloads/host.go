@@ -18,6 +18,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files/programs"
+	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/cgroup"
@@ -63,6 +64,8 @@ type Config struct {
 	Prober *network.Prober
 	// Router is this host's part of the cluster networks. It may be nil.
 	Router *routed.Router
+	// Drift takes the problems that this host cannot repair. It may be nil.
+	Drift *drift.Board
 	// Leased reports whether this host enforces a lease of the workload. It may be nil.
 	Leased func(name string) bool
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.

@@ -8,13 +8,15 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/reason"
 	"drover/internal/workload"
 )
 
 // Limits on a host's report. They matter because one reply lists the reports of all hosts or workloads.
 const (
-	maxFacts = 1 << 20 // bytes, as JSON
-	maxState = 64
+	maxFacts    = 1 << 20 // bytes, as JSON
+	maxState    = 64
+	maxProblems = 32
 )
 
 // bounded validates a heartbeat and returns a copy that is safe to keep. It truncates long texts, and keeps only name,
@@ -32,6 +34,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		}
 	}
 	hb.Facts.Tunnel.Problem = base.Short(hb.Facts.Tunnel.Problem)
+	hb.Facts.Problems = boundProblems(hb.Facts.Problems)
 	hb.Workloads = slices.Clone(hb.Workloads)
 	for i, st := range hb.Workloads {
 		if err := workload.ValidName("workload", st.Name); err != nil {
@@ -61,6 +64,18 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 		hb, err = bounded(hb, func(name string) bool { _, ok := s.Workloads[name]; return ok })
 	})
 	return hb, err
+}
+
+// boundProblems returns a copy with short texts. A code that no host can decide, such as a newer release's, becomes the
+// general one: views and plans act on some codes.
+func boundProblems(all []reason.Reason) (out []reason.Reason) {
+	for _, p := range all[:min(len(all), maxProblems)] {
+		if p.Code != reason.NetworkOverlaps {
+			p.Code = reason.RepairFailed
+		}
+		out = append(out, reason.Reason{Code: p.Code, Text: base.Short(p.Text), Since: p.Since, Command: base.Short(p.Command)})
+	}
+	return out
 }
 
 // boundEnd returns a copy of an end with short texts.

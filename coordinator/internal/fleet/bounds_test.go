@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
+	"drover/internal/reason"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -17,5 +18,14 @@ func TestOneHostCannotDescribeWorkloadsThatNobodyKnows(t *testing.T) {
 	got, err := bounded(hb, func(string) bool { return false })
 	if want := (workload.Status{Name: "ghost", Epoch: 3, State: workload.Running}); err != nil || !reflect.DeepEqual(got.Workloads, []workload.Status{want}) {
 		t.Errorf("got %+v, %v", got.Workloads, err)
+	}
+}
+
+func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
+	said := make([]reason.Reason, 100)
+	said[0].Code, said[1].Code = reason.NetworkOverlaps, reason.HostSilent
+	got := boundProblems(said)
+	if len(got) != maxProblems || got[0].Code != reason.NetworkOverlaps || got[1].Code != reason.RepairFailed {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -19,3 +19,12 @@ func (f *Fleet) Router(host string) (workerapi.Router, error) {
 	}
 	return workerapi.RouterOf(w.(permitting).Worker), nil
 }
+
+// RangeChecker is like Awake, for the call that precedes a new network.
+func (f *Fleet) RangeChecker(host string) (workerapi.RangeChecker, error) {
+	w, err := f.Awake(host)
+	if err != nil {
+		return nil, err
+	}
+	return workerapi.RangeCheckerOf(w.(permitting).Worker), nil
+}

@@ -46,6 +46,7 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 			"the drover on host %s was not tested with its CRIU %s, so moves and restore points may fail", h.Name, criu.Version).
 			WithCommand("upgrade drover on %s, or try a checkpoint and its restore there", h.Name))
 	}
+	out.Reasons = append(out.Reasons, reportedBy(h.Name, out.Facts.Problems)...)
 	out.Reasons = append(out.Reasons, members.CertificateReasons("worker", h.Name, out.Facts.CertificateUntil, now)...)
 	return out
 }

@@ -1,0 +1,87 @@
+// Package drift collects what a worker has set up on its host, has found changed, and cannot repair. Heartbeats carry
+// the list, and `drover health` shows it. Start with Board.
+package drift
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/reason"
+	"drover/internal/wait"
+)
+
+// Every is the pause between two checks. With a heartbeat, it leaves room within the 5 s that the manual promises.
+const Every = time.Second
+
+// most is how many problems a host reports. The rest appear as those are fixed.
+const most = 32
+
+// Board has a host's present problems, by the check that has found them. It is safe for concurrent use. A nil Board
+// keeps nothing.
+type Board struct {
+	Log *slog.Logger
+
+	mu sync.Mutex
+	by map[string][]reason.Reason
+}
+
+// Unrepaired returns the problem that something, such as "the fence of db", is not as it should be, and that its repair
+// has failed with err. The advice is that of err, if it has one.
+func Unrepaired(what string, err error) reason.Reason {
+	return reason.New(reason.RepairFailed, "cannot repair %s: %v", what, err).
+		WithCommand("%s", cmp.Or(errs.NextOf(err), "the host keeps trying; its log has more: journalctl -u drover-worker"))
+}
+
+// Set replaces the problems of one check; without any it clears them. A problem that was there already, by its text,
+// keeps the time when it began. A new one is logged.
+func (b *Board) Set(check string, problems ...reason.Reason) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	before, now := b.by[check], slices.Clone(problems)
+	for i, p := range now {
+		if j := slices.IndexFunc(before, func(o reason.Reason) bool { return o.Text == p.Text }); j >= 0 {
+			now[i].Since = before[j].Since
+		} else {
+			now[i].Since = time.Now().UTC()
+			b.Log.Warn("this host has a problem", "problem", p.Text, "next", p.Command)
+		}
+	}
+	if b.by == nil {
+		b.by = map[string][]reason.Reason{}
+	}
+	if b.by[check] = now; len(now) == 0 {
+		delete(b.by, check)
+	}
+}
+
+// Watch runs a check until ctx is done: at once, and then after each pause of Every. The check repairs what it can, and
+// returns the problems that remain.
+func (b *Board) Watch(ctx context.Context, name string, check func(context.Context) []reason.Reason) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, Every) {
+		if problems := check(ctx); ctx.Err() == nil {
+			b.Set(name, problems...)
+		}
+	}
+}
+
+// All returns the problems in a fixed order, the oldest first.
+func (b *Board) All() (all []reason.Reason) {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, some := range b.by {
+		all = append(all, some...)
+	}
+	slices.SortFunc(all, func(x, y reason.Reason) int { return cmp.Or(x.Since.Compare(y.Since), cmp.Compare(x.Text, y.Text)) })
+	return all[:min(len(all), most)]
+}
