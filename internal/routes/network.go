@@ -81,7 +81,7 @@ func (n Network) Check() error {
 	}
 	switch {
 	case !n.Range.IsValid():
-		return errs.New(errs.Invalid, "network %s needs a range of the form 10.88.0.0/16 or fd00:88::/64", n.Name)
+		return errs.New(errs.Invalid, "network %s needs a range of the form 172.16.128.0/20 or fd00:88::/64", n.Name)
 	case n.Range != n.Range.Masked():
 		return errs.New(errs.Invalid, "%s is an address in a range, and not its beginning", n.Range).WithNext("write %s", n.Range.Masked())
 	case n.Announce != Private && n.Announce != Table && n.Announce != Hook:

@@ -103,7 +103,7 @@ func (s Spec) checkNetwork() error {
 	case s.Gateway != "" || s.Link != "" && s.Link != Nowhere:
 		return invalid("--gateway and --link do not go with --network: its host is the gateway")
 	case s.Address != "" && (err != nil || !prefix.IsSingleIP()):
-		return invalid("in a network, an address is written without a subnet, such as 10.88.0.5, and not %q", s.Address)
+		return invalid("in a network, an address is written without a subnet, such as 172.16.128.5, and not %q", s.Address)
 	case len(s.Publish) > 0 && s.Kind != Run:
 		return invalid("an adopted service listens on its host, so its ports cannot be published").
 			WithNext("let its clients use its address, in a network that is announced")

@@ -169,7 +169,7 @@ func howTo(c *cluster.Cluster, name string) string {
 	first, worker := c.Coordinators[0].Name, c.Workers[0].Name
 	add, address := "", "--address 10.77.0.50/24"
 	if c.Router != nil {
-		add, address = fmt.Sprintf("\n  %s %s drover network add inner 10.88.0.0/16", exec, first), "--network inner --publish 6379"
+		add, address = fmt.Sprintf("\n  %s %s drover network add inner 172.16.128.0/20", exec, first), "--network inner --publish 6379"
 	}
 	fmt.Fprintf(&b, `
   %[1]s %[2]s drover hosts%[5]s
