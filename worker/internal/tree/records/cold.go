@@ -12,6 +12,9 @@ type Cold struct {
 	// Stops is when the source began to stop the program. Stopped says that no process of it is left.
 	Stops   time.Time `json:"stops,omitzero"`
 	Stopped bool      `json:"stopped,omitempty"`
+	// Grace is how long the program may take to stop, 0 for the default. Told says that it has got the order.
+	Grace time.Duration `json:"grace_ns,omitempty"`
+	Told  bool          `json:"told,omitempty"`
 
 	// Barred are the ports that the target's barrier closes, and Probed those that the program is to listen on. They differ
 	// for a container.

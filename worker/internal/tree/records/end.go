@@ -18,6 +18,9 @@ type Between struct {
 	// NextSpec is the spec to try then, if it is another.
 	Again    bool           `json:"again,omitempty"`
 	NextSpec *workload.Spec `json:"next_spec,omitempty"`
+	// StopPending says that a cold move has told the tree to stop, and was rolled back while that still lived. If it ends
+	// after all, another is started.
+	StopPending bool `json:"stop_pending,omitempty"`
 	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.
 	Probation bool `json:"probation,omitempty"`
 	// Delay is how long the restart policy waits after End.
@@ -30,6 +33,9 @@ type Between struct {
 	Settled string `json:"settled,omitempty"`
 	// AddressKept is the boot in which the host holds the address for the service's next tree.
 	AddressKept string `json:"address_kept,omitempty"`
+	// SoftReboots is the number of the host's soft reboots when the record was written. It is valid only in a record that
+	// was just read.
+	SoftReboots int `json:"soft_reboots,omitempty"`
 }
 
 // Values of Between.Stopping.
@@ -50,6 +56,18 @@ func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State =
 
 // Armed reports whether this host, in that boot, may start the ended workload again without a new epoch.
 func (r Record) Armed(boot string) bool { return r.Standing(boot).Armed() }
+
+// MayStart reports whether a worker that reads r in that boot may start the workload without a new epoch, once its tree
+// has ended.
+func (r Record) MayStart(boot string) bool {
+	if r.Alive() {
+		r.State, r.End = workload.Exited, &workload.End{Cause: workload.Crashed}
+		if !r.Service.Ends && !r.Service.Arrives {
+			r.Service.MarkReturn()
+		}
+	}
+	return r.Armed(boot)
+}
 
 // Standing returns what decides about the workload's next tree in that boot.
 func (r Record) Standing(boot string) workload.Standing {

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -20,14 +21,17 @@ import (
 // caller at a time may change a record.
 type Store struct {
 	dir string
+	// SoftReboots is written into each record as Between.SoftReboots. It is set before the first Put.
+	SoftReboots int
 
-	mu  sync.Mutex
-	all map[string]Record
+	mu    sync.Mutex
+	all   map[string]Record
+	saved map[string]Record // what the files have, for the records that Keep could not save
 }
 
 // OpenStore reads all records. One that cannot be read is an error: a worker that forgot a tree could start a second one.
 func OpenStore(dir string) (*Store, error) {
-	s := &Store{dir: dir, all: map[string]Record{}}
+	s := &Store{dir: dir, all: map[string]Record{}, saved: map[string]Record{}}
 	all, err := s.load()
 	for _, r := range all {
 		s.all[r.Spec.Name] = r
@@ -83,8 +87,34 @@ func (s *Store) Put(r Record) error {
 	if err := s.save(r); err != nil {
 		return err
 	}
-	s.Change(r.Spec.Name, func(is *Record) { *is = r })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all[r.Spec.Name] = r
+	delete(s.saved, r.Spec.Name)
 	return nil
+}
+
+// Keep is Put, but r becomes the record even after an error. Unsaved then returns the earlier one until a Put succeeds.
+func (s *Store) Keep(r Record) error {
+	err := s.Put(r)
+	if err == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, is := s.saved[r.Spec.Name]; !is {
+		s.saved[r.Spec.Name] = s.all[r.Spec.Name]
+	}
+	s.all[r.Spec.Name] = r
+	return err
+}
+
+// Unsaved reports whether a workload's record is ahead of its file, and then returns what the next worker would read.
+func (s *Store) Unsaved(name string) (onDisk Record, is bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	onDisk, is = s.saved[name]
+	return onDisk, is
 }
 
 // Change changes a record in memory only.
@@ -115,13 +145,15 @@ func (s *Store) file(name string) string { return filepath.Join(s.Home(name), "r
 
 // save replaces the record atomically and durably.
 func (s *Store) save(r Record) error {
-	r.Format = Format
+	r.Format, r.SoftReboots = Format, s.SoftReboots
 	b, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(s.Home(r.Spec.Name), 0o700); err != nil {
-		return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
+	if _, err := os.Lstat(s.file(r.Spec.Name)); err != nil { // a power cut must not take the first record with its directory
+		if err := cmp.Or(os.MkdirAll(s.Home(r.Spec.Name), 0o700), durable.Sync(filepath.Join(s.dir, "workloads"))); err != nil {
+			return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
+		}
 	}
 	return errs.WrapAs(errs.Failed, durable.Replace(s.file(r.Spec.Name), b), "write the record of workload %s", r.Spec.Name)
 }
