@@ -153,7 +153,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{PointsUnverified, "A host has not read a restore point within its verification period."},
 	{OutputBlocked, "A workload's held output waits for restore points that do not come, so it answers nobody."},
 	{OffsiteLate, "The newest off-site point of a workload is older than it should be."},
-	{OffsiteFailing, "A host cannot copy a workload's restore points off-site."},
+	{OffsiteFailing, "A host cannot copy a workload's restore points off-site, or has failed to check them there."},
 	{OffsiteDamaged, "An off-site point cannot be read, or may not be restorable."},
 	{PointsEvicted, "Within the last day, a host has removed older restore points for want of room."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
