@@ -25,6 +25,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/internal/backups"
+	"drover/worker/internal/host/boot"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/host/hostcommands"
 	"drover/worker/internal/host/pace"
@@ -156,6 +157,7 @@ type Agent struct {
 	warden       *quarantine.Warden
 	leases       *leases.Holder
 	hostCommands *hostcommands.Runner
+	boot         boot.Boot
 	addresses    network.Prober
 	router       *routed.Router
 	drift        *drift.Board
@@ -175,9 +177,10 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
 	a.drift = &drift.Board{Log: a.log}
+	a.boot = boot.Current(cfg.RunDir, a.log)
 	a.warden = quarantine.New(warded{a}, a.log)
 	a.hostCommands = &hostcommands.Runner{
-		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: bootID(), Objection: a.objectToCommand, Log: a.log,
+		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: a.boot.ID(), Objection: a.objectToCommand, Log: a.log,
 	}
 	if err := a.prepare(); err != nil {
 		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.release())
@@ -272,7 +275,7 @@ func (a *Agent) wire() {
 	a.coordinators = a.reach(a.pool)
 	a.certs = &link.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	a.Registry = session.New(session.Config{
-		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: bootID(), Trees: a.workloads, Journal: a.journal, Images: a.imagesDir(),
+		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Trees: a.workloads, Journal: a.journal, Images: a.imagesDir(),
 		Dial:    a.dial,
 		Tracker: a.tracker, MemoryFree: a.memoryFree, MemoryLimit: a.cfg.MemoryLimit, Log: a.log,
 		Stores: hostmem.Stores{

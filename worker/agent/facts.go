@@ -56,7 +56,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	}
 	id := a.certs.Identity()
 	f.CertificateUntil, f.Trusts, f.SignedBy = id.Expires(), id.Trust.Fingerprints(), ssh.FingerprintSHA256(id.UserCert.SignatureKey)
-	f.Boot = bootID()
+	f.Boot = a.boot.ID()
 	if load, err := os.ReadFile("/proc/loadavg"); err == nil {
 		first, _, _ := strings.Cut(string(load), " ")
 		f.Load1, _ = strconv.ParseFloat(first, 64)
@@ -69,12 +69,6 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 		f.DiskFree = free
 	}
 	return f, nil
-}
-
-// bootID returns the kernel's boot id, or "".
-func bootID() string {
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(boot))
 }
 
 // CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
