@@ -44,6 +44,8 @@ func (s services) Update(ctx context.Context, spec workload.Spec, epoch migratio
 	st, err := s.Host.Update(ctx, spec, epoch, grace)
 	if err == nil && (!spec.Traits().Sandboxed || st.Started.After(began)) {
 		err = s.a.guard.Unprotect(ctx, spec.Name) // the leader repeats its order, which begins with a point
+	} else if err == nil {
+		s.a.guard.Hurry(spec.Name)
 	}
 	return st, err
 }
