@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -57,6 +58,13 @@ type usher struct {
 	traced  map[int]bool // the processes
 	threads map[int]bool // the ids in Threads
 	waiting map[int]bool // new threads whose first stop has been seen
+	early   []event      // of others, while it waited for a clone3
+}
+
+// event is what wait4(2) has reported.
+type event struct {
+	tid    int
+	status unix.WaitStatus
 }
 
 // startUsher reads an order and attaches to CRIU. ended gets the result of the rest.
@@ -128,8 +136,8 @@ func (u *usher) makeSibling() error {
 
 func (u *usher) follow() error {
 	for len(u.Threads) > 0 {
-		pid, ws, err := nextEvent(-1)
-		switch event := int(ws) >> 16; {
+		pid, ws, err := u.next(-1)
+		switch kind := int(ws) >> 16; {
 		case err != nil:
 			return err
 		case !ws.Stopped() && pid == u.criu:
@@ -140,7 +148,7 @@ func (u *usher) follow() error {
 			delete(u.traced, pid)
 		case u.threads[pid] && !u.traced[pid] && u.isThread(pid):
 			u.waiting[pid] = true
-		case event == unix.PTRACE_EVENT_CLONE && u.Threads[pid] != nil:
+		case kind == unix.PTRACE_EVENT_CLONE && u.Threads[pid] != nil:
 			if err := u.lead(pid); err != nil {
 				return err
 			}
@@ -159,6 +167,17 @@ func (u *usher) isThread(tid int) bool {
 	return errors.Is(unix.Tgkill(tid, tid, 0), unix.ESRCH)
 }
 
+// next is nextEvent, but first returns the early events.
+func (u *usher) next(tid int) (int, unix.WaitStatus, error) {
+	i := slices.IndexFunc(u.early, func(e event) bool { return tid == -1 || e.tid == tid })
+	if i < 0 {
+		return nextEvent(tid)
+	}
+	e := u.early[i]
+	u.early = slices.Delete(u.early, i, i+1)
+	return e.tid, e.status, nil
+}
+
 // nextEvent waits for a traced thread, or for any with -1.
 func nextEvent(tid int) (int, unix.WaitStatus, error) {
 	for {
@@ -175,7 +194,7 @@ func (u *usher) leaveAll() error {
 		_ = unix.PtraceInterrupt(pid) // its end is the next event
 	}
 	for len(u.traced) > 0 {
-		pid, ws, err := nextEvent(-1)
+		pid, ws, err := u.next(-1)
 		if err != nil {
 			return err
 		}
@@ -194,7 +213,7 @@ func (u *usher) killAll() {
 	for err := error(nil); err == nil; {
 		var pid int
 		var ws unix.WaitStatus
-		if pid, ws, err = nextEvent(-1); err == nil && ws.Stopped() { // it has just been forked
+		if pid, ws, err = u.next(-1); err == nil && ws.Stopped() { // it has just been forked
 			_ = unix.Kill(pid, unix.SIGKILL)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -69,7 +70,7 @@ func (u *usher) born(t *thread, want int) (kept bool, err error) {
 	}
 	child := &thread{tid: int(id)}
 	if !u.waiting[child.tid] {
-		_, _, err = nextEvent(child.tid)
+		_, _, err = u.next(child.tid)
 	}
 	if delete(u.waiting, child.tid); err == nil && child.tid == want {
 		kept, err = true, child.detach()
@@ -155,7 +156,7 @@ func (u *usher) makeThread(t *thread, last *os.File) error {
 		if err != nil {
 			return err
 		}
-		if err := t.cloneAs(want, last); err != nil {
+		if err := u.cloneAs(t, want, last); err != nil {
 			return err
 		}
 		if kept, err := u.born(t, want); kept || err != nil {
@@ -181,7 +182,8 @@ func (t *thread) takeWish(args uint64) (int, error) {
 
 // cloneAs runs a thread from the beginning of a clone3 until it has made a thread, while the next id is want. Meanwhile
 // this process must make none itself, so Go's scheduler is not told of the calls.
-func (t *thread) cloneAs(want int, last *os.File) error {
+func (u *usher) cloneAs(t *thread, want int, last *os.File) error {
+	u.early = slices.Grow(u.early, 8)
 	before := make([]byte, 16)
 	n, _ := last.ReadAt(before, 0) // it is shorter; without it the second write fails
 	fd, next := last.Fd(), []byte(strconv.Itoa(want-1))
@@ -194,8 +196,15 @@ func (t *thread) cloneAs(want int, last *os.File) error {
 	if failed == 0 {
 		_, _, failed = unix.RawSyscall6(unix.SYS_PTRACE, unix.PTRACE_SYSCALL, uintptr(t.tid), 0, 0, 0, 0)
 	}
-	for waits := failed == 0; waits; waits = failed == unix.EINTR {
-		_, _, failed = unix.RawSyscall6(unix.SYS_WAIT4, uintptr(t.tid), uintptr(unsafe.Pointer(&ws)), unix.WALL, 0, 0, 0)
+	// The end of a process that is killed meanwhile is reported only after that of its new thread.
+	const anybody = ^uintptr(0)
+	for waits := failed == 0; waits; {
+		var tid uintptr
+		tid, _, failed = unix.RawSyscall6(unix.SYS_WAIT4, anybody, uintptr(unsafe.Pointer(&ws)), unix.WALL, 0, 0, 0)
+		other := failed == 0 && int(tid) != t.tid
+		if waits = other || failed == unix.EINTR; other {
+			u.early = append(u.early, event{int(tid), ws})
+		}
 	}
 	if failed = cmp.Or(failed, write(before[:n])); failed != 0 {
 		return failed
