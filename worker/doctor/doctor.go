@@ -123,7 +123,7 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 		l.in[pid] = true
 	}
 	unsearched, theirs := crowded(w.Name, here)
-	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return l.in[pid] || theirs[pid] || execs.Has(w.Name, pid) })
+	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return theirs[pid] || l.belongs(pid) || execs.Has(w.Name, pid) })
 	if err != nil {
 		return err
 	}

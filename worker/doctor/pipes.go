@@ -58,7 +58,7 @@ func (l *inspection) lookAtOtherEnds() {
 		for d := range proc.Descriptors(pid) {
 			name := d.Object()
 			o, ours := wanted[name]
-			if !ours || execs.Has(l.spec.Name, pid) || pid == self && !lasts(d, name) {
+			if !ours || l.belongs(pid) || execs.Has(l.spec.Name, pid) || pid == self && !lasts(d, name) {
 				continue
 			}
 			delete(wanted, name)
@@ -77,6 +77,12 @@ func (l *inspection) lookAtOtherEnds() {
 			}
 		}
 	}
+}
+
+// belongs reports whether a process is in the tree, which forks while it is looked at. One that has ended counts as in
+// it, because it does not stay behind either.
+func (l *inspection) belongs(pid int) bool {
+	return l.in[pid] || len(l.procs) > 0 && descends(pid, l.procs[0].pid) || !isProcess(pid)
 }
 
 // lasts reports whether a descriptor of the worker is more than a duplicate that it has for a moment.
