@@ -71,6 +71,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if err := d.engine.makeInjectionSites(ctx, req.Tree); err != nil {
 		return nil, err
 	}
+	d.findRecordsEarly()
 	d.queues = findQueues(ctx, req.Tree, d.open || d.quiet)
 	var err error
 	if d.settings, err = leaseSettings(req.Tree); err != nil {
@@ -285,7 +286,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if d.left != nil {
 				d.left.lookAhead()
 			}
-			go func() { surveyed <- surveyOf(d.tree) }()
+			go func() { surveyed <- d.engine.surveyOf(d.tree) }()
 			if d.reading = true; req.AtFreeze != nil {
 				looked = inBackground(func() error { return req.AtFreeze(looking) })
 			}

@@ -47,6 +47,7 @@ type Engine struct {
 	resumer  *resume.Resumer
 	restless sync.Map // of engine.Tree; see restless.go
 	faulting sync.Map // of engine.Tree; see faults.go
+	records  sync.Map // sqliteRecords, by engine.Tree
 	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree
 }
 

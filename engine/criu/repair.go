@@ -48,7 +48,7 @@ func amendImages(root int, images string, s survey) error {
 	if errors.Is(err, engine.ErrMoment) {
 		return errs.New(errs.Refused, "dump pid %d: %w", root, err).WithNext("%s", untilClosed)
 	}
-	return errors.Join(err, saveCreators(root, images), saveTerminals(root, images))
+	return errors.Join(err, saveCreators(root, images), saveTerminals(root, images), s.unsearched, saveList(images, databasesImage, s.databases))
 }
 
 func amendFiles(root int, images string, all image.Fragile, s survey) error {
@@ -68,9 +68,10 @@ func amendFiles(root int, images string, all image.Fragile, s survey) error {
 // repairs are what a restored tree needs before it may run.
 type repairs struct {
 	image.Fragile
-	locks    []image.Lock
-	creators []sysv.Object
-	images   string
+	locks     []image.Lock
+	creators  []sysv.Object
+	databases []database
+	images    string
 	// terminal says that CRIU must mount in its older way. The newer one opens the master of a mounted terminal in a
 	// mount that it removes again, and the tree could then never be dumped.
 	terminal bool
@@ -91,6 +92,9 @@ func readRepairs(images string) (r repairs, err error) {
 	if r.creators, err = loadList[sysv.Object](images, creatorsImage); err != nil {
 		return r, err
 	}
+	if r.databases, err = loadList[database](images, databasesImage); err != nil {
+		return r, err
+	}
 	r.locks, err = image.Locks(images)
 	return r, err
 }
@@ -103,6 +107,9 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 		}
 	}
 	if err := restoreTerminals(root, r.images); err != nil {
+		return err
+	}
+	if err := renumberDatabases(ctx, root, r.images, r.databases); err != nil {
 		return err
 	}
 	if len(r.locks) > 0 {

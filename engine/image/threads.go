@@ -10,9 +10,11 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Fields of a core_entry and of its parts (images/core.proto, core-x86.proto and timer.proto).
+// Fields of a core_entry and of its parts (images/core.proto, core-x86.proto, core-aarch64.proto and timer.proto).
 const (
-	coreX86, x86Registers, registerCall = 2, 2, 16
+	coreX86, x86Registers, registerCall   = 2, 2, 16
+	x86Stack                              = 20
+	coreARM64, arm64Registers, arm64Stack = 8, 3, 2
 
 	coreProcess, processTimers, processSignals = 3, 7, 10
 	coreThread, threadSignals                  = 5, 9
@@ -41,6 +43,16 @@ func SystemCall(dir string, thread int) (call int64, err error) {
 		return nil
 	})
 	return call, err
+}
+
+// StackPointer returns the stack pointer that a thread had at the dump.
+func StackPointer(dir string, thread int) (sp uint64, err error) {
+	err = eachRecord(dir, coreName(thread), magicCore, func(b []byte) error {
+		core, _ := parse(b)
+		sp = max(core.inner(coreX86, x86Registers).number(x86Stack), core.inner(coreARM64, arm64Registers).number(arm64Stack))
+		return nil
+	})
+	return sp, err
 }
 
 // AddSignals adds the signals that have come after CRIU has read them, for a thread or, if shared is set, for process

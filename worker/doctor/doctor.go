@@ -17,6 +17,7 @@ import (
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
 	"drover/worker/internal/tree/memory"
+	treeresources "drover/worker/internal/tree/resources"
 )
 
 // Doctor checks this host and its workloads. All fields but Peers and MayMoveCold must be set.
@@ -72,6 +73,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, all []workload.S
 		return workerapi.Inventory{}, err
 	}
 	l.watches()
+	l.databases(ctx, (&treeresources.Host{RunDir: d.RunDir}).Keeper(name))
 	l.inv.Started = w.Started
 	l.inv.Paused, l.inv.KeepStopped = w.State == workload.Stopped, w.KeepStopped
 	m := memory.Of(slices.Collect(maps.Keys(l.in)))

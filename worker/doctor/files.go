@@ -15,6 +15,7 @@ import (
 	"drover/internal/injected"
 	"drover/internal/mqueue"
 	"drover/internal/proc"
+	"drover/internal/sqlite"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/programs"
@@ -108,7 +109,7 @@ func (l *inspection) opened(p *process, link, path, info string) {
 			l.suspectPackets(p, info)
 		}
 		if isWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(l.opener, link, st.Size) {
-			l.seen.databases = append(l.seen.databases, p.has(path))
+			l.seen.databases = append(l.seen.databases, database{p.has(path), sqlite.OpensWith(flags)})
 		}
 		l.file(p, link, path, st, opening{writes: isWritable(flags), appends: flags&unix.O_APPEND != 0})
 	}

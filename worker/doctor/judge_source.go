@@ -59,7 +59,6 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeIPC(f, &o, s.ipc)
 	judgeLostFiles(f, &o, s)
 	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
-	judgeDatabases(f, s)
 	judgeFragile(f, s)
 	judgeLocks(f, s)
 	if len(s.locks) > 0 {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/proc"
+	"drover/internal/sqlite"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -113,7 +114,7 @@ func call(network, address string, then func(net.Conn)) error {
 }
 
 func lease(mode int) error {
-	if err := os.WriteFile("leased", append([]byte(sqliteMagic), make([]byte, 512-len(sqliteMagic))...), 0o600); err != nil {
+	if err := os.WriteFile("leased", append([]byte(sqlite.Magic), make([]byte, 512-len(sqlite.Magic))...), 0o600); err != nil {
 		return err
 	}
 	f, err := os.OpenFile("leased", mode|os.O_APPEND, 0)

@@ -35,7 +35,7 @@ type seen struct {
 	unrepaired   []owner // what: state that this architecture cannot restore
 	deleted      []file  // open or mapped, with no name left
 	unlinked     []file  // open under a name that is gone, while another name is left
-	databases    []owner // of SQLite that are open for writing; what: the path
+	databases    []database
 	connections  []connection
 	relayed      []owner        // connections at the host's own address that it goes on relaying; what: their ends
 	flows        []network.Flow // that the host forwards to a container from its address

@@ -21,6 +21,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/proc"
+	"drover/internal/sqlite"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
@@ -133,10 +134,16 @@ var deeds = map[string]func() error{
 		return keep(f, err)
 	},
 	"database": func() error {
-		if err := os.WriteFile("shop.db", append([]byte(sqliteMagic), make([]byte, 4096-len(sqliteMagic))...), 0o644); err != nil {
+		if err := os.WriteFile("shop.db", append([]byte(sqlite.Magic), make([]byte, 4096-len(sqlite.Magic))...), 0o644); err != nil {
 			return err
 		}
 		return keep(os.OpenFile("shop.db", os.O_RDWR, 0))
+	},
+	"new-database": func() error {
+		if err := os.WriteFile("new.db", append([]byte(sqlite.Magic), make([]byte, 4096-len(sqlite.Magic))...), 0o644); err != nil {
+			return err
+		}
+		return keep(os.OpenFile("new.db", os.O_RDWR|unix.O_NOFOLLOW, 0))
 	},
 	"reader": func() error {
 		if err := os.WriteFile("data", []byte("12345"), 0o644); err != nil {

@@ -119,7 +119,7 @@ func (mv *Moves) Judge(ctx context.Context, w record.Workload, to string, inv wo
 			return seen, err
 		}
 	}
-	seen.Findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here)), true
+	seen.Findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here), databasesNotKept(inv, here)), true
 	if w.Spec.ResetConnections {
 		seen.acceptResets()
 	}

@@ -18,7 +18,8 @@ import (
 var stateMoves = flag.Int("state-moves", 3, "how often SQLite's writers move, and a program whose threads end")
 
 // writers are two processes with one connection each to a database in WAL mode. One of them is nearly always in a
-// transaction. When the file "stop" exists, they say how many rows they have committed and how many there are.
+// transaction. Each also has a database without WAL to itself, and ends if a new connection to it misses the lock of the
+// old one. When the file "stop" exists, they say how many rows they have committed and how many there are.
 const writers = `
 import os, sqlite3, time
 os.chdir("/srv/ledger")
@@ -28,11 +29,26 @@ db.executescript("pragma journal_mode=wal; create table a (pad); create table b 
 db.close()
 table = "a" if os.fork() else "b"
 db, n = connect(), 0
+own = lambda: sqlite3.connect(table + ".db", timeout=0, isolation_level=None)
+old = own()
+old.execute("create table t (n)")
+def locked():
+    new = own()
+    try:
+        new.execute("begin immediate")
+    except sqlite3.OperationalError as e:
+        return e.sqlite_errorname == "SQLITE_BUSY"
+    finally:
+        new.close()
 while not os.path.exists("stop"):
+    old.execute("begin immediate")
+    old.execute("insert into t values (?)", (n,))
     db.execute("begin immediate")
     db.execute(f"insert into {table} values (zeroblob(3000))")
     time.sleep(.3)
     db.execute("commit")
+    assert locked()
+    old.execute("commit")
     n += 1
     print("wrote", table, flush=True)
     time.sleep(.11)

@@ -165,8 +165,7 @@ session_id("client" . $_GET["client"]);
 session_start();
 echo $_SESSION["asked"] = ($_SESSION["asked"] ?? 0) + 1;`
 
-// sqliteApp has a connection to its database for each client. A process that has a database of SQLite open over a move must not open it
-// again: SQLite knows a file that it has open by its device and inode, and these are others on the target.
+// sqliteApp has a connection to its database for each client.
 const sqliteApp = `import sqlite3
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
