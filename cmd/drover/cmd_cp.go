@@ -23,7 +23,7 @@ var pageCp = page{
 	short: "copy files to or from a running workload",
 	long: `Copies a file or a directory, with modes, times and symbolic links. One side is WORKLOAD:PATH, in the tree's root. The other is a local path, or - for a tar stream on the standard input or output. It takes the role operator, and the activity records the workload's path.
 
-If DESTINATION is a directory, SOURCE is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR. A file is replaced whole or not at all.
+If DESTINATION is a directory, SOURCE is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR. A file is replaced whole or not at all. A local DESTINATION that is a symbolic link is followed only if it ends with a slash.
 
 In the workload, files are read and written as the tree's user, or as --user. A workload that is moving is refused. See docs/exec.md.`,
 	example: `drover cp nginx.conf web:/etc/nginx/

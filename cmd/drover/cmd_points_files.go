@@ -33,7 +33,7 @@ drover points ls web:/srv/www --point 2h --recursive`,
 		short: "copy files out of a restore point",
 		long: `Copies a file or a directory out of a restore point to this machine, as drover cp does out of a running workload. Only the blocks of these files are read. It takes the role operator, and the activity records the path.
 
-If DESTINATION is a directory, PATH is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR, and - writes a tar stream to the standard output. A file is replaced whole or not at all.
+If DESTINATION is a directory, PATH is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR, and - writes a tar stream to the standard output. A file is replaced whole or not at all. A DESTINATION that is a symbolic link is followed only if it ends with a slash.
 
 Without --point it reads the newest point. An off-site point is used if no host has one that fits as well. With --from and --recovery-key, the cluster need not know the workload.`,
 		example: `drover points cp web:/srv/www/index.html . --point 2h

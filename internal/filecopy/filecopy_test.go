@@ -53,13 +53,22 @@ func TestCopiesGoWhereCpWouldPutThem(t *testing.T) {
 	from := t.TempDir()
 	plant(t, from, "f=1 d/ d/g=2 d/l>g link>d")
 	for _, c := range []struct {
-		src, dest, before, after string
-		follow, fails            bool
+		src, dest, before, after  string
+		follow, followDest, fails bool
 	}{
 		{src: "f", dest: "new", after: "new=1"},
 		{src: "f", dest: "old", before: "old=0", after: "old=1"},
 		{src: "f", dest: "dir", before: "dir/", after: "dir/ dir/f=1"},
 		{src: "f", dest: "l", before: "l>old old=0", after: "l=1 old=0"},
+		{src: "f", dest: "l/", before: "dir/ l>dir", after: "dir/ dir/f=1 l>dir"},
+		{src: "f", dest: "l", before: "dir/ l>dir", after: "dir/ l>dir", fails: true},
+		{src: "f", dest: "l", before: "dir/ l>dir", followDest: true, after: "dir/ dir/f=1 l>dir"},
+		{src: "f", dest: "f", before: "dir/ f>dir", after: "dir/ f=1"},
+		{src: "f", dest: "f", before: "dir/ f>dir", followDest: true, after: "dir/ f=1"},
+		{src: "f", dest: "f/", before: "dir/ f>dir", after: "dir/ dir/f=1 f>dir"},
+		{src: "link", dest: "link", before: "dir/ link>dir", after: "dir/ link>d"},
+		{src: "d", dest: "d", before: "d>dir dir/", after: "d>dir dir/", fails: true},
+		{src: "d/.", dest: "l", before: "dir/ l>dir", after: "dir/ l>dir", fails: true},
 		{src: "f", dest: "new/", fails: true},
 		{src: "f", dest: "no/new", fails: true},
 		{src: "d", dest: "new", after: "new/ new/g=2 new/l>g"},
@@ -78,7 +87,7 @@ func TestCopiesGoWhereCpWouldPutThem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		unpacked, err := Unpack(&stream, to+"/"+c.dest, Unpacking{Top: Top(c.src)})
+		unpacked, err := Unpack(&stream, to+"/"+c.dest, Unpacking{Top: Top(c.src), FollowDest: c.followDest})
 		if got := list(to); got != c.after || (err != nil) != c.fails || err == nil && packed != unpacked {
 			t.Errorf("%+v gives %q, %v; it counts %v and %v", c, got, err, packed, unpacked)
 		}
@@ -151,6 +160,22 @@ func TestAStreamCannotLeaveItsDestination(t *testing.T) {
 		for _, err := range unpackBeside(t, crafted(entries), "d") {
 			if err == nil {
 				t.Errorf("%s is accepted", entries)
+			}
+		}
+	}
+}
+
+func TestARepeatedCopyDoesNotFollowTheLinkOfTheFirst(t *testing.T) {
+	for _, dest := range []string{"out/report", "out/other", "out"} {
+		for _, second := range []string{"report=x", "report/ report/f=x", "report>x"} {
+			dir := t.TempDir()
+			plant(t, dir, "elsewhere/ out/")
+			if _, err := Unpack(bytes.NewReader(crafted("report>../elsewhere")), dir+"/"+dest, Unpacking{Top: "report"}); err != nil {
+				t.Fatal(err)
+			}
+			_, err := Unpack(bytes.NewReader(crafted(second)), dir+"/"+dest, Unpacking{Top: "report"})
+			if got := list(dir + "/elsewhere"); got != "" {
+				t.Errorf("%s to %s has written %s elsewhere: %v", second, dest, got, err)
 			}
 		}
 	}

@@ -27,8 +27,11 @@ type Unpacking struct {
 	// stream may have any names, and the destination must be a directory.
 	Top string
 	// Owners keeps the files' owners, and with them their set-user-ID and set-group-ID bits.
-	Owners  bool
-	Skipped func(name string) // is told of each entry that is no file, directory or link
+	Owners bool
+	// FollowDest lets a destination that is a symbolic link lead to a directory. Otherwise that takes a slash at its end,
+	// because an earlier copy may have made the link, and its sender chose where it leads.
+	FollowDest bool
+	Skipped    func(name string) // is told of each entry that is no file, directory or link
 }
 
 // Unpack writes the files of a tar stream into dest if that is a directory, and otherwise as dest. Each file appears
@@ -106,12 +109,21 @@ func (u *unpacker) all(in *tar.Reader) error {
 // openRoot decides by the first entry whether the files go into the destination or take its name.
 func (u *unpacker) openRoot(first *tar.Header) (err error) {
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC
+	isDir, links := first.Typeflag == tar.TypeDir, unix.O_NOFOLLOW // which a slash at the end overrides
+	replaces := !isDir && path.Base(u.dest) == u.Top               // a link of its own name, as in a repeated copy
+	if u.FollowDest && !replaces {
+		links = 0
+	}
 	u.rootDir = u.dest
-	if u.root, err = unix.Open(u.dest, flags, 0); err == nil {
+	if u.root, err = unix.Open(u.dest, flags|links, 0); err == nil {
 		return nil
 	}
-	isDir, missing := first.Typeflag == tar.TypeDir, errors.Is(err, unix.ENOENT)
-	switch {
+	missing := errors.Is(err, unix.ENOENT)
+	switch behind, _ := os.Stat(u.dest); {
+	case errors.Is(err, unix.ENOTDIR) && !replaces && behind != nil && behind.IsDir():
+		to, _ := os.Readlink(u.dest) // it only informs
+		return errs.New(errs.Refused, "%s is a symbolic link to %q, which an earlier copy may have made", u.dest, to).
+			WithNext("to copy into that directory, write %s/; otherwise choose another destination", u.dest)
 	case u.Top == "", !missing && (isDir || !errors.Is(err, unix.ENOTDIR)), !isDir && strings.HasSuffix(u.dest, "/"):
 		return failure("open the directory", u.dest, err)
 	case u.Top == "." && !isDir:

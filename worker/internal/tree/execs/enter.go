@@ -161,7 +161,7 @@ func (p plan) copy() (err error) {
 	}
 	if c := p.Copy; c.In {
 		signal.Ignore(unix.SIGHUP) // its input ends too, and then it cleans up
-		_, err = filecopy.Unpack(os.Stdin, c.Path, filecopy.Unpacking{Top: c.Top, Owners: c.Owners, Skipped: skipped})
+		_, err = filecopy.Unpack(os.Stdin, c.Path, filecopy.Unpacking{Top: c.Top, Owners: c.Owners, FollowDest: true, Skipped: skipped})
 	} else {
 		_, err = filecopy.Pack(os.Stdout, c.Path, filecopy.Packing{Follow: c.Follow, Skipped: skipped})
 	}
