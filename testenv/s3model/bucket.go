@@ -30,6 +30,8 @@ type Bucket struct {
 	objects map[string]*stored
 	faults  []*Fault
 	sent    int64
+	// settings has the documents of the versioning and of the lifecycle, by the query that asks for each.
+	settings map[string]string
 }
 
 type stored struct {
@@ -115,6 +117,12 @@ func (b *Bucket) decide(r *http.Request, content []byte, header http.Header) rep
 		return refusal(http.StatusNotFound, "NoSuchBucket")
 	case query.Has("location"):
 		return reply{http.StatusOK, []byte("<LocationConstraint/>")}
+	case query.Has("versioning"):
+		return reply{http.StatusOK, []byte("<VersioningConfiguration>" + b.settings["versioning"] + "</VersioningConfiguration>")}
+	case query.Has("lifecycle") && b.settings["lifecycle"] == "":
+		return refusal(http.StatusNotFound, "NoSuchLifecycleConfiguration")
+	case query.Has("lifecycle"):
+		return reply{http.StatusOK, []byte("<LifecycleConfiguration>" + b.settings["lifecycle"] + "</LifecycleConfiguration>")}
 	case key == "" && query.Has("list-type"):
 		request = List
 	case key == "":

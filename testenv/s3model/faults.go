@@ -86,6 +86,14 @@ func (b *Bucket) Lose(which Choice) []Object {
 	return b.change(which, func(key string, _ *stored) { delete(b.objects, key) })
 }
 
+// SayVersioned makes the bucket say that it keeps versions, and that its lifecycle has some rules, given as XML or "". It
+// keeps none all the same.
+func (b *Bucket) SayVersioned(rules string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.settings = map[string]string{"versioning": "<Status>Enabled</Status>", "lifecycle": rules}
+}
+
 // Heal ends all faults, and restores the archived objects, which keep their class. Lost objects stay lost.
 func (b *Bucket) Heal() {
 	b.change(nil, func(_ string, o *stored) { o.archived = false })

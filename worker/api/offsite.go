@@ -77,16 +77,20 @@ func SplitTarget(target string) (bucket, prefix string, err error) {
 // OffsiteStatus is what a storing host knows of a workload's off-site copy.
 type OffsiteStatus struct {
 	Target string          `json:"target"`
-	Newest time.Time       `json:"newest,omitzero"` // the instant of the newest point that this host has seen complete there
+	Newest time.Time       `json:"newest,omitzero"` // the instant of the newest point that this host can read there
 	Epoch  migration.Epoch `json:"epoch,omitempty"` // of that point
 	// NoRecoveryKey says that only the coordinators can open that point.
 	NoRecoveryKey bool   `json:"no_recovery_key,omitempty"`
 	Sending       Copied `json:"sending,omitzero"`
-	// Error is why the last attempt has failed, and Next what to do about it.
+	// Error is why the last copy or check has failed, and Next what to do about it.
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
+	// Unchecked says that a verification that a person has asked for has failed, and none has succeeded since.
+	Unchecked bool `json:"unchecked,omitempty" since:"9"`
 	// Damage describes a point there that cannot be read or may not be restorable.
 	Damage string `json:"damage,omitempty"`
+	// KeepsVersions says that the bucket keeps what is deleted, and has no rule that ends that.
+	KeepsVersions bool `json:"keeps_versions,omitempty" since:"9"`
 }
 
 // Copied says how many bytes of a point have been compared or copied.

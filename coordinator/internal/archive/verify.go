@@ -19,9 +19,11 @@ func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(
 		return errs.New(errs.NotFound, "the protection of %s has no off-site target", name).WithNext("drover points verify %s reads the points on hosts", name)
 	}
 	begun := time.Now().UTC()
-	_, host, err := a.list(ctx, w, target, a.protection.Copier(w))
-	if err != nil {
-		return err
+	host := a.protection.Copier(w) // it is asked even if it cannot list the target, so that it reports the failure
+	if host == "" {
+		if _, host, err = a.list(ctx, w, target, ""); err != nil {
+			return err
+		}
 	}
 	worker, err := a.fleet.Archive(host)
 	if err != nil {

@@ -52,19 +52,7 @@ func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.Offsi
 		return nil, nil
 	}
 	said, storing := pr.fleet.OffsiteReports(w.Name, w.Protection.Offsite.Target), pr.protections.sentTo(w.Name)
-	all, best := workerapi.OffsiteStatus{Target: w.Protection.Offsite.Target}, workerapi.Point{Epoch: w.First}
-	for _, host := range slices.Sorted(maps.Keys(said)) {
-		st := said[host]
-		if p := (workerapi.Point{Epoch: st.Epoch, Time: st.Newest}); p.Compare(best) > 0 {
-			best, all.Newest, all.Epoch, all.NoRecoveryKey, all.Damage = p, st.Newest, st.Epoch, st.NoRecoveryKey, st.Damage
-		}
-		if !slices.Contains(storing, host) {
-			continue
-		}
-		if all.Sending = cmp.Or(all.Sending, st.Sending); st.Error != "" && all.Error == "" {
-			all.Error, all.Next = host+": "+st.Error, st.Next
-		}
-	}
+	all, _ := sumOffsite(w, said, storing)
 	if len(said) == 0 {
 		for _, host := range append(storing, w.Owner) {
 			if r := pr.fleet.Report(host); !r.At.IsZero() && r.Facts.Format < 5 {
@@ -72,34 +60,75 @@ func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.Offsi
 			}
 		}
 	}
-	if w.Ended() {
-		return &all, nil
-	}
 	return &all, offsiteReasons(w, all, now)
 }
 
-// Copier returns a host that answers and whose report Offsite takes for a workload's off-site copy, or "".
+// sumOffsite sums up the hosts' reports of a workload's off-site copy, and returns the hosts whose word counts: those that
+// store its points now, and those that know the newest copy. A leader that has sent no order yet goes by the record.
+func sumOffsite(w record.Workload, said map[string]workerapi.OffsiteStatus, storing []string) (all workerapi.OffsiteStatus, counted []string) {
+	if all.Target = w.Protection.Offsite.Target; len(storing) == 0 && w.Points != nil {
+		storing = w.Points.To
+	}
+	hosts, best := slices.Sorted(maps.Keys(said)), workerapi.Point{Epoch: w.First}
+	for _, host := range hosts {
+		st := said[host]
+		if p := (workerapi.Point{Epoch: st.Epoch, Time: st.Newest}); p.Compare(best) > 0 {
+			best, all.Newest, all.Epoch, all.NoRecoveryKey = p, st.Newest, st.Epoch, st.NoRecoveryKey
+		}
+	}
+	for _, host := range hosts {
+		st := said[host]
+		if !slices.Contains(storing, host) && !st.Newest.Equal(all.Newest) {
+			continue
+		}
+		counted = append(counted, host)
+		all.Sending, all.Damage = cmp.Or(all.Sending, st.Sending), cmp.Or(all.Damage, st.Damage)
+		all.KeepsVersions = all.KeepsVersions || st.KeepsVersions
+		if st.Error != "" && (all.Error == "" || st.Unchecked && !all.Unchecked) {
+			all.Error, all.Next, all.Unchecked = host+": "+st.Error, st.Next, st.Unchecked
+		}
+	}
+	return all, counted
+}
+
+// Copier returns a host that answers and whose report Offsite takes for a workload's off-site copy, or "". It prefers one
+// that reports a failed check or damage, which only a verification on that host can end.
 func (pr *Protector) Copier(w record.Workload) string {
-	st, _ := pr.Offsite(w, time.Now())
-	if st == nil {
+	if w.Protection == nil || w.Protection.Offsite == nil {
 		return ""
 	}
-	said := pr.fleet.OffsiteReports(w.Name, st.Target)
-	for _, host := range slices.Sorted(maps.Keys(said)) {
-		if said[host].Newest.Equal(st.Newest) && !pr.fleet.Silent(host, time.Now()) {
-			return host
+	said := pr.fleet.OffsiteReports(w.Name, w.Protection.Offsite.Target)
+	all, hosts := sumOffsite(w, said, pr.protections.sentTo(w.Name))
+	hosts = slices.DeleteFunc(hosts, func(host string) bool { return pr.fleet.Silent(host, time.Now()) })
+	for _, fits := range []func(st workerapi.OffsiteStatus) bool{
+		func(st workerapi.OffsiteStatus) bool { return st.Unchecked },
+		func(st workerapi.OffsiteStatus) bool { return st.Damage != "" },
+		func(st workerapi.OffsiteStatus) bool { return st.Newest.Equal(all.Newest) },
+		func(workerapi.OffsiteStatus) bool { return true },
+	} {
+		if i := slices.IndexFunc(hosts, func(host string) bool { return fits(said[host]) }); i >= 0 {
+			return hosts[i]
 		}
 	}
 	return ""
 }
 
+// offsiteReasons returns the problems of a workload's off-site copy. One that has ended needs no new copies, but those
+// that it has must be readable.
 func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time) (all []reason.Reason) {
 	every := max(w.Protection.Offsite.Every, w.Protection.Every)
 	age, since := w.Name+" has no off-site point yet", w.Protection.Since
 	if !st.Newest.IsZero() {
 		age, since = fmt.Sprintf("the newest off-site point of %s is from %s", w.Name, st.Newest.UTC().Format(time.RFC3339)), st.Newest
 	}
+	if st.Newest.IsZero() && st.Damage != "" {
+		age = w.Name + " has no off-site point that can be read"
+	}
 	switch {
+	case st.Unchecked:
+		all = append(all, reason.New(reason.OffsiteFailing, "%s; %s", age, st.Error).
+			WithCommand("%s; then: drover points verify %s --offsite", cmp.Or(st.Next, "see that the target can be read"), w.Name))
+	case w.Ended():
 	case st.Error != "":
 		all = append(all, reason.New(reason.OffsiteFailing, "%s; %s", age, st.Error).
 			WithCommand("%s", cmp.Or(st.Next, "it is tried again by itself; drover points "+w.Name+" shows what is there")))
@@ -113,7 +142,8 @@ func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time
 	}
 	if st.Damage != "" {
 		all = append(all, reason.New(reason.OffsiteDamaged, "an off-site point of %s is damaged: %s", w.Name, st.Damage).
-			WithCommand("the next copy repairs what the workload still has; this reads all of them: drover points verify %s --offsite", w.Name))
+			WithCommand("the next copy repairs what the workload still has; this reads all of them: drover points verify %s --offsite; "+
+				"the rest stays until --offsite-keep ends it or its object is deleted, and this silences the warning: drover mute offsite-damaged 24h", w.Name))
 	}
 	return all
 }

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +30,28 @@ func TestAnOffsiteCopyThatIsOldFailingOrDamagedHasAReason(t *testing.T) {
 		if strings.Join(codes, " ") != want {
 			t.Errorf("%+v has the reasons %v", st, codes)
 		}
+	}
+}
+
+func TestAWorkloadThatHasEndedStillNeedsOffsitePointsThatCanBeRead(t *testing.T) {
+	w := record.Workload{Name: "db", Life: record.Exited, Protection: &api.Protection{Offsite: &workerapi.Offsite{Every: time.Minute}}}
+	for st, want := range map[workerapi.OffsiteStatus]int{{}: 0, {Error: "no link"}: 0, {Error: "denied", Unchecked: true}: 1, {Damage: "a pack"}: 1} {
+		if all := offsiteReasons(w, st, time.Now()); len(all) != want {
+			t.Errorf("%+v has the reasons %v", st, all)
+		}
+	}
+}
+
+func TestANewLeaderReportsWhatAnyStoringHostHasFoundOffsite(t *testing.T) {
+	now := time.Now()
+	w := record.Workload{Name: "db", Protection: &api.Protection{Offsite: &workerapi.Offsite{}}, Points: &record.Points{To: []string{"beta", "gamma"}}}
+	all, counted := sumOffsite(w, map[string]workerapi.OffsiteStatus{
+		"alpha": {Epoch: 1, Newest: now.Add(-time.Hour), Error: "long ago", Damage: "long ago"},
+		"beta":  {Epoch: 2, Newest: now},
+		"gamma": {Epoch: 2, Newest: now.Add(-time.Minute), Error: "denied", Unchecked: true, Damage: "a pack"},
+	}, nil)
+	if want := (workerapi.OffsiteStatus{Epoch: 2, Newest: now, Error: "gamma: denied", Unchecked: true, Damage: "a pack"}); all != want || !slices.Equal(counted, w.Points.To) {
+		t.Errorf("%v count, and say %+v", counted, all)
 	}
 }
 

@@ -211,6 +211,9 @@ func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(n
 			all = append(all, reason.New(reason.OlderDamaged, "of the older restore points of %s on %s, %d cannot be restored", name, host, kept.Damaged).
 				WithCommand("check that disk; this repairs what another host has: drover points verify %s; "+
 					"the rest stays until --keep ends it, and this silences the warning: drover mute older-point-damaged 24h", name))
+		case kept.Unread != "":
+			all = append(all, reason.New(reason.PointsUnverified, "%s has failed to verify a restore point of %s: %s", host, name, base.Short(kept.Unread)).
+				WithCommand("check that disk; it is tried again every minute, and this does it now: drover points verify %s", name))
 		case kept.Overdue:
 			all = append(all, reason.New(reason.PointsUnverified, "%s has not verified the restore points of %s within its period", host, name).
 				WithCommand("if that recurs, raise its verify_points_share; to read them now: drover points verify %s", name))

@@ -24,6 +24,13 @@ func TestDamagedAndUnverifiedPointsHaveReasons(t *testing.T) {
 	}
 }
 
+func TestAFailedVerificationSaysWhy(t *testing.T) {
+	all := damageReasons("beta", []workerapi.KeptPoints{{Workload: "db", Overdue: true, Unread: "stale file handle"}}, elsewhere())
+	if len(all) != 1 || all[0].Code != reason.PointsUnverified || !strings.Contains(all[0].Text, "stale file handle") {
+		t.Errorf("it has the reasons %+v", all)
+	}
+}
+
 func TestDamageThatNoHostCanRepairHasAnAdviceToo(t *testing.T) {
 	advice := damageReasons("beta", []workerapi.KeptPoints{{Workload: "db", Damaged: 1}}, elsewhere())[0].Command
 	repair, mute := strings.Index(advice, "drover points verify db"), strings.Index(advice, "drover mute "+reason.OlderDamaged)

@@ -29,6 +29,9 @@ func offsiteFacts(w io.Writer, l api.Workload) {
 	if st := l.Offsite; st != nil && !st.Newest.IsZero() {
 		text += fmt.Sprintf("; the newest is of %s (%s)", Clock(st.Newest), Since(st.Newest))
 	}
+	if l.Offsite != nil && l.Offsite.KeepsVersions {
+		text += "; the bucket keeps what is deleted, and so only grows: give it a rule that expires noncurrent versions"
+	}
 	Fact(w, "off-site", text)
 }
 

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"drover/internal/durable"
 	"drover/internal/errs"
 )
@@ -73,6 +75,9 @@ func (d Dir) Get(ctx context.Context, name string, at, size int64) ([]byte, erro
 		return nil, err
 	}
 	defer f.Close()
+	if info, err := f.Stat(); err == nil && at == 0 && size >= info.Size() { // a check reads all of it, and must reach the disk
+		_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // at worst it is read from memory
+	}
 	data := make([]byte, size)
 	n, err := f.ReadAt(data, at)
 	return data[:n], errs.Except(err, io.EOF)
@@ -93,7 +98,7 @@ func (d Dir) List(ctx context.Context, dir string) (all []Object, err error) {
 		case err != nil || info == nil:
 		case !strings.HasPrefix(e.Name(), "."):
 			name, _ := filepath.Rel(d.String(), path) // it lies below
-			all = append(all, Object{name, info.Size(), info.ModTime()})
+			all = append(all, Object{Name: name, Size: info.Size(), Written: info.ModTime()})
 		case d.Below != "" && time.Since(info.ModTime()) > draftsStay && filepath.Base(filepath.Dir(path)) == "packs":
 			os.Remove(path)
 		}

@@ -17,7 +17,7 @@ type Store interface {
 	// Put creates or replaces an object, whole or not at all. It is durable when Put returns.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns size bytes from an offset, and fewer only where the object ends. It fails with fs.ErrNotExist if there
-	// is no such object.
+	// is no such object, and with ErrUnreadable if the store says that this object cannot be read.
 	Get(ctx context.Context, name string, at, size int64) ([]byte, error)
 	// List returns all objects below a directory, or all for "".
 	List(ctx context.Context, dir string) ([]Object, error)
@@ -32,6 +32,8 @@ type Object struct {
 	Name    string
 	Size    int64
 	Written time.Time // by the store's clock
+	// Archived says that it is in a storage class whose objects can be read only for a while after a request to restore them.
+	Archived bool
 }
 
 // Open returns the store for what lies below dir at an off-site target. credentials is the file that describes this

@@ -5,11 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
 	"path"
 	"strings"
@@ -34,9 +34,11 @@ type bucket struct {
 	client       *minio.Client
 	name, prefix string
 	file         string // of the credentials
+	proxy        func(*http.Request) (*url.URL, error)
 }
 
-// openBucket connects only to the endpoint in the credentials file, and signs only with the keys there.
+// openBucket signs only with the keys in the credentials file. It connects to the endpoint there, through the proxy of the
+// environment if there is one. For most of Amazon's endpoints the library takes the dual-stack name of the bucket's region.
 func openBucket(name, prefix, file string) (Store, error) {
 	a, err := readAccess(file, name)
 	if err != nil {
@@ -62,7 +64,7 @@ func openBucket(name, prefix, file string) (Store, error) {
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "the endpoint of bucket %s in %s: %w", name, file, err)
 	}
-	return &bucket{client, name, prefix, file}, nil
+	return &bucket{client, name, prefix, file, transport.Proxy}, nil
 }
 
 func (b *bucket) String() string { return "s3://" + path.Join(b.name, b.prefix) }
@@ -121,7 +123,8 @@ func (b *bucket) List(ctx context.Context, dir string) (all []Object, err error)
 		if o.Err != nil {
 			return nil, b.failed("list", o.Err)
 		}
-		all = append(all, Object{strings.TrimPrefix(o.Key, slash(b.prefix)), o.Size, o.LastModified})
+		archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+		all = append(all, Object{strings.TrimPrefix(o.Key, slash(b.prefix)), o.Size, o.LastModified, archived})
 	}
 	return all, b.failed("list", ctx.Err()) // the library ends a list quietly with its context
 }
@@ -133,18 +136,4 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 	ctx, cancel := timeFor(ctx, 0)
 	defer cancel()
 	return b.failed("delete "+name+" from", b.client.RemoveObject(ctx, b.name, path.Join(b.prefix, name), minio.RemoveObjectOptions{}))
-}
-
-// failed gives an error of the library its kind and the next step.
-func (b *bucket) failed(what string, err error) error {
-	answer := minio.ToErrorResponse(err)
-	switch {
-	case err == nil, errors.Is(err, context.Canceled):
-		return err
-	case answer.Code == minio.NoSuchBucket:
-		return errs.New(errs.Refused, "%s has no bucket %s", b.client.EndpointURL(), b.name).WithNext("create the bucket")
-	case answer.StatusCode >= http.StatusBadRequest && answer.StatusCode < http.StatusInternalServerError:
-		return errs.New(errs.Refused, "%s %s: %w", what, b, err).WithNext("check the keys and the region in %s, and the bucket's policy", b.file)
-	}
-	return errs.New(errs.Unavailable, "%s %s: %w", what, b, err).WithNext("see that %s can be reached", b.client.EndpointURL())
 }

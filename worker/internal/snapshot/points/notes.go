@@ -37,6 +37,8 @@ type finding struct {
 	Since    time.Time `json:"since,omitzero"`
 	Verified time.Time `json:"verified,omitzero"`
 	Damage   string    `json:"damage,omitempty"`
+	// Unread is why the last reading has failed without telling whether it is damaged.
+	Unread string `json:"unread,omitempty"`
 	// Again says that the next worker must read it at once, because it would take damaged changes for intact.
 	Again bool `json:"again,omitempty"`
 }

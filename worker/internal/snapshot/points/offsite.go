@@ -3,6 +3,7 @@ package points
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -16,7 +17,7 @@ import (
 	"drover/worker/internal/snapshot/repository"
 )
 
-// An off-site target has a repository for each workload, in a directory of its name. upload.go writes there.
+// An off-site target has a repository for each workload, in a directory of its name. upload_task.go writes there.
 
 func (s *Store) offsite(target, name string) (*repository.Repository, error) {
 	store, err := objects.Open(target, name, s.Credentials)
@@ -34,6 +35,8 @@ func offsitePoint(name string, s repository.Snapshot) workerapi.OffsitePoint {
 		l.Damage = err.Error()
 	case l.Workload != name:
 		l = label{Point: workerapi.Point{Damage: "it is a point of another workload"}}
+	case s.Unreadable:
+		l.Damage = "the store lists an object that it needs, and does not hand it out; it may have archived it"
 	case s.Suspect:
 		l.Damage = "its list of files, or a pack that it uses, is missing or damaged"
 	}
@@ -50,7 +53,7 @@ func (s *Store) CheckOffsite(ctx context.Context, name, target string) error {
 	if _, dir, _ := workerapi.SplitTarget(target); path.IsAbs(target) && strings.HasPrefix(dir+"/", s.dir+"/") {
 		return errs.New(errs.Invalid, "%s is where this host keeps its own restore points", target)
 	}
-	probe := path.Join("probes", s.Host)
+	probe := path.Join(probesDir, s.Host)
 	if err := store.Put(ctx, probe, []byte(s.Host)); err != nil {
 		return err
 	}
@@ -161,7 +164,7 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 		_ = progress(workerapi.Copied{Done: done, Total: snapshot.Size}) // a caller that has gone ends ctx
 	})
 	if err != nil {
-		if errs.KindOf(err) != errs.Unavailable {
+		if errs.KindOf(err) != errs.Unavailable || errors.Is(err, repository.ErrDamaged) {
 			s.prune(s.ctx, k, repository.Pruning{})
 		}
 		return errs.Wrap(asDamage(err), "fetch the restore point of %s from %s", name, from.Target)
@@ -180,32 +183,4 @@ func (s *Store) noteFetched(k *kept, target string, p workerapi.OffsitePoint) {
 			n.Offsite.Target, n.Offsite.Epoch, n.Offsite.Newest, n.Offsite.NoRecoveryKey = target, p.Epoch, p.Time, len(p.Wrapped) == 0
 		}
 	})
-}
-
-// VerifyOffsite implements workerapi.Archive. If this host copies points there, it reports what is damaged, and copies
-// its last point again if that is.
-func (s *Store) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
-	ring, err := atrest.NewKey(at.Key)
-	if err != nil {
-		return err
-	}
-	far, err := s.offsite(at.Target, name)
-	if err != nil {
-		return err
-	}
-	far.CacheIndexes = true
-	err = far.Verify(ctx, ring, func(done, total int64) {
-		_ = progress(workerapi.Copied{Done: done, Total: total}) // a caller that has gone ends ctx
-	})
-	if err != nil {
-		return errs.Wrap(err, "verify the restore points of %s at %s", name, at.Target)
-	}
-	all, err := far.Snapshots(ctx)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k := s.all[name]; err == nil && k != nil && k.history.far.staged.Dir != "" && k.history.far.order.Target == at.Target {
-		k.history.notes.Offsite.Damage = damageAmong(all, k.history.far.staged, ring) // the upload stores the note
-		k.history.far.again()
-	}
-	return err
 }

@@ -16,39 +16,30 @@ import (
 const (
 	// farWaste is the share of an off-site pack that may be unused. Thinning it means to fetch and send it.
 	farWaste = 0.3
-	// scrubPeriod is the time in which every off-site object is read once.
-	scrubPeriod = 30 * 24 * time.Hour
-	// lastStays is how old the point after the last one of an epoch must be before that may go by the rule.
+	// lastStays is how old the point after the last one of a tree or an epoch must be before that may go by the rule.
 	lastStays = 7 * 24 * time.Hour
 )
 
-// tidyOffsite removes the points that the rule does not keep now that newest is there, and with scrub reads the objects
-// whose turn it is. It returns a description of the damage that remains. before lists the points there before newest.
-func tidyOffsite(
-	ctx context.Context, far *repository.Repository, before []repository.Snapshot, newest workerapi.Point, ring *atrest.Key, keep retention.Rule, scrub bool,
-) (damage string, err error) {
-	var opened []workerapi.Point
-	snapshots := map[string]repository.Snapshot{}
-	for _, t := range before {
-		if p := offsitePoint(newest.Workload, t); ring.For(t.Key) != nil {
+// tidyOffsite removes the points that the rule does not keep now that newest is there. all lists the points there.
+func tidyOffsite(ctx context.Context, far *repository.Repository, all []repository.Snapshot, newest workerapi.Point, ring *atrest.Key, keep retention.Rule) error {
+	opened, snapshots := openedBy(ring, newest.Workload, all)
+	for _, p := range expiredOffsite(opened, newest, keep, time.Now()) {
+		if err := far.Remove(ctx, snapshots[p.Dir]); err != nil {
+			return err
+		}
+	}
+	return far.Prune(ctx, repository.Pruning{Key: ring, Waste: farWaste, Shared: true})
+}
+
+// openedBy returns the points among a workload's snapshots that its keys open, and their snapshots by Dir.
+func openedBy(ring *atrest.Key, name string, all []repository.Snapshot) (opened []workerapi.Point, snapshots map[string]repository.Snapshot) {
+	snapshots = map[string]repository.Snapshot{}
+	for _, t := range all {
+		if p := offsitePoint(name, t); ring.For(t.Key) != nil {
 			opened, snapshots[p.Dir] = append(opened, p.Point), t
 		}
 	}
-	for _, p := range expiredOffsite(opened, newest, keep, time.Now()) {
-		if err := far.Remove(ctx, snapshots[p.Dir]); err != nil {
-			return "", err
-		}
-	}
-	if err := far.Prune(ctx, repository.Pruning{Key: ring, Waste: farWaste, Shared: true}); err != nil {
-		return "", err
-	}
-	if own := leadingTo(opened, newest); len(own) > 0 && scrub {
-		if err := far.Scrub(ctx, own[len(own)-1].Time, newest.Time, scrubPeriod); err != nil {
-			return "", err
-		}
-	}
-	all, err := far.Snapshots(ctx)
-	return damageAmong(all, newest, ring), err
+	return opened, snapshots
 }
 
 // damageAmong describes the newest damaged point that may be of the same branch as own, or returns "".
@@ -76,7 +67,8 @@ func expiredOffsite(there []workerapi.Point, newest workerapi.Point, keep retent
 	all := append(leadingTo(there, newest), newest)
 	spared := map[string]bool{newest.Dir: true}
 	for i, next := range all[1:] {
-		if next.Epoch != all[i].Epoch && wallclock.Earlier(now, newest.Time).Sub(next.Time) < lastStays {
+		last := next.Epoch != all[i].Epoch || !retention.SameTree(all[i].Time, all[i].Started, next.Started)
+		if last && wallclock.Earlier(now, newest.Time).Sub(next.Time) < lastStays {
 			spared[all[i].Dir] = true
 		}
 	}

@@ -254,6 +254,17 @@ func TestOffsitePointsGoOnlyByTheirRule(t *testing.T) {
 	}
 }
 
+func TestTheLastOffsitePointOfATreeOutlivesItsSuccessorsFirst(t *testing.T) {
+	now := time.Date(2030, 1, 30, 12, 30, 0, 0, time.UTC)
+	point := func(name string, started, age time.Duration) workerapi.Point {
+		return workerapi.Point{Dir: name, Epoch: 3, Started: now.Add(-started), Time: now.Add(-age)}
+	}
+	older := []workerapi.Point{point("early", time.Hour, 20*time.Minute), point("before the crash", time.Hour, 10*time.Minute)}
+	if gone := expiredOffsite(older, point("empty", time.Minute, 0), nil, now); len(gone) != 1 || gone[0].Dir != "early" {
+		t.Errorf("%+v go", gone)
+	}
+}
+
 func TestOneWrongClockRemovesNoPoint(t *testing.T) {
 	now := time.Date(2030, 1, 30, 12, 30, 0, 0, time.UTC)
 	const year = 365 * 24 * time.Hour

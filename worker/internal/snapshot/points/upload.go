@@ -2,32 +2,19 @@ package points
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/recoverykey"
-	"drover/internal/wait"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/snapshot/objects"
-	"drover/worker/internal/snapshot/repository"
 )
 
 // The first point of each off-site interval is staged: it is packed here, and copied from there in the background. So a
 // slow link or an outage never holds up a side. Every storing host does this. They choose the same points, as do the
-// members of a set, and whoever comes second finds the point there.
-
-const (
-	firstUploadRetry = time.Second
-	lastUploadRetry  = time.Minute
-)
+// members of a set, and whoever comes second finds the point there. upload_task.go does the copying.
 
 // uploader is the state of a workload's off-site copy. Store.mu guards it.
 type uploader struct {
@@ -39,6 +26,8 @@ type uploader struct {
 	stop    context.CancelFunc
 	ended   chan struct{} // closed when the last task has ended; nil before the first
 	wake    chan struct{}
+	resend  bool          // a person has asked for a check, so a staged point that cannot be read there goes again at once
+	rest    time.Duration // replaces checkEvery in tests
 }
 
 // wants reports whether a new point is to be staged.
@@ -65,9 +54,9 @@ func (s *Store) noteOffer(k *kept, o offer, p workerapi.Point, ring *atrest.Key)
 	s.mu.Unlock()
 	s.noteHistory(k, func(n *historyNotes) {
 		if o.Offsite == nil {
-			n.Offsite = workerapi.OffsiteStatus{}
+			n.Offsite, n.ReadFrom = workerapi.OffsiteStatus{}, time.Time{}
 		} else if n.Offsite.Target != o.Offsite.Target {
-			n.Offsite = workerapi.OffsiteStatus{Target: o.Offsite.Target}
+			n.Offsite, n.ReadFrom = workerapi.OffsiteStatus{Target: o.Offsite.Target}, time.Time{}
 		}
 	})
 }
@@ -141,101 +130,10 @@ func (s *Store) noteFailure(k *kept, err error) {
 	err = errs.Bounded(err)
 	s.noteHistory(k, func(n *historyNotes) {
 		if n.Offsite.Error == "" {
-			s.warn("a restore point is not copied off-site; it is tried again", "dir", k.dir, "target", n.Offsite.Target, "error", err)
+			s.warn("a restore point is not copied off-site, or not checked there; it is tried again", "dir", k.dir, "target", n.Offsite.Target, "error", err)
 		}
 		n.Offsite.Error, n.Offsite.Next, n.Offsite.Sending = err.Error(), errs.NextOf(err), workerapi.Copied{}
 	})
-}
-
-// uploadAll copies the staged point whenever there is a new one, until ctx is done.
-func (s *Store) uploadAll(ctx context.Context, k *kept, order workerapi.Offsite, wake <-chan struct{}) {
-	far := &reopened{open: func() (objects.Store, error) { return objects.Open(order.Target, filepath.Base(k.dir), s.Credentials) }}
-	repo := repository.Open(far)
-	repo.CacheIndexes = true
-	for wait.On(ctx, wake) == nil {
-		for pause := time.Duration(0); ; {
-			err := far.reopen()
-			if err == nil {
-				err = s.upload(ctx, k, repo, order)
-			}
-			if err == nil || ctx.Err() != nil {
-				break
-			}
-			if !errors.Is(err, repository.ErrLocked) || pause == lastUploadRetry {
-				s.noteFailure(k, err)
-			}
-			pause = wait.Backoff(pause, firstUploadRetry, lastUploadRetry)
-			wait.Sleep(ctx, min(pause, order.Every)/2+rand.N(min(pause, order.Every)/2)) // hosts that have met part
-		}
-	}
-}
-
-// reopened is a store that is opened anew for each attempt, because its credentials may have changed.
-type reopened struct {
-	objects.Store
-	open func() (objects.Store, error)
-}
-
-func (r *reopened) reopen() (err error) {
-	r.Store, err = r.open()
-	return err
-}
-
-// upload copies the staged point, and then applies the rule there.
-func (s *Store) upload(ctx context.Context, k *kept, far *repository.Repository, order workerapi.Offsite) error {
-	s.mu.Lock()
-	p, ring := k.history.far.staged, k.history.far.ring
-	s.mu.Unlock()
-	release, gone := s.useOlder(k, p.Dir)
-	if gone != nil {
-		return nil // the next one is about to be staged
-	}
-	defer release()
-	staged, err := k.snapshotOf(ctx, p.Dir)
-	if err != nil {
-		return err
-	}
-	l, err := labelOf(staged)
-	if err != nil {
-		return err
-	}
-	ctx, unlock, err := far.Lock(ctx, s.writerName(staged.Key, l.Branch))
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	before, err := far.Snapshots(ctx)
-	if err != nil {
-		return err
-	}
-	there := slices.ContainsFunc(before, func(t repository.Snapshot) bool {
-		return t.Key == staged.Key && t.Name == staged.Name && t.Err == nil && !t.Suspect
-	})
-	if !there {
-		err := far.Copy(ctx, ring.For(staged.Key), k.history.repo, staged, func(done int64) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			k.history.notes.Offsite.Sending = workerapi.Copied{Done: done, Total: staged.Size}
-		})
-		if errors.Is(err, repository.ErrDamaged) { // its packs are marked, so the next point is stored anew
-			s.unstage(k, p)
-		}
-		if err != nil {
-			return cmp.Or(context.Cause(ctx), err)
-		}
-	}
-	arrived := func(n *historyNotes) {
-		if n.Offsite.Target == order.Target {
-			n.Offsite.Newest, n.Offsite.Epoch, n.Offsite.NoRecoveryKey, n.Offsite.Sending = p.Time, p.Epoch, len(l.Wrapped) == 0, workerapi.Copied{}
-		}
-	}
-	s.noteHistory(k, arrived)
-	damage, err := tidyOffsite(ctx, far, before, p, ring, order.Keep, !there)
-	if err != nil {
-		return errs.Wrap(cmp.Or(context.Cause(ctx), err), "remove the points that the rule no longer keeps")
-	}
-	s.noteHistory(k, func(n *historyNotes) { n.Offsite.Error, n.Offsite.Next, n.Offsite.Damage = "", "", damage })
-	return nil
 }
 
 // writerName returns this host's name in a lock. Another cluster may write there too, and have a host of the same name.

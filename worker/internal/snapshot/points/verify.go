@@ -85,7 +85,7 @@ type reading struct {
 // errReplaced ends the reading of a point that has made way for another.
 var errReplaced = errors.New("the point has been replaced")
 
-// run reads the point and notes the finding. Damage is no error.
+// run reads the point and notes the finding. Damage is no error. A failure is noted until a reading ends without one.
 func (r *reading) run(ctx context.Context) (err error) {
 	s, k, begun := r.s, r.k, time.Now()
 	s.mu.Lock()
@@ -107,6 +107,12 @@ func (r *reading) run(ctx context.Context) (err error) {
 		s.mu.Unlock()
 	}
 	if err != nil && what == "" && !errors.Is(err, errPlain) {
+		if ctx.Err() == nil && !errors.Is(err, errReplaced) && !errors.Is(err, errNoKey) {
+			s.find(k, r.name, func(f *finding) {
+				f.Unread = errs.Bounded(err).Error()
+				s.hasten(f)
+			})
+		}
 		return errs.Except(err, errReplaced)
 	}
 	s.find(k, r.name, func(f *finding) {

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -155,8 +156,8 @@ func (s *Store) judgeLocked(k *kept, sum *workerapi.KeptPoints, newest workerapi
 		}
 	}
 	for _, name := range k.namesLocked() {
-		if f, known := k.findings[name]; known && s.period > 0 && time.Since(f.Since) > s.period {
-			sum.Overdue = true
+		if f, known := k.findings[name]; f.Unread != "" || known && s.period > 0 && time.Since(f.Since) > s.period {
+			sum.Overdue, sum.Unread = true, cmp.Or(sum.Unread, f.Unread)
 		}
 	}
 }

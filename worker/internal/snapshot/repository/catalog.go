@@ -11,6 +11,9 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"drover/internal/errs"
+	"drover/worker/internal/snapshot/objects"
 )
 
 // atOnce is how many requests a reader has open.
@@ -25,6 +28,7 @@ type catalog struct {
 
 	mu      sync.Mutex
 	listing *listing
+	denied  map[string]error // why the store has not handed out the index of a pack, by ID
 }
 
 // load reads the indexes of the packs with these IDs, or of all for nil. It leaves out those that cannot be read.
@@ -34,7 +38,7 @@ func (r *Repository) load(ctx context.Context, k *key, ids []string) (*catalog, 
 		if err != nil {
 			return nil, err
 		}
-		c := &catalog{r: r, key: k, byID: map[string][]*pack{}, listing: keys[k.id]}
+		c := &catalog{r: r, key: k, byID: map[string][]*pack{}, listing: keys[k.id], denied: map[string]error{}}
 		err = c.readIndexes(ctx, ids)
 		if !errors.Is(err, fs.ErrNotExist) || try == 3 { // a prune may have replaced a pack
 			return c, err
@@ -57,15 +61,16 @@ func (c *catalog) readIndexes(ctx context.Context, ids []string) error {
 			g.Go(func() error {
 				p, err := c.r.readIndex(ctx, c.key, o)
 				if errors.Is(err, ErrDamaged) {
-					c.mark(ctx, o.Name)
-					return nil
+					c.mark(ctx, o.Name, err)
 				}
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				if err == nil {
 					c.packs = append(c.packs, p)
+				} else if errors.Is(err, objects.ErrUnreadable) {
+					c.denied[id] = err
 				}
-				return err
+				return errs.Except(err, ErrDamaged)
 			})
 		}
 	}
@@ -80,13 +85,13 @@ func (c *catalog) readIndexes(ctx context.Context, ids []string) error {
 }
 
 // mark notes that a pack is damaged.
-func (c *catalog) mark(ctx context.Context, object string) {
+func (c *catalog) mark(ctx context.Context, object string, damage error) {
 	c.mu.Lock()
 	known := c.listing.damaged[object]
 	c.listing.damaged[object] = true
 	c.mu.Unlock()
 	if !known {
-		_ = c.r.store.Put(ctx, markOf(object), nil) // a reader may lack the right to write, and the next check marks it again
+		_ = c.r.store.Put(ctx, markOf(object), markFor(damage)) // a reader may lack the right to write, and the next check marks it again
 	}
 }
 

@@ -92,7 +92,7 @@ func (r *Repository) checkPack(ctx context.Context, o objects.Object, marked boo
 	}
 	switch {
 	case errors.Is(err, ErrDamaged) && !marked:
-		if failed := r.store.Put(ctx, markOf(o.Name), nil); failed != nil && how.MustMark {
+		if failed := r.store.Put(ctx, markOf(o.Name), markFor(err)); failed != nil && how.MustMark {
 			return failed
 		}
 		return err

@@ -79,7 +79,7 @@ func (f *fetcher) locate(ctx context.Context, w *want) error {
 		at, ok = f.find(w.id, w.number)
 	}
 	if !ok {
-		return damaged(f.r.String(), "pack %s is missing, or its index cannot be read", w.id)
+		return cmp.Or(f.denied[w.id], damaged(f.r.String(), "pack %s is missing, or its index cannot be read", w.id))
 	}
 	if failed && f.listing.damaged[at.object] {
 		if f.others == nil {
@@ -102,7 +102,7 @@ func (f *fetcher) read(ctx context.Context, wants []want) (failed []want, why er
 	g.SetLimit(atOnce)
 	fail := func(some []want, err error) {
 		if errors.Is(err, ErrDamaged) {
-			f.mark(ctx, some[0].at.object)
+			f.mark(ctx, some[0].at.object, err)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()

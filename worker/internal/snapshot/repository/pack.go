@@ -115,6 +115,8 @@ func whole(object string, data []byte) bool {
 func (r *Repository) get(ctx context.Context, object string, at, size int64) ([]byte, error) {
 	data, err := r.store.Get(ctx, object, at, size)
 	switch {
+	case errors.Is(err, objects.ErrUnreadable):
+		return nil, unreadable{err}
 	case errors.Is(err, unix.EIO), errors.Is(err, unix.EBADMSG), errors.Is(err, unix.EUCLEAN):
 		return nil, damaged(r.name(object), "%v", err)
 	case err == nil && int64(len(data)) != size:

@@ -8,6 +8,8 @@
 //	damaged/ID-SHA256  says that this pack is damaged, so that no new snapshot relies on it
 //	damaged/NAME       says that this snapshot is damaged
 //
+// A mark that is not empty says that the store does not hand the object out (probe.go).
+//
 // No object is changed in place. Packs are written before the snapshot that uses them and deleted after it, so every
 // interruption leaves whole snapshots, and the next save uses the packs that have arrived. A block keeps its pack's ID
 // and its number for life. Pruning writes a pack anew under the same ID, without the blocks that nobody uses.
@@ -56,13 +58,17 @@ type Repository struct {
 	headers map[objects.Object]Snapshot
 	indexes map[string]*pack     // by object
 	checked map[string]time.Time // when a pack was last found whole
+	probed  map[string]time.Time // when an object was last tried by Probe
 	tried   map[string]bool      // damaged packs that could not be repaired since the last save
 	added   int64                // bytes saved since the packs were last thinned; -1 if they never were
 }
 
 // Open returns the repository in a store, which may be empty.
 func Open(store objects.Store) *Repository {
-	return &Repository{store: store, headers: map[objects.Object]Snapshot{}, indexes: map[string]*pack{}, checked: map[string]time.Time{}, tried: map[string]bool{}, added: -1}
+	return &Repository{
+		store: store, headers: map[objects.Object]Snapshot{}, indexes: map[string]*pack{},
+		checked: map[string]time.Time{}, probed: map[string]time.Time{}, tried: map[string]bool{}, added: -1,
+	}
 }
 
 func (r *Repository) String() string { return r.store.String() }
@@ -72,6 +78,8 @@ type listing struct {
 	points  []objects.Object
 	packs   map[string][]objects.Object // by ID; several after an interrupted prune, or a move
 	damaged map[string]bool             // by the pack's or snapshot's object
+	// unreadable has those of the damaged objects that the store does not hand out.
+	unreadable map[string]bool
 }
 
 // parts splits an object's name. ok is false for one that no repository has.
@@ -106,7 +114,7 @@ func (r *Repository) list(ctx context.Context, only string) (map[string]*listing
 	out := map[string]*listing{}
 	of := func(key string) *listing {
 		if out[key] == nil {
-			out[key] = &listing{packs: map[string][]objects.Object{}, damaged: map[string]bool{}}
+			out[key] = &listing{packs: map[string][]objects.Object{}, damaged: map[string]bool{}, unreadable: map[string]bool{}}
 		}
 		return out[key]
 	}
@@ -122,10 +130,12 @@ func (r *Repository) list(ctx context.Context, only string) (map[string]*listing
 			of(key).points = append(of(key).points, o)
 		case dir == packsDir:
 			of(key).packs[base[:idDigits]] = append(of(key).packs[base[:idDigits]], o)
-		case isPack(base):
-			of(key).damaged[path.Join(key, packsDir, base)] = true
 		default:
-			of(key).damaged[path.Join(key, pointsDir, base)] = true
+			marked := path.Join(key, pointsDir, base)
+			if isPack(base) {
+				marked = path.Join(key, packsDir, base)
+			}
+			of(key).damaged[marked], of(key).unreadable[marked] = true, o.Size > 0
 		}
 	}
 	gone := func(name string) bool { return !there[name] && strings.HasPrefix(name, only) }
@@ -134,6 +144,7 @@ func (r *Repository) list(ctx context.Context, only string) (map[string]*listing
 	maps.DeleteFunc(r.headers, func(o objects.Object, _ Snapshot) bool { return gone(o.Name) })
 	maps.DeleteFunc(r.indexes, func(name string, _ *pack) bool { return gone(name) })
 	maps.DeleteFunc(r.checked, func(name string, _ time.Time) bool { return gone(name) })
+	maps.DeleteFunc(r.probed, func(name string, _ time.Time) bool { return gone(name) })
 	return out, nil
 }
 
@@ -150,7 +161,7 @@ func (r *Repository) Snapshots(ctx context.Context) (all []Snapshot, err error) 
 		}
 		counted := map[string]bool{}
 		for i, s := range some {
-			some[i].Suspect = l.damaged[s.Object()]
+			some[i].Suspect, some[i].Unreadable = l.damaged[s.Object()], l.unreadable[s.Object()] || l.hasUnreadable(s)
 			for _, id := range s.Packs {
 				some[i].Suspect = some[i].Suspect || !slices.ContainsFunc(l.packs[id], func(o objects.Object) bool { return !l.damaged[o.Name] })
 				for _, o := range l.packs[id] {

@@ -254,7 +254,8 @@ func TestTheNextPointRepairsADamagedPack(t *testing.T) {
 	b := newBed(t, 100)
 	b.save("1")
 	b.flip(b.files(packsDir)[0], 5000)
-	b.must(b.Scrub(t.Context(), time.Now(), time.Now().Add(time.Hour), time.Hour))
+	_, err := b.Scrub(t.Context(), Scrubbing{From: time.Now(), To: time.Now().Add(time.Hour), Period: time.Hour})
+	b.must(err)
 	if !b.all()[0].Suspect {
 		t.Fatal("a whole period of scrubbing has not found the damage")
 	}

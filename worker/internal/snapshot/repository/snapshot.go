@@ -52,6 +52,8 @@ type Snapshot struct {
 	Stored int64
 	// Suspect says that it is known to be damaged, or uses a pack that is missing or known to be damaged.
 	Suspect bool
+	// Unreadable says that it is suspect because the store does not hand out an object.
+	Unreadable bool
 	// Err is why its header cannot be read.
 	Err error
 
@@ -151,24 +153,38 @@ func (r *Repository) parseHeader(object string, first []byte) (h Header, err err
 	return h, nil
 }
 
-// headersOf returns the snapshots of a key, sorted by name.
+// headersOf returns the snapshots of a key, sorted by name. It fails if the store denies them all, but one that it denies
+// does not hide the others.
 func (r *Repository) headersOf(ctx context.Context, l *listing) ([]Snapshot, error) {
-	all := make([]Snapshot, len(l.points))
+	all, denied := make([]Snapshot, len(l.points)), make([]error, len(l.points))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce)
 	for i, o := range l.points {
 		g.Go(func() (err error) {
-			all[i], err = r.header(ctx, o)
+			if all[i], err = r.header(ctx, o); objects.Denied(err) {
+				all[i], denied[i] = unknownSnapshot(o, err), err
+				return nil
+			}
 			return errs.Except(err, fs.ErrNotExist) // it was removed meanwhile
 		})
 	}
 	err := g.Wait()
+	if err == nil && len(denied) > 0 && !slices.Contains(denied, nil) {
+		err = denied[0]
+	}
 	all = slices.DeleteFunc(all, func(s Snapshot) bool { return s.Name == "" })
 	slices.SortFunc(all, byName)
 	return all, err
 }
 
+// unknownSnapshot returns what is known of a snapshot whose header cannot be read.
+func unknownSnapshot(o objects.Object, why error) Snapshot {
+	key, _, name, _ := parts(o.Name)
+	return Snapshot{Header: Header{Name: name, Key: key}, Stored: o.Size, size: o.Size, Err: why}
+}
+
 func (r *Repository) header(ctx context.Context, o objects.Object) (Snapshot, error) {
+	o.Archived = false // which does not change its content
 	r.mu.Lock()
 	s, known := r.headers[o]
 	r.mu.Unlock()
@@ -187,9 +203,7 @@ func (r *Repository) header(ctx context.Context, o objects.Object) (Snapshot, er
 		s.Header, s.Err = r.parseHeader(o.Name, first)
 	}
 	if s.Err != nil {
-		key, _, name, _ := parts(o.Name)
-		s.Header = Header{Name: name, Key: key}
-		return s, nil
+		return unknownSnapshot(o, s.Err), nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

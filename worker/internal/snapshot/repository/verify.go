@@ -32,7 +32,7 @@ func (r *Repository) Verify(ctx context.Context, ring *atrest.Key, progress func
 	}
 	for id, l := range keys {
 		for _, o := range l.all() {
-			if err := r.examine(ctx, o, l.damaged[o.Name], ring.For(id)); err != nil {
+			if err := r.examine(ctx, o, l.damaged[o.Name], ring.For(id), time.Time{}); err != nil {
 				return err
 			}
 			done += o.Size
@@ -42,26 +42,40 @@ func (r *Repository) Verify(ctx context.Context, ring *atrest.Key, progress func
 	return nil
 }
 
-// Scrub checks and marks the objects whose turn lies between two instants. Each has one turn in every period, which
-// follows from its name, so the callers need to share no state.
-func (r *Repository) Scrub(ctx context.Context, from, to time.Time, period time.Duration) error {
+// Scrubbing says which objects Scrub reads. Each has one turn in every Period, which follows from its name, so the callers
+// need to share no state.
+type Scrubbing struct {
+	From, To time.Time // between which the turns lie
+	Period   time.Duration
+	// Key, with the keys that it has replaced, authenticates the snapshots. It may be nil.
+	Key *atrest.Key
+	// Since skips the packs that were found whole after it, and after Until no more is read. Either may be zero.
+	Since, Until time.Time
+}
+
+// Scrub checks and marks the objects whose turn it is, and reports whether it has read them all.
+func (r *Repository) Scrub(ctx context.Context, how Scrubbing) (done bool, err error) {
 	keys, err := r.list(ctx, "")
 	if err != nil {
-		return err
+		return false, err
 	}
-	for _, l := range keys {
+	period := int64(how.Period)
+	for id, l := range keys {
 		for _, o := range l.all() {
 			drawn := sha256.Sum256([]byte(o.Name))
 			phase := int64(binary.BigEndian.Uint64(drawn[:]) % uint64(period))
-			if (from.UnixNano()+phase)/int64(period) >= (to.UnixNano()+phase)/int64(period) {
+			if (how.From.UnixNano()+phase)/period >= (how.To.UnixNano()+phase)/period {
 				continue
 			}
-			if err := r.examine(ctx, o, l.damaged[o.Name], nil); err != nil {
-				return err
+			if !how.Until.IsZero() && !IsSnapshot(o.Name) && time.Now().After(how.Until) { // only packs are skipped the next time
+				return false, nil
+			}
+			if err := r.examine(ctx, o, l.damaged[o.Name], how.Key.For(id), how.Since); err != nil {
+				return false, err
 			}
 		}
 	}
-	return nil
+	return true, nil
 }
 
 // all returns the packs, and then the snapshots.
@@ -72,10 +86,11 @@ func (l *listing) all() (all []objects.Object) {
 	return append(all, l.points...)
 }
 
-// examine reads an object, and updates its mark. Damage is no error, nor is an object that has gone. with may be nil.
-func (r *Repository) examine(ctx context.Context, o objects.Object, marked bool, with *atrest.Key) error {
+// examine reads an object, and updates its mark. Damage is no error, nor is an object that has gone. with may be nil,
+// and since is as in Checking.
+func (r *Repository) examine(ctx context.Context, o objects.Object, marked bool, with *atrest.Key, since time.Time) error {
 	if !IsSnapshot(o.Name) {
-		return errs.Except(r.checkPack(ctx, o, marked, Checking{MustMark: true}), fs.ErrNotExist, ErrDamaged)
+		return errs.Except(r.checkPack(ctx, o, marked, Checking{MustMark: true, Since: since}), fs.ErrNotExist, ErrDamaged)
 	}
 	s, err := r.header(ctx, o)
 	if err == nil && s.Err == nil { // else every list shows it
@@ -89,11 +104,15 @@ func (r *Repository) examine(ctx context.Context, o objects.Object, marked bool,
 	case !errors.Is(err, ErrDamaged):
 		return err
 	}
+	mark := markFor(err)
 	keys, err := r.list(ctx, s.Key)
 	if err != nil || !slices.Contains(keys[s.Key].points, o) { // it has been replaced or removed meanwhile
 		return err
 	}
-	return r.store.Put(ctx, markOf(o.Name), nil)
+	if keys[s.Key].hasUnreadable(s) { // the pack's mark says it, for as long as it is true
+		return nil
+	}
+	return r.store.Put(ctx, markOf(o.Name), mark)
 }
 
 // checkList reads a snapshot's object. With the key it sees that each block has a place.
