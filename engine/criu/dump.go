@@ -280,7 +280,10 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 					return false, false
 				}
 			}
-			if refused = signals(); refused != nil {
+			if d.accounts != nil { // CRIU waits for this, so it comes before the work that goes on beside CRIU
+				refused = d.accounts.write()
+			}
+			if refused = cmp.Or(signals(), refused); refused != nil {
 				return false, false
 			}
 			if d.left != nil {
@@ -297,9 +300,6 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			}
 			if refused == nil {
 				refused = d.messages.lookFrozen(&d.s.external)
-			}
-			if refused == nil && d.accounts != nil {
-				refused = d.accounts.write()
 			}
 			refused = errors.Join(refused, d.proxies.make(d.left))
 			return refused == nil, false

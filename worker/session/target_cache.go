@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"drover/internal/wait"
 	"drover/transfer"
 )
 
@@ -22,8 +23,17 @@ func (t *target) seedStore(ctx context.Context, store *transfer.Store, cached *t
 // endStream closes the stream in the background, so that freeing pages does not lengthen the blackout. With keep, the
 // pages are retained until it is known whether the tree will run here.
 func (t *target) endStream(stream *transfer.Receiver, keep bool) {
+	held := t.hold != nil
+	afterPause := func() { // unmapping the store would take a CPU from the verdict and the release
+		if held {
+			_ = wait.On(t.host.ctx, t.settled) // it is closed in any case
+		}
+	}
 	if !keep || t.host.cfg.Stores.Keep <= 0 {
-		go stream.Close()
+		go func() {
+			afterPause()
+			stream.Close()
+		}()
 		return
 	}
 	left := make(chan *transfer.Kept, 1)
@@ -31,6 +41,7 @@ func (t *target) endStream(stream *transfer.Receiver, keep bool) {
 	t.left = left
 	t.mu.Unlock()
 	go func() {
+		afterPause()
 		pages, err := stream.CloseAndKeep()
 		if err != nil {
 			t.log.Warn("cannot close the store", "error", err)
