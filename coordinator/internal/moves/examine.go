@@ -81,6 +81,10 @@ func (mv *Moves) Inspect(ctx context.Context, w record.Workload) (workerapi.Inve
 		return inv, errs.New(errs.Conflict, "host %s has other volumes or another address for %s than the record: an update was interrupted", w.Owner, w.Name).
 			WithNext("repeat that update")
 	}
+	if has := inv.Spec; has.Revision > w.Spec.Revision && !has.Same(w.Spec) { // the target would get the older one
+		return inv, errs.New(errs.Conflict, "host %s has a later spec of %s than the record: an update was interrupted", w.Owner, w.Name).
+			WithNext("repeat that update")
+	}
 	return withSpec(inv, w.Spec)
 }
 
