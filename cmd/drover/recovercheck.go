@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
@@ -114,6 +115,8 @@ func (v forecastsView) WriteText(w io.Writer) {
 			}
 		case f.Already:
 			result = "runs already"
+		case !f.Earlier.IsZero():
+			result += "; its tree was started afresh, and --point " + f.Earlier.UTC().Format(time.RFC3339) + " has the one before"
 		}
 		rows = append(rows, []string{f.Workload, render.OrDash(f.From), render.OrDash(f.To), render.OrDash(render.Clock(f.Point)), age, result})
 	}

@@ -105,6 +105,9 @@ func ChoosePoint(
 			best = p
 		}
 	}
+	if o.Point.IsZero() {
+		best.Earlier = earlier(w, best, points)
+	}
 	return best, nil
 }
 

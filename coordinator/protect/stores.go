@@ -107,10 +107,20 @@ func (v View) until(w record.Workload, s record.Store) time.Time {
 	switch {
 	case !s.Until.IsZero() || kept.Workload == "" || !v.replaced(w, s.Host, kept):
 		return s.Until
+	case v.succeeded(w, kept):
+		return v.Now.UTC().Add(retention.Grace(false))
 	case kept.Epoch == w.Epoch:
 		return v.Now.UTC()
 	}
 	return v.Now.UTC().Add(retention.Grace(w.Line != 0 && kept.Epoch >= w.Line))
+}
+
+// succeeded reports whether the hosts that get a workload's points have those of a later tree than that of kept.
+func (v View) succeeded(w record.Workload, kept workerapi.KeptPoints) bool {
+	return slices.ContainsFunc(v.Told[w.Name].To, func(p workerapi.Peer) bool {
+		k := newest(v.Hosts[p.Host], w)
+		return k.Compare(kept) > 0 && !retention.SameTree(kept.Newest, kept.Started, k.Started)
+	})
 }
 
 // useless reports whether the record orders a host's points of a workload dropped, and nothing speaks against that any

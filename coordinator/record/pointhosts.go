@@ -117,6 +117,8 @@ func (s *State) lineOf(w Workload) migration.Epoch {
 		return 0
 	case was.Line == 0 || was.Epoch != w.Epoch && was.Migration == "":
 		return w.Epoch
+	case was.Epoch != w.Epoch && s.Migrations[was.Migration].Options.IsCold() && s.FormatNow() >= RevisionsFormat:
+		return w.Epoch
 	}
 	return s.Workloads[w.Name].Line
 }

@@ -95,6 +95,8 @@ type WorkloadRecover struct {
 	FilesOnly bool `json:"files_only,omitempty" since:"5"`
 	// PointNumber is api.Recovery.PointNumber.
 	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
+	// Earlier is api.Recovery.Earlier.
+	Earlier time.Time `json:"earlier,omitzero" since:"9"`
 }
 
 func (WorkloadRecover) kind() Type        { return TypeWorkloadRecover }
@@ -133,7 +135,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 	w := s.Workloads[was.Name]
 	w.Recovery = &api.Recovery{
 		From: was.Owner, To: r.To, Point: r.Point, PointEpoch: r.PointEpoch, Asked: r.Asked, Epoch: w.Epoch, Time: c.time, By: c.by,
-		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil,
+		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil, Earlier: r.Earlier,
 	}
 	w.Recovery.Resumed, w.Recovery.FilesOnly, w.Recovery.PointNumber = r.Resumed, r.FilesOnly, r.PointNumber
 	if w.Before != nil {

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,6 +32,9 @@ type Rebuilt struct {
 	Reason     string    `json:"reason"`
 	Off        []string  `json:"off"`      // machines that By vouched for
 	Replaced   []Member  `json:"replaced"` // the other coordinators
+	// Unclaimed names the workloads that the lost record had and this one lacks, because no host had their newest trees.
+	// What hosts have of them is no leftover of a removed workload. The list is sorted, and replaced, not changed.
+	Unclaimed []string `json:"unclaimed,omitempty" since:"9"`
 }
 
 // Generation returns the coordinators' generation.
@@ -49,6 +53,8 @@ type rebuilder struct {
 	trees   map[string]map[string]workload.Status // by workload and host
 	points  map[string]migration.Epoch            // by workload: of its newest restore point
 	notes   []string
+	// branches are by workload: the latest among its restore points.
+	branches map[string]time.Time
 }
 
 // Rebuild turns s into the record of a cluster with one coordinator. s may lack decisions, or contain some that were
@@ -104,7 +110,10 @@ func (s *State) RebuildWith(self string, how Rebuilt, found Findings) ([]string,
 			return nil, err
 		}
 	}
+	r.correctNetworks()
+	r.correctRoutes()
 	r.catchUp(found)
+	how.Unclaimed = r.unclaimed()
 	r.removePlans()
 	clear(s.Tokens) // they may have been used
 	s.Retired += skippedEpochs
@@ -119,6 +128,7 @@ func (r *rebuilder) note(format string, args ...any) {
 
 func (r *rebuilder) collect() {
 	r.trees, r.points = map[string]map[string]workload.Status{}, map[string]migration.Epoch{}
+	r.branches = map[string]time.Time{}
 	for host, survey := range r.surveys {
 		for _, st := range survey.Workloads {
 			if r.trees[st.Name] == nil {
@@ -128,6 +138,7 @@ func (r *rebuilder) collect() {
 		}
 		for _, kept := range survey.Points {
 			r.points[kept.Workload] = max(r.points[kept.Workload], kept.Epoch)
+			r.branches[kept.Workload] = wallclock.Later(r.branches[kept.Workload], kept.Branch)
 		}
 	}
 }
@@ -161,13 +172,20 @@ func (r *rebuilder) correct(name string, open *move) error {
 	if !known {
 		if open != nil {
 			st.Spec, st.Epoch = open.Spec, open.Epoch
-		} else if life := lives[st.State]; life != Started && life != Starting {
+		} else if host == "" || r.leftBehind(host, st) {
 			return nil
 		}
-		w = Workload{Name: name, Spec: st.Spec, First: st.Epoch, Created: r.c.time}
+		w = Workload{Name: name, Spec: st.Spec, First: r.firstOf(st.Epoch), Created: r.c.time}
+		if last, epoch := r.lastSeen(name); open == nil && epoch > st.Epoch && (lives[st.State] != Started || r.points[name] > st.Epoch) {
+			w.Owner, w.Epoch = cmp.Or(last, host), epoch
+			w.Spec.Revision = 0
+		} else if open == nil && r.FormatNow() >= 4 {
+			w.End = st.End
+		}
 		r.note("%s was not in the record, and is added", name)
 	}
 	was := w
+	w.Branch = wallclock.Later(w.Branch, r.branches[name])
 	w.Output, w.Lease, w.Since = nil, nil, r.c.time // its host may have been told otherwise since
 	if m, ok := r.Migrations[w.Migration]; ok {
 		w.Owner, w.Epoch, w.Migration = m.Source, m.Epoch, "" // its verdict may never have been given
@@ -178,11 +196,12 @@ func (r *rebuilder) correct(name string, open *move) error {
 	}
 	switch {
 	case open != nil:
+		if open.Spec.Kind != "" && open.Epoch >= w.Epoch { // else the host's journal has lost it
+			r.takeSpec(&w, open.Spec, open.Epoch)
+		}
 		return r.reopen(w, open)
 	case host != "" && st.Epoch >= max(w.Epoch, r.points[name]):
-		if st.Epoch > w.Epoch {
-			w.Spec = st.Spec
-		}
+		r.takeSpec(&w, st.Spec, st.Epoch)
 		if w.Life != lives[st.State] || st.Epoch > w.Epoch {
 			w.Before, w.ExitCode, w.Signal, w.ExitedAt = nil, st.ExitCode, st.Signal, st.Exited
 		}
@@ -198,8 +217,72 @@ func (r *rebuilder) correct(name string, open *move) error {
 	return nil
 }
 
+// takeSpec gives a workload the spec that its owner has at an epoch. An update reaches the owner before the record, so
+// only after a recovery from an older point can the record have a later revision.
+func (r *rebuilder) takeSpec(w *Workload, spec workload.Spec, epoch migration.Epoch) {
+	if epoch == w.Epoch {
+		spec = spec.Revised(w.Spec)
+	}
+	if w.Spec.Kind != "" && !spec.Same(w.Spec) {
+		r.note("%s has been updated: its spec is taken from its host", w.Name)
+	}
+	w.Spec = spec
+}
+
+// firstOf returns First for a workload that the record lacks, and that has reached an epoch. It began above the removed
+// workloads, unless it was taken over.
+func (r *rebuilder) firstOf(epoch migration.Epoch) migration.Epoch {
+	if epoch > r.Retired {
+		return r.Retired + 1
+	}
+	return 1
+}
+
+// leftBehind reports whether a tree that the record lacks has ended, and may be of a workload that it has removed. It
+// notes where the files are, so that a new workload of that name does not start without them.
+func (r *rebuilder) leftBehind(host string, st workload.Status) bool {
+	if life := lives[st.State]; life == Started || life == Starting || st.Epoch > r.Retired || r.IsUnclaimed(st.Name) {
+		return false
+	}
+	if !slices.ContainsFunc(r.Left, func(l LeftFiles) bool { return l.Name == st.Name }) {
+		r.leave(Workload{Name: st.Name, Spec: st.Spec, Owner: host, Since: r.c.time})
+	}
+	r.note("%s has ended on %s, may have been removed, and is not added: drover take-over %[1]s --dry-run", st.Name, host)
+	return true
+}
+
+// unclaimed returns Rebuilt.Unclaimed.
+func (r *rebuilder) unclaimed() (names []string) {
+	all := slices.AppendSeq(slices.Collect(maps.Keys(r.trees)), maps.Keys(r.points))
+	slices.Sort(all)
+	for _, name := range slices.Compact(all) {
+		_, epoch := r.lastSeen(name)
+		if _, known := r.Workloads[name]; !known && (epoch > r.Retired || r.IsUnclaimed(name)) {
+			names, r.Format = append(names, name), max(r.Format, RevisionsFormat) // no other coordinator is left to read it
+		}
+	}
+	return names
+}
+
+// IsUnclaimed reports whether a name is in Rebuilt.Unclaimed.
+func (s *State) IsUnclaimed(name string) bool {
+	return s.Rebuilt != nil && slices.Contains(s.Rebuilt.Unclaimed, name)
+}
+
+// account takes a workload that is being removed out of Rebuilt.Unclaimed.
+func (s *State) account(name string) {
+	if s.IsUnclaimed(name) {
+		how := *s.Rebuilt
+		how.Unclaimed = slices.DeleteFunc(slices.Clone(how.Unclaimed), func(n string) bool { return n == name })
+		s.Rebuilt = &how
+	}
+}
+
 // lose marks a workload as lost because no remaining host has its newest tree.
 func (r *rebuilder) lose(w Workload) Workload {
+	if r.points[w.Name] > w.Epoch { // the points have a later spec, even that of a new workload with this name
+		w.Spec.Revision = 0
+	}
 	w.Epoch = max(w.Epoch, r.points[w.Name]) + skippedEpochs
 	w.FilesUnsure = r.FormatNow() >= 4
 	if r.FormatNow() >= 5 {

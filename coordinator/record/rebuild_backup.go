@@ -13,8 +13,13 @@ import (
 // unaccounted refuses a rebuild from an old record if a workload has gone to a host that the record lacks, and that is
 // not vouched for. It would count as lost while it runs there.
 func (r *rebuilder) unaccounted(off []string) error {
-	for _, name := range slices.Sorted(maps.Keys(r.Workloads)) {
-		_, st := r.newestTree(name)
+	names := slices.AppendSeq(slices.Collect(maps.Keys(r.Workloads)), maps.Keys(r.trees))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		has, st := r.newestTree(name)
+		if _, known := r.Workloads[name]; !known && (has == "" || st.Epoch <= r.Retired) {
+			continue
+		}
 		if st.Epoch >= max(r.Workloads[name].Epoch, r.points[name]) && lives[st.State] == Started {
 			continue
 		}

@@ -154,7 +154,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 		if r.Spec.Name != w.Name {
 			return errs.New(errs.Invalid, "the spec of %s is named %q", w.Name, r.Spec.Name)
 		}
-		w.Spec = *r.Spec
+		w.Spec = s.specAfterStart(w, *r.Spec)
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Started, c.time, nil, 0, time.Time{}, nil
 	w.FilesUnsure, w.ByHand = false, false
@@ -186,7 +186,7 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 	w.FilesUnsure = w.FilesUnsure && w.Life != Starting // else the host has carried out the order
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Exited, c.time, r.Code, r.Signal, r.At, nil
 	if r.Spec != nil && r.Spec.Name == w.Name {
-		w.Spec = *r.Spec
+		w.Spec = s.specAfterStart(w, *r.Spec)
 	}
 	if r.End != nil && r.End.Cause != workload.StoppedBy && r.End.Cause != workload.HostDown && w.End.Restarts() && !r.End.Same(w.End) {
 		w.follows(w.End) // a tree has come and gone between two reports
@@ -222,6 +222,7 @@ func (r WorkloadRemove) apply(s *State, c meta) error {
 	s.Retired = max(s.Retired, w.Epoch)
 	s.leave(w)
 	s.discard(w, c)
+	s.account(w.Name)
 	s.drop(w.Name)
 	s.unshare(w.Name)
 	return nil

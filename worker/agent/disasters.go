@@ -21,6 +21,7 @@ var _ workerapi.Disasters = (*Agent)(nil)
 func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, keys int) (out workerapi.Survey, err error) {
 	out.Generation, out.Key = a.generation.Newest(), pki.Format(a.certs.Identity().Signer.PublicKey())
 	out.Points = slices.DeleteFunc(a.kept.Summary(), func(k workerapi.KeptPoints) bool { return !wanted(k.Workload) })
+	out.Routes = a.router.Known()
 	out.Sources, out.Wrapped = map[string]string{}, map[string][]recoverykey.Wrapped{}
 	for _, k := range out.Points {
 		if all := a.kept.Points(k.Workload); len(all) > 0 {

@@ -177,7 +177,7 @@ func check(host string, req workerapi.OpenRequest) error {
 	if err := req.Migration.Valid(); err != nil {
 		return err
 	}
-	if err := req.Spec.Validate(); err != nil {
+	if err := req.Spec.ValidateStored(); err != nil {
 		return err
 	}
 	if err := req.Options.Check(); err != nil {

@@ -45,7 +45,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 
 // ReserveInCompany implements tree.CompanyHost.
 func (h *Host) ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Company) (tree.Reservation, error) {
-	if err := errors.Join(inv.Spec.Validate(), id.Valid()); err != nil {
+	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
 		return nil, err
 	}
 	e := h.entry(inv.Spec.Name)

@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -114,7 +115,7 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 	err = t.Retry(ctx, func() (err error) { taken, err = t.freeze(ctx, with, &m); return err })
 	if done(); err == nil {
 		err = t.Send(ctx, &m, out)
-		taken.Contents = m.Contents
+		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
 	}
 	if err == nil {
 		err = t.hasAllFound(ctx)

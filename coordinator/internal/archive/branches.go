@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,8 +21,8 @@ func notLater(all []workerapi.OffsitePoint, w record.Workload) []workerapi.Offsi
 func known(w record.Workload) bool { return w.Epoch != 0 }
 
 // oneBranch returns the points that w's keys open and that are unreadable or of one branch. That is w's own if it has a
-// point that is not after at, or else that of the latest such point. Without at, it refuses to choose between two
-// branches that have both gone on.
+// point that is not after at, or else that of the latest such point. It refuses to choose between two branches that
+// have both gone on, unless at names a point to the second, or is from before they parted.
 func oneBranch(all []workerapi.OffsitePoint, w record.Workload, at time.Time) ([]workerapi.OffsitePoint, error) {
 	all = notLater(all, w)
 	mine := opened(slices.Clone(all), w.PointsKey)
@@ -30,9 +31,10 @@ func oneBranch(all []workerapi.OffsitePoint, w record.Workload, at time.Time) ([
 	if own := known(w) && !lastOf(fit, branch).IsZero(); !own && len(fit) > 0 {
 		latest := slices.MaxFunc(fit, func(p, q workerapi.OffsitePoint) int { return p.Time.Compare(q.Time) })
 		branch = latest.Branch
+		named := !at.IsZero() && at.Sub(latest.Time) < time.Second
 		for _, p := range all {
-			if at.IsZero() && (outlives(p, branch) || outlives(latest, p.Branch)) {
-				return nil, forked(w.Name, all, branch, p.Branch)
+			if !named && (outlives(p, branch) || outlives(latest, p.Branch)) {
+				return nil, forked(w.Name, all, at, branch, p.Branch)
 			}
 		}
 	}
@@ -54,12 +56,16 @@ func lastOf(all []workerapi.OffsitePoint, branch time.Time) (last time.Time) {
 	return last
 }
 
-func forked(name string, all []workerapi.OffsitePoint, first, second time.Time) error {
+// forked returns the refusal to choose between two branches. It names the last point of each that is not after at.
+func forked(name string, all []workerapi.OffsitePoint, at, first, second time.Time) error {
 	if first.After(second) {
 		first, second = second, first
 	}
-	text := func(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
+	fit := slices.DeleteFunc(slices.Clone(all), func(p workerapi.OffsitePoint) bool { return !at.IsZero() && p.Time.After(at) })
+	text := func(branch time.Time) string {
+		return cmp.Or(lastOf(fit, branch), lastOf(all, branch)).UTC().Format(time.RFC3339Nano)
+	}
 	return errs.New(errs.Conflict, "two clusters have copied points of %s off-site: one took it over at %s, and the first went on until %s",
 		name, second.UTC().Format(time.RFC3339), lastOf(all, first).UTC().Format(time.RFC3339)).
-		WithNext("add --point %s for the first one's newest point, or --point %s for the other's", text(lastOf(all, first)), text(lastOf(all, second)))
+		WithNext("add --point %s for the first one's newest point, or --point %s for the other's", text(first), text(second))
 }

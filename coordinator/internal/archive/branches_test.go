@@ -42,6 +42,9 @@ func TestARehearsalsPointsAreNeverTakenForTheNewest(t *testing.T) {
 		"the same, told to take the first": {points{point(5, 6), point(0, 9), point(0, 4)}, unknown, 9, 9},
 		"the same, told to take the other": {points{point(5, 6), point(0, 9), point(0, 4)}, unknown, 6, 6},
 		"a restored record":                {points{point(5, 6), point(0, 9)}, 12, 0, refused},
+		"the same, for a time between":     {points{point(5, 6), point(0, 9), point(0, 4)}, 12, 7, refused},
+		"the same, for a later time":       {points{point(5, 10), point(0, 9)}, 12, 11, refused},
+		"the same, before the rehearsal":   {points{point(5, 6), point(0, 9), point(0, 3)}, 12, 4, 3},
 		"a second loss":                    {points{point(5, 6), point(0, 4)}, unknown, 0, 6},
 		"a second loss, after a rehearsal": {points{point(5, 6), point(12, 13), point(0, 9)}, unknown, 0, 13},
 	} {
@@ -56,7 +59,7 @@ func TestARehearsalsPointsAreNeverTakenForTheNewest(t *testing.T) {
 				taken = p.Time.Day()
 			}
 		}
-		if strings.Contains(errs.NextOf(err), "--point 2030-01-09T00:00:00Z for the first") {
+		if first := map[bool]string{false: "09", true: "04"}[c.at == 7]; strings.Contains(errs.NextOf(err), "--point 2030-01-"+first+"T00:00:00Z for the first") {
 			taken = refused
 		}
 		if taken != c.taken {

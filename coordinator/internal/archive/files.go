@@ -99,5 +99,6 @@ func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point,
 	if err != nil && errs.KindOf(err) != errs.NotFound {
 		a.node.Log.Warn("it is not known whether there is a better point off-site", "workload", w.Name, "error", err)
 	}
-	return far, err == nil && !far.Branch.Before(than.Branch) && far.Compare(than.Point) > 0
+	rehearsed := outlives(workerapi.OffsitePoint{Point: than.Point}, far.Branch) // the host's cluster went on beside the other
+	return far, err == nil && !rehearsed && !far.Branch.Before(than.Branch) && far.Compare(than.Point) > 0
 }

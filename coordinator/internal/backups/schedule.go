@@ -34,10 +34,10 @@ type progress struct {
 	failing time.Time
 }
 
-// basis returns a digest of those parts of the record that a restore cannot learn from the hosts, and without which it
-// cannot reach them.
+// basis returns a digest of those parts of the record that a restore needs to reach the hosts, or cannot learn from
+// all of them.
 func basis(s *record.State) [sha256.Size]byte {
-	text, _ := json.Marshal([]any{s.Members, s.Keys, s.RecoveryKey, s.Operators, s.Backups}) // these always encode
+	text, _ := json.Marshal([]any{s.Members, s.Keys, s.RecoveryKey, s.Operators, s.Backups, s.Routing.Networks}) // these always encode
 	for _, h := range base.Sorted(s.Hosts) {
 		text = append(text, h.Name+h.Address+h.Key...)
 	}

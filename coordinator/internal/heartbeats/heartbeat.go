@@ -99,7 +99,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	if a := hb.Facts.Address; a != "" && a != host.Address && settled {
 		news = append(news, record.HostAddress{Name: name, Address: a})
 	}
-	var starting, asking []record.Workload
+	var starting, asking, outdated []record.Workload
 	rc.node.Read(func(s *record.State) {
 		reply, starting = expected(s, hb)
 		if t := hb.Facts.Tunnel; len(s.Routing.Networks) > 0 && t.Tunnel.IsValid() && t.Tunnel != host.Tunnel.Tunnel && settled {
@@ -110,6 +110,9 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 				st := life.Known(hb.Workloads[i], s.FormatNow())
 				if settled && life.MayStart(w, st) {
 					asking = append(asking, w)
+				}
+				if settled && lifecycle.Outdated(w, st) {
+					outdated = append(outdated, w)
 				}
 				change := life.News(w, st, now)
 				if _, end := change.(record.WorkloadExited); change != nil && (settled || !end) {
@@ -122,6 +125,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 		rc.lifecycle.SettleStarts(starting)
 	}
 	rc.lifecycle.StartBooted(asking)
+	rc.lifecycle.Revise(outdated)
 	rc.moves.EndStrays(host, hb)
 	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // also if it names a workload many times
 }

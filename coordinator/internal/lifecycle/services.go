@@ -169,10 +169,12 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 	}
 	var notes []string
 	if !req.DryRun && (out.Changed || l.updateInterrupted(w)) {
+		said, _ := l.fleet.Status(w.Owner, name)
+		next.Revision = max(w.Spec.Revision, said.Spec.Revision) + 1
 		if notes, err = l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
 			return out, err
 		}
-		if w.Protection != nil {
+		if w.Protection != nil && (l.node.Format() < record.RevisionsFormat || !w.Spec.WithSettingsOf(next).Equal(next)) {
 			notes = append(notes, "a recovery undoes this change until the next restore point is complete")
 		}
 	}
@@ -184,7 +186,7 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 // updateInterrupted reports whether a workload's host has taken a spec that the record lacks.
 func (l *Lifecycle) updateInterrupted(w record.Workload) bool {
 	st, said := l.fleet.Status(w.Owner, w.Name)
-	return said && w.Migration == "" && st.Spec.Name == w.Name && !st.Spec.WithFound(nil).Unresolved().Equal(w.Spec.WithFound(nil).Unresolved())
+	return said && w.Migration == "" && st.Spec.Name == w.Name && !st.Spec.Same(w.Spec)
 }
 
 func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec, grace time.Duration, restarts bool) (notes []string, err error) {
@@ -209,6 +211,7 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 		l.fleet.RefreshHosts(ctx, name, w.Owner)
 		return nil, failedOn("update", w, err)
 	}
+	next.Revision = max(next.Revision, st.Spec.Revision)
 	if st.Spec.Unresolved().User == next.Unresolved().User { // only the host can look the names up
 		next.User, next.UserName, next.Resolved = st.Spec.User, st.Spec.UserName, st.Spec.Resolved
 	}

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -63,8 +64,9 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 		if err := l.node.Observe(ctx, life.Settled(w, st)); err != nil {
 			return api.Workload{}, err
 		}
+		notes := l.reviseStarted(ctx, w, st)
 		out, err := l.Current(ctx, w.Name)
-		out.Status.Notes = st.Notes
+		out.Status.Notes = slices.Concat(st.Notes, notes)
 		return out, err
 	}
 	again, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin) // the caller may have gone: the record must know all the same

@@ -19,7 +19,11 @@ func (l *Lifecycle) mayGive(ctx context.Context, name string) error {
 		return l.fleet.Behind(w)
 	}
 	var retired migration.Epoch
-	l.node.Read(func(s *record.State) { retired = s.Retired })
+	l.node.Read(func(s *record.State) {
+		if !s.IsUnclaimed(name) { // else a rebuild has raised it
+			retired = s.Retired
+		}
+	})
 	for _, t := range l.fleet.Traces(name) {
 		lives := t.State != "" && !fleet.Ended(t.State) && t.State != workload.Fenced && !l.fleet.Silent(t.Host, time.Now())
 		if t.Epoch > retired || lives && l.stillLives(ctx, t) { // else a workload that was removed has left it

@@ -29,6 +29,7 @@ type Lifecycle struct {
 	status *status.Status
 
 	starts     base.Claims   // workloads of which a tree is being started, restored or continued, or is asked for because of that
+	revising   base.Claims   // workloads whose hosts are being given newer settings
 	placements chan struct{} // see placing
 }
 
@@ -41,6 +42,9 @@ func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
 func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload, error) {
 	was, err := l.node.Workload(req.Spec.Name)
 	req.Spec = req.Spec.Addressed(was.Spec)
+	if req.Spec.Revision = was.Spec.Revision; err == nil && !req.Spec.Same(was.Spec) { // it replaces a lost one, whose points stay
+		req.Spec.Revision++
+	}
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}

@@ -38,7 +38,13 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err != nil {
 		return api.Migration{}, err
 	}
+	if err := mv.mayAdmitCold(ctx, w, req); err != nil && req.Options.IsCold() {
+		return api.Migration{}, err
+	}
 	seen, err := mv.Examine(ctx, w, req)
+	if err == nil && seen.Cold() {
+		err = mv.mayAdmitCold(ctx, w, req)
+	}
 	if err == nil {
 		err = agrees(seen.Inventory)
 	}

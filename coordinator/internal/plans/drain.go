@@ -82,6 +82,9 @@ func (ps *Plans) takeOverCordons(ctx context.Context, hosts []string) error {
 
 func (ps *Plans) beginOrRehearse(ctx context.Context, spec api.PlanSpec, s plan.State, dry bool) (api.DrainReport, error) {
 	if dry {
+		if err := ps.mayMoveCold(ctx, spec); err != nil {
+			return api.DrainReport{}, err
+		}
 		return ps.rehearse(ctx, spec, s)
 	}
 	report := plan.Rehearse(spec, s, nil)
@@ -101,7 +104,7 @@ func (ps *Plans) Return(ctx context.Context, req api.ReturnRequest) (report api.
 	}
 	s := ps.status.PlanState(status.Scope{Workloads: ps.drainedFrom(req.Hosts), Past: true})
 	spec, stay := plan.Return(req, s)
-	if err := plan.Validate(spec); err != nil && len(spec.Migrations) > 0 {
+	if err := cmp.Or(plan.Validate(spec), ps.mayMoveCold(ctx, spec)); err != nil && len(spec.Migrations) > 0 {
 		return report, err
 	}
 	for _, host := range req.Hosts {

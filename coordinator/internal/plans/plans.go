@@ -130,7 +130,7 @@ func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 	if err != nil {
 		return api.Plan{}, err
 	}
-	if err := cmp.Or(plan.CheckFormat(spec, ps.node.Format()), ps.knows(p)); err != nil {
+	if err := cmp.Or(plan.CheckFormat(spec, ps.node.Format()), ps.knows(p), ps.mayMoveCold(ctx, spec)); err != nil {
 		return api.Plan{}, err
 	}
 	if err := ps.node.Record(ctx, record.PlanPut{Plan: p}); err != nil {
@@ -173,6 +173,9 @@ func (ps *Plans) SteerPlan(ctx context.Context, name string, to api.PlanState) (
 		return p, err
 	}
 	if set.From != set.To {
+		if err := ps.mayMoveCold(ctx, p.Spec); err != nil && set.From == api.PlanPaused && to == api.PlanRunning {
+			return p, err
+		}
 		change := record.PlanState{Name: name, From: set.From, To: set.To, NextRun: set.NextRun, Items: set.Items}
 		if err := ps.node.Record(ctx, change); err != nil {
 			return p, err

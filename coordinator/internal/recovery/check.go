@@ -54,7 +54,7 @@ func (rc *Recovery) forecast(
 	ctx context.Context, w record.Workload, o api.RecoverOptions, taken map[string]int64, f *api.RecoverForecast,
 ) error {
 	point, _, err := rc.mayRecover(ctx, w, o)
-	f.To, f.Point = cmp.Or(o.To, point.Host), point.Time
+	f.To, f.Point, f.Earlier = cmp.Or(o.To, point.Host), point.Time, point.Earlier
 	if err != nil {
 		return err
 	}

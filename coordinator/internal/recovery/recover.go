@@ -91,6 +91,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if err != nil {
 		return out, err
 	}
+	earlier := point.Earlier
 	if point, err = rc.fetch(ctx, w, point, o.To); err != nil {
 		return out, err
 	}
@@ -103,7 +104,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		return out, err
 	}
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
-		PointEpoch: point.Epoch, PointNumber: point.Number, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly}
+		PointEpoch: point.Epoch, PointNumber: point.Number, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly, Earlier: earlier}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
 		rc.node.Log.Warn("an operator declared a workload's host off", "workload", name, "host", o.Off, "by",
@@ -119,6 +120,9 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	out.Recovery, out.Without = *w.Recovery, rc.notBackAt(point, last)
 	out.Workload, err = rc.bringBack(ctx, w, point, o.Final, o.FilesOnly)
 	err = adviseFilesOnly(err, name, o)
+	if note := protect.EarlierNote(name, out.Recovery); note != "" && err == nil {
+		out.Workload.Status.Notes = append(out.Workload.Status.Notes, note)
+	}
 	if holder := workload.AddressHolder(w.Spec, err); vouched && holder != "" && holder != workload.ThisHost {
 		err = notOff(w, o.Off, holder)
 	}

@@ -49,6 +49,7 @@ func (t *Takeover) Report(st *api.ClusterStatus) {
 		if unknown, ahead = t.fleet.Strangers(s); len(ahead) > 0 {
 			behind = t.fleet.Behind(s.Workloads[ahead[0]])
 		}
+		behind = cmp.Or(behind, s.Unroutable())
 	})
 	unknown = slices.DeleteFunc(unknown, func(name string) bool {
 		return !slices.ContainsFunc(t.fleet.Traces(name), func(tr fleet.Trace) bool {

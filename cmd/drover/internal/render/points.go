@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/retention"
 )
 
 type (
@@ -61,9 +62,23 @@ func (v Points) WriteText(w io.Writer) {
 	if v.OffsiteError != "" {
 		fmt.Fprintf(w, "off-site points are not listed: %s\n", OneLine(v.OffsiteError))
 	}
+	v.writeLast(w)
 	v.writeLacks(w)
 	if len(v.Unheard) > 0 {
 		fmt.Fprintf(w, "not asked, for they do not answer: %s\n", strings.Join(v.Unheard, ", "))
+	}
+}
+
+// writeLast names the points that stay because the next tree was started without their memory.
+func (v Points) writeLast(w io.Writer) {
+	for i, p := range v.Points {
+		if i == 0 || p.Started.IsZero() || !p.Until.After(time.Now()) {
+			continue
+		}
+		if next := v.Points[i-1]; next.Workload == p.Workload && !retention.SameTree(p.Time, p.Started, next.Started) {
+			fmt.Fprintf(w, "%s: the point of %s is the last of a tree that has ended; it stays until %s\n",
+				p.Workload, Clock(p.Time), p.Until.Local().Format("2006-01-02T15:04:05"))
+		}
 	}
 }
 
@@ -132,6 +147,9 @@ func protectionFacts(w io.Writer, l api.Workload) {
 		}
 		if r != nil {
 			Fact(w, "recovered", recoveryText(*r))
+		}
+		if r != nil && !r.Earlier.IsZero() {
+			Fact(w, "earlier point", fmt.Sprintf("%s, the last of the tree before the recovered one; drover points %s", Clock(r.Earlier), l.Name))
 		}
 	}
 }

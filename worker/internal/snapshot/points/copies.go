@@ -51,6 +51,7 @@ func (s *Store) follow(k *kept) {
 			k.copying.Lock()
 			err := s.bringNewest(k)
 			s.timeLast(k)
+			s.packLast(k)
 			k.copying.Unlock()
 			if err != nil && !errors.Is(err, errInUse) && !errors.Is(err, errNoKey) { // for these two it is called again
 				s.warn("the second copy of a workload's restore points could not be brought up to date; it is tried again with the next point", "dir", k.dir, "error", err)

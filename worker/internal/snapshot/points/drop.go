@@ -59,7 +59,7 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	}
 	s.mu.Lock()
 	older := k.older
-	k.sides[0].point, k.sides[1].point, k.older, k.log, k.until = nil, nil, nil, nil, nil
+	k.sides[0].point, k.sides[1].point, k.older, k.log, k.until, k.brief = nil, nil, nil, nil, nil, nil
 	k.sides[0].seal, k.sides[1].seal, k.condition, k.wholes = nil, nil, condition{}, k.wholes+1
 	s.mu.Unlock()
 	for _, p := range older {

@@ -44,6 +44,7 @@ type Taken struct {
 	Output *HeldOutput   // nil unless the point has the connections
 
 	Contents workerapi.Contents
+	Started  time.Time // workerapi.Point.Started
 }
 
 // GuardConfig holds a Guard's dependencies.
@@ -365,7 +366,7 @@ func (g *Guard) point(
 	for _, s := range all {
 		sent += s.frames.n
 		if s.err == nil {
-			s.hold, s.number, s.contents = taken.hold(order), number, taken.Contents
+			s.hold, s.number, s.contents, s.started = taken.hold(order), number, taken.Contents, taken.Started
 			ends.Go(func() { s.err = s.finish(taken.Time) })
 		}
 	}

@@ -199,7 +199,7 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	}
 	s.mu.Lock()
 	c.Point = o.point(end.Time, k.bytes)
-	c.Hold, c.Number, c.Contents = end.Hold, end.Number, end.Contents
+	c.Hold, c.Number, c.Contents, c.Started = end.Hold, end.Number, end.Contents, end.Started
 	s.mu.Unlock()
 	if c.Sealed = key != nil; c.Sealed {
 		c.Signature = key.Sign(c.signed(sum))
@@ -247,8 +247,12 @@ func writeLog(f *atrest.File, in io.Reader) (size int64, err error) {
 
 // signed returns what Signature is of. sum is that of all segments of the file.
 func (c changes) signed(sum atrest.Sum) []byte {
-	return fmt.Appendf(nil, "changes %v %q %q %d %d %d %d %d %d %x",
+	text := fmt.Appendf(nil, "changes %v %q %q %d %d %d %d %d %d %x",
 		identityOf(c.Point), c.Source, c.With, c.Order, c.Line, c.Branch.Unix(), c.Bytes, c.Base.UnixNano(), c.Size, sum)
+	if !c.Started.IsZero() { // an earlier release has signed without it
+		text = fmt.Appendf(text, " %d", c.Started.UnixNano())
+	}
+	return text
 }
 
 // described reports whether the description on the disk is still c.

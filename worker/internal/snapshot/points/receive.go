@@ -211,7 +211,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 		return p, err
 	}
 	p = o.point(end.Time, sized(to.dir))
-	p.Dir, p.Hold, p.Number, p.Contents = to.dir, end.Hold, end.Number, end.Contents
+	p.Dir, p.Hold, p.Number, p.Contents, p.Started = to.dir, end.Hold, end.Number, end.Contents, end.Started
 	if first {
 		if err := s.checkRoom(p.Bytes); err != nil {
 			return p, err

@@ -87,6 +87,7 @@ func (s *Store) reclaim(ctx context.Context, own *kept) {
 }
 
 func (s *Store) evict(ctx context.Context, k *kept, p workerapi.Point) {
+	s.yield(k, p)
 	if s.removeOlder(k, func(q workerapi.Point) bool { return q.Dir == p.Dir }) == 0 {
 		return
 	}
@@ -113,7 +114,8 @@ func (s *Store) oldest(but map[*kept]bool) (k *kept, oldest workerapi.Point) {
 		}
 		newest := one.points()
 		for _, p := range one.older {
-			if (k == nil || p.Time.Before(oldest.Time)) && !p.Time.IsZero() && compare(p, newest[0]) != 0 && s.mayGoLocked(one, p) {
+			if (k == nil || p.Time.Before(oldest.Time)) && !p.Time.IsZero() && compare(p, newest[0]) != 0 &&
+				(s.mayGoLocked(one, p) || s.yieldsLocked(one, p)) {
 				k, oldest = one, p
 			}
 		}

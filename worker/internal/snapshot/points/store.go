@@ -18,7 +18,6 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/retention"
 	"drover/internal/wallclock"
 	"drover/internal/workload"
@@ -83,7 +82,9 @@ type kept struct {
 	waiting int
 	stop    context.CancelFunc
 
-	until map[migration.Epoch]time.Time // see epochs.go; guarded by Store.mu
+	// until and brief are by stayOf, and guarded by Store.mu. brief marks the last points that go when room is short.
+	until map[string]time.Time
+	brief map[string]bool
 }
 
 // side is one of the two copies of a workload.
@@ -261,7 +262,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		}
 		newest := all[max(0, slices.IndexFunc(all, func(p workerapi.Point) bool { return !p.Apart }))]
 		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Number: newest.Number, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
-		sum.Order, sum.KeyID = newest.Order, newest.KeyID
+		sum.Order, sum.KeyID, sum.Started, sum.Branch = newest.Order, newest.KeyID, newest.Started, newest.Branch
 		sum.Evicted, sum.Offsite = k.history.notes.Evicted, k.history.notes.Offsite
 		for _, p := range all {
 			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)

@@ -60,6 +60,7 @@ type last struct {
 	Number uint64    `json:"number,omitempty"` // workerapi.Point.Number
 
 	Contents workerapi.Contents `json:"contents,omitzero"`
+	Started  time.Time          `json:"started,omitzero"` // workerapi.Point.Started
 }
 
 // verdict reports whether all workloads of an offer have a point of its instant.
@@ -211,6 +212,7 @@ type sending struct {
 
 	whole    bool               // see answer
 	contents workerapi.Contents // for last
+	started  time.Time          // for last
 }
 
 // errAll says that a host does not have the point that changes are to.
@@ -270,7 +272,7 @@ func (s *sending) finish(at time.Time) error {
 	if _, err := s.conn.Write(make([]byte, 4)); err != nil { // a frame of length 0
 		return s.broken(err)
 	}
-	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold, Number: s.number, Contents: s.contents}); err != nil {
+	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold, Number: s.number, Contents: s.contents, Started: s.started}); err != nil {
 		return s.broken(err)
 	}
 	return s.heard()

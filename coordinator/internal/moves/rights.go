@@ -1,0 +1,39 @@
+package moves
+
+import (
+	"context"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/workload"
+	"drover/transfer/link"
+)
+
+// MayMoveCold refuses a cold move to a caller who may not restart the workload, because it loses its memory. With
+// --fallback cold an operator has accepted that. A call that names no person comes from a coordinator.
+func MayMoveCold(ctx context.Context, w record.Workload) error {
+	p, _ := link.PeerFrom(ctx)
+	if p.Role != pki.RoleOperator || api.NeedOperator.Admits(p) || w.Spec.Fallback == workload.MoveCold {
+		return nil
+	}
+	return errs.New(errs.Forbidden, "%s may not move %s cold, which loses its memory: it takes a caller of the role %s", p, w.Name, api.NeedOperator).
+		WithNext("move it live; or ask an operator to move it, or to allow that with drover update %s --fallback cold", w.Name)
+}
+
+// mayAdmitCold is MayMoveCold for a request. A plan's author must still have the role, and no other target can help.
+func (mv *Moves) mayAdmitCold(ctx context.Context, w record.Workload, req api.MigrateRequest) error {
+	err := MayMoveCold(ctx, w)
+	if req.Plan == "" {
+		return err
+	}
+	if err == nil && w.Spec.Fallback != workload.MoveCold {
+		err = base.StillEntitled(mv.node, base.By(ctx), api.NeedOperator)
+	}
+	if err != nil {
+		return UnmovableError{errs.New(errs.Refused, "%s", err).WithNext("%s", errs.NextOf(err))}
+	}
+	return nil
+}
