@@ -37,7 +37,13 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 				report.Reasons = append(report.Reasons, reason.New(reason.HostInUse, "maintenance %s is at work on %s", by, host))
 			}
 			for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
-				if w := s.Workloads[name]; w.Active() && w.Stays() {
+				switch w := s.Workloads[name]; {
+				case !w.Active() || !w.Stays():
+				case w.Auto() && !w.Protection.HoldOutput: // only a maintenance holds its failover back
+					report.Reasons = append(report.Reasons, reason.New(reason.HostInUse,
+						"%s would be failed over when %s is down, and lose what it wrote after its last restore point", name, host).
+						WithCommand("let drover maintain take the host down; or first: drover protect %s --auto=false", name))
+				default:
 					report.Staying = append(report.Staying, name)
 				}
 			}

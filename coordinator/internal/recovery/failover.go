@@ -62,14 +62,18 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 	defer work.Wait()
 	for ctx.Err() == nil {
 		var auto []record.Workload
+		var outages map[string]failover.Outage
 		rc.node.Read(func(s *record.State) {
 			for name := range s.Protected() {
 				if w := s.Workloads[name]; w.Auto() {
 					auto = append(auto, w)
 				}
 			}
+			if len(auto) > 0 {
+				outages = failover.Outages(s)
+			}
 		})
-		found, next := rc.casualties(auto)
+		found, next := rc.casualties(auto, outages)
 		for _, one := range found {
 			work.Go(func() { rc.attemptFailover(ctx, one) })
 		}
@@ -79,7 +83,7 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 
 // casualties returns the workloads to recover now, and when to look again. It revokes their leases at one instant, so
 // that a host that comes back just then does not thaw a part of them.
-func (rc *Recovery) casualties(auto []record.Workload) (found []casualty, next time.Time) {
+func (rc *Recovery) casualties(auto []record.Workload, outages map[string]failover.Outage) (found []casualty, next time.Time) {
 	ls := rc.leases
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -97,6 +101,8 @@ func (rc *Recovery) casualties(auto []record.Workload) (found []casualty, next t
 		}
 		switch ls.progress[w.Name] = a; {
 		case a.running:
+		case outages[w.Owner].Spares(w): // afterwards the owner gets the time of a lease to renew it, or to start the workload
+			a.delay(now, w.Protection.Lease, leftToOwner(w, outages[w.Owner]))
 		case overdue && !rc.hearsPointHost(w, now):
 			// This leader may be the one that is cut off. Give the owner as much time to return as after an election.
 			a.delay(now, w.Lease.Wait(), noHeir(w))
@@ -122,6 +128,17 @@ func noHeir(w record.Workload) reason.Reason {
 	return reason.New(reason.FailoverBlocked, "host %s does not renew the lease of %s, and no host with a restore point "+
 		"has answered throughout: from the lease's end it is frozen, until one of them is back", w.Owner, w.Name).
 		WithCommand(fleet.SeeWorker)
+}
+
+// leftToOwner says why a workload whose host a maintenance has taken down is not recovered.
+func leftToOwner(w record.Workload, o failover.Outage) reason.Reason {
+	if o.Late {
+		return reason.New(reason.FailoverBlocked, "host %s is not back from maintenance %s, and %s is not failed over: "+
+			"that would lose what it wrote after its last restore point", w.Owner, o.Maintenance, w.Name).
+			WithCommand("bring %s back; if it is gone for good, drover uncordon %[1]s lets the failover go ahead", w.Owner)
+	}
+	return reason.New(reason.WaitsForRestart, "maintenance %s is at work on %s: %s is not failed over, and goes on there with its own files",
+		o.Maintenance, w.Owner, w.Name).WithCommand("drover maintenance show %s", o.Maintenance)
 }
 
 // attemptFailover tries once to recover a workload, and notes what came of it.
@@ -199,6 +216,7 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	change := record.WorkloadRecover{
 		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, PointNumber: point.Number, Expiry: w.expiry,
 	}
+	change.Earlier = point.Earlier
 	change.FilesOnly = w.filesOnly && final == migration.Running
 	if change.Resumed = w.Output.Covers(point) && !change.FilesOnly; change.Resumed {
 		point.Dir = point.Resume

@@ -1,0 +1,48 @@
+package failover
+
+import (
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+// Outage is a maintenance's turn on one host, as far as it explains why that host or its workloads are down.
+type Outage struct {
+	Maintenance string
+	// Back says that the host is healthy again, and only its workloads have yet to start. Late says that it has not come
+	// back in time, and that the maintenance has given up on it.
+	Back, Late bool
+}
+
+// Outages returns them by host. That of a host which is late lasts until somebody uncordons it.
+func Outages(s *record.State) map[string]Outage {
+	all := map[string]Outage{}
+	for _, m := range s.Maintenances {
+		for _, h := range m.Hosts {
+			_, has := all[h.Name]
+			switch host := s.Hosts[h.Name]; {
+			case m.Ended.IsZero() && h.Step.Out():
+				all[h.Name] = Outage{Maintenance: m.Spec.Name}
+			case has:
+			case m.Ended.IsZero() && h.Step == api.StepBack:
+				all[h.Name] = Outage{Maintenance: m.Spec.Name, Back: true}
+			case h.Why.Code == reason.HostNotBack && host.Cordoned && !host.CordonAt.After(h.Since):
+				all[h.Name] = Outage{Maintenance: m.Spec.Name, Late: true}
+			}
+		}
+	}
+	return all
+}
+
+// Spares reports whether a workload of the outage's host is left to that host, whose files are newer than any restore
+// point. One with held output that is lost never starts on its files, and loses nothing in a recovery. The zero Outage
+// spares none.
+func (o Outage) Spares(w record.Workload) bool {
+	switch {
+	case o.Maintenance == "", w.Protection.HoldOutput && w.Life == record.Lost:
+		return false
+	case o.Back:
+		return w.Life == record.Lost && w.End.Restarts()
+	}
+	return true
+}
