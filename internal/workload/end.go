@@ -64,8 +64,8 @@ func (e *End) String() string {
 	return text
 }
 
-// OwnEnd returns the end of a tree that drover did not end, as far as its exit status tells. If that is not known, it
-// counts as finished.
+// OwnEnd returns the end of a tree that drover did not end, as far as its exit status tells. That status must be
+// known: an end without one is a crash.
 func OwnEnd(at time.Time, code, signal int) End {
 	switch {
 	case signal != 0:

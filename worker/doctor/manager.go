@@ -47,6 +47,9 @@ func judgeManager(f *findings, w supervisor.Watch, refused error) {
 		f.warn(check, "after the move, stop and disable them on this host (systemctl disable --now), and enable them on the other one, if they are wanted there",
 			"%s is started by %s, which stay here: what listens goes on listening, and their starts are refused", w.Service, strings.Join(w.Triggers, ", "))
 	}
+	if len(w.Bound) > 0 {
+		f.warn(check, "move them first, or replace their BindsTo= by Wants=", "systemd stops %s here when %s has left (BindsTo=)", strings.Join(w.Bound, ", "), w.Service)
+	}
 	if len(w.Starts) > 0 {
 		f.warn(check, "mask them on this host, if they must not run", "%s starts %s here when the tree has left (OnSuccess=)", w.Service, strings.Join(w.Starts, ", "))
 	}

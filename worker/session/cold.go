@@ -145,7 +145,7 @@ func (s *source) stopProgram(ctx context.Context) error {
 	s.setLimit(0)
 	begun := time.Now()
 	s.setFrozen(begun)
-	err := program.Stop(ctx)
+	err := program.Stop(ctx, s.req.Options.FreezeDeadline)
 	s.log.Info("the program was stopped", "took", time.Since(begun), "error", err)
 	return errs.Wrap(err, "stop %s", s.req.Spec.Name)
 }

@@ -9,7 +9,6 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/migration"
-	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
@@ -29,8 +28,6 @@ var (
 )
 
 const (
-	// coldGrace is how long a command has between SIGTERM and SIGKILL. It is systemd's default.
-	coldGrace = 90 * time.Second
 	// coldLook is how often a cold move looks at a program that stops or starts. There is no event to wait for.
 	coldLook = 10 * time.Millisecond
 	// resumeWithin is how long a rollback waits for the next tree.
@@ -106,24 +103,33 @@ func (l *sourceTree) change(ctx context.Context, f func(*records.Record) error) 
 }
 
 // Stop implements tree.ColdSource.
-func (l *sourceTree) Stop(ctx context.Context) error {
+func (l *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
+	if s := l.rec.Service; s.Name != "" && l.h.record(l.e).Cold.NotBegun() { // others may have come to depend on it during the rounds
+		if err := s.StopsAlone(ctx); err != nil {
+			return err
+		}
+	}
 	r, err := l.change(ctx, func(r *records.Record) error {
 		switch {
 		case !r.Cold.Stops.IsZero():
 		case !lives(*r): // its restart policy decides, not this move
 			return errs.New(errs.Conflict, "its tree has ended meanwhile").WithNext("drover show %s", l.e.name)
 		default:
-			r.ChangeCold(func(c *records.Cold) { c.Stops = time.Now().UTC() })
+			r.ChangeCold(func(c *records.Cold) { c.Stops, c.Grace = time.Now().UTC(), grace })
 		}
 		return nil
 	})
-	if err == nil {
-		err = l.shutDown(ctx, r)
-	}
-	if err == nil {
-		err = l.Fence(ctx)
-	}
 	if err != nil {
+		return err
+	}
+	switch unclean, err := l.shutDown(ctx, r); {
+	case err != nil:
+		return err
+	case unclean != "":
+		return errs.New(errs.Failed, "it has not stopped cleanly (%s), so its files may lack what it has acknowledged", unclean).
+			WithNext("%s; check its data, and repeat the move", r.Spec.WhereOutputIs("its host"))
+	}
+	if err := l.Fence(ctx); err != nil {
 		return err
 	}
 	_, err = l.change(ctx, func(r *records.Record) error {
@@ -133,47 +139,24 @@ func (l *sourceTree) Stop(ctx context.Context) error {
 	return err
 }
 
-// lives reports whether the root of r's tree is still there.
-func lives(r records.Record) bool {
-	return resources.SameProcess(r.Pid, r.Birth) && !resources.GonePid(r.Pid)
-}
-
-// shutDown ends r's tree in its own way, and then kills what that has left behind.
-func (l *sourceTree) shutDown(ctx context.Context, r records.Record) error {
-	if r.Cold.Stopped {
-		return nil
-	}
-	if r.Service.Name != "" {
-		if err := r.Service.Stop(ctx); err != nil {
-			return err
-		}
-	} else if err := signalRoot(r, unix.SIGTERM); err != nil {
-		return err
-	} else if !wait.Until(ctx, coldLook, func() bool { return !lives(r) || time.Since(r.Cold.Stops).Abs() > coldGrace }) {
-		return ctx.Err()
-	}
-	if !l.group().Populated() {
-		return nil
-	}
-	l.h.log.Warn("processes are left after a workload's stop, and are killed", "workload", l.e.name)
-	return l.group().Kill(ctx)
-}
-
 // Resume implements tree.ColdSource.
 func (l *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
 	r := l.h.record(l.e)
-	if r.Migration != l.id || r.Role != migration.Source || r.Cold == nil || r.Cold.Stops.IsZero() {
+	if r.Migration != l.id || r.Role != migration.Source || r.Cold.NotBegun() {
 		return l.Return(ctx, epoch)
 	}
-	if err := l.shutDown(ctx, r); err != nil && ctx.Err() == nil && lives(r) { // its manager refuses to stop it
-		return l.Return(ctx, epoch)
-	} else if err != nil && lives(r) {
+	unclean, err := l.shutDown(ctx, r)
+	switch {
+	case err != nil && ctx.Err() != nil:
 		return errs.Wrap(err, "workload %s is still shutting down", l.e.name)
+	case err != nil && lives(r):
+		l.h.store.Change(l.e.name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == l.id }) // Return saves it
+		return l.Return(ctx, epoch)
 	}
-	began := time.Now()
-	if err := l.settle(ctx, func(r *records.Record) error { return l.startAgain(ctx, r, epoch) }, "start again"); err != nil {
+	if err := l.settle(ctx, func(r *records.Record) error { return l.startAgain(ctx, r, epoch, unclean) }, "start again"); err != nil {
 		return err
 	}
+	began := time.Now()
 	l.h.giveBack(l.e)
 	if r.Service.Name != "" || !l.h.cfg.Leased(l.e.name) { // else it starts when the record knows of its end
 		soon, cancel := context.WithTimeout(ctx, resumeWithin)
@@ -183,8 +166,9 @@ func (l *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
 	return nil
 }
 
-// startAgain notes that r's tree has ended, and that another is due unless the workload lives elsewhere by now.
-func (l *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch migration.Epoch) error {
+// startAgain notes that r's tree has ended, and that another is due unless the workload lives elsewhere by now. unclean
+// says what was wrong with its stop.
+func (l *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch migration.Epoch, unclean string) error {
 	if err := r.NotOlder(epoch); err != nil {
 		return err
 	}
@@ -193,6 +177,9 @@ func (l *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch mi
 	r.DropAdded()
 	r.Ended(keeper.State{})
 	r.End = &workload.End{Cause: workload.Restarted, At: r.Exited, Restarting: true}
+	if r.StopPending = false; unclean != "" {
+		r.End.Cause, r.End.Detail = workload.Crashed, "in the stop for a cold move: "+unclean
+	}
 	switch {
 	case abandoned:
 		r.GiveUp()

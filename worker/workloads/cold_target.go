@@ -14,6 +14,7 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/cgroup"
@@ -151,7 +152,7 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 		case err != nil || st.Pid == 0:
 			return 0, false, noStart(errs.New(errs.Failed, "its keeper or its worker has died meanwhile"))
 		case st.Exited:
-			end := workload.OwnEnd(st.At, st.Code, st.Signal)
+			end := ownEnd(st.At, supervisor.Exit{Known: st.Known, Code: st.Code, Signal: st.Signal})
 			return 0, false, noStart(fmt.Errorf("it %s%s", &end, s.lastWords(ctx)))
 		}
 		return st.Pid, true, nil

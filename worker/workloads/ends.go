@@ -28,7 +28,7 @@ func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askWithin) // a shutdown ends the worker and the tree at once
 	defer cancel()
 	r.Ended(s)
-	end := workload.OwnEnd(r.Exited, r.ExitCode, r.Signal)
+	end := ownEnd(r.Exited, exitOf(*r))
 	_, unfilled := snapshot.FillerOf(h.here, r.Spec.Name).Filling()
 	switch {
 	case r.Stopping != "":
@@ -43,10 +43,18 @@ func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
 		if now, err := noticed(ctx, *r); err == nil { // else awaitNext asks again
 			end = serviceEnd(*r, now, end)
 		}
+		if !end.Failed() && !end.Restarting {
+			if with := r.Service.StoppedWith(ctx, r.Exited); with != "" {
+				end = workload.End{Cause: workload.Crashed, At: end.At, Detail: "systemd has stopped it with " + with}
+			}
+		}
 	case r.Signal == int(syscall.SIGKILL) && cgroup.Group(r.Place.Cgroup).OutOfMemory():
 		end.Detail = "out of memory"
 	}
-	if r.End = &end; r.Service.Name == "" && r.Armed(h.boot) {
+	if r.StopPending && r.Stopping == "" && r.State == workload.Exited {
+		end = lateStop(r, end)
+	}
+	if r.End, r.StopPending = &end, false; r.Service.Name == "" && r.Armed(h.boot) {
 		if end.Restarting, r.Delay = true, workload.NextDelay(r.Delay, r.Exited.Sub(r.Started)); r.Again {
 			r.Delay = 0
 		}
@@ -54,6 +62,32 @@ func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
 	if r.Service.Name != "" && r.Stopping == "" && !r.Service.Arrives && r.Spec.Address != "" { // the next tree may bind to it
 		r.AddressKept = h.boot
 	}
+}
+
+// exitOf returns how the root of r's tree has ended.
+func exitOf(r records.Record) supervisor.Exit {
+	return supervisor.Exit{Known: r.ExitKnown, Code: r.ExitCode, Signal: r.Signal}
+}
+
+// ownEnd returns the end of a tree that drover did not end. It has finished only if that is known.
+func ownEnd(at time.Time, exit supervisor.Exit) workload.End {
+	if !exit.Known {
+		return workload.End{Cause: workload.Crashed, At: at, Detail: exit.String()}
+	}
+	return workload.OwnEnd(at, exit.Code, exit.Signal)
+}
+
+// lateStop has another tree follow one that has stopped only after its cold move was rolled back, and returns its end.
+func lateStop(r *records.Record, end workload.End) workload.End {
+	if !end.Failed() || exitOf(*r).Ordinary(syscall.SIGTERM) {
+		end = workload.End{Cause: workload.Restarted, At: end.At}
+	}
+	if end.Restarting = true; r.Service.Name == "" {
+		r.Stopping, r.Again = records.ByOrder, true
+	} else {
+		r.StartDue = true
+	}
+	return end
 }
 
 // noticed asks a service's manager, once that has noticed the exit of r's tree.
@@ -69,6 +103,9 @@ func noticed(ctx context.Context, r records.Record) (supervisor.Now, error) {
 // stopped returns the end of a tree that drover has ended on purpose.
 func stopped(r records.Record) workload.End {
 	end := workload.End{Cause: workload.StoppedBy, At: r.Exited}
+	if exit := exitOf(r); exit.Known && !exit.Ordinary(syscall.SIGTERM) {
+		end.Detail = exit.String()
+	}
 	if r.Again {
 		end.Cause = workload.Restarted
 	} else if r.Stopping == records.ByCheckpoint {
@@ -85,6 +122,7 @@ func (h *Host) wentDown(ctx context.Context, r *records.Record) workload.End {
 		now, _ := r.Service.Now(ctx) // the next boot asks again
 		end.Restarting = now.Boots
 	}
+	end.Restarting = end.Restarting || r.Spec.Fallback == workload.Stay
 	if !r.Service.Pinned || r.Service.EndBoot() == nil {
 		r.State = workload.Lost
 	}
@@ -93,22 +131,28 @@ func (h *Host) wentDown(ctx context.Context, r *records.Record) workload.End {
 
 // serviceEnd corrects own, the end that the exit status suggests, by what the service's manager says just after it.
 func serviceEnd(r records.Record, now supervisor.Now, own workload.End) workload.End {
-	exit := supervisor.Exit{Known: r.ExitKnown, Code: r.ExitCode, Signal: r.Signal}
+	exit := exitOf(r)
 	again := now.Began.After(r.Exited) || now.Main != 0 // what it says of an exit is of a later tree
 	if !exit.Known && !again && now.Exit.Known {
-		exit, own = now.Exit, workload.OwnEnd(own.At, now.Exit.Code, now.Exit.Signal)
+		exit, own = now.Exit, ownEnd(own.At, now.Exit)
 	}
 	asked := exit.Signal == int(syscall.SIGTERM) || exit.Signal == int(syscall.SIGINT) || exit.Code == 128+int(syscall.SIGTERM)
 	coming := now.Up || now.Coming
+	mayBeAsked := asked || own.Cause == workload.Finished || !exit.Known
 	switch {
 	case now.Failure == "watchdog", now.Failure == "oom-kill":
 		own.Cause, own.Detail = workload.Crashed, now.Failure
-	case now.Ordered && coming, coming && !now.Automatic && (asked || own.Cause == workload.Finished) && (now.Up || !now.Restarts(exit)):
-		own = workload.End{Cause: workload.Restarted, At: own.At}
+	case now.Ordered && coming, coming && !now.Automatic && mayBeAsked && (now.Up || !now.Restarts(exit)):
+		if own = (workload.End{Cause: workload.Restarted, At: own.At}); exit.Signal == int(syscall.SIGKILL) {
+			own.Detail = exit.String()
+		}
+	case now.Failure == "timeout" && !again:
+		own.Cause, own.Detail = workload.Crashed, "its stop has timed out"
+	case !again && now.Failure != "" && own.Cause == workload.Finished:
+		own.Cause, own.Detail = workload.Crashed, "its stop has failed: "+now.Failure
+	case now.Ordered && (exit.Signal == int(syscall.SIGKILL) || now.Failure != "" && !asked): // its stop was not clean
 	case now.Ordered, asked && now.Failure == "" && !coming:
 		own = workload.End{Cause: workload.StoppedBy, At: own.At, By: r.Service.Manager}
-	case !exit.Known && (now.Failure != "" || again && now.Automatic):
-		own.Cause = workload.Crashed
 	}
 	own.Restarting = restarts(r, now, own)
 	return own
@@ -116,7 +160,7 @@ func serviceEnd(r records.Record, now supervisor.Now, own workload.End) workload
 
 // restarts reports whether a service's manager is about to have another tree.
 func restarts(r records.Record, now supervisor.Now, end workload.End) bool {
-	exit := supervisor.Exit{Known: r.ExitKnown, Code: r.ExitCode, Signal: r.Signal}
+	exit := exitOf(r)
 	if !exit.Known {
 		exit = now.Exit
 	}
@@ -148,26 +192,4 @@ func earlierEnd(r records.Record) *workload.End {
 		end = workload.End{Cause: workload.StoppedBy, At: r.Exited}
 	}
 	return &end
-}
-
-// keep makes r the workload's record even if it cannot be saved, and retries that in the background. It is for facts
-// that the next worker would find out again, such as an exit. The caller holds e's turn.
-func (h *Host) keep(e *entry, r records.Record) {
-	err := h.store.Put(r)
-	if err == nil {
-		return
-	}
-	h.store.Change(e.name, func(is *records.Record) { *is = r })
-	if e.unsaved.Swap(true) {
-		return
-	}
-	h.log.Error("a workload's state could not be saved; retrying", "workload", e.name, "error", err)
-	h.tasks.Go(func() {
-		for e.unsaved.Load() && wait.Sleep(h.ctx, undoAgain) { // there is no event to wait for
-			_ = e.with(h.ctx, func() error {
-				e.unsaved.Store(h.store.Put(h.record(e)) != nil)
-				return nil
-			})
-		}
-	})
 }

@@ -145,6 +145,7 @@ func (h *Host) clearAfter(ctx context.Context, r records.Record) error {
 
 // reconcile updates a workload's record at worker start with what happened in the meantime.
 func (h *Host) reconcile(ctx context.Context, e *entry) error {
+	h.afterSoftReboot(ctx, e)
 	r := h.checkService(ctx, e)
 	defer h.giveBack(e)
 	defer func() { _ = h.settleBoot(ctx, e) }() // before the first heartbeat; awaitNext retries

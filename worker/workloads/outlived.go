@@ -100,7 +100,7 @@ func (h *Host) retire(ctx context.Context, r *records.Record, why string) error 
 		}
 	}
 	if r.Stopping != "" && !r.Again && (r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends) {
-		return nil
+		return h.staysDown(h.entry(r.Spec.Name))
 	}
 	end := *r.End
 	end.Restarting = false

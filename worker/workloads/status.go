@@ -41,21 +41,27 @@ func (h *Host) status(e *entry) workload.Status {
 		Name: e.name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Exited: r.Exited, Signal: r.Signal,
 		Started: cmp.Or(r.Began, r.Started),
 	}
+	unsaved := ""
+	if _, is := h.store.Unsaved(e.name); is {
+		unsaved = "its state cannot be saved in " + h.store.Dir() + ": see whether that disk is full"
+	}
 	s.Root = r.Place.Root
 	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
 		s.ExitCode = &r.ExitCode
 	}
 	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, ailing
 	if !r.Alive() {
-		if s.Migration, s.Restartable, s.AsksToStart = "", r.Armed(h.boot), r.Asks; r.End != nil {
+		if s.Migration, s.Restartable, s.AsksToStart = "", h.mayStart(r), r.Asks; r.End != nil {
 			end := *r.End
 			end.Armed, s.End = s.Restartable, &end
 		}
 		if !s.Restartable { // what is left is of the tree
 			s.Trouble, s.TroubleSince = "", time.Time{}
 		}
+		s.Trouble = cmp.Or(s.Trouble, unsaved)
 		return s
 	}
+	s.Trouble = cmp.Or(s.Trouble, unsaved)
 	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && h.here.Router != nil {
 		s.Trouble = h.here.Router.Trouble(e.name)
 	}

@@ -22,7 +22,8 @@ import (
 // Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
 // stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
 // (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
-// The workload stays listed as exited, and nothing on this host starts it again.
+// The workload stays listed as exited, and nothing on this host starts it again. Stop fails if it cannot promise that,
+// although the tree has ended.
 func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
 	if signal < 0 || signal > 64 {
 		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
@@ -31,13 +32,18 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 	if err != nil {
 		return workload.Status{}, err
 	}
-	err = h.end(ctx, e, unix.Signal(signal), grace, func(r *records.Record) error {
-		if r.Alive() {
-			r.Again, r.NextSpec = false, nil
-		}
-		return nil
-	})
+	if err = h.end(ctx, e, unix.Signal(signal), grace, forGood); err == nil && e.unsaved.Load() {
+		err = e.with(ctx, func() error { return h.staysDown(e) })
+	}
 	return h.status(e), err
+}
+
+// forGood is a prepare for end that cancels a restart.
+func forGood(r *records.Record) error {
+	if r.Alive() {
+		r.Again, r.NextSpec = false, nil
+	}
+	return nil
 }
 
 // end ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
@@ -158,8 +164,8 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 		h.dropFailedLog(name) // a restore that has failed leaves nothing else
 		return err
 	}
-	if force {
-		if _, err := h.Stop(ctx, name, int(unix.SIGKILL), time.Millisecond); err != nil {
+	if force && (h.record(e).Alive() || !e.unsaved.Load()) { // on a full disk, removing its output makes room for its record
+		if err := h.end(ctx, e, unix.SIGKILL, time.Millisecond, forGood); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package maintenances
 import (
 	"context"
 	"net"
+	"strings"
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/members"
@@ -30,8 +31,8 @@ func (ms *Maintenances) quorum(ctx context.Context) (q maintain.Quorum) {
 		ms.node.Read(func(s *record.State) {
 			out := s.HostsOut()
 			for name, h := range s.Hosts {
-				sameKernel := boot == ms.fleet.Report(name).Facts.Boot
-				if sameKernel || machineOf(h.Address) == machineOf(server.Address) {
+				kernel, _, _ := strings.Cut(ms.fleet.Report(name).Facts.Boot, "+") // the rest counts soft reboots
+				if boot == kernel || machineOf(h.Address) == machineOf(server.Address) {
 					v.Hosts, v.Up = append(v.Hosts, name), v.Up && out[name] == ""
 				}
 			}

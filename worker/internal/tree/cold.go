@@ -16,9 +16,10 @@ type ColdHost interface {
 // ColdSource is the SourceTree of a cold move. Its methods are idempotent, also across a crash.
 type ColdSource interface {
 	// Stop ends the program in its own way, waits until no process is left, and fences the address. Nothing starts it here
-	// until Resume.
-	Stop(ctx context.Context) error
-	// Resume takes the place of Return. If Stop was begun, it is completed and the program is started again.
+	// until Resume. It fails unless the program has ended cleanly within grace, for which 0 is a default, and never kills
+	// its root.
+	Stop(ctx context.Context, grace time.Duration) error
+	// Resume takes the place of Return. If Stop was begun, it is completed, and a program that has ended is started again.
 	Resume(ctx context.Context, epoch migration.Epoch) error
 }
 

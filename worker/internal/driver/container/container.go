@@ -135,6 +135,9 @@ type Container struct {
 	AutoRemove    bool      `json:"-"` // the manager removes it when it ends
 	Finished      time.Time `json:"-"` // when its last tree ended
 
+	StopSignal  StopSignal    `json:"-"`
+	StopTimeout time.Duration `json:"-"` // after which its manager kills it
+
 	// Set for a container that moved or is moving here:
 	Store string                  `json:"store,omitempty"` // the manager's directory on a disk
 	Made  []string                `json:"made,omitempty"`  // named volumes that this host did not have

@@ -51,6 +51,7 @@ type dockerContainer struct {
 		Image       string
 		Tty         bool
 		StopTimeout int
+		StopSignal  StopSignal
 		Labels      map[string]string
 	}
 	HostConfig struct {
@@ -143,6 +144,7 @@ func (d docker) container(ctx context.Context, i dockerContainer) (Container, er
 		Home: filepath.Dir(i.HostnamePath), Layer: i.GraphDriver.Data.UpperDir, Networks: i.bridges(), Definitions: definitionsIn(i.Config.Labels),
 		Restart: strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1), Restarts: i.RestartCount, Restarting: i.State.Restarting,
 		Finished: i.State.FinishedAt, ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
+		StopSignal: i.Config.StopSignal, StopTimeout: time.Duration(i.Config.StopTimeout) * time.Second,
 	}
 	if i.HostnamePath == "" { // it has never been started
 		info, err := d.info(ctx)

@@ -119,6 +119,7 @@ type podmanContainer struct {
 		secretUse
 		Tty, SystemdMode             bool
 		Timeout, StopTimeout         int
+		StopSignal                   StopSignal
 		Labels                       map[string]string
 		StartupHealthCheck           *struct{}
 		SdNotifyMode, SdNotifySocket string
@@ -147,6 +148,7 @@ func (i podmanContainer) container() Container {
 		Restart:  strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1),
 		Restarts: i.RestartCount, StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
 		ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
+		StopSignal: i.Config.StopSignal, StopTimeout: time.Duration(i.Config.StopTimeout) * time.Second,
 	}
 	if i.State.Running || i.State.Paused || i.runsUnnoted() {
 		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid

@@ -15,7 +15,8 @@ import (
 )
 
 // disarmedCold takes the place of disarmed in a cold move. The service keeps its own commands, and starts only while a
-// file in /run exists. So neither the stop nor the start needs a reload, and no boot starts it.
+// file in /run exists. So neither the stop nor the start needs a reload, and no boot starts it. systemd does not
+// kill a program that fails to stop, and remembers the failure.
 const disarmedCold = coldMark + `: a start here would make a second copy.
 # drover removes this file when the service is this host's again. By hand: drover rearm UNIT --host HOST, or, if
 # drover is gone, remove the file and run systemctl daemon-reload.
@@ -24,9 +25,11 @@ ConditionPathExists=%s
 FailureAction=none
 SuccessAction=none
 StartLimitAction=none
+CollectMode=inactive
 [Service]
 Restart=no
 RestartForceExitStatus=
+SendSIGKILL=no
 `
 
 const coldMark = "# drover moves this service cold, or has moved it so"
@@ -88,7 +91,7 @@ func (s Service) StartDisarmed(ctx context.Context) error {
 	return s.Start(ctx)
 }
 
-// MayStopAndStart fails if stopping the service would leave its manager unable to start it again.
+// MayStopAndStart fails if stopping the service would leave its manager unable to start it again, or would stop others.
 func (s Service) MayStopAndStart(ctx context.Context) error {
 	refuse := func(what, next string) error { return errs.New(errs.Refused, "%s %s", s, what).WithNext("%s", next) }
 	if s.Manager == systemdName {
@@ -96,10 +99,10 @@ func (s Service) MayStopAndStart(ctx context.Context) error {
 			switch {
 			case !u.known || u.masked || strings.HasPrefix(u.file, "/run/systemd/transient/"):
 				return refuse("is transient, masked or without a file, and could not be started again", "give it a file in "+units)
-			case !u.active:
+			case !u.active && (u.state != "deactivating" || u.main == 0): // a program may announce a stop, and then refuse it
 				return refuse("does not run the tree, and could not stop it", "see `systemctl status "+s.Name+"`")
 			}
-			return nil
+			return s.StopsAlone(ctx)
 		})
 	}
 	c, err := container.For(s.Manager).Inspect(ctx, s.Name)
@@ -112,4 +115,22 @@ func (s Service) MayStopAndStart(ctx context.Context) error {
 		return refuse("is removed with its files when it stops", "start it without --rm, or move it live")
 	}
 	return nil
+}
+
+// StopsAlone fails if systemd would pass a stop of the service on to other units that are active.
+func (s Service) StopsAlone(ctx context.Context) error {
+	if s.Manager != systemdName {
+		return nil
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	others, err := dependents(ctx, c, s.Name, stopsOthers...)
+	if err != nil || len(others) == 0 {
+		return errs.Wrap(err, "ask what depends on %s", s)
+	}
+	return errs.New(errs.Refused, "stopping %s would also stop %s, and nothing would start that again", s, strings.Join(others, ", ")).
+		WithNext("move it live; or first move or stop what depends on it; or change those units to Wants=%s", s.Name)
 }

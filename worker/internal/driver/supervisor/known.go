@@ -44,6 +44,8 @@ var launchers = []string{
 type Watch struct {
 	Service Service  // that can be disarmed, zero if there is none
 	Starts  []string // units that systemd starts when the service ends; drover cannot prevent that
+	// Bound are the active units that systemd stops when the service ends, for whatever reason.
+	Bound []string
 	// Triggers are units that start the service: sockets, timers and the like.
 	Triggers []string
 	// Sandbox lists the unit lines that would turn off the service's private mount namespace.
@@ -167,8 +169,9 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}
+	bound, err := dependents(ctx, c, u.name, "BoundBy")
 	return Watch{
 		Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Hardening: u.hardening, Dirs: u.dirs, Boots: u.boots(ctx, c),
-		Command: u.command, Variables: u.env, PidFile: u.pidFile,
-	}, nil
+		Command: u.command, Variables: u.env, PidFile: u.pidFile, Bound: bound,
+	}, err
 }

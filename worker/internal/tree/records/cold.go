@@ -25,6 +25,9 @@ type Cold struct {
 	Discarded bool      `json:"discarded,omitempty"`
 }
 
+// NotBegun reports whether the source has yet to stop its program. c may be nil.
+func (c *Cold) NotBegun() bool { return c == nil || c.Stops.IsZero() }
+
 // ChangeCold applies f to a copy of r.Cold, which copies of the record share.
 func (r *Record) ChangeCold(f func(*Cold)) {
 	c := *r.Cold

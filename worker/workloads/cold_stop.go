@@ -1,0 +1,176 @@
+package workloads
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/proc"
+	"drover/internal/wait"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+)
+
+// A program that has not stopped cleanly may have had data that its files lack. Its cold move is rolled back, and if it
+// still lives, it is left running.
+
+// coldGrace is how long a program may take to stop, unless the move or its service allows another time. It is systemd's
+// default.
+const coldGrace = 90 * time.Second
+
+// errStillRuns marks a stop that the program has outlived.
+var errStillRuns = errors.New("it is left running")
+
+// shutDown ends r's tree in its own way, and kills what its root has left behind. unclean says what was wrong with that
+// end, or is "". A root that does not end in time is left alone, with errStillRuns.
+func (l *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean string, err error) {
+	if r.Cold.Stopped {
+		return "", nil
+	}
+	if lives(r) {
+		if err := l.outlive(ctx, r); err != nil {
+			return "", err
+		}
+	}
+	if r.Service.Name != "" {
+		unclean, err = l.finishStop(ctx, r)
+	} else if exit := l.exit(ctx, r); !exit.Ordinary(unix.SIGTERM) {
+		unclean, err = exit.String(), ctx.Err()
+	}
+	if err != nil || !l.group().Populated() {
+		return unclean, err
+	}
+	l.h.log.Warn("processes are left after a workload's stop, and are killed", "workload", l.e.name)
+	return unclean, l.group().Kill(ctx)
+}
+
+// finishStop is the part of shutDown that a service's manager does after the root has ended.
+func (l *sourceTree) finishStop(ctx context.Context, r records.Record) (unclean string, err error) {
+	var exit supervisor.Exit
+	if !r.Service.IsUnit() { // systemd knows it
+		exit = l.exit(ctx, r)
+		soon, cancel := context.WithTimeout(ctx, askWithin)
+		defer cancel()
+		_, _ = noticed(soon, r) // FinishStop asks again
+	}
+	return r.Service.FinishStop(ctx, exit, l.group().Populated)
+}
+
+// exit returns how the root of r's tree has ended, as far as its keeper knows.
+func (l *sourceTree) exit(ctx context.Context, r records.Record) supervisor.Exit {
+	s, _ := l.h.awaitEnd(ctx, l.e, r.Pid, r.Birth) // after an error it is unknown
+	return supervisor.Exit{Known: s.Known, Code: s.Code, Signal: s.Signal}
+}
+
+// outlive tells r's program to stop, unless that was done, and waits until its root has ended.
+func (l *sourceTree) outlive(ctx context.Context, r records.Record) (err error) {
+	var st supervisor.Stopping
+	if r.Service.Name != "" {
+		if st, err = r.Service.Stopping(ctx); err != nil {
+			return err
+		}
+	}
+	grace := cmp.Or(r.Cold.Grace, max(coldGrace, st.Limit))
+	overdue := func() bool { return time.Since(r.Cold.Stops).Abs() > grace }
+	if !r.Cold.Told && !overdue() {
+		if err := l.tellToStop(ctx, r, st, overdue); err != nil && lives(r) {
+			return err
+		}
+	}
+	for asked := time.Now(); lives(r); {
+		if !wait.Sleep(ctx, coldLook) {
+			return ctx.Err()
+		}
+		if r.Service.IsUnit() {
+			if time.Since(asked) < 2*lookEvery {
+				continue
+			}
+			if st, err = r.Service.Stopping(ctx); err != nil {
+				return err
+			}
+			asked = time.Now()
+		}
+		if (st.GaveUp || overdue() && !st.Busy) && lives(r) {
+			return errs.New(errs.Failed, "it has not ended %s after it was told to, perhaps because it cannot save its data: %w",
+				time.Since(r.Cold.Stops).Round(time.Second), errStillRuns).
+				WithNext("%s; fix the cause and repeat the move; if it needs longer, raise --freeze-deadline", r.Spec.WhereOutputIs("its host"))
+		}
+	}
+	return nil
+}
+
+// tellToStop gives r's program the order to stop. st is from its manager, if it has one.
+func (l *sourceTree) tellToStop(ctx context.Context, r records.Record, st supervisor.Stopping, overdue func() bool) (err error) {
+	if _, err := l.client.State(ctx); err != nil { // somebody must see the exit status
+		if err := l.h.replaceKeeper(ctx, l.e, r.Pid, r.Birth); err != nil {
+			return err
+		}
+	}
+	if r.Service.Name != "" {
+		err = r.Service.BeginStop(ctx, st, len(r.Pids()), func(sig unix.Signal) error { return signalRoot(r, sig) })
+	} else if err = stopWrapped(ctx, r, overdue); err == nil && !overdue() {
+		err = signalRoot(r, unix.SIGTERM)
+	}
+	if err == nil {
+		l.h.store.Change(l.e.name, func(is *records.Record) { // in memory: the next worker may as well repeat it
+			if is.Migration == l.id && is.Cold != nil {
+				is.ChangeCold(func(c *records.Cold) { c.Told = true })
+			}
+		})
+	}
+	return err
+}
+
+// stopWrapped stops the programs that a command has started, if they handle SIGTERM and the command does not, like a
+// shell without exec. The kernel would kill them when the command dies of that signal.
+func stopWrapped(ctx context.Context, r records.Record, overdue func() bool) error {
+	if !r.Spec.Init {
+		return nil
+	}
+	first := proc.Children(r.Pid)
+	if len(first) == 0 || handlesTerm(first[0]) { // the command is init's first child, before any orphans
+		return nil
+	}
+	var wrapped []records.Record
+	for next := first; len(next) > 0; next = next[1:] {
+		if p, err := proc.Stat(next[0]); err == nil && handlesTerm(p.Pid) {
+			wrapped = append(wrapped, records.Record{Spec: r.Spec, Pid: p.Pid, Birth: p.Birth})
+		} else {
+			next = append(next, proc.Children(next[0])...)
+		}
+	}
+	for _, p := range wrapped {
+		if err := signalRoot(p, unix.SIGTERM); err != nil {
+			return err
+		}
+	}
+	if !wait.Until(ctx, coldLook, func() bool { return !slices.ContainsFunc(wrapped, lives) || overdue() }) {
+		return ctx.Err()
+	}
+	if len(wrapped) > 0 { // a wrapper that ends by itself passes their exit status on
+		soon, cancel := context.WithTimeout(ctx, wrapperEndsWithin)
+		defer cancel()
+		wait.Until(soon, coldLook, func() bool { return !lives(r) })
+	}
+	return nil
+}
+
+// wrapperEndsWithin is how long a command may take to end by itself after the programs that it has started.
+const wrapperEndsWithin = time.Second
+
+// handlesTerm reports whether a process catches SIGTERM, or blocks it in order to wait for it.
+func handlesTerm(pid int) bool {
+	status := proc.Status(pid)
+	return (status.Bits("SigCgt")|status.Bits("SigBlk"))&(1<<(unix.SIGTERM-1)) != 0
+}
+
+// lives reports whether the root of r's tree is still there.
+func lives(r records.Record) bool {
+	return resources.SameProcess(r.Pid, r.Birth) && !resources.GonePid(r.Pid)
+}
