@@ -41,7 +41,7 @@ func patchDay(ctx context.Context, drover string) (err error) {
 	}
 	clients := patchday.Visit(ctx, c.Coordinators[0].Host, at)
 	defer clients.Stop()
-	title("Each host is drained, gets newer packages of libc, zlib and CRIU, and is rebooted")
+	title("Each host is drained, gets newer packages of libc, zlib, nginx, redis, PostgreSQL and CRIU, and is rebooted")
 	if err := d.print(ctx, "maintain", "alpha", "beta", "--do", patchCommand); err != nil {
 		return err
 	}

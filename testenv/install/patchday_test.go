@@ -89,7 +89,7 @@ func (p *patching) services() string {
 		hosttest.Run(p, p.Ring, "systemctl", "show", "-P", "MainPID", "ring")
 }
 
-// state returns a host's boot id, and the versions of a day's libraries.
+// state returns a host's boot id, and the versions of a day's packages.
 func (p *patching) state(h *host.Host, day int) []string {
 	const script = `cat /proc/sys/kernel/random/boot_id; dpkg-query -W -f '${Package}=${Version}\n' "$@"`
 	return strings.Fields(hosttest.Run(p, h, slices.Concat([]string{"sh", "-c", script, "sh"}, rootfs.Patched[day])...))
@@ -140,6 +140,9 @@ func (p *patching) patch(day int, commands string) {
 			if slices.Contains(before[i], now) {
 				p.Fatalf("%s still has %s", h.Name, now)
 			}
+		}
+		if started := hosttest.Run(p, h, "cat", patchday.StartedFile); started != "" {
+			p.Fatalf("the scripts of packages have started on %s:\n%s", h.Name, started)
 		}
 		if version := hosttest.Run(p, h, "dpkg-query", "-W", "-f", "criu-${Version}", "criu"); !strings.HasPrefix(version, rootfs.NewerCRIU) {
 			p.Fatalf("%s has %s", h.Name, version)

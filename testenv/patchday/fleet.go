@@ -22,6 +22,9 @@ var (
 	ring []byte
 )
 
+// StartedFile lists the site's units that were active or had failed on a host just after an upgrade of its packages.
+const StartedFile = "/var/log/started-by-packages"
+
 // Fleet says where the services run at first. A host may have several roles.
 type Fleet struct {
 	Hosts []*host.Host // all get the units
@@ -38,7 +41,15 @@ printf '[Install]\nWantedBy=multi-user.target\n' | tee -a shop.service >>ring.se
 echo 'server { listen 80; keepalive_requests 1000000; location / { proxy_pass http://127.0.0.1:8000; } }' >/etc/nginx/sites-available/default
 systemctl daemon-reload`
 
-	startSite = `systemctl -q enable --now nginx redis-server postgresql@17-main
+	// spare is what the manual asks of a host that does not run the site: else an upgrade would start its own copies.
+	spare = `systemctl -q disable --now nginx redis-server postgresql`
+
+	// watchUpgrades notes in StartedFile what is active or has failed whenever dpkg has run.
+	watchUpgrades = `cat >/etc/apt/apt.conf.d/patchday <<'END'
+DPkg::Post-Invoke {"systemctl list-units --plain --no-legend --state=active,activating,failed nginx.service redis-server.service postgresql@*.service >>` + StartedFile + `";};
+END`
+
+	startSite = `systemctl -q enable --now nginx redis-server postgresql postgresql@17-main
 runuser -u postgres -- psql -q -c "create user shop password 'shop'" -c 'create database shop owner shop' \
 	-c '\c shop' -c 'set role shop' -c 'create table visits (key text primary key, n int)'
 systemctl -q enable --now shop
@@ -57,7 +68,11 @@ func (f Fleet) Install(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := run(ctx, h, units); err != nil {
+		script := units + "\n" + watchUpgrades
+		if h != f.Site {
+			script += "\n" + spare
+		}
+		if err := run(ctx, h, script); err != nil {
 			return err
 		}
 	}

@@ -24,7 +24,7 @@ import (
 // with and without systemd can share the remaining layers. A layer is built again for each stack below it, so those
 // that most hosts have come first.
 var extras = []extra{
-	{name: "dbus", packages: []string{"dbus"}},
+	{name: "dbus", packages: []string{"dbus", "systemd-sysv"}}, // without /sbin/init, the scripts of packages start nothing
 	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 	{name: "docker", packages: dockerPackages},
 	{name: NewerDocker, packages: dockerPackages, args: newerDockerArgs, check: checkNewerDocker},
