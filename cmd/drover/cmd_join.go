@@ -24,11 +24,11 @@ var pageJoin = page{
 
 The token, from drover token new, identifies the cluster and works once. Use "--token -" to keep it out of the process list. Check --advertise before joining, because the cluster records that address.
 
-If the reply is lost, repeat the command with the same token. A machine that has already joined is left unchanged, unless its certificates have expired. It then joins again with its old key and a new token, and keeps its workloads.`,
+If the reply is lost, repeat the command with the same token. On a machine that has joined before, the command asks the cluster, and leaves a member unchanged. A host that was removed joins again with a new key. One whose certificates have expired, or that has missed a change of the cluster's key, joins again with its old key, and keeps its workloads. A worker that runs meanwhile exits, so that systemd starts it with the new identity.`,
 	example: `drover join --role worker --token drover1.… --name beta --advertise beta.example:7202
 drover token new --role coordinator | ssh c2 drover join --role coordinator --token - --name c2`,
 	exits: exits{
-		errs.Conflict:    "this machine has another identity, or the name is taken",
+		errs.Conflict:    "this machine has another identity or a removed coordinator's record, or the name is taken",
 		errs.Unavailable: "no coordinator can be reached",
 		errs.Timeout:     "a deadline passed",
 		errs.Forbidden:   "the token is for another cluster, was used, or has expired",
@@ -51,17 +51,29 @@ func (a *app) cmdJoin() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if already {
-			if err := written.handOver(); err != nil {
+		if !already || token != "" {
+			if token, err = a.token(cmd, token); err != nil {
 				return err
 			}
-			return a.Show(joinView{m.Role, m.Name, m.Address, written.file, true})
-		}
-		if token, err = a.token(cmd, token); err != nil {
-			return err
 		}
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
+		if already {
+			standing, err := m.Standing(ctx, token, written.coordinators)
+			switch {
+			case err != nil:
+				return err
+			case standing == setup.IsMember:
+				if err := written.handOver(); err != nil {
+					return err
+				}
+				return a.Show(joinView{m.Role, m.Name, m.Address, written.file, true})
+			case token == "":
+				return errs.New(errs.Forbidden, "%s has joined once, and the cluster no longer takes it for a member", m.Name).
+					WithNext("repeat the command with a token of drover token new")
+			}
+			m.Revoked = standing == setup.IsRemoved
+		}
 		reply, err := m.Join(ctx, token)
 		if err != nil {
 			return err
@@ -97,6 +109,8 @@ type joinConfig struct {
 	write func(coordinators []string) error
 	// handOver makes the user of the daemon's systemd unit the owner of all written files.
 	handOver func() error
+	// coordinators are the addresses that the configuration has already.
+	coordinators []string
 }
 
 // joiner returns the member that this machine will become, according to its configuration and the flags.
@@ -134,7 +148,7 @@ func (a *app) workerJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, erro
 	}
 	m := setup.Member{Role: pki.RoleWorker, Name: cfg.Name, Address: cfg.Advertise, Dir: cfg.IdentityDir()}
 	m.JoinedFile = filepath.Join(cfg.StateDir, workload.JoinedFile)
-	return m, joinConfig{file, write, func() error { return nil }}, nil // workers are root
+	return m, joinConfig{file, write, func() error { return nil }, cfg.Coordinators}, nil // workers are root
 }
 
 func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, error) {
@@ -151,7 +165,7 @@ func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig,
 		return configs.Write(file, "drover join", &cfg)
 	}
 	m := setup.Member{Role: pki.RoleCoordinator, Name: cfg.Name, Address: cfg.Advertise, Dir: cfg.IdentityDir(), AuthorityFile: cfg.AuthorityFile()}
-	return m, joinConfig{file, write, func() error { return handOver(file, cfg) }}, nil
+	return m, joinConfig{file, write, func() error { return handOver(file, cfg) }, []string{cfg.Advertise}}, nil
 }
 
 // joinFile returns the path of the configuration. existing is the same path if the file exists, and "" otherwise. An

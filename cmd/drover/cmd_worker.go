@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net"
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/internal/errs"
 	"drover/internal/pki"
@@ -26,6 +28,7 @@ The daemon reports readiness to systemd (Type=notify).`,
 drover worker --config ./alpha.yaml --log-level debug`,
 	exits: exits{
 		errs.NotFound:    "the configuration does not exist, or this machine has not joined",
+		errs.Conflict:    "this machine has joined again while the worker ran",
 		errs.Unavailable: "the port is taken",
 	},
 	local: true,
@@ -59,6 +62,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 	if err != nil {
 		return notAMember(err, "drover join --role worker --token TOKEN, with a token of drover token new --role worker")
 	}
+	stored := setup.NewStored(cfg.IdentityDir(), identity)
 	agent.Version = version()
 	w, err := agent.New(agent.Config{
 		Name: identity.Name, Listen: cfg.Listen, Advertise: cfg.Address(), StateDir: cfg.StateDir, RunDir: cfg.RunDir,
@@ -73,14 +77,28 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 			AnnounceTable: cfg.AnnounceTable, Hook: cfg.AnnounceHook, NoSourceFilter: cfg.AnnounceReplies == "direct",
 		},
 		Log:          cfg.Log.Logger(a.err),
-		SaveIdentity: func(id *pki.Identity) error { return id.Save(cfg.IdentityDir()) },
+		SaveIdentity: stored.Save,
 		Parts:        agent.Parts{Listener: listenAndSaySo},
 	})
 	if err != nil {
 		return err
 	}
-	return w.Run(ctx)
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	go func() {
+		if stored.AwaitRejoin(ctx) {
+			end(errRejoined)
+		}
+	}()
+	if err := w.Run(ctx); !errors.Is(context.Cause(ctx), errRejoined) {
+		return err
+	}
+	return errRejoined
 }
+
+// errRejoined ends a worker whose identity is out of date. Its trees live on.
+var errRejoined = errs.New(errs.Conflict, "this machine has joined again, and its worker has to start with the new identity").
+	WithNext("systemd does that by itself; otherwise start drover worker again")
 
 func listenAndSaySo(address string) (net.Listener, error) {
 	l, err := net.Listen("tcp", address)

@@ -36,6 +36,12 @@ func (c Credentials) Knowing(keys map[string]string) Credentials {
 	return c
 }
 
+// Trusting returns credentials that trust the authority that a token names, and no other.
+func (c Credentials) Trusting(t pki.Token) Credentials {
+	c.trusted = AsJoiner(t).trusted
+	return c
+}
+
 // AsLapsed authenticates with the bare key of a worker whose certificates have expired, so that it can renew them.
 func AsLapsed(id *pki.Identity) Credentials {
 	return Credentials{user: id.Principal().String(), auth: []ssh.AuthMethod{ssh.PublicKeys(id.Signer)}, trusted: id.Trust.Has}

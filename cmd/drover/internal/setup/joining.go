@@ -27,6 +27,7 @@ type Member struct {
 	Dir                 string // for its identity
 	AuthorityFile       string // coordinators only
 	JoinedFile          string // workers only: workload.JoinedFile in the state directory
+	Revoked             bool   // the cluster has removed it, so it needs a new key
 }
 
 // Join joins the cluster with a token. It stores only the identity. It can be repeated if the answer was lost.
@@ -67,7 +68,7 @@ func ask(ctx context.Context, pool *link.Pool, addresses []string, req api.JoinR
 	return reply, err
 }
 
-// key returns the key for the join request: that of an earlier attempt, that of the expired certificates, or a new one.
+// key returns the key for the join request: that of an earlier attempt, that of its identity, or a new one.
 // It stores the key until the answer is known.
 func (m Member) key() (*pki.Key, error) {
 	file := filepath.Join(m.Dir, pendingKey)
@@ -82,7 +83,7 @@ func (m Member) key() (*pki.Key, error) {
 		return nil, errs.New(errs.Failed, "make directory: %w", err)
 	}
 	key, err := pki.LoadKey(m.Dir)
-	if errs.KindOf(err) == errs.NotFound && err != nil {
+	if m.Revoked || errs.KindOf(err) == errs.NotFound && err != nil {
 		key, err = pki.NewKey()
 	}
 	if err != nil {
@@ -137,7 +138,7 @@ func (m Member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 			return err
 		}
 	}
-	if _, err := pki.LoadKey(m.Dir); err != nil && m.JoinedFile != "" { // else it has only renewed expired certificates
+	if _, err := pki.LoadKey(m.Dir); (err != nil || m.Revoked) && m.JoinedFile != "" { // else it has only renewed its certificates
 		if err := durable.Replace(m.JoinedFile, nil); err != nil {
 			return errs.New(errs.Failed, "note that %s has joined: %w", m.Name, err)
 		}
@@ -145,7 +146,8 @@ func (m Member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 	return id.Save(m.Dir)
 }
 
-// Joined reports whether a valid identity already exists. It fails if that identity belongs to another member.
+// Joined reports whether a valid identity already exists. It fails if that identity belongs to another member. Only
+// Standing says whether the cluster still takes it.
 func (m Member) Joined() (bool, error) {
 	id, err := pki.LoadIdentity(m.Dir)
 	if errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Forbidden { // none, or its certificates have expired
