@@ -34,9 +34,9 @@ const (
 
 // oldFaults are faults of services, restore points and patch days that drover has had.
 var oldFaults = []breakage{
-	{"a host that a unit has left can start it", []edit{{supervisors + "systemd.go", "AssertPathExists=!%s", "# %s"}},
+	{"a host that a unit has left can start it", []edit{{supervisors + "systemd.go", "ConditionPathExists=!%s", "# %s"}},
 		drawn("web", "migrate|stray-start|reboot")},
-	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "AssertPathExists=%s", "# %s"}},
+	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "ConditionPathExists=%s", "# %s"}},
 		drawn("db", "dead-host|label.workload")},
 	{"a shutdown counts as the workload's own end", []edit{{ends, "case shuttingDown(ctx):", "case false:"}},
 		drawn("box", "reboot|label.workload")},

@@ -149,6 +149,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		}
 	}
 	h.here.Peers.Join(stored)
+	if cfg.parent == nil {
+		h.updateDropIns(ctx)
+	}
 	for _, r := range stored.All() {
 		if err := h.upgrade(ctx, r); err != nil {
 			h.Close()
@@ -164,6 +167,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.parent == nil {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
+		h.here.Go(h.guardServices)
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.ExpireRoots)

@@ -83,6 +83,7 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 	s := records.Service{Service: supervisor.Systemd(req.Unit)}
 	out.Unit = s.Name
 	var left []*entry
+	guarded := false // a record would have a drop-in put back that is missing now
 	for _, r := range h.store.All() {
 		switch {
 		case r.Service.Name != s.Name && r.Service.Unit != s.Name:
@@ -90,10 +91,14 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 			return out, errs.New(errs.Conflict, "%s belongs to workload %s on this host", s.Name, r.Spec.Name).WithNext("drover show %s", r.Spec.Name)
 		default:
 			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, h.entry(r.Spec.Name))
+			guarded = guarded || r.Service.Disarmed && !r.Service.Returns
 		}
 	}
 	var dirs []string
-	if out.Since, dirs, err = s.Blocked(ctx); err != nil || out.Since.IsZero() {
+	if out.Since, dirs, err = s.Blocked(ctx); out.Since.IsZero() && guarded {
+		out.Since = time.Now().UTC()
+	}
+	if err != nil || out.Since.IsZero() {
 		if offer, unknown := s.Offer(ctx); err == nil && unknown == nil && offer.Cgroup == "" && len(left) == 0 {
 			return out, errs.New(errs.NotFound, "this host has no unit %s", s.Name).WithNext("name the unit, not the workload")
 		}

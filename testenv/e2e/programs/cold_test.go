@@ -80,9 +80,7 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	hosttest.Eventually(t, "beta's systemd has it, also at a boot", func() bool {
 		return on(t, s.beta, "systemctl show -P Restart shop; systemctl is-enabled shop || true; nft list tables") == "on-failure\nenabled"
 	})
-	if on(t, s.alpha, "systemctl start shop 2>/dev/null || echo refused") != "refused" {
-		t.Fatal("alpha has started a second one")
-	}
+	skipsStart(t, s.alpha, "shop")
 
 	// An io_uring moves only cold, and a drain does that only if the workload says so.
 	s.do(t, "run", "ring", "--host", "alpha", "--io-uring", "--address", "10.77.0.63/24", "--volume", "/srv/ring:/data", "--", "perl", "-e", ring)

@@ -147,6 +147,10 @@ END
 	dockerSays(t, s.alpha, "{{.State.Status}}", "exited")
 	s.do(t, "rm", "db", "--host", "alpha")
 	on(t, s.alpha, project+"docker rm --force db; ! docker compose up -d")
+	on(t, s.alpha, project+"cp compose.yaml.moved compose.yaml")
+	s.awaitProblem(t, "compose.yaml is back")
+	on(t, s.alpha, project+"rm compose.yaml")
+	s.awaitProblem(t, "")
 
 	t.Log("it returns with the project, but not with a move that is rolled back")
 	s.dockerRollsBack(t, "db", s.alpha)

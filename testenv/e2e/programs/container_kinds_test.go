@@ -89,7 +89,7 @@ func moveContainerUnits(t *testing.T) {
 	awaitUnit(t, s.beta)
 	s.rollsBack(t, s.alpha)
 	awaitUnit(t, s.beta)
-	on(t, s.alpha, "! systemctl start db")
+	skipsStart(t, s.alpha, "db")
 	s.do(t, "rm", "--force", "db")
 	s.do(t, "rearm", "db", "--host", "alpha", "--old-data")
 	for _, m := range s.Workers {

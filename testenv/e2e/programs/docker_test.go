@@ -164,6 +164,10 @@ func TestAContainerOfDockerLivesThroughMonths(t *testing.T) {
 	dockerHasNothing(t, s.beta)
 	s.do(t, "checkpoint", "db", "--dir", "/srv/db")
 	s.do(t, "stop", "db")
+	const bar = "$(docker inspect db -f '{{.HostnamePath}}')"
+	on(t, s.alpha, "! docker start db")
+	on(t, s.alpha, "rm -r "+bar)
+	soon(t, s.alpha, "test -d "+bar)
 	on(t, s.alpha, "! docker start db")
 	s.do(t, "restore", "db", "--host", "alpha", "--dir", "/srv/db")
 	has(s.alpha, files+memory)

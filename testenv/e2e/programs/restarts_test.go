@@ -187,7 +187,7 @@ func TestAServiceOutlastsItsTrees(t *testing.T) {
 	s.do(t, "doctor", "--unit", "shop", "--host", "gamma", "--to", "alpha", "--address", shopAddress+"/24")
 	powerOff(t, s.alpha)
 	powerOn(t, s.alpha)
-	on(t, s.alpha, "! systemctl start shop")
+	skipsStart(t, s.alpha, "shop")
 	hosttest.Eventually(t, "alpha says what data it has", func() bool {
 		a := s.ask(t, "rearm", "shop", "--host", "alpha")
 		return a.code == errs.Refused.ExitCode() && strings.Contains(a.out+a.complaint, "/var/lib/shop")
@@ -232,7 +232,7 @@ func TestAProtectedServiceStartsOnItsOwnerAndNowhereElse(t *testing.T) {
 			strconv.Itoa(w.Status.Pid)+"\nenabled\nslow.conf\nzz-drover-protected.conf"
 	})
 	powerOn(t, s.alpha)
-	on(t, s.alpha, "! systemctl start shop")
+	skipsStart(t, s.alpha, "shop")
 
 	// Its lease holds the next tree too, and that tree's address.
 	s.do(t, "protect", "shop", "--auto", "--lease", "5s", "--to", "gamma")
@@ -413,7 +413,7 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	if got := s.redis(t, "get", "orders"); got != "1" {
 		t.Errorf("it has %q", got)
 	}
-	on(t, s.beta, "! systemctl start idle")
+	skipsStart(t, s.beta, "idle")
 	if end := s.awaitEnd(t, "job", workload.Crashed).Status.End; end.Detail != "exit code 3" {
 		t.Errorf("it %s", end)
 	}

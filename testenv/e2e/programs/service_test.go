@@ -118,8 +118,8 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 			}
 			return len(log) > written
 		})
-		if said, err := there.Run(t.Context(), "systemctl", "start", "talks"); err == nil || show(there, "ActiveState") != "inactive" {
-			t.Errorf("where it came from it is %s: %s", show(there, "ActiveState"), said)
+		if skipsStart(t, there, "talks"); show(there, "ActiveState") != "inactive" {
+			t.Errorf("where it came from it is %s", show(there, "ActiveState"))
 		}
 	}
 	// On hosts that have booted alike, the target's next pids are the tree's.
@@ -165,9 +165,7 @@ func TestAServiceThatSystemdHasStartedAgainIsNotRecoveredBesideIt(t *testing.T) 
 	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
 	s.awaitEnd(t, "talks", workload.StoppedBy)
 	s.do(t, "recover", "talks")
-	if said, err := s.alpha.Run(t.Context(), "systemctl", "start", "talks"); err == nil {
-		t.Errorf("it can be started beside the recovered one: %s", said)
-	}
+	skipsStart(t, s.alpha, "talks")
 	s.do(t, "rm", "talks", "--force")
 	s.do(t, "rearm", "talks", "--host", "alpha", "--old-data")
 	hosttest.Eventually(t, "the unit is alpha's again", func() bool {
@@ -205,12 +203,12 @@ func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testin
 		return hosttest.Run(t, m.Host, "sh", "-c", "pgrep -f '[t]alks.py' || true")
 	}
 	hosttest.Eventually(t, "the unit is disarmed", func() bool { return strings.Contains(dropIns(), "zz-drover.conf") })
-	said := hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-p", "ExecMainStartTimestampMonotonic,AssertTimestampMonotonic")
-	if !strings.Contains(said, "StartTimestampMonotonic=0") || strings.Contains(said, "AssertTimestampMonotonic=0") {
+	said := hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-p", "ExecMainStartTimestampMonotonic,ConditionTimestampMonotonic")
+	if !strings.Contains(said, "StartTimestampMonotonic=0") || strings.Contains(said, "ConditionTimestampMonotonic=0") {
 		t.Errorf("the boot has started a second copy, or has not tried to:\n%s", said)
 	}
-	if said, err := s.alpha.Run(t.Context(), "systemctl", "start", "talks"); err == nil || copies(s.alpha) != "" {
-		t.Errorf("it can be started again: %s", said)
+	if skipsStart(t, s.alpha, "talks"); copies(s.alpha) != "" {
+		t.Error("it can be started again")
 	}
 	if log := hosttest.Run(t, s.beta.Host, "head", "-n", "2", "/srv/log/talks"); copies(s.beta) == "" || log != "0\n1" {
 		t.Errorf("where it was recovered its process is %q, and its log begins with %q", copies(s.beta), log)

@@ -94,10 +94,7 @@ func (s *stage) processes(t *testing.T, m *cluster.Member) string {
 // refusesStart says whether systemd refuses to start the unit, and tells why.
 func (s *stage) refusesStart(t *testing.T) {
 	t.Helper()
-	said, err := s.alpha.Run(t.Context(), "systemctl", "start", "beats")
-	if err == nil {
-		t.Errorf("systemd has started a second copy: %s", said)
-	}
+	skipsStart(t, s.alpha, "beats")
 	if status := hosttest.Run(t, s.alpha.Host, "sh", "-c", "systemctl status beats || true"); !strings.Contains(status, "zz-drover.conf was not met") {
 		t.Errorf("its status does not say why it cannot be started:\n%s", status)
 	}

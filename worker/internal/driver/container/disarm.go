@@ -94,15 +94,25 @@ func Pin(c Container) error {
 	if HasPin(c.ID) {
 		return nil
 	}
+	return WritePin(c)
+}
+
+// WritePin writes all files of Pin, also those that are there.
+func WritePin(c Container) error {
 	if err := c.pinDefinitions(); err != nil {
 		return err
 	}
-	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
-	bar := c.barPath()
 	if err := os.MkdirAll(filepath.Dir(pinFile(c.ID)), 0o755); err != nil {
 		return err
 	}
-	return durable.ReplaceShared(pinFile(c.ID), fmt.Appendf(nil, pinRules, quoted(bar), quoted(filepath.Join(bar, "README")), pinFile(c.ID)), 0o644)
+	return durable.ReplaceShared(pinFile(c.ID), []byte(c.pinRules()), 0o644)
+}
+
+// pinRules returns the content of the container's pinFile.
+func (c Container) pinRules() string {
+	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
+	bar := c.barPath()
+	return fmt.Sprintf(pinRules, quoted(bar), quoted(filepath.Join(bar, "README")), pinFile(c.ID))
 }
 
 // Unpin undoes Pin.

@@ -99,8 +99,8 @@ func pinUnitFiles(id string) (unit, link string) {
 	return "/etc/systemd/system/" + name, "/etc/systemd/system/sysinit.target.wants/" + name
 }
 
-// pinDefinitions has each boot retire the container's compose files.
-func (c Container) pinDefinitions() error {
+// pinUnit returns the unit that retires the container's compose files, "" if it has none.
+func (c Container) pinUnit() string {
 	var paths []string
 	for _, path := range c.Definitions {
 		if isLocal(pastRetirement(path)) {
@@ -108,10 +108,18 @@ func (c Container) pinDefinitions() error {
 		}
 	}
 	if len(paths) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(pinUnit, c.Name, pinToken(c.ID), awaySuffix, Retired, strings.Join(paths, " "))
+}
+
+// pinDefinitions has each boot retire the container's compose files.
+func (c Container) pinDefinitions() error {
+	text := []byte(c.pinUnit())
+	if len(text) == 0 {
 		return nil
 	}
 	unit, link := pinUnitFiles(c.ID)
-	text := fmt.Appendf(nil, pinUnit, c.Name, pinToken(c.ID), awaySuffix, Retired, strings.Join(paths, " "))
 	if err := errors.Join(os.WriteFile(pinToken(c.ID), nil, 0o644), os.MkdirAll(filepath.Dir(link), 0o755), durable.ReplaceShared(unit, text, 0o644)); err != nil {
 		return err
 	}

@@ -60,15 +60,16 @@ func Booted() bool {
 // dropIn returns the path of the file that disarms a unit.
 func dropIn(unit string) string { return filepath.Join(units, unit+".d", "zz-drover.conf") }
 
-// disarmed is the drop-in that disarms a unit. Its assertion fails as long as the file exists, so every start is
-// refused with the file's name. No command runs when the tree ends, because one like `redis-cli shutdown` would stop
-// the tree that has moved. Death by SIGKILL, which is how a moved tree ends here, does not count as a failure.
-// OnSuccess= cannot be cleared. (systemd.unit(5), systemd.service(5))
+// disarmed is the drop-in that disarms a unit. Its condition fails as long as the file exists, so every start is
+// skipped with the file's name. An assertion would fail the start, and with it the script of a package that asks for
+// one. No command runs when the tree ends, because one like `redis-cli shutdown` would stop the tree that has moved.
+// Death by SIGKILL, which is how a moved tree ends here, does not count as a failure. OnSuccess= cannot be cleared.
+// (systemd.unit(5), systemd.service(5))
 const disarmed = `# drover has adopted this service, and moves it or has moved it to another host: a start here would make a second copy.
 # drover removes this file when the service is this host's again. By hand: drover rearm UNIT --host HOST, or, if
 # drover is gone, remove the file and run systemctl daemon-reload.
 [Unit]
-AssertPathExists=!%s
+ConditionPathExists=!%s
 FailureAction=none
 SuccessAction=none
 StartLimitAction=none
@@ -117,7 +118,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	if u, err = look(ctx, c, unit); err != nil {
 		return err
 	}
-	if u.waits { // a restart that is scheduled survives Restart=no, and skips the assertion
+	if u.waits { // a restart that is scheduled survives Restart=no, and skips the condition
 		return s.Stop(ctx, unit)
 	}
 	if u.main == 0 || u.watchdog == 0 || s.cold {
@@ -239,6 +240,7 @@ func Unit(ctx context.Context, name string) (path string, err error) {
 type unit struct {
 	name    string
 	known   bool // it has a file
+	loaded  bool // and that is valid
 	masked  bool
 	stale   bool // its files have changed since systemd read them
 	active  bool
@@ -258,7 +260,7 @@ type unit struct {
 	group     string
 	restart   string
 	watchdog  uint64 // µs, 0 if there is none
-	refused   bool   // an assertion refused its last start
+	refused   bool   // a condition, or the assertion of an earlier release, refused its last start
 	dropIns   []string
 	started   []string // units that are started when it ends
 	triggers  []string // sockets, timers and the like that start it
@@ -278,7 +280,8 @@ type unit struct {
 	exit      Exit
 	reload    reloading
 
-	hasOpenFile bool // this systemd knows OpenFile=
+	needsPaths  []string // needsPathsOf
+	hasOpenFile bool     // this systemd knows OpenFile=
 }
 
 func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
@@ -292,6 +295,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	}
 	u.name, _ = general["Id"].(string)
 	u.known = general["LoadState"] != "not-found"
+	u.loaded = general["LoadState"] == "loaded"
 	u.stale, _ = general["NeedDaemonReload"].(bool)
 	u.masked = general["LoadState"] == "masked"
 	u.active = general["ActiveState"] == "active" || general["ActiveState"] == "reloading"
@@ -304,9 +308,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.bound, _ = general["BindsTo"].([]string)
 	u.envFiles, u.variables = envFilesOf(service), variableFilesOf(service)
 	u.off = general["UnitFileState"] == "disabled"
-	asked, _ := general["AssertTimestampMonotonic"].(uint64)
-	passed, _ := general["AssertResult"].(bool)
-	u.refused = asked != 0 && !passed
+	u.refused, u.needsPaths = hasFailed(general, "Condition") || hasFailed(general, "Assert"), needsPathsOf(general)
 	main, _ := service["MainPID"].(uint32)
 	u.main = int(main)
 	u.group, _ = service["ControlGroup"].(string)
@@ -324,6 +326,13 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 		u.seat, u.main, u.active, u.state = u.main, 0, false, "inactive"
 	}
 	return u, nil
+}
+
+// hasFailed reports whether a unit's last start has failed its checks of a kind: "Condition" or "Assert".
+func hasFailed(general map[string]any, kind string) bool {
+	asked, _ := general[kind+"TimestampMonotonic"].(uint64)
+	passed, _ := general[kind+"Result"].(bool)
+	return asked != 0 && !passed
 }
 
 // lookAtRun reads how far a unit's start or stop has come.
@@ -370,7 +379,7 @@ func (u unit) boots(ctx context.Context, c *dbus.Conn) bool {
 	return false
 }
 
-// runs reports whether a unit has processes or is about to get them. Assertions do not stop one that is activating.
+// runs reports whether a unit has processes or is about to get them. Conditions do not stop one that is activating.
 func (u unit) runs() bool {
 	return u.active || u.state == "activating" || u.state == "deactivating" || u.main != 0
 }

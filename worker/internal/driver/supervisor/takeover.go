@@ -25,7 +25,7 @@ const takesOver = `# drover has brought this service from another host, and is h
 [Unit]
 ConditionPathExists=
 AssertPathExists=
-AssertPathExists=%[1]s
+ConditionPathExists=%[1]s
 StartLimitIntervalSec=0
 FailureAction=none
 SuccessAction=none
@@ -51,6 +51,11 @@ Restart=no
 RestartForceExitStatus=
 KillMode=process
 `
+
+// takingOver returns takesOver for a unit.
+func (s systemd) takingOver(unit string) string {
+	return fmt.Sprintf(takesOver, pidFile(unit)) + s.ifMonitor(monitorTakesOver)
+}
 
 // pidFile returns the file from which systemd reads the unit's main pid.
 func pidFile(unit string) string { return filepath.Join("/run", "drover-"+unit+".pid") }
@@ -95,7 +100,7 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	if err := u.reload.keepWorking(name, root); err != nil {
 		return err
 	}
-	if err := writeDropIn(dropIn(name), fmt.Sprintf(takesOver, file)+s.ifMonitor(monitorTakesOver)); err != nil {
+	if err := writeDropIn(dropIn(name), s.takingOver(name)); err != nil {
 		return err
 	}
 	if err := reload(ctx, c); err != nil {

@@ -34,6 +34,8 @@ type Record struct {
 	Place Place  `json:"place"`
 	// Service is the service of this host that the workload was adopted from.
 	Service Service `json:"service,omitzero"`
+	// AwayNotes are the container.AwayNotes of a workload that has left.
+	AwayNotes []string `json:"away_notes,omitempty"`
 
 	Migration migration.ID   `json:"migration,omitempty"`
 	Role      migration.Role `json:"role,omitempty"`
@@ -82,7 +84,10 @@ func (r Record) Alive() bool {
 
 // Left returns the record that remains when r's workload has left this host. A disarmed service stays disarmed.
 func (r Record) Left(epoch migration.Epoch) Record {
-	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone}
+	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone, AwayNotes: r.AwayNotes}
+	if c := r.Place.Container; c != nil {
+		left.AwayNotes = c.AwayNotes()
+	}
 	if (r.Service.Disarmed || r.Service.Pinned) && (r.Service.IsUnit() || r.Service.Returns) { // else it was removed with its tree
 		left.Spec.Find, left.Service = r.Spec.Find, r.Service
 		if r.State != Gone {
