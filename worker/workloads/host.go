@@ -18,6 +18,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files/programs"
+	"drover/worker/internal/host/boot"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"
@@ -136,6 +137,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		cfg.Prober = &network.Prober{}
 	}
 	stored, err := records.OpenStore(cfg.StateDir)
+	if cfg.parent == nil {
+		stored.SoftReboots = boot.Current(cfg.RunDir, cfg.Log).Soft
+	}
 	if err == nil {
 		err = stored.ForgetOldCluster()
 	}

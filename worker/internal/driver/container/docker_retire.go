@@ -83,7 +83,9 @@ const pinUnit = `# drover keeps restore points of this container. If this host g
 [Unit]
 Description=Keep compose from creating the container %[1]s anew
 DefaultDependencies=no
-After=local-fs.target
+After=local-fs.target systemd-tmpfiles-setup.service
+Conflicts=shutdown.target
+Before=shutdown.target
 Before=sysinit.target
 ConditionPathExists=!%[2]s
 [Service]
