@@ -157,6 +157,13 @@ func TestABadValueInTheEnvironmentNamesItsVariable(t *testing.T) {
 	}
 }
 
+func TestTheListOfAllowedWordsHasNoEmptyOne(t *testing.T) {
+	t.Setenv("DROVER_MIGRATE_FILL", "x")
+	if _, err := LoadClient("", nil); err == nil || !strings.Contains(err.Error(), `"x" is none of "held", "running"`) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestADirectoryIsNoConfiguration(t *testing.T) {
 	dir := t.TempDir()
 	_, err := LoadClient(dir, nil)

@@ -94,9 +94,11 @@ func (p *Problems) directory(key, value string) {
 func (p *Problems) words(cfg any) {
 	for _, f := range fields(cfg) {
 		if value := f.value.String(); f.words != nil && !slices.Contains(f.words, value) {
-			quoted := make([]string, len(f.words))
-			for i, w := range f.words {
-				quoted[i] = strconv.Quote(w)
+			var quoted []string
+			for _, w := range f.words {
+				if w != "" { // which stands for the default
+					quoted = append(quoted, strconv.Quote(w))
+				}
 			}
 			p.add(f.key, "%q is none of %s", value, strings.Join(quoted, ", "))
 		}

@@ -8,6 +8,7 @@ import (
 
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
+	"drover/internal/advice"
 	"drover/internal/errs"
 	"drover/internal/migration"
 )
@@ -45,7 +46,7 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		report, err := c.Checkpoint(ctx, name, dir, migration.FinalState(final))
 		if err != nil {
-			return err
+			return advice.SnapshotError(err)
 		}
 		return a.Show(render.Checkpoint(report))
 	})

@@ -343,7 +343,10 @@ func (v *View) goBack(proof reason.Reason) []Action {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; the record of this move was lost, so %s may have served there long after its probation: going back to %s loses all that it has written since the move",
 			proof.Text, m.Workload, m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}
-	next := "see the workload's log on " + m.Target
+	next := "its output on " + m.Target + " is discarded with that copy; the journal there has what the worker and the kernel have seen: journalctl -e"
+	if proof.Code == reason.HostRebooted {
+		next = "the journal of " + m.Target + " may say why it has gone down: journalctl -e --boot=-1"
+	}
 	if v.cold() {
 		next = cmp.Or(v.Target.Session.Next, next)
 	}

@@ -107,7 +107,7 @@ var catalogue = []signature{
 	sig("file locks", `Some file locks are hold`, errs.Refused, engine.ErrUnsupported,
 		"it holds file locks and --file-locks was not set", "look again with `drover doctor WORKLOAD --to HOST`: a lock was taken since"),
 	sig("ghost file", `Can't dump ghost file (\S+) of (\d+) size, increase limit`, errs.Refused, engine.ErrUnsupported,
-		"it holds the deleted file $1 of $2 bytes, too large for the images", "try again when it has closed that file, or restart it"),
+		"it holds the deleted file $1 of $2 bytes, and a deleted file may have at most 1 GiB", "try again when it has closed that file, or restart it"),
 	sig("link remap", `Can't create link remap for (\S+)\. `, errs.Refused, engine.ErrUnsupported,
 		"it has $1 open, whose name is gone while other links remain", "look again with `drover doctor WORKLOAD --to HOST`, which sets --link-remap"),
 	sig("terminal", `Found dangling tty with sid (\d+)|Found slave peer index \d+ without correspond master peer|Can't dump dead (?:ctty|tty)|is not a session leader|Don't have tty to inherit`, errs.Refused, engine.ErrUnsupported,

@@ -24,7 +24,7 @@ var lines = []struct{ name, line, want string }{
 	{"sysv shm", `(00.004100) Error (criu/ipc_ns.c:98): Task with SysVIPC shmem map @7f0000000000 doesn't live in IPC ns`, "IPC namespace"},
 	{"tcp without flag", `(00.008121) Error (criu/sk-inet.c:188): inet: Connected TCP socket, consider using --tcp-established option.`, "established TCP"},
 	{"file locks", `(00.009001) Error (criu/file-lock.c:112): Some file locks are hold by dumping tasks! You can try --file-locks to dump them.`, "file locks"},
-	{"ghost file", `(00.009001) Error (criu/files-reg.c:966): Can't dump ghost file /tmp/big of 2097152 size, increase limit`, "/tmp/big of 2097152 bytes"},
+	{"ghost file", `(00.009001) Error (criu/files-reg.c:966): Can't dump ghost file /tmp/big of 2147483648 size, increase limit`, "/tmp/big of 2147483648 bytes, and a deleted file may have at most 1 GiB"},
 	{"link remap", `(00.009001) Error (criu/files-reg.c:1211): Can't create link remap for /tmp/x. Use --link-remap option.`, "/tmp/x"},
 	{"terminal", `(00.053177) Error (criu/tty.c:410): tty: Found slave peer index 0 without correspond master peer`, "terminal"},
 	{"session leader", `(00.001212) Error (criu/pstree.c:620): A session leader of 77(77) is outside of its pid namespace`, "session leader"},

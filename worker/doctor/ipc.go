@@ -101,6 +101,9 @@ func (l *inspection) lookAtHostQueues(root int) error {
 	return err
 }
 
+// initName is that of drover's own first process of a tree. It has its launcher's list for SEM_UNDO, and uses no semaphore.
+const initName = "drover-init"
+
 // undoLooks is how often the doctor looks for a lock that may be free for a moment.
 const undoLooks = 4
 
@@ -123,7 +126,7 @@ func (l *inspection) lookAtSystemV(root int) error {
 		u, failed = sysv.UndoOf(l.pids())
 	}
 	for _, p := range l.procs {
-		if slices.Contains(u.Users, p.pid) {
+		if slices.Contains(u.Users, p.pid) && (p.pid != root || p.comm != initName) {
 			s.undo = append(s.undo, p.has(""))
 		}
 		if p.pid == u.Holder {

@@ -33,6 +33,7 @@ func init() {
 			return errors.Join(err, errnoOrNil(errno))
 		},
 		"undo lock":  func() error { return lockInChild(0x1000) }, // SEM_UNDO
+		"as init":    func() error { return os.WriteFile("/proc/self/comm", []byte(initName), 0) },
 		"plain lock": func() error { return lockInChild(0) },
 	})
 }
@@ -94,6 +95,16 @@ func TestANotificationAndALockWithUndoAreNoGo(t *testing.T) {
 	}
 	if err := Frozen(adopted(), inGroup(t, tree), false); !errors.Is(err, engine.ErrMoment) {
 		t.Errorf("a dump gets %v", err)
+	}
+}
+
+func TestTheWarningOfUndoNamesTheProgramAndNotItsInit(t *testing.T) {
+	t.Parallel()
+	tree, _ := victim(t, "undo lock,as init", withOwnIPC)
+	all := inspect(t, tree, adopted()).Findings
+	i := slices.IndexFunc(all, func(f workerapi.Finding) bool { return f.Check == "semaphores" && f.Grade == workerapi.Warning })
+	if i < 0 || strings.Contains(all[i].Detail, initName) {
+		t.Errorf("%+v", all)
 	}
 }
 

@@ -200,7 +200,8 @@ func judgeLostFiles(f *findings, o *engine.Options, s seen) {
 	}
 	switch {
 	case largest.size > ghostMost:
-		f.no("files", "restart it, or keep it from deleting files it has open", "process %s uses the deleted file %s of %d MiB, too large for the images", largest.owner, largest.path, largest.size/mebibyte)
+		f.no("files", "restart it, or keep it from deleting files it has open", "process %s uses the deleted file %s of %d MiB, and a deleted file may have at most %d GiB",
+			largest.owner, largest.path, (largest.size+mebibyte-1)/mebibyte, ghostMost>>30)
 	case largest.size > ghostDefault:
 		o.GhostLimit = ghostMost // it may grow until the freeze
 		f.flag("files", fmt.Sprintf("--ghost-limit %dM", o.GhostLimit/mebibyte), "deleted files that are in use move in the images: %s", largest.path)

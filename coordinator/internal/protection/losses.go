@@ -3,6 +3,7 @@ package protection
 import (
 	"slices"
 
+	"drover/internal/advice"
 	workerapi "drover/worker/api"
 )
 
@@ -11,6 +12,9 @@ func (pr *Protector) noteLosses(name string, findings []workerapi.Finding) {
 	losses := slices.DeleteFunc(slices.Clone(findings), func(f workerapi.Finding) bool {
 		return f.Grade != workerapi.Warning || !slices.Contains([]string{"semaphores", "message queues", "shm"}, f.Check)
 	})
+	for i, f := range losses {
+		losses[i].Mend = advice.ForSnapshot(f.Mend)
+	}
 	if pr.losses.Delete(name); len(losses) > 0 {
 		pr.losses.Store(name, losses)
 	}

@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
+	"drover/internal/advice"
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -332,7 +333,7 @@ func (pr *Protector) tellOfPoints(ctx context.Context, a protect.Action) {
 		delete(p.failed, a.Workload)
 	default:
 		why := reason.New(reason.PointsLate, "host %s takes no restore points of %s: %s", a.Host, a.Workload, err).
-			WithCommand("%s", errs.NextOf(err))
+			WithCommand("%s", advice.ForSnapshot(errs.NextOf(err)))
 		if kind := errs.KindOf(err); kind == errs.Refused || kind == errs.Invalid {
 			why.Code = reason.PointsRefused
 		}

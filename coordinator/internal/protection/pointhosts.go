@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
+	"drover/internal/advice"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/wait"
@@ -255,7 +256,7 @@ func (pr *Protector) examinePointHost(
 		})
 		if !seen.Unfinished() {
 			why, fix := seen.Objections()
-			return protect.Refusal{Why: why, Mend: fix}, nil
+			return protect.Refusal{Why: why, Mend: advice.ForSnapshot(fix)}, nil
 		}
 		if time.Since(begun) > unreadWithin {
 			return none, nil
