@@ -99,6 +99,9 @@ var catalogue = []signature{
 		"two of its processes that are not threads were made with CLONE_$1, which CRIU cannot dump", "try again when one of the two has ended, or move it with --mode cold"),
 	sig("mapped socket", `BUG at criu/sockets.c`, errs.Refused, engine.ErrMoment,
 		"it has mapped a TCP socket, which CRIU cannot dump", untilClosed),
+	sig("no room for the parasite", `Can't rmap memfd for parasite blob`, errs.Refused, engine.ErrMoment,
+		"one of its processes can map no more memory, which CRIU needs: it is at its limit of locked memory, of address space or of mappings",
+		"try again; if it happens again and again, raise that limit with `prlimit --pid PID`, or move it with --mode cold"),
 	sig("job signal", `Unexpected (\d+) task interruption`, errs.Failed, engine.ErrMoment, "process $1 got SIGSTOP or SIGCONT during the dump", "try again"),
 	sig("pending reset", `recvmsg fail: error: Connection reset by peer`, errs.Failed, engine.ErrMoment, // CRIU has taken that error
 		"the peer of one of its unix sockets has closed it with data unread", "try again"),

@@ -15,6 +15,7 @@ var lines = []struct{ name, line, want string }{
 	{"shared process", `(00.007012) Error (criu/cr-dump.c:668): Can't make VM id for 4711`, "CLONE_VM"},
 	{"mapped socket", `(00.008311) Error (criu/sockets.c:437): sockets: BUG at criu/sockets.c:437`, "mapped a TCP socket"},
 	{"new queue", `(00.011920) Error (criu/files-reg.c:1790): Can't lookup mount=912 for fd=3 path=/jobs (deleted)`, "queue /jobs"},
+	{"no room for the parasite", `(00.021410) Error (compel/src/lib/infect.c:867): Can't rmap memfd for parasite blob`, "limit of locked memory"},
 	{"job signal", `(00.171838) Error (compel/src/lib/infect.c:608): Unexpected 43401 task interruption, aborting`, "process 43401"},
 	{"pending reset", `(00.031002) Error (criu/sk-queue.c:237): skqueue: recvmsg fail: error: Connection reset by peer`, "data unread"},
 	{"userfaultfd", `(00.012345) Error (criu/files-ext.c:91): Can't dump file 5 of that type [600] (unknown /anon_inode:[userfaultfd])`, "userfaultfd"},
