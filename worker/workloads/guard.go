@@ -10,6 +10,7 @@ import (
 	"drover/internal/reason"
 	"drover/internal/workload"
 	"drover/worker/internal/driver/container"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/tree/records"
@@ -78,14 +79,6 @@ func restraintOf(r records.Record, boot string) restraint {
 	}
 }
 
-// ownContainer returns the container of r's service, if that has no unit. A pod's is barred only while it moves.
-func ownContainer(r records.Record) *container.Container {
-	if c := r.Place.Container; c != nil && c.Pod == nil && !r.Service.IsUnit() && c.ID == r.Service.Name {
-		return c
-	}
-	return nil
-}
-
 // check repairs what it can, and returns the problems that remain.
 func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 	all := g.h.store.All()
@@ -105,13 +98,18 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 			problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", w.problem))
 		}
 	}
+	if len(g.of) > 0 && supervisor.Booted() {
+		if err := supervisor.ExpireTokensAtBoot(); err != nil {
+			problems = append(problems, drift.Unrepaired("what keeps services from starting after a soft reboot", container.Errno(err)))
+		}
+	}
 	return problems
 }
 
 // awayNotes returns the container.AwayNotes of a workload that has no tree here.
 func awayNotes(r records.Record) []string {
-	if c := r.Place.Container; c != nil && r.HasEnded() && !r.Service.Returns {
-		return c.AwayNotes()
+	if r.HasEnded() && !r.Service.Returns {
+		return r.Place.AwayNotes()
 	}
 	return r.AwayNotes
 }
@@ -156,7 +154,7 @@ func (g *guard) inTurn(ctx context.Context, name string, f func(*entry, records.
 func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	want, c := restraintOf(r, g.h.boot), ownContainer(r)
+	want, c := restraintOf(r, g.h.boot), drivers.For(r.Spec).Guarded(r)
 	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.barred && c.LacksBar()) && !(want.Pinned && c.LacksPin())) {
 		w.problem = nil
 		return
@@ -176,7 +174,7 @@ func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err e
 	if _, has := successor(r, g.h.store.All()); has {
 		return nil
 	}
-	if c := ownContainer(r); c != nil {
+	if c := drivers.For(r.Spec).Guarded(r); c != nil {
 		changed, runs, err = repairContainer(ctx, *c, want)
 	} else if !w.unit.Holds(ctx, want.Restraint) {
 		changed, runs, err = w.unit.Repair(ctx, want.Restraint)

@@ -58,6 +58,8 @@ type Owner interface {
 	Retire(ctx context.Context, r records.Record) error
 	// Cede does so for a workload that is still listed here, but may run elsewhere, until its service is rearmed.
 	Cede(r records.Record) error
+	// Guarded returns the container whose own files keep r's service from starting, nil if drop-ins do or nothing does.
+	Guarded(r records.Record) *container.Container
 	// Renew makes an ended workload's record name the service that somebody has created in place of its own, if any.
 	// It changes nothing but r.
 	Renew(ctx context.Context, h *resources.Host, r *records.Record)

@@ -162,6 +162,9 @@ func (Plain) Retire(context.Context, records.Record) error { return nil }
 // Cede implements Owner.
 func (Plain) Cede(records.Record) error { return nil }
 
+// Guarded implements Owner.
+func (Plain) Guarded(records.Record) *container.Container { return nil }
+
 // Renew implements Owner.
 func (Plain) Renew(context.Context, *resources.Host, *records.Record) {}
 

@@ -47,8 +47,11 @@ func Errno(err error) error {
 	return err
 }
 
-// AwayNotes returns the files that exist while the container's compose files are retired for it.
-func (c Container) AwayNotes() (all []string) {
+// AwayNotes returns the files that exist while the container's compose files are retired for it. c may be nil.
+func (c *Container) AwayNotes() (all []string) {
+	if c == nil {
+		return nil
+	}
 	for _, path := range c.Definitions {
 		all = append(all, filepath.Join(path+awaySuffix, c.Name))
 	}

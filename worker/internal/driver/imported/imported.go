@@ -293,6 +293,14 @@ func (Driver) Retire(ctx context.Context, r records.Record) error {
 	return err
 }
 
+// Guarded implements Owner. A pod's container is barred only while it moves, in a directory that is the kubelet's.
+func (Driver) Guarded(r records.Record) *container.Container {
+	if c := r.Place.Container; c != nil && c.Pod == nil && !r.Service.IsUnit() && c.ID == r.Service.Name {
+		return c
+	}
+	return nil
+}
+
 // Cede implements Owner for the container's compose files. A unit has its drop-in.
 func (Driver) Cede(r records.Record) error {
 	if r.Place.Container == nil {

@@ -51,6 +51,9 @@ func (p Place) Rooted(s workload.Spec) workload.Spec {
 	return s
 }
 
+// AwayNotes returns the files that exist while the files that define the tree are retired for it.
+func (p Place) AwayNotes() []string { return p.Container.AwayNotes() }
+
 // AwaitsRoot reports whether the tree's root is filled by a migration, mount points and all.
 func (p Place) AwaitsRoot() bool { return p.Wanted != nil && p.Wanted.Root }
 

@@ -85,8 +85,8 @@ func (r Record) Alive() bool {
 // Left returns the record that remains when r's workload has left this host. A disarmed service stays disarmed.
 func (r Record) Left(epoch migration.Epoch) Record {
 	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone, AwayNotes: r.AwayNotes}
-	if c := r.Place.Container; c != nil {
-		left.AwayNotes = c.AwayNotes()
+	if r.State != Gone {
+		left.AwayNotes = r.Place.AwayNotes()
 	}
 	if (r.Service.Disarmed || r.Service.Pinned) && (r.Service.IsUnit() || r.Service.Returns) { // else it was removed with its tree
 		left.Spec.Find, left.Service = r.Spec.Find, r.Service
