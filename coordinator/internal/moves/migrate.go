@@ -144,8 +144,8 @@ func (mv *Moves) AbortMigration(ctx context.Context, id migration.ID, why string
 		case migration.Abort:
 			return mv.status.Migration(ctx, id)
 		case migration.Commit, migration.Reclaim:
-			return api.Migration{}, errs.New(errs.Conflict, "migration %s can no longer be aborted: its verdict is %s", id, m.Verdict()).
-				WithNext("move %s back when it has ended", m.Workload)
+			w, _ := mv.node.Workload(m.Workload) // it may have been removed
+			return api.Migration{}, tooLateToAbort(m, w.Owner)
 		}
 		err = mv.node.Record(ctx, record.Step{Migration: id, From: m.Phase, Epoch: m.Epoch, Events: []migration.Event{migration.EvAbort}, Reason: why, Code: reason.AskedFor})
 		if err != nil && (errs.KindOf(err) != errs.Conflict || refused == m.Phase) {
