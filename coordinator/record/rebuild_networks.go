@@ -90,7 +90,7 @@ func (r *rebuilder) correctRoutes() {
 			r.note("%s gives up its address %s, which %s has now", w.Name, addr, addresses[w.Spec.Address])
 			w.Spec.Address = ""
 		case missing != nil:
-			r.note("%s has the address %s in network %s, which the record lacks: add it as it was, with drover network add", w.Name, addr, w.Spec.Network)
+			r.note("%s has the address %s in network %s, which the record lacks: add it as it was; drover network add --help says how", w.Name, addr, w.Spec.Network)
 		case !n.Range.Contains(addr):
 			r.note("%s gives up its address %s, which is no longer in network %s", w.Name, addr, n.Name)
 			w.Spec.Address = ""

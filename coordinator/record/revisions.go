@@ -1,7 +1,6 @@
 package record
 
 import (
-	"fmt"
 	"slices"
 
 	"drover/internal/errs"
@@ -47,16 +46,18 @@ func (s *State) Unroutable() error {
 			return errs.New(errs.Conflict, "%s has the address %s in network %s, which the record lacks", name, addr, w.Spec.Network).
 				WithNext("add it with the range and the options that it had; drover network add --help says how")
 		}
-		claims := []string{"the address " + addr.String()}
-		for _, p := range w.Spec.Publish {
-			claims = append(claims, fmt.Sprint("the published port ", workload.Port{Host: p.Host, Inside: p.Host, UDP: p.UDP}))
+		if other := holders[w.Spec.Address]; other != "" {
+			return errs.New(errs.Conflict, "%s and %s both have the address %s", other, name, addr).
+				WithNext("remove the one that is no longer in use; drover workloads shows which runs")
 		}
-		for _, claim := range claims {
-			if other := holders[claim]; other != "" {
-				return errs.New(errs.Conflict, "%s and %s both have %s", other, name, claim).
-					WithNext("give one of them another; drover update --help says how")
+		holders[w.Spec.Address] = name
+		for _, p := range w.Spec.Publish {
+			port := workload.Port{Host: p.Host, Inside: p.Host, UDP: p.UDP}.String()
+			if other := holders[port]; other != "" {
+				return errs.New(errs.Conflict, "%s and %s both publish port %s", other, name, port).
+					WithNext("close it for one of them: drover update %s --unpublish %s", name, port)
 			}
-			holders[claim] = name
+			holders[port] = name
 		}
 	}
 	return nil

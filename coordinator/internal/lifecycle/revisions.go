@@ -88,7 +88,7 @@ func (l *Lifecycle) reviseStarted(ctx context.Context, was record.Workload, st w
 		return nil
 	}
 	if st.Spec.Revision < was.Spec.Revision && !w.Spec.WithSettingsOf(was.Spec).Same(was.Spec) {
-		notes = append(notes, "it has the command, the environment and the volumes from before its last update; repeat that drover update")
+		notes = append(notes, "it has the command, the environment and the volumes from before its last update; repeat that update")
 	}
 	for _, p := range st.Spec.Revised(was.Spec).Publish {
 		if !slices.Contains(w.Spec.Publish, p) {

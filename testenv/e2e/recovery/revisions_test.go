@@ -77,7 +77,7 @@ func (r revised) keepsTheLastPointOfEachTree() {
 	if stays := time.Until(r.pointsFromNow(2)[1].Until); stays > time.Hour {
 		r.Errorf("the point from before a live move stays for %s", stays)
 	}
-	r.on("beta", "pkill -KILL -x redis-server")
+	r.on("beta", "kill -KILL $(tail -n 1 "+r.shown("blue").Status.Cgroup+"/cgroup.procs)")
 	hosttest.Eventually(r, "blue is restarted", func() bool { return r.shown("blue").Restarts == 1 })
 	if stays := time.Until(r.pointsFromNow(3)[1].Until); stays < 23*time.Hour {
 		r.Errorf("the point from before a crash stays for %s", stays)
@@ -85,7 +85,7 @@ func (r revised) keepsTheLastPointOfEachTree() {
 }
 
 func (r revised) recoversWithTheNewerSettings() {
-	r.do(`drover update blue --publish 6401:6379 --restart always
+	r.do(`drover update blue --unpublish 6400 --publish 6401:6379 --restart always
 		drover run green --host alpha --network inner --publish 6400:6379` + memoryOnly + `
 		drover stop blue`)
 	r.set(6400, "green")
@@ -108,7 +108,7 @@ func (r revised) recoversWithTheNewerSettings() {
 func (r revised) rebuildsFromAnOldRecord() {
 	const state = "/var/lib/drover-coordinator"
 	address, _, _ := strings.Cut(r.shown("green").Spec.Address, "/")
-	r.do("drover unprotect blue; systemctl stop drover-coordinator; cp -a " + state + " /root/old; systemctl start drover-coordinator")
+	r.do("drover unprotect blue; drover checkpoint green --dir /srv/green; systemctl stop drover-coordinator; cp -a " + state + " /root/old; systemctl start drover-coordinator")
 	r.until("green is removed", "drover rm --force green")
 	r.until("teal gets what green had", "drover run teal --host beta --network inner --address "+address+" --publish 6400:6379"+memoryOnly)
 	r.do(`drover network add later 10.68.0.0/16
@@ -119,6 +119,8 @@ func (r revised) rebuildsFromAnOldRecord() {
 	r.do("systemctl stop drover-coordinator; rm -r " + state + "; mv /root/old " + state + `
 		drover cluster rebuild --reason 'from tape'
 		systemctl start drover-coordinator`)
+	r.until("teal is known", "drover show teal | grep running")
+	r.fails("drover restore green --host alpha --dir /srv/green", "teal")
 	r.until("green is removed again", "drover rm --force green")
 	r.until("late starts where it was", "drover start late")
 	r.set(6402, "late")
