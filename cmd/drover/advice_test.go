@@ -49,7 +49,7 @@ func withTypist(t *testing.T, cluster func(*fake) api.Coordinator, f func(typist
 	}
 	values := map[string]string{
 		"--role": "operator", "token new --role": "worker", "join --role": "worker", "--moving": "2", "--every": "1m", "--pid": "1",
-		"--dir": "/var/tmp/web", "--point": "2026-03-07T12:00:00Z", "--address": "10.0.0.50/24", "--cron": "0 3 * * *",
+		"--unpublish": "6379", "--dir": "/var/tmp/web", "--point": "2026-03-07T12:00:00Z", "--address": "10.0.0.50/24", "--cron": "0 3 * * *",
 		"--key": filepath.Join(dir, "key.pub"), "--env-file": filepath.Join(dir, "env"), "--rootfs": "/srv/root",
 		"--host": "alpha", "--off": "alpha", "--to": "beta", "--vouch": "beta", "resolve --" + filled: "--" + string(api.TargetIsDead),
 		"points --from": "s3://backups", "--offsite-every": "10m", "--offsite": "s3://backups",
@@ -204,7 +204,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 		{Kind: workload.Adopt, Find: workload.Find{Unit: "postgresql@17-main.service"}, Volumes: volumes, Address: "10.0.0.50/24"},
 		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.Stay},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true},
-		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}},
+		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}, Revision: 3},
 		{Kind: workload.Run, Command: []string{"x"}, Tmp: workload.Own, Run: workload.Hosts, Network: "inner", Address: "fd00::5/128", Publish: []workload.Port{{Host: 80, Inside: 8080}, {Host: 53, Inside: 53, UDP: true}}},
 	}
 	for i := range specs {

@@ -116,7 +116,7 @@ func (v forecastsView) WriteText(w io.Writer) {
 		case f.Already:
 			result = "runs already"
 		case !f.Earlier.IsZero():
-			result += "; its tree was started afresh, and --point " + f.Earlier.UTC().Format(time.RFC3339) + " has the one before"
+			result += "; its tree was started afresh, and --point " + f.Earlier.UTC().Format(time.RFC3339Nano) + " has the one before"
 		}
 		rows = append(rows, []string{f.Workload, render.OrDash(f.From), render.OrDash(f.To), render.OrDash(render.Clock(f.Point)), age, result})
 	}

@@ -38,7 +38,7 @@ func EarlierNote(name string, r api.Recovery) string {
 	if r.Earlier.IsZero() {
 		return ""
 	}
-	at := r.Earlier.UTC().Format(time.RFC3339)
+	at := r.Earlier.UTC().Format(time.RFC3339Nano)
 	return "this point is of a tree that was started afresh; the last point of the tree before it, from " + at +
 		", may have data that it lacks; to go back there: drover stop " + name + ", then drover recover " + name + " --point " + at
 }

@@ -108,7 +108,8 @@ func (r revised) recoversWithTheNewerSettings() {
 func (r revised) rebuildsFromAnOldRecord() {
 	const state = "/var/lib/drover-coordinator"
 	address, _, _ := strings.Cut(r.shown("green").Spec.Address, "/")
-	r.do("drover unprotect blue; drover checkpoint green --dir /srv/green; systemctl stop drover-coordinator; cp -a " + state + " /root/old; systemctl start drover-coordinator")
+	r.do("drover unprotect blue; drover checkpoint green --dir /srv/green")
+	r.withoutCoordinator("cp -a " + state + " /root/old")
 	r.until("green is removed", "drover rm --force green")
 	r.until("teal gets what green had", "drover run teal --host beta --network inner --address "+address+" --publish 6400:6379"+memoryOnly)
 	r.do(`drover network add later 10.68.0.0/16
@@ -116,10 +117,8 @@ func (r revised) rebuildsFromAnOldRecord() {
 		drover stop late
 		drover update blue --env RELEASE=2`)
 	r.set(6400, "teal")
-	r.do("systemctl stop drover-coordinator; rm -r " + state + "; mv /root/old " + state + `
-		drover cluster rebuild --reason 'from tape'
-		systemctl start drover-coordinator`)
-	r.until("teal is known", "drover show teal | grep running")
+	r.withoutCoordinator("rm -r " + state + "; mv /root/old " + state + "; drover cluster rebuild --reason 'from tape'")
+	r.until("teal is known", "drover show teal | grep '^state.*running' && ! drover hosts | grep silent")
 	r.fails("drover restore green --host alpha --dir /srv/green", "teal")
 	r.until("green is removed again", "drover rm --force green")
 	r.until("late starts where it was", "drover start late")
@@ -129,6 +128,13 @@ func (r revised) rebuildsFromAnOldRecord() {
 	r.do(`drover migrate blue --to alpha --mode cold
 		test "$(drover exec blue -- printenv RELEASE)" = 2`)
 	r.until("health is content", "drover health")
+}
+
+func (r revised) withoutCoordinator(script string) {
+	r.Helper()
+	must(r, r.Coordinators[0].Daemon.Kill(r.Context()))
+	r.do(script)
+	must(r, r.Coordinators[0].Restart(r.Context()))
 }
 
 func linkAddress(h *host.Host) string {

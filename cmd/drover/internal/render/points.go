@@ -148,7 +148,7 @@ func protectionFacts(w io.Writer, l api.Workload) {
 		if r != nil {
 			Fact(w, "recovered", recoveryText(*r))
 		}
-		if r != nil && !r.Earlier.IsZero() {
+		if r != nil && !r.Earlier.IsZero() && time.Since(r.Time) < retention.Grace(false) {
 			Fact(w, "earlier point", fmt.Sprintf("%s, the last of the tree before the recovered one; drover points %s", Clock(r.Earlier), l.Name))
 		}
 	}
