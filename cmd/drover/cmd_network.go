@@ -29,7 +29,7 @@ var (
 	}
 	pageNetworkAdd = page{
 		use: "add NAME RANGE", short: "add a network whose addresses can move between any hosts",
-		long: `Adds a range of IPv4 or IPv6 addresses that the hosts route to each other through a tunnel. A workload gets one with --network of drover run or drover adopt, and keeps it and its connections wherever it moves. The hosts need no common subnet, only UDP port 7203 between them. They begin to forward packets.
+		long: `Adds a range of IPv4 or IPv6 addresses that the hosts route to each other through a tunnel. A workload gets one with --network of drover run or drover adopt, and keeps it and its connections wherever it moves. The hosts need no common subnet, only UDP port 7203 between them. They begin to forward packets. A range in which a host has an address or a route is refused.
 
 Without --announce, only workloads and the workers' hosts reach the range. Other clients connect to any worker's host, at a port that drover run --publish opens on all of them.
 
