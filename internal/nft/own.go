@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Own makes a table in the calling thread's network that only the returned connection can change. The table lasts until
-// the closer is closed or this process dies.
-func Own(table *nftables.Table) (*nftables.Conn, io.Closer, error) {
+// Own makes tables in the calling thread's network that only the returned connection can change. They last until the
+// closer is closed or this process dies.
+func Own(tables ...*nftables.Table) (*nftables.Conn, io.Closer, error) {
 	var owner *netlink.Conn
 	c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
 		owner = c
@@ -20,9 +20,11 @@ func Own(table *nftables.Table) (*nftables.Conn, io.Closer, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := addOwnedTable(owner, table); err != nil {
-		owner.Close()
-		return nil, nil, err
+	for _, table := range tables {
+		if err := addOwnedTable(owner, table); err != nil {
+			owner.Close()
+			return nil, nil, err
+		}
 	}
 	return c, owner, nil
 }

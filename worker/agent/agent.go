@@ -303,6 +303,7 @@ func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.release()) }()
 	defer a.renewLeases(ctx)() // they run out however long the rest takes
+	defer a.keepNetwork(ctx)()
 	if err := a.Recover(ctx, a.past); err != nil {
 		return err
 	}

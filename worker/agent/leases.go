@@ -18,7 +18,7 @@ import (
 // openLeases takes over the leases of this host's trees.
 func (a *Agent) openLeases() (err error) {
 	a.leases, err = leases.Open(leases.Config{
-		Dir: a.leaseDir(), Boot: a.boot.Kernel, Watchdog: a.cfg.Watchdog, Log: a.log,
+		Dir: a.leaseDir(), Boot: a.boot.Kernel, Watchdog: a.cfg.Watchdog, Log: a.log, Drift: a.drift,
 		Tree: a.workloads.Brief, Fence: a.leaseFence, Ask: a.reach(a.pool).Leases, StartGuard: keeper.StartGuard,
 	})
 	return err

@@ -10,6 +10,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/resources"
+	"drover/worker/workloads"
 )
 
 // NetworkSettings are what a host's configuration says about cluster networks.
@@ -22,7 +23,7 @@ func (a *Agent) openRouter() {
 		settings.Address, _, _ = net.SplitHostPort(a.cfg.Advertise) // the router says if there is none
 	}
 	a.router = routed.Open(context.Background(), routed.Config{
-		Settings: settings, Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, Log: a.log,
+		Settings: settings, Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, Log: a.log, Drift: a.drift,
 		NetNS: func(workload string) string { return filepath.Join(resources.NetNSDir(a.cfg.RunDir), workload) },
 	})
 }
@@ -38,4 +39,21 @@ func (s services) Reset(_ context.Context, name string, connections []routes.Con
 		return err
 	}
 	return s.a.router.Reset(name, connections)
+}
+
+var _ workerapi.RangeChecker = services{}
+
+func (s services) CheckRange(_ context.Context, n routes.Network) error {
+	if err := n.Check(); err != nil {
+		return err
+	}
+	return s.a.router.CheckRange(n)
+}
+
+// keepNetwork repairs what the workloads have in the network, until stop is called.
+func (a *Agent) keepNetwork(ctx context.Context) (stop func()) {
+	if h, own := a.workloads.(*workloads.Host); own {
+		return h.KeepNetwork(ctx)
+	}
+	return func() {}
 }

@@ -35,7 +35,8 @@ func (a *Agent) served() workerapi.Worker {
 		workerapi.Verifier
 		workerapi.Discoverer
 		workerapi.Router
-	}{a, a, services{h, a}, h, archive{a.kept}, a, services{h, a}, services{h, a}}
+		workerapi.RangeChecker
+	}{a, a, services{h, a}, h, archive{a.kept}, a, services{h, a}, services{h, a}, services{h, a}}
 }
 
 // Update also has a restore point taken with the new spec within seconds.

@@ -42,6 +42,12 @@ func (o *heldOutput) isWanted() bool {
 	return o.wanted
 }
 
+func (o *heldOutput) isOpen() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.queue != nil
+}
+
 // setStopping sets whether an operator ends the tree, and returns the value before.
 func (o *heldOutput) setStopping(stopping bool) (was bool) {
 	o.mu.Lock()

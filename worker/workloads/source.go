@@ -239,7 +239,7 @@ func (l *sourceTree) Leave(ctx context.Context, final migration.FinalState) erro
 			}
 		}
 		if final == migration.Stopped {
-			if err := l.h.here.Address(r.Spec).Fence(ctx); err != nil {
+			if err := l.h.here.Address(r.Spec).Withdraw(ctx); err != nil {
 				return err
 			}
 			if err := l.h.recordNetworkLock(r); err != nil {

@@ -85,6 +85,9 @@ func (ns *Networks) Add(ctx context.Context, n routes.Network) (api.Network, err
 			n.MTU, err = ns.chooseMTU(s, n.MTU)
 		}
 	})
+	if err == nil && have.Name == "" {
+		err = ns.checkRange(ctx, n)
+	}
 	if err == nil && have != n {
 		err = ns.node.Record(ctx, record.NetworkAdd{Network: n})
 	}

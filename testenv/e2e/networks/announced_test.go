@@ -119,7 +119,7 @@ const birdOnWorker = `
 ipv4 table drover;
 protocol device {}
 protocol kernel { kernel table 7204; learn; scan time 1; ipv4 { table drover; import all; }; }
-protocol bgp { local as 65001; neighbor %s as 65000; connect delay time 1;
+protocol bgp { local as %d; neighbor %s as 65000; connect delay time 1;
   ipv4 { table drover; import none; next hop self; export filter { bgp_med = krt_metric; accept; }; }; }
 `
 
@@ -130,12 +130,12 @@ func TestBIRDExportsAnAddress(t *testing.T) {
 		hosttest.Start(t, h, "bird", "bird", "-f", "-c", "/tmp/bird.conf", "-s", "/tmp/bird.ctl")
 	}
 	onRouter := "protocol device {}\nprotocol kernel { ipv4 { export all; }; }\n"
-	for _, m := range s.Workers {
-		onRouter += fmt.Sprintf("protocol bgp { local as 65000; neighbor %s as 65001; passive; ipv4 { import all; export none; }; }\n", addressOf(m.Host))
+	for i, m := range s.Workers { // each has an AS of its own
+		onRouter += fmt.Sprintf("protocol bgp { local as 65000; neighbor %s as %d; passive; med metric on; ipv4 { import all; export none; }; }\n", addressOf(m.Host), 65001+i)
 	}
 	bird(s.Router, onRouter)
-	for _, m := range s.Workers {
-		bird(m.Host, fmt.Sprintf(birdOnWorker, m.Options.Gateway))
+	for i, m := range s.Workers {
+		bird(m.Host, fmt.Sprintf(birdOnWorker, 65001+i, m.Options.Gateway))
 	}
 	s.drover("network add dc 192.0.2.0/24 --announce table")
 	web := s.run("web", "--host alpha --network dc")
@@ -145,6 +145,14 @@ func TestBIRDExportsAnAddress(t *testing.T) {
 		s.goOn(all...)
 	}
 	s.eventually("ok-to-stop alpha")
+
+	// A host that is cut off from the cluster goes on announcing an earlier epoch. Its lower router id would win a tie.
+	const offers = "birdc -s /tmp/bird.ctl show route all 192.0.2.1/32"
+	s.sh(s.worker("alpha").Host, fmt.Sprintf("ip route add 192.0.2.1 dev eth0 table 7204 metric %d proto 203", 1<<30-2))
+	s.holds(s.Router, "the router has both routes", offers+" | grep -q 'med: "+fmt.Sprint(1<<30-2)+"'")
+	if best := s.sh(s.Router, offers+" primary"); !strings.Contains(best, "via "+addressOf(s.worker("beta").Host)) {
+		t.Errorf("the router prefers: %s", best)
+	}
 	must(t, s.worker("alpha").Kill(t.Context()))
 	s.goOn(all...)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/internal/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -57,6 +58,15 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 			t.Errorf("they have left the tunnel: %s", counted)
 		}
 	})
+	t.Run("a range that a host uses is refused, or else is a problem", func(t *testing.T) {
+		s := s.with(t)
+		s.sh(beta, "ip link add podman0 type bridge; ip address add 10.90.0.1/16 dev podman0")
+		s.refused("network add other 10.90.0.0/16", "overlaps the address 10.90.0.1/16 on link podman0 of host beta")
+		s.sh(beta, "ip address add 10.88.200.1/24 dev podman0")
+		s.health(reason.NetworkOverlaps, true)
+		s.sh(beta, "ip link del podman0")
+		s.health(reason.NetworkOverlaps, false)
+	})
 	t.Run("bad input", func(t *testing.T) {
 		s := s.with(t)
 		for line, says := range map[string]string{
@@ -64,7 +74,7 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 			"update web --network none --dry-run":               `no network is called "none"`,
 			"network add other 10.88.4.0/24":                    "overlaps 10.88.0.0/16",
 			"network add inner 10.88.0.0/16 --announce table":   "network inner exists already",
-			"network add other 10.77.0.0/16":                    "the address of a member",
+			"network add other 10.77.0.0/16":                    "on link eth0 of host alpha",
 			"network add other 10.89.0.1/16":                    "write 10.89.0.0/16",
 			"network add other 198.18.0.0/15":                   "is reserved",
 			"network add other 10.89.0.0/16 --announce bgp":     "by table or by hook",

@@ -4,7 +4,8 @@
 // host link, with a different MAC address on each host. An adopted workload uses the host's network, and the host holds
 // its address. During a move two hosts have the address, and at most one is unfenced. A fence is two nftables tables
 // that drop every packet and every ARP or neighbour discovery message about the address, and answer TCP segments with
-// ICMP. It outlives the process that created it.
+// ICMP. It outlives the process that created it. In the host's network, where firewalls flush tables, it also has a twin
+// that only this process can remove (fence_check.go).
 //
 // A namespace is named by the file it is bound to; "" is the host's, which means the calling thread's. The package
 // never moves a process or decides when to fence; worker/workloads does.

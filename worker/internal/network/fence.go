@@ -51,9 +51,14 @@ var kinds = []kind{{true, queued}, {true, queuedByTarget}, {true, nil}, {false, 
 var able atomic.Int32
 
 // raiseBest puts up the best fence that this kernel has.
-func raiseBest(nsPath string, addr netip.Addr) (err error) {
+func raiseBest(nsPath string, addr netip.Addr) error {
+	return withBestKind(func(k kind) error { return raise(nsPath, addr, k) })
+}
+
+// withBestKind calls f with one kind after the other, until the kernel has all that it needs.
+func withBestKind(f func(kind) error) (err error) {
 	for i := int(able.Load()); i < len(kinds); i++ {
-		if err = raise(nsPath, addr, kinds[i]); !lacking(err) {
+		if err = f(kinds[i]); !lacking(err) {
 			able.Store(int32(i))
 			return err
 		}
@@ -74,30 +79,7 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 	}
 	for _, t := range tablesIn(nsPath, addr) {
 		replaceTable(c, t)
-		for _, hook := range hooksOf(t.Family) {
-			chain := c.AddChain(&nftables.Chain{
-				Table: t, Name: hook.name, Type: nftables.ChainTypeFilter, Hooknum: hook.number, Priority: hook.priority,
-			})
-			if t.Family == nftables.TableFamilyINet {
-				c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: ofCRIU()})
-			}
-			if k.answers && t.Family == nftables.TableFamilyINet && hook.name != "last" { // marked, an answer passes there
-				c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: answer(hook.name, addr), UserData: limit.remembered()})
-			}
-			if hook.name == "out" && t.Family == nftables.TableFamilyINet && k.loses != nil {
-				for _, match := range packets(addr) {
-					c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(match, meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), []expr.Any{&expr.Counter{}}, k.loses)})
-				}
-			}
-			for _, match := range matches(t.Family, addr) {
-				c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop})})
-			}
-			if nsPath != "" {
-				for _, rule := range rest(t.Family, hook.name, k) {
-					c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: rule})
-				}
-			}
-		}
+		addFence(c, t, nsPath, addr, k, limit)
 	}
 	if err := c.Flush(); err != nil {
 		return errs.New(errs.Failed, "change nftables: %w", err)
@@ -106,6 +88,46 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 		limit.lift()
 	}
 	return nil
+}
+
+// addFence adds a fence's chains and rules to an empty table, and returns the chains.
+func addFence(c *nftables.Conn, t *nftables.Table, nsPath string, addr netip.Addr, k kind, limit icmpLimit) (chains []*nftables.Chain) {
+	for _, hook := range hooksOf(t.Family) {
+		chain := c.AddChain(&nftables.Chain{
+			Table: t, Name: hook.name, Type: nftables.ChainTypeFilter, Hooknum: hook.number, Priority: hook.priority,
+		})
+		for _, rule := range fenceRules(t.Family, hook.name, nsPath, addr, k, limit) {
+			rule.Table, rule.Chain = t, chain
+			c.AddRule(rule)
+		}
+		chains = append(chains, chain)
+	}
+	return chains
+}
+
+// fenceRules returns the rules of one chain of a fence.
+func fenceRules(family nftables.TableFamily, hook, nsPath string, addr netip.Addr, k kind, limit icmpLimit) (rules []*nftables.Rule) {
+	add := func(parts ...[]expr.Any) { rules = append(rules, &nftables.Rule{Exprs: slices.Concat(parts...)}) }
+	if family == nftables.TableFamilyINet {
+		add(ofCRIU())
+		if k.answers && hook != "last" { // marked, an answer passes there
+			rules = append(rules, &nftables.Rule{Exprs: answer(hook, addr), UserData: limit.remembered()})
+		}
+		if hook == "out" && k.loses != nil {
+			for _, match := range packets(addr) {
+				add(match, meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), []expr.Any{&expr.Counter{}}, k.loses)
+			}
+		}
+	}
+	for _, match := range matches(family, addr) {
+		add(match, []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}})
+	}
+	if nsPath != "" {
+		for _, rule := range rest(family, hook, k) {
+			add(rule)
+		}
+	}
+	return rules
 }
 
 // withTables runs f in a network namespace, like within, with a connection to its nftables.
@@ -210,9 +232,11 @@ func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 	return whole && err == nil, err
 }
 
+const fencePrefix = "drover-fence-"
+
 // fenceTables returns a fence's tables. IPv4 needs a second one for ARP, which an inet table does not see.
 func fenceTables(addr netip.Addr) []*nftables.Table {
-	name := "drover-fence-" + hex.EncodeToString(addr.AsSlice())
+	name := fencePrefix + hex.EncodeToString(addr.AsSlice())
 	tables := []*nftables.Table{{Family: nftables.TableFamilyINet, Name: name}}
 	if addr.Is4() {
 		tables = append(tables, &nftables.Table{Family: nftables.TableFamilyARP, Name: name})

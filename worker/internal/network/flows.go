@@ -184,7 +184,12 @@ func FenceFlows(public netip.Addr) error {
 	if err != nil {
 		return errs.New(errs.Failed, "open nftables: %w", err)
 	}
-	t := fenceTables(public)[0]
+	addFlowsFence(c, fenceTables(public)[0], public)
+	return errs.WrapAs(errs.Failed, c.Flush(), "fence the forwarded connections of %s", public)
+}
+
+// addFlowsFence adds the chain of FenceFlows to a fence's table, and returns it.
+func addFlowsFence(c *nftables.Conn, t *nftables.Table, public netip.Addr) *nftables.Chain {
 	chain := c.AddChain(&nftables.Chain{
 		Table: t, Name: "forwarded", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPostrouting,
 		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
@@ -198,7 +203,7 @@ func FenceFlows(public netip.Addr) error {
 	for _, match := range packets(public) {
 		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, closing...)})
 	}
-	return errs.WrapAs(errs.Failed, c.Flush(), "fence the forwarded connections of %s", public)
+	return chain
 }
 
 // entry describes a flow to the kernel. That has not seen the handshake, so it is told not to check TCP's windows.

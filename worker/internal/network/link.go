@@ -127,23 +127,22 @@ func hostLink(name string, address netip.Prefix) (found netlink.Link, err error)
 		return found, nil
 	}
 	err = withHandle(func(h *netlink.Handle) error {
-		links, err := list(h.LinkList)
+		have, err := list(func() ([]netlink.Addr, error) { return h.AddrList(nil, netlink.FAMILY_ALL) })
 		if err != nil {
-			return errs.New(errs.Failed, "list this host's links: %w", err)
+			return errs.New(errs.Failed, "list this host's addresses: %w", err)
 		}
 		best := -1
-		for _, l := range links {
-			if l.Attrs().Flags&net.FlagLoopback != 0 || l.Attrs().Flags&net.FlagUp == 0 {
+		for _, one := range have {
+			a := PrefixOf(one.IPNet)
+			if a.Addr() == address.Addr() || a.Addr().IsLinkLocalUnicast() || !a.Masked().Contains(address.Addr()) || a.Bits() < best {
 				continue
 			}
-			have, err := globalAddresses(h, l)
-			if err != nil {
-				return err
+			l, err := h.LinkByIndex(one.LinkIndex)
+			if err != nil && !isNoLink(err) {
+				return errs.New(errs.Failed, "look at link %d: %w", one.LinkIndex, err)
 			}
-			for _, a := range have {
-				if a.Addr() != address.Addr() && a.Masked().Contains(address.Addr()) && a.Bits() > best {
-					found, best = l, a.Bits()
-				}
+			if err == nil && l.Attrs().Flags&(net.FlagLoopback|net.FlagUp) == net.FlagUp && (a.Bits() > best || one.LinkIndex < found.Attrs().Index) {
+				found, best = l, a.Bits()
 			}
 		}
 		return nil

@@ -65,6 +65,20 @@ func (f *TimedFence) Extend(until time.Duration) error {
 	return m.Put(uint32(0), uint64(until))
 }
 
+// Stands reports whether all programs of a raised fence are still attached. Nothing else keeps a program, so one that
+// is detached, or whose link was removed, no longer exists.
+func (f *TimedFence) Stands() bool {
+	for _, h := range f.hooks() {
+		prog, err := ebpf.NewProgramFromID(*h.id)
+		if errors.Is(err, fs.ErrNotExist) {
+			return false
+		} else if err == nil {
+			prog.Close()
+		}
+	}
+	return true
+}
+
 // Remove takes away what is there of the fence.
 func (f *TimedFence) Remove() error {
 	var all []error

@@ -1,5 +1,6 @@
 // Package address gives a workload its address on this host, fences it and takes it away. Address is the contract, Of
-// chooses the implementation, and package addresstest holds each to the contract.
+// chooses the implementation, and package addresstest holds each to the contract. A Ledger remembers what
+// each address should be like, and a Checker repairs it.
 package address
 
 import (
@@ -32,6 +33,9 @@ type Address interface {
 	Detach(ctx context.Context) error
 	// Fence drops all packets to and from the address, without touching a socket.
 	Fence(ctx context.Context) error
+	// Withdraw is Fence for a copy whose workload lives elsewhere. An address that the host holds is also given up, so that
+	// the copy stays hidden without its fence. A fenced Attach brings it back.
+	Withdraw(ctx context.Context) error
 	// Publish lifts the fence, and makes the network deliver to this host.
 	Publish(ctx context.Context) error
 
@@ -49,6 +53,7 @@ type Host struct {
 	Dir    string // for network namespaces
 	Prober *network.Prober
 	Router *routed.Router // may be nil if no workload is in a cluster network
+	Ledger *Ledger        // may be nil if nothing checks the addresses
 	Log    *slog.Logger
 	// Go runs work in the background, until the worker ends.
 	Go func(work func(context.Context))
@@ -60,6 +65,13 @@ func (h Host) Of(s workload.Spec) Address {
 	if err != nil {
 		return none{}
 	}
+	if h.Ledger == nil {
+		return h.at(s, prefix)
+	}
+	return tracked{h.at(s, prefix), h, s.Name}
+}
+
+func (h Host) at(s workload.Spec, prefix netip.Prefix) repairable {
 	if addr, ok := s.Routed(); ok && h.Router != nil {
 		a := inNetwork{host: h, workload: s.Name, addr: addr}
 		if s.HasOwnNetwork() {

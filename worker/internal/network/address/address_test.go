@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -48,6 +49,7 @@ func onASegment(t *testing.T) (h address.Host, neighbour string) {
 	t.Helper()
 	h = address.Host{Dir: t.TempDir(), Prober: &network.Prober{}, Log: slog.Default(), Go: func(f func(context.Context)) { f(t.Context()) }}
 	link := func(name string) netlink.Link { return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name}} }
+	h.Ledger = &address.Ledger{}
 	own, _ := netlink.ParseAddr("10.0.0.1/24")
 	neighbour = filepath.Join(h.Dir, "neighbour")
 	err := errors.Join(netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "up"}, PeerName: "far"}),
@@ -75,6 +77,7 @@ func TestEveryAddressKeepsTheContract(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, neighbour := onASegment(t)
+			defer address.NewChecker(h.Ledger).Close()
 			s.Name = name
 			addresstest.Run(t, h.Of(s), func(want bool) bool {
 				who, within := "", map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Minute}[want]
@@ -88,6 +91,45 @@ func TestEveryAddressKeepsTheContract(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFenceInTheHostsNetworkOutlastsAFlush(t *testing.T) {
+	h, neighbour := onASegment(t)
+	const at = "10.0.0.50/24"
+	a := h.Of(workload.Spec{Name: "db", Kind: workload.Adopt, Address: at, Link: "up"})
+	check := func(what string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	flushed := func(when string) {
+		t.Helper()
+		c := &nftables.Conn{}
+		c.FlushRuleset()
+		check("flush", c.Flush())
+		check(when, network.Within(neighbour, func() error {
+			who, err := network.Holder(t.Context(), "eth0", netip.MustParsePrefix(at), 50*time.Millisecond)
+			if who != "" {
+				return errors.New("the host answers")
+			}
+			return err
+		}))
+	}
+	checker := address.NewChecker(h.Ledger)
+	check("attach", a.Attach(t.Context(), true))
+	defer func() { check("detach", a.Detach(t.Context())) }()
+	flushed("on a target")
+	check("fence", errors.Join(a.Detach(t.Context()), a.Attach(t.Context(), false), a.Fence(t.Context())))
+	flushed("on a source")
+
+	problems := checker.Check(t.Context(), []address.Address{a})
+	if intact, err := network.FenceIntact("", a.Addr()); !intact || len(problems) > 0 {
+		t.Errorf("the fence is not repaired: %v, %+v", err, problems)
+	}
+	check("withdraw", a.Withdraw(t.Context()))
+	checker.Close()
+	flushed("as a stale copy, without a worker")
 }
 
 func TestALinkThatCannotBeAskedDoesNotSayThatAnAddressIsFree(t *testing.T) {

@@ -32,3 +32,31 @@ func (a held) Timed(cgroup string) (network.TimedFence, error) {
 	link, err := network.LinkFor(a.link, a.prefix)
 	return network.TimedFence{Cgroup: cgroup, Address: a.Addr(), Link: link}, err
 }
+
+func (a held) Withdraw(ctx context.Context) error {
+	if err := a.Fence(ctx); err != nil || !a.canReturn() {
+		return err
+	}
+	return network.DropAddress(ctx, a.Addr())
+}
+
+// canReturn reports whether Attach would find the address's link again. It may be the host's only one in its subnet.
+func (a held) canReturn() bool {
+	_, err := network.LinkFor(a.link, a.prefix)
+	return err == nil
+}
+
+func (a held) damage(host *network.State, s State) *damage {
+	switch has := len(host.Addresses[a.Addr()]) > 0; {
+	case s == withdrawn && has && a.canReturn():
+		return &damage{what: "the withdrawal of the address", repair: func(ctx context.Context) error { return network.DropAddress(ctx, a.Addr()) }}
+	case s == withdrawn, has:
+		return nil
+	}
+	return &damage{what: "the address", reveals: s == Published, repair: func(ctx context.Context) error {
+		if err := network.HoldAddress(ctx, a.link, a.prefix); err != nil || s != Published {
+			return err
+		}
+		return a.Publish(ctx)
+	}}
+}

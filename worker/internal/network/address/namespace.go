@@ -39,6 +39,8 @@ type isolated struct{ namespace }
 
 func (isolated) Connected() bool                        { return false }
 func (isolated) Holder(context.Context) (string, error) { return "", nil }
+func (a isolated) Withdraw(ctx context.Context) error   { return a.Fence(ctx) }
+func (isolated) damage(*network.State, State) *damage   { return nil }
 func (a isolated) Publish(ctx context.Context) error    { return a.publish(ctx, a.path, func() {}) }
 
 // macvlan is a namespace whose link is a macvlan on the host's.
@@ -50,6 +52,28 @@ func (a macvlan) Fence(ctx context.Context) error {
 		a.host.Go(a.routeHost) // keep route changes out of the blackout
 	}
 	return err
+}
+
+func (a macvlan) Withdraw(ctx context.Context) error { return a.Fence(ctx) }
+
+// damage enters the namespace only if the host's route to it is gone. That goes with the host's link too.
+func (a macvlan) damage(host *network.State, s State) *damage {
+	if s != Published || host.RoutesHome(a.Addr()) {
+		return nil
+	}
+	switch gone, err := network.Unplugged(a.path, a.Addr()); {
+	case err != nil:
+	case gone:
+		return &damage{what: "the link", reveals: true, repair: func(ctx context.Context) error {
+			if err := a.Attach(ctx, false); err != nil {
+				return err
+			}
+			return a.Publish(ctx)
+		}}
+	case network.NeedsHome(a.prefix, a.link):
+		return &damage{what: "the host's route to the address", repair: func(ctx context.Context) error { return network.RestoreHome(ctx, a.path, a.prefix, a.link) }}
+	}
+	return nil
 }
 
 func (a macvlan) Publish(ctx context.Context) error {

@@ -21,6 +21,7 @@ func (none) Holder(context.Context) (string, error) { return "", nil }
 func (none) Attach(context.Context, bool) error     { return nil }
 func (none) Detach(context.Context) error           { return nil }
 func (none) Fence(context.Context) error            { return nil }
+func (none) Withdraw(context.Context) error         { return nil }
 func (none) Publish(context.Context) error          { return nil }
 func (none) Senders(cgroup string) []network.Sender { return groupsIn(cgroup) }
 

@@ -38,7 +38,8 @@ func (a inNetwork) Holder(ctx context.Context) (string, error) {
 	return "", errs.New(errs.Refused, "nothing answers at %s through the tunnel, which may be cut: %w", a.addr, ErrUnknown)
 }
 
-func (a inNetwork) Attach(ctx context.Context, fenced bool) error {
+// makeLink gives the address its link, and its namespace if it has one.
+func (a inNetwork) makeLink(ctx context.Context, fenced bool) error {
 	r := a.host.Router
 	n, err := r.Network(ctx, a.addr)
 	if err != nil {
@@ -53,11 +54,14 @@ func (a inNetwork) Attach(ctx context.Context, fenced bool) error {
 		}
 	}
 	if a.path == "" {
-		err = r.Hold(a.addr, n.MTU)
-	} else {
-		err = network.Create(ctx, a.path, network.Config{Address: netip.PrefixFrom(a.addr, a.addr.BitLen()), Veth: routed.LinkOf(a.addr), MTU: n.MTU, Fenced: fenced})
+		return r.Hold(a.addr, n.MTU)
 	}
-	if err != nil {
+	return network.Create(ctx, a.path, network.Config{Address: netip.PrefixFrom(a.addr, a.addr.BitLen()), Veth: routed.LinkOf(a.addr), MTU: n.MTU, Fenced: fenced})
+}
+
+func (a inNetwork) Attach(ctx context.Context, fenced bool) error {
+	r := a.host.Router
+	if err := a.makeLink(ctx, fenced); err != nil {
 		return err
 	}
 	if err := r.Attach(a.workload, a.addr); err != nil || fenced {
@@ -97,6 +101,36 @@ func (a inNetwork) Fence(ctx context.Context) error {
 	return network.Fence(ctx, a.path, a.addr)
 }
 
+func (a inNetwork) Withdraw(ctx context.Context) error {
+	if err := a.Fence(ctx); err != nil || a.path != "" || a.other() != "" {
+		return err
+	}
+	return network.DropAddress(ctx, a.addr)
+}
+
+// damage leaves the routes to the router. A workload that the record has given to another host is about to be fenced.
+func (a inNetwork) damage(host *network.State, s State) *damage {
+	r := a.host.Router
+	switch {
+	case s == withdrawn && a.path == "" && len(host.Addresses[a.addr]) > 0 && a.other() == "":
+		return &damage{what: "the withdrawal of the address", repair: func(ctx context.Context) error { return network.DropAddress(ctx, a.addr) }}
+	case s != Published || routed.Delivers(host, a.addr, a.path == "") || !r.Owns(a.workload) || a.other() != "":
+		return nil
+	}
+	return &damage{what: "the link", repair: func(ctx context.Context) (err error) {
+		if a.path == "" || host.Link(routed.LinkOf(a.addr)) == nil { // else the workload's own settings stay
+			err = a.makeLink(ctx, false)
+		}
+		if err == nil {
+			err = r.Attach(a.workload, a.addr)
+		}
+		if err != nil {
+			return err
+		}
+		return r.ReleaseAgain(a.workload, a.addr)
+	}}
+}
+
 func (a inNetwork) Publish(ctx context.Context) error {
 	if err := a.host.Router.Release(a.workload, a.addr, func() error { return network.Open(ctx, a.path, a.addr) }); err != nil {
 		return err
@@ -125,6 +159,9 @@ const freedWithin = 3 * time.Second
 // Free refuses a workload's address if Holder names somebody. In a cluster network the record gives the addresses out,
 // so there the lack of an answer does not refuse.
 func Free(ctx context.Context, a Address, s workload.Spec) error {
+	if t, ok := a.(tracked); ok {
+		a = t.repairable
+	}
 	in, given := a.(inNetwork)
 	if given {
 		ctx, cancel := context.WithTimeout(ctx, freedWithin)

@@ -71,12 +71,7 @@ func addRulesBy(enqueue enqueuer) error {
 	}
 	// A fence's last chain comes after the output hook: it stops a packet that was queued before the fence stood.
 	in, out := chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
-	for _, passes := range [][]expr.Any{
-		meta(expr.MetaKeyMARK, binary.NativeEndian.AppendUint32(nil, releasedMark)...),
-		meta(expr.MetaKeyOIFTYPE, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...),
-		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMP),
-		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6),
-	} {
+	for _, passes := range passing() {
 		rule(out, passes, &expr.Verdict{Kind: expr.VerdictAccept})
 	}
 	tcp := meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP)
@@ -86,8 +81,33 @@ func addRulesBy(enqueue enqueuer) error {
 	return c.Flush()
 }
 
+// passing returns the conditions of the output that is not held.
+func passing() [][]expr.Any {
+	return [][]expr.Any{
+		meta(expr.MetaKeyMARK, binary.NativeEndian.AppendUint32(nil, releasedMark)...),
+		meta(expr.MetaKeyOIFTYPE, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...),
+		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMP),
+		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6),
+	}
+}
+
 func meta(key expr.MetaKey, value ...byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: value}}
+}
+
+// Intact reports whether a network namespace has all rules of a Plug, or is gone.
+func Intact(netns string) (intact bool) {
+	err := network.Within(netns, func() error {
+		rules, err := nft.Count(table)
+		intact = rules["in"] == 1 && rules["out"] == len(passing())+2
+		return err
+	})
+	return intact || errs.KindOf(err) == errs.NotFound
+}
+
+// Restore puts the rules of an open Plug back.
+func Restore(netns string) error {
+	return errs.WrapAs(errs.Failed, network.Within(netns, addRules), "hold the output of network namespace %s", netns)
 }
 
 // Remove lets the output of a network namespace pass again. It succeeds if there is no such namespace, or no rules.

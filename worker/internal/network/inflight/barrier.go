@@ -45,7 +45,11 @@ func (b Barrier) change(fill func(*nftables.Conn) error) error {
 
 // Raise puts the barrier up. It is idempotent.
 func (b Barrier) Raise() error {
-	return errs.WrapAs(errs.Failed, b.change(b.fill), "keep the clients of workload %s out", b.Workload)
+	err := b.change(func(c *nftables.Conn) error {
+		_, err := b.fill(c, c.AddTable(b.table()))
+		return err
+	})
+	return errs.WrapAs(errs.Failed, err, "keep the clients of workload %s out", b.Workload)
 }
 
 // Lift removes the barrier, if it is up.
@@ -57,15 +61,16 @@ func (b Barrier) Lift() error {
 	return errs.WrapAs(errs.Failed, err, "remove the barrier of workload %s", b.Workload)
 }
 
-// fill adds the rules. They come before NAT, which forwards a container's ports.
-func (b Barrier) fill(c *nftables.Conn) error {
+// fill adds the rules to a table, and returns their chains. They come before NAT, which forwards a container's ports.
+func (b Barrier) fill(c *nftables.Conn, t *nftables.Table) (chains []*nftables.Chain, _ error) {
 	local, err := net.InterfaceAddrs()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	t := c.AddTable(b.table())
 	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
-		return c.AddChain(&nftables.Chain{Table: t, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityRaw})
+		added := c.AddChain(&nftables.Chain{Table: t, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityRaw})
+		chains = append(chains, added)
+		return added
 	}
 	add := func(to *nftables.Chain, verdict expr.VerdictKind, matches ...[]expr.Any) {
 		c.AddRule(&nftables.Rule{Table: t, Chain: to, Exprs: append(slices.Concat(matches...), &expr.Verdict{Kind: verdict})})
@@ -88,7 +93,7 @@ func (b Barrier) fill(c *nftables.Conn) error {
 			}
 		}
 	}
-	return nil
+	return chains, nil
 }
 
 // reachedAt returns the addresses that lead to a listener. A wildcard in a rule would also match what the host forwards.

@@ -16,5 +16,7 @@
 //
 // A wrong route loses packets, and no more. Fences and the verdict decide which copy can answer.
 //
+// Other software may remove any of this. Run reads the kernel after each change, and puts back what is missing (check.go).
+//
 // Start with Router, then read place.go and rules.go.
 package routed

@@ -47,11 +47,15 @@ type place struct {
 }
 
 func (r *Router) placeOf(h *netlink.Handle, addr netip.Addr) place {
-	p := place{addr: addr}
-	if l, err := h.LinkByName(LinkOf(addr)); err == nil {
-		p.index, p.held, p.workload = l.Attrs().Index, l.Attrs().NetNsID < 0, l.Attrs().Alias
+	l, err := h.LinkByName(LinkOf(addr))
+	if err != nil {
+		return place{addr: addr}
 	}
-	return p
+	return placeAt(addr, l.Attrs())
+}
+
+func placeAt(addr netip.Addr, l *netlink.LinkAttrs) place {
+	return place{addr: addr, index: l.Index, held: l.NetNsID < 0, workload: l.Alias}
 }
 
 // netNSOf returns the path of the namespace that has a workload's sockets, or "" for the host's.
@@ -163,6 +167,15 @@ func (r *Router) redirectLocked(p place, to string) error {
 // Release routes an address to its link, calls open to lift its fence, and then delivers what has waited. It announces
 // the address if its network is announced.
 func (r *Router) Release(workload string, addr netip.Addr, open func() error) error {
+	return r.release(workload, addr, open, true)
+}
+
+// ReleaseAgain is Release for an address whose link was repaired. It has not been elsewhere, so it is not claimed anew.
+func (r *Router) ReleaseAgain(workload string, addr netip.Addr) error {
+	return r.release(workload, addr, func() error { return nil }, false)
+}
+
+func (r *Router) release(workload string, addr netip.Addr, open func() error, anew bool) error {
 	return r.at(addr, "release", func(h *netlink.Handle, p place) error {
 		if p.index == 0 {
 			return errs.New(errs.NotFound, "it has no link on this host")
@@ -180,7 +193,7 @@ func (r *Router) Release(workload string, addr netip.Addr, open func() error) er
 		if route.Owner != r.cfg.Host {
 			route.Epoch++ // as the verdict has it, which the next heartbeat brings
 		}
-		if err := r.announceLocked(h, p, workload, route.Epoch, true); err != nil {
+		if err := r.announceLocked(h, p, workload, route.Epoch, anew); err != nil {
 			r.noteLocked(errs.Wrap(err, "announce %s", addr))
 		}
 		return nil

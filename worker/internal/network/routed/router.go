@@ -19,6 +19,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/routes"
 	"drover/internal/wait"
+	"drover/worker/internal/host/drift"
+	"drover/worker/internal/network"
 )
 
 // Defaults of Settings.
@@ -47,6 +49,7 @@ type Config struct {
 	StateDir, RunDir string
 	NetNS            func(workload string) string // returns the path of a workload's namespace
 	Log              *slog.Logger
+	Drift            *drift.Board // may be nil
 }
 
 // Router carries out the record's routes on this host. It changes nothing until the cluster has a network. It is safe
@@ -57,6 +60,7 @@ type Router struct {
 	claims  claims
 	probes  probes
 	address lookup        // used by repair alone
+	unsure  bool          // likewise: the kernel is to be read again
 	dirty   chan struct{} // the view is to be saved
 	due     chan struct{} // the tunnel's address is to be looked up
 
@@ -66,6 +70,7 @@ type Router struct {
 	heard      time.Time // when the leader last confirmed the view
 	end        underlay
 	tunnel     tunnel // zero unless the view is carried out
+	loaded     loaded
 	diversions map[netip.Addr]netip.Addr
 }
 
@@ -95,7 +100,7 @@ func Open(ctx context.Context, cfg Config) *Router {
 		cfg.Log.Warn("the stored routes cannot be read; the leader will send them again", "file", r.file(), "error", err)
 	}
 	r.endProbe(ctx)
-	r.repair(ctx)
+	r.repair(ctx, true)
 	return r
 }
 
@@ -151,7 +156,7 @@ func (r *Router) Take(u *routes.Update, cordoned bool) {
 	} else if err := r.changeLocked(was, len(u.Members) > 0, ports); err != nil {
 		r.noteLocked(err)
 	}
-	if nudge(r.dirty); !r.end.at.IsValid() {
+	if nudge(r.dirty); !r.end.at.IsValid() || whole {
 		nudge(r.due)
 	}
 }
@@ -181,14 +186,15 @@ func (r *Router) noteLocked(err error) {
 		if next := errs.NextOf(err); next != "" {
 			report.Problem += "; " + next
 		}
+		r.cfg.Drift.Set("networks", drift.Unrepaired("the routes of the cluster's networks", err))
+	} else {
+		r.cfg.Drift.Set("networks")
 	}
-	if was := r.report.Swap(&report); err != nil && (was == nil || was.Problem != report.Problem) {
-		r.cfg.Log.Warn("this host does not route the cluster's networks; retrying", "error", report.Problem)
-	}
+	r.report.Store(&report)
 }
 
-// repairEvery is how often Run looks whether other software has removed something, as a firewall's reload does.
-const repairEvery = 3 * time.Second
+// tidyEvery is how often Run forgets connections that have ended, and repeats a write that has failed.
+const tidyEvery = 3 * time.Second
 
 // Run keeps the routes in force, stores them and claims announced addresses, until ctx is done. It leaves the kernel's
 // state as it is.
@@ -197,38 +203,78 @@ func (r *Router) Run(ctx context.Context) {
 	defer work.Wait()
 	work.Go(func() { r.keepClaims(ctx) })
 	work.Go(func() { r.keepSaved(ctx) })
+	work.Go(func() {
+		for wait.Sleep(ctx, tidyEvery) {
+			r.pruneTails()
+		}
+	})
+	changes := network.WatchChanges()
+	defer changes.Close()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.due:
-		case <-time.After(repairEvery):
+			r.unsure = true
+		case <-time.After(drift.Every):
 		}
-		r.repair(ctx)
-		r.pruneTails()
+		r.repair(ctx, changes.Seen())
 	}
 }
 
-// repair carries out the whole view again if that has failed, or something of it is missing.
-func (r *Router) repair(ctx context.Context) {
+// repair carries out the whole view again if that has failed, or something of it is missing. changed says that the
+// host's network may not be as it was at the last call.
+func (r *Router) repair(ctx context.Context, changed bool) {
 	r.mu.Lock()
-	used := len(r.view.Networks) > 0
+	used, end := len(r.view.Networks) > 0, r.end
 	r.mu.Unlock()
+	changed, r.unsure = changed || r.unsure, false
 	addr, err := r.address.find(ctx, r.cfg.Address, used)
-	end := underlayAt(addr, r.cfg.Port)
+	if changed || addr != end.at.Addr() {
+		end = underlayAt(addr, r.cfg.Port)
+	}
+	missing := ""
+	if !used {
+		r.cfg.Drift.Set("ranges")
+	} else if changed {
+		var unread error
+		if missing, unread = r.missing(); unread != nil {
+			r.unsure = true
+		}
+	}
+	if !r.syncIfDue(end, missing, changed, err) || missing == "" {
+		return
+	}
+	if still, _ := r.missing(); still != missing {
+		r.cfg.Log.Info("a part of the cluster's networks was missing or changed, and is repaired", "part", missing)
+		r.unsure = true
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	changed := end != r.end
+	r.unsure = true
+	r.noteLocked(errs.New(errs.Conflict, "%s does not stay", missing).WithNext("stop the program that removes it"))
+}
+
+// syncIfDue does the part of repair that needs the lock, and reports whether it has carried out the view. unknown is why
+// the tunnel's address is not known.
+func (r *Router) syncIfDue(end underlay, missing string, changed bool, unknown error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	moved := end != r.end
 	switch r.end = end; {
 	case len(r.view.Networks) == 0 && r.tunnel.index == 0:
 		r.noteLocked(nil)
-	case err != nil:
+	case unknown != nil:
+		r.noteLocked(unknown)
+	case moved || missing != "" || r.tunnel.index == 0 || r.report.Load().Problem != "":
+		err := r.syncLocked()
 		r.noteLocked(err)
-	case changed || r.report.Load().Problem != "" || !r.intactLocked():
-		r.noteLocked(r.syncLocked())
-	default:
+		return err == nil
+	case changed:
 		r.passDockerLocked()
 	}
+	return false
 }
 
 // keepSaved stores the view whenever it has changed, until ctx is done. It repeats a write that has failed.
@@ -238,7 +284,7 @@ func (r *Router) keepSaved(ctx context.Context) {
 		if err != nil && !failed {
 			r.cfg.Log.Warn("the routes are not stored, so after a reboot this host would wait for a leader; retrying", "error", err)
 		}
-		if failed = err != nil; failed && wait.Sleep(ctx, repairEvery) {
+		if failed = err != nil; failed && wait.Sleep(ctx, tidyEvery) {
 			nudge(r.dirty)
 		}
 	}
@@ -291,12 +337,29 @@ func (r *Router) Other(workload string, addr netip.Addr) string {
 	return ""
 }
 
-// routeOfLocked returns the workload that has an address, and its route.
-func (r *Router) routeOfLocked(addr netip.Addr) (string, routes.Route) {
+// Owns reports whether the record, as this host knows it, gives a workload to this host.
+func (r *Router) Owns(workload string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.view.Routes[workload].Owner == r.cfg.Host
+}
+
+// routeOfLocked returns the workload that has an address, and its route. The record of an earlier release may give it to
+// several. Every host then takes the first by name.
+func (r *Router) routeOfLocked(addr netip.Addr) (holder string, _ routes.Route) {
 	for name, route := range r.view.Routes {
-		if route.Address == addr {
-			return name, route
+		if route.Address == addr && (holder == "" || name < holder) {
+			holder = name
 		}
 	}
-	return "", routes.Route{}
+	return holder, r.view.Routes[holder]
+}
+
+// holdersLocked returns the workload of routeOfLocked for every address.
+func (r *Router) holdersLocked() map[netip.Addr]string {
+	holders := make(map[netip.Addr]string, len(r.view.Routes))
+	for name, route := range r.view.Routes {
+		holders[route.Address] = min(name, cmp.Or(holders[route.Address], name))
+	}
+	return holders
 }

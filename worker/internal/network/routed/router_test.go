@@ -22,7 +22,7 @@ func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
 		r.view.Version = routes.Version{Line: 1, Count: 7}
 		go r.keepSaved(t.Context())
 		nudge(r.dirty)
-		wait.For(2 * repairEvery)
+		wait.For(2 * tidyEvery)
 		synctest.Wait()
 
 		if err := os.Remove(dir); err != nil {
@@ -31,7 +31,7 @@ func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		wait.For(repairEvery)
+		wait.For(tidyEvery)
 		synctest.Wait()
 		var s stored
 		b, err := os.ReadFile(r.file())

@@ -3,15 +3,18 @@ package routed
 import (
 	"encoding/binary"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	mdnetlink "github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/nft"
 	"drover/internal/routes"
 	"drover/worker/internal/network"
 )
@@ -38,9 +41,20 @@ type ruleset struct {
 	all, private, announced []netip.Prefix
 }
 
+// loaded describes the tables as they were written. Its fields are replaced, not changed.
+type loaded struct {
+	rules        map[netip.Addr]map[string]int // how many each chain has, by family
+	outerBridges []string
+}
+
 // loadRulesLocked replaces the rules of each family in one transaction, and keeps the elements of the sets. It removes a
 // table that is not needed.
-func (r *Router) loadRulesLocked() error {
+func (r *Router) loadRulesLocked(h *netlink.Handle) error {
+	links, err := h.LinkList()
+	if err = errs.Except(err, netlink.ErrDumpInterrupted); err != nil { // repair finds a bridge that the list lacks
+		return err
+	}
+	r.loaded = loaded{map[netip.Addr]map[string]int{}, outerBridges(links)}
 	for _, like := range both {
 		s := ruleset{table: tableFor(like, tableName), like: like, r: r}
 		for _, n := range r.view.Networks {
@@ -58,7 +72,10 @@ func (r *Router) loadRulesLocked() error {
 		if !carries && len(s.all) == 0 && hasTable(like) != nil {
 			continue
 		}
-		if err := s.load(carries); err != nil {
+		if err = s.load(carries); err == nil && (carries || len(s.all) > 0) {
+			r.loaded.rules[like], err = nft.Count(s.table)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -83,6 +100,7 @@ func (s ruleset) load(carries bool) (err error) {
 		s.guardPort()
 	}
 	if len(s.all) > 0 {
+		s.closeRanges()
 		s.steer()
 		s.publish()
 		s.relay()
@@ -96,14 +114,19 @@ func (s ruleset) load(carries bool) (err error) {
 
 // admitLocked opens the tunnel's port to the members, and to nobody else.
 func (r *Router) admitLocked() error {
-	like, allowed := r.end.at.Addr(), map[string][]byte{}
+	_, err := replace(members(r.end.at.Addr()), nil, r.admittedLocked())
+	return err
+}
+
+// admittedLocked returns the elements of members.
+func (r *Router) admittedLocked() map[string][]byte {
+	allowed := map[string][]byte{}
 	for _, m := range r.view.Members {
-		if m.Tunnel.Addr().Is4() == like.Is4() {
+		if m.Tunnel.Addr().Is4() == r.end.at.Addr().Is4() {
 			allowed[string(m.Tunnel.Addr().AsSlice())] = nil
 		}
 	}
-	_, err := replace(members(like), nil, allowed)
-	return err
+	return allowed
 }
 
 func (s ruleset) filter(name string, hook *nftables.ChainHook, priority int) func(...part) {
@@ -129,11 +152,6 @@ func (s ruleset) steer() {
 	tunnelIndex, queueIndex := s.r.tunnel.index, s.r.tunnel.queue
 	add := s.filter("prerouting", nftables.ChainHookPrerouting, beforeFences)
 	add(marked(network.CRIUMark), accept)
-	for _, p := range s.private {
-		if s.r.end.link != "" {
-			add(from(s.r.end.link), within(destination, p), drop) // a neighbour could route the range to this host
-		}
-	}
 	for _, p := range s.announced {
 		outside := slices.Concat(within(destination, p), not(fromOurs), not(from("lo")))
 		add(outside, note(destination, like, entering(like), unix.NFT_DYNSET_OP_UPDATE))
@@ -246,24 +264,34 @@ func (s ruleset) leave() {
 	}
 }
 
-// syncPortsLocked publishes the ports of the view. A cordoned host takes new connections only for its own workloads,
-// or those through it would never end.
+// portsLocked returns the elements of published. A cordoned host takes new connections only for its own workloads, or
+// those through it would never end. Of several workloads with the same port, the first by name has it on every host.
+func (r *Router) portsLocked(like netip.Addr) map[string][]byte {
+	want, taken := map[string][]byte{}, map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(r.view.Routes)) {
+		route := r.view.Routes[name]
+		if route.Address.Is4() != like.Is4() {
+			continue
+		}
+		for _, p := range route.Publish {
+			protocol := byte(unix.IPPROTO_TCP)
+			if p.UDP {
+				protocol = unix.IPPROTO_UDP
+			}
+			key := string(slices.Concat([]byte{protocol, 0, 0, 0}, portField(p.Host)))
+			if !taken[key] && (!r.cordoned || route.Owner == r.cfg.Host) {
+				want[key] = slices.Concat(route.Address.AsSlice(), portField(p.Inside))
+			}
+			taken[key] = true
+		}
+	}
+	return want
+}
+
+// syncPortsLocked publishes the ports of the view.
 func (r *Router) syncPortsLocked() error {
 	for _, like := range familiesOf(r.view.Networks) {
-		want := map[string][]byte{}
-		for _, route := range r.view.Routes {
-			if route.Address.Is4() != like.Is4() || r.cordoned && route.Owner != r.cfg.Host {
-				continue
-			}
-			for _, p := range route.Publish {
-				protocol := byte(unix.IPPROTO_TCP)
-				if p.UDP {
-					protocol = unix.IPPROTO_UDP
-				}
-				want[string(slices.Concat([]byte{protocol, 0, 0, 0}, portField(p.Host)))] = slices.Concat(route.Address.AsSlice(), portField(p.Inside))
-			}
-		}
-		added, err := replace(published(like), nil, want)
+		added, err := replace(published(like), nil, r.portsLocked(like))
 		if err != nil {
 			return errs.New(errs.Failed, "publish ports: %w", err)
 		}

@@ -1,10 +1,10 @@
 package routed
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -40,7 +40,7 @@ func (r *Router) syncLocked() error {
 			return err
 		}
 		r.tunnel = t
-		if err = r.loadRulesLocked(); err != nil {
+		if err = r.loadRulesLocked(h); err != nil {
 			err = errs.New(errs.Failed, "load the rules of table %s: %w", tableName, err).WithNext("the kernel needs nftables with nat, masq, fib, socket and dup")
 		} else {
 			err = r.startTunnelLocked(h) // only now is its port closed to strangers
@@ -62,18 +62,26 @@ func (r *Router) changeLocked(was map[string]routes.Route, peers, ports bool) er
 		if peers {
 			all = append(all, r.admitLocked(), r.syncPeersLocked(h))
 		}
-		var gone []netip.Addr
-		names := false
-		for name, old := range was { // first, because another workload may have the address now
+		names, touched, kept := false, map[netip.Addr]bool{}, map[netip.Addr]bool{}
+		for name, old := range was {
 			now := r.view.Routes[name]
 			ports, names = ports || len(old.Publish)+len(now.Publish) > 0, names || old.Address != now.Address
-			if old.Address.IsValid() && old.Address != now.Address {
+			touched[old.Address], touched[now.Address] = true, true
+		}
+		for name, now := range r.view.Routes {
+			if old, changed := was[name]; touched[now.Address] && (!changed || old.Address == now.Address) {
+				kept[now.Address] = true
+			}
+		}
+		var gone []netip.Addr
+		for _, old := range was { // first, because another workload may have the address now
+			if old.Address.IsValid() && !kept[old.Address] {
 				all, gone = append(all, r.routeLocked(h, "", routes.Route{Address: old.Address})), append(gone, old.Address)
 			}
 		}
-		for name := range was {
-			if now, ok := r.view.Routes[name]; ok {
-				all = append(all, r.routeLocked(h, name, now))
+		for addr, name := range r.holdersLocked() {
+			if touched[addr] {
+				all = append(all, r.routeLocked(h, name, r.view.Routes[name]))
 			}
 		}
 		if ports {
@@ -128,10 +136,10 @@ func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 	for _, like := range familiesOf(r.view.Networks) {
 		all = append(all, h.RouteReplace(r.loopRoute(like)))
 	}
-	for name, route := range r.view.Routes {
-		if _, in := r.view.NetworkOf(route.Address); in {
-			wanted[only(route.Address).String()] = true
-			all = append(all, r.routeLocked(h, name, route))
+	for addr, name := range r.holdersLocked() {
+		if _, in := r.view.NetworkOf(addr); in {
+			wanted[only(addr).String()] = true
+			all = append(all, r.routeLocked(h, name, r.view.Routes[name]))
 		}
 	}
 	have, err := ourRoutes(h)
@@ -180,9 +188,7 @@ func (r *Router) syncPolicyLocked(h *netlink.Handle) error {
 	have, err := ourRules(h)
 	all := []error{err}
 	for _, rule := range have {
-		i := slices.IndexFunc(want, func(w *netlink.Rule) bool {
-			return w.Family == rule.Family && w.Table == rule.Table && w.Mark == rule.Mark && w.IifName == rule.IifName
-		})
+		i := slices.IndexFunc(want, func(w *netlink.Rule) bool { return sameRule(w, rule) })
 		if i < 0 {
 			all = append(all, h.RuleDel(&rule))
 		} else {
@@ -195,24 +201,8 @@ func (r *Router) syncPolicyLocked(h *netlink.Handle) error {
 	return errs.WrapAs(errs.Failed, errors.Join(all...), "set the rules for routing table %d", r.cfg.Table)
 }
 
-// intactLocked reports whether the links, the rules and the forwarding are still there.
-func (r *Router) intactLocked() bool {
-	return r.tunnel.index != 0 && withHandle(func(h *netlink.Handle) error {
-		for _, index := range []int{r.tunnel.index, r.tunnel.queue} {
-			if l, err := h.LinkByIndex(index); err != nil || l.Attrs().RawFlags&unix.IFF_UP == 0 {
-				return unix.ENODEV
-			}
-		}
-		if have, err := ourRules(h); err != nil || len(have) != len(r.policyLocked()) {
-			return unix.ENOENT
-		}
-		for _, like := range familiesOf(r.view.Networks) {
-			if err := cmp.Or(forward(like), hasTable(like)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}) == nil
+func sameRule(want *netlink.Rule, is netlink.Rule) bool {
+	return want.Family == is.Family && want.Table == is.Table && want.Mark == is.Mark && want.IifName == is.IifName
 }
 
 // removeAllLocked removes what the networks have needed, except the host's forwarding: others may count on it by now.
@@ -227,7 +217,7 @@ func (r *Router) removeAllLocked() error {
 			all = append(all, removeRoute(h, route))
 		}
 		r.passDockerLocked()
-		all = append(all, r.syncPolicyLocked(h), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(), r.writeNamesLocked())
+		all = append(all, r.syncPolicyLocked(h), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(h), r.writeNamesLocked())
 		if err := errors.Join(all...); err != nil {
 			return fmt.Errorf("remove the tunnel: %w", err)
 		}
@@ -245,8 +235,8 @@ func (r *Router) writeNamesLocked() error {
 		return errs.Except(os.Remove(file), fs.ErrNotExist)
 	}
 	var text []byte
-	for name, route := range r.view.Routes {
-		text = fmt.Appendf(text, "%s %s\n", route.Address, name)
+	for _, name := range slices.Sorted(maps.Keys(r.view.Routes)) {
+		text = fmt.Appendf(text, "%s %s\n", r.view.Routes[name].Address, name)
 	}
 	return errs.Wrap(durable.Replace(file, text), "list the workloads' names")
 }

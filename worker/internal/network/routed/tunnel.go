@@ -119,11 +119,7 @@ func tune(link string) error {
 // forward lets the host forward a family. That makes Linux ignore router advertisements, so links that have taken them
 // are told to go on.
 func forward(like netip.Addr) error {
-	key := "ipv4/ip_forward"
-	if like.Is6() {
-		key = "ipv6/conf/all/forwarding"
-	}
-	if sysctlIs(filepath.Join(sysctls, key), "1") {
+	if forwards(like) {
 		return nil
 	}
 	if like.Is6() {
@@ -134,7 +130,18 @@ func forward(like netip.Addr) error {
 			}
 		}
 	}
-	return sysctl(key, "1")
+	return sysctl(forwardingKey(like), "1")
+}
+
+func forwards(like netip.Addr) bool {
+	return sysctlIs(filepath.Join(sysctls, forwardingKey(like)), "1")
+}
+
+func forwardingKey(like netip.Addr) string {
+	if like.Is6() {
+		return "ipv6/conf/all/forwarding"
+	}
+	return "ipv4/ip_forward"
 }
 
 const sysctls = "/proc/sys/net"

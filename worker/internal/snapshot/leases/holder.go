@@ -21,8 +21,10 @@ import (
 	"drover/internal/errs"
 	"drover/internal/freezer"
 	"drover/internal/lease"
+	"drover/internal/reason"
 	"drover/internal/wait"
 	"drover/internal/workload"
+	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
 )
@@ -47,6 +49,7 @@ type Config struct {
 	// StartGuard starts a process that outlives this one and calls Guard. watchdog may be nil.
 	StartGuard func(dir string, lock, watchdog *os.File) error
 	Log        *slog.Logger
+	Drift      *drift.Board // may be nil
 }
 
 // Holder holds the leases of one host. It has one request under way at a time, so answers take effect in order.
@@ -58,7 +61,9 @@ type Holder struct {
 	troubles map[string]string // by workload
 	setUpFor time.Duration
 
-	mu  sync.Mutex // guards changes of all, which only Run's goroutine makes, and supervise's reads
+	changing sync.Mutex // is held while leases and their fences are changed, and not while a coordinator is asked
+
+	mu  sync.Mutex // guards changes of all, and its reads without changing
 	all map[string]entry
 
 	starting sync.Mutex // is held while the guard is looked for
@@ -95,10 +100,16 @@ func (h *Holder) Offer(names []string) {
 func (h *Holder) Run(ctx context.Context) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
-	supervise := sync.OnceFunc(func() { beside.Go(func() { h.supervise(ctx) }) })
+	supervise := sync.OnceFunc(func() {
+		beside.Go(func() { h.supervise(ctx) })
+		beside.Go(func() { h.cfg.Drift.Watch(ctx, "leases", h.checkFences) })
+	})
 	for ctx.Err() == nil {
 		var next <-chan time.Time
-		if len(h.all)+len(*h.offered.Load()) > 0 {
+		h.mu.Lock()
+		held := len(h.all)
+		h.mu.Unlock()
+		if held+len(*h.offered.Load()) > 0 {
 			supervise()
 			began := time.Now()
 			wait := h.round(ctx)
@@ -126,6 +137,8 @@ func (h *Holder) round(ctx context.Context) time.Duration {
 		h.cfg.Log.Debug("leases were not renewed", "error", err)
 		return max(retryEvery, lease.RenewEvery(shortest)/4)
 	}
+	h.changing.Lock()
+	defer h.changing.Unlock()
 	wait, began := lease.RenewEvery(shortest), time.Now()
 	for _, c := range req.Claims {
 		if c.Holds == 0 && time.Since(began) > h.setUpFor {
@@ -144,6 +157,8 @@ func (h *Holder) round(ctx context.Context) time.Duration {
 
 // request drops the leases that are over, and returns the claims for all others, renewals first.
 func (h *Holder) request() (req lease.Request, shortest time.Duration) {
+	h.changing.Lock()
+	defer h.changing.Unlock()
 	shortest = lease.Default
 	began := time.Now()
 	for name, e := range h.all {
@@ -203,6 +218,40 @@ func (h *Holder) follow(name string, e entry) error {
 	if at, _ := netip.ParsePrefix(st.Spec.Address); group == 0 || group == e.Group && at.Addr() == e.Fence.Address {
 		return nil
 	}
+	return h.replaceFence(name, e, st, group)
+}
+
+// checkFences raises each fence again that was removed, as with its link, and returns the problems that remain. It does
+// not wait for a renewal, since the fence matters most when none comes.
+func (h *Holder) checkFences(context.Context) (problems []reason.Reason) {
+	h.mu.Lock()
+	all := maps.Clone(h.all)
+	h.mu.Unlock()
+	for name, e := range all {
+		if e.ID == 0 || e.Fence.Stands() {
+			continue
+		}
+		if err := h.restoreFence(name); err != nil {
+			problems = append(problems, drift.Unrepaired("the fence of the lease of "+name, err))
+		}
+	}
+	return problems
+}
+
+// restoreFence leaves a workload whose tree has ended to follow.
+func (h *Holder) restoreFence(name string) error {
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	e, st := h.all[name], h.cfg.Tree(name)
+	if e.ID == 0 || !leasable(st) || e.Obsolete(st) || !cgroup.Group(st.Cgroup).Populated() || e.Fence.Stands() {
+		return nil
+	}
+	h.cfg.Log.Warn("the fence of a lease was removed, and is raised again", "workload", name)
+	return h.replaceFence(name, e, st, inode(st.Cgroup))
+}
+
+// replaceFence gives a lease a new fence around a tree, whose cgroup has that inode.
+func (h *Holder) replaceFence(name string, e entry, st workload.Status, group uint64) error {
 	fence, err := h.cfg.Fence(st)
 	if err != nil {
 		return err

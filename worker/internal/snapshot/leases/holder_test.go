@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -112,6 +113,23 @@ func TestOnlyTheCoordinatorsThawATreeAlsoAfterARestart(t *testing.T) {
 	b.hear(lease.Answer{Released: true}, false)
 	if left, err := b.store.load(); len(left) > 0 || err != nil {
 		t.Errorf("left: %v, %v", left, err)
+	}
+}
+
+func TestAFenceThatWasRemovedIsRaisedAgainWithoutACoordinator(t *testing.T) {
+	b := newBench(t)
+	b.hear(long, false)
+	was := b.all["db"]
+	if b.checkFences(t.Context()); b.all["db"] != was {
+		t.Error("a fence that stands was replaced")
+	}
+	b.must(was.Fence.Remove())
+	for was.Fence.Stands() { // the kernel frees a program a moment later
+		runtime.Gosched()
+	}
+	problems := b.checkFences(t.Context())
+	if e := b.all["db"]; len(problems) > 0 || !e.Fence.Stands() || e.Held != was.Held {
+		t.Errorf("it holds %+v: %+v", e, problems)
 	}
 }
 

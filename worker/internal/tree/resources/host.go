@@ -17,6 +17,7 @@ import (
 	"drover/worker/internal/files/hostmounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
+	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
@@ -51,6 +52,10 @@ type Host struct {
 	// LeavesNetwork is called before a workload's network namespace is deleted.
 	LeavesNetwork func(name string)
 
+	// Addresses and Barriers remember what the workloads should have in the network.
+	Addresses address.Ledger
+	Barriers  inflight.Barriers
+
 	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
 	asides     sync.Mutex // guards the list of what was set aside
 	departures sync.Mutex // guards the list of members that have left their company
@@ -62,7 +67,7 @@ func NetNSDir(runDir string) string { return filepath.Join(runDir, "netns") }
 
 // Address returns a workload's address on this host.
 func (h *Host) Address(s workload.Spec) address.Address {
-	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Log: h.Log, Go: h.Go}.Of(s)
+	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Ledger: &h.Addresses, Log: h.Log, Go: h.Go}.Of(s)
 }
 
 // AddressFree refuses a workload whose address this host or another machine in its network has already. A tree in the

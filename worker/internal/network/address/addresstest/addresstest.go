@@ -42,6 +42,10 @@ func Run(t *testing.T, a address.Address, answers func(want bool) bool) {
 	}
 
 	step("Fence", false, func() error { return a.Fence(ctx) })
+	step("Withdraw", false, func() error { return a.Withdraw(ctx) })
+	step("a fenced Attach after Withdraw", false, func() error { return a.Attach(ctx, true) })
+	step("Publish after Withdraw", true, func() error { return a.Publish(ctx) })
+	step("Withdraw after Publish", false, func() error { return a.Withdraw(ctx) })
 	step("Detach behind the fence", false, func() error { return a.Detach(ctx) })
 	if _, err := os.Stat(a.NetNS()); err == nil {
 		t.Error("its namespace is left")
