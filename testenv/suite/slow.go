@@ -22,8 +22,11 @@ var slowTests = map[string][]string{
 	"testenv/e2e/networks": {
 		"TestAServiceAndAContainerMoveWithTheirAddresses",
 		"TestClientsFindARecoveredWorkloadInAnotherSubnet",
+		"TestWhatOtherSoftwareRemovesComesBack",
 	},
 	"testenv/e2e/programs": {
+		"TestAColdMoveNeedsACleanStop",
+		"TestAColdMoveOfAContainerNeedsACleanStop",
 		"TestAComposeProjectIsNotCreatedAnewOnItsFormerHost",
 		"TestAComposeProjectMovesAsASet",
 		"TestAContainerIsDrilledRecoveredAndRestored",
@@ -35,7 +38,9 @@ var slowTests = map[string][]string{
 		"TestADatabaseLivesThroughDrawnEvents",
 		"TestAHardenedServiceIsRestoredDrilledAndRecovered",
 		"TestAHostsServicesAreFoundAndAdopted",
+		"TestAMaintenanceDoesNotFailOverAWorkloadThatStays",
 		"TestAProtectedServiceStartsOnItsOwnerAndNowhereElse",
+		"TestARemovedHostJoinsAgainWhileItsWorkerRuns",
 		"TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit",
 		"TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger",
 		"TestAServiceWithPrivateIPCKeepsItsSystemVMemory",
@@ -45,6 +50,7 @@ var slowTests = map[string][]string{
 		"TestAUnitThatIsStoppedOrForgottenIsItsManagersAgain",
 		"TestAWorkerOfTheLeastMovesTrees",
 		"TestAdoptedTreesOutliveARollingUpgrade",
+		"TestAnUnknownEndIsACrashAndASoftRebootIsAReboot",
 		"TestAwkwardStates",
 		"TestConfigurationIsComparedAndMovesAlong",
 		"TestConnectionsThatCannotMoveAreMadeAnewOrReset",
@@ -53,11 +59,13 @@ var slowTests = map[string][]string{
 		"TestNoKindOfWorkloadWakesFromItsSleep",
 		"TestProgramsMove",
 		"TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes",
+		"TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired",
 		"TestWorkloadsOfTheLastReleaseBecomeServices",
 		"TestZoo",
 	},
 	"testenv/e2e/recovery": {
 		"TestADatabaseComesBackFromTheBucket",
+		"TestRevisionsWithinAnEpoch",
 	},
 	"testenv/e2e/upgrade": {
 		"TestCoordinatorsOfOlderReleasesAreUpgradedFirst",
