@@ -24,7 +24,7 @@ ctrl-C offers to abort and waits for the rollback; without a terminal it aborts 
 
 Workloads that talk over loopback or share an address have to stay on one host. --with moves them as a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains and recoveries keep them together. The doctor refuses a move that would part such workloads, unless you give --alone. See docs/sets.md.
 
---mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, the source starts it again. --mode auto does so if the doctor refuses a live move. See docs/cold-moves.md.
+--mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --mode auto does so if the doctor refuses a live move. See docs/cold-moves.md.
 
 --policy sets defaults for other flags:
 

@@ -17,7 +17,7 @@ import (
 var pageOKToStop = page{
 	use:   "ok-to-stop [HOST...]",
 	short: "check whether hosts can be powered off now",
-	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload without --fallback stay, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, if connections of a workload in a network pass through them, or if the coordinators would lose their majority.
+	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload without --fallback stay or with automatic failover, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, if connections of a workload in a network pass through them, or if the coordinators would lose their majority.
 
 Services that drover does not manage are always named. They fail the check too, unless drover host keep has marked them or drover cluster unmanaged says "warn".
 

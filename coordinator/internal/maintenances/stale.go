@@ -166,7 +166,7 @@ func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.St
 	stale, err := ms.staleOn(ctx, w.Host)
 	if err == nil && len(stale[w.Name]) > 0 {
 		if err = ms.node.Fresh(ctx); err == nil {
-			_, err = ms.lifecycle.Restart(ctx, w.Name, 0)
+			_, err = ms.lifecycle.Restart(ctx, w.Name, graceOf(now.Spec))
 		}
 	}
 	after, unsteady := ms.awaitSteady(ctx, w, steadyFor)
@@ -177,6 +177,15 @@ func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.St
 		return end(api.StaleFailed, "%v", cmp.Or(err, unsteady))
 	}
 	return end(api.StaleRestarted, "")
+}
+
+// graceOf returns how long a workload has to save its data in a restart: for a command as long as in a shutdown, and for a
+// service 0, which is its own time.
+func graceOf(s workload.Spec) time.Duration {
+	if s.Traits().Sandboxed && s.Init { // without an init it may never get the signal
+		return 90 * time.Second
+	}
+	return 0
 }
 
 // awaitSteady returns a workload's status once one tree has lived for a time. It fails if a tree ends meanwhile, or if none
