@@ -26,9 +26,9 @@ chmod +x /opt/moody`
 // refusesToStop makes a cold move that must be aborted, for a reason with these words.
 func (s *stage) refusesToStop(t *testing.T, name, words string, flags ...string) {
 	t.Helper()
-	m, _ := s.Migrate(t.Context(), nil, name, "beta", append([]string{"--mode", "cold"}, flags...)...)
+	m, err := s.Migrate(t.Context(), nil, name, "beta", append([]string{"--mode", "cold"}, flags...)...)
 	if m.Verdict != migration.Abort || !strings.Contains(m.Reason, words) {
-		t.Fatalf("the move of %s ended as %s, %s: %s", name, m.Phase, m.Verdict, m.Reason)
+		t.Fatalf("the move of %s ended as %s, %s: %s (%v)", name, m.Phase, m.Verdict, m.Reason, err)
 	}
 }
 
@@ -82,6 +82,18 @@ func TestAColdMoveNeedsACleanStop(t *testing.T) {
 		adopt(t, "asked")
 		s.movesOnlyAfterACleanStop(t, "asked", "/opt/moods/asked", "143")
 	})
+	t.Run("Debian's redis, which cannot save", func(t *testing.T) { // it tells systemd that it stops, and then refuses
+		adopt(t, "redis-server")
+		w := s.workload(t, "redis-server")
+		on(t, s.alpha, "redis-cli set orders 1; mkdir /var/lib/redis/dump.rdb")
+		s.refusesToStop(t, w.Name, "", "--freeze-deadline", "5s")
+		s.awaitState(t, w.Name, workload.Running)
+		on(t, s.alpha, "rmdir /var/lib/redis/dump.rdb")
+		s.move(t, w.Name, "beta", "--mode", "cold")
+		if got := on(t, s.beta, "redis-cli get orders"); got != "1" {
+			t.Errorf("it has %q orders", got)
+		}
+	})
 	t.Run("a unit that another requires", func(t *testing.T) {
 		on(t, s.alpha, "echo 0 > /opt/moods/front")
 		adopt(t, "front")
@@ -100,6 +112,9 @@ func TestAColdMoveOfAContainerNeedsACleanStop(t *testing.T) {
 	for _, manager := range []string{"podman", "docker"} {
 		t.Run(manager, func(t *testing.T) {
 			s := newStageOf(t, cluster.Options{Systemd: true, With: []string{manager}})
+			if manager == "docker" {
+				hosttest.StartDocker(t, "", s.alpha.Host, s.beta.Host)
+			}
 			on(t, s.alpha, moody+`
 				mkdir /srv/root /srv/mood
 				cp -L --parents /opt/moody /bin/sh /bin/sleep /bin/rm $(ldd /bin/sleep /bin/rm | grep -o '/lib[^ ]*' | sort -u) /srv/root
