@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
 	"drover/internal/wait"
 	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/tree/records"
@@ -42,6 +40,9 @@ func (l *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean st
 		unclean, err = l.finishStop(ctx, r)
 	} else if exit := l.exit(ctx, r); !exit.Ordinary(unix.SIGTERM) {
 		unclean, err = exit.String(), ctx.Err()
+	}
+	if c := l.h.record(l.e).Cold; c != nil && c.Deaf {
+		unclean = ""
 	}
 	if err != nil || !l.group().Populated() {
 		return unclean, err
@@ -112,62 +113,24 @@ func (l *sourceTree) tellToStop(ctx context.Context, r records.Record, st superv
 			return err
 		}
 	}
+	deaf := false
+	signal := func(sig unix.Signal) (err error) {
+		deaf, err = signalProgram(ctx, r, sig, overdue)
+		return err
+	}
 	if r.Service.Name != "" {
-		err = r.Service.BeginStop(ctx, st, len(r.Pids()), func(sig unix.Signal) error { return signalRoot(r, sig) })
-	} else if err = stopWrapped(ctx, r, overdue); err == nil && !overdue() {
-		err = signalRoot(r, unix.SIGTERM)
+		err = r.Service.BeginStop(ctx, st, len(r.Pids()), signal)
+	} else {
+		err = signal(unix.SIGTERM)
 	}
 	if err == nil {
 		l.h.store.Change(l.e.name, func(is *records.Record) { // in memory: the next worker may as well repeat it
 			if is.Migration == l.id && is.Cold != nil {
-				is.ChangeCold(func(c *records.Cold) { c.Told = true })
+				is.ChangeCold(func(c *records.Cold) { c.Told, c.Deaf = true, deaf })
 			}
 		})
 	}
 	return err
-}
-
-// stopWrapped stops the programs that a command has started, if they handle SIGTERM and the command does not, like a
-// shell without exec. The kernel would kill them when the command dies of that signal.
-func stopWrapped(ctx context.Context, r records.Record, overdue func() bool) error {
-	if !r.Spec.Init {
-		return nil
-	}
-	first := proc.Children(r.Pid)
-	if len(first) == 0 || handlesTerm(first[0]) { // the command is init's first child, before any orphans
-		return nil
-	}
-	var wrapped []records.Record
-	for next := first; len(next) > 0; next = next[1:] {
-		if p, err := proc.Stat(next[0]); err == nil && handlesTerm(p.Pid) {
-			wrapped = append(wrapped, records.Record{Spec: r.Spec, Pid: p.Pid, Birth: p.Birth})
-		} else {
-			next = append(next, proc.Children(next[0])...)
-		}
-	}
-	for _, p := range wrapped {
-		if err := signalRoot(p, unix.SIGTERM); err != nil {
-			return err
-		}
-	}
-	if !wait.Until(ctx, coldLook, func() bool { return !slices.ContainsFunc(wrapped, lives) || overdue() }) {
-		return ctx.Err()
-	}
-	if len(wrapped) > 0 { // a wrapper that ends by itself passes their exit status on
-		soon, cancel := context.WithTimeout(ctx, wrapperEndsWithin)
-		defer cancel()
-		wait.Until(soon, coldLook, func() bool { return !lives(r) })
-	}
-	return nil
-}
-
-// wrapperEndsWithin is how long a command may take to end by itself after the programs that it has started.
-const wrapperEndsWithin = time.Second
-
-// handlesTerm reports whether a process catches SIGTERM, or blocks it in order to wait for it.
-func handlesTerm(pid int) bool {
-	status := proc.Status(pid)
-	return (status.Bits("SigCgt")|status.Bits("SigBlk"))&(1<<(unix.SIGTERM-1)) != 0
 }
 
 // lives reports whether the root of r's tree is still there.

@@ -42,7 +42,7 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 				case w.Auto() && !w.Protection.HoldOutput: // only a maintenance holds its failover back
 					report.Reasons = append(report.Reasons, reason.New(reason.HostInUse,
 						"%s would be failed over when %s is down, and lose what it wrote after its last restore point", name, host).
-						WithCommand("let drover maintain take the host down; or first: drover protect %s --auto=false", name))
+						WithCommand("first: drover protect %s --auto=false; or let a maintenance take the host down", name))
 				default:
 					report.Staying = append(report.Staying, name)
 				}

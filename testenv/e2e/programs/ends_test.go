@@ -116,7 +116,7 @@ func TestAColdMoveOfAContainerNeedsACleanStop(t *testing.T) {
 				hosttest.StartDocker(t, "", s.alpha.Host, s.beta.Host)
 			}
 			on(t, s.alpha, moody+`
-				mkdir /srv/root /srv/mood
+				mkdir /srv/root /srv/mood /srv/deaf
 				cp -L --parents /opt/moody /bin/sh /bin/sleep /bin/rm $(ldd /bin/sleep /bin/rm | grep -o '/lib[^ ]*' | sort -u) /srv/root
 				tar -C /srv/root -c . | `+manager+` import - moody
 				`+manager+` run -d --name db --network none --stop-signal INT --stop-timeout 1 -e PATH=/bin -v /srv/mood:/data moody /opt/moody /data/mood`)
@@ -124,6 +124,13 @@ func TestAColdMoveOfAContainerNeedsACleanStop(t *testing.T) {
 			s.movesOnlyAfterACleanStop(t, "db", "/srv/mood/mood", "130")
 			on(t, s.beta, "rm /srv/mood/mood; "+manager+" stop db")
 			s.awaitEnd(t, "db", workload.Crashed)
+
+			// The first process hears no signal, and the program behind it still gets to save.
+			on(t, s.alpha, manager+` run -d --name deaf --network none -e PATH=/bin -v /srv/deaf:/data moody sh -c '
+				sh -c "trap \"echo saved > /data/f; exit\" TERM; while :; do sleep 0.2; done" & exec sleep infinity'`)
+			s.do(t, "adopt", "deaf", "--container", manager+":deaf", "--host", "alpha", "--volume", "/srv/deaf")
+			s.move(t, "deaf", "beta", "--mode", "cold")
+			on(t, s.beta, "grep saved /srv/deaf/f")
 		})
 	}
 }
