@@ -97,7 +97,7 @@ func (s *reservation) Start(ctx context.Context) error {
 		if err := s.h.store.Put(r); err != nil {
 			return noStart(err)
 		}
-		if err := s.h.barrier(r).Raise(); err != nil {
+		if err := s.h.here.Barriers.Raise(s.h.barrier(r)); err != nil {
 			return noStart(err)
 		}
 		started := r
@@ -229,7 +229,7 @@ func (s *reservation) Serve(context.Context) error {
 	if s.rec.Cold == nil { // the migration has been confirmed
 		return nil
 	}
-	return s.h.barrier(s.rec).Lift()
+	return s.h.here.Barriers.Lift(s.h.barrier(s.rec))
 }
 
 // endStart undoes Start, if r is of a cold move. The caller holds the workload's turn.
@@ -252,5 +252,5 @@ func (h *Host) endStart(ctx context.Context, r records.Record) error {
 			return err
 		}
 	}
-	return h.barrier(r).Lift()
+	return h.here.Barriers.Lift(h.barrier(r))
 }

@@ -62,6 +62,9 @@ func (h *Host) networked() []records.Record {
 // taken for a mistake: that worker may have died before it recorded why.
 func (h *Host) resumeNetwork(r records.Record) {
 	starts := r.Role == migration.Target && r.Cold != nil && !r.Cold.Starts.IsZero()
+	if starts && !r.Cold.Discarded {
+		h.here.Barriers.Resume(h.barrier(r), r.State != records.Reserved)
+	}
 	a := h.here.Address(r.Spec)
 	if !a.Addr().IsValid() {
 		return

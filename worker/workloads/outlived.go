@@ -44,7 +44,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	if err := group.Freeze(ctx); err != nil {
 		return err
 	}
-	if err := h.here.Address(r.Spec).Fence(ctx); err != nil {
+	if err := h.here.Address(r.Spec).Withdraw(ctx); err != nil {
 		return err
 	}
 	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over

@@ -26,7 +26,7 @@ func (h *Host) afterSoftReboot(ctx context.Context, e *entry) {
 		err = cgroup.Group(r.Place.Cgroup).Kill(ctx) // its migration takes the new boot id for proof of its death
 	}
 	if r.Boot == h.boot && r.Cold != nil && r.Role == migration.Target {
-		err = errors.Join(err, h.barrier(r).Lift())
+		err = errors.Join(err, h.here.Barriers.Lift(h.barrier(r)))
 	}
 	kept := r.AddressKept == h.boot
 	if r.AddressKept = ""; r.Boot == h.boot && (r.Alive() || r.Uncleared) {

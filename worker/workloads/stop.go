@@ -219,6 +219,11 @@ func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch)
 		return h.status(e), err
 	}
 	group := cgroup.Group(r.Place.Cgroup)
+	if r.State == workload.Fenced && !r.Spec.HasOwnNetwork() { // it has given its address up
+		if err := h.here.Address(r.Spec).Attach(ctx, true); err != nil {
+			return h.status(e), err
+		}
+	}
 	if err := h.here.Keeper(name).Continue(ctx, r.Tree(), r.KeepStopped); err != nil {
 		return h.status(e), errs.New(errs.KindOf(err), "continue workload %s: %w", name, err)
 	}
