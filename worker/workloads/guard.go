@@ -108,10 +108,10 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 
 // awayNotes returns the container.AwayNotes of a workload that has no tree here.
 func awayNotes(r records.Record) []string {
-	if r.HasEnded() && !r.Service.Returns {
-		return r.Place.AwayNotes()
+	if r.State != records.Gone && !r.HasEnded() || r.Service.Returns {
+		return nil
 	}
-	return r.AwayNotes
+	return r.AllAwayNotes()
 }
 
 // successor returns the record of another workload that has the unit which r's has left here.

@@ -327,6 +327,7 @@ func (Driver) Renew(ctx context.Context, h *resources.Host, r *records.Record) {
 		return
 	}
 	c.Keep(*was)
+	r.AwayNotes = r.AllAwayNotes() // the new one may be of no project
 	r.Place.Container, r.Service.Name, r.Service.Disarmed = &c, c.ID, false
 }
 

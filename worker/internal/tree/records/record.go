@@ -3,6 +3,7 @@
 package records
 
 import (
+	"slices"
 	"time"
 
 	"drover/engine"
@@ -34,7 +35,7 @@ type Record struct {
 	Place Place  `json:"place"`
 	// Service is the service of this host that the workload was adopted from.
 	Service Service `json:"service,omitzero"`
-	// AwayNotes are the container.AwayNotes of a workload that has left.
+	// AwayNotes are the container.AwayNotes of containers that Place no longer has.
 	AwayNotes []string `json:"away_notes,omitempty"`
 
 	Migration migration.ID   `json:"migration,omitempty"`
@@ -84,10 +85,7 @@ func (r Record) Alive() bool {
 
 // Left returns the record that remains when r's workload has left this host. A disarmed service stays disarmed.
 func (r Record) Left(epoch migration.Epoch) Record {
-	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone, AwayNotes: r.AwayNotes}
-	if r.State != Gone {
-		left.AwayNotes = r.Place.AwayNotes()
-	}
+	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone, AwayNotes: r.AllAwayNotes()}
 	if (r.Service.Disarmed || r.Service.Pinned) && (r.Service.IsUnit() || r.Service.Returns) { // else it was removed with its tree
 		left.Spec.Find, left.Service = r.Spec.Find, r.Service
 		if r.State != Gone {
@@ -95,6 +93,11 @@ func (r Record) Left(epoch migration.Epoch) Record {
 		}
 	}
 	return left
+}
+
+// AllAwayNotes returns the files that exist while the files that define the workload here are retired for it.
+func (r Record) AllAwayNotes() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.AwayNotes, r.Place.AwayNotes()))))
 }
 
 // MayChange refuses an operation on a tree that is being moved or is still starting.
