@@ -107,3 +107,19 @@ func (c *client) audit(ctx context.Context) (lost []note, err error) {
 	})
 	return lost, nil
 }
+
+// last returns the last acknowledged write that fits, and that no audit has found lost.
+func (c *client) last(fits func(note) bool) (_ note, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range slices.Backward(c.notes) {
+		if fits(n) {
+			return n, true
+		}
+	}
+	return note{}, false
+}
+
+func (w *world) clientOf(name string) *client {
+	return w.clients[slices.IndexFunc(w.clients, func(c *client) bool { return c.name == name })]
+}

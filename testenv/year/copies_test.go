@@ -55,6 +55,7 @@ func (w *world) watchCopies() {
 		}
 		c := treeCopy{workload: m[1], pid: pid, count: m[2]}
 		c.host, _, _ = strings.Cut(group, "/")
+		w.intents.add(hosted, c.workload+" "+c.host)
 		if name[0] == 'W' && !w.old {
 			w.broke(7, "a freeze has ended the sleep of %s on %s", c.workload, c.host)
 		}
@@ -112,25 +113,43 @@ func (w *world) armedElsewhere() (what string) {
 	return what
 }
 
-// startsAtBoot reports whether a unit is enabled, and its assertions would hold with an empty /run.
+// scriptsSucceed checks rule 10. A package's script starts an enabled unit, and fails if that does.
+func (s *settling) scriptsSucceed() *obstacle {
+	for _, d := range definitions {
+		for _, m := range s.workers {
+			if d.kind == unit && s.intents.has(patched, "units") && m.Name != s.workloads[d.name].Owner && m.enabled(d.name+".service") &&
+				!s.on(m, "systemctl start "+d.name+"; ! systemctl -q is-active "+d.name) {
+				return hindered(10, "a package's start of %s fails or starts it on %s, which it has left", d.name, m.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func (m *machine) enabled(unit string) bool {
+	_, err := os.Lstat(m.Path("/etc/systemd/system/multi-user.target.wants/" + unit))
+	return err == nil
+}
+
+// startsAtBoot reports whether a unit is enabled, and its conditions would hold with an empty /run.
 func (m *machine) startsAtBoot(unit string) bool {
-	if _, err := os.Lstat(m.Path("/etc/systemd/system/multi-user.target.wants/" + unit)); err != nil {
+	if !m.enabled(unit) {
 		return false
 	}
-	var assertions []string
+	conditions := map[string][]string{} // by key
 	dropIns, _ := filepath.Glob(m.Path("/etc/systemd/system/" + unit + ".d/*.conf"))
 	for _, file := range dropIns {
 		text, _ := os.ReadFile(file)
 		for line := range strings.Lines(string(text)) {
-			if path, is := strings.CutPrefix(strings.TrimSpace(line), "AssertPathExists="); is && path == "" {
-				assertions = nil
-			} else if is {
-				assertions = append(assertions, path)
+			if key, path, _ := strings.Cut(strings.TrimSpace(line), "="); path == "" {
+				delete(conditions, key)
+			} else {
+				conditions[key] = append(conditions[key], path)
 			}
 		}
 	}
-	return !slices.ContainsFunc(assertions, func(assertion string) bool {
-		path, negated := strings.CutPrefix(assertion, "!")
+	return !slices.ContainsFunc(slices.Concat(conditions["AssertPathExists"], conditions["ConditionPathExists"]), func(condition string) bool {
+		path, negated := strings.CutPrefix(condition, "!")
 		_, err := os.Stat(m.Path(path))
 		return negated == (err == nil && !strings.HasPrefix(path, "/run/"))
 	})

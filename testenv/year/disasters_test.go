@@ -19,12 +19,14 @@ func (m *machine) identity() string {
 	return " --name " + m.Name + " --advertise " + ip + map[bool]string{false: ":7201", true: ":7202"}[m.Options.Systemd]
 }
 
-// joinLocked makes a machine a member anew. A worker keeps its trees and points.
-func (w *world) joinLocked(m *machine) {
-	role, forget := "coordinator", wipeCoordinator
-	if m.Options.Systemd {
-		role, forget = "worker", "systemctl stop drover-worker; cd /var/lib/drover; rm -rf identity generation"
-	} else {
+// wipeWorker lets a worker join another cluster. It keeps its trees and points.
+const wipeWorker = "systemctl stop drover-worker; cd /var/lib/drover; rm -rf identity generation"
+
+// joinLocked runs the script forget on a machine, and makes it a member anew.
+func (w *world) joinLocked(m *machine, forget string) {
+	role := "worker"
+	if !m.Options.Systemd {
+		role = "coordinator"
 		w.must(m.Daemon.Kill(w.ctx))
 	}
 	var token api.Token
@@ -50,7 +52,7 @@ func (w *world) replaceWorker(args []string) {
 	var hosts []api.Host
 	w.insist("list the hosts", func() bool { return w.ask(&hosts, "hosts") })
 	if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == m.Name }) {
-		w.joinLocked(m)
+		w.joinLocked(m, "systemctl stop drover-worker")
 	}
 }
 
@@ -62,16 +64,17 @@ func (w *world) replaceCoordinator(args []string) {
 		a := w.do("cluster", "remove", args[0], "--yes")
 		return a.ok() || a.code == 3
 	})
-	w.joinLocked(w.machine(args[0]))
+	w.joinLocked(w.machine(args[0]), wipeCoordinator)
 }
 
 // loseCoordinators destroys all coordinators, but for the first one's directory. found makes that one a cluster again,
-// and the others join it.
-func (w *world) loseCoordinators(prepare func() bool, found func(first *machine) bool) {
+// and the others join it. No member changes from the call of prepare on.
+func (w *world) loseCoordinators(prepare func(), found func(first *machine) bool) {
 	w.members.Lock()
 	defer w.members.Unlock()
+	prepare()
 	defer w.seize(w.coordinators...)()
-	w.insist("a last look at the record", func() bool { return prepare() && w.look() != nil && w.lookAtMigrations() })
+	w.insist("a last look at the record", func() bool { return w.look() != nil && w.lookAtMigrations() })
 	w.intents.add(forgotten, "record")
 	for _, m := range w.coordinators {
 		w.must(m.Daemon.Kill(w.ctx))
@@ -85,25 +88,29 @@ func (w *world) loseCoordinators(prepare func() bool, found func(first *machine)
 	}
 	w.must(first.Restart(w.ctx))
 	for _, m := range w.coordinators[1:] {
-		w.joinLocked(m)
+		w.joinLocked(m, wipeCoordinator)
 	}
 }
 
 const withKey = " --recovery-key " + recoveryKey
 
-func always() bool { return true }
+func nothing() {}
 
 func (w *world) rebuild([]string) {
-	w.loseCoordinators(always, func(first *machine) bool {
+	w.loseCoordinators(nothing, func(first *machine) bool {
 		return w.on(first, program+" cluster rebuild --reason fire --off "+strings.Join(script.Coordinators[1:], ",")+withKey)
 	})
 }
 
-func (w *world) restoreRecord([]string) {
+// restoreRecord makes a backup, lets the other steps go on for a while, and restores it.
+func (w *world) restoreRecord(args []string) {
 	var backup string
-	w.loseCoordinators(func() bool {
-		backup = w.fillIn("DIR")
-		return w.do("cluster", "backup", backup).ok()
+	w.loseCoordinators(func() {
+		w.insist("a backup", func() bool {
+			backup = w.fillIn("DIR")
+			return w.do("cluster", "backup", backup).ok()
+		})
+		w.lasts(args)
 	}, func(first *machine) bool {
 		w.must(first.Install(w.desk.Path(backup), backup))
 		return w.on(first, wipeCoordinator+"; "+program+" cluster restore "+backup+" --reason fire --off "+
@@ -113,7 +120,7 @@ func (w *world) restoreRecord([]string) {
 
 // takeOver makes a new cluster without a backup, as docs/recovery.md says.
 func (w *world) takeOver([]string) {
-	w.loseCoordinators(always, func(first *machine) bool {
+	w.loseCoordinators(nothing, func(first *machine) bool {
 		if !w.on(first, wipeCoordinator+" "+operatorDir+"; "+program+" cluster init demo --operator admin"+withKey+first.identity()) {
 			return false
 		}
@@ -121,7 +128,7 @@ func (w *world) takeOver([]string) {
 		w.must(first.Restart(w.ctx))
 		for _, m := range w.workers {
 			release := w.seize(m)
-			w.joinLocked(m)
+			w.joinLocked(m, wipeWorker)
 			release()
 		}
 		w.addNetwork()
@@ -158,7 +165,7 @@ func (w *world) upgrade([]string) {
 	w.insist("set the recovery key", func() bool { return w.do("cluster", "recovery-key", recoveryKey).ok() })
 	for _, d := range definitions {
 		if d.kind == run && w.record.workload(d.name).Spec.Restart == "" {
-			w.insist("update "+d.name, func() bool { return w.do("update", d.name, "--restart", "always").ok() })
+			w.insist("update "+d.name, func() bool { return w.do("update", d.name, "--restart", d.restart).ok() })
 		}
 	}
 }

@@ -12,10 +12,17 @@ import (
 	"drover/coordinator/api"
 )
 
-// crash kills a workload's process where it executes.
+// crash kills a workload's process where it executes. with-keeper first kills its keeper, which would learn how it ended.
 func (w *world) crash(args []string) {
+	w.intents.add(wiped, args[0])
 	for _, c := range w.copies.executing(args[0]) {
 		w.trace.note("%s is killed on %s", args[0], c.host)
+		if slices.Contains(args, "with-keeper") {
+			for _, pid := range w.machine(c.host).Processes(regexp.MustCompile(`^\S+ keeper .*\b` + args[0] + `\b`)) {
+				w.trace.note("so is its keeper")
+				unix.Kill(pid, unix.SIGKILL)
+			}
+		}
 		unix.Kill(c.pid, unix.SIGKILL)
 	}
 }
@@ -44,6 +51,7 @@ func (w *world) restartOn(m *machine, script string, services ...string) {
 
 // strayStart tries to start a unit on each host on which it has been enabled.
 func (w *world) strayStart(args []string) {
+	w.intents.add(patched, "units")
 	for _, m := range w.workers {
 		w.on(m, "! systemctl -q is-enabled "+args[0]+" || systemctl start "+args[0])
 	}
@@ -51,6 +59,7 @@ func (w *world) strayStart(args []string) {
 
 // upgradePackage replaces the workloads' program, and restarts its units as a package does.
 func (w *world) upgradePackage(args []string) {
+	w.intents.add(patched, "units")
 	for _, m := range w.workers {
 		if args[0] == m.Name || args[0] == "all" {
 			w.restartOn(m, "patch; systemctl daemon-reload; systemctl try-restart db web store", "db", "web", "store")
@@ -63,6 +72,23 @@ func (w *world) reboot(args []string) {
 	defer w.seize(m)()
 	w.on(m, "systemctl reboot")
 	w.insist(m.Name+" shuts down", func() bool { return !m.Up() })
+}
+
+// softReboot ends all of a host's processes and starts its units again. The kernel and its boot ID stay.
+func (w *world) softReboot(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	const count = "systemctl show --value -p SoftRebootsCount"
+	before, err := m.sh(w.ctx, count)
+	if err != nil { // a maintenance is rebooting it
+		return
+	}
+	w.intents.add(down, m.Name)
+	w.on(m, "systemctl soft-reboot")
+	w.insist(m.Name+" is back", func() bool {
+		now, err := m.sh(w.ctx, "systemctl is-system-running | grep -qxE 'running|degraded'; "+count)
+		return !m.Up() || err == nil && now != before
+	})
 }
 
 func (w *world) powerCut(args []string) {
@@ -112,8 +138,8 @@ func (w *world) partition(args []string) {
 
 var anything = regexp.MustCompile("")
 
-// fullDisk lets a machine's daemon, and what that starts, write to no file.
-func (w *world) fullDisk(args []string) {
+// failWrites lets a machine's daemon, and what that starts, write to no file.
+func (w *world) failWrites(args []string) {
 	m := w.machine(args[0])
 	defer w.seize(m)()
 	limit := func(pids []int, size uint64) {
@@ -121,13 +147,13 @@ func (w *world) fullDisk(args []string) {
 			unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: size, Max: unix.RLIM_INFINITY}, nil)
 		}
 	}
-	w.trace.note("the disk of %s is full", m.Name)
+	w.trace.note("the writes of %s fail", m.Name)
 	limit(m.daemons(), 0)
 	w.lasts(args)
 	for range 2 { // a process may have started another meanwhile
 		limit(m.Processes(anything), unix.RLIM_INFINITY)
 	}
-	w.trace.note("the disk of %s has room", m.Name)
+	w.trace.note("the writes of %s succeed", m.Name)
 	if !m.Options.Systemd && len(m.daemons()) == 0 { // as its unit would
 		w.must(m.Restart(w.ctx))
 	}
@@ -190,6 +216,7 @@ func (w *world) killDaemon(args []string) {
 		w.must(m.Restart(w.ctx))
 		return
 	}
+	w.intents.add(struck, m.Name)
 	for _, pid := range m.daemons() {
 		unix.Kill(pid, unix.SIGKILL)
 	}

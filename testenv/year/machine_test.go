@@ -6,8 +6,11 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
+	"drover/internal/wait"
 	"drover/testenv/cluster"
+	"drover/testenv/host/disk"
 	"drover/testenv/host/hosttest"
 )
 
@@ -18,6 +21,7 @@ type machine struct {
 	hands sync.Mutex
 	// booting keeps commands out of a host that still has this machine's root.
 	booting sync.RWMutex
+	disks   map[string]*disk.Small // of a worker: state and data
 }
 
 // read calls do if the machine is up.
@@ -56,6 +60,7 @@ func (w *world) on(m *machine, script string) bool {
 func (w *world) seize(machines ...*machine) (release func()) {
 	for _, m := range machines {
 		m.hands.Lock()
+		w.intents.add(struck, m.Name)
 		w.bootLocked(m)
 	}
 	return func() {
@@ -83,17 +88,27 @@ func (w *world) bootLocked(m *machine) {
 	m.booting.Lock()
 	defer m.booting.Unlock()
 	w.trace.note("%s boots", m.Name)
+	w.intents.add(down, m.Name)
 	ctx, cancel := context.WithTimeout(w.ctx, hosttest.Patience)
 	defer cancel()
 	w.must(m.PowerOn(ctx))
 }
 
-// bootWhatIsOff completes a reboot, after which a test host stays off.
+// firmwareTime is several times the lease of cache.
+const firmwareTime = 20 * time.Second
+
+// bootWhatIsOff completes a maintenance's reboot, after which a test host stays off.
 func (w *world) bootWhatIsOff() {
 	for _, m := range w.workers {
 		if !m.Up() && m.hands.TryLock() {
-			w.bootLocked(m)
-			m.hands.Unlock()
+			w.background.Go(func() {
+				defer m.hands.Unlock()
+				w.intents.add(maintained, m.Name)
+				if w.intents.has(flashed, m.Name) {
+					wait.Sleep(w.ctx, firmwareTime)
+				}
+				w.bootLocked(m)
+			})
 		}
 	}
 }

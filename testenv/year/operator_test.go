@@ -71,9 +71,13 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 	if args[0] == "rm" || args[0] == "release" { // the operator notes where its data stays
 		w.look()
 	}
-	w.intents.note(args)
+	if !slices.Contains(args, moverKey) { // what a mover asks for excuses nothing
+		w.intents.note(args)
+		w.noteWipes(args)
+	}
 	began := time.Now()
 	a := w.typeIn(interrupt, args...)
+	w.updates.note(args, began, a.ok())
 	said := a.out + a.complaint
 	w.trace.note("$ drover %s   (since %s, exit code %d)\n%s", strings.Join(args, " "), began.Format(clock), a.code, said[max(0, len(said)-900):])
 	w.trace.count(map[bool]string{true: "commands that succeeded", false: "commands that failed or were interrupted"}[a.ok()], 1)
@@ -109,7 +113,8 @@ func (w *world) doAndObey(interrupt time.Duration, args ...string) answer {
 	return a
 }
 
-// intent is a state that an operator has asked for, and undoes after the round. Nothing else excuses such a state.
+// intent is a state that an operator has asked for, and undoes after the round, or something that the world has done.
+// Nothing else excuses such a state.
 type intent string
 
 const (
@@ -121,6 +126,20 @@ const (
 	limited     intent = "limited"   // of a host, or of "plan"
 	damaged     intent = "damaged"   // its points, by the world
 	forgotten   intent = "forgotten" // of "record": it was replaced by an older or an empty one
+
+	wiped      intent = "wiped"      // its tree was killed, or an operator has asked for another
+	chilled    intent = "chilled"    // it may be moved cold
+	recovered  intent = "recovered"  // by an operator
+	reverted   intent = "reverted"   // it may have got an earlier spec
+	hosted     intent = "hosted"     // of "WORKLOAD HOST": a copy was seen there
+	down       intent = "down"       // a host has lost its processes
+	struck     intent = "struck"     // a machine had a fault
+	maintained intent = "maintained" // a host was rebooted by a maintenance
+	flashed    intent = "flashed"    // a host gets new firmware
+	filled     intent = "filled"     // of "disks"
+	reloaded   intent = "reloaded"   // of "firewalls"
+	patched    intent = "patched"    // of "units"
+	archived   intent = "archived"   // of "bucket", or of "unlisted" until the operator has verified it
 )
 
 // intents has those of the round, by workload or host. It is safe for concurrent use.
@@ -152,6 +171,8 @@ func (i *intents) note(args []string) {
 			i.add(unprotected, name)
 		case len(args) > 1 && args[1] == "limit":
 			i.add(limited, name)
+		case slices.Contains(args, "patch-firmware"):
+			i.add(flashed, name)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (w *world) restore(args []string) {
 	saved := time.Now()
 	w.look()
 	w.doAndObey(attention, "restore", args[0], "--dir", dir, "--host", w.record.workload(args[0]).Owner)
-	w.record.gaveUp(dir, rollback{args[0], "the restore of a checkpoint", saved, time.Now()})
+	w.record.gaveUp(dir, rollback{workload: args[0], kind: "the restore of a checkpoint", from: saved, to: time.Now()})
 }
 
 // resolve cuts the power of a move's target in probation, and vouches for that.
@@ -71,6 +71,10 @@ func (w *world) apply(args []string) {
 	file := w.fillIn("DIR")
 	text := fmt.Sprintf("name: %s\nmigrations:\n  - {workload: %s, to: anywhere, options: {probation: 300ms}}\n", path.Base(file), args[len(args)-1])
 	if args[0] == "definitions" {
+		for _, d := range definitions { // another operator may update it meanwhile
+			w.intents.add(reverted, d.name)
+			w.intents.add(wiped, d.name)
+		}
 		text = w.typeIn(attention, "workloads", "--yaml", "--with-env").out
 	}
 	w.must(os.WriteFile(w.desk.Path(file), []byte(text), 0o600))

@@ -28,6 +28,7 @@ type record struct {
 type rollback struct {
 	workload, kind string
 	from, to       time.Time
+	lostOn         string // the host of a recovered workload
 }
 
 func newRecord() *record {
@@ -45,7 +46,7 @@ func (w *world) look() map[string]api.Workload {
 	for _, one := range list {
 		all[one.Name] = one
 		for r := one.Recovery; r != nil; r = r.Before {
-			back := rollback{one.Name, "a recovery", r.Point, r.Time}
+			back := rollback{one.Name, "a recovery", r.Point, r.Time, r.From}
 			if r.Failed {
 				back.to = back.from
 			}
@@ -93,16 +94,28 @@ func (r *record) gaveUp(id string, back rollback) {
 	r.rollbacks[id] = back
 }
 
-// excuse returns the kind of rollback that a lost write falls into, or "".
-func (r *record) excuse(workload string, n note) string {
+// excuse returns the rollback that a lost write falls into, if there is one.
+func (r *record) excuse(workload string, n note) rollback {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, back := range r.rollbacks {
 		if back.workload == workload && back.from.Before(back.to) && n.acknowledged.After(back.from) && n.sent.Before(back.to) {
-			return back.kind
+			return back
 		}
 	}
-	return ""
+	return rollback{}
+}
+
+// wentBack reports whether a workload was rolled back in this round.
+func (r *record) wentBack(workload string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, back := range r.rollbacks {
+		if back.workload == workload && back.to.After(r.settled) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *record) workload(name string) api.Workload {

@@ -60,6 +60,7 @@ func (w *world) settle() {
 		w.broke(last.rule, "after %s: %s", *patience, last.what)
 		return
 	}
+	w.bucket.Heal()
 	w.intents.Clear()
 	w.record.settled = time.Now()
 	w.removeScratch()
@@ -70,10 +71,16 @@ func (s *settling) attempt() *obstacle {
 	if s.workloads = s.look(); s.workloads == nil {
 		return hindered(5, "the cluster does not answer")
 	}
+	if o := s.oneHostAnswers(); o != nil { // before the operator removes the copies that are left
+		return o
+	}
 	if o := cmp.Or(s.undo(), s.endPlans(), s.followAdvice()); o != nil {
 		return o
 	}
-	for _, check := range []func() *obstacle{s.allAnswer, s.noneFrozen, s.noneArmed, s.nothingLost, s.pointsRestore} {
+	for _, check := range []func() *obstacle{
+		s.allAnswer, s.noneFrozen, s.noneArmed, s.scriptsSucceed, s.nothingLost, s.allAreMembers, s.updatesHold, s.portLeadsRight,
+		s.offsiteReads, s.pointsRestore, s.memoryIsKept,
+	} {
 		if o := check(); o != nil {
 			return o
 		}
@@ -133,7 +140,7 @@ func (s *settling) undoOf(d definition) *obstacle {
 		s.try("limit", d.name, "none")
 		s.decide(w)
 		return hindered(5, "%s is moving: %v", d.name, w.Reasons)
-	case state == workload.Exited && asked(ended):
+	case state == workload.Exited && (asked(ended) || s.intents.has(ended, d.keeper)):
 		s.try("start", d.name)
 		return hindered(5, "%s is stopped", d.name)
 	case state == workload.Stopped && asked(paused):
@@ -157,6 +164,12 @@ func (s *settling) undoOf(d definition) *obstacle {
 			s.intents.drop(damaged, d.name)
 		}
 		return hindered(5, "the points of %s are not verified", d.name)
+	}
+	if w.Offsite != nil && s.intents.has(archived, "unlisted") { // and it reads the bucket once a month
+		if a := s.do("points", "verify", d.name, "--offsite"); !a.unavailable() {
+			s.intents.drop(archived, "unlisted")
+		}
+		return hindered(5, "the off-site points of %s are not verified", d.name)
 	}
 	for _, r := range w.Reasons {
 		if r.Code == reason.CopyLeft {
@@ -220,20 +233,20 @@ func (s *settling) endPlans() (o *obstacle) {
 		o = hindered(5, "plan %s is %s: %v %v", p.Spec.Name, p.State, p.Reasons, p.Items)
 	}
 	draining := o != nil
-	var maintained []string
+	var held []string
 	for _, m := range maintenances {
 		if m.State == api.PlanPaused {
 			s.try("maintenance", "resume", m.Spec.Name)
 		}
 		if m.Ended.IsZero() && m.State != api.PlanFailed {
-			maintained = append(maintained, m.Spec.Hosts...)
+			held = append(held, m.Spec.Hosts...)
 			o = hindered(5, "maintenance %s is %s: %v", m.Spec.Name, m.State, m.Reasons)
 		}
 	}
 	if draining && time.Since(s.began) < attention/2 {
 		return o
 	}
-	return cmp.Or(o, s.uncordon(maintained))
+	return cmp.Or(o, s.uncordon(held))
 }
 
 func (s *settling) uncordon(except []string) (o *obstacle) {
@@ -250,7 +263,12 @@ func (s *settling) uncordon(except []string) (o *obstacle) {
 	return o
 }
 
-// followAdvice does what health says. The news of a restart is no problem: it has no cure, and goes after five minutes.
+// isNews reports whether a warning has no cure, and goes with time.
+func (s *settling) isNews(code string) bool {
+	return code == reason.WorkloadRestarted || code == reason.PointsEvicted && s.ever.has(filled, "disks")
+}
+
+// followAdvice does what health says.
 func (s *settling) followAdvice() (o *obstacle) {
 	var health api.Health
 	if !s.ask(&health, "health", "--all") || health.Status == "" || health.Partial {
@@ -261,7 +279,8 @@ func (s *settling) followAdvice() (o *obstacle) {
 			s.try("unmute", c.Code)
 		}
 		for _, p := range c.Problems {
-			if c.Code != reason.WorkloadRestarted && !s.livesWith(c, p.Text) {
+			if !s.isNews(c.Code) && !s.livesWith(c, p.Text) {
+				s.repairBucket(c.Code)
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
 			}
@@ -299,6 +318,19 @@ func (s *settling) noneArmed() *obstacle {
 	return nil
 }
 
+// excuse returns what a lost write was given up by, or "".
+func (s *settling) excuse(d definition, n note) string {
+	back := s.record.excuse(cmp.Or(d.keeper, d.name), n)
+	faults := slices.ContainsFunc(append([]string{back.lostOn}, script.Coordinators...), func(name string) bool { return s.intents.has(struck, name) })
+	switch {
+	case s.intents.has(maintained, back.lostOn) && !faults && !s.intents.has(recovered, back.workload):
+		s.broke(2, "%s has lost writes by a failover from %s, which only a maintenance had taken down", d.name, back.lostOn)
+	case back.kind == "" && d.volatile && s.mayHaveLostMemory(d):
+		return "the end of a tree that had them in memory"
+	}
+	return back.kind
+}
+
 // nothingLost checks rule 2.
 func (s *settling) nothingLost() *obstacle {
 	for _, c := range s.clients {
@@ -310,7 +342,7 @@ func (s *settling) nothingLost() *obstacle {
 			s.insist("ask what was rolled back", func() bool { return s.look() != nil && s.lookAtMigrations() })
 		}
 		lost = slices.DeleteFunc(lost, func(n note) bool {
-			excuse := s.record.excuse(cmp.Or(c.keeper, c.name), n)
+			excuse := s.excuse(c.definition, n)
 			if excuse != "" {
 				s.trace.count("writes that were lost by "+excuse, 1)
 			}
@@ -335,7 +367,7 @@ func (s *settling) pointsRestore() *obstacle {
 		if w.Newest == nil {
 			return hindered(3, "health is ok, and %s has no restore point", d.name)
 		}
-		if a := s.do("drill", d.name, "--tcp", cmp.Or(d.address, "127.0.0.1")+":"+d.port, "--within", "10s"); a.unavailable() {
+		if a := s.do("drill", d.name, "--tcp", cmp.Or(s.addressOf(d), "127.0.0.1")+":"+d.port, "--within", "10s"); a.unavailable() {
 			return hindered(3, "health is ok, and %s cannot be drilled", d.name)
 		} else if !a.ok() {
 			s.broke(3, "health is ok, and the drill of %s fails:\n%s%s", d.name, a.out, a.complaint)

@@ -28,7 +28,10 @@ var players = map[string]func(w *world, args []string){
 	"package-upgrade": (*world).upgradePackage, "reboot": (*world).reboot, "power-cut": (*world).powerCut,
 	"dead-host": (*world).deadHost, "blackout": (*world).blackout, "partition": (*world).partition,
 	"full-disk": (*world).fullDisk, "damaged-point": (*world).damagePoint, "clock-step": (*world).stepClock,
-	"killed-daemon": (*world).killDaemon,
+	"killed-daemon": (*world).killDaemon, "soft-reboot": (*world).softReboot, "firewall-reload": (*world).reloadFirewall,
+	"failing-writes": (*world).failWrites, "bad-bucket": (*world).badBucket,
+
+	"port-handover": (*world).handPortOver, "mover": (*world).asMover,
 }
 
 func TestEveryEventCanBePlayed(t *testing.T) {

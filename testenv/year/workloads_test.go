@@ -17,6 +17,8 @@ type definition struct {
 	serves           string // its last arguments
 	protection       string // flags of drover protect
 	keeper           string // the workload that has its data, if that is another
+	restart          string // the policy of a run
+	volatile         bool   // it acknowledges writes that are only in its memory
 }
 
 const (
@@ -26,12 +28,21 @@ const (
 )
 
 var definitions = []definition{
-	{name: "job", kind: run, home: "alpha", address: "10.77.0.51", port: "7001", serves: "/data/ledger", protection: "--every 6s"},
-	{name: "cache", kind: run, home: "beta", address: "10.77.0.52", port: "7002", serves: "/data/ledger", protection: "--every 6s --auto --lease 5s"},
+	{name: "job", kind: run, home: "alpha", address: "10.77.0.51", port: "7001", serves: "/data/ledger", restart: "always",
+		protection: "--every 6s --offsite s3://backups/year --offsite-every 10s --offsite-keep 30s"},
+	{name: "cache", kind: run, home: "beta", address: "10.77.0.52", port: "7002", serves: "/data/ledger", restart: "always",
+		protection: "--every 6s --auto --lease 5s"},
 	{name: "db", kind: unit, home: "alpha", address: "10.77.0.53", port: "7003", serves: "/var/lib/db/ledger", protection: "--every 6s"},
 	{name: "box", kind: container, home: "gamma", address: "10.77.0.54", port: "7004", serves: "/data/ledger"},
 	{name: "store", kind: unit, home: "delta", port: "7006", serves: "/var/lib/store/ledger"},
 	{name: "web", kind: unit, home: "delta", address: "10.77.0.55", port: "7005", serves: "--to 127.0.0.1:7006", keeper: "store"},
+	{name: "memo", kind: run, home: "gamma", address: "10.77.0.56", port: "7007", serves: "--memory", restart: "on-failure",
+		protection: "--every 4s", volatile: true},
+	{name: "draft", kind: run, home: "beta", address: "10.77.0.57", port: "7008", serves: "--save /data/ledger", restart: "on-failure", volatile: true},
+}
+
+func inCast(name string) bool {
+	return slices.ContainsFunc(definitions, func(d definition) bool { return d.name == name })
 }
 
 func defined(name string) definition {
@@ -46,22 +57,35 @@ func (d definition) command() string {
 	return strings.Join([]string{ledger, d.name, listen, d.serves}, " ")
 }
 
-// unitFiles returns a script that installs the units, and leaves them disabled.
+// unitFiles returns a script that installs the units, and leaves them disabled. A proxy is stopped and restarted with its
+// server.
 func unitFiles() (script string) {
 	for _, d := range definitions {
 		if d.kind == unit {
-			script += fmt.Sprintf(`printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=%s\nStateDirectory=%s\nRestart=on-failure\n`+
-				`[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/%[2]s.service`+"\n", d.command(), d.name)
+			partOf := ""
+			if d.keeper != "" {
+				partOf = d.keeper + ".service"
+			}
+			script += fmt.Sprintf(`printf '[Unit]\nStartLimitIntervalSec=0\nPartOf=%s\n[Service]\nExecStart=%s\nStateDirectory=%s\nRestart=on-failure\n`+
+				`[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/%[3]s.service`+"\n", partOf, d.command(), d.name)
 		}
 	}
 	return script
 }
 
-// siteNetwork adds the network of cache and db. A world that begins under the last release has none.
-var siteNetwork = strings.Fields("network add site 10.77.0.52/31 --announce table")
+// siteNetwork adds the network of cache, db and memo. A world that begins under the last release has none.
+var siteNetwork = strings.Fields("network add site 10.78.0.0/24 --announce table")
 
 func (w *world) inNetwork(d definition) bool {
-	return w.routed && (d.name == "cache" || d.name == "db")
+	return w.routed && (d.name == "cache" || d.name == "db" || d.name == "memo")
+}
+
+// addressOf returns the address at which a workload's clients find it.
+func (w *world) addressOf(d definition) string {
+	if w.inNetwork(d) {
+		return strings.Replace(d.address, "10.77.", "10.78.", 1)
+	}
+	return d.address
 }
 
 // declaration returns the command that makes it a workload. A run needs no host.
@@ -74,7 +98,7 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 		line = "run " + d.name + " --volume /srv/" + d.name + ":/data"
 	}
 	if w.inNetwork(d) {
-		line += " --network site --address " + d.address
+		line += " --network site --address " + w.addressOf(d)
 	} else if d.address != "" {
 		line += " --address " + d.address + "/24"
 	}
@@ -83,7 +107,7 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 	}
 	if d.kind == run {
 		if !old {
-			line += " --restart always"
+			line += " --restart " + d.restart
 		}
 		line += " -- " + d.command()
 	}
@@ -135,7 +159,7 @@ func (w *world) protect(d definition) bool {
 }
 
 func (w *world) labelSet() bool {
-	return w.do("label", "workload", "web", "store", "drover/set=web").ok()
+	return !inCast("web") || w.do("label", "workload", "web", "store", "drover/set=web").ok()
 }
 
 func (w *world) addNetwork() {
@@ -147,6 +171,7 @@ func (w *world) addNetwork() {
 // populate creates all workloads and starts their clients.
 func (w *world) populate(old bool) {
 	w.addNetwork()
+	w.writeTable()
 	for _, d := range definitions {
 		w.insist("create "+d.name, func() bool { return w.create(d, d.home, old) })
 		if d.protection != "" {
@@ -154,12 +179,15 @@ func (w *world) populate(old bool) {
 		}
 		if d.address != "" {
 			c := &client{definition: d, desk: w.desk}
+			c.address = w.addressOf(d)
 			w.clients = append(w.clients, c)
 			w.every(100*time.Millisecond, func() { c.write(w.ctx) })
 		}
 	}
 	w.insist("label the set", w.labelSet)
 	w.look()
+	w.handPortOver(nil)
+	w.insist("a restore point with a write of memo", w.noteSavedWrite)
 }
 
 // insist repeats what an operator cannot go on without.

@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"drover/testenv/host/hosttest"
 	"drover/testenv/release"
 	"drover/testenv/rootfs"
+	"drover/testenv/s3model"
 	"drover/testenv/year/script"
 )
 
@@ -29,6 +31,7 @@ const (
 	daemonLog   = "/var/log/drover.log"
 	operatorDir = "/root/.config/drover"
 	recoveryKey = "/root/recovery.key"
+	deskAddress = "10.77.0.40"
 )
 
 // world is a cluster with its workloads, their clients, and an operator at a desk.
@@ -52,10 +55,14 @@ type world struct {
 	intents    *intents
 	ever       intents // those that outlast their round
 	copies     *copies
+	updates    updates
+	saved      savedWrite
+	bucket     *s3model.Bucket
 	clients    []*client
 	footprints []footprint
 	empty      host.Snapshot // the hosts before the first workload
 	background sync.WaitGroup
+	devices    []io.Closer // the disks and the bucket
 }
 
 // breach is a broken rule.
@@ -93,7 +100,8 @@ func (w *world) must(err error) {
 }
 
 // workerSetUp keeps the worker's log across boots, lets no shutdown wait long for a frozen tree, and installs what a
-// maintenance runs. patch upgrades the workloads' package: it replaces their program by a longer file.
+// maintenance runs. patch upgrades the workloads' package: it replaces their program by a longer file. After
+// patch-firmware the host is slow to boot.
 const workerSetUp = `mkdir -p /etc/systemd/system/drover-worker.service.d
 printf '[Service]\nStandardOutput=append:` + daemonLog + `\n' > /etc/systemd/system/drover-worker.service.d/log.conf
 printf '[Unit]\nStartLimitIntervalSec=0\n' > /etc/systemd/system/drover-worker.service.d/limit.conf
@@ -101,7 +109,8 @@ mkdir -p /etc/systemd/system.conf.d; printf '[Manager]\nDefaultTimeoutStopSec=10
 cd /usr/local/bin
 printf '#!/bin/sh -e\ncp ` + ledger + ` ` + ledger + `.$$; echo >> ` + ledger + `.$$; mv ` + ledger + `.$$ ` + ledger + `\n' > patch
 printf '#!/bin/sh -e\n/usr/local/bin/patch; systemctl reboot\n' > patch-and-reboot
-chmod +x patch patch-and-reboot
+cp patch-and-reboot patch-firmware
+chmod +x patch patch-and-reboot patch-firmware
 `
 
 // open makes a world in which all workloads run, under the last release if old is set.
@@ -135,15 +144,19 @@ func open(t *testing.T, old bool) *world {
 	}
 	w.coordinators, w.workers = w.machines[:len(c.Coordinators)], w.machines[len(c.Coordinators):]
 	fatal(w.furnishDesk(o.Drover))
+	fatal(w.serveBucket())
 	for _, m := range w.workers {
 		fatal(m.Install(server, ledger))
-		_, err := m.sh(w.ctx, workerSetUp+unitFiles()+"systemctl daemon-reload; systemctl restart drover-worker")
+		fatal(w.plugDisks(m))
+		_, err := m.sh(w.ctx, mountDisks+workerSetUp+unitFiles()+"systemctl daemon-reload; systemctl restart drover-worker")
 		fatal(err)
 		if w.manager == "docker" {
 			hosttest.StartDocker(t, "", m.Host)
 		}
 	}
-	hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
+	if inCast("box") {
+		hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
+	}
 	w.empty, err = w.bed.Snapshot(w.ctx)
 	fatal(err)
 
@@ -156,15 +169,16 @@ func open(t *testing.T, old bool) *world {
 	return w
 }
 
-// furnishDesk gives the operator drover, the administrator's key, the recovery key and a colleague's key.
+// furnishDesk gives the operator drover, the administrator's key, the recovery key and the keys of two colleagues.
 func (w *world) furnishDesk(drover string) (err error) {
-	if w.desk, err = w.bed.Host(w.ctx, "desk", host.Options{Address: "10.77.0.40/24"}); err != nil {
+	if w.desk, err = w.bed.Host(w.ctx, "desk", host.Options{Address: deskAddress + "/24"}); err != nil {
 		return err
 	}
 	public, _, _ := ed25519.GenerateKey(nil)
 	alice, _ := ssh.NewPublicKey(public)
 	return errors.Join(
 		w.desk.Install(drover, program),
+		w.equipMover(),
 		os.CopyFS(w.desk.Path(operatorDir), os.DirFS(w.coordinators[0].Path(operatorDir))),
 		os.WriteFile(w.desk.Path("/root/alice.pub"), ssh.MarshalAuthorizedKey(alice), 0o644),
 		// A client that has missed the announcement of an address would take half a minute to ask again.
@@ -194,6 +208,10 @@ func (w *world) close() {
 	if err := w.bed.Close(); err != nil {
 		w.t.Error(err)
 	}
+	for _, open := range w.devices {
+		open.Close()
+	}
+	w.devices = nil
 }
 
 func (w *world) machine(name string) *machine {

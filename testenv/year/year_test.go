@@ -23,6 +23,8 @@ var (
 	steps     = flag.Int("steps", 48, "how many steps a seed draws")
 	events    = flag.String("events", ".*", "draw only the events whose whole name this regular expression matches")
 	about     = flag.String("workload", "", "draw steps about this workload where possible")
+	like      = flag.String("like", "", "draw only the steps whose EVENT: ARGUMENTS this regular expression matches")
+	cast      = flag.String("cast", strings.Join(script.Workloads, ","), "the workloads that there are; web and store go together")
 	replay    = flag.String("script", "", "play the script in this file instead")
 	shrinks   = flag.Int("shrink", 0, "how many parts of a failing script may be played to shrink it")
 	keep      = flag.String("keep", "", "a directory for the trace of each run, and the script and the logs of a failing one")
@@ -34,6 +36,8 @@ func TestAYearOfOperations(t *testing.T) {
 	total := &tally{met: script.Pairs{}, counts: map[string]int{}}
 	began := time.Now()
 	t.Cleanup(func() { t.Logf("in %s:\n%s", time.Since(began).Round(time.Second), total) })
+	among := script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about, Cast: strings.Split(*cast, ","), Like: regexp.MustCompile(*like)}
+	definitions = slices.DeleteFunc(definitions, func(d definition) bool { return !slices.Contains(among.Cast, d.name) })
 	if *replay != "" {
 		text, err := os.ReadFile(*replay)
 		if err != nil {
@@ -48,7 +52,7 @@ func TestAYearOfOperations(t *testing.T) {
 	}
 	drawn := script.Pairs{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		s := script.Draw(seed, *steps, drawn, script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about})
+		s := script.Draw(seed, *steps, drawn, among)
 		if len(s) == 0 {
 			t.Fatal("no step was drawn")
 		}

@@ -5,5 +5,5 @@
 // both go away at unmount or with the host. A separate process serves the file, because a process that blocks on its
 // own FUSE file cannot be killed.
 //
-// Start with New, Disk.Mount and Disk.Cut.
+// Start with New, Disk.Mount and Disk.Cut. A Small disk has no history, and is for filling.
 package disk

@@ -16,6 +16,9 @@ import (
 	"drover/testenv/host"
 )
 
+// loopMajor is the major number of loop devices.
+const loopMajor = 7
+
 // Mount mounts the disk in a host, on a directory that it makes if need be. It stays until it is unmounted there or the host goes down. A disk is
 // mounted once at a time.
 func (d *Disk) Mount(ctx context.Context, h *host.Host, at string) error {
@@ -36,9 +39,8 @@ func (d *Disk) mount(ctx context.Context, h *host.Host, at string) error {
 		return err
 	}
 	defer loop.Close() // the device goes with its last user
-	const major = 7
 	node := fmt.Sprintf("/dev/disk%d", number)
-	if err := errors.Join(os.MkdirAll(h.Path(at), 0o755), unix.Mknod(h.Path(node), unix.S_IFBLK|0o600, int(unix.Mkdev(major, uint32(number))))); err != nil {
+	if err := errors.Join(os.MkdirAll(h.Path(at), 0o755), unix.Mknod(h.Path(node), unix.S_IFBLK|0o600, int(unix.Mkdev(loopMajor, uint32(number))))); err != nil {
 		return err
 	}
 	defer os.Remove(h.Path(node))

@@ -1,10 +1,13 @@
-// Ledger is a server that syncs each line to a file before it acknowledges it, or a proxy in front of one:
+// Ledger is a server that keeps the lines that it gets:
 //
-//	ledger NAME [IP]:PORT FILE
-//	ledger NAME [IP]:PORT --to ADDRESS
+//	ledger NAME [IP]:PORT FILE            syncs each line to the file before it acknowledges it
+//	ledger NAME [IP]:PORT --memory        keeps them only in memory
+//	ledger NAME [IP]:PORT --save FILE     saves them at SIGTERM, and like redis goes on if it cannot
+//	ledger NAME [IP]:PORT --to ADDRESS    is a proxy in front of another
+//	ledger --has ADDRESS LINE             fails unless the ledger there has the line
 //
-// It answers a line with the same line, and "?" with all the lines of the file, separated by spaces. Its process name is
-// L.NAME.COUNT, and the count rises while it executes. W takes the place of L once a freeze has ended its sleep.
+// It answers a line with the same line, "?" with all its lines, separated by spaces, and "!" with its name. Its process
+// name is L.NAME.COUNT, and the count rises while it executes. W takes the place of L once a freeze has ended its sleep.
 package main
 
 import (
@@ -17,6 +20,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,17 +41,16 @@ func main() {
 
 func run(args []string) error {
 	if len(args) < 3 {
-		return errors.New("usage: ledger NAME [IP]:PORT FILE, or ledger NAME [IP]:PORT --to ADDRESS")
+		return errors.New("usage: ledger NAME [IP]:PORT FILE|--memory|--save FILE|--to ADDRESS, or ledger --has ADDRESS LINE")
+	}
+	if args[0] == "--has" {
+		return has(args[1], args[2])
 	}
 	ends := make(chan os.Signal, 1)
 	signal.Notify(ends, unix.SIGTERM)
-	answer := (&proxy{to: args[len(args)-1]}).answer
-	if args[2] != "--to" {
-		f, err := os.OpenFile(args[2], os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
-		if err != nil {
-			return err
-		}
-		answer = book{f}.answer
+	answer, save, err := open(args[2], args[len(args)-1])
+	if err != nil {
+		return err
 	}
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false) // CRIU cannot dump it
@@ -55,7 +58,8 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	go serve(l, answer)
+	var turn sync.Mutex
+	go serve(l, &turn, args[0], answer)
 	var woken atomic.Bool
 	go func() { sleep(); woken.Store(true) }()
 	for count, tick := 0, time.Tick(50*time.Millisecond); ; count++ {
@@ -69,9 +73,43 @@ func run(args []string) error {
 		select {
 		case <-tick:
 		case <-ends:
-			return nil
+			turn.Lock() // nothing is acknowledged after the save
+			err := save()
+			if err == nil {
+				return nil
+			}
+			turn.Unlock()
+			fmt.Fprintln(os.Stderr, "ledger: cannot save, and goes on:", err)
 		}
 	}
+}
+
+// open returns how a kind of ledger answers, and what it does before it exits.
+func open(kind, operand string) (answer func(string) (string, error), save func() error, err error) {
+	nothing := func() error { return nil }
+	switch kind {
+	case "--to":
+		return (&proxy{to: operand}).answer, nothing, nil
+	case "--memory":
+		return new(memory).answer, nothing, nil
+	case "--save":
+		saved, err := os.ReadFile(operand)
+		if err != nil && !os.IsNotExist(err) {
+			return nil, nil, err
+		}
+		m := &memory{saved}
+		return m.answer, func() error { return m.save(operand) }, nil
+	}
+	f, err := os.OpenFile(operand, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	return book{f}.answer, nothing, err
+}
+
+func has(address, line string) error {
+	all, err := (&proxy{to: address}).answer("?")
+	if err == nil && !slices.Contains(strings.Fields(all), line) {
+		return fmt.Errorf("%s lacks %s", address, line)
+	}
+	return err
 }
 
 // sleep sleeps for a year in a thread that takes no signal.
@@ -86,8 +124,7 @@ func sleep() {
 }
 
 // serve answers one line at a time, and closes a connection whose line it cannot answer.
-func serve(l net.Listener, answer func(line string) (string, error)) {
-	var turn sync.Mutex
+func serve(l net.Listener, turn *sync.Mutex, name string, answer func(line string) (string, error)) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -96,6 +133,10 @@ func serve(l net.Listener, answer func(line string) (string, error)) {
 		go func() {
 			defer conn.Close()
 			for lines := bufio.NewScanner(conn); lines.Scan(); {
+				if lines.Text() == "!" {
+					fmt.Fprintln(conn, name)
+					continue
+				}
 				turn.Lock()
 				said, err := answer(lines.Text())
 				turn.Unlock()
@@ -115,12 +156,40 @@ func (b book) answer(line string) (string, error) {
 		all, err := os.ReadFile(b.file.Name())
 		return strings.ReplaceAll(string(all), "\n", " "), err
 	}
-	// A test plays a full disk by a limit on the worker. A tree that has inherited it would take it along for ever.
-	_ = unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY})
-	if _, err := fmt.Fprintln(b.file, line); err != nil {
+	liftSizeLimit()
+	if _, err := b.file.WriteString("\n" + line); err != nil { // a full disk may have cut the last line short
 		return "", err
 	}
 	return line, b.file.Sync()
+}
+
+// liftSizeLimit undoes the limit with which a test makes a worker's writes fail. A tree that has inherited it would take
+// it along for ever.
+func liftSizeLimit() {
+	_ = unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) // else the write fails
+}
+
+type memory struct{ lines []byte }
+
+func (m *memory) answer(line string) (string, error) {
+	if line == "?" {
+		return string(m.lines), nil
+	}
+	m.lines = append(m.lines, line+" "...)
+	return line, nil
+}
+
+func (m *memory) save(file string) error {
+	liftSizeLimit()
+	f, err := os.Create(file + ".new")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(m.lines)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), file)
 }
 
 // proxy keeps one connection to its server, and opens another after an error.

@@ -22,10 +22,10 @@ var most = map[Kind]int{Verb: roundSteps, Procedure: 4, Fault: 4, Disaster: 2}
 // variables has the values of each variable of a form, but for $H and $N.
 var variables = map[string][]string{
 	"$W": Workloads,
-	"$S": {"job", "cache", "db", "box"}, // in no set
-	"$R": {"job", "cache"},              // started by drover run
-	"$A": {"db", "box", "web", "store"}, // adopted
-	"$U": {"db", "web", "store"},        // units
+	"$S": {"job", "cache", "db", "box", "memo", "draft"}, // in no set
+	"$R": {"job", "cache", "memo", "draft"},              // started by drover run
+	"$A": {"db", "box", "web", "store"},                  // adopted
+	"$U": {"db", "web", "store"},                         // units
 	"$C": Coordinators,
 	"$D": {"200ms", "1s", "3s", "7s"},
 }
@@ -34,6 +34,15 @@ var variables = map[string][]string{
 type Among struct {
 	Events   *regexp.Regexp // matches their names
 	Workload string         // that all steps are about, if they can be
+	Cast     []string       // the only workloads that steps may name
+	Like     *regexp.Regexp // matches "EVENT: ARGUMENTS"
+}
+
+// admits reports whether a step may be drawn.
+func (a Among) admits(s Step) bool {
+	text := s.Event + ": " + strings.Join(s.Args, " ")
+	absent := func(word string) bool { return slices.Contains(Workloads, word) && !slices.Contains(a.Cast, word) }
+	return (a.Like == nil || a.Like.MatchString(text)) && (a.Cast == nil || !slices.ContainsFunc(words.FindAllString(text, -1), absent))
 }
 
 // Draw returns a script of so many steps. It prefers events that have not met, and adds its own pairs to met. A script of
@@ -45,9 +54,10 @@ func Draw(seed uint64, steps int, met Pairs, among Among) (s Script) {
 		s = Script{{{Event: Upgrade}}}
 	}
 	for len(d.events) > 0 && s.Steps() < steps {
-		round := d.round(min(steps-s.Steps(), roundSteps))
-		met.Add(round)
-		s = append(s, round)
+		if round := d.round(min(steps-s.Steps(), roundSteps)); round != nil {
+			met.Add(round)
+			s = append(s, round)
+		}
 	}
 	return s
 }
@@ -60,14 +70,23 @@ type drawing struct {
 	focus  string // the workload that most steps of the round are about, so that they get in each other's way
 }
 
-func (d drawing) round(steps int) (r Round) {
-	d.focus = cmp.Or(d.among.Workload, d.one(Workloads))
-	for at := time.Duration(0); len(r) < steps; at += d.upTo(2 * stepGap) {
+func (d *drawing) round(steps int) (r Round) {
+	cast := d.among.Cast
+	if cast == nil {
+		cast = Workloads
+	}
+	d.focus = cmp.Or(d.among.Workload, d.one(cast))
+	for at := time.Duration(0); len(r) < steps; {
 		e, ok := d.event(r)
 		if !ok {
 			break
 		}
-		s := Step{At: at, Event: e.Name, Args: d.args(d.one(e.Forms))}
+		s, ok := d.step(e)
+		if !ok {
+			d.events = slices.DeleteFunc(d.events, func(other Event) bool { return other.Name == e.Name })
+			continue
+		}
+		s.At, at = at, at+d.upTo(2*stepGap)
 		if e.Kind == Verb {
 			if s.Twice = d.IntN(8) == 0; d.IntN(8) == 0 {
 				s.Interrupt = 30*time.Millisecond + d.upTo(time.Second)
@@ -78,8 +97,18 @@ func (d drawing) round(steps int) (r Round) {
 	return r
 }
 
+// step draws an event's arguments until they are admitted. It gives up on an event that has none which are.
+func (d *drawing) step(e Event) (_ Step, ok bool) {
+	for range 3000 {
+		if s := (Step{Event: e.Name, Args: d.args(d.one(e.Forms))}); d.among.admits(s) {
+			return s, true
+		}
+	}
+	return Step{}, false
+}
+
 // event draws the next event of a round, unless that has as many of each kind as it may.
-func (d drawing) event(r Round) (_ Event, ok bool) {
+func (d *drawing) event(r Round) (_ Event, ok bool) {
 	count := map[Kind]int{}
 	for _, s := range r {
 		e, _ := Find(s.Event)
@@ -101,11 +130,12 @@ func (d drawing) event(r Round) (_ Event, ok bool) {
 
 var (
 	choice   = regexp.MustCompile(`\{[^}]*\}`)
+	words    = regexp.MustCompile(`[a-z]+`)
 	variable = regexp.MustCompile(`\$[A-Z]`)
 )
 
 // args fills a form in. A variable has one value throughout.
-func (d drawing) args(form string) []string {
+func (d *drawing) args(form string) []string {
 	form = choice.ReplaceAllStringFunc(form, func(c string) string { return d.one(strings.Split(c[1:len(c)-1], "|")) })
 	values := map[string]string{}
 	return strings.Fields(variable.ReplaceAllStringFunc(form, func(v string) string {
@@ -116,7 +146,7 @@ func (d drawing) args(form string) []string {
 	}))
 }
 
-func (d drawing) value(v string) string {
+func (d *drawing) value(v string) string {
 	switch {
 	case v == "$H":
 		return d.one([]string{"@" + d.focus, "@" + d.focus, "~" + d.focus, "%" + d.focus, d.one(Workers)})
@@ -128,8 +158,8 @@ func (d drawing) value(v string) string {
 	return d.one(variables[v])
 }
 
-func (d drawing) one(of []string) string { return of[d.IntN(len(of))] }
+func (d *drawing) one(of []string) string { return of[d.IntN(len(of))] }
 
-func (d drawing) upTo(limit time.Duration) time.Duration {
+func (d *drawing) upTo(limit time.Duration) time.Duration {
 	return time.Duration(d.Int64N(int64(limit))).Round(10 * time.Millisecond)
 }

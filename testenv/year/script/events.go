@@ -6,7 +6,7 @@ import "slices"
 var (
 	Coordinators = []string{"ceres", "eris", "pluto"}
 	Workers      = []string{"alpha", "beta", "gamma", "delta"}
-	Workloads    = []string{"job", "cache", "db", "box", "web", "store"}
+	Workloads    = []string{"job", "cache", "db", "box", "web", "store", "memo", "draft"}
 )
 
 // Event is a kind of step.

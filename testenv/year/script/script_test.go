@@ -24,12 +24,19 @@ func TestASeedDrawsOneScriptThatIsReadAsItIsPrinted(t *testing.T) {
 }
 
 func TestADrawingCanBeNarrowed(t *testing.T) {
-	s := Draw(1, 10, Pairs{}, Among{regexp.MustCompile("^crash$"), "db"})
-	if strings.Count(s.String(), " crash: db\n") != 10 || len(s[0]) != most[Fault] {
+	s := Draw(1, 10, Pairs{}, Among{Events: regexp.MustCompile("^crash$"), Workload: "db"})
+	if strings.Count(s.String(), " crash: db") != 10 || len(s[0]) != most[Fault] {
 		t.Error(s)
 	}
-	if s := Draw(1, 10, Pairs{}, Among{Events: regexp.MustCompile("earthquake")}); s != nil {
+	s = Draw(1, 10, Pairs{}, Among{Cast: []string{"memo"}, Like: regexp.MustCompile("^stop: .* KILL")})
+	if strings.Count(s.String(), " stop: memo --signal KILL") != 10 {
 		t.Error(s)
+	}
+	earthquake := regexp.MustCompile("earthquake")
+	for _, among := range []Among{{Events: earthquake}, {Like: earthquake}} {
+		if s := Draw(1, 10, Pairs{}, among); s != nil {
+			t.Error(s)
+		}
 	}
 }
 
