@@ -152,6 +152,10 @@ func (b breakage) overlay(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return writeOverlay(dir, files)
+}
+
+func writeOverlay(dir string, files map[string]string) (string, error) {
 	replace := map[string]string{}
 	for name, text := range files {
 		there, err := filepath.Abs(filepath.Join(root, name))

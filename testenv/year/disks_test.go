@@ -13,7 +13,7 @@ mount /var/lib/drover; mount /srv; rmdir /var/lib/drover/lost+found /srv/lost+fo
 
 func (w *world) plugDisks(m *machine) error {
 	m.disks = map[string]*disk.Small{}
-	for name, size := range map[string]int64{"state": 768 << 20, "data": 64 << 20} {
+	for name, size := range map[string]int64{"state": 768 << 20, "data": 512 << 20} {
 		d, err := disk.NewSmall(w.ctx, size)
 		if err != nil {
 			return err

@@ -33,6 +33,7 @@ var operators = []Event{
 	event(Verb, "limit", 4, "$W {1MB|none}"),
 	event(Verb, "migrate", 40, "$W --to {~$W|~~$W|%$W|anywhere} "+pace+" {|||--detach}", "$W --to {~$W|~~$W|$H} "+pace,
 		"$S --to ~$S {--probation 300ms --final-state stopped|--probation 300ms --source-final-state stopped|--dry-run}",
+		"web --to ~web --probation 300ms --source-final-state stopped",
 		"{$S --to ~$S|$S --to ~$S|store --to ~store --alone} --mode cold"),
 	event(Procedure, "resolve", 3, "$S ~$S"),
 
