@@ -12,8 +12,9 @@ import (
 	"drover/internal/thread"
 )
 
-// flushRules is nft flush ruleset, but for the tables of podman and docker, whose loss is not drover's to repair.
-const flushRules = `nft list tables | grep -vE ' (netavark|filter|nat|raw)$' | sed 's/^/destroy /' | nft -f -`
+// flushRules is nft flush ruleset, but for the tables of podman and docker, whose loss is not drover's to repair. Like
+// a flush, it leaves a table that a process owns.
+const flushRules = `nft list tables | grep -vE ' (netavark|filter|nat|raw)$' | while read -r table; do nft destroy $table || true; done`
 
 func (w *world) reloadFirewall(args []string) {
 	w.intents.add(reloaded, "firewalls")
