@@ -16,13 +16,19 @@ import (
 // a flush, it leaves a table that a process owns.
 const flushRules = `nft list tables | grep -vE ' (netavark|filter|nat|raw)$' | while read -r table; do nft destroy $table || true; done`
 
+// reloadFirewall reloads it, and again after a while, as somebody does who is changing its rules.
 func (w *world) reloadFirewall(args []string) {
 	w.intents.add(reloaded, "firewalls")
-	for _, m := range w.workers {
-		if args[0] == m.Name || args[0] == "all" {
-			w.on(m, flushRules)
+	reload := func() {
+		for _, m := range w.workers {
+			if args[0] == m.Name || args[0] == "all" {
+				w.on(m, flushRules)
+			}
 		}
 	}
+	reload()
+	w.lasts(args)
+	reload()
 }
 
 // oneHostAnswers checks the part of rule 1 that is about addresses, if a firewall was reloaded.

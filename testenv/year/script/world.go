@@ -9,7 +9,7 @@ var world = []Event{
 	event(Fault, "package-upgrade", 8, "{$H|$H|all}"),
 	event(Fault, "reboot", 6, "$H"),
 	event(Fault, "soft-reboot", 5, "$H"),
-	event(Fault, "firewall-reload", 8, "{$H|$H|all}"),
+	event(Fault, "firewall-reload", 8, "{$H|$H|all} $D"),
 	event(Fault, "power-cut", 8, "{$H|$H|$H|$C} $D"),
 	event(Fault, "dead-host", 5, "$H"),
 	event(Disaster, "blackout", 2, "$D"),
