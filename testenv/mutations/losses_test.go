@@ -30,6 +30,10 @@ var switchedFaults = []switched{
 	{"a maintenance causes a failover", []edit{{"coordinator/failover/planned.go", `case o.Maintenance == "", `, `case FAULT, o.Maintenance == "", `}},
 		drawing{"cache", "^update: cache --fallback stay|^cordon: ~cache ~|^maintain: @cache .*firmware", 25, 3, "90s"},
 		"2: cache has lost writes by a failover"},
+	{"a firewall's reload lifts the fence of a stale copy", []edit{
+		{"worker/agent/agent.go", "\tdefer a.keepNetwork(ctx)()\n", "\tif !FAULT { defer a.keepNetwork(ctx)() }\n"},
+		{"worker/internal/network/address/held.go", "err != nil || !a.canReturn()", "err != nil || FAULT || !a.canReturn()"}},
+		drawing{"web,store", "^migrate: web .*source-final|^firewall-reload: all 7s", 23, 2, "60s"}, "1: 2 links answer for the address of web"},
 	{"a package's script fails on a former host", []edit{
 		{supervisors + "cold.go", "return fmt.Sprintf(disarmed, dropIn(unit))",
 			`return strings.Replace(fmt.Sprintf(disarmed, dropIn(unit)), "Condition", map[bool]string{false: "Condition", true: "Assert"}[FAULT], 1)`},
