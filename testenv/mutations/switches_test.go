@@ -26,7 +26,7 @@ type switched struct {
 type drawing struct {
 	cast, like  string
 	seed, steps int
-	patience string // a quarter of it is how long a broken rule must last
+	patience    string // a quarter of it is how long a broken rule must last
 }
 
 func (d drawing) flags() []string {
