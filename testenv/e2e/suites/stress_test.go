@@ -1,6 +1,7 @@
 package suites
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/proc"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 )
@@ -89,12 +91,29 @@ func awaitWork(t *testing.T, w *tree) {
 // stopStressor interrupts stress-ng, as ctrl-C does, and returns what it has found.
 func stopStressor(t *testing.T, w *tree) results {
 	t.Helper()
+	cgroup := w.on.Path(w.show(t).Status.Cgroup)
+	slow := time.AfterFunc(30*time.Second, func() { t.Logf("%s does not end:\n%s", w.name, signalsIn(cgroup)) })
+	defer slow.Stop()
 	w.do(t, "stop", w.name, "--signal", "INT", "--grace", "2m")
 	exit := -1
 	if code := w.show(t).Status.ExitCode; code != nil {
 		exit = *code
 	}
 	return stressResults(w.do(t, "logs", w.name), exit)
+}
+
+// signalsIn describes the state, the signals and the system call of each process in a cgroup.
+func signalsIn(cgroup string) string {
+	var b strings.Builder
+	for _, pid := range proc.InCgroup(cgroup) {
+		status := proc.Status(pid)
+		for _, key := range []string{"Name", "NSpid", "State", "SigPnd", "ShdPnd", "SigBlk", "SigIgn", "SigCgt", "voluntary_ctxt_switches"} {
+			fmt.Fprintf(&b, "%s %s, ", key, status.Value(key))
+		}
+		call, _ := os.ReadFile(proc.Path(pid, "syscall")) // it may have ended
+		fmt.Fprintf(&b, "in %s\n", bytes.TrimSpace(call))
+	}
+	return b.String()
 }
 
 var (
