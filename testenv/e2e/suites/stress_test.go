@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"drover/internal/proc"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -94,12 +96,29 @@ func stopStressor(t *testing.T, w *tree) results {
 	cgroup := w.on.Path(w.show(t).Status.Cgroup)
 	slow := time.AfterFunc(30*time.Second, func() { t.Logf("%s does not end:\n%s", w.name, signalsIn(cgroup)) })
 	defer slow.Stop()
+	if strings.HasPrefix(w.name, "sigio") {
+		stopReaderFirst(t, cgroup)
+	}
 	w.do(t, "stop", w.name, "--signal", "INT", "--grace", "2m")
 	exit := -1
 	if code := w.show(t).Status.ExitCode; code != nil {
 		exit = *code
 	}
 	return stressResults(w.do(t, "logs", w.name), exit)
+}
+
+// stopReaderFirst ends the sigio stressor through its reader. stress-ng 0.19 itself would end the writer first. A reader
+// that is slow then takes SIGIO at the start of its handler of SIGALRM, and reads the end of the pipe for ever.
+func stopReaderFirst(t *testing.T, cgroup string) {
+	t.Helper()
+	for _, pid := range proc.InCgroup(cgroup) {
+		if proc.Status(pid).Value("Name") == "stress-ng-sigio" && len(proc.Children(pid)) > 0 {
+			if err := unix.Kill(pid, unix.SIGALRM); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	hosttest.Eventually(t, "stress-ng ends with its stressor", func() bool { return len(proc.InCgroup(cgroup)) == 0 })
 }
 
 // signalsIn describes the state, the signals and the system call of each process in a cgroup.
