@@ -264,7 +264,7 @@ func (c *cluster) protectedOn(ctx context.Context, which recovering) (host strin
 	host = c.HostName(ctx, which.host)
 	known := false
 	for _, w := range all {
-		recovered := w.Recovery != nil && w.Recovery.From == host && w.Recovery.Epoch == w.Epoch
+		recovered := w.Recovery != nil && w.Recovery.From == host && w.Recovery.Epoch == w.Epoch && !hadEnded(w.Status)
 		there := host == "" || w.Owner == host
 		known = known || there
 		switch protected := there && (w.Protection != nil || w.Newest != nil); {

@@ -52,6 +52,9 @@ func (r *rebuilder) catchUp(found Findings) {
 		if w.Protection == nil && r.trees[name][w.Owner].Points != nil {
 			r.note("the protection of %s was not in the record: drover protect %[1]s", name)
 		}
+		if st, has := r.trees[name][w.Owner]; found.Stale && w.Protection != nil && w.Life == Started && has && st.Points == nil {
+			r.note("%s is protected again, though its host takes no points of it; if that was ended on purpose: drover unprotect %[1]s", name)
+		}
 		if w.PointsKey == nil && r.points[name] > 0 {
 			r.note("the restore points of %s need the recovery key: drover take-over %[1]s --recovery-key FILE", name)
 		}

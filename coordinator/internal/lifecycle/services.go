@@ -285,8 +285,11 @@ func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmR
 		return out, err
 	}
 	if w, err := l.node.Workload(out.Workload); err == nil && w.Spec.Traits().Restarts {
-		return out, errs.New(errs.Conflict, "%s is workload %s, which belongs to %s: a start on %s would be a second one, on older data", out.Unit, w.Name, w.Owner, name).
-			WithNext("drover migrate %s --to %s brings it back with its data", w.Name, name)
+		taken := errs.New(errs.Conflict, "%s is workload %s, which belongs to %s: a start on %s would be a second one, on older data", out.Unit, w.Name, w.Owner, name)
+		if w.Life == record.Lost {
+			return out, taken.WithNext("drover show %s says how it comes back with its data; to give those up, run drover rm %[1]s, and repeat this command", w.Name)
+		}
+		return out, taken.WithNext("drover migrate %s --to %s brings it back with its data", w.Name, name)
 	}
 	if !req.Confirm {
 		return out, nil

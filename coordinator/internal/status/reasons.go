@@ -59,6 +59,15 @@ func Lost(w record.Workload) reason.Reason {
 	return why
 }
 
+// withoutHost fits the advice for a lost workload to an owner that has been removed.
+func withoutHost(w record.Workload, lost reason.Reason) reason.Reason {
+	anew := fmt.Sprintf("drover show %s prints the command that starts it anew, in which you name another host; drover rm %[1]s forgets it", w.Name)
+	if unit := w.Spec.Find.Unit; unit != "" {
+		anew = fmt.Sprintf("drover rm %s forgets it; then drover rearm %s --host HOST lets a former host start it on older data", w.Name, workload.ShellWord(unit))
+	}
+	return lost.WithCommand("%s; drover restore %s --host HOST --dir DIR brings it back from a checkpoint", anew, w.Name)
+}
+
 // takenForDead returns the reason for a tree that was stopped because its host was wrongly declared off.
 func takenForDead(w record.Workload) reason.Reason {
 	return reason.New(reason.WorkloadFenced, "host %s was taken for dead, and has stopped its tree of %s since", w.Owner, w.Name).

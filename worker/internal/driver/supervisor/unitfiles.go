@@ -20,6 +20,9 @@ const mostUnitFile = 1 << 20
 // unitDirs are where systemd looks for the files of a system's units (systemd.unit(5)).
 var unitDirs = regexp.MustCompile(`^/((etc|run)/systemd/(system|system\.control|transient)|(usr/(local/)?)?lib/systemd/system)$`)
 
+// ownDropIn matches the names of drover's drop-ins.
+var ownDropIn = regexp.MustCompile(`^zzz?-drover`)
+
 // isUnitFile reports whether path is the file of that unit or of its template, or one of their drop-ins that drover
 // has not written.
 func isUnitFile(unit, path string) bool {
@@ -27,7 +30,7 @@ func isUnitFile(unit, path string) bool {
 	if prefix, _, templated := strings.Cut(unit, "@"); templated {
 		names = append(names, prefix+"@"+filepath.Ext(unit))
 	}
-	if dir, dropIn := strings.CutSuffix(filepath.Dir(path), ".d"); dropIn && filepath.Ext(path) == ".conf" && !strings.HasPrefix(filepath.Base(path), "zz-drover") {
+	if dir, dropIn := strings.CutSuffix(filepath.Dir(path), ".d"); dropIn && filepath.Ext(path) == ".conf" && !ownDropIn.MatchString(filepath.Base(path)) {
 		path = dir
 	}
 	return unitDirs.MatchString(filepath.Dir(path)) && slices.Contains(names, filepath.Base(path))
