@@ -13,7 +13,7 @@ import (
 var pageContinue = page{
 	use:   "continue WORKLOAD",
 	short: "resume a stopped tree",
-	long: `Resumes a tree that a checkpoint, restore or migration left stopped. Its sockets leave repair mode, its network is unlocked and its processes continue, except those that were stopped before the dump. A running tree is left unchanged.
+	long: `Resumes a tree that a checkpoint, restore or migration left stopped. Its sockets leave repair mode, its network is unlocked and its processes continue, except those that were stopped before the dump. A running tree is left unchanged; for one that has refused the stop of a cold move, the command confirms that it still serves.
 
 A copy left stopped on the source of a migration is fenced. --host with --force returns the workload to that copy, and loses everything that it did since the move. The tree on the current owner must have ended (drover stop). If the owner does not answer, power it off or isolate it permanently, then confirm that with --off. If it is in fact still running, two copies run. --force takes the role operator.`,
 	example: `drover continue web

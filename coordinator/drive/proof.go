@@ -17,6 +17,11 @@ func (v *View) hopeless() reason.Reason {
 		return reason.New(reason.DeadlinePassed, "the deadline passed while it was %s", m.Phase).WithCommand("give it more time with --deadline, or less to move")
 	}
 	if at := v.freezeEnds(); !at.IsZero() && !v.Now.Before(at) {
+		if m.Options.IsCold() && v.Source.step() == workerapi.StepReady && v.Source.Lost.IsZero() {
+			return reason.New(reason.CutOverTooLong, "%s has not ended %s after it was told to, perhaps because it cannot save its data: "+
+				"it is left running", m.Workload, freezeLimit(m)).
+				WithCommand("see its output, fix the cause and repeat the move; if it needs longer, raise --freeze-deadline")
+		}
 		return reason.New(reason.CutOverTooLong, "the cut-over took longer than %s", freezeLimit(m)).
 			WithCommand("see that the hosts reach each other, or allow more with --freeze-deadline")
 	}

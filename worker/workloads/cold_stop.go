@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/wait"
+	"drover/internal/workload"
 	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
@@ -131,6 +133,16 @@ func (l *sourceTree) tellToStop(ctx context.Context, r records.Record, st superv
 		})
 	}
 	return err
+}
+
+// halfStopped returns the Status.Trouble of a tree that has outlived the order to stop, with its advice, or "". Only a
+// person can tell whether it still serves.
+func halfStopped(r records.Record) string {
+	if !r.StopPending || r.State != workload.Running {
+		return ""
+	}
+	return fmt.Sprintf("a cold move has told it to stop, and it has not ended: it may refuse its clients → if it serves: "+
+		"drover continue %s; if not, at the cost of what it has not saved: drover stop %[1]s && drover start %[1]s", r.Spec.Name)
 }
 
 // lives reports whether the root of r's tree is still there.

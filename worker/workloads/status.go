@@ -61,7 +61,7 @@ func (h *Host) status(e *entry) workload.Status {
 		s.Trouble = cmp.Or(s.Trouble, unsaved)
 		return s
 	}
-	s.Trouble = cmp.Or(s.Trouble, unsaved)
+	s.Trouble = cmp.Or(s.Trouble, unsaved, halfStopped(r))
 	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && h.here.Router != nil {
 		s.Trouble = h.here.Router.Trouble(e.name)
 	}

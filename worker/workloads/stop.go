@@ -234,6 +234,7 @@ func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch)
 		return h.status(e), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
+	r.StopPending = false // somebody has found that it serves
 	r.Service.MarkReturn()
 	if err := h.store.Put(r); err != nil {
 		return h.status(e), err

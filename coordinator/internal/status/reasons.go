@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/coordinator/internal/fleet"
@@ -26,14 +27,17 @@ func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason)
 	return append(why, v.Points.HostReasons(h)...)
 }
 
-// troubleOf passes on what the workload's host says is wrong with it.
+// troubleOf passes on what the workload's host says is wrong with it, and the advice that may follow an arrow in that.
 func troubleOf(w record.Workload, st workload.Status) []reason.Reason {
 	if st.Trouble == "" {
 		return nil
 	}
+	text, advice, has := strings.Cut(st.Trouble, " → ")
+	if !has {
+		advice = "the host tries again every second; its log has more: journalctl -u drover-worker"
+	}
 	return []reason.Reason{{
-		Code: reason.WorkloadTrouble, Text: w.Owner + ": " + st.Trouble, Since: st.TroubleSince,
-		Command: "the host tries again every second; its log has more: journalctl -u drover-worker",
+		Code: reason.WorkloadTrouble, Text: w.Owner + ": " + text, Since: st.TroubleSince, Command: advice,
 	}}
 }
 

@@ -32,18 +32,28 @@ func (s *stage) refusesToStop(t *testing.T, name, words string, flags ...string)
 	}
 }
 
+// awaitHalfStopped waits until health says, or no longer says, that a workload has outlived the order to stop.
+func (s *stage) awaitHalfStopped(t *testing.T, name string, is bool) {
+	t.Helper()
+	hosttest.Eventually(t, "health knows whether "+name+" is half stopped", func() bool {
+		return strings.Contains(s.ask(t, "health").out, "drover continue "+name) == is
+	})
+}
+
 // movesOnlyAfterACleanStop takes a workload of alpha that runs moody through all outcomes of a stop.
 func (s *stage) movesOnlyAfterACleanStop(t *testing.T, name, mood, clean string) {
 	t.Helper()
 	s.awaitState(t, name, workload.Running)
 	w := s.workload(t, name)
-	s.refusesToStop(t, name, "", "--freeze-deadline", "5s")
+	s.refusesToStop(t, name, "has not ended", "--freeze-deadline", "5s")
 	s.awaitState(t, name, workload.Running)
 	if now := s.workload(t, name); now.Status.Pid != w.Status.Pid || now.Owner != "alpha" {
 		t.Fatalf("it has refused to stop, and was not left alone: %+v", now.Status)
 	}
+	s.awaitHalfStopped(t, name, true)
 	on(t, s.alpha, "touch "+mood+".now")
 	w = s.awaitNext(t, w, workload.Restarted)
+	s.awaitHalfStopped(t, name, false)
 
 	on(t, s.alpha, "echo 1 > "+mood)
 	s.refusesToStop(t, name, "exit code 1")
@@ -86,8 +96,10 @@ func TestAColdMoveNeedsACleanStop(t *testing.T) {
 		adopt(t, "redis-server")
 		w := s.workload(t, "redis-server")
 		on(t, s.alpha, "redis-cli set orders 1; mkdir /var/lib/redis/dump.rdb")
-		s.refusesToStop(t, w.Name, "", "--freeze-deadline", "5s")
-		s.awaitState(t, w.Name, workload.Running)
+		s.refusesToStop(t, w.Name, "has not ended", "--freeze-deadline", "5s")
+		s.awaitHalfStopped(t, w.Name, true)
+		s.do(t, "continue", w.Name)
+		s.awaitHalfStopped(t, w.Name, false)
 		on(t, s.alpha, "rmdir /var/lib/redis/dump.rdb")
 		s.move(t, w.Name, "beta", "--mode", "cold")
 		if got := on(t, s.beta, "redis-cli get orders"); got != "1" {
