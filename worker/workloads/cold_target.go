@@ -3,6 +3,7 @@ package workloads
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -112,6 +113,16 @@ func (s *reservation) Start(ctx context.Context) error {
 
 // Probe implements tree.ColdReservation.
 func (s *reservation) Probe(ctx context.Context, limit time.Duration) error {
+	err := s.probe(ctx, limit)
+	if !errors.Is(err, rules.ErrNoStart) || !s.h.here.Barriers.HasFallen(s.e.name) {
+		return err
+	}
+	// ErrNoStart would be this host's word that no client has been served.
+	return errs.New(errs.Conflict, "%s; its barrier was removed while the worker was down, so its files here may have what clients have written", err.Error()).
+		WithNext("copy what you need from its volumes on the target; `systemctl restart drover-worker` there then gives it back to its source, with the older files")
+}
+
+func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 	r, err := s.own()
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ type Barriers struct {
 	mu     sync.Mutex
 	up     map[string]*raised // by workload
 	lifted map[string]bool
+	fallen map[string]bool // those that Resume has found missing
 }
 
 type raised struct {
@@ -49,9 +50,26 @@ func (bs *Barriers) addLocked(b Barrier) *raised {
 func (bs *Barriers) Resume(b Barrier, mayBeLifted bool) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	if rules, _ := b.count(); !bs.lifted[b.Workload] && (len(rules) > 0 || !mayBeLifted) {
+	if bs.lifted[b.Workload] {
+		return
+	}
+	rules, err := b.count()
+	if len(rules) > 0 || !mayBeLifted {
 		bs.addLocked(b)
 	}
+	if len(rules) == 0 && err == nil {
+		if bs.fallen == nil {
+			bs.fallen = map[string]bool{}
+		}
+		bs.fallen[b.Workload] = true
+	}
+}
+
+// HasFallen reports whether a workload's barrier was missing when this worker took it over. Clients may have got in.
+func (bs *Barriers) HasFallen(workload string) bool {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	return bs.fallen[workload]
 }
 
 // Lift removes a barrier, if it is up.
@@ -65,6 +83,7 @@ func (bs *Barriers) Lift(b Barrier) error {
 		bs.lifted = map[string]bool{}
 	}
 	delete(bs.up, b.Workload)
+	delete(bs.fallen, b.Workload)
 	bs.lifted[b.Workload] = true
 	return b.Lift()
 }
