@@ -78,7 +78,7 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 		unknown := !has && host.At.After(w.Since) && !v.fleet.Silent(w.Owner, now)
 		lost := v.orRecover(w, whyLost(w, unknown && v.fleet.NewestPoint(w) == nil))
 		lost.Text = whyLost(w, unknown).Text // with restore points too, but the advice is then to recover it
-		if _, removed := v.node.Host(w.Owner); removed != nil && v.fleet.NewestPoint(w) == nil {
+		if w.End == nil && v.fleet.Silent(w.Owner, now) && v.fleet.NewestPoint(w) == nil {
 			lost = withoutHost(w, lost)
 		}
 		st.State, st.Exited, why = workload.Lost, w.ExitedAt, append(why, lost)

@@ -63,7 +63,7 @@ func Lost(w record.Workload) reason.Reason {
 	return why
 }
 
-// withoutHost fits the advice for a lost workload to an owner that has been removed.
+// withoutHost fits the advice for a lost workload to an owner that is silent, or has been removed.
 func withoutHost(w record.Workload, lost reason.Reason) reason.Reason {
 	anew := fmt.Sprintf("drover show %s prints the command that starts it anew, in which you name another host; drover rm %[1]s forgets it", w.Name)
 	if unit := w.Spec.Find.Unit; unit != "" {
