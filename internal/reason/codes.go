@@ -134,7 +134,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{HostDoubled, "Two machines speak for the host, one a copy of the other, and neither is believed until one has been alone for a while."},
 	{HostCordoned, "Somebody, or a drain, keeps new workloads and moves off the host."},
 	{WorkloadLost, "The workload went down with its host, or its host does not have it."},
-	{WorkloadTrouble, "The workload's host cannot do something for it, and tries again every second."},
+	{WorkloadTrouble, "The workload's host cannot do something for it and keeps trying, or its program has outlived the stop of a cold move."},
 	{PointsLate, "The newest restore point of a protected workload is older than it should be."},
 	{PointsRefused, "The host of a protected workload cannot take restore points of it."},
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected workload than should."},

@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/snapshot/leases"
 	"drover/worker/keeper"
+	"drover/worker/workloads"
 )
 
 // openLeases takes over the leases of this host's trees.
@@ -26,15 +27,18 @@ func (a *Agent) openLeases() (err error) {
 
 func (a *Agent) leaseDir() string { return filepath.Join(a.cfg.RunDir, "leases") }
 
-// renewLeases renews leases in the background until stop is called.
+// renewLeases renews leases in the background until stop is called. In a shutdown, that waits for the leased trees.
 func (a *Agent) renewLeases(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		a.leases.Run(ctx)
 	}()
 	return func() {
+		if h, own := a.workloads.(*workloads.Host); own {
+			h.OutlastLeased(ctx)
+		}
 		cancel()
 		<-done
 	}

@@ -193,6 +193,10 @@ func TestAMaintenanceDoesNotFailOverAWorkloadThatStays(t *testing.T) {
 	hosttest.Eventually(t, "it answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
 	s.do(t, "protect", "shop", "--every", "1h", "--auto", "--lease", "5s")
 	hosttest.Eventually(t, "its lease is confirmed", func() bool { w := s.workload(t, "shop"); return w.Lease != nil && w.Lease.Confirmed })
+	s.do(t, "run", "saver", "--host", "alpha", "--fallback", "stay", "--volume", "/srv/saver:/data", "--", "sh", "-c",
+		"trap 'sleep 12; touch /data/saved; exit' TERM; while :; do sleep 1 & wait; done") // for longer than its lease
+	s.do(t, "protect", "saver", "--every", "1h", "--auto", "--lease", "5s")
+	hosttest.Eventually(t, "that lease is confirmed", func() bool { w := s.workload(t, "saver"); return w.Lease != nil && w.Lease.Confirmed })
 	s.do(t, "cordon", "beta")
 	hosttest.Eventually(t, "it takes an order", func() bool { return s.redis(t, "set", "orders", "2") == "OK" })
 	if a := s.ask(t, "ok-to-stop", "alpha"); a.code == 0 || !strings.Contains(a.out+a.complaint, "failed over") {
@@ -213,4 +217,5 @@ func TestAMaintenanceDoesNotFailOverAWorkloadThatStays(t *testing.T) {
 		t.Errorf("it runs on %s", w.Owner)
 	}
 	hosttest.Eventually(t, "it has its last order", func() bool { return s.redis(t, "get", "orders") == "2" })
+	hosttest.Run(t, s.alpha.Host, "test", "-e", "/srv/saver/saved")
 }

@@ -67,5 +67,5 @@ func StillRetired(note string) error {
 	}
 	word := workload.ShellWord
 	return errs.New(errs.Conflict, "%s is back, and `docker compose up` would start a second %s on its old volumes", path, filepath.Base(note)).
-		WithNext("mv --backup=numbered %s %s; or, if the container runs on no other host, rm %s", word(path), word(path+Retired), word(note))
+		WithNext("VERSION_CONTROL=numbered mv -b %s %s; or, if the container runs on no other host, rm %s", word(path), word(path+Retired), word(note))
 }
