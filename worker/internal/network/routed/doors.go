@@ -137,6 +137,7 @@ func (r *Router) pruneTails() {
 		r.prune(tails(like))
 		r.prune(relayed(like))
 	}
+	r.pruneFragmented()
 }
 
 func (r *Router) prune(s *nftables.Set) {

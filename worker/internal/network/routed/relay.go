@@ -53,6 +53,12 @@ func (r *Router) Relay(addr netip.Addr, all []Relayed) (tails []Tail, err error)
 		if _, err := replaceIf(relayed(addr), func(nftables.SetElement) bool { return false }, keys); err != nil {
 			return err
 		}
+		if addr.Is4() && len(ends) > 0 {
+			if err := allowFragments(h, ends); err != nil { // an older kernel needs none of it, nor a peer that gets ICMP
+				r.cfg.Log.Warn("a relayed connection may stall if its peer gets no ICMP; the kernel needs nftables of the family netdev",
+					"address", addr, "error", err)
+			}
+		}
 		return network.AddFlows(flows)
 	})
 	return tails, err

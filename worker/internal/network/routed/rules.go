@@ -228,7 +228,7 @@ func (s ruleset) relay() {
 	add := s.filter("relay-in", nftables.ChainHookPrerouting, afterDNAT+1)
 	incoming := among(destination, s.like, relayed(s.like))
 	if s.like.Is4() {
-		add(incoming, mayFragment)
+		add(incoming, mayFragment) // newer kernels skip this, and need allowFragments
 	}
 	add(incoming, mapped(destination, s.like, away(s.like), 1), sendOn(s.r.tunnel.queue)) // steer has seen the host's address
 }

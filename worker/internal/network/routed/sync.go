@@ -217,6 +217,7 @@ func (r *Router) removeAllLocked() error {
 			all = append(all, removeRoute(h, route))
 		}
 		r.passDockerLocked()
+		removeIngressTable()
 		all = append(all, r.syncPolicyLocked(h), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(h), r.writeNamesLocked())
 		if err := errors.Join(all...); err != nil {
 			return fmt.Errorf("remove the tunnel: %w", err)
