@@ -179,7 +179,7 @@ func (c comparison) checkRoutes() {
 
 // checkRoute looks for what routeLocked and syncPlacesLocked make for one workload.
 func (c comparison) checkRoute(n routes.Network, route routes.Route, sentAway, awaited map[string][]byte) {
-	addr, key := route.Address, string(route.Address.AsSlice())
+	addr := route.Address
 	var p place
 	if l := c.host.Link(LinkOf(addr)); l != nil {
 		p = placeAt(addr, l)
@@ -187,7 +187,7 @@ func (c comparison) checkRoute(n routes.Network, route routes.Route, sentAway, a
 	released := len(c.host.Neighbours[p.index]) > 0
 	if m, ok := c.view.Members[route.Owner]; ok && route.Owner != c.cfg.Host {
 		c.needRoute(c.via(addr, routes.HostAddress(m.Number, addr), c.tunnel.index, unix.RT_TABLE_MAIN, recordMetric))
-		if p.held && p.workload != "" && !released && sentAway[key] == nil {
+		if p.held && p.workload != "" && !released && sentAway[string(addr.AsSlice())] == nil {
 			c.lack("the element of %s in set away", addr)
 		}
 	}
@@ -203,7 +203,7 @@ func (c comparison) checkRoute(n routes.Network, route routes.Route, sentAway, a
 	if !p.held {
 		c.needRoute(c.via(addr, nextHop(addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
 		c.needRoute(&netlink.Route{Dst: only(addr), Table: c.cfg.Table}) // a diversion leads it elsewhere
-	} else if awaited[key] == nil {
+	} else if awaited[string(addr.AsSlice())] == nil {
 		c.lack("the element of %s in set waiting", addr)
 	}
 }
