@@ -13,6 +13,7 @@ import (
 	"math"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 
 	"drover/internal/osfile"
@@ -50,6 +51,12 @@ const (
 func Head(pid int, file string) ([]byte, error) {
 	text, err := read(Path(pid, file), headSize)
 	return []byte(text), err
+}
+
+// InCall reports whether a thread waits in the system call with that number.
+func InCall(pid, tid, number int) bool {
+	text, _ := read(threadPath(pid, tid, "syscall"), headSize) // one that has ended is in none
+	return strings.HasPrefix(text, strconv.Itoa(number)+" ")
 }
 
 var (

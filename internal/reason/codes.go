@@ -176,7 +176,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{CoordinatorSilent, "A coordinator does not answer."},
 	{NoMajority, "Fewer than half of the coordinators answer, or just half, so nothing is decided."},
 	{TreesUnknown, "Hosts have trees of workloads that the record lacks, as after they have joined a new cluster."},
-	{RecordBehind, "A host has a workload at a later epoch than the record, so it is neither started nor recovered. Or the record lacks a workload's network, or gives two workloads one address or port."},
+	{RecordBehind, "A host has a workload at a later epoch than the record, so it is neither started nor recovered; or the record lacks a workload's network, or gives two workloads one address or port."},
 	{BackupFailed, "A scheduled backup of the record could not be stored on one of its hosts."},
 	{OlderRelease, "A coordinator runs an older release, so what is new cannot be used yet."},
 

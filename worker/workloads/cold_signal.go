@@ -3,8 +3,6 @@ package workloads
 import (
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -82,8 +80,7 @@ func handles(pid int, sig unix.Signal) bool {
 	threads, _ := proc.Threads(pid) // one that has ended handles nothing
 	return slices.ContainsFunc(threads, func(tid int) bool {
 		status := proc.ThreadStatus(pid, tid)
-		call, _ := proc.Head(pid, "task/"+strconv.Itoa(tid)+"/syscall")
-		return inMask(status, "SigCgt", sig) || inMask(status, "SigBlk", sig) || strings.HasPrefix(string(call), strconv.Itoa(unix.SYS_RT_SIGTIMEDWAIT)+" ")
+		return inMask(status, "SigCgt", sig) || inMask(status, "SigBlk", sig) || proc.InCall(pid, tid, unix.SYS_RT_SIGTIMEDWAIT)
 	})
 }
 

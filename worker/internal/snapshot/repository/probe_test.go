@@ -27,7 +27,7 @@ func TestASampleIsBoundedAndPassesNoObjectOver(t *testing.T) {
 		for i := range sample {
 			sample[i].last, tried[sample[i].Name] = now.Add(time.Duration(round+1)), true
 		}
-		all = append(sample, rest...)
+		all = slices.Concat(sample, rest)
 	}
 	if len(tried) != len(all) {
 		t.Errorf("only %d were tried", len(tried))
