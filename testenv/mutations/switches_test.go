@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"drover/testenv/year/script"
 )
 
 // switched is an old fault that shares one build of drover with the others. Its edits say FAULT for the condition that
@@ -22,20 +24,40 @@ type switched struct {
 	breaks string
 }
 
-// drawing is a short year: so many steps of a seed, among the steps like these, with only these workloads.
+// drawing is a short year with only the workloads of cast. like matches its steps, and has ^ before each event's name.
 type drawing struct {
-	cast, like  string
-	seed, steps int
-	patience    string // a quarter of it is how long a broken rule must last
+	cast, like string
+	steps      int
+	// order matches the script, with ; for the end of a line. It chooses the seed, whatever the tables are by now.
+	order    string
+	patience string // a quarter of it is how long a broken rule must last
 }
 
-func (d drawing) flags() []string {
-	return []string{"-cast", d.cast, "-like", d.like, "-seed", fmt.Sprint(d.seed), "-steps", fmt.Sprint(d.steps), "-patience", d.patience}
+// flags returns the year's flags for the first seed that fits and begins under the present release.
+func (d drawing) flags(t *testing.T) []string {
+	var names []string
+	for _, e := range script.Events {
+		if strings.Contains(d.like, "^"+e.Name) {
+			names = append(names, e.Name)
+		}
+	}
+	events, order := strings.Join(names, "|"), regexp.MustCompile(d.order)
+	among := script.Among{Events: regexp.MustCompile("^(" + events + ")$"), Cast: strings.Split(d.cast, ","), Like: regexp.MustCompile(d.like)}
+	for seed := uint64(1); seed < 2000; seed += 2 {
+		if order.MatchString(strings.ReplaceAll(script.Draw(seed, d.steps, script.Pairs{}, among).String(), "\n", ";")) {
+			return []string{"-cast", d.cast, "-events", events, "-like", d.like, "-seed", fmt.Sprint(seed), "-steps", fmt.Sprint(d.steps), "-patience", d.patience}
+		}
+	}
+	t.Fatalf("no seed draws %s", d.order)
+	return nil
 }
 
-func TestTheSwitchedFaultsAreOfFilesAsTheyAre(t *testing.T) {
+func TestTheSwitchedFaultsAreOfFilesAsTheyAreAndCanBeDrawn(t *testing.T) {
 	if _, err := allSwitched().broken(); err != nil {
 		t.Error(err)
+	}
+	for _, f := range switchedFaults {
+		t.Log(f.name, f.flags(t))
 	}
 }
 
@@ -141,7 +163,7 @@ func playYear(t *testing.T, dir string, drover []byte, d drawing) (string, error
 	if err := os.Link(filepath.Join(dir, "ledger"), filepath.Join(programs, "ledger")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "year.test"), append(d.flags(), "-test.run", "AYear")...)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "year.test"), append(d.flags(t), "-test.run", "AYear")...)
 	cmd.Dir, cmd.Env = filepath.Join(root, "testenv/year"), append(os.Environ(), "DROVER_PROGRAMS="+programs)
 	said, err := cmd.CombinedOutput()
 	return string(said), err
