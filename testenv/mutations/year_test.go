@@ -67,5 +67,5 @@ var oldFaults = []breakage{
 		{"coordinator/internal/status/ends.go", "if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {", "if pointed = false; true {"}},
 		drawn("job", "crash|label.workload")},
 	{"a drain parts a site, and health is ok", []edit{{"coordinator/overview/sets.go", "if len(members) < 2 || ", "if true || "}},
-		drawn("store", "stop|drain")},
+		drawn("web", "stop|drain")},
 }
