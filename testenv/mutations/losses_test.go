@@ -4,7 +4,7 @@ package mutations
 var switchedFaults = []switched{
 	{"a crash's successor replaces the last point", []edit{{"worker/internal/snapshot/points/epochs.go",
 		"retention.SameTree(p.Time, p.Started, later.Started)", "(FAULT || retention.SameTree(p.Time, p.Started, later.Started))"}},
-		drawing{"memo", "^crash: memo$|^migrate: memo --to ~memo --probation 300ms$", 2,
+		drawing{"memo", "^crash: memo$|^label workload", 2,
 			`crash`, "60s"}, "8: memo has lost its memory"},
 	{"a mover erases a memory", []edit{{"coordinator/internal/moves/rights.go", "if p.Role != pki.RoleOperator || ", "if FAULT || p.Role != pki.RoleOperator || "}},
 		drawing{"memo", "^mover", 2,
@@ -15,7 +15,7 @@ var switchedFaults = []switched{
 			`^0s cluster.*;[45]\d\dms update[^;]*\d;`, "60s"}, "9: cache runs with .* and its spec has"},
 	{"a recovery takes a published port from another workload", []edit{
 		{"coordinator/record/revisions.go", "if s.FormatNow() < RevisionsFormat {", "if FAULT || s.FormatNow() < RevisionsFormat {"},
-		{"coordinator/record/revisions.go", `other := holders[claim]; other != "" {`, `other := holders[claim]; other != "" && !FAULT {`},
+		{"coordinator/internal/takeover/unknown.go", "behind = cmp.Or(behind, s.Unroutable())", "if !FAULT { behind = cmp.Or(behind, s.Unroutable()) }"},
 		{"worker/agent/services.go", "} else if err == nil {\n\t\ts.a.guard.Hurry", "} else if err == nil && !FAULT {\n\t\ts.a.guard.Hurry"}},
 		drawing{"cache,memo", "^port-handover|^recover: cache stopped$", 3,
 			`^0s port[^;]*;[45]\d\dms recover.*recover`, "60s"}, "9: port 6400 is published for cache and memo"},
