@@ -187,6 +187,10 @@ func (w *world) populate(old bool) {
 	w.insist("label the set", w.labelSet)
 	w.look()
 	w.handPortOver(nil)
+	w.insist("an off-site point of job", func() bool {
+		offsite := w.look()["job"].Offsite
+		return !inCast("job") || offsite != nil && !offsite.Newest.IsZero()
+	})
 	w.insist("a restore point with a write of memo", w.noteSavedWrite)
 }
 
