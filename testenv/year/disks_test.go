@@ -4,11 +4,15 @@ import (
 	"drover/testenv/host/disk"
 )
 
-// mountDisks moves the worker's state and the volumes of runs to their disks, also for later boots.
+// mountDisks moves the worker's state and the volumes of runs to their disks, also for later boots. It keeps the test
+// bed's disks for containers mounted through a soft reboot: no fstab would mount them again.
 const mountDisks = `systemctl stop drover-worker
 mount /var/disk-state /mnt; cp -a /var/lib/drover/. /mnt; umount /mnt; rm -r /var/lib/drover; mkdir -p /var/lib/drover /srv
 printf '/var/disk-state /var/lib/drover ext4\n/var/disk-data /srv ext4\n' >> /etc/fstab
 mount /var/lib/drover; mount /srv; rmdir /var/lib/drover/lost+found /srv/lost+found
+for dir in containers docker containerd; do
+	d=/etc/systemd/system/var-lib-$dir.mount.d; mkdir -p $d; printf '[Unit]\nDefaultDependencies=no\n' > $d/stay.conf
+done
 `
 
 func (w *world) plugDisks(m *machine) error {
