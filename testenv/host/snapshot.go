@@ -54,7 +54,7 @@ func (s Snapshot) Diff(earlier Snapshot) []string {
 		}
 	}
 	for _, thing := range slices.Sorted(maps.Keys(earlier)) {
-		if !s[thing] {
+		if !s[thing] && !strings.HasSuffix(thing, unreaped) { // it was on its way out already
 			diff = append(diff, "- "+thing)
 		}
 	}
@@ -82,6 +82,9 @@ func (b *Bed) NothingLeft(ctx context.Context, earlier Snapshot, expected func(l
 	}
 }
 
+// unreaped takes the place of a zombie's command.
+const unreaped = "(ended, not reaped)"
+
 func (h *Host) seeProcesses(_ context.Context, see func(string, ...any)) error {
 	for _, pid := range h.pids() {
 		inside := pidInside(pid)
@@ -91,7 +94,8 @@ func (h *Host) seeProcesses(_ context.Context, see func(string, ...any)) error {
 		}
 		name := strings.TrimSpace(strings.ReplaceAll(string(cmdline), "\x00", " "))
 		if name == "" {
-			name = "(ended, not reaped)"
+			see("process %d %s", inside, unreaped)
+			continue
 		}
 		descriptors, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		if err != nil {
