@@ -18,6 +18,7 @@ import (
 // slowWithRace names tests that the race detector slows down to 20 s or more. The stage race leaves them to race-slow.
 var slowWithRace = "^(" + strings.Join([]string{
 	"TestACopyGoesOnAfterAnOutageAndThenSendsOnlyChanges",
+	"TestAFetchThatIsThrottledKeepsWhatItHas",
 	"TestALogWhoseBoundsLackItsEndDoesNotOpenIfAPageHasLostEntries",
 	"TestAPlanDrillsAtEachTick",
 	"TestAProtectedWorkloadHasPointsOnAnotherHostWhereverItIs",
