@@ -42,7 +42,7 @@ func (d drawing) flags(t *testing.T) []string {
 		}
 	}
 	events, order := strings.Join(names, "|"), regexp.MustCompile(d.order)
-	among := script.Among{Events: regexp.MustCompile("^(" + events + ")$"), Cast: strings.Split(d.cast, ","), Like: regexp.MustCompile(d.like)}
+	among := script.Among{Events: regexp.MustCompile("^(" + events + ")$"), Cast: d.cast, Like: regexp.MustCompile(d.like)}
 	for seed := uint64(1); seed < 2000; seed += 2 {
 		if order.MatchString(strings.ReplaceAll(script.Draw(seed, d.steps, script.Pairs{}, among).String(), "\n", ";")) {
 			return []string{"-cast", d.cast, "-events", events, "-like", d.like, "-seed", fmt.Sprint(seed), "-steps", fmt.Sprint(d.steps), "-patience", d.patience}

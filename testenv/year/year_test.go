@@ -36,8 +36,8 @@ func TestAYearOfOperations(t *testing.T) {
 	total := &tally{met: script.Pairs{}, counts: map[string]int{}}
 	began := time.Now()
 	t.Cleanup(func() { t.Logf("in %s:\n%s", time.Since(began).Round(time.Second), total) })
-	among := script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about, Cast: strings.Split(*cast, ","), Like: regexp.MustCompile(*like)}
-	definitions = slices.DeleteFunc(definitions, func(d definition) bool { return !slices.Contains(among.Cast, d.name) })
+	among := script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about, Cast: *cast, Like: regexp.MustCompile(*like)}
+	definitions = slices.DeleteFunc(definitions, func(d definition) bool { return !slices.Contains(strings.Split(*cast, ","), d.name) })
 	if *replay != "" {
 		text, err := os.ReadFile(*replay)
 		if err != nil {

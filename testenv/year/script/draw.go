@@ -34,15 +34,22 @@ var variables = map[string][]string{
 type Among struct {
 	Events   *regexp.Regexp // matches their names
 	Workload string         // that all steps are about, if they can be
-	Cast     []string       // the only workloads that steps may name
+	Cast     string         // the only workloads that steps may name, separated by commas
 	Like     *regexp.Regexp // matches "EVENT: ARGUMENTS"
+}
+
+func (a Among) cast() []string {
+	if a.Cast == "" {
+		return Workloads
+	}
+	return strings.Split(a.Cast, ",")
 }
 
 // admits reports whether a step may be drawn.
 func (a Among) admits(s Step) bool {
 	text := s.Event + ": " + strings.Join(s.Args, " ")
-	absent := func(word string) bool { return slices.Contains(Workloads, word) && !slices.Contains(a.Cast, word) }
-	return (a.Like == nil || a.Like.MatchString(text)) && (a.Cast == nil || !slices.ContainsFunc(words.FindAllString(text, -1), absent))
+	absent := func(word string) bool { return slices.Contains(Workloads, word) && !slices.Contains(a.cast(), word) }
+	return (a.Like == nil || a.Like.MatchString(text)) && !slices.ContainsFunc(words.FindAllString(text, -1), absent)
 }
 
 // Draw returns a script of so many steps. It prefers events that have not met, and adds its own pairs to met. A script of
@@ -71,11 +78,7 @@ type drawing struct {
 }
 
 func (d *drawing) round(steps int) (r Round) {
-	cast := d.among.Cast
-	if cast == nil {
-		cast = Workloads
-	}
-	d.focus = cmp.Or(d.among.Workload, d.one(cast))
+	d.focus = cmp.Or(d.among.Workload, d.one(d.among.cast()))
 	for at := time.Duration(0); len(r) < steps; {
 		e, ok := d.event(r)
 		if !ok {

@@ -28,7 +28,7 @@ func TestADrawingCanBeNarrowed(t *testing.T) {
 	if strings.Count(s.String(), " crash: db") != 10 || len(s[0]) != most[Fault] {
 		t.Error(s)
 	}
-	s = Draw(1, 10, Pairs{}, Among{Cast: []string{"memo"}, Like: regexp.MustCompile("^stop: .* KILL")})
+	s = Draw(1, 10, Pairs{}, Among{Cast: "memo", Like: regexp.MustCompile("^stop: .* KILL")})
 	if strings.Count(s.String(), " stop: memo --signal KILL") != 10 {
 		t.Error(s)
 	}
