@@ -27,6 +27,7 @@ var slowWithRace = "^(" + strings.Join([]string{
 	"TestNoChangeIsMissed",
 	"TestOneHostCannotBlindThoseWhoAskForAll",
 	"TestSmallChangesCostLittleAndSurvivePruningAndCopying",
+	"TestTheSwitchedFaultsAreOfFilesAsTheyAreAndCanBeDrawn",
 	"TestTheYearOfOperationsDrawsFlagsThatExist",
 	"TestWhereverAByteHasChangedTheNodeDoesNotStartOrLosesNothing",
 	"TestWhoFollowsOutputHearsThatItsHostIsSilentAndThatTheWorkloadWasRecovered",
