@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/testenv/internal/race"
 	"drover/testenv/rootfs"
 )
 
@@ -35,7 +36,7 @@ func Program(ctx context.Context, pkg string, tags ...string) (string, error) {
 		}
 		source := filepath.Join(root, pkg, "main.c")
 		if _, err := os.Stat(source); err != nil {
-			return link(ctx, path, pkg, "build", "-tags", strings.Join(tags, ","))
+			return link(ctx, path, pkg, false, "build", "-tags", strings.Join(tags, ","))
 		}
 		if said, err := exec.CommandContext(ctx, "gcc", "-O2", "-Wall", "-static", "-pthread", "-o", path, source).CombinedOutput(); err != nil {
 			return errs.New(errs.Failed, "build %s: %w\n%s", pkg, err, said).WithNext("apt-get install gcc libc6-dev")
@@ -46,8 +47,23 @@ func Program(ctx context.Context, pkg string, tags ...string) (string, error) {
 
 // Tests returns the path of a package's test binary.
 func Tests(ctx context.Context, pkg string) (string, error) {
-	name := strings.ReplaceAll(filepath.Clean(pkg), "/", "-") + ".test"
-	return Once(ctx, name, func(path string) error { return link(ctx, path, pkg, "test", "-c", "-vet", "off") })
+	return tests(ctx, pkg, ".test", false)
+}
+
+// RaceProgram returns the path of a Go program with the race detector. hosttest.FailOnRaces reads its reports. CRIU
+// cannot be expected to dump it, because the detector maps terabytes.
+func RaceProgram(ctx context.Context, pkg string) (string, error) {
+	return Once(ctx, filepath.Base(pkg)+"-race", func(path string) error { return link(ctx, path, pkg, true, "build") })
+}
+
+// RaceTests returns the path of a package's test binary with the race detector, like RaceProgram.
+func RaceTests(ctx context.Context, pkg string) (string, error) {
+	return tests(ctx, pkg, "-race.test", true)
+}
+
+func tests(ctx context.Context, pkg, suffix string, detector bool) (string, error) {
+	name := strings.ReplaceAll(filepath.Clean(pkg), "/", "-") + suffix
+	return Once(ctx, name, func(path string) error { return link(ctx, path, pkg, detector, "test", "-c", "-vet", "off") })
 }
 
 // current has the paths that this process has brought up to date.
@@ -85,14 +101,22 @@ func Once(ctx context.Context, name string, build func(path string) error) (stri
 }
 
 // link runs a go command that writes a binary. Go leaves one alone that is up to date. The flags are those of the
-// Makefile, so that all builds share their compiled packages.
-func link(ctx context.Context, path, pkg string, verb ...string) error {
+// Makefile and of the race stage, so that all builds share their compiled packages.
+func link(ctx context.Context, path, pkg string, detector bool, verb ...string) error {
 	root, err := rootfs.ModuleRoot()
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "go", append(verb, "-trimpath", "-ldflags", "-w", "-o", path, pkg)...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
+	ldflags, cgo := "-w", "CGO_ENABLED=0"
+	if detector {
+		static, err := race.LinkerFlags(path + ".c")
+		if err != nil {
+			return err
+		}
+		verb, ldflags, cgo = append(verb, race.Flags()...), "-w "+static, "CGO_ENABLED=1"
+	}
+	cmd := exec.CommandContext(ctx, "go", append(verb, "-trimpath", "-ldflags", ldflags, "-o", path, pkg)...)
+	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo)
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return errs.New(errs.Failed, "build %s: %w\n%s", pkg, err, said)
 	}

@@ -25,14 +25,18 @@ type site struct {
 // newSites makes hosts of those names at 10.77.0.1, .2, …, with drover on them, which are gone with the test.
 func newSites(t testing.TB, names ...string) (*host.Bed, []site) {
 	t.Helper()
-	bed := hosttest.Bed(t, names...)
-	self, err := os.Executable()
+	program, err := droverProgram(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+	madeHosts.Store(true)
+	bed := hosttest.Bed(t, names...)
+	if *races {
+		hosttest.FailOnRaces(t, bed.Hosts()...)
+	}
 	var all []site
 	for _, h := range bed.Hosts() {
-		if err := h.Install(self, droverInside); err != nil {
+		if err := h.Install(program, droverInside); err != nil {
 			t.Fatal(err)
 		}
 		all = append(all, site{t, h})

@@ -71,7 +71,11 @@ func (s site) adviceOf(name string) (all []string) {
 func TestAPointHasWhatAProgramHasAdvisedOfItsMemory(t *testing.T) {
 	_, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{Name: "advised", Kind: workload.Run, Command: []string{droverInside, "advised"}}})
+	const program = "/usr/local/bin/advised" // a tree has no race detector
+	if err := alpha.Install("/proc/self/exe", program); err != nil {
+		t.Fatal(err)
+	}
+	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{Name: "advised", Kind: workload.Run, Command: []string{program, "advised"}}})
 	alpha.until("grep -q ready /var/lib/drover/workloads/advised/output/stdout")
 	before := alpha.adviceOf("advised")
 	if len(before) < 8 {
