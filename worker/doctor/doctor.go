@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"drover/engine"
@@ -76,7 +75,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, all []workload.S
 	l.databases(ctx, (&treeresources.Host{RunDir: d.RunDir}).Keeper(name))
 	l.inv.Started = w.Started
 	l.inv.Paused, l.inv.KeepStopped = w.State == workload.Stopped, w.KeepStopped
-	m := memory.Of(slices.Collect(maps.Keys(l.in)))
+	m := memory.Of(l.pids())
 	l.inv.RSS, l.inv.Distinct = m.Apart, m.Distinct
 	if l.hasOwnMounts() {
 		l.inv.RSS += tmpfs.Used(w.Pid)

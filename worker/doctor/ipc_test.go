@@ -98,6 +98,18 @@ func TestANotificationAndALockWithUndoAreNoGo(t *testing.T) {
 	}
 }
 
+// A root is never taken for the holder of a lock, so a child in its place would hide one.
+func TestTheRootIsTheFirstOfATreesProcesses(t *testing.T) {
+	l := newInspection(adopted())
+	l.procs = []process{{pid: 500}}
+	for pid := range 1000 {
+		l.in[pid+1] = true
+	}
+	if pids := l.pids(); pids[0] != 500 || len(slices.Compact(slices.Sorted(slices.Values(pids)))) != 1000 {
+		t.Errorf("the processes are %v", pids)
+	}
+}
+
 func TestTheWarningOfUndoNamesTheProgramAndNotItsInit(t *testing.T) {
 	t.Parallel()
 	tree, _ := victim(t, "undo lock,as init", withOwnIPC)

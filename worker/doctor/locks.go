@@ -43,8 +43,14 @@ func (l *inspection) tableOf(p *process) mounts.Table {
 	return l.tables[ns]
 }
 
-// pids returns the tree's processes, as this host sees them.
-func (l *inspection) pids() []int { return slices.Collect(maps.Keys(l.in)) }
+// pids returns the tree's processes, as this host sees them. The root comes first.
+func (l *inspection) pids() []int {
+	pids := slices.Sorted(maps.Keys(l.in))
+	if i := slices.IndexFunc(pids, func(pid int) bool { return len(l.procs) > 0 && pid == l.procs[0].pid }); i > 0 {
+		pids[0], pids[i] = pids[i], pids[0]
+	}
+	return pids
+}
 
 // lookAtLeases finds the write leases that a move would break.
 func (l *inspection) lookAtLeases() {

@@ -2,9 +2,7 @@ package doctor
 
 import (
 	"encoding/json"
-	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"drover/internal/proc"
@@ -23,7 +21,7 @@ const mostOutline = 1 << 20
 func (l *inspection) network(w workload.Status) error {
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	defer func() { l.inv.Findings = f.list }()
-	pids := slices.Collect(maps.Keys(l.in))
+	pids := l.pids()
 	multicast, err := sockets.ReadMulticast(pids)
 	if len(multicast) > 0 {
 		l.inv.NetworkSettings = append(l.inv.NetworkSettings, "multicast groups and options")

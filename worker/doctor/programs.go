@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 
@@ -17,7 +16,7 @@ import (
 
 // programs marks the program files that can be copied, and notes those that are already copies or were deleted.
 func (l *inspection) programs() error {
-	t := programs.Tree{Spec: l.spec, Pid: l.procs[0].pid, Pids: slices.Collect(maps.Keys(l.in))}
+	t := programs.Tree{Spec: l.spec, Pid: l.procs[0].pid, Pids: l.pids()}
 	if !l.spec.Traits().Sandboxed || !l.inv.OwnMountNS {
 		l.lentPrograms(t)
 		return nil
