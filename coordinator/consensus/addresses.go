@@ -2,7 +2,9 @@ package consensus
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -49,7 +51,28 @@ func (n *Node) Redirect(p Peer) {
 // Readdress writes a member's address into the configuration. A voter keeps its vote. The caller must know that p is
 // still a member, or it would be added again.
 func (n *Node) Readdress(ctx context.Context, p Peer) error {
-	return n.member("readdress", p, n.change(ctx, func() raft.Future {
-		return n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)
-	}))
+	return n.member("readdress", p, n.configure(ctx, p, n.raft.AddNonvoter))
+}
+
+// configure writes p into the configuration with add, which is Raft's AddVoter or AddNonvoter.
+//
+// Raft overwrites a follower's address while the goroutine that replicates to it may read it without the lock. That
+// goroutine does so only after an answer. So it gets no answer from the old address during the change.
+func (n *Node) configure(ctx context.Context, p Peer, add func(raft.ServerID, raft.ServerAddress, uint64, time.Duration) raft.IndexFuture) error {
+	id, term := raft.ServerID(p.Name), n.raft.CurrentTerm()
+	differs := func(s raft.Server) bool { return s.ID == id && s.Address != p.raft() }
+	if slices.ContainsFunc(n.raft.GetConfiguration().Configuration().Servers, differs) {
+		// Raft begins the change only when earlier ones are committed, and that may take this member's answers.
+		if err := n.change(ctx, func() raft.Future { return n.raft.Barrier(enqueueTimeout) }); err != nil {
+			return err
+		}
+		n.transport.answerOnlyFrom(id, p.raft())
+		defer n.transport.answerOnlyFrom(id, "")
+		limited, cancel := context.WithTimeout(ctx, enqueueTimeout)
+		defer cancel()
+		if err := n.awaitAsLeader(limited, term, func() bool { return !n.transport.handlesAnswer(id) }); err != nil {
+			return err
+		}
+	}
+	return n.change(ctx, func() raft.Future { return add(id, p.raft(), 0, enqueueTimeout) })
 }

@@ -41,16 +41,12 @@ func serversOf(c raft.Configuration) (servers []Server) {
 // AddNonvoter adds a member that receives the log but has no vote, so it does not count towards the majority while it
 // starts.
 func (n *Node) AddNonvoter(ctx context.Context, p Peer) error {
-	return n.member("add", p, n.change(ctx, func() raft.Future {
-		return n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)
-	}))
+	return n.member("add", p, n.configure(ctx, p, n.raft.AddNonvoter))
 }
 
 // Promote gives a member a vote. It should be up and have the log.
 func (n *Node) Promote(ctx context.Context, p Peer) error {
-	return n.member("promote", p, n.change(ctx, func() raft.Future {
-		return n.raft.AddVoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)
-	}))
+	return n.member("promote", p, n.configure(ctx, p, n.raft.AddVoter))
 }
 
 // Expel removes a member.

@@ -34,11 +34,15 @@ type follower struct {
 	index   uint64 // up to which its log is known to equal that of the term's leader
 	failing bool   // the last heartbeat got no answer
 	probed  bool   // a heartbeat of probe is under way
+
+	only     raft.ServerAddress // if set, answers to entries that were sent elsewhere are withheld; see Node.configure
+	handling bool               // Raft has got an answer after which it reads the address, and has sent nothing since
 }
 
 var (
 	errResigned = errors.New("its disk does not answer")
 	errDeposed  = errors.New("it knows a newer term")
+	errMoving   = errors.New("its address is being changed")
 )
 
 func newTransport(streams *streams, cfg Config) *transport {
@@ -74,6 +78,9 @@ func (t *transport) header() raft.RPCHeader {
 
 // AppendEntries implements raft.Transport, and notes what the answer shows.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !isHeartbeat(req) {
+		t.update(id, func(f *follower) { f.handling = false })
+	}
 	if t.resigned.Load() == req.Term {
 		return errResigned
 	}
@@ -85,8 +92,13 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.followers[id]
-	if isHeartbeat(req) {
+	switch {
+	case isHeartbeat(req):
 		f.failing = err != nil
+	case err == nil && f.only != "" && f.only != to:
+		err = errMoving
+	case err == nil:
+		f.handling = resp.Success && len(req.Entries) > 0 || resp.Term > req.Term
 	}
 	if err == nil && resp.Success && req.Term >= f.term {
 		if req.Term > f.term {
@@ -97,6 +109,26 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *
 	}
 	t.followers[id] = f
 	return err
+}
+
+func (t *transport) update(id raft.ServerID, change func(*follower)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.followers[id]
+	change(&f)
+	t.followers[id] = f
+}
+
+// answerOnlyFrom withholds a member's answers to entries that were sent to another address. An empty address ends that.
+func (t *transport) answerOnlyFrom(id raft.ServerID, address raft.ServerAddress) {
+	t.update(id, func(f *follower) { f.only = address })
+}
+
+// handlesAnswer reports whether Raft may still be acting on a member's last answer. It sends again within its CommitTimeout.
+func (t *transport) handlesAnswer(id raft.ServerID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.followers[id].handling
 }
 
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {
