@@ -13,10 +13,12 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/testenv/host"
 )
 
@@ -26,6 +28,8 @@ const (
 	workerPort      = "7202"
 	// readyWithin bounds how long a daemon may take until the cluster knows it.
 	readyWithin = 2 * time.Minute
+	// restBetweenPolls leaves the processors to the daemons: each poll starts a drover.
+	restBetweenPolls = 200 * time.Millisecond
 )
 
 // Options say what a cluster consists of.
@@ -87,7 +91,12 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 			return nil, err
 		}
 		m.argv = []string{program, "coordinator"}
-		c.Coordinators = append(c.Coordinators, m)
+		if c.Coordinators = append(c.Coordinators, m); len(c.Coordinators) > 1 {
+			continue
+		}
+		if err := c.found(ctx); err != nil { // its election takes place while the other hosts boot
+			return nil, err
+		}
 	}
 	for _, name := range o.Workers {
 		m, err := c.addHost(ctx, name, host.Options{Systemd: o.Systemd, Router: c.Router})
@@ -102,21 +111,19 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 			}
 		}
 	}
-	if err := c.found(ctx); err != nil {
+	if err := c.awaitLeader(ctx); err != nil {
 		return nil, err
 	}
-	for _, m := range c.Coordinators[1:] {
-		if err := c.join(ctx, m, "coordinator", coordinatorPort); err != nil {
+	for _, m := range c.Coordinators[1:] { // in turn, because each changes the majority
+		if err := c.join(ctx, "coordinator", coordinatorPort, m); err != nil {
 			return nil, err
 		}
 	}
 	if err := c.equipOperator(); err != nil {
 		return nil, err
 	}
-	for _, m := range c.Workers {
-		if err := c.join(ctx, m, "worker", workerPort); err != nil {
-			return nil, err
-		}
+	if err := c.join(ctx, "worker", workerPort, c.Workers...); err != nil {
+		return nil, err
 	}
 	c.progress("wait until the coordinators have heard from every worker")
 	return c, c.await(ctx, "all hosts up", func() (bool, error) {
@@ -160,16 +167,17 @@ func (c *Cluster) progress(format string, args ...any) {
 	}
 }
 
-// found creates the cluster with its first coordinator.
+// found creates the cluster and starts its first coordinator. It does not wait for the election.
 func (c *Cluster) found(ctx context.Context) error {
 	first := c.Coordinators[0]
 	c.progress("found the cluster on %s", first.Name)
 	if _, err := first.Run(ctx, program, "cluster", "init", "demo", "--operator", "admin", "--name", first.Name, "--advertise", first.at(coordinatorPort)); err != nil {
 		return fmt.Errorf("cluster init: %w", err)
 	}
-	if err := first.Restart(ctx); err != nil {
-		return err
-	}
+	return first.Restart(ctx)
+}
+
+func (c *Cluster) awaitLeader(ctx context.Context) error {
 	return c.await(ctx, "a leader", func() (bool, error) { _, err := c.Leader(ctx); return err == nil, err })
 }
 
@@ -193,25 +201,42 @@ func (c *Cluster) Refound(ctx context.Context) error {
 		if err := forget(m, "cd /var/lib/drover; mv identity identity.old; rm -f generation"); err != nil {
 			return err
 		}
-		if err := c.join(ctx, m, "worker", workerPort); err != nil {
-			return err
-		}
+	}
+	if err := c.awaitLeader(ctx); err != nil {
+		return err
+	}
+	if err := c.join(ctx, "worker", workerPort, c.Workers...); err != nil {
+		return err
 	}
 	return c.equipOperator()
 }
 
-// join makes a host a member and starts its daemon. It retries while there is no leader, as the error advises. On a
-// machine that is too slow for the election timeouts, that can happen at any time.
-func (c *Cluster) join(ctx context.Context, m *Member, role, port string) error {
-	c.progress("%s joins as a %s", m.Name, role)
-	err := c.await(ctx, m.Name+" to join", func() (bool, error) {
-		err := c.joinOnce(ctx, m, role, port)
-		return !isUnavailable(err), err
-	})
-	if err != nil {
+// join makes hosts members and starts their daemons, side by side. It retries while there is no leader, as the error
+// advises. On a machine that is too slow for the election timeouts, that can happen at any time.
+func (c *Cluster) join(ctx context.Context, role, port string, members ...*Member) error {
+	for _, m := range members {
+		c.progress("%s joins as a %s", m.Name, role)
+	}
+	if err := sideBySide(members, func(m *Member) error {
+		return c.await(ctx, m.Name+" to join", func() (bool, error) {
+			err := c.joinOnce(ctx, m, role, port)
+			return !isUnavailable(err), err
+		})
+	}); err != nil {
 		return err
 	}
-	return m.Restart(ctx)
+	return sideBySide(members, func(m *Member) error { return m.Restart(ctx) })
+}
+
+// sideBySide calls f for all members at once, and waits for every call.
+func sideBySide(members []*Member, f func(*Member) error) error {
+	failed := make([]error, len(members))
+	var calls sync.WaitGroup
+	for i, m := range members {
+		calls.Go(func() { failed[i] = f(m) })
+	}
+	calls.Wait()
+	return errors.Join(failed...)
 }
 
 // joinOnce makes a host a member by a token.
@@ -333,16 +358,12 @@ func (m *Member) at(port string) string {
 func (c *Cluster) await(ctx context.Context, what string, f func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		ok, err := f()
 		if ok {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, restBetweenPolls) {
 			return fmt.Errorf("wait for %s: %w (last: %v)\n%s", what, ctx.Err(), err, c.logs()) //nolint:errorlint // the last error may be nil
 		}
 	}

@@ -22,6 +22,6 @@ func (m *Member) installUnit() error {
 
 // restartUnit restarts the worker's unit and waits until the worker serves.
 func (m *Member) restartUnit(ctx context.Context) error {
-	_, err := m.Run(ctx, "sh", "-c", "systemctl daemon-reload && systemctl -q enable "+m.unit+" && systemctl restart "+m.unit)
+	_, err := m.Run(ctx, "sh", "-c", "systemctl -q enable --no-reload "+m.unit+" && systemctl daemon-reload && systemctl restart "+m.unit)
 	return err
 }
