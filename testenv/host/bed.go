@@ -106,11 +106,7 @@ func (b *Bed) Host(ctx context.Context, name string, o Options) (*Host, error) {
 	if err := ValidName("host", name); err != nil {
 		return nil, err
 	}
-	with := o.With
-	if o.Systemd {
-		with = append([]string{"dbus"}, with...) // by which other programs talk to it
-	}
-	layers, err := rootfs.Layers(ctx, os.Stderr, with...)
+	layers, err := rootfs.Layers(ctx, os.Stderr, o.With...)
 	if err != nil {
 		return nil, err
 	}

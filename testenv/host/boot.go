@@ -53,6 +53,7 @@ func boot() error {
 		{"make the devices", makeDevices},
 		{"change the root", changeRoot},
 		{"name the host", nameHost},
+		{"set Debian's kernel parameters", applySysctls},
 		{"choose the first pid", chooseFirstPid},
 	} {
 		if err := step.run(p); err != nil {
@@ -170,16 +171,22 @@ func changeRoot(plan) error {
 	return os.Chdir("/")
 }
 
+// etcHosts is what Debian's installer writes for a host's name.
+const etcHosts = `127.0.0.1	localhost
+127.0.1.1	%s
+::1	localhost ip6-localhost ip6-loopback
+ff02::1	ip6-allnodes
+ff02::2	ip6-allrouters
+`
+
 func nameHost(p plan) error {
-	// As long as on every other host: a tree that happens to have it open when it is dumped is not restored beside one
-	// of another size.
-	if err := os.WriteFile("/etc/hostname", fmt.Appendf(nil, "%-15s\n", p.Name), 0o644); err != nil {
+	if err := os.WriteFile("/etc/hostname", []byte(p.Name+"\n"), 0o644); err != nil {
 		return err
 	}
 	// Victims ask this link where they are. The doctor would refuse one that it finds with /etc/hostname open.
 	err := os.Symlink(p.Name, "/etc/host-name")
 	if err == nil { // the first boot
-		err = os.WriteFile("/etc/hosts", []byte("127.0.0.1 localhost "+p.Name+"\n::1 localhost\n"), 0o644)
+		err = os.WriteFile("/etc/hosts", fmt.Appendf(nil, etcHosts, p.Name), 0o644)
 	}
 	if err != nil && !os.IsExist(err) {
 		return err

@@ -3,12 +3,16 @@ package host
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
 )
 
 // becomeSystemd makes this process systemd, once the owner has plugged the host's cable in. Systemd knows nothing of
@@ -23,8 +27,8 @@ func becomeSystemd() error {
 	if err := protectMachine(); err != nil {
 		return fmt.Errorf("protect the machine's settings: %w", err)
 	}
-	if err := startNothingByItself(); err != nil {
-		return fmt.Errorf("disable services: %w", err)
+	if err := prepareFirstBoot(); err != nil {
+		return fmt.Errorf("choose the services of the first boot: %w", err)
 	}
 	if err := reportReady(); err != nil {
 		return err
@@ -40,7 +44,8 @@ func becomeSystemd() error {
 }
 
 // protectMachine keeps systemd from changing what the host shares with the machine: it raises two limits itself, and
-// units of its own set kernel parameters, load modules and mount the kernel's debugging file systems.
+// units of its own set kernel parameters, load modules, register formats of programs and mount the kernel's debugging
+// file systems.
 func protectMachine() error {
 	for _, limit := range []string{"/proc/sys/fs/file-max", "/proc/sys/fs/nr_open"} {
 		if err := unix.Mount(limit, limit, "", unix.MS_BIND, ""); err != nil {
@@ -55,24 +60,42 @@ func protectMachine() error {
 		return err
 	}
 	for _, unit := range []string{
-		"systemd-sysctl.service", "systemd-modules-load.service", "modprobe@.service",
+		"systemd-modules-load.service", "modprobe@.service", "systemd-binfmt.service", "proc-sys-fs-binfmt_misc.automount",
 		"sys-kernel-debug.mount", "sys-kernel-tracing.mount", "sys-kernel-config.mount", "sys-fs-fuse-connections.mount",
 	} {
 		if err := os.Symlink("/dev/null", filepath.Join(masks, unit)); err != nil {
 			return err
 		}
 	}
-	return nil
+	// applySysctls covers the files that the packages have at the boot, and this the files of anybody else.
+	dropIns := filepath.Join(masks, "systemd-sysctl.service.d")
+	if err := os.Mkdir(dropIns, 0o755); err != nil {
+		return err
+	}
+	const networkOnly = "[Service]\nExecStart=\nExecStart=/usr/lib/systemd/systemd-sysctl --prefix=/net\n"
+	return os.WriteFile(filepath.Join(dropIns, "testbed.conf"), []byte(networkOnly), 0o644)
 }
 
-// startNothingByItself disables, before a host's first boot, the services and timers that Debian's packages have
-// enabled: tests start those that they want, and the others' ports are free.
-func startNothingByItself() error {
+// sampleServers are the servers that Debian's packages enable, and that a real host has only if it is meant to run them.
+// Tests configure and start those that they want, and the others' ports are free.
+var sampleServers = []string{
+	"apache-htcacheclean", "apache2", "bird", "containerd", "docker", "mariadb", "memcached", "nginx", "postgresql", "prometheus",
+	"rabbitmq-server", "redis-server", "ssh", "sssd",
+}
+
+// prepareFirstBoot disables the sample servers, and enables nftables.service unless the host has another firewall.
+func prepareFirstBoot() error {
 	if id, err := os.ReadFile("/etc/machine-id"); err == nil && len(id) > 1 {
 		return nil // it has booted before: what is enabled now was enabled on purpose
 	}
-	for _, target := range []string{"multi-user", "timers", "getty"} {
-		if err := os.RemoveAll("/etc/systemd/system/" + target + ".target.wants"); err != nil {
+	for _, name := range sampleServers {
+		if err := os.RemoveAll("/etc/systemd/system/multi-user.target.wants/" + name + ".service"); err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc([]string{"/usr/sbin/ufw", "/usr/sbin/firewalld"}, exists) {
+		err := os.Symlink("/usr/lib/systemd/system/nftables.service", "/etc/systemd/system/sysinit.target.wants/nftables.service")
+		if err := errs.Except(err, fs.ErrExist); err != nil {
 			return err
 		}
 	}
@@ -84,13 +107,18 @@ func startNothingByItself() error {
 	return nil
 }
 
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
 // startSystemd lets a host that has its cable boot, and returns when it has.
 func (h *Host) startSystemd(ctx context.Context) error {
 	if _, err := h.life.WriteString("\n"); err != nil {
 		return fmt.Errorf("start systemd: %w", err)
 	}
 	for {
-		state, err := h.Run(ctx, "systemctl", "is-system-running")
+		state, err := h.Run(ctx, "systemctl", "is-system-running", "--wait") // fails until systemd listens
 		state = strings.TrimSpace(state)
 		if state == "running" || state == "degraded" { // degraded: a unit has failed, which is the caller's to judge
 			return nil

@@ -30,8 +30,7 @@ func (h *Host) UpgradeCRIU(ctx context.Context) error {
 			return err
 		}
 	}
-	// Without --force-unsafe-io, dpkg waits for the machine's disk, which a host's power cut does not affect.
-	_, err = h.Run(ctx, "dpkg", "--force-unsafe-io", "--install", "--recursive", dir)
+	_, err = h.Run(ctx, "dpkg", "--install", "--recursive", dir)
 	return err
 }
 
@@ -42,8 +41,7 @@ for deb in *.deb; do
 	printf 'Filename: ./%s\nSize: %s\nSHA256: %.64s\n\n' "$deb" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"
 done >Packages
 rm -f /etc/apt/sources.list.d/*
-echo "deb [trusted=yes] file:$0 ./" >/etc/apt/sources.list
-echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/testbed`
+echo "deb [trusted=yes] file:$0 ./" >/etc/apt/sources.list`
 
 // OfferPatches lets the host's apt find the newer packages of a patch day, an index of rootfs.Patched. It installs none.
 func (h *Host) OfferPatches(ctx context.Context, day int) error {

@@ -75,7 +75,7 @@ func build(ctx context.Context, log io.Writer, bed, dir string) error {
 	defer os.RemoveAll(scratch)
 	fmt.Fprintf(log, "building %s (Debian %s, criu from %s); this takes about a minute\n", dir, suite, criuSuite)
 	fresh := filepath.Join(scratch, "rootfs")
-	if err := bootstrap(ctx, from, scratch, fresh); err != nil {
+	if err := bootstrap(ctx, bed, from, scratch, fresh); err != nil {
 		return err
 	}
 	if err := addTools(ctx, fresh); err != nil {
@@ -84,7 +84,7 @@ func build(ctx context.Context, log io.Writer, bed, dir string) error {
 	return replace(bed, dir, fresh)
 }
 
-func bootstrap(ctx context.Context, mirror, scratch, fresh string) error {
+func bootstrap(ctx context.Context, bed, mirror, scratch, fresh string) error {
 	if err := os.Chmod(scratch, 0o755); err != nil {
 		return errs.New(errs.Failed, "open the build folder to apt's own user: %w", err)
 	}
@@ -92,13 +92,14 @@ func bootstrap(ctx context.Context, mirror, scratch, fresh string) error {
 	if err := os.WriteFile(prefs, preferences, 0o644); err != nil {
 		return errs.New(errs.Failed, "write apt's preferences: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, "mmdebstrap", bootstrapArgs(fresh, prefs)...)
+	lists := listsOf(bed, mirror)
+	cmd := exec.CommandContext(ctx, "mmdebstrap", append(lists.args(), bootstrapArgs(fresh, prefs)...)...)
 	cmd.Stdin = strings.NewReader(sources(mirror))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return errs.New(errs.Failed, "mmdebstrap: %w: %s", err, lastLines(string(out), 8)).
 			WithNext("see that the mirror of this machine's apt sources holds %s and %s", suite, criuSuite)
 	}
-	return nil
+	return lists.markFetched()
 }
 
 // addTools puts the criu wrapper first in PATH and the shim it may preload beside it.

@@ -33,7 +33,6 @@ var newerCRIUVersions = regexp.MustCompile(`^` + regexp.QuoteMeta(newerCRIUVersi
 // that matches.
 var newerCRIUArgs = []string{
 	`--setup-hook=printf '%s\n' 'Package: criu libcompel1' 'Pin: version /` + newerCRIUVersions.String() + `/' 'Pin-Priority: 995' >"$1/etc/apt/preferences.d/00-criu"`,
-	"--skip=essential/unlink", // keeps the packages for the next hook
 	`--customize-hook=mkdir "$1/` + newerCRIUDebs + `" && find "$1/var/cache/apt/archives" -name '*.deb' -exec cp -t "$1/` + newerCRIUDebs + `" {} +`,
 }
 

@@ -20,17 +20,15 @@ import (
 )
 
 // extras lists programs that only some test hosts need. Each entry becomes an overlay layer on the root file system,
-// built on first use. Layers are stacked in this order. The first one is added whenever any other is, so that hosts
-// with and without systemd can share the remaining layers. A layer is built again for each stack below it, so those
-// that most hosts have come first.
+// built on first use. Layers are stacked in this order. A layer is built again for each stack below it, so those that
+// most hosts have come first.
 var extras = []extra{
-	{name: "dbus", packages: []string{"dbus", "systemd-sysv"}}, // without /sbin/init, the scripts of packages start nothing
+	{name: "dbus"}, {name: "python"}, // the root file system has both
 	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 	{name: "docker", packages: dockerPackages},
 	{name: NewerDocker, packages: dockerPackages, args: newerDockerArgs, check: checkNewerDocker},
 	{name: Kube, packages: []string{"containerd", "runc", "containernetworking-plugins", "jq"}},
 	{name: "apparmor", packages: []string{"apparmor"}}, // for testenv/vm
-	{name: "python", packages: []string{"python3"}},    // with its whole library
 	{name: "php", packages: []string{"php-cli"}},
 	{name: "java", packages: []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
 	{name: "mariadb", packages: []string{"mariadb-server"}},
@@ -38,8 +36,10 @@ var extras = []extra{
 	{name: "jq", packages: []string{"jq"}},
 	{name: "zoo", packages: []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
-	{name: "tools", packages: []string{"tmux", "logrotate", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
+	{name: "tools", packages: []string{"tmux", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
 	{name: "bird", packages: []string{"bird2"}},
+	{name: "ufw", packages: []string{"ufw"}, args: []string{`--customize-hook=sed -i s/^ENABLED=no/ENABLED=yes/ "$1/etc/ufw/ufw.conf"`}},
+	{name: "firewalld", packages: []string{"firewalld"}},
 	{name: StressNG, packages: []string{"stress-ng"}},
 	{name: PythonTests, packages: []string{"python3", "libpython3.13-testsuite"}},
 	{name: PostgresTests, packages: []string{"postgresql-17", "bzip2"}, args: postgresTestsArgs}, // the server too, so that it is as new as the tests
@@ -107,8 +107,8 @@ func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error
 		return layers, nil
 	}
 	recipe, name := Recipe(), ""
-	for i, e := range extras {
-		if i > 0 && !slices.Contains(with, e.name) {
+	for _, e := range extras {
+		if len(e.packages) == 0 || !slices.Contains(with, e.name) {
 			continue
 		}
 		recipe = e.hash(recipe)
@@ -149,7 +149,7 @@ func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below []str
 	defer os.RemoveAll(scratch)
 	fmt.Fprintf(log, "adding %s to the test hosts' programs, once\n", strings.Join(e.packages, ", "))
 	started := time.Now()
-	if err := installOver(ctx, from, scratch, below, e); err != nil {
+	if err := installOver(ctx, listsOf(bed, from), scratch, below, e); err != nil {
 		return err
 	}
 	upper := filepath.Join(scratch, "upper")
@@ -174,7 +174,7 @@ shift
 exec "$@"`
 
 // installOver installs the packages over the layers below, and leaves the changes in scratch/upper.
-func installOver(ctx context.Context, mirror, scratch string, below []string, e extra) error {
+func installOver(ctx context.Context, lists packageLists, scratch string, below []string, e extra) error {
 	if err := os.RemoveAll(scratch); err != nil {
 		return errs.New(errs.Failed, "remove a build that was killed: %w", err)
 	}
@@ -189,15 +189,22 @@ func installOver(ctx context.Context, mirror, scratch string, below []string, e 
 	suites := suite
 	if e.suite != "" { // by a hook, because mmdebstrap keeps the sources.list that it finds
 		suites += " and " + e.suite
-		cmd.Args = append(cmd.Args, "--setup-hook=printf %s "+shellQuote(unstableSource(mirror, e.suite))+` >"$1/etc/apt/sources.list.d/`+e.suite+`.list"`)
+		cmd.Args = append(cmd.Args, "--setup-hook=printf %s "+shellQuote(unstableSource(lists.mirror, e.suite))+` >"$1/etc/apt/sources.list.d/`+e.suite+`.list"`)
 	}
-	cmd.Args = slices.Concat(cmd.Args, e.args, installArgs(filepath.Join(scratch, "root"), e.packages))
+	fetch := e.suite != "" || !lists.fresh()
+	if !fetch {
+		cmd.Args = append(cmd.Args, "--skip=update")
+	}
+	cmd.Args = append(cmd.Args, installArgs(filepath.Join(scratch, "root"), e.packages, slices.Concat(e.args, lists.args()))...)
 	cmd.Dir = scratch
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGTERM}
-	cmd.Stdin = strings.NewReader(sources(mirror))
+	cmd.Stdin = strings.NewReader(sources(lists.mirror))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return errs.New(errs.Failed, "install %s for test hosts: %w: %s", strings.Join(e.packages, ", "), err, lastLines(string(out), 8)).
 			WithNext("see that the mirror of this machine's apt sources holds %s", suites)
+	}
+	if fetch {
+		return lists.markFetched()
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	_ "embed"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -23,10 +24,12 @@ var criuWrapper []byte
 //go:embed files/preferences
 var preferences []byte
 
-// packages are what hosts need (criu and what it calls) and the real programs that tests move.
+// packages are the parts of a standard installation that act on services, what drover needs (criu and what it calls),
+// and the real programs that tests move.
 var packages = []string{
+	"systemd-sysv", "dbus", "libpam-systemd", "libnss-systemd", "cron", "logrotate", "linux-sysctl-defaults", "python3",
 	"criu", "iproute2", "nftables", "iptables", "procps", "netcat-openbsd", "iputils-ping", "iputils-arping",
-	"redis-server", "nginx-light", "postgresql", "python3-minimal", "nodejs", "openssh-client", "openssh-server", "zstd",
+	"redis-server", "nginx-light", "postgresql", "nodejs", "openssh-client", "openssh-server", "zstd",
 }
 
 // leftOut excludes documentation, and the compiler that postgres needs only for its optional JIT (160 MB).
@@ -50,23 +53,22 @@ func Recipe() string {
 // bootstrapArgs are mmdebstrap's arguments to build at dir; the apt sources come on standard input, apt's preferences
 // from a file.
 func bootstrapArgs(dir, preferencesFile string) []string {
-	return append(commonArgs(packages), "--variant=minbase",
+	args := []string{"--quiet", "--mode=root", "--include=" + strings.Join(packages, ","), "--dpkgopt=force-unsafe-io"}
+	for _, pattern := range leftOut {
+		args = append(args, "--dpkgopt=path-exclude="+pattern)
+	}
+	return append(args, "--variant=minbase",
 		"--setup-hook=mkdir -p \"$1/etc/apt/preferences.d\"",
 		"--setup-hook=cp "+shellQuote(preferencesFile)+" \"$1/etc/apt/preferences.d/criu\"",
 		suite, dir, "-")
 }
 
-// installArgs are mmdebstrap's arguments to install more packages in the root file system at dir.
-func installArgs(dir string, packages []string) []string {
-	return append(commonArgs(packages), "--variant=custom", "--skip=check/empty", suite, dir, "-")
-}
-
-func commonArgs(packages []string) []string {
-	args := []string{"--quiet", "--mode=root", "--include=" + strings.Join(packages, ",")}
-	for _, pattern := range leftOut {
-		args = append(args, "--dpkgopt=path-exclude="+pattern)
-	}
-	return args
+// installArgs are mmdebstrap's arguments to install more packages in the root file system at dir. The hooks in more run
+// after the installation. apt installs them, because mmdebstrap would unpack each package twice.
+func installArgs(dir string, packages, more []string) []string {
+	const install = `--customize-hook=APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qy -o Dpkg::Use-Pty=false -o DPkg::Chroot-Directory="$1" install `
+	return slices.Concat([]string{"--quiet", "--mode=root", install + strings.Join(packages, " ")}, more,
+		[]string{"--variant=custom", "--skip=check/empty", suite, dir, "-"})
 }
 
 // sources returns the apt sources for a mirror.

@@ -54,7 +54,7 @@ func TestBuiltRootHoldsWhatHostsNeed(t *testing.T) {
 	for _, file := range []string{
 		"usr/sbin/criu", "usr/local/sbin/criu", toolDir + "/shim.so", "usr/sbin/nft", "usr/sbin/ip", "usr/bin/redis-server",
 		"usr/sbin/nginx", "usr/bin/python3", "usr/bin/node", "usr/bin/nc", "usr/bin/ps", "usr/bin/tar",
-		"usr/bin/ssh", "usr/sbin/sshd", "usr/bin/arping", "usr/bin/zstd",
+		"usr/bin/ssh", "usr/sbin/sshd", "usr/bin/arping", "usr/bin/zstd", "usr/sbin/init", "usr/sbin/cron", "usr/sbin/logrotate",
 	} {
 		if _, err := os.Lstat(filepath.Join(dir, file)); err != nil { // links may be absolute: they are the hosts', not ours
 			t.Error(err)
