@@ -13,6 +13,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -50,10 +51,10 @@ func joinable(t engine.Tree) *namespaces {
 // Close closes the namespace descriptors. It may be called again.
 func (n *namespaces) Close() error { return errors.Join(n.uts.Close(), n.ipc.Close()) }
 
-// enter moves the calling thread into the namespaces.
+// enter moves the calling thread into the namespaces. A dump that fails may close them meanwhile.
 func (n *namespaces) enter() error {
 	for _, ns := range []*os.File{n.uts, n.ipc} {
-		if err := unix.Setns(int(ns.Fd()), 0); err != nil {
+		if err := osfile.Control(ns, func(fd int) error { return unix.Setns(fd, 0) }); err != nil {
 			return fmt.Errorf("enter the tree's UTS and IPC namespaces: %w", err)
 		}
 	}
