@@ -35,7 +35,7 @@ func main() {
 	name := flag.String("name", "", "its own")
 	listen := flag.String("listen", "", "UDP address at which it hears others")
 	host := flag.String("host", "/etc/host-name", "symbolic link to the host's name")
-	pause := flag.Duration("pause", 500*time.Microsecond, "between two counts, if it hears nothing")
+	pause := flag.Duration("pause", 500*time.Microsecond, "between two counts")
 	lasts := flag.Duration("for", 0, "how long to count; 0 is until a signal")
 	var to []*net.UDPAddr
 	flag.Func("to", "UDP address of another; may be repeated", func(text string) error {
@@ -68,8 +68,8 @@ func (g *gossip) run(pause, lasts time.Duration) error {
 	ctx, stop := vital.Until(lasts)
 	defer stop()
 	b := make([]byte, 1500)
-	for ctx.Err() == nil {
-		if err := g.conn.SetReadDeadline(time.Now().Add(pause)); err != nil {
+	for due := time.Now().Add(pause); ctx.Err() == nil; {
+		if err := g.conn.SetReadDeadline(due); err != nil {
 			return err
 		}
 		n, err := g.conn.Read(b)
@@ -83,7 +83,10 @@ func (g *gossip) run(pause, lasts time.Duration) error {
 		if n > 0 && json.Unmarshal(b[:n], &w) == nil {
 			g.now.Heard[w.Name] = max(g.now.Heard[w.Name], w.Count)
 		}
-		g.now.Count++
+		if err == nil { // an answer to each word would keep a processor busy
+			continue
+		}
+		g.now.Count, due = g.now.Count+1, time.Now().Add(pause)
 		text, err := json.Marshal(word{g.name, g.now.Count})
 		if err != nil {
 			return err
