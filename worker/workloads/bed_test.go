@@ -84,7 +84,7 @@ func (s site) try(what step) outcome {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), hosttest.Patience)
 	defer cancel()
 	cmd := s.Command(ctx, droverInside, "hand", string(b))
 	var out, complaints strings.Builder
