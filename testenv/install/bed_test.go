@@ -23,7 +23,9 @@ func debianPackage(t *testing.T) string {
 	}
 	dir, err := built.Once(t.Context(), "package", func(dir string) error {
 		os.RemoveAll(dir) // with the package of an earlier commit
-		if said, err := exec.CommandContext(t.Context(), "make", "-C", root, "deb", "BIN="+dir).CombinedOutput(); err != nil {
+		cmd := exec.CommandContext(t.Context(), "make", "-C", root, "deb", "BIN="+dir)
+		cmd.Env = append(os.Environ(), "DPKG_DEB_COMPRESSOR_TYPE=none") // xz would take a minute of CPU
+		if said, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("make deb: %w\n%s", err, said)
 		}
 		return nil

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"drover/internal/testseed"
 )
 
 var (
@@ -46,7 +48,9 @@ func TestEveryBreakageIsCaught(t *testing.T) {
 func tryAll(t *testing.T, breakages []breakage) {
 	const row = "%-76s %-24s %9s %6s  %s\n"
 	fmt.Printf(row, "breakage", "caught by", "schedules", "trace", "as")
-	for _, b := range breakages {
+	part := testseed.Part(t, breakages)
+	t.Setenv(testseed.PartEnv, "") // the tests that catch them run whole
+	for _, b := range part {
 		if ok, err := regexp.MatchString(*only, b.name); err != nil || !ok {
 			continue
 		}

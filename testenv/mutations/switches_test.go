@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/internal/testseed"
 	"drover/testenv/year/script"
 )
 
@@ -71,7 +72,8 @@ func TestTheYearFindsOldFaultsAndPassesWithoutThem(t *testing.T) {
 	drover := buildSwitched(t, dir)
 	goIn(t, "build", "-ldflags", "-w", "-o", dir, "./testenv/victims/ledger")
 	goIn(t, "test", "-c", "-vet", "off", "-ldflags", "-w", "-o", dir, "./testenv/year")
-	for i, f := range switchedFaults {
+	for _, f := range testseed.Part(t, switchedFaults) {
+		i := slices.IndexFunc(switchedFaults, func(other switched) bool { return other.name == f.name })
 		if ok, err := regexp.MatchString(*only, f.name); err != nil || !ok {
 			continue
 		}
@@ -164,7 +166,7 @@ func playYear(t *testing.T, dir string, drover []byte, d drawing) (string, error
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "year.test"), append(d.flags(t), "-test.run", "AYear")...)
-	cmd.Dir, cmd.Env = filepath.Join(root, "testenv/year"), append(os.Environ(), "DROVER_PROGRAMS="+programs)
+	cmd.Dir, cmd.Env = filepath.Join(root, "testenv/year"), append(os.Environ(), "DROVER_PROGRAMS="+programs, testseed.PartEnv+"=")
 	said, err := cmd.CombinedOutput()
 	return string(said), err
 }

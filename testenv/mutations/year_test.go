@@ -23,7 +23,7 @@ var brokenRule = regexp.MustCompile(`(rule \d is broken: .*)`)
 
 // drawn returns a run of the year that is narrowed to some events around a workload, so that it takes a minute.
 func drawn(workload, events string) string {
-	return yearTest + " -patience 40s -steps 48 -workload " + workload + " -events " + events
+	return yearTest + " -seed 1 -patience 40s -steps 48 -workload " + workload + " -events " + events
 }
 
 const (

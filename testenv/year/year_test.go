@@ -14,11 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/testseed"
 	"drover/testenv/year/script"
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 follows from "+testseed.SeedEnv)
 	seeds     = flag.Uint64("seeds", 1, "how many seeds are played, each in a cluster of its own; go test's -parallel says how many at a time")
 	steps     = flag.Int("steps", 48, "how many steps a seed draws")
 	events    = flag.String("events", ".*", "draw only the events whose whole name this regular expression matches")
@@ -50,9 +51,17 @@ func TestAYearOfOperations(t *testing.T) {
 		judge(t, s, total)
 		return
 	}
-	drawn := script.Pairs{}
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		s := script.Draw(seed, *steps, drawn, among)
+	first := *firstSeed
+	if first == 0 {
+		first = (testseed.Seed(t)-1)**seeds + 1
+	}
+	// A seed's script depends on those before it, so a part draws them all.
+	drawn, scripts := script.Pairs{}, map[uint64]script.Script{}
+	for i := range *seeds {
+		scripts[first+i] = script.Draw(first+i, *steps, drawn, among)
+	}
+	for _, seed := range testseed.Part(t, slices.Sorted(maps.Keys(scripts))) {
+		s := scripts[seed]
 		if len(s) == 0 {
 			t.Fatal("no step was drawn")
 		}

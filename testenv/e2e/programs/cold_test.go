@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/reason"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -39,12 +40,13 @@ open my $f, ">>", "/data/starts" or die; print $f "start\n"; close $f;
 my $s = IO::Socket::INET->new(LocalPort => 7000, Listen => 5, ReuseAddr => 1) or die; close $_ while $_ = $s->accept`
 )
 
-// staysPut makes a cold move that must be rolled back, for a reason with these words.
+// staysPut makes a cold move that must be rolled back, because the workload fails on its target. The reason must
+// quote words.
 func (s *stage) staysPut(t *testing.T, name, to, words string) {
 	t.Helper()
 	m, _ := s.Migrate(t.Context(), nil, name, to, "--mode", "cold")
-	if m.Verdict != migration.Reclaim || !strings.Contains(m.Reason, words) {
-		t.Fatalf("the move ended as %s, %s: %s", m.Phase, m.Verdict, m.Reason)
+	if m.Verdict != migration.Reclaim || !strings.Contains(reason.Find(m.Reasons, reason.FailedOnTarget).Text, words) {
+		t.Fatalf("the move ended as %s, %s: %+v", m.Phase, m.Verdict, m.Reasons)
 	}
 }
 
@@ -171,9 +173,9 @@ func (s *stage) rootMovesCold(t *testing.T) {
 	for _, to := range []string{"beta", "alpha"} {
 		s.move(t, "rooted", to, "--mode", "cold")
 	}
-	if n := strings.Count(s.do(t, "logs", "rooted"), "start"); n != 1+2+3 {
-		t.Errorf("its output has %d lines of its file", n)
-	}
+	hosttest.Eventually(t, "its output has its file of three starts", func() bool {
+		return strings.Count(s.do(t, "logs", "rooted"), "start") == 1+2+3
+	})
 }
 
 // databaseMovesCold moves Debian's PostgreSQL under a lease there and back, after a start that fails.
@@ -211,9 +213,7 @@ func (s *stage) containerMovesCold(t *testing.T) {
 		s.awaitState(t, "db", workload.Running)
 	}
 	s.move(t, "db", "beta", "--mode", "cold")
-	if said, err := s.dialLine(t, containerAddress, "6379").ask("PING"); err != nil || !strings.Contains(said, "PONG") {
-		t.Errorf("it answers %q, %v", said, err)
-	}
+	answersPing(t, s)
 	if got := on(t, s.beta, look); got != want {
 		t.Errorf("on alpha:\n%s\non beta:\n%s", want, got)
 	}

@@ -42,6 +42,19 @@ func hasNoContainer(t *testing.T, m *cluster.Member) {
 	}
 }
 
+// answersPing fails unless the redis at containerAddress answers, once it has loaded its data.
+func answersPing(t *testing.T, s *stage) {
+	t.Helper()
+	l := s.dialLine(t, containerAddress, "6379")
+	hosttest.Eventually(t, "redis has loaded its data", func() bool {
+		said, err := l.ask("PING")
+		if said != "+PONG" && !strings.HasPrefix(said, "-LOADING") {
+			t.Fatalf("it answers %q, %v", said, err)
+		}
+		return said == "+PONG"
+	})
+}
+
 func awaitPolicy(t *testing.T, m *cluster.Member, want string) {
 	t.Helper()
 	hosttest.Eventually(t, "the restart policy on "+m.Name+" is "+want, func() bool {

@@ -37,13 +37,15 @@ func TestATreeSeesItsHostsDisks(t *testing.T) {
 	hosttest.Run(t, s.alpha.Host, "rm", "/tmp/mine") // which is alpha's
 
 	// A file in the tree's own /tmp moves along, whatever beta has under its name.
-	s.do(t, "run", "opener", "--host", "alpha", "--", "sh", "-c", "echo data > /tmp/open; exec 3< /tmp/open; while :; do sleep 1; done")
+	s.do(t, "run", "opener", "--host", "alpha", "--", "sh", "-c", "echo data > /tmp/open; exec 3< /tmp/open; echo open; while :; do sleep 1; done")
+	says("opener", "open")
 	s.do(t, "doctor", "opener", "--to", "beta")
 	s.move(t, "opener", "beta")
 
 	// A file of the host must be on the target, and the doctor names the file system that is missing there.
 	hosttest.Run(t, s.alpha.Host, "sh", "-c", "echo data > /mnt/alone/open")
-	s.do(t, "run", "alone", "--host", "alpha", "--", "sh", "-c", "exec 3< /mnt/alone/open; while :; do sleep 1; done")
+	s.do(t, "run", "alone", "--host", "alpha", "--", "sh", "-c", "exec 3< /mnt/alone/open; echo open; while :; do sleep 1; done")
+	says("alone", "open")
 	a := s.ask(t, "doctor", "alone", "--to", "beta")
 	if a.code != errs.Refused.ExitCode() || !strings.Contains(a.out, "/mnt/alone is a file system of its own on alpha") {
 		t.Errorf("the doctor says %d: %s%s", a.code, a.out, a.complaint)

@@ -201,9 +201,7 @@ func TestAContainerOfDockerLivesThroughMonths(t *testing.T) {
 	s.awaitNext(t, w, workload.HostDown)
 	s.move(t, "db", "alpha")
 	has(s.alpha, files)
-	if said, err := s.dialLine(t, containerAddress, "6379").ask("PING"); err != nil || !strings.Contains(said, "PONG") {
-		t.Errorf("it answers %q, %v", said, err)
-	}
+	answersPing(t, s)
 }
 
 // dockerRollsBack moves a container, and kills it on its target during probation.

@@ -116,7 +116,5 @@ func interrupted(t *testing.T, s *stage) {
 	}
 	hosttest.Run(t, desk.Host, "rm", "/var/log/drill.log")
 	s.nothingLeft(t)
-	if now := s.do(t, "drills", "web-0"); !strings.Contains(now, "interrupted") {
-		t.Errorf("it is remembered so:\n%s", now)
-	}
+	hosttest.Eventually(t, "it is remembered as interrupted", func() bool { return strings.Contains(s.do(t, "drills", "web-0"), "interrupted") })
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -166,10 +167,10 @@ func restoreFiles(t *testing.T, s *stage) {
 	s.do(t, "checkpoint", "sums", "--dir", "/var/tmp/image")
 	goesOn()
 	s.do(t, "stop", "sums", "--signal", "KILL")
-	later := len(lines())
+	on(t, s.alpha, "yes later | head -n 10000 >> "+results) // more than the restored tree can write over
 	restored := s.ask(t, "restore", "sums", "--host", "alpha", "--dir", "/var/tmp/image")
-	if now := len(lines()); now >= later {
-		t.Errorf("it had come to %d and is restored at %d", later, now)
+	if slices.Contains(lines(), "later") {
+		t.Fatal("its file has what was written after the checkpoint")
 	}
 	goesOn()
 	for i, line := range lines() {

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -73,7 +74,7 @@ func TestAWorkerOfTheLeastMovesTrees(t *testing.T) {
 func runNeedy(t *testing.T, s *stage, args ...string) {
 	t.Helper()
 	hosttest.Run(t, s.alpha.Host, "sh", "-ec", "mkdir -p /srv/needy/private; chown 33 /srv/needy/private; chmod 700 /srv/needy/private; chmod 777 /srv/needy")
-	t.Cleanup(func() { _, _ = s.alpha.Run(t.Context(), "rm", "-rf", "/srv/needy") })
+	t.Cleanup(func() { _, _ = s.alpha.Run(context.WithoutCancel(t.Context()), "rm", "-rf", "/srv/needy") })
 	s.do(t, slices.Concat([]string{"run", "needy", "--host", "alpha", "--volume", "/srv/needy:/data", "--address", "10.77.0.60/24"}, args)...)
 	hosttest.Eventually(t, "it has what it needs", func() bool { return strings.Contains(s.do(t, "logs", "needy"), "ready") })
 }

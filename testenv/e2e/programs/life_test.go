@@ -192,6 +192,7 @@ func adoptedMovesUnder(t *testing.T, s *stage, under []string) {
 	d := hosttest.Start(t, s.alpha.Host, "old", slices.Concat(under, []string{"counter", "-processes", "3", "-say", "0"})...)
 	t.Cleanup(func() { s.ask(t, "rm", "--force", "old") })
 	hosttest.Run(t, s.beta.Host, "touch", "/var/log/old.log") // its output, which is empty on both
+	hosttest.Eventually(t, "it has its three processes", func() bool { return len(s.states(t, s.alpha, "counter")) == 3 })
 	s.do(t, "adopt", "old", "--host", "alpha", "--pid", strconv.Itoa(d.Pid))
 	if w := s.workload(t, "old"); w.Status.Pid != d.Pid || w.Status.Processes != 3 {
 		t.Errorf("it is adopted as %+v, its pid is %d", w.Status, d.Pid)

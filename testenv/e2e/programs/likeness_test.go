@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"drover/internal/testseed"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
@@ -19,8 +21,8 @@ import (
 )
 
 var (
-	stateSeeds = flag.Int("states", 2, "how many programs with drawn kinds of state are compared with their copies")
-	stateSeed  = flag.Int("state-seed", 0, "the seed of the first of them; 0 has every kind")
+	stateSeeds = flag.Int("states", 2, "how many programs are compared with their copies: one has every kind of state, the others drawn ones")
+	stateSeed  = flag.Uint64("state-seed", 0, "the seed of the first drawn one; 0 follows from "+testseed.SeedEnv)
 )
 
 // reset lists the differences that a move may make, each with words of its row in docs/state.md.
@@ -52,7 +54,11 @@ func TestWhatMayDifferIsInTheManual(t *testing.T) {
 
 func TestACopyIsLikeItsSource(t *testing.T) {
 	s := newStage(t, "sundry")
-	for seed := *stateSeed; seed < *stateSeed+*stateSeeds; seed++ {
+	seeds, first := []uint64{0}, cmp.Or(*stateSeed, testseed.Rand(t).Uint64N(1e9)+1)
+	for i := range uint64(max(0, *stateSeeds-1)) {
+		seeds = append(seeds, first+i)
+	}
+	for _, seed := range testseed.Part(t, seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			name := fmt.Sprint("sundry-", seed)
 			s.runSundry(t, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed))

@@ -17,6 +17,7 @@ func TestFollowedOutputGoesOnOverMoves(t *testing.T) {
 	s := newStage(t)
 	s.do(t, "run", "ticks", "--host", "alpha", "--", "sh", "-c",
 		"i=0; while :; do i=$((i+1)); echo out $i; echo err $i >&2; sleep 0.004; done")
+	hosttest.Eventually(t, "it has written to both streams", func() bool { return s.do(t, "logs", "ticks", "--tail", "1", "--stream", "stderr") != "" })
 	follower := hosttest.Start(t, s.Coordinators[0].Host, "follower", drover, "logs", "ticks", "--follow")
 	bored := hosttest.Start(t, s.Coordinators[0].Host, "bored", drover, "logs", "ticks", "--follow", "--tail", "1")
 	upToNow := func() {

@@ -11,6 +11,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/reason"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -161,7 +162,7 @@ func TestAServiceOutlastsItsTrees(t *testing.T) {
 	s.redis(t, "set", "orders", "2")
 	on(t, s.beta, "systemctl stop drover-worker; systemctl kill -s KILL shop; systemctl start drover-worker")
 	w = s.awaitNext(t, w, workload.Crashed)
-	if !s.healthSays(t, "workload-restarted") {
+	if !s.healthSays(t, reason.WorkloadRestarted) {
 		t.Error("health says nothing of the crash")
 	}
 
@@ -298,7 +299,7 @@ func TestACommandIsRestartedByItsPolicy(t *testing.T) {
 	s.do(t, "update", "shop", "--restart", "no")
 	on(t, s.alpha, "kill -SEGV $(pidof redis-server)")
 	s.awaitEnd(t, "shop", workload.Crashed)
-	if !s.healthSays(t, "workload-crashed") {
+	if !s.healthSays(t, reason.WorkloadCrashed) {
 		t.Error("health says nothing of the crash")
 	}
 	s.do(t, "start", "shop")
@@ -418,9 +419,7 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 		t.Errorf("it %s", end)
 	}
 	s.do(t, "start", "job")
-	if said := s.do(t, "logs", "job"); said != "ran\nran\n" {
-		t.Errorf("its output is %q", said)
-	}
+	hosttest.Eventually(t, "its output is that of two runs", func() bool { return s.do(t, "logs", "job") == "ran\nran\n" })
 }
 
 func TestARestartKeepsToItsDataAndHoldsItsOutputAgain(t *testing.T) {

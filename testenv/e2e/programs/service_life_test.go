@@ -1,9 +1,11 @@
 package programs
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"regexp"
@@ -15,6 +17,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/reason"
+	"drover/internal/testseed"
 	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
@@ -22,8 +26,8 @@ import (
 )
 
 var (
-	lifeEvents = flag.Int("life-events", 0, "how many drawn events PostgreSQL lives through; 0 is each kind once")
-	lifeSeed   = flag.Uint64("life-seed", 1, "the seed that draws them")
+	lifeEvents = flag.Int("life-events", 0, "how many drawn events PostgreSQL lives through; 0 is each kind once, in a drawn order")
+	lifeSeed   = flag.Uint64("life-seed", 0, "the seed that draws them; 0 is "+testseed.SeedEnv)
 )
 
 const (
@@ -47,7 +51,9 @@ type life struct {
 
 // TestADatabaseLivesThroughDrawnEvents gives drover no command but migrate and recover.
 func TestADatabaseLivesThroughDrawnEvents(t *testing.T) {
-	l := &life{stage: serviceStage(t, lifeSetUp), t: t, draw: rand.New(rand.NewPCG(*lifeSeed, 0))}
+	stream := crc32.ChecksumIEEE([]byte(os.Getenv(testseed.PartEnv))) // each part draws its own events
+	draw := rand.New(rand.NewPCG(cmp.Or(*lifeSeed, testseed.Seed(t)), uint64(stream)))
+	l := &life{stage: serviceStage(t, lifeSetUp), t: t, draw: draw}
 	l.begin()
 	defer l.watchServers()()
 	events := []struct {
@@ -57,6 +63,7 @@ func TestADatabaseLivesThroughDrawnEvents(t *testing.T) {
 		{"restart", l.restart}, {"move", l.migrate}, {"crash", l.crash}, {"recovery", l.recover}, {"power cut", l.powerCut},
 		{"shutdown", l.reboot}, {"reboot of another host", l.rebootOther},
 	}
+	l.draw.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
 	count := map[string]int{}
 	for i := range max(*lifeEvents, len(events)) {
 		e, w := events[i%len(events)], l.workload(t, "db")
@@ -141,7 +148,7 @@ func (l *life) check() {
 			t.Fatal(err)
 		}
 		for _, p := range health.Checks {
-			if p.Code != "workload-restarted" {
+			if p.Code != reason.WorkloadRestarted {
 				return false
 			}
 		}
@@ -160,7 +167,7 @@ func (l *life) restart(owner *cluster.Member, w api.Workload) {
 
 func (l *life) crash(owner *cluster.Member, w api.Workload) {
 	on(l.t, owner, "kill -KILL "+strconv.Itoa(w.Status.Pid))
-	if l.awaitNext(l.t, w, workload.Crashed); !l.healthSays(l.t, "workload-restarted") {
+	if l.awaitNext(l.t, w, workload.Crashed); !l.healthSays(l.t, reason.WorkloadRestarted) {
 		l.t.Error("health says nothing of the crash")
 	}
 }

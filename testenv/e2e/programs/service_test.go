@@ -180,6 +180,7 @@ func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testin
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
 	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
 	dropIns := func() string { return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") }
+	soon(t, s.alpha, "grep -qx 1 /srv/log/talks")
 	s.do(t, "protect", "talks", "--every", "1s", "--to", "beta")
 	s.do(t, "unprotect", "talks")
 	hosttest.Eventually(t, "the unit is as it was", func() bool { return dropIns() == "" })

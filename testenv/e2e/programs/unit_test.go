@@ -16,7 +16,7 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-// beats is a service with a watchdog, which it answers three times in the watchdog's time.
+// beats is a service with a watchdog, which it answers many times in the watchdog's time.
 const beats = `import os, socket, time
 def tell(what):
     s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -36,7 +36,7 @@ Type=notify
 ExecStartPre=/bin/sh -c 'echo start >> /srv/done'
 ExecStart=/usr/bin/python3 /srv/beats.py
 ExecStop=/bin/sh -c 'echo stop >> /srv/done'
-WatchdogSec=1
+WatchdogSec=4
 Restart=always
 RestartSec=10ms
 StandardOutput=null
@@ -111,7 +111,7 @@ func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
 	// A move that is undone after the watchdog's time.
 	back, err := s.Migrate(t.Context(), func(m api.Migration) {
 		if m.Phase == migration.Released && s.processes(t, s.beta) != "" {
-			time.Sleep(1500 * time.Millisecond) // the watchdog's time has to pass
+			time.Sleep(4500 * time.Millisecond) // the watchdog's time has to pass
 			hosttest.Run(t, s.beta.Host, "kill", "-9", first)
 		}
 	}, "beats", "beta", "--probation", "20s")
@@ -122,7 +122,7 @@ func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
 		t.Errorf("the source was process %s and is %s", first, now)
 	}
 	hosttest.Eventually(t, "systemd looks after it again", func() bool {
-		return s.unit(t, "DropInPaths") == "" && s.unit(t, "WatchdogUSec") == "1s" && s.unit(t, "Restart") == "always"
+		return s.unit(t, "DropInPaths") == "" && s.unit(t, "WatchdogUSec") == "4s" && s.unit(t, "Restart") == "always"
 	})
 
 	s.move(t, "beats", "beta")

@@ -229,7 +229,6 @@ func (s *stage) console(t *testing.T, greeting string, argv ...string) *line {
 		}
 		if answer, _ := l.in.ReadString('\n'); err != nil || strings.TrimSpace(answer) != "ready" {
 			end()
-			time.Sleep(100 * time.Millisecond)
 			return false
 		}
 		t.Cleanup(end)

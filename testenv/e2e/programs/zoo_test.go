@@ -13,6 +13,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
+	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 )
@@ -25,7 +26,7 @@ var (
 // TestZoo moves programs as Debian ships them, there and back again, while clients work on them: `make zoo`. No command
 // has an option but those that say where: the host and the address.
 func TestZoo(t *testing.T) {
-	chosen, rounds := chooseFromZoo(t, *zooNames), *zooRounds
+	chosen, rounds := testseed.Part(t, chooseFromZoo(t, *zooNames)), *zooRounds
 	if *zooNames == "" {
 		moveZoo(t, chosen, byDrover, 1)
 		return
