@@ -10,8 +10,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/testenv/cluster"
-	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/rootfs"
 )
 
@@ -130,13 +130,7 @@ func examples(t *testing.T) (all []string) {
 
 // TestTheExamplesRunAsPrinted runs the examples of docs/cli.md, and so of the help, one after the other.
 func TestTheExamplesRunAsPrinted(t *testing.T) {
-	bed := hosttest.Bed(t)
-	c, err := cluster.New(t.Context(), bed, cluster.Options{
-		Drover: hosttest.Build(t, "./cmd/drover"), Coordinators: []string{"c1", "c2", "c3"}, Workers: []string{"alpha", "beta", "gamma"}, With: []string{"jq"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := fixture.New(t, cluster.Options{Coordinators: []string{"c1", "c2", "c3"}, Workers: []string{"alpha", "beta", "gamma"}, With: []string{"jq"}})
 	f, err := os.Open("testdata/examples.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -166,8 +160,7 @@ func TestTheExamplesRunAsPrinted(t *testing.T) {
 				shell(t, w.Host, script)
 			}
 		default:
-			h := bed.Hosts()[slices.IndexFunc(bed.Hosts(), func(h *host.Host) bool { return h.Name == where })]
-			shell(t, h, script)
+			shell(t, c.Member(t, where).Host, script)
 		}
 	}
 	for _, line := range printed {
@@ -183,16 +176,16 @@ func TestTheExamplesRunAsPrinted(t *testing.T) {
 }
 
 // asHere puts the names, addresses and times that only this cluster has into an example.
-func asHere(t *testing.T, c *cluster.Cluster, line string) string {
+func asHere(t *testing.T, c *fixture.Cluster, line string) string {
 	t.Helper()
 	line = strings.NewReplacer("10.0.0.", "10.77.0.", "--point 2h", "--point 1ms").Replace(line)
 	if strings.Contains(line, "4711") {
 		line = strings.ReplaceAll(line, "4711", hosttest.Run(t, c.Workers[0].Host, "pgrep", "-f", "^sleep 100001"))
 	}
 	if strings.Contains(line, "web-667m5d3m") {
-		var all []api.Migration
-		if err := c.JSON(t.Context(), &all, "migrations", "web"); err != nil || len(all) == 0 {
-			t.Fatalf("no migration of web: %v", err)
+		all := fixture.Decode[[]api.Migration](t, c, "migrations", "web")
+		if len(all) == 0 {
+			t.Fatal("no migration of web")
 		}
 		line = strings.ReplaceAll(line, "web-667m5d3m", string(all[0].ID))
 	}
