@@ -1,23 +1,24 @@
 package upgrade
 
 import (
-	"strings"
 	"testing"
 
 	"drover/internal/compat"
+	"drover/internal/errs"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // keepsWhatWouldBeLeft fails the test unless trees stay on alpha whose directory or program beta, of the first release,
 // would not take. It returns a function that moves them once beta is upgraded. A later release must take them at once.
 func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 	t.Helper()
-	alpha, beta := f.member("alpha").Host, f.member("beta").Host
-	hosttest.Run(t, alpha, "sh", "-ec", "mkdir /var/lib/diary; echo ours > /var/lib/diary/a; install -D /usr/bin/sleep /opt/own/sleep")
-	hosttest.Run(t, beta, "sh", "-ec", "mkdir /var/lib/diary; echo else > /var/lib/diary/a")
+	alpha, beta := f.Alpha.Host, f.Beta.Host
+	fixture.Sh(t, alpha, "mkdir /var/lib/diary; echo ours > /var/lib/diary/a; install -D /usr/bin/sleep /opt/own/sleep")
+	fixture.Sh(t, beta, "mkdir /var/lib/diary; echo else > /var/lib/diary/a")
 	f.ask(t, present, "run", "diary", "--host", "alpha", "--", "sh", "-c", "exec 3>>/var/lib/diary/a; echo open; exec sleep 9999")
 	f.ask(t, present, "run", "own", "--host", "alpha", "--", "/opt/own/sleep", "9999")
-	hosttest.Eventually(t, "it has opened its file", func() bool { return f.ask(t, present, "logs", "diary") != "" })
+	fixture.Await(t, f.Cluster, "it has opened its file", fixture.LogsOf("diary", 1), func(line string) bool { return line != "" })
 	why := map[string]string{"diary": "older release", "own": "/opt/own/sleep"}
 	moves = func() {
 		t.Helper()
@@ -33,9 +34,7 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 		return func() {}
 	}
 	for name, words := range why {
-		if _, err := f.try(t, present, "migrate", name, "--to", "beta"); err == nil || !strings.Contains(err.Error(), words) {
-			t.Errorf("the move of %s to an older host ends with %v", name, err)
-		}
+		f.refuses(t, errs.Refused, "migrate "+name+" --to beta", words)
 	}
 	return moves
 }

@@ -1,8 +1,6 @@
 package upgrade
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,24 +8,21 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/testenv/cluster"
-	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/witness"
 )
 
-const (
-	droverPath = "/usr/local/bin/drover"
-	client     = "10.77.0.99"
-)
+const clientAddress = "10.77.0.99"
 
 // fleet is a cluster of three coordinators and two workers whose programs are replaced, with trees that are watched all the time.
 type fleet struct {
-	*cluster.Cluster
+	*fixture.Cluster
 	old    version
-	format int // the newest that old reads
-	client *host.Host
+	format int                // the newest that old reads
 	runs   map[string]version // what each member runs
 	trees  map[string]*witness.Witness
 	begun  time.Time
@@ -36,43 +31,20 @@ type fleet struct {
 // newFleet makes a cluster of a release, with the tree a on alpha and b on beta.
 func newFleet(t *testing.T, old version, format int) *fleet {
 	t.Helper()
-	bed := hosttest.Bed(t)
 	f := &fleet{old: old, format: format, runs: map[string]version{}, trees: map[string]*witness.Witness{}, begun: time.Now()}
-	var err error
-	f.Cluster, err = cluster.New(t.Context(), bed, cluster.Options{Drover: old.drover, Coordinators: []string{"ceres", "pallas", "vesta"}, Workers: []string{"alpha", "beta"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range f.members() {
+	f.Cluster = fixture.New(t, cluster.Options{Drover: old.drover, Coordinators: []string{"ceres", "pallas", "vesta"}})
+	for _, m := range f.Members() {
 		f.runs[m.Name] = old
 	}
 	for _, v := range []version{old, present} {
-		f.install(t, f.Coordinators[0].Host, v.drover, "/usr/local/bin/"+v.name)
+		fixture.Check(t, f.Coordinators[0].Install(v.drover, v.path()))
 	}
-	for _, w := range f.Workers {
-		f.install(t, w.Host, counter, "/usr/local/bin/counter")
-	}
-	if f.client, err = bed.Host(t.Context(), "client", host.Options{Address: client + "/24"}); err != nil {
-		t.Fatal(err)
-	}
+	f.Install(t, "./testenv/victims/counter")
+	f.AddClient(t, clientAddress+"/24")
 	f.start(t, "a", "alpha")
 	f.start(t, "b", "beta")
 	f.stage(t, "the cluster runs")
 	return f
-}
-
-func (f *fleet) install(t *testing.T, h *host.Host, program, at string) {
-	t.Helper()
-	if err := h.Install(program, at); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (f *fleet) members() []*cluster.Member { return slices.Concat(f.Coordinators, f.Workers) }
-
-func (f *fleet) member(name string) *cluster.Member {
-	all := f.members()
-	return all[slices.IndexFunc(all, func(m *cluster.Member) bool { return m.Name == name })]
 }
 
 // stage notes how far the test is.
@@ -85,11 +57,9 @@ func (f *fleet) stage(t *testing.T, what string, args ...any) {
 func (f *fleet) start(t *testing.T, name, on string) {
 	t.Helper()
 	n := len(f.trees)
-	address := fmt.Sprintf("%s:%d", client, 9000+n)
-	conn, err := f.client.ListenPacket(t.Context(), "udp4", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	address := fmt.Sprintf("%s:%d", clientAddress, 9000+n)
+	conn, err := f.Client.ListenPacket(t.Context(), "udp4", address)
+	fixture.Check(t, err)
 	w, heard := &witness.Witness{}, make(chan error, 1)
 	go func() { heard <- w.Listen(conn) }()
 	t.Cleanup(func() {
@@ -122,33 +92,23 @@ func (f *fleet) lives(t *testing.T) {
 	}
 }
 
-// try runs an operator's verb with the program of a version.
-func (f *fleet) try(t *testing.T, v version, args ...string) (string, error) {
+// try is Ask with the program of a version.
+func (f *fleet) try(t *testing.T, v version, args ...string) fixture.Answer {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), hosttest.Patience)
-	defer cancel()
-	cmd := f.Coordinators[0].Command(ctx, append([]string{"/usr/local/bin/" + v.name}, args...)...)
-	cmd.Env = append(cmd.Env, "DROVER_COORDINATORS=10.77.0.11:7201,10.77.0.12:7201,10.77.0.13:7201")
-	var said bytes.Buffer
-	cmd.Stderr = &said
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("%s %s: %w: %s", v.name, strings.Join(args, " "), err, bytes.TrimSpace(said.Bytes()))
-	}
-	return string(out), err
+	return fixture.Try(t, f.Coordinators[0].Host, append([]string{v.path()}, args...)...)
 }
 
-// ask runs a verb that must succeed.
+// ask is Do with the program of a version.
 func (f *fleet) ask(t *testing.T, v version, args ...string) string {
 	t.Helper()
-	out, err := f.try(t, v, args...)
-	if err != nil {
-		t.Fatal(err)
+	a := f.try(t, v, args...)
+	if a.Code != 0 {
+		t.Fatalf("%s %s: %s", v.name, strings.Join(args, " "), a)
 	}
-	return out
+	return a.Out
 }
 
-// tell decodes what a verb says with --json.
+// tell is Decode with the program of a version.
 func tell[T any](t *testing.T, f *fleet, v version, args ...string) (answer T) {
 	t.Helper()
 	out := f.ask(t, v, append(args, "--json")...)
@@ -162,27 +122,17 @@ func tell[T any](t *testing.T, f *fleet, v version, args ...string) (answer T) {
 func (f *fleet) owners(t *testing.T) map[string]string {
 	t.Helper()
 	on := map[string]string{}
-	for _, w := range tell[[]api.Workload](t, f, present, "workloads") {
+	for _, w := range fixture.Read(t, f.Cluster, (*client.Client).Workloads) {
 		on[w.Name] = w.Owner
 	}
 	return on
 }
 
-func (f *fleet) leader(t *testing.T) string {
-	t.Helper()
-	var s api.ClusterStatus
-	hosttest.Eventually(t, "somebody leads", func() bool {
-		out, err := f.try(t, present, "status", "--json")
-		return err == nil && json.Unmarshal([]byte(out), &s) == nil && s.Leader != ""
-	})
-	return s.Leader
-}
-
 // restart replaces a member's program by that of a version, as an operator does, and returns when everybody is well.
 func (f *fleet) restart(t *testing.T, name string, v version) {
 	t.Helper()
-	f.replace(t, f.member(name), v)
-	f.well(t)
+	f.replace(t, f.Member(t, name), v)
+	f.AwaitWell(t, time.Now())
 	f.stage(t, "%s runs %s", name, v.name)
 }
 
@@ -194,10 +144,8 @@ func (f *fleet) replace(t *testing.T, m *cluster.Member, v version) {
 	default:
 		f.stop(t, m)
 	}
-	f.install(t, m.Host, v.drover, droverPath)
-	if err := m.Restart(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, m.Install(v.drover, fixture.Program))
+	fixture.Check(t, m.Restart(t.Context()))
 	f.runs[m.Name] = v
 }
 
@@ -212,37 +160,40 @@ func (f *fleet) stop(t *testing.T, m *cluster.Member) {
 	}
 }
 
-// ledBy returns once a coordinator of that version leads: one of another version that leads is killed, and started again, until chance has it so.
+// ledBy returns once a coordinator of a version leads. A leader of another version is killed. A follower of another
+// version first misses some entries of the log, so that it cannot win the election.
 func (f *fleet) ledBy(t *testing.T, v version) {
 	t.Helper()
-	leader := ""
-	hosttest.Eventually(t, v.name+" leads", func() bool {
-		if leader = f.leader(t); f.runs[leader] == v {
-			return true
-		}
-		if err := f.member(leader).Restart(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		f.well(t)
-		return false
-	})
-	f.stage(t, "%s leads, which runs %s", leader, v.name)
-}
-
-// well returns once every coordinator answers and every worker has been heard of again.
-func (f *fleet) well(t *testing.T) {
-	t.Helper()
-	since := time.Now()
-	hosttest.Eventually(t, "all coordinators and workers are well", func() bool {
-		var s api.ClusterStatus
-		var hosts []api.Host
-		for of, v := range map[string]any{"status": &s, "hosts": &hosts} {
-			out, err := f.try(t, present, of, "--json")
-			if err != nil || json.Unmarshal([]byte(out), v) != nil {
-				return false
+	leader := f.AwaitLeader(t)
+	if f.runs[leader.Name] != v {
+		var behind *cluster.Member
+		for _, m := range f.Coordinators {
+			if m != leader && f.runs[m.Name] != v {
+				behind = m
+				fixture.Check(t, m.Daemon.Kill(t.Context()))
+				f.extendLog(t)
 			}
 		}
-		return s.Leader != "" && !slices.ContainsFunc(s.Coordinators, func(c api.CoordinatorState) bool { return !c.Healthy }) &&
-			!slices.ContainsFunc(hosts, func(h api.Host) bool { return !h.LastSeen.After(since) })
-	})
+		killed := leader
+		fixture.Check(t, killed.Daemon.Kill(t.Context()))
+		if behind != nil {
+			fixture.Check(t, behind.Restart(t.Context()))
+		}
+		elected := fixture.Await(t, f.Cluster, "another coordinator leads", (*client.Client).Cluster, func(s api.ClusterStatus) bool {
+			return s.Leader != "" && s.Leader != killed.Name
+		})
+		fixture.Check(t, killed.Restart(t.Context()))
+		f.AwaitWell(t, time.Now())
+		if leader = f.AwaitLeader(t); f.runs[leader.Name] != v {
+			t.Fatalf("%s was elected and %s leads, which does not run %s", elected.Leader, leader.Name, v.name)
+		}
+	}
+	f.stage(t, "%s leads, which runs %s", leader.Name, v.name)
+}
+
+// extendLog records two changes that cancel each other.
+func (f *fleet) extendLog(t *testing.T) {
+	t.Helper()
+	f.ask(t, present, "cordon", "alpha")
+	f.ask(t, present, "uncordon", "alpha")
 }

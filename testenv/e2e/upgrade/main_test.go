@@ -17,11 +17,11 @@ type version struct {
 	contents string // see testenv/release/contents
 }
 
-// present is built by TestMain from the present source, as the trees counter and shm are.
-var (
-	present      version
-	counter, shm string
-)
+// path returns where the operator has the version's program.
+func (v version) path() string { return "/usr/local/bin/" + v.name }
+
+// present is built by TestMain from the present source.
+var present version
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -34,10 +34,7 @@ func TestMain(m *testing.M) {
 
 func run(m *testing.M) (code int, err error) {
 	present.name = "drover-present"
-	for pkg, path := range map[string]*string{
-		built.Drover: &present.drover, "./testenv/release/contents": &present.contents,
-		"./testenv/victims/counter": &counter, "./testenv/victims/shm": &shm,
-	} {
+	for pkg, path := range map[string]*string{built.Drover: &present.drover, "./testenv/release/contents": &present.contents} {
 		if *path, err = built.Program(context.Background(), pkg); err != nil {
 			return 1, err
 		}

@@ -1,22 +1,25 @@
 package upgrade
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/routes"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 const addNetwork = "network add inner 10.88.0.0/16"
 
-// refuses fails the test unless a command of the present release fails, and says so.
-func (f *fleet) refuses(t *testing.T, line, says string) {
+// refuses fails the test unless a command of the present release fails with an error of a kind, and names a cause.
+func (f *fleet) refuses(t *testing.T, kind errs.Kind, line, cause string) {
 	t.Helper()
-	out, err := f.try(t, present, strings.Fields(line)...)
-	if err == nil || !strings.Contains(strings.Join(strings.Fields(out+" "+err.Error()), " "), says) {
-		t.Errorf("drover %s does not fail with %q: %v\n%s", line, says, err, out)
+	a := f.try(t, present, strings.Fields(line)...)
+	if !a.Is(kind) || !strings.Contains(strings.Join(strings.Fields(a.Out+" "+a.Complaint), " "), cause) {
+		t.Errorf("drover %s is not %s with %q: %s", line, kind, cause, a)
 	}
 }
 
@@ -30,18 +33,18 @@ func (f *fleet) keepsNetworksFromTheOld(t *testing.T) (routed func()) {
 		if said := f.ask(t, present, "networks"); !strings.Contains(said, "older release") {
 			t.Errorf("drover networks does not name beta: %s", said)
 		}
-		f.refuses(t, "run second --host beta --network inner -- sleep 9999", "upgrade")
-		f.refuses(t, "migrate inside --to beta", "upgrade")
+		f.refuses(t, errs.Unavailable, "run second --host beta --network inner -- sleep 9999", "upgrade")
+		f.refuses(t, errs.Refused, "migrate inside --to beta", "upgrade")
 	}
 	return func() {
 		t.Helper()
-		hosttest.Eventually(t, "beta routes the network", func() bool {
-			return len(tell[[]api.Network](t, f, present, "networks")[0].Lacking) == 0
+		fixture.Await(t, f.Cluster, "beta routes the network", (*client.Client).Networks, func(all []api.Network) bool {
+			return len(all[0].Lacking) == 0
 		})
 		f.move(t, present, "inside", "beta")
-		hosttest.Eventually(t, "alpha reaches it through the tunnel", func() bool {
-			_, err := f.member("alpha").Run(t.Context(), "ping", "-c", "1", "-W", "0.2", "10.88.0.1")
-			return err == nil
+		fixture.Until(t, "alpha reaches it through the tunnel", func(ctx context.Context) error {
+			_, err := f.Alpha.Run(ctx, "ping", "-c", "1", "-W", "0.2", "10.88.0.1")
+			return err
 		})
 	}
 }

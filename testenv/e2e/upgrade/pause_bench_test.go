@@ -8,26 +8,20 @@ import (
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/release"
 )
 
 // BenchmarkPause moves an idle redis of 64 MiB with the last release and with this source, in turn.
 func BenchmarkPause(b *testing.B) {
 	const moves, address = 40, "10.77.0.50"
-	must := func(_ any, err error) {
-		b.Helper()
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
 	last, err := release.Build(b.Context(), release.Commits[len(release.Commits)-1], release.Drover)
-	must(last, err)
-	var clusters []*cluster.Cluster
+	fixture.Check(b, err)
+	var clusters []*fixture.Cluster
 	for _, program := range []string{last, hosttest.Build(b, built.Drover)} {
-		c, err := cluster.New(b.Context(), hosttest.Bed(b), cluster.Options{Drover: program, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
-		must(c, err)
-		must(c.Drover(b.Context(), "run", "cache", "--host", "alpha", "--address", address+"/24", "--",
-			"redis-server", "--save", "", "--protected-mode", "no", "--enable-debug-command", "yes"))
+		c := fixture.New(b, cluster.Options{Drover: program})
+		c.Do(b, "run", "cache", "--host", "alpha", "--address", address+"/24", "--",
+			"redis-server", "--save", "", "--protected-mode", "no", "--enable-debug-command", "yes")
 		hosttest.Eventually(b, "redis is filled", func() bool {
 			return c.Coordinators[0].Command(b.Context(), "redis-cli", "-h", address, "debug", "populate", "60000", "key", "1000").Run() == nil
 		})
@@ -36,9 +30,7 @@ func BenchmarkPause(b *testing.B) {
 	var pauses [2][]time.Duration
 	for move := range moves {
 		for i, c := range clusters {
-			m, err := c.Migrate(b.Context(), nil, "cache", c.Workers[(move+1)%2].Name, "--probation", "100ms")
-			must(m, err)
-			pauses[i] = append(pauses[i], m.Blackout)
+			pauses[i] = append(pauses[i], c.Move(b, "cache", c.Workers[(move+1)%2].Name, "--probation", "100ms").Blackout)
 		}
 	}
 	var medians [2]float64

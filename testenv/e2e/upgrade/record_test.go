@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/testenv/cluster"
 	"drover/testenv/release"
@@ -74,11 +73,9 @@ func (f *fleet) sameToAll(t *testing.T, m *cluster.Member) {
 // sameOnAll stops the coordinators and fails the test unless all have the same record.
 func (f *fleet) sameOnAll(t *testing.T) {
 	t.Helper()
-	until := tell[api.ClusterStatus](t, f, present, "status").Index
+	until := f.status(t).Index
 	f.lives(t)
-	for _, verb := range []string{"cordon", "uncordon"} { // the log goes on: everybody has it up to there
-		f.ask(t, present, verb, "alpha")
-	}
+	f.extendLog(t) // so that everybody has the log up to there
 	for _, m := range f.Coordinators {
 		f.stop(t, m)
 	}

@@ -2,30 +2,38 @@ package upgrade
 
 import (
 	"encoding/json"
+	"flag"
 	"strings"
 	"testing"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/compat"
+	"drover/internal/errs"
+	"drover/internal/reason"
 	"drover/internal/releases"
 	"drover/internal/routes"
+	"drover/internal/testseed"
 	"drover/internal/workload"
 	"drover/testenv/host"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/release"
 )
 
-// each runs a test with every release that the present one must work together with.
+var allReleases = flag.Bool("all", false, "upgrade from every release, not only from the next one in turn")
+
+// each runs a test with the releases that the present one must work together with.
 func each(t *testing.T, test func(t *testing.T, f *fleet)) { among(t, release.Commits, test) }
 
-// among runs a test with some of the releases.
+// among runs a test with the next of some releases, or with all of them if the flag asks for that.
 func among(t *testing.T, commits []string, test func(t *testing.T, f *fleet)) {
+	if !*allReleases {
+		commits = testseed.Next(t, commits, 1)
+	}
 	for _, commit := range commits {
 		t.Run(commit[:7], func(t *testing.T) {
 			old, err := released(t.Context(), commit)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, err)
 			r, _ := releases.At(commit)
 			test(t, newFleet(t, old, r.Format))
 		})
@@ -58,11 +66,12 @@ func coordinatorsFirst(t *testing.T, commits []string) {
 			t.Errorf("the record has format %d, which vesta cannot read", now)
 		}
 		behind := f.format < compat.Format
-		if said := f.ask(t, present, "status"); strings.Contains(said, "vesta: an older release") != behind {
-			t.Errorf("vesta reads format %d, and drover status says:\n%s", f.format, said)
+		older := reason.Find(f.status(t).Reasons, reason.OlderRelease)
+		if said := f.ask(t, present, "status"); strings.Contains(older.Text, "vesta") != behind || !strings.Contains(said, older.Text) {
+			t.Errorf("vesta reads format %d, the reason is %+v, and drover status says:\n%s", f.format, older, said)
 		}
 		if f.format < routes.Format {
-			f.refuses(t, addNetwork, "some coordinators run an older release")
+			f.refuses(t, errs.Unavailable, addNetwork, "older release")
 		}
 		f.restart(t, "vesta", present)
 		f.rises(t)
@@ -114,9 +123,7 @@ func TestWorkersAreUpgradedFirst(t *testing.T) {
 // An older target expects memory that processes share in the images, and an older source sends it in no other way.
 func TestSharedMemoryMovesBetweenReleases(t *testing.T) {
 	each(t, func(t *testing.T, f *fleet) {
-		for _, w := range f.Workers {
-			f.install(t, w.Host, shm, "/usr/local/bin/shm")
-		}
+		f.Install(t, "./testenv/victims/shm")
 		pairs := map[string]int{"anonymous": 0, "sysv": 0} // how often each has played
 		for kind := range pairs {
 			f.ask(t, f.old, "run", kind, "--host", "alpha", "--", "shm", "-kind", kind, "-size", "8M", "-say", "100ms")
@@ -125,9 +132,8 @@ func TestSharedMemoryMovesBetweenReleases(t *testing.T) {
 			t.Helper()
 			for kind, rounds := range pairs {
 				said := struct{ Rounds, Faults, Pages int }{}
-				hosttest.Eventually(t, "the pair plays on", func() bool {
-					err := json.Unmarshal([]byte(f.ask(t, present, "logs", kind, "--tail", "1")), &said)
-					return err == nil && said.Rounds > rounds
+				fixture.Await(t, f.Cluster, "the pair plays on", fixture.LogsOf(kind, 1), func(line string) bool {
+					return json.Unmarshal([]byte(line), &said) == nil && said.Rounds > rounds
 				})
 				if pairs[kind] = said.Rounds; said.Faults != 0 || said.Pages != 2048 {
 					t.Errorf("the pair that shares %s memory says %+v", kind, said)
@@ -152,7 +158,7 @@ func TestSharedMemoryMovesBetweenReleases(t *testing.T) {
 
 func (f *fleet) status(t *testing.T) api.ClusterStatus {
 	t.Helper()
-	return tell[api.ClusterStatus](t, f, present, "status")
+	return fixture.Read(t, f.Cluster, (*client.Client).Cluster)
 }
 
 // serves fails the test unless the operators' programs of both versions can do what operators do every day.
@@ -163,9 +169,10 @@ func (f *fleet) serves(t *testing.T) {
 			f.ask(t, v, strings.Fields(verb)...)
 		}
 		f.ask(t, v, "run", "brief", "--host", "alpha", "--", "echo", "done")
-		hosttest.Eventually(t, "a brief workload has ended", func() bool {
-			return tell[api.Workload](t, f, v, "show", "workload/brief").Status.State == workload.Exited
-		})
+		f.AwaitState(t, "brief", workload.Exited)
+		if shown := tell[api.Workload](t, f, v, "show", "workload/brief").Status.State; shown != workload.Exited {
+			t.Errorf("%s shows a workload that has ended as %s", v.name, shown)
+		}
 		if out := f.ask(t, v, "logs", "brief"); out != "done\n" {
 			t.Errorf("it wrote %q", out)
 		}
@@ -226,7 +233,9 @@ func (f *fleet) drains(t *testing.T, v version, worker string) {
 // rises returns once the record has the present format.
 func (f *fleet) rises(t *testing.T) {
 	t.Helper()
-	hosttest.Eventually(t, "the record's format rises", func() bool { return f.status(t).Format == compat.Format })
+	fixture.Await(t, f.Cluster, "the record's format rises", (*client.Client).Cluster, func(s api.ClusterStatus) bool {
+		return s.Format == compat.Format
+	})
 	f.stage(t, "the record has format %d", compat.Format)
 }
 
@@ -235,14 +244,12 @@ func (f *fleet) rises(t *testing.T) {
 func (f *fleet) shutsOutTheOld(t *testing.T) {
 	t.Helper()
 	spare, err := f.Bed.Host(t.Context(), "juno", host.Options{Address: "10.77.0.90/24"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.install(t, spare, f.old.drover, droverPath)
+	fixture.Check(t, err)
+	fixture.Check(t, spare.Install(f.old.drover, fixture.Program))
 	token := tell[api.Token](t, f, present, "token", "new", "--role", "coordinator")
-	_, err = spare.Run(t.Context(), droverPath, "join", "--token", token.Token, "--role", "coordinator", "--advertise", "10.77.0.90:7201")
-	if err == nil || !strings.Contains(err.Error(), "cannot join") {
-		t.Errorf("a coordinator of the old release joins: %v", err)
+	joined := fixture.Try(t, spare, fixture.Program, "join", "--token", token.Token, "--role", "coordinator", "--advertise", "10.77.0.90:7201")
+	if !joined.Is(errs.Refused) || !strings.Contains(joined.Complaint, "format") {
+		t.Errorf("a coordinator of the old release is not refused for its format: %s", joined)
 	}
 
 	back := f.Coordinators[1]
