@@ -2,14 +2,16 @@ package reasons
 
 import (
 	"encoding/json"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/reason"
 	"drover/internal/workload"
+	"drover/testenv/internal/fixture"
 )
 
 // names are the words that are arguments in the advice of these situations, and what is typed for them.
@@ -44,19 +46,6 @@ func choices(advice string) (all [][]string) {
 	return all
 }
 
-// once runs a command that must succeed at the first try.
-func (s *scene) once(line string) string {
-	s.t.Helper()
-	for {
-		out, err := s.try(line)
-		if err == nil || !strings.Contains(err.Error(), "has been silent") {
-			s.check(err)
-			return out
-		}
-		s.prints("top", "2/2 hosts up") // on a slow machine, any host may be silent for a moment
-	}
-}
-
 // follows types each choice of an advice. situation brings the advice about anew for each, and returns it.
 func (s *scene) follows(what string, situation func() string) {
 	s.t.Helper()
@@ -68,19 +57,21 @@ func (s *scene) follows(what string, situation func() string) {
 		}
 		s.t.Logf("%s: %q of %q", what, all[i], advice)
 		for _, line := range all[i] {
-			s.once(line)
+			s.do(line)
 		}
-		_, _ = s.try("rm --force job") // the advice may have removed it
+		if a := s.Ask(s.t, "rm", "--force", "job"); a.Code != 0 && !a.Is(errs.NotFound) { // the advice may have removed it
+			s.t.Fatalf("drover rm --force job: %s", a)
+		}
 	}
 }
 
 // refusal returns the next step of a command that fails.
 func (s *scene) refusal(line string) string {
 	s.t.Helper()
-	_, err := s.try("--json " + line)
+	a := s.Ask(s.t, strings.Fields("--json "+line)...)
 	var failed struct{ Next string }
-	if _, said, _ := strings.Cut(fmt.Sprint(err), ": {"); json.Unmarshal([]byte("{"+said), &failed) != nil {
-		s.t.Fatalf("drover %s: %v", line, err)
+	if a.Code == 0 || json.Unmarshal([]byte(a.Complaint), &failed) != nil {
+		s.t.Fatalf("drover %s: %s", line, a)
 	}
 	return failed.Next
 }
@@ -88,8 +79,7 @@ func (s *scene) refusal(line string) string {
 // cause returns the next step of job's reason with that code, which must be there at once.
 func (s *scene) cause(code string) string {
 	s.t.Helper()
-	var e api.Explanation
-	s.check(json.Unmarshal([]byte(s.once("explain job --json")), &e))
+	e := fixture.Decode[api.Explanation](s.t, s.Cluster, "explain", "job")
 	i := slices.IndexFunc(e.Causes, func(c api.Cause) bool { return c.Code == code })
 	if i < 0 {
 		s.t.Fatalf("job has no reason %s: %+v", code, e)
@@ -97,20 +87,20 @@ func (s *scene) cause(code string) string {
 	return e.Causes[i].Command
 }
 
-// leaves runs a command, and checks that the very next one shows job in that state.
+// leaves runs a command, and checks that job is in that state at once.
 func (s *scene) leaves(line string, want workload.State) {
 	s.t.Helper()
-	s.once(line)
-	var all []api.Workload
-	s.check(json.Unmarshal([]byte(s.once("workloads --json")), &all))
+	s.do(line)
+	all := fixture.Read(s.t, s.Cluster, (*client.Client).Workloads)
 	if len(all) != 1 || all[0].Status.State != want && all[0].Status.State != workload.Silent {
 		s.t.Fatalf("after drover %s, job is not %s: %+v", line, want, all)
 	}
 }
 
+const run = "run job --host alpha -- sleep 100000"
+
 // advice types what errors and reasons suggest, in the situations in which they do.
 func advice(s *scene) {
-	const run = "run job --host alpha -- sleep 100000"
 	for _, line := range []string{"show workload/none", "show host/none", "show plan/none", "group rm none", "operator remove none"} {
 		s.follows(line, func() string { return s.refusal(line) })
 	}
@@ -136,24 +126,19 @@ func advice(s *scene) {
 		s.cause(reason.CopyLeft)
 		return s.refusal("continue job --host alpha")
 	})
-	if *all {
-		lostAdvice(s, run)
-	}
 }
 
 // lostAdvice types what is suggested for a workload whose host has rebooted.
-func lostAdvice(s *scene, run string) {
+func lostAdvice(s *scene) {
 	lose := func() string {
-		s.once(run)
-		s.check(s.alpha.Kill(s.t.Context()))
-		s.check(s.alpha.Boot(s.t.Context()))
-		s.check(s.alpha.Restart(s.t.Context()))
-		s.prints("explain job", reason.WorkloadLost)
+		s.do(run)
+		s.reboot(s.Alpha)
+		s.AwaitProblem(s.t, reason.WorkloadLost, "job")
 		return s.cause(reason.WorkloadLost)
 	}
 	s.follows("a workload is lost", lose)
 	lose()
-	_, line, _ := strings.Cut(s.once("show job"), "start anew")
+	_, line, _ := strings.Cut(s.do("show job"), "start anew")
 	line, _, _ = strings.Cut(strings.TrimSpace(line), "\n")
 	s.leaves(strings.TrimPrefix(line, "drover "), workload.Running)
 }

@@ -1,6 +1,7 @@
 package reasons
 
 import (
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -11,23 +12,25 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
-var (
-	all      = flag.Bool("all", false, "make all situations, not only the quick ones, and time drover explain")
-	patience = flag.Duration("patience", hosttest.Patience, "how long to wait for a situation")
-)
+var all = flag.Bool("all", false, "make all situations, not only the quick ones, and time drover explain")
 
 func TestExplainGivesTheCauseAndTheNextCommand(t *testing.T) {
-	stories := map[string]func(*scene){"quick": quick, "advice": advice}
+	stories := map[string]func(*scene){"quick": func(s *scene) { advice(s); quick(s) }}
 	if *all {
 		stories["moves"], stories["plans"], stories["deaths"] = moves, plans, deaths
 		stories["maintenances"], stories["coordinators"] = maintenances, coordinators
+		stories["losses"] = lostAdvice
 	}
-	drover, times := hosttest.Build(t, "./cmd/drover"), &timings{}
+	times := &timings{}
 	t.Cleanup(func() {
 		if slices.Sort(times.all); len(times.all) > 0 {
 			fmt.Printf("%d situations; drover explain took %s in the median one, %s in the slowest\n",
@@ -37,15 +40,11 @@ func TestExplainGivesTheCauseAndTheNextCommand(t *testing.T) {
 	for name, story := range stories {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := cluster.Options{Drover: drover, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}}
+			var o cluster.Options
 			if name == "coordinators" {
-				o.Coordinators = append(o.Coordinators, "pallas", "vesta")
+				o.Coordinators = []string{"ceres", "pallas", "vesta"}
 			}
-			c, err := cluster.New(t.Context(), hosttest.Bed(t), o)
-			if err != nil {
-				t.Fatal(err)
-			}
-			story(&scene{Cluster: c, t: t, times: times, alpha: c.Workers[0], beta: c.Workers[1]})
+			story(&scene{Cluster: fixture.New(t, o), t: t, times: times})
 		})
 	}
 }
@@ -57,55 +56,60 @@ type timings struct {
 
 // scene is a cluster in which one story happens.
 type scene struct {
-	*cluster.Cluster
-	t           *testing.T
-	times       *timings
-	alpha, beta *cluster.Member
+	*fixture.Cluster
+	t     *testing.T
+	times *timings
 }
 
-func (s *scene) check(err error) {
+// do is Do for the words of line, and then more.
+func (s *scene) do(line string, more ...string) string {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
+	return s.Do(s.t, append(strings.Fields(line), more...)...)
+}
+
+// fails runs a command that must fail with an error of a kind, and say a text.
+func (s *scene) fails(kind errs.Kind, line, says string) {
+	s.t.Helper()
+	if a := s.Ask(s.t, strings.Fields(line)...); !a.Is(kind) || !strings.Contains(a.Out+a.Complaint, says) {
+		s.t.Fatalf("drover %s is not %s with %q: %s", line, kind, says, a)
 	}
 }
 
-// try runs drover with the words of line, and then more.
-func (s *scene) try(line string, more ...string) (string, error) {
-	return s.Drover(s.t.Context(), append(strings.Fields(line), more...)...)
-}
-
-// until repeats f until it succeeds, and fails the test with its last error if it never does.
-func (s *scene) until(f func() error) {
+// shows waits until a view, such as drover top, has a text.
+func (s *scene) shows(view, want string) {
 	s.t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(*patience); ; <-tick.C {
-		if err := f(); err == nil || time.Now().After(end) {
-			s.check(err)
-			return
-		}
-	}
-}
-
-// do repeats a command until it succeeds: on a slow machine, any host may be silent for a moment.
-func (s *scene) do(line string, more ...string) {
-	s.t.Helper()
-	s.until(func() error {
-		_, err := s.try(line, more...)
-		return err
-	})
-}
-
-// prints repeats a command until its output or its error has a text.
-func (s *scene) prints(line, want string) {
-	s.t.Helper()
-	s.until(func() error {
-		if out := fmt.Sprint(s.try(line)); !strings.Contains(out, want) {
-			return fmt.Errorf("drover %s does not print %q:\n%s", line, want, out)
+	fixture.Until(s.t, "drover "+view+" has "+want, func(context.Context) error {
+		if a := s.Ask(s.t, strings.Fields(view)...); !strings.Contains(a.Out+a.Complaint, want) {
+			return fmt.Errorf("%s", a)
 		}
 		return nil
 	})
+}
+
+// ends waits until a workload's newest migration has ended, which must be in that phase.
+func (s *scene) ends(name string, want migration.Phase) {
+	s.t.Helper()
+	newest := fixture.Read(s.t, s.Cluster, fixture.Of((*client.Client).Migrations, name))[0]
+	if m := s.AwaitEnd(s.t, newest.ID); m.Phase != want {
+		s.t.Fatalf("%s has ended as %s, not as %s: %s", m.ID, m.Phase, want, m.Reason)
+	}
+}
+
+// rollsBack waits until a workload's newest migration is rolled back, and drover explain says so.
+func (s *scene) rollsBack(name string) {
+	s.t.Helper()
+	s.ends(name, migration.RolledBack)
+	s.shows("explain "+name, "rolled back")
+}
+
+// reboot boots a worker's host, after cutting its power if it is up.
+func (s *scene) reboot(m *cluster.Member) {
+	s.t.Helper()
+	if m.Up() {
+		fixture.Check(s.t, m.Kill(s.t.Context()))
+	}
+	fixture.Check(s.t, m.PowerOn(s.t.Context()))
+	s.AwaitUp(s.t, m.Name)
 }
 
 // sleeper starts a small workload.
@@ -116,24 +120,32 @@ func (s *scene) sleeper(name, host string) {
 
 func (s *scene) apply(plan string) {
 	s.t.Helper()
-	s.check(os.WriteFile(s.Coordinators[0].Path("/root/plan.yaml"), []byte(plan), 0o600))
+	fixture.Check(s.t, os.WriteFile(s.Coordinators[0].Path("/root/plan.yaml"), []byte(plan), 0o600))
 	s.do("apply /root/plan.yaml --detach")
 }
 
-// explains waits until a thing's explanation has a cause with that code, that text in its sentence and next in its
-// command. A cause without a next command must be a wait that ends by itself.
-func (s *scene) explains(situation, thing, code, text, next string) {
+// awaitCauses waits until what drover explain says of a thing satisfies holds. The command also explains when it fails
+// for want of a leader.
+func (s *scene) awaitCauses(what, thing string, holds func(causes []api.Cause, succeeded bool) bool) {
 	s.t.Helper()
-	s.until(func() error {
-		out, err := s.try("explain --json", thing)
+	fixture.Until(s.t, what, func(context.Context) error {
+		a := s.Ask(s.t, "explain", "--json", thing)
 		var e api.Explanation
-		if json.Unmarshal([]byte(out), &e) == nil && slices.ContainsFunc(e.Causes, func(c api.Cause) bool {
-			return c.Code == code && strings.Contains(c.Text, text) && strings.Contains(c.Command, next) &&
-				(next != "" || c.Waits())
-		}) {
-			return nil
+		if json.Unmarshal([]byte(a.Out), &e) != nil || !holds(e.Causes, a.Code == 0) {
+			return fmt.Errorf("%s", a)
 		}
-		return fmt.Errorf("%s: want %s, %q, %q; got %s", situation, code, text, next, fmt.Sprint(out, err))
+		return nil
+	})
+}
+
+// explains waits until a thing's explanation has a cause with a code, whose sentence has the fact and whose command has
+// next. A cause without a next command must be a wait that ends by itself.
+func (s *scene) explains(situation, thing, code, fact, next string) {
+	s.t.Helper()
+	s.awaitCauses(fmt.Sprintf("%s: %s, %q, %q", situation, code, fact, next), thing, func(causes []api.Cause, _ bool) bool {
+		return slices.ContainsFunc(causes, func(c api.Cause) bool {
+			return c.Code == code && strings.Contains(c.Text, fact) && strings.Contains(c.Command, next) && (next != "" || c.Waits())
+		})
 	})
 	if *all {
 		s.measure(situation, thing)
@@ -148,7 +160,7 @@ func (s *scene) measure(situation, thing string) {
 	var took []time.Duration
 	for _, line := range lines[:3] {
 		d, err := time.ParseDuration(line)
-		s.check(err)
+		fixture.Check(s.t, err)
 		took = append(took, d)
 	}
 	slices.Sort(took)
@@ -159,15 +171,11 @@ func (s *scene) measure(situation, thing string) {
 }
 
 // fixedBy checks that a thing's next command is that one, runs it, and waits until the cause is gone.
-func (s *scene) fixedBy(situation, thing, code, text, command string) {
+func (s *scene) fixedBy(situation, thing, code, fact, command string) {
 	s.t.Helper()
-	s.explains(situation, thing, code, text, "drover "+command)
+	s.explains(situation, thing, code, fact, "drover "+command)
 	s.do(command)
-	s.until(func() error {
-		out, err := s.try("explain --json", thing)
-		if strings.Contains(out, `"`+code+`"`) {
-			return fmt.Errorf("%s: drover %s has not helped: %s", situation, command, out)
-		}
-		return err
+	s.awaitCauses(situation+": drover "+command+" has helped", thing, func(causes []api.Cause, succeeded bool) bool {
+		return succeeded && !slices.ContainsFunc(causes, func(c api.Cause) bool { return c.Code == code })
 	})
 }
