@@ -17,6 +17,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -71,7 +72,8 @@ func (r *run) move(t *testing.T, args ...string) {
 func (r *run) didNotMove(t *testing.T, m api.Migration, err error) {
 	t.Helper()
 	switch {
-	case r.refused(t, err):
+	case isRefusal(err):
+		r.refused(t, err.Error())
 	case m.Phase == migration.RolledBack:
 		r.record.broken++
 		t.Errorf("the doctor said GO, and then: %v", err)
@@ -80,22 +82,23 @@ func (r *run) didNotMove(t *testing.T, m api.Migration, err error) {
 	}
 }
 
-// refused reports whether a command was refused beforehand. That fails the test, unless the program lists the reason.
-func (r *run) refused(t *testing.T, err error) bool {
+func isRefusal(err error) bool {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	return ok && exit.ExitCode() == errs.Refused.ExitCode()
+}
+
+// refused records a command that was refused beforehand. That fails the test, unless the program lists the reason.
+func (r *run) refused(t *testing.T, said string) {
 	t.Helper()
-	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != errs.Refused.ExitCode() {
-		return false
-	}
-	i := slices.IndexFunc(r.program.refusals, func(words string) bool { return strings.Contains(err.Error(), words) })
+	i := slices.IndexFunc(r.program.refusals, func(words string) bool { return strings.Contains(said, words) })
 	if i < 0 {
 		r.record.unlisted++
-		t.Errorf("refused: %v", err)
-		return true
+		t.Errorf("refused: %s", said)
+		return
 	}
 	r.record.listed++
 	r.record.note("refused: " + r.program.refusals[i])
-	t.Logf("refused, as listed: %v", err)
-	return true
+	t.Logf("refused, as listed: %s", said)
 }
 
 // rollBack aborts a move as late as possible: the source is dumped, and the target has rebuilt it. The target waits at a
@@ -116,7 +119,9 @@ func (r *run) rollBack(t *testing.T) {
 		defer pipe.Close()
 		_, err := pipe.Read(make([]byte, 1))
 		if err == nil {
-			_, err = r.lane.ask(t, "abort", r.tree.name, "--detach")
+			ctx, cancel := fixture.Context(t)
+			defer cancel()
+			_, err = r.lane.Drover(ctx, "abort", r.tree.name, "--detach") // Do would end the wrong goroutine
 		}
 		aborted <- err
 	}()
@@ -131,9 +136,14 @@ func (r *run) rollBack(t *testing.T) {
 
 func (r *run) protect(t *testing.T) {
 	t.Helper()
-	_, err := r.lane.ask(t, "protect", r.tree.name, "--every", "1s", "--to", r.lane.hosts[0].Name, "--to", r.lane.hosts[1].Name)
-	if r.protected = err == nil; !r.protected && !r.refused(t, err) {
-		t.Fatal(err)
+	a := r.lane.Ask(t, "protect", r.tree.name, "--every", "1s", "--to", r.lane.hosts[0].Name, "--to", r.lane.hosts[1].Name)
+	switch {
+	case a.Code == 0:
+		r.protected = true
+	case a.Is(errs.Refused):
+		r.refused(t, a.Complaint)
+	default:
+		t.Fatalf("drover protect %s: %s", r.tree.name, a)
 	}
 }
 
@@ -145,12 +155,11 @@ func (r *run) awaitPoints(t *testing.T, n int, enough func() bool) {
 			if enough != nil && enough() {
 				return true
 			}
-			status := r.tree.show(t).Status
+			status := r.tree.status(t)
 			if status.End != nil {
-				t.Fatalf("it has ended early, and says:\n%s", r.lane.do(t, "logs", r.tree.name, "--tail", "30"))
+				t.Fatalf("it has ended early, and says:\n%s", r.lane.Logs(t, r.tree.name, 30))
 			}
 			if status.Points == nil || !status.Points.Newest.After(r.newest) {
-				time.Sleep(250 * time.Millisecond) // each question starts a process, and the answer changes once a second
 				return false
 			}
 			r.newest = status.Points.Newest
@@ -166,9 +175,9 @@ func (r *run) drill(t *testing.T) {
 	if !r.protected {
 		return
 	}
-	if out, err := r.lane.ask(t, "drill", r.tree.name); err != nil {
+	if a := r.lane.Ask(t, "drill", r.tree.name); a.Code != 0 {
 		r.record.broken++
-		t.Errorf("its restore point fails a drill: %v\n%s", err, out)
+		t.Errorf("its restore point fails a drill: %s", a)
 	}
 }
 

@@ -1,7 +1,6 @@
 package suites
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,17 +8,17 @@ import (
 	"strings"
 	"testing"
 
-	"drover/coordinator/api"
+	"drover/internal/workload"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
-	"drover/testenv/rootfs"
+	"drover/testenv/internal/fixture"
 )
 
 // lane is a pair of workers that runs one program at a time. A kill point stops any move on its host, so programs
 // cannot share hosts.
 type lane struct {
-	*cluster.Cluster
+	*fixture.Cluster
 	hosts   [2]*cluster.Member
 	number  int
 	started int // workloads so far
@@ -28,44 +27,16 @@ type lane struct {
 // newLanes makes one cluster with n lanes.
 func newLanes(t *testing.T, n int, extras []string) (lanes []*lane) {
 	drover, err := built.Program(t.Context(), built.Drover, "halts")
-	if err != nil {
-		t.Fatal(err)
-	}
-	o := cluster.Options{Drover: drover, Coordinators: []string{"ceres"}, With: extras}
+	fixture.Check(t, err)
+	o := cluster.Options{Drover: drover, With: extras}
 	for i := range n {
 		o.Workers = append(o.Workers, fmt.Sprint("alpha", i), fmt.Sprint("beta", i))
 	}
-	bed := hosttest.Bed(t)
-	if _, err := rootfs.Layers(t.Context(), os.Stderr, extras...); err != nil { // the first time takes minutes
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
-	defer cancel()
-	c, err := cluster.New(ctx, bed, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := fixture.New(t, o)
 	for i := range n {
 		lanes = append(lanes, &lane{Cluster: c, hosts: [2]*cluster.Member(c.Workers[2*i:]), number: i})
 	}
 	return lanes
-}
-
-// ask runs a drover command within the tests' patience, also in a cleanup.
-func (l *lane) ask(t *testing.T, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), hosttest.Patience)
-	defer cancel()
-	return l.Drover(ctx, args...)
-}
-
-// do runs a drover command that must succeed.
-func (l *lane) do(t *testing.T, args ...string) string {
-	t.Helper()
-	out, err := l.ask(t, args...)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return out
 }
 
 // tree is a workload on a lane.
@@ -82,12 +53,12 @@ func (l *lane) start(t *testing.T, name, user string, flags []string, command ..
 	w := &tree{lane: l, name: strings.NewReplacer("_", "-", ".", "-").Replace(name), on: l.hosts[0], other: l.hosts[1]}
 	l.started++
 	hosttest.Run(t, w.on.Host, "install", "-d", "-o", user, w.volume())
-	l.do(t, slices.Concat([]string{
+	l.Do(t, slices.Concat([]string{
 		"run", w.name, "--host", w.on.Name, "--user", user, "--volume", w.volume() + ":/mnt", "--dir", "/mnt", "--env", "HOME=/mnt",
 		"--address", fmt.Sprintf("10.77.0.%d/24", 100+10*l.number+l.started%10),
 	}, flags, []string{"--"}, command)...)
 	t.Cleanup(func() {
-		l.do(t, "rm", "--force", w.name)
+		l.Do(t, "rm", "--force", w.name)
 		for _, m := range l.hosts {
 			os.RemoveAll(m.Path(w.volume()))
 		}
@@ -102,13 +73,7 @@ func (w *tree) path(elem ...string) string {
 	return filepath.Join(w.on.Path(w.volume()), filepath.Join(elem...))
 }
 
-func (w *tree) show(t *testing.T) api.Workload {
+func (w *tree) status(t *testing.T) workload.Status {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
-	defer cancel()
-	shown, err := w.Workload(ctx, w.name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return shown
+	return w.Workload(t, w.name).Status
 }

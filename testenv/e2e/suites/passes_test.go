@@ -53,7 +53,7 @@ func (g regression) try(t *testing.T, r *run) (undisturbed results, disturbed []
 	for n := range w.ended(t) {
 		disturbed = append(disturbed, g.results(t, w.tree, n+1))
 	}
-	r.lane.do(t, "stop", w.name, "--signal", "KILL")
+	r.lane.Do(t, "stop", w.name, "--signal", "KILL")
 	twin.await(t, 1)
 	return g.results(t, twin.tree, 1), disturbed
 }

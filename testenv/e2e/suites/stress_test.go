@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/coordinator/api"
 	"drover/internal/proc"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -38,7 +39,7 @@ func stressor(name, args string, refusals ...string) program {
 		r.tree = startStressor(t, r.lane, name, command)
 		r.disturb(t, func() { awaitWork(t, r.tree) })
 		if r.protected { // taking a point costs the tree CPU time too
-			r.lane.do(t, "unprotect", r.tree.name)
+			r.lane.Do(t, "unprotect", r.tree.name)
 			awaitWork(t, r.tree)
 		}
 		return stopStressor(t, twin), []results{stopStressor(t, r.tree)}
@@ -59,21 +60,19 @@ func startStressor(t *testing.T, l *lane, name string, command []string) *tree {
 // awaitWork slows a stressor on its present host, and returns when it has worked there.
 func awaitWork(t *testing.T, w *tree) {
 	t.Helper()
-	var cgroup string
 	mustRun := func(err error) {
 		t.Helper()
 		if err != nil {
-			t.Fatalf("%s has ended early (%v), and says:\n%s", w.name, err, w.do(t, "logs", w.name, "--tail", "30"))
+			t.Fatalf("%s has ended early (%v), and says:\n%s", w.name, err, w.Logs(t, w.name, 30))
 		}
 	}
-	hosttest.Eventually(t, "its host reports on "+w.name, func() bool {
-		status := w.show(t).Status
-		if status.End != nil {
-			mustRun(errors.New(string(status.State)))
-		}
-		cgroup = status.Cgroup
-		return cgroup != ""
-	})
+	status := w.AwaitWorkload(t, w.name, "its host reports on "+w.name, func(now api.Workload) bool {
+		return now.Status.End != nil || now.Status.Cgroup != ""
+	}).Status
+	if status.End != nil {
+		mustRun(errors.New(string(status.State)))
+	}
+	cgroup := status.Cgroup
 	used := func() time.Duration {
 		t.Helper()
 		stat, err := os.ReadFile(w.on.Path(cgroup + "/cpu.stat"))
@@ -93,18 +92,18 @@ func awaitWork(t *testing.T, w *tree) {
 // stopStressor interrupts stress-ng, as ctrl-C does, and returns what it has found.
 func stopStressor(t *testing.T, w *tree) results {
 	t.Helper()
-	cgroup := w.on.Path(w.show(t).Status.Cgroup)
+	cgroup := w.on.Path(w.status(t).Cgroup)
 	slow := time.AfterFunc(30*time.Second, func() { t.Logf("%s does not end:\n%s", w.name, signalsIn(cgroup)) })
 	defer slow.Stop()
 	if strings.HasPrefix(w.name, "sigio") {
 		stopReaderFirst(t, cgroup)
 	}
-	w.do(t, "stop", w.name, "--signal", "INT", "--grace", "2m")
+	w.Do(t, "stop", w.name, "--signal", "INT", "--grace", "2m")
 	exit := -1
-	if code := w.show(t).Status.ExitCode; code != nil {
+	if code := w.status(t).ExitCode; code != nil {
 		exit = *code
 	}
-	return stressResults(w.do(t, "logs", w.name), exit)
+	return stressResults(w.Logs(t, w.name, 0), exit)
 }
 
 // stopReaderFirst ends the sigio stressor through its reader. stress-ng 0.19 itself would end the writer first. A reader

@@ -9,17 +9,19 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/rootfs"
 )
 
 var (
-	chosenNames = flag.String("suites", "", `suites and programs to run: "python,pipe,sigq", or "all"; "" is one stressor`)
+	chosenNames = flag.String("suites", "", `suites and programs to run: "python,pipe,sigq", or "all"; "" is the next two stressors`)
 	laneCount   = flag.Int("lanes", 4, "how many programs run at once, each on two hosts of its own")
 )
 
-// sample is the program that runs without -suites.
-const sample = "timerfd"
+// extrasOf names what the hosts need for each suite.
+var extrasOf = map[string]string{stressSuite: rootfs.StressNG, pythonSuite: rootfs.PythonTests, postgresSuite: rootfs.PostgresTests}
 
 // program is a command that checks itself.
 type program struct {
@@ -49,15 +51,19 @@ func choose(all []program, names string) ([]program, error) {
 	}), nil
 }
 
-// TestSuites is `make suites`.
+// TestSuites runs two stressors in turn. `make suites` runs all programs.
 func TestSuites(t *testing.T) {
-	names, extras := *chosenNames, []string{rootfs.StressNG, rootfs.PythonTests, rootfs.PostgresTests}
-	if names == "" {
-		names, extras = sample, extras[:1]
+	chosen := testseed.Next(t, stressors(), 2)
+	if *chosenNames != "" {
+		named, err := choose(allPrograms(), *chosenNames)
+		fixture.Check(t, err)
+		chosen = testseed.Part(t, named)
 	}
-	chosen, err := choose(allPrograms(), names)
-	if err != nil {
-		t.Fatal(err)
+	var extras []string
+	for _, p := range chosen {
+		if !slices.Contains(extras, extrasOf[p.suite]) {
+			extras = append(extras, extrasOf[p.suite])
+		}
 	}
 	records := make([]record, len(chosen))
 	commit, began := hosttest.Commit(t), time.Now()
@@ -107,7 +113,7 @@ func (l *lane) test(t *testing.T, p program, rec *record) {
 
 func TestSuitesAndProgramsAreChosenByName(t *testing.T) {
 	all := allPrograms()
-	for names, want := range map[string]int{"all": len(all), "stress-ng": 87, "postgresql,pipe,test_signal": 3, "pipe,stress-ng": 87, sample: 1} {
+	for names, want := range map[string]int{"all": len(all), "stress-ng": 87, "postgresql,pipe,test_signal": 3, "pipe,stress-ng": 87, "timerfd": 1} {
 		if got, err := choose(all, names); err != nil || len(got) != want {
 			t.Errorf("%s are %d programs, want %d: %v", names, len(got), want, err)
 		}
