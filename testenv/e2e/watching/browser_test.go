@@ -17,6 +17,7 @@ import (
 
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 var screenshots = flag.String("screenshots", "", "existing directory in which to save a picture of each page")
@@ -26,9 +27,7 @@ type object = map[string]any
 func must[T any](v T, err error) func(testing.TB) T {
 	return func(t testing.TB) T {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, err)
 		return v
 	}
 }
@@ -100,7 +99,7 @@ func (b *browser) call(method string, params object, result any) error {
 			Params, Result, Error json.RawMessage
 		}
 		text := must(b.replies.ReadBytes(0))(b.t)
-		must(0, json.Unmarshal(text[:len(text)-1], &reply))(b.t)
+		fixture.Check(b.t, json.Unmarshal(text[:len(text)-1], &reply))
 		switch {
 		case reply.Method == "Runtime.exceptionThrown", strings.Contains(string(reply.Params), "Content Security Policy"):
 			b.faults = append(b.faults, string(reply.Params))
@@ -115,7 +114,7 @@ func (b *browser) call(method string, params object, result any) error {
 
 func (b *browser) do(method string, params object, result any) {
 	b.t.Helper()
-	must(0, b.call(method, params, result))(b.t)
+	fixture.Check(b.t, b.call(method, params, result))
 }
 
 // eval returns the value of an expression, or nil if it fails or the page is being replaced.
@@ -194,5 +193,5 @@ func (b *browser) screenshot(name string) {
 	var picture struct{ Data []byte }
 	clip := b.eval("({x: 0, y: 0, scale: 1, width: innerWidth, height: Math.min(1600, document.documentElement.scrollHeight)})")
 	b.do("Page.captureScreenshot", object{"clip": clip, "captureBeyondViewport": true}, &picture)
-	must(0, os.WriteFile(filepath.Join(*screenshots, strings.ReplaceAll(name, "/", "-")+".png"), picture.Data, 0o644))(b.t)
+	fixture.Check(b.t, os.WriteFile(filepath.Join(*screenshots, strings.ReplaceAll(name, "/", "-")+".png"), picture.Data, 0o644))
 }

@@ -15,40 +15,32 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
-func newCluster(t testing.TB, bed *host.Bed) *cluster.Cluster {
-	c := must(cluster.New(t.Context(), bed, cluster.Options{
-		Drover: hosttest.Build(t, "./cmd/drover"), With: []string{"watching"},
-		Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"},
-	}))(t)
-	must(c.Drover(t.Context(), "run", "job", "--host", "alpha", "--", "sleep", "infinity"))(t)
+func newCluster(t testing.TB, bed *host.Bed) *fixture.Cluster {
+	c := fixture.NewIn(t, bed, cluster.Options{With: []string{"watching"}})
+	c.Do(t, "run", "job", "--host", "alpha", "--", "sleep", "infinity")
 	return c
 }
 
 // addViewer lists a viewer, and returns the flag that uses their key.
-func addViewer(t *testing.T, c *cluster.Cluster) string {
+func addViewer(t *testing.T, c *fixture.Cluster) string {
 	public, private, _ := ed25519.GenerateKey(nil)
 	write(t, c.Coordinators[0].Host, "/tmp/viewer", string(pem.EncodeToMemory(must(ssh.MarshalPrivateKey(private, ""))(t))))
 	write(t, c.Coordinators[0].Host, "/tmp/viewer.pub", string(ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(public))(t))))
-	must(c.Drover(t.Context(), "operator", "set", "vera", "--role", "viewer", "--key", "/tmp/viewer.pub"))(t)
+	c.Do(t, "operator", "set", "vera", "--role", "viewer", "--key", "/tmp/viewer.pub")
 	return "--identity=/tmp/viewer"
 }
 
-// confirm answers an action's question once it matches a pattern, and tries again until the result matches another.
-// Neither page refreshes, and either may show an error after a stall of the machine.
+// confirm answers an action's question, which must match a pattern, and waits until the result matches another.
 func (b *browser) confirm(url, question, result string) {
-	says := func(pattern string) bool {
-		text, _ := b.eval("document.querySelector('main').innerText").(string)
-		return regexp.MustCompile("(?s)" + pattern).MatchString(text)
-	}
-	hosttest.Eventually(b.t, question+", then "+result, func() bool {
-		if b.open(url); !says(question) || b.eval("document.forms.length == 1") != true {
-			return false
-		}
-		b.click("form button")
-		return says(result)
-	})
+	b.t.Helper()
+	b.open(url)
+	b.awaitText("main", question)
+	b.await("document.forms.length == 1")
+	b.click("form button")
+	b.awaitText("main", result)
 }
 
 // TestAllViewsFollowARealCluster drains a host from the page, loses the other host, and then the coordinator.
@@ -97,36 +89,33 @@ func TestAllViewsFollowARealCluster(t *testing.T) {
 	p.await(`drover_migration_blackout_seconds_count == 1`)
 
 	b.open(must(c.Page(ctx, listen(t, b.host)))(t))
-	must(0, c.Workers[1].Kill(ctx))(t)
+	fixture.Check(t, c.Beta.Kill(ctx))
 	b.awaitText("#c-host-silent", "beta")
 	b.screenshot("real-overview")
 	awaitEvent(`"type":"problem.raised".*"name":"beta".*"code":"host-silent"`)
 	p.await(`ALERTS{code="host-silent", name="beta"}`)
 
-	must(0, ceres.Daemon.Kill(ctx))(t)
+	fixture.Check(t, ceres.Daemon.Kill(ctx))
 	b.await("document.querySelector('[role=alert]')")
 	b.screenshot("real-unreachable")
 	p.await("drover_up == 0")
-	must(0, ceres.Restart(ctx))(t)
+	fixture.Check(t, ceres.Restart(ctx))
 	b.awaitText("#h-alpha", "cordoned")
 	p.await(`drover_host_cordoned{host="alpha"} == 1 and on () drover_migration_blackout_seconds_count == 1`)
-	must(0, notifier.Stop(ctx))(t)
+	fixture.Check(t, notifier.Stop(ctx))
 }
 
 // startOf returns when a workload was started, once its host has said so.
-func startOf(t *testing.T, c *cluster.Cluster, name string) time.Time {
-	var w api.Workload
-	hosttest.Eventually(t, name+" has reported", func() bool {
-		return c.JSON(t.Context(), &w, "show", name) == nil && !w.Status.Started.IsZero()
-	})
-	return w.Status.Started
+func startOf(t *testing.T, c *fixture.Cluster, name string) time.Time {
+	t.Helper()
+	return c.AwaitWorkload(t, name, name+" has reported", func(w api.Workload) bool { return !w.Status.Started.IsZero() }).Status.Started
 }
 
 func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
 	t.Parallel()
 	ctx, bed := t.Context(), hosttest.Bed(t)
 	b, c := newBrowser(t, deskHost(t, bed)), newCluster(t, bed)
-	must(c.Drover(ctx, "run", "spin", "--host", "alpha", "--restart", "on-failure", "--", "sh", "-c", "echo '<hello>'; while :; do :; done"))(t)
+	c.Do(t, "run", "spin", "--host", "alpha", "--restart", "on-failure", "--", "sh", "-c", "echo '<hello>'; while :; do :; done")
 	url := must(c.Page(ctx, listen(t, b.host), "--control"))(t)
 	shows := func(path, pattern string) {
 		b.open(url + path)
@@ -144,7 +133,7 @@ func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
 	first := startOf(t, c, "spin")
 	do("migrate")
 	b.awaitText("header .state", "done")
-	hosttest.Run(t, c.Workers[1].Host, "pkill", "-SEGV", "-f", "^sh -c echo")
+	hosttest.Run(t, c.Beta.Host, "pkill", "-SEGV", "-f", "^sh -c echo")
 	shows("activity", `spin crashed \(signal SEGV\).*host alpha booted`)
 	shows("workload/spin", `running.*Restarts\s+1`)
 	if !startOf(t, c, "spin").After(first) {
@@ -157,10 +146,10 @@ func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
 	do("protect")
 	do("drill")
 	b.awaitText("main tbody .state", "passed")
-	must(c.Drover(ctx, "points", "verify", "spin"))(t)
+	c.Do(t, "points", "verify", "spin")
 	shows("points", `spin.* ago`)
 
-	must(0, c.Workers[1].Kill(ctx))(t)
+	fixture.Check(t, c.Beta.Kill(ctx))
 	b.open(url + "workload/spin")
 	b.click("[href='do/recover/spin']")
 	b.awaitText("main", "would run on alpha.*beta does not answer")

@@ -16,6 +16,7 @@ import (
 	"drover/internal/migration"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/views"
 	"drover/views/metrics"
 	"drover/views/viewstest"
@@ -39,7 +40,7 @@ scrape_configs: [{job_name: drover, static_configs: [{targets: [%q]}]}]`, target
 }
 
 func write(t testing.TB, h *host.Host, file, text string) {
-	must(0, os.WriteFile(h.Path(file), []byte(text), 0o600))(t)
+	fixture.Check(t, os.WriteFile(h.Path(file), []byte(text), 0o600))
 }
 
 // await waits until a query returns a number.
@@ -91,7 +92,7 @@ func TestPrometheusEvaluatesEveryQuery(t *testing.T) {
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	must(0, json.Unmarshal([]byte(metrics.Dashboard), &dashboard))(t)
+	fixture.Check(t, json.Unmarshal([]byte(metrics.Dashboard), &dashboard))
 	var queries []string
 	for _, panel := range dashboard.Panels {
 		for _, q := range panel.Targets {
