@@ -15,6 +15,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/redisload"
 	"drover/testenv/release"
 )
@@ -33,8 +34,8 @@ var gigabit = host.Shape{Rate: host.Gbit, Delay: 250 * time.Microsecond}
 // while a client counts over one connection.
 func BenchmarkBlackout(b *testing.B) {
 	machine(b)
-	c, client := newCluster(b)
-	dial := func() net.Conn { return dialRedis(b, client, address) }
+	c := newCluster(b)
+	dial := func() net.Conn { return dialRedis(b, c.Client, address) }
 	filled := dial()
 	keys, err := redisload.Fill(b.Context(), filled, data)
 	if err != nil {
@@ -102,65 +103,53 @@ func phases(m api.Migration) string {
 
 // BenchmarkRefusal asks for a move that the target refuses, and takes the time until the operator's command has said so.
 func BenchmarkRefusal(b *testing.B) {
-	c, client := newCluster(b)
-	dialRedis(b, client, address).Close()
+	c := newCluster(b)
+	dialRedis(b, c.Client, address).Close()
 	target := c.Workers[1]
 	hosttest.Run(b, target.Host, "mv", "/home", "/home.away") // redis's working directory
-	before, err := c.Workload(b.Context(), "redis")
-	if err != nil {
-		b.Fatal(err)
-	}
+	before := c.Workload(b, "redis")
 	var took []time.Duration
 	for b.Loop() {
 		for range moves {
 			began := time.Now()
-			_, err := c.Drover(b.Context(), "migrate", "redis", "--to", target.Name)
+			a := c.Ask(b, "migrate", "redis", "--to", target.Name)
 			took = append(took, time.Since(began))
-			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("exit status %d", errs.Refused.ExitCode())) {
-				b.Fatalf("not refused: %v", err)
+			if !a.Is(errs.Refused) {
+				b.Fatalf("not refused: %s", a)
 			}
 		}
 	}
-	after, err := c.Workload(b.Context(), "redis")
-	if err != nil || after.Owner != before.Owner || after.Status.Pid != before.Status.Pid || after.Epoch != before.Epoch {
-		b.Fatalf("the refusals changed something: %+v, then %+v, %v", before, after, err)
+	after := c.Workload(b, "redis")
+	if after.Owner != before.Owner || after.Status.Pid != before.Status.Pid || after.Epoch != before.Epoch {
+		b.Fatalf("the refusals changed something: %+v, then %+v", before, after)
 	}
 	b.ReportMetric(median(took), "ms/refusal")
 }
 
 // newCluster makes the hosts and a redis on the first worker.
-func newCluster(b *testing.B) (*cluster.Cluster, *host.Host) {
+func newCluster(b *testing.B) *fixture.Cluster {
 	b.Helper()
-	c, client := newHosts(b)
-	if _, err := c.Drover(b.Context(), "run", "redis", "--host", "alpha", "--address", address+"/24", "--dir", "/home", "--",
-		"redis-server", "--save", "", "--appendonly", "no", "--bind", "0.0.0.0", "--protected-mode", "no"); err != nil {
-		b.Fatal(err)
-	}
-	return c, client
+	c := newHosts(b)
+	c.Do(b, "run", "redis", "--host", "alpha", "--address", address+"/24", "--dir", "/home", "--",
+		"redis-server", "--save", "", "--appendonly", "no", "--bind", "0.0.0.0", "--protected-mode", "no")
+	return c
 }
 
-// newHosts makes a cluster of three coordinators and two workers, and a host for the client. The cluster's hosts have the extra programs.
-func newHosts(b *testing.B, with ...string) (*cluster.Cluster, *host.Host) {
+// newHosts makes a cluster of three coordinators and two workers, and a host for the client. All have the extra programs.
+func newHosts(b *testing.B, with ...string) *fixture.Cluster {
 	b.Helper()
-	bed, program := hosttest.Bed(b), hosttest.Build(b, "./cmd/drover")
+	o := cluster.Options{
+		Coordinators: []string{"ceres", "pallas", "vesta"}, With: with,
+		Args: []string{"--keep-store", "0s"}, // every move is to a host that has no page of the tree
+	}
 	if *ofRelease != "" {
 		var err error
-		if program, err = release.Build(b.Context(), *ofRelease, release.Drover); err != nil {
-			b.Fatal(err)
-		}
+		o.Drover, err = release.Build(b.Context(), *ofRelease, release.Drover)
+		fixture.Check(b, err)
 	}
-	c, err := cluster.New(b.Context(), bed, cluster.Options{
-		Drover: program, Coordinators: []string{"ceres", "pallas", "vesta"}, Workers: []string{"alpha", "beta"}, With: with,
-		Args: []string{"--keep-store", "0s"}, // every move is to a host that has no page of the tree
-	})
-	if err != nil {
-		b.Fatal(err)
-	}
-	client, err := bed.Host(b.Context(), "client", host.Options{Address: "10.77.0.99/24"})
-	if err != nil {
-		b.Fatal(err)
-	}
-	return c, client
+	c := fixture.New(b, o)
+	c.AddClient(b, "10.77.0.99/24")
+	return c
 }
 
 // median is in milliseconds.

@@ -15,11 +15,11 @@ import (
 // -tables sets its size.
 func BenchmarkColdDatabase(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b)
-	g := &ground{Cluster: c, client: client}
+	c := newHosts(b)
+	g := &ground{Cluster: c}
 	g.shape(b, host.Shape{Rate: 10 * host.Gbit})
 	db := g.database("db", "10.77.0.52")
-	if err := db.Start(b.Context(), c, c.Workers[0]); err != nil {
+	if err := db.Start(b.Context(), c.Cluster, c.Workers[0]); err != nil {
 		b.Fatal(err)
 	}
 	for i := 1; b.Loop(); i++ {

@@ -89,7 +89,7 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 	case isRedis(c):
 		l = loadRedis(b, g, c, m.address())
 	case isServer(c):
-		l = loadWeb(b, g.client, m.address(), webClients[c.Program])
+		l = loadWeb(b, g.Client, m.address(), webClients[c.Program])
 	default:
 		l = loadSelf(b, m.log)
 	}
@@ -133,11 +133,11 @@ func (g *ground) crowd(b *testing.B) (end func()) {
 	b.Helper()
 	var all []*host.Daemon
 	for i := range 2 * runtime.NumCPU() {
-		all = append(all, hosttest.Start(b, g.client, fmt.Sprint("spin", i), "sh", "-c", "while :; do :; done"))
+		all = append(all, hosttest.Start(b, g.Client, fmt.Sprint("spin", i), "sh", "-c", "while :; do :; done"))
 	}
 	return func() {
 		for _, d := range all {
-			hosttest.Run(b, g.client, "sh", "-c", fmt.Sprint("kill ", d.Pid))
+			hosttest.Run(b, g.Client, "sh", "-c", fmt.Sprint("kill ", d.Pid))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"flag"
 	"fmt"
 	"strconv"
@@ -15,6 +16,7 @@ import (
 	"drover/testenv/bench/report"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/pgload"
 )
 
@@ -32,15 +34,15 @@ var (
 // the same run and over the same link a redis as large as the buffers, and the same PostgreSQL by hand.
 func BenchmarkDatabase(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b, "rsync")
-	g := &ground{Cluster: c, client: client}
+	c := newHosts(b, "rsync")
+	g := &ground{Cluster: c}
 	g.joinBySSH(b)
 	g.shape(b, host.Shape{Rate: 10 * host.Gbit})
 	for b.Loop() {
 		redis := g.redisPause(b)
 		byDrover, byHand := g.database("db", "10.77.0.52"), g.database("by-hand", "10.77.0.53")
 		progress("redis stood still for %s; fill a PostgreSQL", redis)
-		if err := byDrover.Start(b.Context(), c, c.Workers[0]); err != nil {
+		if err := byDrover.Start(b.Context(), c.Cluster, c.Workers[0]); err != nil {
 			b.Fatal(err)
 		}
 		own := g.databasePause(b, byDrover, func() (time.Duration, error) {
@@ -48,9 +50,7 @@ func BenchmarkDatabase(b *testing.B) {
 			progress("predicted %s; %s\n%s", m.Downtime.Predicted, phases(m), roundsOf(m))
 			return m.Blackout, err
 		})
-		if _, err := c.Drover(b.Context(), "rm", "--force", byDrover.Name); err != nil {
-			b.Fatal(err)
-		}
+		c.Do(b, "rm", "--force", byDrover.Name)
 		g.forget(b, byDrover)
 		b.ReportMetric(float64(own.Milliseconds()), "ms/database")
 		b.ReportMetric(float64(own)/float64(redis), "×redis")
@@ -72,7 +72,7 @@ func BenchmarkDatabase(b *testing.B) {
 func (g *ground) database(name, address string) *pgload.Server {
 	return &pgload.Server{
 		Name: name, Dir: host.Disk + "/" + name, Address: address, Buffers: fmt.Sprintf("%dMB", *buffers), Scale: cmp.Or(*tables, 4**buffers) / 16,
-		Client: g.client,
+		Client: g.Client,
 	}
 }
 
@@ -101,15 +101,8 @@ func (g *ground) redisPause(b *testing.B) time.Duration {
 	startDrover(b, g, "redis", c)
 	l := loadRedis(b, g, c, droverAddress)
 	m, err := g.Migrate(b.Context(), nil, "redis", g.Workers[1].Name)
-	if err == nil {
-		err = l.stop()
-	}
-	if err == nil {
-		_, err = g.Drover(b.Context(), "rm", "--force", "redis")
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
+	fixture.Check(b, errors.Join(err, l.stop()))
+	g.Do(b, "rm", "--force", "redis")
 	return m.Blackout
 }
 

@@ -35,9 +35,7 @@ func startDrover(b *testing.B, g *ground, name string, c report.Case) *droverMov
 	if isServer(c) {
 		args = append(args, "--address", droverAddress+"/24")
 	}
-	if _, err := g.Drover(b.Context(), append(append(args, "--"), commandOf(c)...)...); err != nil {
-		b.Fatal(err)
-	}
+	g.Do(b, append(append(args, "--"), commandOf(c)...)...)
 	return &droverMove{ground: g, name: name}
 }
 
@@ -54,7 +52,11 @@ func (d *droverMove) end(ctx context.Context) error {
 
 func (d *droverMove) move(ctx context.Context, see *sights) (report.Run, error) {
 	var run report.Run
-	w, err := d.Workload(ctx, d.name)
+	c, err := d.Connect(ctx)
+	if err != nil {
+		return run, err
+	}
+	w, err := c.Workload(ctx, d.name)
 	if err != nil {
 		return run, err
 	}

@@ -32,7 +32,7 @@ threading.Thread(target=work).start()`, n)}
 func BenchmarkManyFiles(b *testing.B) {
 	const most = 30 // ms more
 	machine(b)
-	c, _ := newHosts(b, "python")
+	c := newHosts(b, "python")
 	var none, many []time.Duration
 	for b.Loop() {
 		none = append(none, holding{name: "no files", volume: true}.moves(b, c)...)

@@ -8,19 +8,17 @@ import (
 	"strings"
 	"testing"
 
-	"drover/coordinator/api"
 	"drover/engine/criu"
 	"drover/engine/track"
 	"drover/testenv/bench/report"
-	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // ground is where everything is measured: a cluster, a client, and SSH from each worker's host to the other.
 type ground struct {
-	*cluster.Cluster
-	client   *host.Host
+	*fixture.Cluster
 	trackers []string // those that work here, drover's own choice first, or those asked for
 	// softDirty says whether the kernel tracks pages by it, without which CRIU makes no rounds of its own.
 	softDirty bool
@@ -31,9 +29,9 @@ type ground struct {
 
 func newGround(b *testing.B, with ...string) *ground {
 	b.Helper()
-	c, client := newHosts(b, with...)
-	g := &ground{Cluster: c, client: client}
-	hosttest.Install(b, "./testenv/victims/dirtier", "/usr/local/bin/dirtier", c.Workers[0].Host, c.Workers[1].Host)
+	c := newHosts(b, with...)
+	g := &ground{Cluster: c}
+	c.Install(b, "./testenv/victims/dirtier")
 	for _, m := range c.Workers {
 		for path, text := range map[string][]byte{heapProgram: heapSource, javaProgram: javaSource, nginxConfig: nginxSource} {
 			if err := os.WriteFile(m.Path(path), text, 0o644); err != nil {
@@ -52,11 +50,7 @@ func newGround(b *testing.B, with ...string) *ground {
 // findTrackers asks drover which trackers work with what its workers found on their hosts.
 func (g *ground) findTrackers(b *testing.B) {
 	b.Helper()
-	var hosts []api.Host
-	if err := g.JSON(b.Context(), &hosts, "hosts"); err != nil {
-		b.Fatal(err)
-	}
-	features := hosts[0].Facts.Engine
+	features := g.Host(b, "alpha").Facts.Engine
 	own, err := track.Choose(features, "")
 	if err != nil {
 		b.Fatal(err)

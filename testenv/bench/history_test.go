@@ -6,13 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"drover/coordinator/api"
+	"drover/internal/testseed"
 	"drover/testenv/bench/report"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -43,30 +42,25 @@ func setRandomly(b *testing.B, client *host.Host, keys []int) {
 // from each to the next.
 func BenchmarkHistory(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b)
-	g := &ground{Cluster: c, client: client}
+	c := newHosts(b)
+	g := &ground{Cluster: c}
 	keys := *pointsSize << 20 / (*historyValue + 80) // redis needs about that much more for each
+	chance := testseed.Rand(b)
 	for b.Loop() {
 		startDrover(b, g, "redis", report.Case{Program: "redis"})
 		hosttest.Eventually(b, "redis answers", func() bool { return g.pingRedis(b.Context()) == nil })
-		setRandomly(b, client, rand.Perm(keys))
-		var list api.PointList
+		setRandomly(b, c.Client, chance.Perm(keys))
 		for i := range 25 { // a change of the protection leads to a point at once
-			setRandomly(b, client, rand.Perm(keys)[:keys/100])
+			setRandomly(b, c.Client, chance.Perm(keys)[:keys/100])
 			changed := time.Now()
-			_, err := c.Drover(b.Context(), "protect", "redis", "--every", "1h", "--keep", strconv.Itoa(i+1)+"d", "--to", c.Workers[1].Name)
-			if err != nil {
-				b.Fatal(err)
-			}
+			c.Do(b, "protect", "redis", "--every", "1h", "--keep", strconv.Itoa(i+1)+"d", "--to", c.Workers[1].Name)
 			hosttest.Eventually(b, "the new point is packed", func() bool {
 				packed := hosttest.Run(b, c.Workers[1].Host, "sh", "-c", "ls /var/lib/drover/points/redis/repository/*/points 2>/dev/null | wc -l")
 				return strings.TrimSpace(packed) == strconv.Itoa(i+1)
 			})
 			b.Logf("point %d has taken %s", i+1, time.Since(changed).Round(time.Millisecond))
 		}
-		if err := c.JSON(b.Context(), &list, "points", "redis"); err != nil {
-			b.Fatal(err)
-		}
+		list := c.Points(b, "redis")
 		said := hosttest.Run(b, c.Workers[1].Host, "sh", "-c", "du -scB1 /var/lib/drover/points/redis/repository /var/lib/drover/points/redis/older-* | tail -1")
 		older, err := strconv.ParseFloat(strings.Fields(said)[0], 64)
 		one, failed := strconv.ParseFloat(strings.Fields(hosttest.Run(b, c.Workers[1].Host, "du", "-sB1", "/var/lib/drover/points/redis/a"))[0], 64)

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // holding is what a program has besides its own memory, and how much longer it may stand still for it.
@@ -64,7 +64,7 @@ for i in range(512): m[i << 20:(i + 1) << 20] = os.urandom(1 << 20)`, flag)
 }
 
 // moves starts the program, moves it there and back, and returns how long it stood still each time.
-func (h holding) moves(b *testing.B, c *cluster.Cluster) (took []time.Duration) {
+func (h holding) moves(b *testing.B, c *fixture.Cluster) (took []time.Duration) {
 	b.Helper()
 	args := []string{"run", "holder", "--host", "alpha"}
 	if h.volume {
@@ -77,13 +77,8 @@ func (h holding) moves(b *testing.B, c *cluster.Cluster) (took []time.Duration) 
 		args = append(args, "--io-uring")
 	}
 	const begin, end = "import base64, mmap, os, random, threading, time\n", "\nprint('up', flush=True)\ntime.sleep(1e6)\n"
-	if _, err := c.Drover(b.Context(), append(args, "--", "python3", "-c", begin+h.script+end)...); err != nil {
-		b.Fatal(err)
-	}
-	hosttest.Eventually(b, "the program has its data", func() bool {
-		said, err := c.Drover(b.Context(), "logs", "holder", "--tail", "1")
-		return err == nil && strings.HasSuffix(said, "up\n")
-	})
+	c.Do(b, append(args, "--", "python3", "-c", begin+h.script+end)...)
+	fixture.Await(b, c, "the program has its data", fixture.LogsOf("holder", 1), func(said string) bool { return strings.HasSuffix(said, "up\n") })
 	for i := range moves {
 		m, err := c.Migrate(b.Context(), nil, "holder", c.Workers[(i+1)%2].Name)
 		if err != nil {
@@ -92,9 +87,7 @@ func (h holding) moves(b *testing.B, c *cluster.Cluster) (took []time.Duration) 
 		took = append(took, m.Blackout)
 		b.Logf("%s: %s, predicted %s", h.name, m.Blackout.Round(time.Millisecond), m.Downtime.Predicted.Round(time.Millisecond))
 	}
-	if _, err := c.Drover(b.Context(), "rm", "--force", "holder"); err != nil {
-		b.Fatal(err)
-	}
+	c.Do(b, "rm", "--force", "holder")
 	for _, w := range c.Workers {
 		hosttest.Run(b, w.Host, "rm", "-rf", host.Disk+"/holder")
 	}
@@ -104,7 +97,7 @@ func (h holding) moves(b *testing.B, c *cluster.Cluster) (took []time.Duration) 
 // BenchmarkHoldings moves programs with data of each kind, in turn, and compares how long they stand still.
 func BenchmarkHoldings(b *testing.B) {
 	machine(b)
-	c, _ := newHosts(b, "python")
+	c := newHosts(b, "python")
 	took := map[string][]time.Duration{}
 	for b.Loop() {
 		for _, h := range holdings {

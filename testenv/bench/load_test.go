@@ -76,7 +76,7 @@ func loadRedis(b *testing.B, g *ground, c report.Case, address string) *redisLoa
 	b.Helper()
 	ctx, end := context.WithCancel(b.Context())
 	l := &redisLoad{end: end, wrote: make(chan error, 1), counts: c.Program == report.Busy}
-	conn := dialRedis(b, g.client, address)
+	conn := dialRedis(b, g.Client, address)
 	keys, err := redisload.Documents.Fill(ctx, conn, c.Size)
 	if err != nil {
 		b.Fatalf("fill the redis: %v", err)
@@ -96,7 +96,7 @@ func loadRedis(b *testing.B, g *ground, c report.Case, address string) *redisLoa
 	if l.counts {
 		every = 0
 	}
-	l.counter = redisload.CountEvery(dialRedis(b, g.client, address), "counter", every)
+	l.counter = redisload.CountEvery(dialRedis(b, g.Client, address), "counter", every)
 	return l
 }
 

@@ -29,11 +29,11 @@ const databaseEvery = "5s"
 // with copying the files.
 func BenchmarkPointsOfADatabase(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b)
-	g := &ground{Cluster: c, client: client}
+	c := newHosts(b)
+	g := &ground{Cluster: c}
 	for b.Loop() {
 		db := g.database("db", "10.77.0.52")
-		if err := db.Start(b.Context(), c, c.Workers[0]); err != nil {
+		if err := db.Start(b.Context(), c.Cluster, c.Workers[0]); err != nil {
 			b.Fatal(err)
 		}
 		if err := db.Warm(b.Context()); err != nil {
@@ -41,13 +41,11 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 		}
 		work := db.Begin(b.Context(), 8, *databaseRate)
 		alone := g.transactions(b, db, func() {})
-		if _, err := c.Drover(b.Context(), "protect", db.Name, "--every", databaseEvery); err != nil {
-			b.Fatal(err)
-		}
+		c.Do(b, "protect", db.Name, "--every", databaseEvery)
 		g.settle(b, c.Workers[1])
 		var points pointsSeen
 		takes, keeps := processorShare(b, c.Workers[0]), processorShare(b, c.Workers[1])
-		protected := g.transactions(b, db, func() { points.add(g.workload(b, db.Name)) })
+		protected := g.transactions(b, db, func() { points.add(g.Workload(b, db.Name)) })
 		b.Logf("%.0f transactions a second without points, %.0f with: %.1f %% fewer, to reach: 10",
 			alone, protected, 100*(1-protected/alone))
 		b.Logf("a point every %.0f ms, a pause of %.0f ms; of this machine's processors taking them needs %.0f %%, keeping %.0f %%",
@@ -60,7 +58,7 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 			_, err := db.Query(ctx, "select 1")
 			return err
 		})
-		told, err := work.WentBack(b.Context(), g.workload(b, db.Name).Recovery.Point)
+		told, err := work.WentBack(b.Context(), g.Workload(b, db.Name).Recovery.Point)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -86,9 +84,7 @@ func flush(b *testing.B, m *cluster.Member, dir string) {
 // for the disk to have them.
 func (g *ground) copies(b *testing.B, db *pgload.Server) (took []time.Duration) {
 	b.Helper()
-	if _, err := g.Drover(b.Context(), "stop", db.Name); err != nil {
-		b.Fatal(err)
-	}
+	g.Do(b, "stop", db.Name)
 	on := g.Workers[1]
 	for range 3 {
 		flush(b, on, db.Dir)

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,6 +14,7 @@ import (
 	"drover/testenv/bench/report"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 var pointsSize = flag.Int("points", 1024, "restore points: MiB of the redis")
@@ -37,8 +36,8 @@ tar -C / -cf - run/images/loop | zstd -1 -q -c | ssh -S /run/ssh-master "root@$T
 // snapshots by hand. Then it kills the redis' host, and takes the time from the word that it is dead to the first answer elsewhere.
 func BenchmarkPoints(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b)
-	g := &ground{Cluster: c, client: client}
+	c := newHosts(b)
+	g := &ground{Cluster: c}
 	g.joinBySSH(b)
 	for b.Loop() {
 		redis := report.Case{Program: "redis", Size: int64(*pointsSize) * mib, Load: pointWrites}
@@ -50,12 +49,10 @@ func BenchmarkPoints(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := c.Drover(b.Context(), "protect", "redis", "--every", "1s"); err != nil {
-			b.Fatal(err)
-		}
+		c.Do(b, "protect", "redis", "--every", "1s")
 		g.settle(b, c.Workers[0])
 		var points pointsSeen
-		protected, gaps := g.watch(b, l, func() { points.add(g.redis(b)) })
+		protected, gaps := g.watch(b, l, func() { points.add(g.Workload(b, "redis")) })
 		pauses := points.pauses
 		back := g.dies(b, "redis", l.end, g.pingRedis)
 		moved := float64(m.Blackout) / float64(time.Millisecond)
@@ -96,20 +93,6 @@ func (g *ground) settle(b *testing.B, keeps *cluster.Member) {
 		<-time.After(time.Second)
 	}
 	<-time.After(time.Since(begun))
-}
-
-func (g *ground) redis(b *testing.B) api.Workload {
-	b.Helper()
-	return g.workload(b, "redis")
-}
-
-func (g *ground) workload(b *testing.B, name string) api.Workload {
-	b.Helper()
-	w, err := g.Workload(b.Context(), name)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return w
 }
 
 // watch lets the load go on for a while. It returns its operations a second, and the longest gap of each second; also is called each second.
@@ -164,7 +147,7 @@ func (g *ground) gapsByHand(b *testing.B, redis report.Case) (gaps []time.Durati
 func (g *ground) pingRedis(ctx context.Context) error {
 	try, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
-	conn, err := g.client.Dial(try, "tcp", droverAddress+":6379")
+	conn, err := g.Client.Dial(try, "tcp", droverAddress+":6379")
 	if err != nil {
 		return err
 	}
@@ -179,22 +162,11 @@ func (g *ground) pingRedis(ctx context.Context) error {
 // the host is dead to the first answer.
 func (g *ground) dies(b *testing.B, name string, killed func(), ask func(context.Context) error) time.Duration {
 	b.Helper()
-	owner := g.workload(b, name).Owner
-	for _, w := range g.Workers {
-		if w.Name == owner {
-			if err := w.Kill(b.Context()); err != nil {
-				b.Fatal(err)
-			}
-		}
-	}
+	owner := g.Workload(b, name).Owner
+	fixture.Check(b, g.Member(b, owner).Kill(b.Context()))
 	killed()
-	hosttest.Eventually(b, "the host has been silent for as long as an operator needs to look", func() bool {
-		var hosts []api.Host
-		if err := g.JSON(b.Context(), &hosts, "hosts"); err != nil {
-			b.Fatal(err)
-		}
-		i := slices.IndexFunc(hosts, func(h api.Host) bool { return h.Name == owner })
-		return time.Since(hosts[i].LastSeen) > 11*time.Second
+	g.AwaitHost(b, owner, "the host has been silent for as long as an operator needs to look", func(h api.Host) bool {
+		return time.Since(h.LastSeen) > 11*time.Second
 	})
 	begun, answered := time.Now(), make(chan time.Duration, 1)
 	go func() {
@@ -205,8 +177,6 @@ func (g *ground) dies(b *testing.B, name string, killed func(), ask func(context
 			}
 		}
 	}()
-	if said, err := g.Drover(b.Context(), "recover", name, "--off", owner, "--reason", "killed"); err != nil {
-		b.Fatal(fmt.Errorf("%w: %s", err, said))
-	}
+	g.Do(b, "recover", name, "--off", owner, "--reason", "killed")
 	return <-answered
 }

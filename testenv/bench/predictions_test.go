@@ -18,8 +18,8 @@ var order = flag.Uint64("order", 1, "predictions: draws the order of the moves")
 // hosts, in a drawn order, and compares each pause with its prediction. A server has its load only while it moves.
 func BenchmarkPredictions(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b, "python")
-	g, redis, db := &ground{Cluster: c, client: client}, theHeadline().Case, startWideDatabase(b, c, client)
+	c := newHosts(b, "python")
+	g, redis, db := &ground{Cluster: c}, theHeadline().Case, startWideDatabase(b, c)
 	startDrover(b, g, "redis", redis)
 	loads := map[string]func() (end func() error){
 		"redis": func() func() error { return loadRedis(b, g, redis, droverAddress).stop },

@@ -27,7 +27,7 @@ func newRoads(g *ground) *roads { return &roads{ground: g} }
 func (g *ground) shape(b *testing.B, s host.Shape) {
 	b.Helper()
 	for _, h := range g.Bed.Hosts() {
-		if h == g.client {
+		if h == g.Client {
 			continue
 		}
 		if err := h.Link().Set(s); err != nil {

@@ -12,9 +12,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
-	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/pgload"
 )
 
@@ -43,7 +43,7 @@ var wideTrees = []struct {
 // take turns.
 func BenchmarkWideTrees(b *testing.B) {
 	machine(b)
-	c, _ := newHosts(b, "python")
+	c := newHosts(b, "python")
 	for b.Loop() {
 		for _, tree := range wideTrees {
 			if !chosen(tree.name) {
@@ -61,26 +61,17 @@ func BenchmarkWideTrees(b *testing.B) {
 				progress("%s: %s after %d rounds, predicted %s; plain CRIU %s; %s", tree.name, m.Blackout.Round(time.Millisecond),
 					m.Progress.Round, m.Downtime.Predicted.Round(time.Millisecond), plain[i].Round(time.Millisecond), phases(m))
 			}
-			drover(b, c, "rm", "--force", "wide")
+			c.Do(b, "rm", "--force", "wide")
 			b.Logf("%s: drover %.0f ms, predicted %.0f ms; plain CRIU %.0f ms", tree.name, median(ours), median(predicted), median(plain))
 			b.ReportMetric(median(ours)/median(plain), "×CRIU/"+tree.name)
 		}
 	}
 }
 
-func startWideTree(b *testing.B, c *cluster.Cluster, name, address string, command []string) {
+func startWideTree(b *testing.B, c *fixture.Cluster, name, address string, command []string) {
 	b.Helper()
-	drover(b, c, append([]string{"run", name, "--host", "alpha", "--address", address + "/24", "--"}, command...)...)
-	hosttest.Eventually(b, "it is ready", func() bool { return strings.Contains(drover(b, c, "logs", name), "ready") })
-}
-
-func drover(b *testing.B, c *cluster.Cluster, args ...string) string {
-	b.Helper()
-	out, err := c.Drover(b.Context(), args...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return out
+	c.Do(b, append([]string{"run", name, "--host", "alpha", "--address", address + "/24", "--"}, command...)...)
+	fixture.Await(b, c, "it is ready", fixture.LogsOf(name, 0), func(said string) bool { return strings.Contains(said, "ready") })
 }
 
 func plainCRIU(b *testing.B, on *host.Host, command []string) time.Duration {
@@ -97,8 +88,8 @@ func plainCRIU(b *testing.B, on *host.Host, command []string) time.Duration {
 // connections and under one that saturates the CPUs.
 func BenchmarkWideDatabase(b *testing.B) {
 	machine(b)
-	c, client := newHosts(b)
-	db, at := startWideDatabase(b, c, client), 0
+	c := newHosts(b)
+	db, at := startWideDatabase(b, c), 0
 	for b.Loop() {
 		for _, load := range []struct {
 			name          string
@@ -121,12 +112,12 @@ func BenchmarkWideDatabase(b *testing.B) {
 // The light load, in connections and transactions a second.
 const lightClients, lightRate = 100, 300
 
-func startWideDatabase(b *testing.B, c *cluster.Cluster, client *host.Host) *pgload.Server {
+func startWideDatabase(b *testing.B, c *fixture.Cluster) *pgload.Server {
 	b.Helper()
 	db := &pgload.Server{
-		Name: "db", Dir: host.Disk + "/db", Address: "10.77.0.52", Buffers: "512MB", Scale: 25, Connections: 200, Client: client,
+		Name: "db", Dir: host.Disk + "/db", Address: "10.77.0.52", Buffers: "512MB", Scale: 25, Connections: 200, Client: c.Client,
 	}
-	if err := db.Start(b.Context(), c, c.Workers[0]); err != nil {
+	if err := db.Start(b.Context(), c.Cluster, c.Workers[0]); err != nil {
 		b.Fatal(err)
 	}
 	return db

@@ -12,8 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
-	"drover/testenv/cluster"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 //go:embed lookups.py
@@ -23,7 +22,7 @@ var lookupsSource string
 // of its operations it keeps.
 func BenchmarkYield(b *testing.B) {
 	machine(b)
-	c, _ := newHosts(b, "python")
+	c := newHosts(b, "python")
 	all := runtime.NumCPU()
 	for b.Loop() {
 		kept(b, c, max(1, all-1), migration.Fast)
@@ -32,15 +31,15 @@ func BenchmarkYield(b *testing.B) {
 	}
 }
 
-func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Policy) {
+func kept(b *testing.B, c *fixture.Cluster, processes int, policy migration.Policy) {
 	b.Helper()
-	drover(b, c, "run", "lookups", "--host", "alpha", "--", "python3", "-c", lookupsSource, strconv.Itoa(processes), fmt.Sprint(512*mib))
-	hosttest.Eventually(b, "all processes work", func() bool {
-		return batches(drover(b, c, "logs", "lookups"), time.Unix(0, 0), time.Now()).processes == processes
+	c.Do(b, "run", "lookups", "--host", "alpha", "--", "python3", "-c", lookupsSource, strconv.Itoa(processes), fmt.Sprint(512*mib))
+	fixture.Await(b, c, "all processes work", fixture.LogsOf("lookups", 0), func(said string) bool {
+		return batches(said, time.Unix(0, 0), time.Now()).processes == processes
 	})
 	if processes < runtime.NumCPU() {
 		progress("%d busy processes keep %.0f %% beside a plain copy of memory on the free CPU", processes,
-			100*besideACopy(func() string { return drover(b, c, "logs", "lookups") }))
+			100*besideACopy(func() string { return c.Logs(b, "lookups", 0) }))
 	}
 	for i := range max(1, *repeat) {
 		alone := time.Now()
@@ -58,7 +57,7 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 		for _, t := range m.Transitions {
 			at[t.Phase] = t.Time
 		}
-		log := drover(b, c, "logs", "lookups")
+		log := c.Logs(b, "lookups", 0)
 		usual := batches(log, alone, begun)
 		share := func(from, to time.Time) string {
 			w := batches(log, from, to)
@@ -68,7 +67,7 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 			processes, policy, share(at[migration.Copying], at[migration.Frozen]), share(at[migration.Released], filled),
 			m.Blackout.Round(time.Millisecond), m.Downtime.Predicted.Round(time.Millisecond))
 	}
-	drover(b, c, "rm", "--force", "lookups")
+	c.Do(b, "rm", "--force", "lookups")
 }
 
 // besideACopy returns the share of its operations that the program keeps while one thread only copies memory. No move
