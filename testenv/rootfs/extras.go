@@ -173,6 +173,10 @@ mount -t tmpfs dev root/dev
 shift
 exec "$@"`
 
+// isolateScripts makes apt start dpkg without the machine's network, name and IPC objects. mmdebstrap keeps the scripts
+// of packages from starting services and from writing to /proc and /sys, but not from calling iptables, as ufw's may.
+const isolateScripts = `--customize-hook=echo 'Dir::Bin::dpkg "unshare"; DPkg::Options { "--net"; "--uts"; "--ipc"; "dpkg"; };' >>"$MMDEBSTRAP_APT_CONFIG"`
+
 // installOver installs the packages over the layers below, and leaves the changes in scratch/upper.
 func installOver(ctx context.Context, lists packageLists, scratch string, below []string, e extra) error {
 	if err := os.RemoveAll(scratch); err != nil {
@@ -185,7 +189,7 @@ func installOver(ctx context.Context, lists packageLists, scratch string, below 
 	}
 	runtime.LockOSThread() // Pdeathsig fires when the thread that started the child ends
 	defer runtime.UnlockOSThread()
-	cmd := exec.CommandContext(ctx, "sh", "-c", overlayScript, "sh", strings.Join(below, ":"), "mmdebstrap")
+	cmd := exec.CommandContext(ctx, "sh", "-c", overlayScript, "sh", strings.Join(below, ":"), "mmdebstrap", isolateScripts)
 	suites := suite
 	if e.suite != "" { // by a hook, because mmdebstrap keeps the sources.list that it finds
 		suites += " and " + e.suite
