@@ -9,17 +9,18 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // TestBadInputIsRefusedAndChangesNothing asks for what makes no sense or cannot be. Each is one line that names the thing, a next
 // step, the exit code that the help promises; and afterwards all is as it was, with the same pid.
 func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
-	s := newStage(t, "counter")
+	s := newCluster(t, "counter")
 	startCounting(t, s)
-	s.do(t, "run", "ended", "--host", "alpha", "--", "true")
-	s.awaitState(t, "ended", workload.Exited)
-	s.do(t, "checkpoint", "count", "--dir", "/var/tmp/image")
-	hosttest.Run(t, s.alpha.Host, "sh", "-c", `cd /var/tmp
+	s.Do(t, "run", "ended", "--host", "alpha", "--", "true")
+	s.AwaitState(t, "ended", workload.Exited)
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image")
+	hosttest.Run(t, s.Alpha.Host, "sh", "-c", `cd /var/tmp
 		cp -r image image-torn && set -- image-torn/pages-*.img && truncate -s -1 $1
 		cp -r image image-headless && rm image-headless/inventory.img
 		mkdir image-foreign && echo hello > image-foreign/letter`)
@@ -29,14 +30,12 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		"/etc/drover/empty.yaml": "", "/etc/drover/broken.json": `{"listen": `,
 		"/etc/drover/plan.yaml": "name: friday\nmigrations:\n  - {workload: count, too: beta}\n",
 	} {
-		if err := os.WriteFile(ceres.Path(path), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, os.WriteFile(ceres.Path(path), []byte(content), 0o600))
 	}
-	pid := s.workload(t, "count").Status.Pid
-	s.remember(t)
+	pid := s.Workload(t, "count").Status.Pid
+	s.Remember(t)
 
-	keeper := strings.Fields(hosttest.Run(t, s.alpha.Host, "pgrep", "-f", "drover keeper"))[0]
+	keeper := strings.Fields(hosttest.Run(t, s.Alpha.Host, "pgrep", "-f", "drover keeper"))[0]
 	for _, c := range []struct {
 		why   string
 		kind  errs.Kind
@@ -75,7 +74,7 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"a dead pid", errs.NotFound, "99999", "adopt fresh --host alpha --pid 99999"},
 		{"a pid below zero", errs.Invalid, "-5", "adopt fresh --host alpha --pid -5"},
 		{"the host's init", errs.Refused, "process 1", "adopt fresh --host alpha --pid 1"},
-		{"the worker itself", errs.Refused, "drover", "adopt fresh --host alpha --pid " + strconv.Itoa(s.alpha.Daemon.Pid)},
+		{"the worker itself", errs.Refused, "drover", "adopt fresh --host alpha --pid " + strconv.Itoa(s.Alpha.Daemon.Pid)},
 		{"a keeper", errs.Refused, "drover", "adopt fresh --host alpha --pid " + keeper},
 		{"a workload's tree", errs.Conflict, "count", "adopt fresh --host alpha --pid " + strconv.Itoa(pid)},
 		{"two trees at once", errs.Invalid, "--pid", "adopt fresh --host alpha --pid 7 --cgroup /x"},
@@ -125,40 +124,37 @@ func TestBadInputIsRefusedAndChangesNothing(t *testing.T) {
 		{"a configuration that is not there", errs.NotFound, "/nowhere.yaml", "worker --config /nowhere.yaml"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			s.refuses(t, c.kind, strings.Split(c.names, "|"), strings.Fields(c.args)...)
+			s.Refuses(t, c.kind, strings.Split(c.names, "|"), strings.Fields(c.args)...)
 		})
 	}
-	s.nothingLeft(t)
-	if is := s.workload(t, "count").Status; is.Pid != pid || is.State != workload.Running {
+	s.NothingLeft(t)
+	if is := s.Workload(t, "count").Status; is.Pid != pid || is.State != workload.Running {
 		t.Errorf("the workload had pid %d and is %s with pid %d", pid, is.State, is.Pid)
 	}
-	counts(t, s.alpha)
-	s.do(t, "rm", "ended")
+	counts(t, s.Alpha)
+	s.Do(t, "rm", "ended")
 }
 
-// TestWhatIsBeingMovedIsLeftAlone has a move that is held up by a slow link, tries all that would disturb it, and aborts it.
-func TestWhatIsBeingMovedIsLeftAlone(t *testing.T) {
-	s := newStage(t, "counter")
-	s.remember(t)
+// movingWorkloadIsLeftAlone has a move that is held up by a slow link, tries all that would disturb it, and aborts it.
+func movingWorkloadIsLeftAlone(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	pid := s.workload(t, "count").Status.Pid
-	s.do(t, "migrate", "count", "--to", "beta", "--bandwidth", "1KB", "--compression", "none", "--detach")
+	pid := s.Workload(t, "count").Status.Pid
+	s.Do(t, "migrate", "count", "--to", "beta", "--bandwidth", "1KB", "--compression", "none", "--detach")
 	for _, args := range []string{
 		"migrate count --to beta", "checkpoint count --dir /var/tmp/image", "stop count", "rm count", "rm --force count", "continue count",
 		"restore count --host beta --dir /var/tmp/image", "run count --host beta -- sleep 1000",
 	} {
-		s.refuses(t, errs.Conflict, []string{"count"}, strings.Fields(args)...)
+		s.Refuses(t, errs.Conflict, []string{"count"}, strings.Fields(args)...)
 	}
-	s.do(t, "abort", "count")
-	again := s.ask(t, "abort", "count")
-	if again.code != 0 || !strings.Contains(again.complaint, "has been rolled back already") || !strings.Contains(again.out, "count stays on alpha") {
-		t.Errorf("aborted again: exit code %d\n%s%s", again.code, again.out, again.complaint)
+	s.Do(t, "abort", "count")
+	again := s.Ask(t, "abort", "count")
+	if again.Code != 0 || !strings.Contains(again.Complaint, "has been rolled back already") || !strings.Contains(again.Out, "count stays on alpha") {
+		t.Errorf("aborted again: exit code %d\n%s%s", again.Code, again.Out, again.Complaint)
 	}
-	if is := s.awaitState(t, "count", workload.Running); is.Owner != "alpha" || is.Status.Pid != pid {
+	if is := s.AwaitState(t, "count", workload.Running); is.Owner != "alpha" || is.Status.Pid != pid {
 		t.Errorf("it had pid %d on alpha and has %d on %s", pid, is.Status.Pid, is.Owner)
 	}
-	counts(t, s.alpha)
-	s.do(t, "rm", "--force", "count")
-	hosttest.Run(t, s.alpha.Host, "rm", "-r", "/srv/count")
-	s.nothingLeft(t)
+	counts(t, s.Alpha)
+	s.Do(t, "rm", "--force", "count")
+	hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/srv/count")
 }

@@ -7,7 +7,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 )
@@ -46,33 +45,26 @@ echo 'server { listen 80; access_log off; location / { proxy_pass http://127.0.0
 systemctl daemon-reload`
 
 func TestContainersOnABridgeStayTogether(t *testing.T) {
-	s := newStageOf(t, cluster.Options{With: []string{"podman", "tools"}, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
+	s := newClusterOf(t, cluster.Options{With: []string{"podman", "tools"}, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
 	gamma := s.Workers[2]
-	t.Cleanup(func() {
-		for _, m := range s.Workers {
-			if t.Failed() {
-				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
-			}
-		}
-	})
 	for _, m := range s.Workers {
 		on(t, m, bridgedSite+"\npodman network create --subnet 10.89.37.0/24 shop "+map[*cluster.Member]string{gamma: "--disable-dns"}[m])
 	}
-	hosttest.Image(t, s.alpha.Host, "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/perl", on(t, s.alpha, "echo /usr/lib/*/perl-base"), "/srv/site")
-	on(t, s.alpha, `podman run -d --name db --network shop --network-alias database -p 127.0.0.1:6380:6379 small redis-server --protected-mode no --save ''
+	hosttest.Image(t, s.Alpha.Host, "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/perl", on(t, s.Alpha, "echo /usr/lib/*/perl-base"), "/srv/site")
+	on(t, s.Alpha, `podman run -d --name db --network shop --network-alias database -p 127.0.0.1:6380:6379 small redis-server --protected-mode no --save ''
 		podman run -d --name app --network shop -p 127.0.0.1:8000:8000 small perl /srv/site/app
 		systemctl start relay nginx`)
-	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
-	s.do(t, "adopt", "app", "--container", "podman:app", "--host", "alpha")
-	s.do(t, "adopt", "relay", "--unit", "relay", "--host", "alpha")
-	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24")
-	soon(t, s.alpha, "podman exec app perl -e 'open F, q(/proc/net/tcp); exit !grep /:1F40 00000000:0000 0A/, <F>'")
-	answered, stop := s.shoppers(t, "10.77.0.63:80")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	s.Do(t, "adopt", "app", "--container", "podman:app", "--host", "alpha")
+	s.Do(t, "adopt", "relay", "--unit", "relay", "--host", "alpha")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24")
+	soon(t, s.Alpha, "podman exec app perl -e 'open F, q(/proc/net/tcp); exit !grep /:1F40 00000000:0000 0A/, <F>'")
+	answered, stop := shoppers(t, s, "10.77.0.63:80")
 	areOn := func(m *cluster.Member, names ...string) {
 		t.Helper()
 		for _, name := range names {
-			if w := s.workload(t, name); w.Owner != m.Name || w.Migration != "" {
-				t.Fatalf("%s is on %s, not on %s\n%s", name, w.Owner, m.Name, s.do(t, "migrations"))
+			if w := s.Workload(t, name); w.Owner != m.Name || w.Migration != "" {
+				t.Fatalf("%s is on %s, not on %s\n%s", name, w.Owner, m.Name, s.Do(t, "migrations"))
 			}
 		}
 		if reply := on(t, m, "podman exec app redis-cli -h db ping; podman exec app redis-cli -h database ping"); reply != "PONG\nPONG" {
@@ -82,68 +74,60 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 	all := []string{"web", "app", "relay", "db"}
 	answered()
 
-	s.refuses(t, errs.Refused, []string{"app talks to db at 10.89.37.", "relay talks to db at 127.0.0.1:6380", "app talks to relay at 10.89.37.1:7000"},
+	s.Refuses(t, errs.Refused, []string{"app talks to db at 10.89.37.", "relay talks to db at 127.0.0.1:6380", "app talks to relay at 10.89.37.1:7000"},
 		"migrate", "db", "--to", "beta")
-	s.refuses(t, errs.Refused, []string{"when it leaves this host"}, "migrate", "db", "--to", "beta", "--alone")
-	hosttest.Eventually(t, "the doctor has seen nginx use the published port, and misses the names on gamma", func() bool {
-		said := s.ask(t, "doctor", "web", "--to", "gamma", "--verbose").out
-		return strings.Contains(said, "web talks to app at 127.0.0.1:8000") && strings.Contains(said, "does not resolve the names")
+	s.Refuses(t, errs.Refused, []string{"when it leaves this host"}, "migrate", "db", "--to", "beta", "--alone")
+	report := awaitReport(t, s, "web", "gamma", "the doctor has seen nginx use the published port", func(r api.DoctorReport) bool {
+		return len(findings(r, "NO-GO set", "web", "app", "127.0.0.1:8000")) > 0
 	})
+	finds(t, report, "NO-GO container gamma", "shop", "--disable-dns")
 
-	s.do(t, "cordon", "gamma")
-	on(t, s.beta, "echo Nice=1 >> /etc/systemd/system/relay.service; systemctl daemon-reload")
+	s.Do(t, "cordon", "gamma")
+	on(t, s.Beta, "echo Nice=1 >> /etc/systemd/system/relay.service; systemctl daemon-reload")
 	const warning = "warning: relay: configuration on beta"
-	if a := s.ask(t, "drain", "alpha"); a.code != 0 || strings.Count(a.complaint, warning) != 1 || !strings.Contains(s.do(t, "plan", "show", "drain-alpha"), warning) {
-		t.Fatalf("the drain says:\n%s%s", a.out, a.complaint)
+	if a := s.Ask(t, "drain", "alpha"); a.Code != 0 || strings.Count(a.Complaint, warning) != 1 || !strings.Contains(s.Do(t, "plan", "show", "drain-alpha"), warning) {
+		t.Fatalf("the drain says:\n%s%s", a.Out, a.Complaint)
 	}
-	t.Log(s.do(t, "migrations"))
+	t.Log(s.Do(t, "migrations"))
 	answered()
-	areOn(s.beta, all...)
-	hasNoContainer(t, s.alpha)
-	s.do(t, "uncordon", "alpha")
+	areOn(s.Beta, all...)
+	hasNoContainer(t, s.Alpha)
+	s.Do(t, "uncordon", "alpha")
 	for i := range 1 + 2**bridgeMoves { // resets must spare the connections within the set
-		m := s.move(t, "db", s.Workers[i%2].Name, "--with", "app", "--reset-connections="+map[int]string{0: "true", 1: "false"}[i%2])
+		m := s.Move(t, "db", s.Workers[i%2].Name, "--with", "app", "--reset-connections="+map[int]string{0: "true", 1: "false"}[i%2])
 		t.Logf("move %d: blackout %s", i, m.Blackout)
 		answered()
 		areOn(s.Workers[i%2], all...)
 	}
 	stop()
 
-	killed := false
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && !killed {
-			on(t, s.beta, "pid=$(podman inspect db -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid")
-			killed = true
-		}
-	}, "db", "beta", "--probation", "1m")
-	if err == nil || back.Verdict != migration.Reclaim || len(back.With) != 3 {
-		t.Fatalf("the migration of db with %v ended as %s: %v", back.With, back.Phase, err)
+	back := failsProbation(t, s, "db", s.Beta, func() { on(t, s.Beta, "pid=$(podman inspect db -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid") })
+	if len(back.With) != 3 {
+		t.Fatalf("db has moved with %v", back.With)
 	}
-	areOn(s.alpha, all...)
-	hasNoContainer(t, s.beta)
+	areOn(s.Alpha, all...)
+	hasNoContainer(t, s.Beta)
 	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
 		t.Errorf("after the rollback the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
 	}
 
 	t.Log("containers that only know each other's names are recovered together")
 	for _, name := range []string{"web", "app", "relay"} {
-		s.do(t, "rm", "--force", name)
+		s.Do(t, "rm", "--force", name)
 	}
-	s.do(t, "label", "workload", "db", api.SetLabel+"-")
+	s.Do(t, "label", "workload", "db", api.SetLabel+"-")
 	on(t, gamma, "podman network rm shop; podman network create --subnet 10.89.37.0/24 shop")
-	s.do(t, "uncordon", "gamma")
-	on(t, s.alpha, "podman run -d --replace --name app --network shop small perl -e sleep")
-	s.do(t, "adopt", "app", "--container", "podman:app", "--host", "alpha")
-	s.refuses(t, errs.Refused, []string{"app and db find each other by name"}, "migrate", "db", "--to", "beta")
-	s.do(t, "protect", "app", "--every", "1h", "--to", "beta")
-	s.do(t, "protect", "db", "--every", "1h", "--to", "gamma")
-	s.newestPoint(t, "app")
-	s.newestPoint(t, "db")
-	if err := s.alpha.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s.do(t, "recover", "--host", "alpha", "--off", "alpha", "--reason", "a test has killed it")
-	host := map[string]*cluster.Member{"beta": s.beta, "gamma": gamma}[s.workload(t, "db").Owner]
+	s.Do(t, "uncordon", "gamma")
+	on(t, s.Alpha, "podman run -d --replace --name app --network shop small perl -e sleep")
+	s.Do(t, "adopt", "app", "--container", "podman:app", "--host", "alpha")
+	s.Refuses(t, errs.Refused, []string{"app and db find each other by name"}, "migrate", "db", "--to", "beta")
+	s.Do(t, "protect", "app", "--every", "1h", "--to", "beta")
+	s.Do(t, "protect", "db", "--every", "1h", "--to", "gamma")
+	newestPoint(t, s, "app")
+	newestPoint(t, s, "db")
+	powerOff(t, s.Alpha)
+	s.Do(t, "recover", "--host", "alpha", "--off", "alpha", "--reason", "a test has killed it")
+	host := s.Member(t, s.Workload(t, "db").Owner)
 	areOn(host, "app", "db")
 	if count := on(t, host, "podman exec app redis-cli -h db get /again"); count != "1" {
 		t.Errorf("the recovered db has counted %q", count)

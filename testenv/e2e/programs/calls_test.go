@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // sleeper ends if its sleep does. The table of all calls is in testenv/engine.
@@ -19,55 +20,56 @@ const sleeper = `perl -e 'sleep 3600; exit 3'`
 var restarted = regexp.MustCompile(fmt.Sprintf("(?m)^%d ", unix.SYS_RESTART_SYSCALL))
 
 // sleepsThroughAll takes a restore point of a sleeper on alpha, and moves it there and back.
-func (s *stage) sleepsThroughAll(t *testing.T, name string) {
+func sleepsThroughAll(t *testing.T, s *fixture.Cluster, name string) {
 	t.Helper()
-	s.do(t, "protect", name, "--every", "1h")
+	s.Do(t, "protect", name, "--every", "1h")
 	for _, to := range []string{"beta", "alpha"} {
-		s.move(t, name, to)
+		s.Move(t, name, to)
 	}
-	pid := s.awaitState(t, name, workload.Running).Status.Pid
-	if waits := on(t, s.alpha, fmt.Sprintf("{ echo %d; pgrep -P %[1]d || true; } | xargs -I@ cat /proc/@/syscall", pid)); !restarted.MatchString(waits) {
+	pid := s.AwaitState(t, name, workload.Running).Status.Pid
+	if waits := on(t, s.Alpha, fmt.Sprintf("{ echo %d; pgrep -P %[1]d || true; } | xargs -I@ cat /proc/@/syscall", pid)); !restarted.MatchString(waits) {
 		t.Errorf("its processes are in these calls:\n%s", waits)
 	}
 }
 
 // The kernel does not wait for the filler at the word of a lock with priority inheritance.
-func TestNoCallEndsWhileItsMemoryIsFilledIn(t *testing.T) {
-	s := newStage(t, "waiter")
-	s.do(t, "run", "waiter", "--host", "alpha", "--", "waiter")
+func noCallEndsWhileMemoryIsFilledIn(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "waiter", "--host", "alpha", "--", "waiter")
 	hosttest.Eventually(t, "the timeouts are over", func() bool {
-		said := s.do(t, "logs", "waiter")
+		said := output(t, s, "waiter")
 		return strings.Contains(said, "expect ") && strings.Count(said, "/timeout/") == 2*strings.Count(said, "ended ")
 	})
-	before := s.do(t, "logs", "waiter")
-	s.move(t, "waiter", "beta", "--fill", "running")
-	for line := range strings.Lines(s.do(t, "logs", "waiter")) {
+	before := output(t, s, "waiter")
+	s.Move(t, "waiter", "beta", "--fill", "running")
+	for line := range strings.Lines(output(t, s, "waiter")) {
 		if !strings.Contains(before, line) {
 			t.Errorf("after the move it says %q", line)
 		}
 	}
+	s.Do(t, "rm", "--force", "waiter")
+	on(t, s.Beta, "rm /run/waiter-*") // its lock files
 }
 
 func TestNoKindOfWorkloadWakesFromItsSleep(t *testing.T) {
-	s := containerStage(t, true)
-	hosttest.Image(t, s.alpha.Host, "perl", "/usr/bin/perl")
+	s := podmanCluster(t, true)
+	hosttest.Image(t, s.Alpha.Host, "perl", "/usr/bin/perl")
 	for _, m := range s.Workers {
 		on(t, m, "cat > /etc/systemd/system/nap.service <<'END'\n[Service]\nExecStart="+sleeper+
 			"\nUser=nobody\nPrivateTmp=yes\nProtectSystem=strict\nSystemCallFilter=@system-service\nMemoryDenyWriteExecute=yes\nEND\nsystemctl daemon-reload")
 	}
-	on(t, s.alpha, "systemctl start nap; podman run -d --name db perl "+sleeper)
-	s.do(t, "run", "plain", "--host", "alpha", "--", "sh", "-c", "exec "+sleeper)
-	s.do(t, "adopt", "nap", "--host", "alpha", "--unit", "nap.service")
-	s.do(t, "adopt", "db", "--host", "alpha", "--container", "podman:db")
-	s.do(t, "adopt", "bare", "--host", "alpha", "--pid", on(t, s.alpha, "cd /; setsid "+sleeper+" </dev/null >/dev/null 2>&1 & echo $!"))
+	on(t, s.Alpha, "systemctl start nap; podman run -d --name db perl "+sleeper)
+	s.Do(t, "run", "plain", "--host", "alpha", "--", "sh", "-c", "exec "+sleeper)
+	s.Do(t, "adopt", "nap", "--host", "alpha", "--unit", "nap.service")
+	s.Do(t, "adopt", "db", "--host", "alpha", "--container", "podman:db")
+	s.Do(t, "adopt", "bare", "--host", "alpha", "--pid", on(t, s.Alpha, "cd /; setsid "+sleeper+" </dev/null >/dev/null 2>&1 & echo $!"))
 	for _, name := range []string{"plain", "nap", "db", "bare"} {
-		t.Run(name, func(t *testing.T) { s.sleepsThroughAll(t, name) })
+		t.Run(name, func(t *testing.T) { sleepsThroughAll(t, s, name) })
 	}
 }
 
 func TestAContainerOfDockerDoesNotWakeFromItsSleep(t *testing.T) {
-	s := dockerStage(t, "")
-	on(t, s.alpha, "docker run -d --name db small "+sleeper)
-	s.do(t, "adopt", "db", "--host", "alpha", "--container", "docker:db")
-	s.sleepsThroughAll(t, "db")
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, "docker run -d --name db small "+sleeper)
+	s.Do(t, "adopt", "db", "--host", "alpha", "--container", "docker:db")
+	sleepsThroughAll(t, s, "db")
 }

@@ -69,28 +69,26 @@ const composeImage = `cd /; mkdir -p /tmp/empty/tmp /tmp/empty/var/lib/postgresq
 func TestAComposeProjectMovesAsASet(t *testing.T) { moveComposeProject(t, "", 1) }
 
 func moveComposeProject(t *testing.T, settings string, rounds int) {
-	s := dockerStage(t, settings)
-	on(t, s.alpha, composeImage+"\n"+composeProject+"\ndocker compose up -d 2>&1")
+	s := dockerCluster(t, settings)
+	on(t, s.Alpha, composeImage+"\n"+composeProject+"\ndocker compose up -d 2>&1")
 	hosttest.Eventually(t, "the shop answers", func() bool {
-		v := visit(t, s, strings.Split(s.alpha.Options.Address, "/")[0]+":80")
+		v := visit(t, s, strings.Split(s.Alpha.Options.Address, "/")[0]+":80")
 		defer v.leave()
 		page, _ := v.page("/first")
 		return strings.TrimSpace(string(page)) != "" && !strings.Contains(string(page), "html")
 	})
-	s.do(t, "adopt", "shop-web-1", "--container", "docker:shop-web-1", "--host", "alpha", "--address", "10.77.0.63/24")
-	s.refuses(t, errs.Refused, []string{"container shop-app-1, which is no workload, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
-	s.do(t, "adopt", "--all", "--host", "alpha")
-	if said := s.do(t, "doctor", "shop-db-1", "--to", "beta", "--verbose"); !strings.Contains(said, "belong to the compose project shop") {
-		t.Errorf("the doctor says:\n%s", said)
-	}
+	s.Do(t, "adopt", "shop-web-1", "--container", "docker:shop-web-1", "--host", "alpha", "--address", "10.77.0.63/24")
+	s.Refuses(t, errs.Refused, []string{"container shop-app-1, which is no workload, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
+	s.Do(t, "adopt", "--all", "--host", "alpha")
+	finds(t, doctorAccepts(t, s, "shop-db-1", "beta"), "GO set", "compose project shop")
 
-	answered, stop := s.shoppers(t, "10.77.0.63:80")
+	answered, stop := shoppers(t, s, "10.77.0.63:80")
 	answered()
 	const ids = "cd /srv/shop; docker compose ps --quiet --status running | sort"
 	for i := range 2 * rounds {
 		from, to := s.Workers[i%2], s.Workers[1-i%2]
-		s.do(t, "uncordon", to.Name)
-		s.do(t, "drain", from.Name)
+		s.Do(t, "uncordon", to.Name)
+		s.Do(t, "drain", from.Name)
 		answered()
 		dockerHasNothing(t, from)
 		on(t, from, "! docker compose -f /srv/shop/compose.yaml up -d; [ -z \"$(docker network ls --quiet --filter name=shop)\" ]")
@@ -103,18 +101,18 @@ func moveComposeProject(t *testing.T, settings string, rounds int) {
 		}
 	}
 	stop()
-	t.Log(s.do(t, "migrations"))
-	if left := on(t, s.beta, "docker volume ls --quiet; find /srv -mindepth 1"); left != "" {
+	t.Log(s.Do(t, "migrations"))
+	if left := on(t, s.Beta, "docker volume ls --quiet; find /srv -mindepth 1"); left != "" {
 		t.Errorf("beta still has:\n%s", left)
 	}
-	on(t, s.alpha, "cd /srv/shop; docker compose down --volumes --timeout 1 2>&1; [ ! -e compose.yaml.moved ]")
-	dockerHasNothing(t, s.alpha)
+	on(t, s.Alpha, "cd /srv/shop; docker compose down --volumes --timeout 1 2>&1; [ ! -e compose.yaml.moved ]")
+	dockerHasNothing(t, s.Alpha)
 }
 
 func TestAComposeProjectIsNotCreatedAnewOnItsFormerHost(t *testing.T) {
-	s := dockerStage(t, "")
+	s := dockerCluster(t, "")
 	const project = "cd '/srv/100% $hop'; "
-	on(t, s.alpha, `mkdir '/srv/100% $hop'; `+project+`cat > compose.yaml <<'END'
+	on(t, s.Alpha, `mkdir '/srv/100% $hop'; `+project+`cat > compose.yaml <<'END'
 name: shop
 services:
   db: {image: small, container_name: db, restart: always, stop_grace_period: 0s, volumes: ["data:/data"], command: [redis-server, --dir, /data]}
@@ -124,40 +122,40 @@ END
 		printf '#!/bin/sh\ndocker rm -f db\ndocker run -d \\\n --name db small sleep inf' > /srv/up
 		docker compose up -d 2>&1; systemctl enable up 2>&1`)
 	adopt := []string{"adopt", "db", "--container", "docker:db", "--host", "alpha"}
-	s.refuses(t, errs.Refused, []string{"unit up.service creates a container db"}, adopt...)
-	on(t, s.alpha, "cat > /srv/up <<'END'\nexec 2>/srv/said; "+project+"docker compose down; docker compose up -d\nEND")
-	s.do(t, adopt...)
-	s.do(t, "protect", "db", "--every", "1h", "--tcp", "6379")
-	s.newestPoint(t, "db")
+	s.Refuses(t, errs.Refused, []string{"unit up.service creates a container db"}, adopt...)
+	on(t, s.Alpha, "cat > /srv/up <<'END'\nexec 2>/srv/said; "+project+"docker compose down; docker compose up -d\nEND")
+	s.Do(t, adopt...)
+	s.Do(t, "protect", "db", "--every", "1h", "--tcp", "6379")
+	newestPoint(t, s, "db")
 
 	t.Log("after a boot its file returns with the cluster's confirmation")
-	w := s.workload(t, "db")
-	powerOff(t, s.alpha)
-	powerOn(t, s.alpha)
-	s.awaitNext(t, w, workload.HostDown)
-	on(t, s.alpha, project+`[ "$(ls)" = compose.yaml ]; docker compose ps --quiet | grep .`)
-	s.newestPoint(t, "db")
+	w := s.Workload(t, "db")
+	powerOff(t, s.Alpha)
+	powerOn(t, s.Alpha)
+	awaitNext(t, s, w, workload.HostDown)
+	on(t, s.Alpha, project+`[ "$(ls)" = compose.yaml ]; docker compose ps --quiet | grep .`)
+	newestPoint(t, s, "db")
 
 	t.Log("after a recovery it does not")
-	powerOff(t, s.alpha)
-	s.do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
-	powerOn(t, s.alpha)
-	soon(t, s.alpha, "systemctl is-failed up && grep 'no configuration file' /srv/said")
-	on(t, s.alpha, project+"! docker compose up -d --force-recreate; ! pgrep redis; docker rm db; docker run -d --name db --stop-timeout 0 small sleep inf")
-	dockerSays(t, s.alpha, "{{.State.Status}}", "exited")
-	s.do(t, "rm", "db", "--host", "alpha")
-	on(t, s.alpha, project+"docker rm --force db; ! docker compose up -d")
-	on(t, s.alpha, project+"cp compose.yaml.moved compose.yaml")
-	s.awaitProblem(t, "compose.yaml is back")
-	on(t, s.alpha, project+"rm compose.yaml")
-	s.awaitProblem(t, "")
+	powerOff(t, s.Alpha)
+	s.Do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
+	powerOn(t, s.Alpha)
+	soon(t, s.Alpha, "systemctl is-failed up && grep 'no configuration file' /srv/said")
+	on(t, s.Alpha, project+"! docker compose up -d --force-recreate; ! pgrep redis; docker rm db; docker run -d --name db --stop-timeout 0 small sleep inf")
+	dockerSays(t, s.Alpha, "{{.State.Status}}", "exited")
+	s.Do(t, "rm", "db", "--host", "alpha")
+	on(t, s.Alpha, project+"docker rm --force db; ! docker compose up -d")
+	on(t, s.Alpha, project+"cp compose.yaml.moved compose.yaml")
+	awaitFailedRepair(t, s, "compose.yaml is back")
+	on(t, s.Alpha, project+"rm compose.yaml")
+	awaitFailedRepair(t, s, "")
 
 	t.Log("it returns with the project, but not with a move that is rolled back")
-	s.dockerRollsBack(t, "db", s.alpha)
-	on(t, s.alpha, project+"[ ! -e compose.yaml ]")
-	s.move(t, "db", "alpha")
-	soon(t, s.alpha, project+`[ "$(ls)" = compose.yaml ]`)
-	s.do(t, "rm", "--force", "db")
+	dockerRollsBack(t, s, "db", s.Alpha)
+	on(t, s.Alpha, project+"[ ! -e compose.yaml ]")
+	s.Move(t, "db", "alpha")
+	soon(t, s.Alpha, project+`[ "$(ls)" = compose.yaml ]`)
+	s.Do(t, "rm", "--force", "db")
 	for _, m := range s.Workers {
 		soon(t, m, "! find /etc/systemd/system /etc/tmpfiles.d | grep 'drover-[0-9a-f]\\{64\\}'")
 	}

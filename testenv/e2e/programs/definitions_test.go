@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 const definitions = `groups: [{name: pair, apart: host, moving: 1}]
@@ -25,42 +26,40 @@ workloads:
 `
 
 func TestDefinitionsAreAppliedAndWrittenBack(t *testing.T) {
-	s := newStage(t)
+	s := newCluster(t)
 	desk := s.Coordinators[0]
 	write := func(name, text string) string {
-		if err := os.WriteFile(desk.Path("/srv/"+name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, os.WriteFile(desk.Path("/srv/"+name), []byte(text), 0o600))
 		return "/srv/" + name
 	}
 	applies := func(file, want string, flags ...string) {
 		t.Helper()
-		if out := s.do(t, append([]string{"apply", file}, flags...)...); !strings.Contains(out, want) || strings.Contains(out, "hunter2") {
+		if out := s.Do(t, append([]string{"apply", file}, flags...)...); !strings.Contains(out, want) || strings.Contains(out, "hunter2") {
 			t.Fatalf("apply %s does not say %q, or says the secret:\n%s", file, want, out)
 		}
 	}
 	write("notes.env", "SECRET=hunter2\n")
 	file := write("site.yaml", definitions)
 	applies(file, "\n4 created\n")
-	if w := s.workload(t, "idle"); w.Owner != "beta" {
+	if w := s.Workload(t, "idle"); w.Owner != "beta" {
 		t.Errorf("its group has not kept idle away from alpha: it is on %s", w.Owner)
 	}
 
-	s.move(t, "notes", "beta")
-	s.do(t, "stop", "idle")
+	s.Move(t, "notes", "beta")
+	s.Do(t, "stop", "idle")
 	applies(file, "4 unchanged\n")
 	for want, args := range map[string][]string{"3 unchanged\n": {"show", "notes", "--yaml"}, "4 unchanged\n": {"workloads", "--yaml"}} {
-		applies(write("written.yaml", s.do(t, args...)), want)
+		applies(write("written.yaml", s.Do(t, args...)), want)
 	}
-	if w := s.workload(t, "notes"); w.Owner != "beta" || w.Restarts != 0 || s.workload(t, "idle").Status.State != workload.Exited {
-		t.Errorf("something was moved or started:\n%s", s.do(t, "workloads"))
+	if w := s.Workload(t, "notes"); w.Owner != "beta" || w.Restarts != 0 || s.Workload(t, "idle").Status.State != workload.Exited {
+		t.Errorf("something was moved or started:\n%s", s.Do(t, "workloads"))
 	}
 
 	write("site.yaml", strings.Replace(definitions, "first", "second", 1))
 	applies(file, "workload notes: would be updated and restarted\n  ~ env WORD\n", "--dry-run")
 	applies(file, "workload notes: updated and restarted\n  ~ env WORD\n")
 	hosttest.Eventually(t, "the new tree has the new value, and the files of the old one", func() bool {
-		return s.do(t, "logs", "notes") == "first hunter2\nfirst hunter2\nsecond hunter2\n"
+		return output(t, s, "notes") == "first hunter2\nfirst hunter2\nsecond hunter2\n"
 	})
 	applies(file, "4 unchanged\n")
 }

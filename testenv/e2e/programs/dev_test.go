@@ -10,16 +10,15 @@ import (
 	"drover/internal/errs"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // TestDevStartsWithoutAComplaint runs the throwaway cluster on a host of its own, twice, and uses it as the README does.
 func TestDevStartsWithoutAComplaint(t *testing.T) {
 	bed := hosttest.Bed(t)
 	h := hosttest.Host(t, bed, "solo")
-	if err := h.Install(program(t, "drover"), drover); err != nil {
-		t.Fatal(err)
-	}
-	s := &stage{Cluster: &cluster.Cluster{Bed: bed, Coordinators: []*cluster.Member{{Host: h}}}}
+	fixture.Check(t, h.Install(program(t, "drover"), drover))
+	s := &fixture.Cluster{Cluster: &cluster.Cluster{Bed: bed, Coordinators: []*cluster.Member{{Host: h}}}}
 	for _, run := range []string{"dev-1", "dev-2"} { // the second meets what the first has left
 		d, err := h.Start(t.Context(), run, []string{drover, "dev"})
 		if err != nil {
@@ -33,9 +32,9 @@ func TestDevStartsWithoutAComplaint(t *testing.T) {
 			}
 		}
 		const config = "/var/tmp/drover-dev/client.yaml"
-		s.do(t, "--config", config, "run", "sleeper", "--host", "dev", "--", "sleep", "1000")
-		s.refuses(t, errs.Refused, []string{"web.service", "no systemd"}, "--config", config, "adopt", "web", "--host", "dev", "--unit", "web.service")
-		s.refuses(t, errs.Refused, []string{"init"}, "--config", config, "adopt", "web", "--host", "dev", "--pid", "1")
+		s.Do(t, "--config", config, "run", "sleeper", "--host", "dev", "--", "sleep", "1000")
+		s.Refuses(t, errs.Refused, []string{"web.service", "no systemd"}, "--config", config, "adopt", "web", "--host", "dev", "--unit", "web.service")
+		s.Refuses(t, errs.Refused, []string{"init"}, "--config", config, "adopt", "web", "--host", "dev", "--pid", "1")
 		if err := d.Kill(context.WithoutCancel(t.Context())); err != nil {
 			t.Fatal(err)
 		}
@@ -52,18 +51,14 @@ func TestTheREADMEsFirstCommandsWorkWhenPastedWhole(t *testing.T) {
 		t.Fatal("the README does not start drover dev")
 	}
 	h := hosttest.Host(t, hosttest.Bed(t), "reader")
-	if err := h.Install(program(t, "drover"), drover); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, h.Install(program(t, "drover"), drover))
 	hosttest.Run(t, h, "sh", "-ec", "trap 'kill $!; wait' EXIT\n"+string(block)+"drover rm --force counter")
 }
 
 // TestDevDoesNotServeAClusterOfSomebodyElses: who makes its directory before it does would be an administrator, and run commands as root.
 func TestDevDoesNotServeAClusterOfSomebodyElses(t *testing.T) {
 	h := hosttest.Host(t, hosttest.Bed(t), "taken")
-	if err := h.Install(program(t, "drover"), drover); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, h.Install(program(t, "drover"), drover))
 	const dir = "/var/tmp/drover-dev"
 	hosttest.Run(t, h, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", drover, "--config", dir+"/theirs.yaml",
 		"cluster", "init", "dev", "--name", "dev", "--listen", "127.0.0.1:7201", "--state-dir", dir+"/coordinator", "--client-dir", dir, "--operator", "mallory")

@@ -7,10 +7,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // ordinaryHost installs an application that keeps a connection to its cache, a service with an io_uring, and a job.
@@ -23,12 +26,9 @@ echo 'syscall(425, 1, my $params = chr(0) x 120) > 0 or die; sleep' > /srv/ring.
 systemctl daemon-reload`
 
 // discovered returns a line for each unmanaged service.
-func (s *stage) discovered(t *testing.T) (lines []string) {
+func discovered(t *testing.T, s *fixture.Cluster) (lines []string) {
 	t.Helper()
-	var all []api.Unmanaged
-	if err := s.JSON(t.Context(), &all, "discover"); err != nil {
-		t.Fatal(err)
-	}
+	all := fixture.Decode[[]api.Unmanaged](t, s, "discover")
 	for _, u := range all {
 		for _, found := range u.Services {
 			lines = append(lines, strings.Join(slices.Concat([]string{u.Host, found.Name, string(found.Moves)}, found.With), " "))
@@ -38,43 +38,40 @@ func (s *stage) discovered(t *testing.T) (lines []string) {
 }
 
 func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
-	s := newStageOf(t, cluster.Options{With: []string{"podman"}, Systemd: true})
-	hosttest.Image(t, s.alpha.Host, "small", "/bin/sleep")
-	on(t, s.beta, ordinaryHost)
-	on(t, s.alpha, ordinaryHost+`
+	s := newClusterOf(t, cluster.Options{With: []string{"podman"}, Systemd: true})
+	hosttest.Image(t, s.Alpha.Host, "small", "/bin/sleep")
+	on(t, s.Beta, ordinaryHost)
+	on(t, s.Alpha, ordinaryHost+`
 		systemctl start cache app@1 ring; systemctl start --no-block job
 		podman run -d --name box --network none small sleep infinity
 		cd /; setsid redis-server --port 6400 --save '' </dev/null >/dev/null 2>&1 &`)
-	soon(t, s.alpha, `redis-cli -p 6400 ping && ls -l /proc/$(systemctl show -P MainPID ring)/fd | grep io_uring &&
+	soon(t, s.Alpha, `redis-cli -p 6400 ping && ls -l /proc/$(systemctl show -P MainPID ring)/fd | grep io_uring &&
 		redis-cli -p 6399 info clients | grep connected_clients:2`)
 	const pids = "systemctl show -P MainPID cache app@1 ring; pidof redis-server"
-	before := on(t, s.alpha, pids)
+	before := on(t, s.Alpha, pids)
 
-	t.Log(s.do(t, "discover", "alpha", "--own"))
+	t.Log(s.Do(t, "discover", "alpha", "--own"))
 	want := []string{
 		"alpha app@1.service live cache", "alpha cache.service live app-1", "alpha podman:box live",
 		"alpha redis-server:6400 live", "alpha ring.service cold",
 	}
-	if diff := cmp.Diff(want, s.discovered(t)); diff != "" {
+	if diff := cmp.Diff(want, discovered(t, s)); diff != "" {
 		t.Fatal(diff)
 	}
 	names := []string{"cache.service", "podman:box", "redis-server:6400"}
-	s.refuses(t, errs.Refused, names, "drain", "alpha")
-	s.refuses(t, errs.Refused, names, "maintain", "alpha", "--do", "true")
-	hosttest.Eventually(t, "the host shows them", func() bool { return strings.Contains(s.do(t, "show", "host/alpha"), "cache.service") })
+	s.Refuses(t, errs.Refused, names, "drain", "alpha")
+	s.Refuses(t, errs.Refused, names, "maintain", "alpha", "--do", "true")
+	hosttest.Eventually(t, "the host shows them", func() bool { return strings.Contains(s.Do(t, "show", "host/alpha"), "cache.service") })
 	for _, args := range [][]string{{"ok-to-stop", "alpha"}, {"drain", "alpha", "--dry-run"}, {"adopt", "--all", "--dry-run"}} {
-		if said := s.ask(t, args...); !strings.Contains(said.out, "cache.service") || (said.code != 0) != (args[0] == "ok-to-stop") {
+		if said := s.Ask(t, args...); !strings.Contains(said.Out, "cache.service") || (said.Code != 0) != (args[0] == "ok-to-stop") {
 			t.Errorf("drover %v says %+v", args, said)
 		}
 	}
 
-	s.do(t, "host", "keep", "alpha", "ring")
-	t.Log(s.do(t, "adopt", "--all"))
-	s.do(t, "adopt", "--all")
-	var all []api.Workload
-	if err := s.JSON(t.Context(), &all, "workloads"); err != nil {
-		t.Fatal(err)
-	}
+	s.Do(t, "host", "keep", "alpha", "ring")
+	t.Log(s.Do(t, "adopt", "--all"))
+	s.Do(t, "adopt", "--all")
+	all := fixture.Read(t, s, (*client.Client).Workloads)
 	var adopted []string
 	for _, w := range all {
 		adopted = append(adopted, w.Name+"/"+w.Labels[api.SetLabel])
@@ -82,47 +79,45 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 	if diff := cmp.Diff([]string{"app-1/app-1", "box/", "cache/app-1", "redis-server-6400/"}, adopted); diff != "" {
 		t.Error(diff)
 	}
-	if after := on(t, s.alpha, pids); after != before {
+	if after := on(t, s.Alpha, pids); after != before {
 		t.Errorf("the services had the pids %q, and have %q", before, after)
 	}
 
-	if said := s.do(t, "drain", "alpha", "--dry-run"); !strings.Contains(said, "lose its port 6400") || !strings.Contains(said, "skipped") {
+	if said := s.Do(t, "drain", "alpha", "--dry-run"); !strings.Contains(said, "lose its port 6400") || !strings.Contains(said, "skipped") {
 		t.Errorf("a drain would leave clients behind unasked:\n%s", said)
 	}
-	s.do(t, "drain", "alpha", "--leave-clients", "--probation", "100ms")
-	if said := s.do(t, "ok-to-stop", "alpha"); !strings.Contains(said, "ring.service") {
+	s.Do(t, "drain", "alpha", "--leave-clients", "--probation", "100ms")
+	if said := s.Do(t, "ok-to-stop", "alpha"); !strings.Contains(said, "ring.service") {
 		t.Errorf("ok-to-stop does not name what is kept: %s", said)
 	}
-	if diff := cmp.Diff([]string{"alpha ring.service cold"}, s.discovered(t)); diff != "" {
+	if diff := cmp.Diff([]string{"alpha ring.service cold"}, discovered(t, s)); diff != "" {
 		t.Errorf("after the drain: %s", diff)
 	}
 	t.Run("a patch reaches the workloads by their restarts", func(t *testing.T) { staleOnesAreRestarted(t, s) })
 }
 
 // staleOnesAreRestarted patches a library of redis on beta, and returns the workloads there with the old one.
-func staleOnesAreRestarted(t *testing.T, s *stage) {
+func staleOnesAreRestarted(t *testing.T, s *fixture.Cluster) {
 	const patch = `f=$(readlink -f /usr/lib/*/liblzf.so.1) && cp $f $f.new && echo patched >> $f.new && mv $f.new $f`
-	s.do(t, "rm", "box", "--force") // it would only add moves
-	s.do(t, "run", "kv", "--host", "beta", "--", "redis-server", "--port", "6401", "--save", "")
-	s.do(t, "uncordon", "alpha")
+	s.Do(t, "rm", "box", "--force") // it would only add moves
+	s.Do(t, "run", "kv", "--host", "beta", "--", "redis-server", "--port", "6401", "--save", "")
+	s.Do(t, "uncordon", "alpha")
 	areStale := func(names ...string) {
 		t.Helper()
-		hosttest.Eventually(t, "the stale workloads are "+strings.Join(names, ", "), func() bool {
-			var all []api.Workload
+		fixture.Await(t, s, "the stale workloads are "+strings.Join(names, ", "), (*client.Client).Workloads, func(all []api.Workload) bool {
 			var stale []string
-			err := s.JSON(t.Context(), &all, "workloads")
 			for _, w := range all {
 				if len(w.Status.Stale) > 0 {
 					stale = append(stale, w.Name)
 				}
 			}
-			return err == nil && slices.Equal(stale, names)
+			return slices.Equal(stale, names)
 		})
 	}
 	areStale()
-	t.Log(s.do(t, "maintain", "beta", "--name", "patch", "--do", patch, "--no-reboot", "--return", "--restart-stale", "--leave-clients", "--probation", "100ms"))
-	var m api.Maintenance
-	if err := s.JSON(t.Context(), &m, "maintenance", "show", "patch"); err != nil || m.Stale == nil {
+	t.Log(s.Do(t, "maintain", "beta", "--name", "patch", "--do", patch, "--no-reboot", "--return", "--restart-stale", "--leave-clients", "--probation", "100ms"))
+	m, err := api.FindMaintenance(fixture.Read(t, s, (*client.Client).Maintenances), "patch")
+	if err != nil || m.Stale == nil {
 		t.Fatalf("the maintenance is %+v: %v", m, err)
 	}
 	var steps []string
@@ -135,8 +130,9 @@ func staleOnesAreRestarted(t *testing.T, s *stage) {
 		t.Error(diff)
 	}
 	areStale("redis-server-6400") // nothing knows how to start it
+	s.AwaitProblem(t, reason.WorkloadStale, "")
 	for _, args := range [][]string{{"workloads"}, {"health"}} {
-		if said := s.ask(t, args...).out; !strings.Contains(said, "liblzf.so") {
+		if said := s.Ask(t, args...).Out; !strings.Contains(said, "liblzf.so") {
 			t.Errorf("drover %v says:\n%s", args, said)
 		}
 	}

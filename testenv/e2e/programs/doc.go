@@ -1,3 +1,3 @@
-// Package programs tests drover end to end with real-world programs on test hosts. It uses only drover's commands. Each
-// test file has its own cluster. Start with bed_test.go.
+// Package programs tests drover end to end with real-world programs on test hosts. It changes a cluster only by drover's
+// commands. Start with bed_test.go; shared_test.go lists the short tests that share a cluster.
 package programs

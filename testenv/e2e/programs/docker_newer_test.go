@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/testenv/cluster"
+	"drover/testenv/internal/fixture"
 )
 
 var (
@@ -24,17 +25,15 @@ const clockAhead = 1000 * time.Hour
 
 // giveTimeNamespaces puts a script before runc that adds a time namespace to each container, because Debian has no docker
 // that does. Like docker, it sets no offsets on beta.
-func (s *stage) giveTimeNamespaces(t *testing.T) {
+func giveTimeNamespaces(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
 	ahead := `{"secs":` + strconv.Itoa(int(clockAhead.Seconds())) + `}`
-	for m, offsets := range map[*cluster.Member]string{s.alpha: `"timeOffsets":{"monotonic":` + ahead + `,"boottime":` + ahead + `},`, s.beta: ""} {
+	for m, offsets := range map[*cluster.Member]string{s.Alpha: `"timeOffsets":{"monotonic":` + ahead + `,"boottime":` + ahead + `},`, s.Beta: ""} {
 		script := `#!/bin/sh
 case " $* " in *" create "*) sed -i 's/{"type":"time"},\|,{"type":"time"}//; s/"namespaces":\[/` + offsets + `&{"type":"time"},/' config.json ;; esac
 PATH=/usr/sbin:/usr/bin exec runc "$@"
 `
-		if err := os.WriteFile(m.Path("/usr/local/sbin/runc"), []byte(script), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, os.WriteFile(m.Path("/usr/local/sbin/runc"), []byte(script), 0o755))
 	}
 }
 

@@ -5,37 +5,29 @@ import (
 	"strings"
 	"testing"
 
-	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // containerdStore is the daemon.json that makes docker keep its images in containerd.
 const containerdStore = `{"features": {"containerd-snapshotter": true}}`
 
-// dockerStage has docker with those settings on its workers, and the image "small" on alpha.
-func dockerStage(t *testing.T, settings string, with ...string) *stage {
+// dockerCluster has docker with those settings on its workers, and the image "small" on alpha.
+func dockerCluster(t *testing.T, settings string, with ...string) *fixture.Cluster {
 	t.Helper()
-	s := newStageOf(t, cluster.Options{With: append(with, "docker"), Systemd: true})
+	s := newClusterOf(t, cluster.Options{With: append(with, "docker"), Systemd: true})
 	if *timeNamespaces {
-		s.giveTimeNamespaces(t)
+		giveTimeNamespaces(t, s)
 	}
-	hosttest.StartDocker(t, settings, s.alpha.Host, s.beta.Host)
+	hosttest.StartDocker(t, settings, s.Alpha.Host, s.Beta.Host)
 	if *newerDocker {
-		t.Log(on(t, s.alpha, "dpkg-query --show docker.io docker-compose containerd runc criu"))
+		t.Log(on(t, s.Alpha, "dpkg-query --show docker.io docker-compose containerd runc criu"))
 	}
-	hosttest.ImageOf(t, s.alpha.Host, "docker", "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/bin/sh", "/bin/cat", "/bin/rm",
+	hosttest.ImageOf(t, s.Alpha.Host, "docker", "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/bin/sh", "/bin/cat", "/bin/rm",
 		"/bin/mkdir", "/bin/sleep", "/usr/bin/perl", "/etc/skel", "/etc/issue", "/etc/debian_version")
-	t.Cleanup(func() {
-		for _, m := range s.Workers {
-			if t.Failed() {
-				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
-			}
-		}
-	})
 	return s
 }
 
@@ -74,8 +66,8 @@ func hasWholeLog(t *testing.T, m *cluster.Member) {
 }
 
 func TestAContainerMovesAndDockerKnowsIt(t *testing.T) {
-	s := dockerStage(t, "")
-	on(t, s.alpha, `mkdir /srv/own; docker volume create --label team=shop data
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, `mkdir /srv/own; docker volume create --label team=shop data
 		docker run -d --name before small sleep inf
 		docker run -d --name db --init --restart on-failure:7 -p 6379:6379 -p 7 --sysctl net.core.somaxconn=777 --log-opt max-size=100k --log-opt max-file=999 \
 			--health-cmd 'redis-cli ping' --health-interval 1h --health-start-period 1h --health-start-interval 1s \
@@ -87,19 +79,19 @@ func TestAContainerMovesAndDockerKnowsIt(t *testing.T) {
 	const look = `docker inspect db -f '{{.Name}} {{.Image}} {{.Config.Image}} {{.State.Status}}'; docker port db | sort; docker diff db | sort
 		docker top db -o pid,comm | grep -v redis-cli | sed 's/^[0-9]* *//'; docker volume inspect data -f '{{.Labels}}'
 		docker exec db sh -c 'echo /etc/* /etc/skel/.[a-z]* /conf/* /sys/firmware/*; cat /proc/1/cgroup /proc/keys /proc/sys/net/core/somaxconn /dev/shm/f /scratch/f; ` + files + "'"
-	dockerSays(t, s.alpha, "{{.State.Health.Status}}", "healthy")
-	s.do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
+	dockerSays(t, s.Alpha, "{{.State.Health.Status}}", "healthy")
+	s.Do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
 	// The server speaks first on this connection: that needs the host to remember where it is forwarded from.
-	subscriber := s.dialLine(t, containerAddress, "6379")
+	subscriber := dialLine(t, s, containerAddress, "6379")
 	if _, err := subscriber.ask("SUBSCRIBE news"); err != nil {
 		t.Fatal(err)
 	}
 	load := startLoad(t, zooProgram{clients: 2, connect: redisClient}, s, containerAddress)
 	var clock ownClock
-	clock.goesOn(t, s.alpha)
+	clock.goesOn(t, s.Alpha)
 	for i, from := range s.Workers {
 		to, want := s.Workers[1-i], on(t, from, look)
-		t.Log("it stood still for", s.move(t, "db", to.Name).Blackout)
+		t.Log("it stood still for", s.Move(t, "db", to.Name).Blackout)
 		load.goesOn(t)
 		clock.goesOn(t, to)
 		if got := on(t, to, look); got != want {
@@ -116,35 +108,35 @@ func TestAContainerMovesAndDockerKnowsIt(t *testing.T) {
 		}
 		hasWholeLog(t, to)
 	}
-	if left := on(t, s.beta, "docker volume ls --quiet; ls /srv"); left != "" {
+	if left := on(t, s.Beta, "docker volume ls --quiet; ls /srv"); left != "" {
 		t.Errorf("beta still has the volumes %s", left)
 	}
 	load.end(t)
 
 	t.Log("it needs no drover")
-	want := on(t, s.alpha, "docker exec db "+files)
-	s.do(t, "release", "db")
-	on(t, s.alpha, "mv "+drover+" "+drover+".gone; kill -9 $(docker inspect db -f '{{.State.Pid}}')")
-	dockerSays(t, s.alpha, "{{.State.Status}} {{.RestartCount}}", "running 1")
-	soon(t, s.alpha, "docker exec db redis-cli ping")
-	if got := on(t, s.alpha, "docker stop db >/dev/null; docker inspect db -f '{{.State.Status}} {{.State.ExitCode}}'"); got != "exited 0" {
+	want := on(t, s.Alpha, "docker exec db "+files)
+	s.Do(t, "release", "db")
+	on(t, s.Alpha, "mv "+drover+" "+drover+".gone; kill -9 $(docker inspect db -f '{{.State.Pid}}')")
+	dockerSays(t, s.Alpha, "{{.State.Status}} {{.RestartCount}}", "running 1")
+	soon(t, s.Alpha, "docker exec db redis-cli ping")
+	if got := on(t, s.Alpha, "docker stop db >/dev/null; docker inspect db -f '{{.State.Status}} {{.State.ExitCode}}'"); got != "exited 0" {
 		t.Errorf("after docker stop it is %s", got)
 	}
-	if got := on(t, s.alpha, "docker start db >/dev/null; docker exec db "+files+"; mv "+drover+".gone "+drover); got != want {
+	if got := on(t, s.Alpha, "docker start db >/dev/null; docker exec db "+files+"; mv "+drover+".gone "+drover); got != want {
 		t.Errorf("started again, it has %q", got)
 	}
 }
 
 func TestAContainerOfDockerLivesThroughMonths(t *testing.T) {
-	s := dockerStage(t, containerdStore)
-	on(t, s.alpha, `docker network create shop
+	s := dockerCluster(t, containerdStore)
+	on(t, s.Alpha, `docker network create shop
 		docker run -d --name db --init --network shop --restart always -p 6379:6379 -v data:/data`+redisInImage+`
 		docker exec db sh -c 'rm -r /etc/issue /etc/skel; mkdir /etc/skel; echo layer > /new; echo volume > /data/f; echo shm > /dev/shm/f'`)
-	soon(t, s.alpha, "docker exec db redis-cli config set maxclients 77 | grep -q OK")
+	soon(t, s.Alpha, "docker exec db redis-cli config set maxclients 77 | grep -q OK")
 	const files, memory = "echo /etc/issue* /etc/skel/.[a-z]*; cat /new /data/f", "; cat /dev/shm/f; redis-cli config get maxclients"
 	wants := map[string]string{}
 	for _, script := range []string{files, files + memory} {
-		wants[script] = on(t, s.alpha, "docker exec db sh -c '"+script+"'")
+		wants[script] = on(t, s.Alpha, "docker exec db sh -c '"+script+"'")
 	}
 	has := func(m *cluster.Member, script string) {
 		t.Helper()
@@ -153,78 +145,69 @@ func TestAContainerOfDockerLivesThroughMonths(t *testing.T) {
 		}
 		dockerSays(t, m, restartPolicy, "always 0")
 	}
-	s.do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24")
+	s.Do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24")
 
 	t.Log("a rollback, and restore points")
-	s.dockerRollsBack(t, "db", s.beta)
-	has(s.alpha, files+memory)
-	s.do(t, "protect", "db", "--every", "1h", "--tcp", "6379", "--command", "/bin/cat /new /data/f /dev/shm/f")
-	s.newestPoint(t, "db")
-	s.do(t, "drill", "db")
-	dockerHasNothing(t, s.beta)
-	s.do(t, "checkpoint", "db", "--dir", "/srv/db")
-	s.do(t, "stop", "db")
+	dockerRollsBack(t, s, "db", s.Beta)
+	has(s.Alpha, files+memory)
+	s.Do(t, "protect", "db", "--every", "1h", "--tcp", "6379", "--command", "/bin/cat /new /data/f /dev/shm/f")
+	newestPoint(t, s, "db")
+	s.Do(t, "drill", "db")
+	dockerHasNothing(t, s.Beta)
+	s.Do(t, "checkpoint", "db", "--dir", "/srv/db")
+	s.Do(t, "stop", "db")
 	const bar = "$(docker inspect db -f '{{.HostnamePath}}')"
-	on(t, s.alpha, "! docker start db")
-	on(t, s.alpha, "rm -r "+bar)
-	soon(t, s.alpha, "test -d "+bar)
-	on(t, s.alpha, "! docker start db")
-	s.do(t, "restore", "db", "--host", "alpha", "--dir", "/srv/db")
-	has(s.alpha, files+memory)
-	s.newestPoint(t, "db")
+	on(t, s.Alpha, "! docker start db")
+	on(t, s.Alpha, "rm -r "+bar)
+	soon(t, s.Alpha, "test -d "+bar)
+	on(t, s.Alpha, "! docker start db")
+	s.Do(t, "restore", "db", "--host", "alpha", "--dir", "/srv/db")
+	has(s.Alpha, files+memory)
+	newestPoint(t, s, "db")
 
 	t.Log("it is recovered, and its former host starts no second copy")
-	powerOff(t, s.alpha)
-	s.do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
-	has(s.beta, files+memory)
-	powerOn(t, s.alpha)
-	on(t, s.alpha, "systemctl start docker; ! docker start db; ! pgrep redis")
-	s.newestPoint(t, "db")
-	s.do(t, "stop", "db")
-	s.do(t, "recover", "db", "--files-only", "--to", "alpha")
-	has(s.alpha, files)
-	s.do(t, "unprotect", "db")
+	powerOff(t, s.Alpha)
+	s.Do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
+	has(s.Beta, files+memory)
+	powerOn(t, s.Alpha)
+	on(t, s.Alpha, "systemctl start docker; ! docker start db; ! pgrep redis")
+	newestPoint(t, s, "db")
+	s.Do(t, "stop", "db")
+	s.Do(t, "recover", "db", "--files-only", "--to", "alpha")
+	has(s.Alpha, files)
+	s.Do(t, "unprotect", "db")
 
 	t.Log("restarts are followed")
-	w := s.awaitState(t, "db", workload.Running)
-	on(t, s.alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
-	w = s.awaitNext(t, w, workload.Crashed)
-	s.do(t, "restart", "db")
-	s.awaitNext(t, w, workload.Restarted)
-	on(t, s.beta, "docker rm db")
-	s.move(t, "db", "beta", "--mode", "cold")
-	has(s.beta, files)
-	dockerHasNothing(t, s.alpha)
-	w = s.workload(t, "db")
-	powerOff(t, s.beta)
-	powerOn(t, s.beta)
-	s.awaitNext(t, w, workload.HostDown)
-	s.move(t, "db", "alpha")
-	has(s.alpha, files)
+	w := s.AwaitState(t, "db", workload.Running)
+	on(t, s.Alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
+	w = awaitNext(t, s, w, workload.Crashed)
+	s.Do(t, "restart", "db")
+	awaitNext(t, s, w, workload.Restarted)
+	on(t, s.Beta, "docker rm db")
+	s.Move(t, "db", "beta", "--mode", "cold")
+	has(s.Beta, files)
+	dockerHasNothing(t, s.Alpha)
+	w = s.Workload(t, "db")
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	awaitNext(t, s, w, workload.HostDown)
+	s.Move(t, "db", "alpha")
+	has(s.Alpha, files)
 	answersPing(t, s)
 }
 
 // dockerRollsBack moves a container, and kills it on its target during probation.
-func (s *stage) dockerRollsBack(t *testing.T, name string, to *cluster.Member) {
+func dockerRollsBack(t *testing.T, s *fixture.Cluster, name string, to *cluster.Member) {
 	t.Helper()
-	killed := false
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && !killed {
-			killed = true
-			on(t, to, "pid=$(docker inspect "+name+" -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid")
-		}
-	}, name, to.Name, "--probation", "1m")
-	if !killed || back.Phase != migration.RolledBack {
-		t.Fatalf("the migration ended as %s, %v", back.Phase, err)
-	}
+	failsProbation(t, s, name, to, func() { on(t, to, "pid=$(docker inspect "+name+" -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid") })
 	dockerHasNothing(t, to)
 }
 
 // moveDockerKinds moves a redis there and back with many options, and tries what cannot move.
 func moveDockerKinds(t *testing.T, settings string) {
-	s := dockerStage(t, settings)
+	s := dockerCluster(t, settings)
 	adopt := []string{"adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress + "/24"}
-	on(t, s.alpha, "docker network create --subnet 10.89.0.0/24 own; docker network create --subnet 10.89.1.0/24 other")
+	on(t, s.Alpha, "docker network create --subnet 10.89.0.0/24 own; docker network create --subnet 10.89.1.0/24 other")
 	for _, options := range []string{
 		"--network host --restart unless-stopped", "--network none", "-p 6379:6379 --read-only --rm -i",
 		"-p " + containerAddress + ":6379:6379 --user 999 --cap-drop all --security-opt no-new-privileges --tmpfs /data:mode=777",
@@ -235,21 +218,21 @@ func moveDockerKinds(t *testing.T, settings string) {
 			if !strings.Contains(options, "/data") {
 				options += " -v /data"
 			}
-			on(t, s.alpha, "ip address replace "+containerAddress+"/24 dev eth0; docker run -d --name db "+options+redisInImage)
+			on(t, s.Alpha, "ip address replace "+containerAddress+"/24 dev eth0; docker run -d --name db "+options+redisInImage)
 			defer func() {
-				s.ask(t, "rm", "--force", "db")
+				s.Ask(t, "rm", "--force", "db")
 				for _, m := range s.Workers {
 					on(t, m, "docker rm --force db || true")
 				}
 			}()
-			s.do(t, adopt...)
+			s.Do(t, adopt...)
 			ask := func(int) error { return nil }
 			if !strings.Contains(options, "--network none") {
 				ask = redisClient(t, s, containerAddress, 0)
 			}
 			for i, from := range s.Workers {
 				to := s.Workers[1-i]
-				t.Log("it stood still for", s.move(t, "db", to.Name).Blackout)
+				t.Log("it stood still for", s.Move(t, "db", to.Name).Blackout)
 				if err := wants(i+1, on(t, to, "docker exec db redis-cli incr moves"), ask(i+1)); err != nil {
 					t.Fatal(err)
 				}
@@ -257,30 +240,30 @@ func moveDockerKinds(t *testing.T, settings string) {
 			}
 		})
 	}
-	s.refuses(t, errs.NotFound, []string{"no container db"}, adopt...)
-	on(t, s.alpha, "docker run -d --name db -v /srv:/srv small sleep inf")
-	s.refuses(t, errs.Refused, []string{"may write this host's /srv"}, adopt...)
-	on(t, s.alpha, "docker rm --force db")
+	s.Refuses(t, errs.NotFound, []string{"no container db"}, adopt...)
+	on(t, s.Alpha, "docker run -d --name db -v /srv:/srv small sleep inf")
+	s.Refuses(t, errs.Refused, []string{"may write this host's /srv"}, adopt...)
+	on(t, s.Alpha, "docker rm --force db")
 	for options, why := range map[string]string{
 		"--tty": "has a terminal", "--pid host": "shares its pid namespace", "--device /dev/net/tun": "device", "--cap-add NET_ADMIN": "changed its network",
 	} {
-		on(t, s.alpha, "docker run -d --name db --stop-timeout 0 "+options+" small sleep inf; docker exec db sh -c 'echo kept > /new'")
-		s.do(t, adopt...)
-		s.refuses(t, errs.Refused, []string{why}, "migrate", "db", "--to", "beta")
-		s.move(t, "db", "beta", "--mode", "cold")
-		on(t, s.beta, "[ $(docker exec db cat /new) = kept ]")
-		s.do(t, "rm", "--force", "db")
-		on(t, s.beta, "docker rm --force db")
+		on(t, s.Alpha, "docker run -d --name db --stop-timeout 0 "+options+" small sleep inf; docker exec db sh -c 'echo kept > /new'")
+		s.Do(t, adopt...)
+		s.Refuses(t, errs.Refused, []string{why}, "migrate", "db", "--to", "beta")
+		s.Move(t, "db", "beta", "--mode", "cold")
+		on(t, s.Beta, "[ $(docker exec db cat /new) = kept ]")
+		s.Do(t, "rm", "--force", "db")
+		on(t, s.Beta, "docker rm --force db")
 	}
 
-	on(t, s.alpha, "docker run -d --name db --network own -p 6379:6379 -v data:/data"+redisInImage+"; docker run -d --name too -v data:/data small sleep inf")
-	on(t, s.beta, "docker network create --subnet 10.89.0.0/16 wide; docker run -d --name db -p 6379:6379 -v data:/data small sleep inf")
-	s.do(t, adopt...)
-	s.refuses(t, errs.Refused, []string{
+	on(t, s.Alpha, "docker run -d --name db --network own -p 6379:6379 -v data:/data"+redisInImage+"; docker run -d --name too -v data:/data small sleep inf")
+	on(t, s.Beta, "docker network create --subnet 10.89.0.0/16 wide; docker run -d --name db -p 6379:6379 -v data:/data small sleep inf")
+	s.Do(t, adopt...)
+	s.Refuses(t, errs.Refused, []string{
 		"container too, which is no workload", "a container db here already", "volume data belongs to", "which network wide has", "port 6379 is taken",
 	}, "migrate", "db", "--to", "beta")
-	on(t, s.alpha, "docker rm --force too")
-	on(t, s.beta, "docker rm --force db")
-	s.move(t, "db", "beta", "--mode", "cold")
-	soon(t, s.beta, "docker exec db redis-cli ping")
+	on(t, s.Alpha, "docker rm --force too")
+	on(t, s.Beta, "docker rm --force db")
+	s.Move(t, "db", "beta", "--mode", "cold")
+	soon(t, s.Beta, "docker exec db redis-cli ping")
 }

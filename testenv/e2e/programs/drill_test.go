@@ -1,19 +1,21 @@
 package programs
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // sender prints the IPv4 address that each frame which leaves eth0 is from, by IP or ARP, when it is seen first.
@@ -38,22 +40,19 @@ var drilled = flag.Int("drilled", 3, "how many workloads are drilled together, a
 // TestDrills protects workloads on alpha, and drills them on beta and gamma while they run: nothing of that is left
 // there, and nothing leaves them that claims to be from the workloads. Then one is recovered, and is heard.
 func TestDrills(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Workers: []string{"alpha", "beta", "gamma"}}, "httpd")
+	s := newClusterOf(t, cluster.Options{Workers: []string{"alpha", "beta", "gamma"}}, "httpd")
 	keepers := s.Workers[1:]
 	var addresses []string
 	for i := range *drilled - 1 {
 		name, web := fmt.Sprint("web-", i), fmt.Sprint("10.77.0.", 50+i)
 		addresses = append(addresses, web)
-		s.do(t, "run", name, "--host", "alpha", "--address", web+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd")
-		s.dial(t, web+":8080")
-		s.do(t, "protect", name, "--every", "1h", "--tcp", "8080", "--http", "8080/", "--to", keepers[i%2].Name)
+		s.Do(t, "run", name, "--host", "alpha", "--address", web+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd")
+		fixture.Dial(t, s.Client, web+":8080")
+		s.Do(t, "protect", name, "--every", "1h", "--tcp", "8080", "--http", "8080/", "--to", keepers[i%2].Name)
 	}
-	s.do(t, "run", "cache", "--host", "alpha", "--volume", "/srv/cache:/data", "--", "redis-server", "--dir", "/data")
-	hosttest.Eventually(t, "redis answers", func() bool {
-		_, err := s.alpha.Run(t.Context(), "redis-cli", "set", "greeting", "hello")
-		return err == nil
-	})
-	s.do(t, "protect", "cache", "--every", "1h", "--command", "redis-cli get greeting | grep hello")
+	s.Do(t, "run", "cache", "--host", "alpha", "--volume", "/srv/cache:/data", "--", "redis-server", "--dir", "/data")
+	soon(t, s.Alpha, "redis-cli set greeting hello")
+	s.Do(t, "protect", "cache", "--every", "1h", "--command", "redis-cli get greeting | grep hello")
 	heard := func(words string) bool { return false }
 	for _, k := range keepers {
 		frames, err := k.Start(t.Context(), "frames", []string{"python3", "-c", sender})
@@ -64,13 +63,13 @@ func TestDrills(t *testing.T) {
 		heard = func(words string) bool { return strings.Contains(frames.Log(), words+"\n") || others(words) }
 		hosttest.Eventually(t, "frames are watched on "+k.Name, func() bool { return strings.Contains(frames.Log(), "listening\n") })
 	}
-	s.remember(t)
+	s.Remember(t)
 
-	s.do(t, "drill", "--host", "alpha")
-	s.nothingLeft(t)
-	var drills []api.Drill
-	if err := json.Unmarshal([]byte(s.do(t, "drills", "--json")), &drills); err != nil || len(drills) != 1 {
-		t.Fatalf("the drills are %+v: %v", drills, err)
+	s.Do(t, "drill", "--host", "alpha")
+	s.NothingLeft(t)
+	drills := fixture.Read(t, s, fixture.Of((*client.Client).Drills, ""))
+	if len(drills) != 1 {
+		t.Fatalf("the drills are %+v", drills)
 	}
 	if n := len(drills[0].Results); n != *drilled {
 		t.Errorf("%d workloads were drilled, not %d", n, *drilled)
@@ -79,7 +78,7 @@ func TestDrills(t *testing.T) {
 		if r.State != api.DrillPassed || r.Host == "alpha" || r.Age <= 0 || r.Answered < r.Restored || r.Restored <= 0 {
 			t.Errorf("the result is %+v", r)
 		}
-		if w := s.workload(t, r.Workload); w.Owner != "alpha" || w.Status.State != workload.Running || w.Epoch != 1 {
+		if w := s.Workload(t, r.Workload); w.Owner != "alpha" || w.Status.State != workload.Running || w.Epoch != 1 {
 			t.Errorf("the workload is %+v", w)
 		}
 	}
@@ -91,14 +90,14 @@ func TestDrills(t *testing.T) {
 
 	interrupted(t, s)
 
-	s.do(t, "stop", "web-0")
-	s.do(t, "recover", "web-0")
-	s.dial(t, addresses[0]+":8080")
+	s.Do(t, "stop", "web-0")
+	s.Do(t, "recover", "web-0")
+	fixture.Dial(t, s.Client, addresses[0]+":8080")
 	hosttest.Eventually(t, "what runs on beta is heard", func() bool { return heard("from " + addresses[0]) })
 }
 
 // interrupted ends a drill by ctrl-C whose probe does not pass.
-func interrupted(t *testing.T, s *stage) {
+func interrupted(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
 	desk := s.Coordinators[0]
 	drill, err := desk.Start(t.Context(), "drill", []string{drover, "drill", "web-0", "--tcp", "81", "--within", "10m"})
@@ -106,15 +105,15 @@ func interrupted(t *testing.T, s *stage) {
 		t.Fatal(err)
 	}
 	hosttest.Eventually(t, "the copy runs on beta", func() bool {
-		return len(s.beta.Processes(regexp.MustCompile("^httpd"))) > 0
+		return len(s.Beta.Processes(regexp.MustCompile("^httpd"))) > 0
 	})
-	if err := drill.Signal(unix.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, drill.Signal(unix.SIGINT))
 	if err := drill.Wait(t.Context()); err == nil || !strings.Contains(drill.Log(), "interrupted: the hosts remove") {
 		t.Errorf("it ended so: %v\n%s", err, drill.Log())
 	}
 	hosttest.Run(t, desk.Host, "rm", "/var/log/drill.log")
-	s.nothingLeft(t)
-	hosttest.Eventually(t, "it is remembered as interrupted", func() bool { return strings.Contains(s.do(t, "drills", "web-0"), "interrupted") })
+	s.NothingLeft(t)
+	fixture.Await(t, s, "it is remembered as interrupted", fixture.Of((*client.Client).Drills, "web-0"), func(all []api.Drill) bool {
+		return slices.ContainsFunc(all, func(d api.Drill) bool { return d.Results[0].State == api.DrillInterrupted })
+	})
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // tied answers each line with its value as a Python expression. It asks nobody but SSSD for users.
@@ -99,57 +99,50 @@ func (p tiedTree) peerOf(l net.Listener, call string) net.Conn {
 }
 
 func TestConnectionsThatCannotMoveAreMadeAnewOrReset(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Systemd: true, With: []string{"python", "tools"}})
+	s := newClusterOf(t, cluster.Options{Systemd: true, With: []string{"podman", "tools"}}) // the layers of the test of bridges
 	for i, m := range s.Workers {
 		for path, text := range map[string]string{"/srv/tied.py": tied, "/etc/systemd/system/tied.service": "[Service]\nExecStart=/usr/bin/python3 /srv/tied.py\nProtectSystem=strict\n"} {
-			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, os.WriteFile(m.Path(path), []byte(text), 0o644))
 		}
 		on(t, m, fmt.Sprintf("systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
-		t.Cleanup(func() {
-			if t.Failed() {
-				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
-			}
-		})
 	}
-	on(t, s.alpha, withSSSD)
+	on(t, s.Alpha, withSSSD)
 	hostServicesAreConnectedAnew(t, s)
 	connectionsAreReset(t, s)
 }
 
 const callLog = `call("log", socket.AF_UNIX, socket.SOCK_DGRAM, "/dev/log")`
 
-func hostServicesAreConnectedAnew(t *testing.T, s *stage) {
-	s.do(t, "run", "own", "--host", "alpha", "--address", "10.77.0.61/24", "--", "python3", "/srv/tied.py")
-	p := tiedTree{t, s.dial(t, "10.77.0.61:7070")}
+func hostServicesAreConnectedAnew(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "own", "--host", "alpha", "--address", "10.77.0.61/24", "--", "python3", "/srv/tied.py")
+	p := tiedTree{t, fixture.Dial(t, s.Client, "10.77.0.61:7070")}
 	p.says(callLog, "None")
-	p.usesServicesOf(s.alpha)
-	s.refuses(t, errs.Refused, []string{"SSSD, which does not run here"}, "migrate", "own", "--to", "beta")
-	on(t, s.beta, withSSSD)
+	p.usesServicesOf(s.Alpha)
+	s.Refuses(t, errs.Refused, []string{"SSSD, which does not run here"}, "migrate", "own", "--to", "beta")
+	on(t, s.Beta, withSSSD)
 
-	on(t, s.alpha, "rm /var/lib/sss/mc/passwd; systemctl restart sssd") // the tree has a deleted cache now
-	s.move(t, "own", "beta")
-	s.move(t, "own", "alpha") // with the empty one that it has got instead
-	p.usesServicesOf(s.alpha)
+	on(t, s.Alpha, "rm /var/lib/sss/mc/passwd; systemctl restart sssd") // the tree has a deleted cache now
+	s.Move(t, "own", "beta")
+	s.Move(t, "own", "alpha") // with the empty one that it has got instead
+	p.usesServicesOf(s.Alpha)
 
-	s.do(t, "protect", "own", "--every", "1h")
-	s.newestPoint(t, "own")
-	p.usesServicesOf(s.alpha)
-	s.do(t, "stop", "own", "--grace", "0s")
-	s.do(t, "recover", "own")
-	tiedTree{t, s.dial(t, "10.77.0.61:7070")}.usesServicesOf(s.beta)
-	s.do(t, "rm", "--force", "own")
+	s.Do(t, "protect", "own", "--every", "1h")
+	newestPoint(t, s, "own")
+	p.usesServicesOf(s.Alpha)
+	s.Do(t, "stop", "own", "--grace", "0s")
+	s.Do(t, "recover", "own")
+	tiedTree{t, fixture.Dial(t, s.Client, "10.77.0.61:7070")}.usesServicesOf(s.Beta)
+	s.Do(t, "rm", "--force", "own")
 }
 
-func connectionsAreReset(t *testing.T, s *stage) {
-	on(t, s.alpha, "systemctl start tied")
-	s.do(t, "adopt", "tied", "--unit", "tied", "--host", "alpha", "--address", "10.77.0.60/24")
-	p := tiedTree{t, s.dial(t, "10.77.0.60:7070")}
+func connectionsAreReset(t *testing.T, s *fixture.Cluster) {
+	on(t, s.Alpha, "systemctl start tied")
+	s.Do(t, "adopt", "tied", "--unit", "tied", "--host", "alpha", "--address", "10.77.0.60/24")
+	p := tiedTree{t, fixture.Dial(t, s.Client, "10.77.0.60:7070")}
 	p.says(callLog, "None")
-	p.usesServicesOf(s.alpha)
+	p.usesServicesOf(s.Alpha)
 
-	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
+	far, err := s.Client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,65 +151,58 @@ func connectionsAreReset(t *testing.T, s *stage) {
 	peer := p.peerOf(far, callFar)
 	p.says(`call("bus", socket.AF_UNIX, socket.SOCK_STREAM, "/run/dbus/system_bus_socket") or held["bus"].send(b"\0")`, "1")
 	p.says(`call("udp", socket.AF_INET, socket.SOCK_DGRAM, ("10.77.0.40", 8125))`, "None")
-	s.refuses(t, errs.Refused, []string{"to 10.77.0.40:5432", "system_bus_socket", "UDP"}, "migrate", "tied", "--to", "beta")
-	if said := s.ask(t, "doctor", "tied", "--to", "beta", "--reset-connections", "--verbose"); said.code != 0 || !strings.Contains(said.out, "to 10.77.0.40:5432") {
-		t.Fatalf("the doctor does not accept and list what would be reset:\n%s", said.out)
+	s.Refuses(t, errs.Refused, []string{"to 10.77.0.40:5432", "system_bus_socket", "UDP"}, "migrate", "tied", "--to", "beta")
+	if said := s.Ask(t, "doctor", "tied", "--to", "beta", "--reset-connections", "--verbose"); said.Code != 0 || !strings.Contains(said.Out, "to 10.77.0.40:5432") {
+		t.Fatalf("the doctor does not accept and list what would be reset:\n%s", said.Out)
 	}
 
-	if said := s.do(t, "drain", "alpha", "--reset-connections", "--dry-run"); !strings.Contains(said, "beta") || strings.Contains(said, "skipped") {
+	if said := s.Do(t, "drain", "alpha", "--reset-connections", "--dry-run"); !strings.Contains(said, "beta") || strings.Contains(said, "skipped") {
 		t.Errorf("the dry run of a drain does not accept the resets:\n%s", said)
 	}
 
 	// A move that fails after the dump resets nothing.
-	on(t, s.beta, "ip route add prohibit 10.77.0.40/32")
+	on(t, s.Beta, "ip route add prohibit 10.77.0.40/32")
 	if m, _ := s.Migrate(t.Context(), nil, "tied", "beta", "--reset-connections"); m.Phase != migration.RolledBack {
 		t.Fatalf("without a route to its peers the move has ended as %s: %s", m.Phase, m.Reason)
 	}
-	on(t, s.beta, "ip route del prohibit 10.77.0.40/32")
+	on(t, s.Beta, "ip route del prohibit 10.77.0.40/32")
 	p.says(`reads("bus") + " " + reads("far") + " " + str(held["far"].send(b"x"))`, "EAGAIN EAGAIN 1")
 	if n, err := peer.Read(make([]byte, 9)); n != 1 {
 		t.Fatalf("after a rollback the peer reads %d bytes: %v", n, err)
 	}
 
 	// The peer learns of it while the source is still held. A source that is reclaimed finds its end reset too.
-	killed := false
-	back, _ := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && !killed {
-			killed = true
-			isReset(t, peer)
-			on(t, s.beta, "kill -9 $(pgrep -xf '/usr/bin/python3 /srv/tied.py')")
-		}
-	}, "tied", "beta", "--reset-connections", "--probation", "10m")
-	if back.Phase != migration.RolledBack || !killed {
-		t.Fatalf("the move has ended as %s: %s", back.Phase, back.Reason)
-	}
-	p = tiedTree{t, s.dial(t, "10.77.0.60:7070")}
+	failsProbation(t, s, "tied", s.Beta, func() {
+		isReset(t, peer)
+		on(t, s.Beta, "kill -9 $(pgrep -xf '/usr/bin/python3 /srv/tied.py')")
+	}, "--reset-connections", "--probation", "10m")
+	p = tiedTree{t, fixture.Dial(t, s.Client, "10.77.0.60:7070")}
 	p.says(`reads("far") + " " + reads("bus")`, "ECONNRESET EOF")
 
 	peer = p.peerOf(far, callFar)
 	p.says(`call("bus", socket.AF_UNIX, socket.SOCK_STREAM, "/run/dbus/system_bus_socket") or held["bus"].send(b"\0")`, "1")
-	p.usesServicesOf(s.alpha)
-	s.do(t, "update", "tied", "--reset-connections")
-	takePids(t, s.beta, s.pidsOf(t, "tied"))
-	s.move(t, "tied", "beta")
+	p.usesServicesOf(s.Alpha)
+	s.Do(t, "update", "tied", "--reset-connections")
+	takePids(t, s.Beta, pidsOf(t, s, "tied"))
+	s.Move(t, "tied", "beta")
 	isReset(t, peer)
 	p.says(`" ".join(reads(name) for name in ["far", "far", "bus", "bus"])`, "ECONNRESET EOF ECONNRESET EOF")
-	p.says(`held["udp"].getsockname()[0]`, on(t, s.beta, `ip -o route get 10.77.0.40 | grep -oP "src \K\S+"`))
-	p.usesServicesOf(s.beta)
-	s.move(t, "tied", "alpha") // with sockets that were reset and never closed
-	p.usesServicesOf(s.alpha)
+	p.says(`held["udp"].getsockname()[0]`, on(t, s.Beta, `ip -o route get 10.77.0.40 | grep -oP "src \K\S+"`))
+	p.usesServicesOf(s.Beta)
+	s.Move(t, "tied", "alpha") // with sockets that were reset and never closed
+	p.usesServicesOf(s.Alpha)
 }
 
 func TestAContainerLosesOnlyItsOutgoingConnection(t *testing.T) {
-	s := containerStage(t, false)
-	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:6000")
+	s := podmanCluster(t, false)
+	far, err := s.Client.Listen(t.Context(), "tcp", "10.77.0.40:6000")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer far.Close()
-	on(t, s.alpha, "podman run -d --name db -p 6379:6379 -v data:/data"+redisInImage)
-	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", "10.77.0.62/24", "--reset-connections")
-	client := tiedTree{t, s.dial(t, "10.77.0.62:6379")}
+	on(t, s.Alpha, "podman run -d --name db -p 6379:6379 -v data:/data"+redisInImage)
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", "10.77.0.62/24", "--reset-connections")
+	client := tiedTree{t, fixture.Dial(t, s.Client, "10.77.0.62:6379")}
 	client.says("REPLICAOF 10.77.0.40 6000", "+OK")
 	accept := func() net.Conn {
 		c, err := far.Accept()
@@ -233,9 +219,9 @@ func TestAContainerLosesOnlyItsOutgoingConnection(t *testing.T) {
 	defer time.AfterFunc(2*hosttest.Patience, func() { far.Close() }).Stop()
 	client.says("CONFIG SET repl-timeout 3600", "+OK")
 	peer := accept()
-	s.move(t, "db", "beta")
+	s.Move(t, "db", "beta")
 	isReset(t, peer)
-	if from := accept().RemoteAddr().String(); !strings.HasPrefix(from, strings.Split(s.beta.Options.Address, "/")[0]+":") {
+	if from := accept().RemoteAddr().String(); !strings.HasPrefix(from, strings.Split(s.Beta.Options.Address, "/")[0]+":") {
 		t.Errorf("it has connected again from %s", from)
 	}
 	client.says("PING", "+PONG")

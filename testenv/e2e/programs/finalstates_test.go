@@ -14,6 +14,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // statusFile is where the counting tree of these tests says how it stands, on a volume: it has the same size all the time.
@@ -21,38 +22,30 @@ const statusFile = "/srv/count/status"
 
 // TestFinalStates leaves trees running, stopped and dead, on both sides, and lets them continue.
 func TestFinalStates(t *testing.T) {
-	s := newStage(t, "counter")
-	s.remember(t)
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, *stage)
-	}{
+	s := newCluster(t, "counter")
+	inTurn(t, s, []subtest{
 		{"a checkpoint leaves it running unless told otherwise", checkpointRunning},
 		{"a checkpoint leaves it stopped until it is continued", checkpointStopped},
 		{"a checkpoint leaves it dead and a restore brings it back", checkpointDead},
 		{"a restore leaves it stopped until it is continued", restoreStopped},
 		{"a restore takes its files back to the checkpoint", restoreFiles},
 		{"a migration leaves the copy stopped until it is continued", migrateStopped},
-	} {
-		if t.Run(c.name, func(t *testing.T) { c.test(t, s) }) {
-			s.nothingLeft(t)
-		}
-	}
+	})
 }
 
 // startCounting starts a tree of three processes on alpha.
-func startCounting(t *testing.T, s *stage) {
+func startCounting(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
-	s.do(t, "run", "count", "--host", "alpha", "--volume", "/srv/count:/srv/count", "--", "counter", "-status", statusFile, "-say", "0")
+	s.Do(t, "run", "count", "--host", "alpha", "--volume", "/srv/count:/srv/count", "--", "counter", "-status", statusFile, "-say", "0")
 	t.Cleanup(func() {
-		s.ask(t, "rm", "--force", "count")
+		s.Ask(t, "rm", "--force", "count")
 		for _, m := range s.Workers {
 			if _, err := m.Run(context.WithoutCancel(t.Context()), "sh", "-c", "rm -rf /srv/count* /var/tmp/image*"); err != nil {
 				t.Error(err)
 			}
 		}
 	})
-	counts(t, s.alpha)
+	counts(t, s.Alpha)
 }
 
 // beat is how far the tree has come, as it says itself; a fault is the test's failure.
@@ -77,8 +70,8 @@ func counts(t *testing.T, m *cluster.Member) int {
 	return beat(t, m)
 }
 
-// states are the states of a host's processes that run a program, by pid and command line.
-func (s *stage) states(t *testing.T, m *cluster.Member, program string) map[string]string {
+// processStates are the states of a host's processes that run a program, by pid and command line.
+func processStates(t *testing.T, m *cluster.Member, program string) map[string]string {
 	t.Helper()
 	states := map[string]string{}
 	for line := range strings.Lines(hosttest.Run(t, m.Host, "ps", "-e", "-o", "stat=,pid=,args=")) {
@@ -91,10 +84,10 @@ func (s *stage) states(t *testing.T, m *cluster.Member, program string) map[stri
 }
 
 // standsStill fails unless every process is stopped and the tree has not counted on.
-func (s *stage) standsStill(t *testing.T, m *cluster.Member) {
+func standsStill(t *testing.T, s *fixture.Cluster, m *cluster.Member) {
 	t.Helper()
 	first := beat(t, m)
-	states := s.states(t, m, "counter")
+	states := processStates(t, m, "counter")
 	if len(states) != 3 {
 		t.Errorf("there are %v, want three processes", states)
 	}
@@ -108,49 +101,49 @@ func (s *stage) standsStill(t *testing.T, m *cluster.Member) {
 	}
 }
 
-func checkpointRunning(t *testing.T, s *stage) {
+func checkpointRunning(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	before := s.workload(t, "count").Status
-	s.do(t, "checkpoint", "count", "--dir", "/var/tmp/image")
-	if after := s.workload(t, "count").Status; after.State != workload.Running || after.Pid != before.Pid {
+	before := s.Workload(t, "count").Status
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image")
+	if after := s.Workload(t, "count").Status; after.State != workload.Running || after.Pid != before.Pid {
 		t.Errorf("it was %s with pid %d and is %s with pid %d", before.State, before.Pid, after.State, after.Pid)
 	}
-	counts(t, s.alpha)
-	s.refuses(t, errs.Refused, []string{"/var/tmp/image"}, "checkpoint", "count", "--dir", "/var/tmp/image")
-	counts(t, s.alpha)
+	counts(t, s.Alpha)
+	s.Refuses(t, errs.Refused, []string{"/var/tmp/image"}, "checkpoint", "count", "--dir", "/var/tmp/image")
+	counts(t, s.Alpha)
 }
 
-func checkpointStopped(t *testing.T, s *stage) {
+func checkpointStopped(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	s.do(t, "checkpoint", "count", "--dir", "/var/tmp/image", "--final-state", "stopped")
-	s.awaitState(t, "count", workload.Stopped)
-	s.standsStill(t, s.alpha)
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image", "--final-state", "stopped")
+	s.AwaitState(t, "count", workload.Stopped)
+	standsStill(t, s, s.Alpha)
 	for range 2 { // the second changes nothing
-		s.do(t, "continue", "count")
-		s.awaitState(t, "count", workload.Running)
-		counts(t, s.alpha)
+		s.Do(t, "continue", "count")
+		s.AwaitState(t, "count", workload.Running)
+		counts(t, s.Alpha)
 	}
 }
 
-func checkpointDead(t *testing.T, s *stage) {
+func checkpointDead(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	s.do(t, "checkpoint", "count", "--dir", "/var/tmp/image", "--final-state", "dead")
-	s.awaitState(t, "count", workload.Exited)
-	last := beat(t, s.alpha)
-	s.refuses(t, errs.Conflict, []string{"count"}, "continue", "count")
-	s.do(t, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image")
-	s.awaitState(t, "count", workload.Running)
-	if now := counts(t, s.alpha); now <= last {
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image", "--final-state", "dead")
+	s.AwaitState(t, "count", workload.Exited)
+	last := beat(t, s.Alpha)
+	s.Refuses(t, errs.Conflict, []string{"count"}, "continue", "count")
+	s.Do(t, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image")
+	s.AwaitState(t, "count", workload.Running)
+	if now := counts(t, s.Alpha); now <= last {
 		t.Errorf("it counts from %d, it had come to %d", now, last)
 	}
-	s.refuses(t, errs.Conflict, []string{"count"}, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image")
+	s.Refuses(t, errs.Conflict, []string{"count"}, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image")
 }
 
 // restoreFiles goes back to a checkpoint of a calculation that has written on since.
-func restoreFiles(t *testing.T, s *stage) {
+func restoreFiles(t *testing.T, s *fixture.Cluster) {
 	const results = "/srv/sums/results"
 	lines := func() []string {
-		b, err := os.ReadFile(s.alpha.Path(results))
+		b, err := os.ReadFile(s.Alpha.Path(results))
 		if err != nil {
 			return nil
 		}
@@ -161,14 +154,14 @@ func restoreFiles(t *testing.T, s *stage) {
 		was := len(lines())
 		hosttest.Eventually(t, "it calculates on", func() bool { return len(lines()) > was+5 })
 	}
-	s.do(t, "run", "sums", "--host", "alpha", "--volume", "/srv/sums:/out", "--",
+	s.Do(t, "run", "sums", "--host", "alpha", "--volume", "/srv/sums:/out", "--",
 		"sh", "-c", "exec 3>/out/results; i=0; while :; do i=$((i+1)); echo $i >&3; sleep .1; done")
 	goesOn()
-	s.do(t, "checkpoint", "sums", "--dir", "/var/tmp/image")
+	s.Do(t, "checkpoint", "sums", "--dir", "/var/tmp/image")
 	goesOn()
-	s.do(t, "stop", "sums", "--signal", "KILL")
-	on(t, s.alpha, "yes later | head -n 10000 >> "+results) // more than the restored tree can write over
-	restored := s.ask(t, "restore", "sums", "--host", "alpha", "--dir", "/var/tmp/image")
+	s.Do(t, "stop", "sums", "--signal", "KILL")
+	on(t, s.Alpha, "yes later | head -n 10000 >> "+results) // more than the restored tree can write over
+	restored := s.Ask(t, "restore", "sums", "--host", "alpha", "--dir", "/var/tmp/image")
 	if slices.Contains(lines(), "later") {
 		t.Fatal("its file has what was written after the checkpoint")
 	}
@@ -179,50 +172,48 @@ func restoreFiles(t *testing.T, s *stage) {
 		}
 	}
 	aside := "/srv/sums.drover-set-aside"
-	if restored.code != 0 || !strings.Contains(restored.complaint, aside) {
-		t.Errorf("with code %d it does not say that what was written since is in %s:\n%s", restored.code, aside, restored.complaint)
+	if restored.Code != 0 || !strings.Contains(restored.Complaint, aside) {
+		t.Errorf("with code %d it does not say that what was written since is in %s:\n%s", restored.Code, aside, restored.Complaint)
 	}
-	hosttest.Eventually(t, "the host lists it", func() bool { return strings.Contains(s.do(t, "show", "host/alpha"), aside) })
-	s.do(t, "rm", "--force", "sums")
-	hosttest.Run(t, s.alpha.Host, "rm", "-r", "/var/tmp/image", "/srv/sums", aside)
-	s.do(t, "run", "next", "--host", "alpha", "--", "true") // what is gone is not listed any more
-	s.do(t, "rm", "--force", "next")
+	hosttest.Eventually(t, "the host lists it", func() bool { return strings.Contains(s.Do(t, "show", "host/alpha"), aside) })
+	s.Do(t, "rm", "--force", "sums")
+	hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/var/tmp/image", "/srv/sums", aside)
+	s.Do(t, "run", "next", "--host", "alpha", "--", "true") // what is gone is not listed any more
+	s.Do(t, "rm", "--force", "next")
 }
 
-func restoreStopped(t *testing.T, s *stage) {
+func restoreStopped(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	s.do(t, "checkpoint", "count", "--dir", "/var/tmp/image", "--final-state", "dead")
-	s.awaitState(t, "count", workload.Exited)
-	s.do(t, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image", "--final-state", "stopped")
-	s.awaitState(t, "count", workload.Stopped)
-	s.standsStill(t, s.alpha)
-	s.do(t, "continue", "count")
-	s.awaitState(t, "count", workload.Running)
-	counts(t, s.alpha)
+	s.Do(t, "checkpoint", "count", "--dir", "/var/tmp/image", "--final-state", "dead")
+	s.AwaitState(t, "count", workload.Exited)
+	s.Do(t, "restore", "count", "--host", "alpha", "--dir", "/var/tmp/image", "--final-state", "stopped")
+	s.AwaitState(t, "count", workload.Stopped)
+	standsStill(t, s, s.Alpha)
+	s.Do(t, "continue", "count")
+	s.AwaitState(t, "count", workload.Running)
+	counts(t, s.Alpha)
 }
 
-func migrateStopped(t *testing.T, s *stage) {
+func migrateStopped(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	s.move(t, "count", "beta", "--final-state", "stopped")
-	if w := s.awaitState(t, "count", workload.Stopped); w.Owner != "beta" {
+	s.Move(t, "count", "beta", "--final-state", "stopped")
+	if w := s.AwaitState(t, "count", workload.Stopped); w.Owner != "beta" {
 		t.Errorf("it is on %s", w.Owner)
 	}
-	s.standsStill(t, s.beta)
-	s.do(t, "continue", "count")
-	s.awaitState(t, "count", workload.Running)
-	counts(t, s.beta)
+	standsStill(t, s, s.Beta)
+	s.Do(t, "continue", "count")
+	s.AwaitState(t, "count", workload.Running)
+	counts(t, s.Beta)
 }
 
-// TestASourceThatIsLeftStoppedIsFenced has a stage of its own: the fenced tree goes with it.
-func TestASourceThatIsLeftStoppedIsFenced(t *testing.T) {
-	s := newStage(t, "counter")
+func stoppedSourceIsFenced(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
-	s.move(t, "count", "beta", "--source-final-state", "stopped")
-	if w := s.awaitState(t, "count", workload.Running); w.Owner != "beta" {
+	s.Move(t, "count", "beta", "--source-final-state", "stopped")
+	if w := s.AwaitState(t, "count", workload.Running); w.Owner != "beta" {
 		t.Errorf("it is on %s", w.Owner)
 	}
-	counts(t, s.beta)
-	fenced := s.states(t, s.alpha, "counter")
+	counts(t, s.Beta)
+	fenced := processStates(t, s.Alpha, "counter")
 	if len(fenced) != 3 {
 		t.Errorf("at the source there are %v, want three processes", fenced)
 	}
@@ -231,17 +222,15 @@ func TestASourceThatIsLeftStoppedIsFenced(t *testing.T) {
 			t.Errorf("at the source %s is in state %s, not stopped", process, state)
 		}
 	}
-	s.refuses(t, errs.Refused, []string{"count", "alpha"}, "migrate", "count", "--to", "alpha") // there it would meet its old self
-	counts(t, s.beta)
+	s.Refuses(t, errs.Refused, []string{"count", "alpha"}, "migrate", "count", "--to", "alpha") // there it would meet its old self
+	counts(t, s.Beta)
 }
 
-// TestWhatWasStoppedBeforeStaysStopped has one of two sleepers stopped, by hand, when the tree is stopped and continued.
-func TestWhatWasStoppedBeforeStaysStopped(t *testing.T) {
-	s := newStage(t)
-	s.remember(t)
-	s.do(t, "run", "pair", "--host", "alpha", "--", "sh", "-c", "sleep 7001 & sleep 7002 & wait")
+// stoppedProcessStaysStopped has one of two sleepers stopped, by hand, when the tree is stopped and continued.
+func stoppedProcessStaysStopped(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "pair", "--host", "alpha", "--", "sh", "-c", "sleep 7001 & sleep 7002 & wait")
 	sleepers := func(m *cluster.Member) (states [2]string, first string) {
-		for process, state := range s.states(t, m, "sleep") {
+		for process, state := range processStates(t, m, "sleep") {
 			pid, args, _ := strings.Cut(process, " ")
 			switch args {
 			case "sleep 7001":
@@ -259,27 +248,26 @@ func TestWhatWasStoppedBeforeStaysStopped(t *testing.T) {
 			return states == want
 		})
 	}
-	is(s.alpha, [2]string{"S", "S"})
-	_, first := sleepers(s.alpha)
-	hosttest.Run(t, s.alpha.Host, "kill", "-STOP", first)
-	is(s.alpha, [2]string{"T", "S"})
+	is(s.Alpha, [2]string{"S", "S"})
+	_, first := sleepers(s.Alpha)
+	hosttest.Run(t, s.Alpha.Host, "kill", "-STOP", first)
+	is(s.Alpha, [2]string{"T", "S"})
 
-	s.do(t, "checkpoint", "pair", "--dir", "/var/tmp/image", "--final-state", "stopped")
-	is(s.alpha, [2]string{"T", "T"})
-	s.do(t, "continue", "pair")
-	is(s.alpha, [2]string{"T", "S"})
-	s.move(t, "pair", "beta")
-	is(s.beta, [2]string{"T", "S"})
-	s.move(t, "pair", "alpha", "--final-state", "stopped")
-	is(s.alpha, [2]string{"T", "T"})
-	s.move(t, "pair", "beta") // a stopped workload arrives stopped
-	if state := s.workload(t, "pair").Status.State; state != workload.Stopped {
+	s.Do(t, "checkpoint", "pair", "--dir", "/var/tmp/image", "--final-state", "stopped")
+	is(s.Alpha, [2]string{"T", "T"})
+	s.Do(t, "continue", "pair")
+	is(s.Alpha, [2]string{"T", "S"})
+	s.Move(t, "pair", "beta")
+	is(s.Beta, [2]string{"T", "S"})
+	s.Move(t, "pair", "alpha", "--final-state", "stopped")
+	is(s.Alpha, [2]string{"T", "T"})
+	s.Move(t, "pair", "beta") // a stopped workload arrives stopped
+	if state := s.Workload(t, "pair").Status.State; state != workload.Stopped {
 		t.Errorf("its processes are stopped, and it is %s", state)
 	}
-	s.move(t, "pair", "alpha")
-	s.do(t, "continue", "pair")
-	is(s.alpha, [2]string{"T", "S"})
-	s.do(t, "rm", "--force", "pair")
-	hosttest.Run(t, s.alpha.Host, "rm", "-r", "/var/tmp/image")
-	s.nothingLeft(t)
+	s.Move(t, "pair", "alpha")
+	s.Do(t, "continue", "pair")
+	is(s.Alpha, [2]string{"T", "S"})
+	s.Do(t, "rm", "--force", "pair")
+	hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/var/tmp/image")
 }

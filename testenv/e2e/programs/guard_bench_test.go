@@ -1,34 +1,29 @@
 package programs
 
 import (
-	"math/rand/v2"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // BenchmarkRemovedDropIn measures how long a host that nginx has left could start it after `systemctl revert`: until the
 // drop-in is back, and systemd has read it.
 func BenchmarkRemovedDropIn(b *testing.B) {
-	c, err := cluster.New(b.Context(), hosttest.Bed(b), cluster.Options{
-		Drover: program(b, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, Systemd: true,
-	})
-	if err != nil {
-		b.Fatal(err)
-	}
-	alpha := c.Workers[0].Host
+	c := fixture.New(b, cluster.Options{Systemd: true})
+	alpha := c.Alpha.Host
 	hosttest.Run(b, alpha, "sh", "-ec", "echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl -q enable --now nginx")
-	hosttest.Run(b, c.Coordinators[0].Host, drover, "adopt", "web", "--unit", "nginx", "--host", "alpha")
-	if _, err := c.Migrate(b.Context(), nil, "web", "beta", "--probation", "500ms", "--policy", "must-move", "--downtime", "20s"); err != nil {
-		b.Fatal(err)
-	}
+	c.Do(b, "adopt", "web", "--unit", "nginx", "--host", "alpha")
+	c.Move(b, "web", "beta", "--policy", "must-move", "--downtime", "20s")
 	var took []time.Duration
+	draw := testseed.Rand(b)
 	for b.Loop() {
-		time.Sleep(rand.N(time.Second)) // else each removal would follow a check at the same distance
+		time.Sleep(time.Duration(draw.Int64N(int64(time.Second)))) // else each removal would follow a check at the same distance
 		hosttest.Run(b, alpha, "systemctl", "revert", "nginx")
 		began := time.Now()
 		for _, err := os.Stat(alpha.Path(nginxDropIn)); err != nil; _, err = os.Stat(alpha.Path(nginxDropIn)) {

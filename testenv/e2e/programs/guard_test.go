@@ -1,15 +1,14 @@
 package programs
 
 import (
-	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/reason"
 	"drover/testenv/cluster"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // skipsStart fails unless a start of the unit succeeds, and starts nothing.
@@ -20,19 +19,15 @@ func skipsStart(t *testing.T, m *cluster.Member, unit string) {
 	}
 }
 
-// awaitProblem returns once health says that a repair has failed, in those words. For "" it waits until none has.
-func (s *stage) awaitProblem(t *testing.T, words string) {
+// awaitFailedRepair returns once health says that a repair has failed, in those words. For "" it waits until none has.
+func awaitFailedRepair(t *testing.T, s *fixture.Cluster, words string) {
 	t.Helper()
-	hosttest.Eventually(t, "the failed repair in health is: "+words, func() bool {
-		var health api.Health
-		if err := json.Unmarshal([]byte(s.ask(t, "health", "--json").out), &health); err != nil {
-			return false
-		}
-		failed := slices.DeleteFunc(health.Checks, func(c api.Check) bool { return c.Code != reason.RepairFailed })
+	fixture.Await(t, s, "the failed repair in health is: "+words, (*client.Client).Health, func(h api.Health) bool {
+		failed := fixture.Problems(h, reason.RepairFailed, "")
 		if words == "" {
 			return len(failed) == 0
 		}
-		return len(failed) == 1 && failed[0].Count == 1 && strings.Contains(failed[0].Problems[0].Text, words)
+		return len(failed) == 1 && strings.Contains(failed[0].Text, words)
 	})
 }
 
@@ -46,39 +41,39 @@ const (
 )
 
 func TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired(t *testing.T) {
-	s := containerStage(t, true)
-	on(t, s.alpha, "echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl -q enable --now nginx")
-	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
-	s.move(t, "web", "beta")
+	s := podmanCluster(t, true)
+	on(t, s.Alpha, "echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl -q enable --now nginx")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha")
+	s.Move(t, "web", "beta")
 
 	t.Log("neither its package, nor a timer, nor a socket starts it where it has left")
-	on(t, s.alpha, upgradeNginx)
-	on(t, s.alpha, `cd /run/systemd/system
+	on(t, s.Alpha, upgradeNginx)
+	on(t, s.Alpha, `cd /run/systemd/system
 		printf '[Timer]\nOnActiveSec=1ms\nAccuracySec=1ms\n' > nginx.timer; printf '[Socket]\nListenStream=127.0.0.1:81\n' > nginx.socket
 		systemctl daemon-reload`)
 	for _, trigger := range []string{"systemctl start nginx.timer", "systemctl start nginx.socket; nc -z 127.0.0.1 81"} {
 		const asked = "systemctl show -P ConditionTimestampMonotonic nginx"
-		before := on(t, s.alpha, asked)
-		on(t, s.alpha, trigger)
-		soon(t, s.alpha, "test $("+asked+") != "+before)
-		on(t, s.alpha, "systemctl stop nginx.timer nginx.socket; test $(systemctl show -P ActiveState nginx) = inactive")
+		before := on(t, s.Alpha, asked)
+		on(t, s.Alpha, trigger)
+		soon(t, s.Alpha, "test $("+asked+") != "+before)
+		on(t, s.Alpha, "systemctl stop nginx.timer nginx.socket; test $(systemctl show -P ActiveState nginx) = inactive")
 	}
 
 	t.Log("its drop-in is put back")
 	for _, damage := range []string{"systemctl revert nginx 2>&1", "sed -i /^Condition/d " + nginxDropIn + "; systemctl daemon-reload"} {
-		on(t, s.alpha, damage)
-		soon(t, s.alpha, nginxIsDisarmed)
-		skipsStart(t, s.alpha, "nginx")
+		on(t, s.Alpha, damage)
+		soon(t, s.Alpha, nginxIsDisarmed)
+		skipsStart(t, s.Alpha, "nginx")
 	}
 
 	t.Log("those of an earlier release are brought up to date")
 	const forgotten = "/etc/systemd/system/postgresql@17-main.service.d/zz-drover.conf"
-	on(t, s.alpha, `systemctl stop drover-worker; sed -i s/^Condition/Assert/ `+nginxDropIn+`
+	on(t, s.Alpha, `systemctl stop drover-worker; sed -i s/^Condition/Assert/ `+nginxDropIn+`
 		mkdir $(dirname `+forgotten+`); sed s/nginx/postgresql@17-main/ `+nginxDropIn+` > `+forgotten+`
 		systemctl daemon-reload; if systemctl start nginx 2>&1; then exit 1; fi; systemctl start drover-worker`)
-	soon(t, s.alpha, nginxIsDisarmed)
-	on(t, s.alpha, upgradeNginx+"; dpkg-reconfigure -f noninteractive postgresql-17 2>&1")
-	skipsStart(t, s.alpha, "postgresql@17-main")
+	soon(t, s.Alpha, nginxIsDisarmed)
+	on(t, s.Alpha, upgradeNginx+"; dpkg-reconfigure -f noninteractive postgresql-17 2>&1")
+	skipsStart(t, s.Alpha, "postgresql@17-main")
 
 	t.Log("what cannot be repaired is reported, until its cause has gone")
 	for _, c := range []struct{ damage, words, cure string }{
@@ -88,40 +83,40 @@ func TestWhatKeepsAServiceFromStartingLetsPackagesBeAndIsRepaired(t *testing.T) 
 		{"systemctl stop drover-worker; rm -r " + nginxDropIns + "; systemctl daemon-reload; systemctl start nginx drover-worker", "may be a second copy",
 			"systemctl stop nginx"},
 	} {
-		on(t, s.alpha, c.damage)
-		s.awaitProblem(t, c.words)
-		on(t, s.alpha, c.cure)
-		s.awaitProblem(t, "")
-		skipsStart(t, s.alpha, "nginx")
+		on(t, s.Alpha, c.damage)
+		awaitFailedRepair(t, s, c.words)
+		on(t, s.Alpha, c.cure)
+		awaitFailedRepair(t, s, "")
+		skipsStart(t, s.Alpha, "nginx")
 	}
 
 	t.Log("so it is with a protected service, whose next boot must start nothing")
-	s.do(t, "protect", "web", "--every", "1h", "--to", "alpha")
-	s.newestPoint(t, "web")
-	on(t, s.beta, "systemctl revert nginx 2>&1")
-	soon(t, s.beta, "systemctl show nginx -P DropInPaths | grep -q zz-drover-protected.conf")
-	on(t, s.beta, "systemctl stop drover-worker; systemctl stop nginx; rm /run/drover-nginx.service.this-boot\n"+upgradeNginx+"; systemctl start drover-worker")
-	soon(t, s.beta, "systemctl is-active drover-worker")
+	s.Do(t, "protect", "web", "--every", "1h", "--to", "alpha")
+	newestPoint(t, s, "web")
+	on(t, s.Beta, "systemctl revert nginx 2>&1")
+	soon(t, s.Beta, "systemctl show nginx -P DropInPaths | grep -q zz-drover-protected.conf")
+	on(t, s.Beta, "systemctl stop drover-worker; systemctl stop nginx; rm /run/drover-nginx.service.this-boot\n"+upgradeNginx+"; systemctl start drover-worker")
+	soon(t, s.Beta, "systemctl is-active drover-worker")
 
 	t.Log("and with a container")
-	on(t, s.alpha, "podman run -d --name db --stop-timeout 0 --log-driver k8s-file small redis-server")
-	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
-	s.do(t, "protect", "db", "--every", "1h", "--to", "beta")
-	s.newestPoint(t, "db")
-	pin := "/etc/tmpfiles.d/drover-" + on(t, s.alpha, "podman inspect db -f '{{.Id}}'") + ".conf"
-	on(t, s.alpha, "cp "+pin+" /tmp/pin; rm "+pin)
-	soon(t, s.alpha, "cmp /tmp/pin "+pin)
-	s.do(t, "stop", "db")
-	bar := on(t, s.alpha, "podman inspect db -f '{{.StaticDir}}'") + "/winsz"
-	on(t, s.alpha, "rm -r "+bar)
-	soon(t, s.alpha, "test -e "+bar+"/README")
-	on(t, s.alpha, "! podman start db")
+	on(t, s.Alpha, "podman run -d --name db --stop-timeout 0 --log-driver k8s-file small redis-server")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	s.Do(t, "protect", "db", "--every", "1h", "--to", "beta")
+	newestPoint(t, s, "db")
+	pin := "/etc/tmpfiles.d/drover-" + on(t, s.Alpha, "podman inspect db -f '{{.Id}}'") + ".conf"
+	on(t, s.Alpha, "cp "+pin+" /tmp/pin; rm "+pin)
+	soon(t, s.Alpha, "cmp /tmp/pin "+pin)
+	s.Do(t, "stop", "db")
+	bar := on(t, s.Alpha, "podman inspect db -f '{{.StaticDir}}'") + "/winsz"
+	on(t, s.Alpha, "rm -r "+bar)
+	soon(t, s.Alpha, "test -e "+bar+"/README")
+	on(t, s.Alpha, "! podman start db")
 
 	t.Log("a unit that was rearmed stays so")
-	s.do(t, "rm", "--force", "web")
-	s.do(t, "rearm", "nginx", "--host", "alpha", "--old-data")
-	on(t, s.alpha, "rm -r "+bar) // its repair shows that the worker has checked since
-	soon(t, s.alpha, "test -e "+bar+"/README")
-	on(t, s.alpha, "systemctl start nginx; systemctl is-active nginx")
-	s.awaitProblem(t, "")
+	s.Do(t, "rm", "--force", "web")
+	s.Do(t, "rearm", "nginx", "--host", "alpha", "--old-data")
+	on(t, s.Alpha, "rm -r "+bar) // its repair shows that the worker has checked since
+	soon(t, s.Alpha, "test -e "+bar+"/README")
+	on(t, s.Alpha, "systemctl start nginx; systemctl is-active nginx")
+	awaitFailedRepair(t, s, "")
 }

@@ -17,6 +17,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // tight is a service with threads and a child, which answers each line with what it may do. It counts the answers in its
@@ -122,9 +123,9 @@ func isConfinedAs(t *testing.T, m *cluster.Member, unit string, was []string) {
 	}
 }
 
-// hardened is a stage with that service.
+// hardened is a cluster with that service.
 type hardened struct {
-	*stage
+	*fixture.Cluster
 	t     *testing.T
 	conn  net.Conn
 	asked int
@@ -134,25 +135,18 @@ type hardened struct {
 const tightAddress = "10.77.0.60"
 
 func newHardened(t *testing.T, settings string) *hardened {
-	h := &hardened{stage: newStageOf(t, cluster.Options{Systemd: true, With: []string{"python"}}), t: t}
+	h := &hardened{Cluster: unitCluster(t), t: t}
 	for i, m := range h.Workers {
 		for path, text := range map[string]string{"/srv/tight.py": tight, "/etc/systemd/system/tight.service": tightUnit + settings} {
-			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, os.WriteFile(m.Path(path), []byte(text), 0o644))
 		}
 		on(t, m, fmt.Sprintf("mkdir -m 777 /srv/open /srv/out; systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
-		t.Cleanup(func() {
-			if t.Failed() {
-				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
-			}
-		})
 	}
-	on(t, h.alpha, "systemctl start tight")
-	h.do(t, "adopt", "tight", "--unit", "tight", "--host", "alpha", "--address", tightAddress+"/24", "--volume", "/srv/out")
-	h.conn = h.dial(t, tightAddress+":7070")
+	on(t, h.Alpha, "systemctl start tight")
+	h.Do(t, "adopt", "tight", "--unit", "tight", "--host", "alpha", "--address", tightAddress+"/24", "--volume", "/srv/out")
+	h.conn = fixture.Dial(t, h.Client, tightAddress+":7070")
 	h.answers()
-	h.was = confinementOf(t, h.alpha, "tight")
+	h.was = confinementOf(t, h.Alpha, "tight")
 	return h
 }
 
@@ -171,7 +165,7 @@ func (h *hardened) answers() {
 // runsOn waits until a host's systemd has the tree and nothing else of the arrival, and compares its confinement.
 func (h *hardened) runsOn(m *cluster.Member) {
 	h.t.Helper()
-	pid := h.workload(h.t, "tight").Status.Pid
+	pid := h.Workload(h.t, "tight").Status.Pid
 	want := fmt.Sprintf("MainPID=%d Type=notify WatchdogUSec=20s SubState=running", pid)
 	hosttest.Eventually(h.t, m.Name+"'s systemd has "+want, func() bool {
 		now := strings.Fields(on(h.t, m, "systemctl show tight -p MainPID,Type,WatchdogUSec,SubState,DropInPaths"))
@@ -220,79 +214,77 @@ func (h *hardened) staysOnBeta(without string, at func(api.Migration)) {
 	ctx, cancel := context.WithTimeout(h.t.Context(), hosttest.Patience)
 	defer cancel()
 	if back, _ := h.Migrate(ctx, at, "tight", "alpha", "--probation", "30s"); back.Phase != migration.RolledBack {
-		h.t.Fatalf("without %s the move has ended as %s: %s\n%s", without, back.Phase, back.Reason, h.ask(h.t, "explain", "tight").out)
+		h.t.Fatalf("without %s the move has ended as %s: %s\n%s", without, back.Phase, back.Reason, h.Ask(h.t, "explain", "tight").Out)
 	}
-	h.hasNoSeat(h.alpha)
-	hasNoInit(h.t, h.alpha)
-	soon(h.t, h.alpha, "! pgrep -f '^/usr/bin/python3 /srv/tight.py'")
-	h.conn = h.dial(h.t, tightAddress+":7070")
-	h.runsOn(h.beta)
+	h.hasNoSeat(h.Alpha)
+	hasNoInit(h.t, h.Alpha)
+	soon(h.t, h.Alpha, "! pgrep -f '^/usr/bin/python3 /srv/tight.py'")
+	h.conn = fixture.Dial(h.t, h.Client, tightAddress+":7070")
+	h.runsOn(h.Beta)
 }
 
 func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 	h := newHardened(t, "")
 	const looser = "/etc/systemd/system/tight.service.d/loose.conf"
-	on(t, h.beta, "mkdir -p $(dirname "+looser+"); printf '[Service]\\nProtectHome=no\\n' > "+looser+"; systemctl daemon-reload")
-	h.refuses(t, errs.Refused, []string{"ProtectHome=yes only on alpha"}, "migrate", "tight", "--to", "beta")
-	on(t, h.beta, "rm "+looser+"; systemctl daemon-reload")
+	on(t, h.Beta, "mkdir -p $(dirname "+looser+"); printf '[Service]\\nProtectHome=no\\n' > "+looser+"; systemctl daemon-reload")
+	h.Refuses(t, errs.Refused, []string{"ProtectHome=yes only on alpha"}, "migrate", "tight", "--to", "beta")
+	on(t, h.Beta, "rm "+looser+"; systemctl daemon-reload")
 
 	const command = "/usr/bin/python3 /srv/tight.py"
-	upgrade(t, h.beta, "v2", upgraded+" /usr/bin/python3.*[0-9]")
-	others := takePids(t, h.beta, h.pidsOf(t, "tight"))
-	h.move(t, "tight", "beta")
-	h.runsOn(h.beta)
-	if lent := on(t, h.beta, "grep -c 'libc.so.6 (deleted)' /proc/$(pgrep -oxf '"+command+"')/maps; find /var/lib/drover -name '*libc.so.6'"); len(lent) != 1 {
+	upgrade(t, h.Beta, "v2", upgraded+" /usr/bin/python3.*[0-9]")
+	others := takePids(t, h.Beta, pidsOf(t, h.Cluster, "tight"))
+	h.Move(t, "tight", "beta")
+	h.runsOn(h.Beta)
+	if lent := on(t, h.Beta, "grep -c 'libc.so.6 (deleted)' /proc/$(pgrep -oxf '"+command+"')/maps; find /var/lib/drover -name '*libc.so.6'"); len(lent) != 1 {
 		t.Errorf("its own C library is mapped so often, and lies at: %s", lent)
 	}
 
 	t.Log("the death of whatever holds the target's copy ends that, and the source goes on")
-	here := takePids(t, h.alpha, h.pidsOf(t, "tight"))
+	here := takePids(t, h.Alpha, pidsOf(t, h.Cluster, "tight"))
 	for _, victim := range []string{seatOfTight, "pgrep -f '^drover keeper init'"} {
 		h.staysOnBeta(victim, func(m api.Migration) {
 			if m.Phase == migration.Released {
-				on(t, h.alpha, "for pid in $("+victim+"); do kill -9 $pid; done")
+				on(t, h.Alpha, "for pid in $("+victim+"); do kill -9 $pid; done")
 			}
 		})
 	}
-	if err := os.WriteFile(h.alpha.Path("/srv/killer.py"), []byte(killsTracer), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	on(t, h.alpha, "systemd-run -q --unit killer -p Nice=-20 python3 /srv/killer.py")
+	fixture.Check(t, os.WriteFile(h.Alpha.Path("/srv/killer.py"), []byte(killsTracer), 0o644))
+	on(t, h.Alpha, "systemd-run -q --unit killer -p Nice=-20 python3 /srv/killer.py")
 	h.staysOnBeta("the usher", nil)
 	here.areUntouched(t)
 
-	h.move(t, "tight", "alpha", "--final-state", "stopped")
-	h.do(t, "continue", "tight")
-	h.runsOn(h.alpha)
+	h.Move(t, "tight", "alpha", "--final-state", "stopped")
+	h.Do(t, "continue", "tight")
+	h.runsOn(h.Alpha)
 
-	hasNoInit(t, h.beta)
+	hasNoInit(t, h.Beta)
 	others.areUntouched(t)
 
-	w := h.workload(t, "tight")
-	on(t, h.alpha, "systemctl restart tight")
-	h.awaitNext(t, w, workload.Restarted)
-	isConfinedAs(t, h.alpha, "tight", h.was)
-	on(t, h.alpha, "! grep '(deleted)' /proc/$(pgrep -oxf '"+command+"')/maps")
+	w := h.Workload(t, "tight")
+	on(t, h.Alpha, "systemctl restart tight")
+	awaitNext(t, h.Cluster, w, workload.Restarted)
+	isConfinedAs(t, h.Alpha, "tight", h.was)
+	on(t, h.Alpha, "! grep '(deleted)' /proc/$(pgrep -oxf '"+command+"')/maps")
 }
 
 func TestAHardenedServiceIsRestoredDrilledAndRecovered(t *testing.T) {
 	h := newHardened(t, "ProcSubset=pid\nPrivateIPC=yes\n") // the other test has mounts below /proc instead
-	h.do(t, "checkpoint", "tight", "--dir", "/srv/saved", "--final-state", "dead")
-	h.awaitState(t, "tight", workload.Exited)
-	h.do(t, "restore", "tight", "--host", "alpha", "--dir", "/srv/saved")
-	h.runsOn(h.alpha)
+	h.Do(t, "checkpoint", "tight", "--dir", "/srv/saved", "--final-state", "dead")
+	h.AwaitState(t, "tight", workload.Exited)
+	h.Do(t, "restore", "tight", "--host", "alpha", "--dir", "/srv/saved")
+	h.runsOn(h.Alpha)
 
-	upgrade(t, h.alpha, "v1", upgraded)
-	h.do(t, "protect", "tight", "--every", "1h", "--command", "test -s /tmp/count")
-	h.newestPoint(t, "tight")
-	h.do(t, "drill", "tight")
-	if said := on(t, h.beta, "ls /srv/out /srv/open | grep -v :; true"); said != "" {
+	upgrade(t, h.Alpha, "v1", upgraded)
+	h.Do(t, "protect", "tight", "--every", "1h", "--command", "test -s /tmp/count")
+	newestPoint(t, h.Cluster, "tight")
+	h.Do(t, "drill", "tight")
+	if said := on(t, h.Beta, "ls /srv/out /srv/open | grep -v :; true"); said != "" {
 		t.Errorf("the drill has left %q", said)
 	}
 
-	h.do(t, "stop", "tight")
-	h.do(t, "recover", "tight")
-	h.conn = h.dial(t, tightAddress+":7070")
-	h.runsOn(h.beta)
-	h.newestPoint(t, "tight")
+	h.Do(t, "stop", "tight")
+	h.Do(t, "recover", "tight")
+	h.conn = fixture.Dial(t, h.Client, tightAddress+":7070")
+	h.runsOn(h.Beta)
+	newestPoint(t, h.Cluster, "tight")
 }

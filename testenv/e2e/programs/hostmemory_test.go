@@ -7,12 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // systemV gives a Python program the calls for System V memory.
@@ -77,7 +76,7 @@ func sharedMemory(t *testing.T, m *cluster.Member) string {
 	return on(t, m, `awk 'FNR > 1 {print FILENAME, $1, $2}' /proc/sysvipc/*; find /dev/shm /tmp -mindepth 1 '(' -path '/dev/shm/*' -o -path '/tmp/hsperfdata_*/*' -o -name '.drover*' ')' | sort`)
 }
 
-func (s *stage) hasSharedMemory(t *testing.T, m *cluster.Member, want string) {
+func hasSharedMemory(t *testing.T, s *fixture.Cluster, m *cluster.Member, want string) {
 	t.Helper()
 	now := ""
 	defer func() {
@@ -89,18 +88,16 @@ func (s *stage) hasSharedMemory(t *testing.T, m *cluster.Member, want string) {
 }
 
 func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Systemd: true, With: []string{"python"}})
+	s := unitCluster(t)
 	before := map[*cluster.Member]string{}
 	for i, m := range s.Workers {
 		for path, text := range map[string]string{"/srv/sharer.py": sharer, "/etc/systemd/system/sharer.service": sharerUnit} {
-			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, os.WriteFile(m.Path(path), []byte(text), 0o644))
 		}
 		on(t, m, fmt.Sprintf("systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid; %s", 10000*(i+1), othersMemory))
 		before[m] = sharedMemory(t, m)
 	}
-	on(t, s.alpha, "systemctl start sharer")
+	on(t, s.Alpha, "systemctl start sharer")
 	asked := 0
 	const ask = "timeout 30 bash -c 'cat < /dev/tcp/127.0.0.1/7071'"
 	answers := func(m *cluster.Member) {
@@ -110,72 +107,63 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 			t.Fatalf("on %s it counts %s, not %s", m.Name, got, want)
 		}
 	}
-	soon(t, s.alpha, "ss -Hltn sport = 7071 | grep -q .")
-	answers(s.alpha)
-	s.do(t, "adopt", "sharer", "--unit", "sharer", "--host", "alpha")
-	all := sharedMemory(t, s.alpha)
+	soon(t, s.Alpha, "ss -Hltn sport = 7071 | grep -q .")
+	answers(s.Alpha)
+	s.Do(t, "adopt", "sharer", "--unit", "sharer", "--host", "alpha")
+	all := sharedMemory(t, s.Alpha)
 
 	for _, c := range [][2]string{{"attach(c.shmget(7001, 0, 0), 1)", "is also attached by"}, {`mapped("/dev/shm/ring", 1 << 20)`, "ring is also used by"}} {
-		on(t, s.alpha, "systemd-run -q -u nosy python3 -c '"+systemV+"kept = "+c[0]+"; open(\"/run/nosy\", \"w\"); time.sleep(600)'")
-		soon(t, s.alpha, "rm /run/nosy")
-		s.refuses(t, errs.Refused, []string{c[1]}, "migrate", "sharer", "--to", "beta")
-		on(t, s.alpha, "systemctl stop nosy")
+		on(t, s.Alpha, "systemd-run -q -u nosy python3 -c '"+systemV+"kept = "+c[0]+"; open(\"/run/nosy\", \"w\"); time.sleep(600)'")
+		soon(t, s.Alpha, "rm /run/nosy")
+		s.Refuses(t, errs.Refused, []string{c[1]}, "migrate", "sharer", "--to", "beta")
+		on(t, s.Alpha, "systemctl stop nosy")
 	}
-	on(t, s.beta, "echo mine > /dev/shm/ring")
-	s.refuses(t, errs.Refused, []string{"the tree has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
-	on(t, s.beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
+	on(t, s.Beta, "echo mine > /dev/shm/ring")
+	s.Refuses(t, errs.Refused, []string{"the tree has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
+	on(t, s.Beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
 
-	s.doctorSays(t, "sharer", "beta", "would stay behind: /dev/shm/theirs")
-	s.move(t, "sharer", "beta")
-	answers(s.beta)
-	s.hasSharedMemory(t, s.beta, all)
-	s.hasSharedMemory(t, s.alpha, before[s.alpha])
+	finds(t, doctorAccepts(t, s, "sharer", "beta"), "WARNING shm alpha", "/dev/shm/theirs")
+	s.Move(t, "sharer", "beta")
+	answers(s.Beta)
+	hasSharedMemory(t, s, s.Beta, all)
+	hasSharedMemory(t, s, s.Alpha, before[s.Alpha])
 
 	// A target whose copy dies gives everything up, and the source has it all still.
-	killed := false
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && !killed {
-			killed = true
-			on(t, s.alpha, "echo 1 > /sys/fs/cgroup/system.slice/sharer.service/cgroup.kill")
-		}
-	}, "sharer", "alpha", "--probation", "1m")
-	if !killed || back.Phase != migration.RolledBack {
-		t.Fatalf("the move has ended as %s: %s: %v", back.Phase, back.Reason, err)
-	}
-	answers(s.beta)
-	s.hasSharedMemory(t, s.alpha, before[s.alpha])
+	failsProbation(t, s, "sharer", s.Alpha, func() { on(t, s.Alpha, "echo 1 > /sys/fs/cgroup/system.slice/sharer.service/cgroup.kill") })
+	answers(s.Beta)
+	hasSharedMemory(t, s, s.Alpha, before[s.Alpha])
 
-	s.do(t, "checkpoint", "sharer", "--dir", "/srv/saved", "--final-state", "dead")
-	s.awaitState(t, "sharer", workload.Exited)
-	s.hasSharedMemory(t, s.beta, before[s.beta])
-	on(t, s.beta, "! grep -rl REGNARTS /srv/saved; ! find /srv/saved | grep -E 'ipcns-(sem|msg)|theirs'")
-	s.do(t, "restore", "sharer", "--host", "beta", "--dir", "/srv/saved")
-	answers(s.beta)
+	s.Do(t, "checkpoint", "sharer", "--dir", "/srv/saved", "--final-state", "dead")
+	s.AwaitState(t, "sharer", workload.Exited)
+	hasSharedMemory(t, s, s.Beta, before[s.Beta])
+	on(t, s.Beta, "! grep -rl REGNARTS /srv/saved; ! find /srv/saved | grep -E 'ipcns-(sem|msg)|theirs'")
+	s.Do(t, "restore", "sharer", "--host", "beta", "--dir", "/srv/saved")
+	answers(s.Beta)
 
-	s.do(t, "protect", "sharer", "--every", "1h", "--command", fmt.Sprintf(`bash -c 'grep -Fx [%d] < /dev/tcp/127.0.0.1/7071'`, asked+1))
-	s.newestPoint(t, "sharer")
-	s.do(t, "drill", "sharer")
-	s.hasSharedMemory(t, s.alpha, before[s.alpha])
+	s.Do(t, "protect", "sharer", "--every", "1h", "--command", fmt.Sprintf(`bash -c 'grep -Fx [%d] < /dev/tcp/127.0.0.1/7071'`, asked+1))
+	newestPoint(t, s, "sharer")
+	s.Do(t, "drill", "sharer")
+	hasSharedMemory(t, s, s.Alpha, before[s.Alpha])
 
 	// The id of one of its segments is taken on the host that recovers it.
-	on(t, s.alpha, "echo 1 > /proc/sys/kernel/shm_next_id; ipcmk -M 4096")
-	s.doctorSays(t, "sharer", "alpha", "gets an IPC namespace of its own")
-	taken := on(t, s.alpha, "cat /proc/sysvipc/shm")
-	s.do(t, "stop", "sharer")
-	s.do(t, "recover", "sharer")
-	answers(s.alpha)
-	if now := on(t, s.alpha, "cat /proc/sysvipc/shm"); now != taken {
+	on(t, s.Alpha, "echo 1 > /proc/sys/kernel/shm_next_id; ipcmk -M 4096")
+	finds(t, doctorAccepts(t, s, "sharer", "alpha"), "WARNING shm alpha", "segment 1 ", "IPC namespace")
+	taken := on(t, s.Alpha, "cat /proc/sysvipc/shm")
+	s.Do(t, "stop", "sharer")
+	s.Do(t, "recover", "sharer")
+	answers(s.Alpha)
+	if now := on(t, s.Alpha, "cat /proc/sysvipc/shm"); now != taken {
 		t.Errorf("alpha's own segments were\n%s\nand are\n%s", taken, now)
 	}
 
-	on(t, s.alpha, "setpriv --reuid daemon sh -c 'echo kept > /dev/shm/closed'")
-	s.do(t, "update", "sharer", "--volume", "/dev/shm/closed")
-	s.move(t, "sharer", "beta")
-	on(t, s.beta, "grep kept /dev/shm/closed")
+	on(t, s.Alpha, "setpriv --reuid daemon sh -c 'echo kept > /dev/shm/closed'")
+	s.Do(t, "update", "sharer", "--volume", "/dev/shm/closed")
+	s.Move(t, "sharer", "beta")
+	on(t, s.Beta, "grep kept /dev/shm/closed")
 }
 
 func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
-	s := serviceStage(t, `pg_conftool 17 main set listen_addresses '*'
+	s := serviceCluster(t, `pg_conftool 17 main set listen_addresses '*'
 		echo host replication postgres samenet trust >> /etc/postgresql/17/main/pg_hba.conf`)
 	const data = "/var/lib/postgresql/17/main"
 	sql := func(m *cluster.Member, statements string) string {
@@ -189,13 +177,13 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 			t.Fatalf("on %s the sum is %s, by\n%s", m.Name, sum, plan)
 		}
 	}
-	on(t, s.alpha, "systemctl start "+lifeUnit)
-	sql(s.alpha, "create table t as select generate_series(1, 100) as n")
-	s.do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha")
-	for i, way := range [][2]*cluster.Member{{s.alpha, s.beta}, {s.beta, s.alpha}, {s.alpha, s.beta}} {
+	on(t, s.Alpha, "systemctl start "+lifeUnit)
+	sql(s.Alpha, "create table t as select generate_series(1, 100) as n")
+	s.Do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha")
+	for i, way := range [][2]*cluster.Member{{s.Alpha, s.Beta}, {s.Beta, s.Alpha}, {s.Alpha, s.Beta}} {
 		had := strings.Split(sharedMemory(t, way[0]), "\n")
-		s.move(t, "db", way[1].Name, [][]string{nil, {"--fill", "held"}, {"--tracker", "hash"}}[i]...)
-		s.hasSharedMemory(t, way[0], "")
+		s.Move(t, "db", way[1].Name, [][]string{nil, {"--fill", "held"}, {"--tracker", "hash"}}[i]...)
+		hasSharedMemory(t, s, way[0], "")
 		if has := strings.Split(sharedMemory(t, way[1]), "\n"); len(has) < 3 || !slices.Equal(has[1:], had[1:]) { // the segment has another key
 			t.Errorf("it had %q, and has %q", had, has)
 		}
@@ -205,40 +193,40 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 	// A second server finds the backends by their segment alone: by the id in the pid file, and without that by the key.
 	second := "runuser -u postgres -- timeout 10 /usr/lib/postgresql/17/bin/postgres -D " + data + " -c config_file=/etc/postgresql/17/main/postgresql.conf -p 5439"
 	for _, hide := range []string{"sed -i 1s/.*/4000000/", "rm"} {
-		said := on(t, s.beta, "cd "+data+"; cp -p postmaster.pid /run/kept; "+hide+" postmaster.pid; "+second+" 2>&1 || true; cp -p /run/kept postmaster.pid")
+		said := on(t, s.Beta, "cd "+data+"; cp -p postmaster.pid /run/kept; "+hide+" postmaster.pid; "+second+" 2>&1 || true; cp -p /run/kept postmaster.pid")
 		if !strings.Contains(said, "pre-existing shared memory block") {
 			t.Fatalf("after %s postmaster.pid a second server says: %s", hide, said)
 		}
 	}
 
 	t.Log("a standby moves onto taken pids, connects again, and is back after a power cut")
-	primary, _, _ := strings.Cut(s.beta.Options.Address, "/")
+	primary, _, _ := strings.Cut(s.Beta.Options.Address, "/")
 	gamma := s.Workers[2]
 	on(t, gamma, "rm -r "+data+"; runuser -u postgres -- /usr/lib/postgresql/17/bin/pg_basebackup -R -c fast -h "+primary+" -D "+data+`
 		systemctl enable --now `+lifeUnit)
 	follows := func(m *cluster.Member, value string) {
 		t.Helper()
-		sql(s.beta, "comment on table t is '"+value+"'")
+		sql(s.Beta, "comment on table t is '"+value+"'")
 		soon(t, m, `runuser -u postgres -- /usr/lib/postgresql/17/bin/psql -XAtc "select obj_description('t'::regclass)" | grep -x `+value)
 	}
 	follows(gamma, "before")
-	s.do(t, "adopt", "standby", "--unit", lifeUnit, "--host", "gamma")
-	s.refuses(t, errs.Refused, []string{primary + ":5432"}, "migrate", "standby", "--to", "alpha")
-	others := takePids(t, s.alpha, s.pidsOf(t, "standby"))
-	s.move(t, "standby", "alpha", "--reset-connections")
-	follows(s.alpha, "moved")
+	s.Do(t, "adopt", "standby", "--unit", lifeUnit, "--host", "gamma")
+	s.Refuses(t, errs.Refused, []string{primary + ":5432"}, "migrate", "standby", "--to", "alpha")
+	others := takePids(t, s.Alpha, pidsOf(t, s, "standby"))
+	s.Move(t, "standby", "alpha", "--reset-connections")
+	follows(s.Alpha, "moved")
 	others.areUntouched(t)
-	powerOff(t, s.alpha)
-	powerOn(t, s.alpha)
-	follows(s.alpha, "booted")
+	powerOff(t, s.Alpha)
+	powerOn(t, s.Alpha)
+	follows(s.Alpha, "booted")
 
-	sql(s.beta, "alter system set work_mem = '5MB'")
-	soon(t, s.beta, "systemctl reload "+lifeUnit)
-	hosttest.Eventually(t, "it has reloaded", func() bool { return sql(s.beta, "show work_mem") == "5MB" })
-	w := s.workload(t, "db")
-	on(t, s.beta, "systemctl restart "+lifeUnit)
-	s.awaitNext(t, w, workload.Restarted)
-	works(s.beta)
-	on(t, s.beta, "systemctl stop "+lifeUnit+"; ! grep 'not properly shut down' /var/log/postgresql/*.log")
-	s.hasSharedMemory(t, s.beta, "")
+	sql(s.Beta, "alter system set work_mem = '5MB'")
+	soon(t, s.Beta, "systemctl reload "+lifeUnit)
+	hosttest.Eventually(t, "it has reloaded", func() bool { return sql(s.Beta, "show work_mem") == "5MB" })
+	w := s.Workload(t, "db")
+	on(t, s.Beta, "systemctl restart "+lifeUnit)
+	awaitNext(t, s, w, workload.Restarted)
+	works(s.Beta)
+	on(t, s.Beta, "systemctl stop "+lifeUnit+"; ! grep 'not properly shut down' /var/log/postgresql/*.log")
+	hasSharedMemory(t, s, s.Beta, "")
 }

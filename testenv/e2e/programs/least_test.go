@@ -13,6 +13,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/rootfs"
 )
 
@@ -50,12 +51,8 @@ var everything = []string{"needy", "a port below 1024", "a watch", "a deleted fi
 
 // TestAWorkerOfTheLeastMovesTrees runs workers under the shipped drop-in and does with trees of theirs all that is done with trees.
 func TestAWorkerOfTheLeastMovesTrees(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Under: bounded(least(t))}, "counter", "needy")
-	s.remember(t)
-	for _, p := range []struct {
-		name string
-		test func(*testing.T, *stage)
-	}{
+	s := newClusterOf(t, cluster.Options{Under: bounded(least(t))}, "counter", "needy")
+	inTurn(t, s, []subtest{
 		{"a redis with a client that counts", redisMoves},
 		{"an nginx with its workers", nginxMoves},
 		{"a postgres in the middle of a transaction", postgresMoves},
@@ -63,20 +60,16 @@ func TestAWorkerOfTheLeastMovesTrees(t *testing.T) {
 		{"a tree that was adopted", limitedIsAdopted},
 		{"a checkpoint", needyIsRestored},
 		{"a move that is rolled back", needyIsRolledBack},
-	} {
-		if t.Run(p.name, func(t *testing.T) { p.test(t, s) }) {
-			s.nothingLeft(t)
-		}
-	}
+	})
 }
 
 // runNeedy starts a needy on alpha and returns when it has what it needs. Its directory goes with the test.
-func runNeedy(t *testing.T, s *stage, args ...string) {
+func runNeedy(t *testing.T, s *fixture.Cluster, args ...string) {
 	t.Helper()
-	hosttest.Run(t, s.alpha.Host, "sh", "-ec", "mkdir -p /srv/needy/private; chown 33 /srv/needy/private; chmod 700 /srv/needy/private; chmod 777 /srv/needy")
-	t.Cleanup(func() { _, _ = s.alpha.Run(context.WithoutCancel(t.Context()), "rm", "-rf", "/srv/needy") })
-	s.do(t, slices.Concat([]string{"run", "needy", "--host", "alpha", "--volume", "/srv/needy:/data", "--address", "10.77.0.60/24"}, args)...)
-	hosttest.Eventually(t, "it has what it needs", func() bool { return strings.Contains(s.do(t, "logs", "needy"), "ready") })
+	on(t, s.Alpha, "mkdir -p /srv/needy/private; chown 33 /srv/needy/private; chmod 700 /srv/needy/private; chmod 777 /srv/needy")
+	t.Cleanup(func() { _, _ = s.Alpha.Run(context.WithoutCancel(t.Context()), "rm", "-rf", "/srv/needy") })
+	s.Do(t, slices.Concat([]string{"run", "needy", "--host", "alpha", "--volume", "/srv/needy:/data", "--address", "10.77.0.60/24"}, args)...)
+	awaitOutput(t, s, "needy", "ready")
 }
 
 // goesOn returns when needy has counted on, on that host.
@@ -90,76 +83,70 @@ func goesOn(t *testing.T, h *host.Host) {
 	hosttest.Eventually(t, "needy goes on, on "+h.Name, func() bool { return counted() > before+2 })
 }
 
-func needyMoves(t *testing.T, s *stage) {
+func needyMoves(t *testing.T, s *fixture.Cluster) {
 	runNeedy(t, s, append([]string{"--"}, everything...)...)
-	for _, to := range []*host.Host{s.beta.Host, s.alpha.Host} {
-		s.move(t, "needy", to.Name, "--fill", "running", "--throttle", "50", "--bandwidth", "100MB")
+	for _, to := range []*host.Host{s.Beta.Host, s.Alpha.Host} {
+		s.Move(t, "needy", to.Name, "--fill", "running", "--throttle", "50", "--bandwidth", "100MB")
 		goesOn(t, to)
 	}
-	s.do(t, "rm", "--force", "needy")
+	s.Do(t, "rm", "--force", "needy")
 }
 
-func limitedIsAdopted(t *testing.T, s *stage) {
+func limitedIsAdopted(t *testing.T, s *fixture.Cluster) {
 	adoptedMovesUnder(t, s, bounded(least(t)))
 	for _, m := range s.Workers {
 		hosttest.Run(t, m.Host, "rm", "-f", "/var/log/old.log")
 	}
 }
 
-func needyIsRestored(t *testing.T, s *stage) {
+func needyIsRestored(t *testing.T, s *fixture.Cluster) {
 	runNeedy(t, s, append([]string{"--"}, everything...)...)
-	s.do(t, "checkpoint", "needy", "--dir", "/var/tmp/needy", "--final-state", "dead")
-	defer hosttest.Run(t, s.alpha.Host, "rm", "-r", "/var/tmp/needy")
-	s.do(t, "restore", "needy", "--host", "alpha", "--dir", "/var/tmp/needy")
-	goesOn(t, s.alpha.Host)
-	s.do(t, "rm", "--force", "needy")
+	s.Do(t, "checkpoint", "needy", "--dir", "/var/tmp/needy", "--final-state", "dead")
+	defer hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/var/tmp/needy")
+	s.Do(t, "restore", "needy", "--host", "alpha", "--dir", "/var/tmp/needy")
+	goesOn(t, s.Alpha.Host)
+	s.Do(t, "rm", "--force", "needy")
 }
 
 // needyIsRolledBack after it was frozen: CRIU cannot be done in a millisecond.
-func needyIsRolledBack(t *testing.T, s *stage) {
+func needyIsRolledBack(t *testing.T, s *fixture.Cluster) {
 	runNeedy(t, s, append([]string{"--"}, everything...)...)
-	if a := s.ask(t, "migrate", "needy", "--to", "beta", "--policy", "must-move", "--downtime", "1ms", "--freeze-deadline", "1ms"); a.code != errs.Aborted.ExitCode() {
-		t.Errorf("it ended with %d: %s%s", a.code, a.out, a.complaint)
+	if a := s.Ask(t, "migrate", "needy", "--to", "beta", "--policy", "must-move", "--downtime", "1ms", "--freeze-deadline", "1ms"); !a.Is(errs.Aborted) {
+		t.Errorf("it ended with %d: %s%s", a.Code, a.Out, a.Complaint)
 	}
-	goesOn(t, s.alpha.Host)
-	s.do(t, "rm", "--force", "needy")
+	goesOn(t, s.Alpha.Host)
+	s.Do(t, "rm", "--force", "needy")
 }
 
 // TestATreeThatHoldsMoreThanAWorkerIsRefusedByName lets a worker have all there is and the other the least.
 func TestATreeThatHoldsMoreThanAWorkerIsRefusedByName(t *testing.T) {
-	s := newStage(t, "counter")
-	s.beta.Under = bounded(least(t))
-	restart(t, s, s.beta.Name)
+	s := newCluster(t, "counter")
+	s.Beta.Under = bounded(least(t))
+	restart(t, s, s.Beta.Name)
 	for _, c := range []struct{ user, says string }{
 		{"0:0", "holds CAP_LINUX_IMMUTABLE"},
 		{"33:33", "may gain CAP_LINUX_IMMUTABLE"},
 	} {
-		s.do(t, "run", "full", "--host", "alpha", "--no-init", "--user", c.user, "--", "counter", "-say", "20ms")
-		s.refuses(t, errs.Refused, []string{"process 1 (counter) " + c.says, "which the worker here has not", "on beta"}, "migrate", "full", "--to", "beta")
-		if w := s.workload(t, "full"); w.Status.State != "running" || w.Migration != "" {
+		s.Do(t, "run", "full", "--host", "alpha", "--no-init", "--user", c.user, "--", "counter", "-say", "20ms")
+		s.Refuses(t, errs.Refused, []string{"process 1 (counter) " + c.says, "which the worker here has not", "on beta"}, "migrate", "full", "--to", "beta")
+		if w := s.Workload(t, "full"); w.Status.State != "running" || w.Migration != "" {
 			t.Errorf("it is %s, in migration %q", w.Status.State, w.Migration)
 		}
-		s.do(t, "rm", "--force", "full")
+		s.Do(t, "rm", "--force", "full")
 	}
-	s.do(t, "run", "little", "--host", "beta", "--", "counter", "-say", "20ms")
-	s.move(t, "little", "alpha")
-	s.move(t, "little", "beta") // it holds no more than it was started with
+	s.Do(t, "run", "little", "--host", "beta", "--", "counter", "-say", "20ms")
+	s.Move(t, "little", "alpha")
+	s.Move(t, "little", "beta") // it holds no more than it was started with
 }
 
-// restart starts a worker again and returns when it serves.
-func restart(t *testing.T, s *stage, name string) {
+// restart starts a worker again, and returns when it serves.
+func restart(t *testing.T, s *fixture.Cluster, name string) {
 	t.Helper()
-	for _, m := range s.Workers {
-		if m.Name != name {
-			continue
-		}
-		serves := func() int { return strings.Count(m.Daemon.Log(), "worker runs") }
-		before := serves()
-		if err := m.Restart(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		hosttest.Eventually(t, name+" serves", func() bool { return serves() > before })
-	}
+	m := s.Member(t, name)
+	serves := func() int { return strings.Count(m.Daemon.Log(), "worker runs") }
+	before := serves()
+	fixture.Check(t, m.Restart(t.Context()))
+	hosttest.Eventually(t, name+" serves", func() bool { return serves() > before })
 }
 
 // www is a user who is not root.
@@ -171,19 +158,17 @@ func TestEachCapabilityOfTheLeastIsNeeded(t *testing.T) {
 	shown := []string{"fsetid"} // go test ./worker/workloads -run SetGroupID: what fails is silent
 	t.Run("by CRIU", func(t *testing.T) {
 		alpha := hosttest.Bed(t, "alpha").Hosts()[0]
-		if err := alpha.Install(program(t, "needy"), "/usr/local/bin/needy"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, alpha.Install(program(t, "needy"), "/usr/local/bin/needy"))
 		for _, c := range byCRIU {
 			shown = append(shown, c.lacks)
 			t.Run(c.lacks, func(t *testing.T) { c.fails(t, alpha) })
 		}
 	})
 	t.Run("by a worker", func(t *testing.T) {
-		s := newStage(t)
+		s := newCluster(t)
 		shown = append(shown, "sys_nice")
 		t.Run("sys_nice", func(t *testing.T) { // CRIU keeps silent: the tree would run on with no priority of its own
-			_, err := s.alpha.Run(t.Context(), append(without("sys_nice"), drover, "worker", "--copy-nice", "5")...)
+			_, err := s.Alpha.Run(t.Context(), append(without("sys_nice"), drover, "worker", "--copy-nice", "5")...)
 			if err == nil || !strings.Contains(err.Error(), "give it CAP_SYS_NICE") {
 				t.Errorf("a worker that is to copy with a lower priority: %v", err)
 			}
@@ -191,15 +176,15 @@ func TestEachCapabilityOfTheLeastIsNeeded(t *testing.T) {
 		for _, c := range byWorker {
 			shown = append(shown, c.lacks)
 			t.Run(c.lacks, func(t *testing.T) {
-				s.alpha.Under = without(c.lacks)
-				restart(t, s, s.alpha.Name)
-				defer s.ask(t, "rm", "--force", "tree")
-				a := s.ask(t, append([]string{"run", "tree", "--host", "alpha"}, c.run...)...)
+				s.Alpha.Under = without(c.lacks)
+				restart(t, s, s.Alpha.Name)
+				defer s.Ask(t, "rm", "--force", "tree")
+				a := s.Ask(t, append([]string{"run", "tree", "--host", "alpha"}, c.run...)...)
 				if c.then != nil {
-					a = s.ask(t, c.then...)
+					a = s.Ask(t, c.then...)
 				}
-				if a.code == 0 || !strings.Contains(a.complaint, c.says) {
-					t.Errorf("it ended with %d, not because of %q: %s%s", a.code, c.says, a.out, a.complaint)
+				if a.Code == 0 || !strings.Contains(a.Complaint, c.says) {
+					t.Errorf("it ended with %d, not because of %q: %s%s", a.Code, c.says, a.Out, a.Complaint)
 				}
 			})
 		}

@@ -17,6 +17,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/likeness"
 )
 
@@ -53,7 +54,7 @@ func TestWhatMayDifferIsInTheManual(t *testing.T) {
 }
 
 func TestACopyIsLikeItsSource(t *testing.T) {
-	s := newStage(t, "sundry")
+	s := newCluster(t, "sundry")
 	seeds, first := []uint64{0}, cmp.Or(*stateSeed, testseed.Rand(t).Uint64N(1e9)+1)
 	for i := range uint64(max(0, *stateSeeds-1)) {
 		seeds = append(seeds, first+i)
@@ -61,27 +62,27 @@ func TestACopyIsLikeItsSource(t *testing.T) {
 	for _, seed := range testseed.Part(t, seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			name := fmt.Sprint("sundry-", seed)
-			s.runSundry(t, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed))
-			was := s.movesAlike(t, name, s.alpha, s.beta)
+			runSundry(t, s, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed))
+			was := movesAlike(t, s, name, s.Alpha, s.Beta)
 
-			s.do(t, "checkpoint", name, "--dir", "/var/tmp/"+name, "--final-state", "dead")
-			s.awaitState(t, name, workload.Exited)
-			s.do(t, "restore", name, "--host", "beta", "--dir", "/var/tmp/"+name, "--final-state", "stopped")
-			s.awaitState(t, name, workload.Stopped)
-			alike(t, "restored", was, factsOf(t, s.beta, name))
+			s.Do(t, "checkpoint", name, "--dir", "/var/tmp/"+name, "--final-state", "dead")
+			s.AwaitState(t, name, workload.Exited)
+			s.Do(t, "restore", name, "--host", "beta", "--dir", "/var/tmp/"+name, "--final-state", "stopped")
+			s.AwaitState(t, name, workload.Stopped)
+			alike(t, "restored", was, factsOf(t, s.Beta, name))
 		})
 	}
 }
 
 // movesAlike moves a workload with both copies left stopped, and compares them. The workload then runs on the target.
 // It returns the facts of the source.
-func (s *stage) movesAlike(t *testing.T, name string, from, to *cluster.Member) likeness.Facts {
+func movesAlike(t *testing.T, s *fixture.Cluster, name string, from, to *cluster.Member) likeness.Facts {
 	t.Helper()
-	s.move(t, name, to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
+	s.Move(t, name, to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
 	was := factsOf(t, from, name)
 	alike(t, "moved", was, factsOf(t, to, name))
-	s.do(t, "rm", name, "--host", from.Name)
-	s.do(t, "continue", name)
+	s.Do(t, "rm", name, "--host", from.Name)
+	s.Do(t, "continue", name)
 	return was
 }
 

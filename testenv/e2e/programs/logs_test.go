@@ -9,55 +9,50 @@ import (
 
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
-// TestFollowedOutputGoesOnOverMoves: a program writes numbers to both of its streams. Who follows them while it moves there and back, and while
+// followedOutputGoesOn: a program writes numbers to both of its streams. Who follows them while it moves there and back, and while
 // its worker is killed and started again, gets each number once and in order.
-func TestFollowedOutputGoesOnOverMoves(t *testing.T) {
-	s := newStage(t)
-	s.do(t, "run", "ticks", "--host", "alpha", "--", "sh", "-c",
+func followedOutputGoesOn(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "ticks", "--host", "alpha", "--", "sh", "-c",
 		"i=0; while :; do i=$((i+1)); echo out $i; echo err $i >&2; sleep 0.004; done")
-	hosttest.Eventually(t, "it has written to both streams", func() bool { return s.do(t, "logs", "ticks", "--tail", "1", "--stream", "stderr") != "" })
+	awaitOutput(t, s, "ticks", "err 1\n")
 	follower := hosttest.Start(t, s.Coordinators[0].Host, "follower", drover, "logs", "ticks", "--follow")
 	bored := hosttest.Start(t, s.Coordinators[0].Host, "bored", drover, "logs", "ticks", "--follow", "--tail", "1")
 	upToNow := func() {
 		t.Helper()
 		for _, stream := range []string{"stdout", "stderr"} {
-			lines := strings.Fields(s.do(t, "logs", "ticks", "--tail", "1", "--stream", stream)) // and what came while it was read
+			lines := strings.Fields(s.Do(t, "logs", "ticks", "--tail", "1", "--stream", stream)) // and what came while it was read
 			now := strings.Join(lines[len(lines)-2:], " ")
 			hosttest.Eventually(t, "the follower has "+now, func() bool { return strings.Contains(follower.Log(), "\n"+now+"\n") })
 		}
 	}
 	for _, to := range []string{"beta", "alpha", "beta"} {
 		upToNow()
-		s.move(t, "ticks", to)
+		s.Move(t, "ticks", to)
 	}
 	upToNow()
-	if err := s.beta.Daemon.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.beta.Restart(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s.awaitUp(t)
+	fixture.Check(t, s.Beta.Daemon.Kill(t.Context()))
+	fixture.Check(t, s.Beta.Restart(t.Context()))
+	s.AwaitUp(t, "beta")
 	upToNow()
 
-	if err := bored.Signal(unix.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, bored.Signal(unix.SIGINT))
 	if err := bored.Wait(t.Context()); err != nil {
 		t.Errorf("after ctrl-C it ended with %v", err)
 	}
-	s.do(t, "stop", "ticks")
-	s.awaitState(t, "ticks", workload.Exited)
+	s.Do(t, "stop", "ticks")
+	s.AwaitState(t, "ticks", workload.Exited)
 	if err := follower.Wait(t.Context()); err != nil {
 		t.Errorf("once the workload had ended, the follower ended with %v", err)
 	}
 	for _, stream := range []string{"out", "err"} {
-		written := strings.Count(s.do(t, "logs", "ticks", "--stream", "std"+stream), "\n")
+		written := strings.Count(s.Do(t, "logs", "ticks", "--stream", "std"+stream), "\n")
 		inOrder(t, follower.Log(), stream, 1, written)
 		inOrder(t, bored.Log(), stream, 0, 0)
 	}
+	s.Do(t, "rm", "--force", "ticks")
 }
 
 // inOrder fails the test unless the log has a stream's numbers from first to last, each once. 0 is any.

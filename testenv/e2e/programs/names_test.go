@@ -11,40 +11,39 @@ import (
 
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // TestNamesResolveAndHostsReachTheirWorkloads: a program with an address of its own asks a name server on its host's loopback, with alpha's at
 // 127.0.0.53 and beta's at 127.0.0.1. It finds names, its own too, before and after a move, and so does one that goes on asking at 127.0.0.53. Both
 // hosts reach it, over a connection that stays.
 func TestNamesResolveAndHostsReachTheirWorkloads(t *testing.T) {
-	s := newStage(t, "nameserver", "httpd")
+	s := newCluster(t, "nameserver", "httpd")
 	for _, on := range []struct {
 		*cluster.Member
 		server, says string
-	}{{s.alpha, "127.0.0.53", "192.0.2.1"}, {s.beta, "127.0.0.1", "192.0.2.2"}} {
-		if err := os.WriteFile(on.Path("/etc/resolv.conf"), []byte("nameserver "+on.server+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+	}{{s.Alpha, "127.0.0.53", "192.0.2.1"}, {s.Beta, "127.0.0.1", "192.0.2.2"}} {
+		fixture.Check(t, os.WriteFile(on.Path("/etc/resolv.conf"), []byte("nameserver "+on.server+"\n"), 0o644))
 		hosttest.Start(t, on.Host, "nameserver", "nameserver", "-listen", on.server+":53", "-says", on.says)
 	}
-	s.remember(t)
+	s.Remember(t)
 	const address = "10.77.0.60"
-	s.do(t, "run", "web", "--host", "alpha", "--address", address+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "sh", "-c", `
+	s.Do(t, "run", "web", "--host", "alpha", "--address", address+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "sh", "-c", `
 httpd & nameserver -ask 127.0.0.53:53 &
 while :; do echo "libc $(getent ahostsv4 app.example.com | head -n 1)"; echo "own $(getent hosts $(hostname))"; sleep 0.1; done`)
 	finds := func(says string) {
 		t.Helper()
 		for _, line := range []string{"libc " + says, "own " + address, "udp [" + says + "] <nil>", "tcp [" + says + "] <nil>"} {
-			hosttest.Eventually(t, "the workload says "+line, func() bool { return strings.Contains(s.do(t, "logs", "web", "--tail", "8"), line) })
+			hosttest.Eventually(t, "the workload says "+line, func() bool { return strings.Contains(tail(t, s, "web", 8), line) })
 		}
 	}
 	finds("192.0.2.1")
 	clients := map[string]net.Conn{}
 	for _, m := range s.Workers {
-		clients[m.Name] = dialFrom(t, m.Host, address+":8080")
+		clients[m.Name] = fixture.Dial(t, m.Host, address+":8080")
 	}
 	for _, to := range []string{"beta", "alpha"} {
-		s.move(t, "web", to)
+		s.Move(t, "web", to)
 		if to == "beta" {
 			finds("192.0.2.2")
 		}
@@ -54,7 +53,7 @@ while :; do echo "libc $(getent ahostsv4 app.example.com | head -n 1)"; echo "ow
 			}
 		}
 		for _, m := range s.Workers {
-			if err := get(dialFrom(t, m.Host, address+":8080")); err != nil {
+			if err := get(fixture.Dial(t, m.Host, address+":8080")); err != nil {
 				t.Errorf("%s does not reach the workload on %s: %v", m.Name, to, err)
 			}
 		}
@@ -62,8 +61,8 @@ while :; do echo "libc $(getent ahostsv4 app.example.com | head -n 1)"; echo "ow
 	for _, c := range clients {
 		c.Close()
 	}
-	s.do(t, "rm", "--force", "web")
-	s.nothingLeft(t)
+	s.Do(t, "rm", "--force", "web")
+	s.NothingLeft(t)
 }
 
 // get asks a web server over a connection that stays open.
@@ -82,22 +81,20 @@ func get(c net.Conn) error {
 
 // TestNamesResolveInARootWithoutAnySettings: a root file system with one program and no /etc at all.
 func TestNamesResolveInARootWithoutAnySettings(t *testing.T) {
-	s := newStage(t)
+	s := newCluster(t)
 	for _, m := range s.Workers {
 		hosttest.Run(t, m.Host, "sh", "-c", "echo nameserver 127.0.0.53 > /etc/resolv.conf; mkdir -p /srv/bare")
-		if err := m.Install(program(t, "nameserver"), "/srv/bare/nameserver"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, m.Install(program(t, "nameserver"), "/srv/bare/nameserver"))
 		hosttest.Start(t, m.Host, "nameserver", "/srv/bare/nameserver")
 	}
-	s.do(t, "run", "bare", "--host", "alpha", "--address", "10.77.0.61/24", "--rootfs", "/srv/bare", "--", "/nameserver", "-ask", "127.0.0.1:53")
+	s.Do(t, "run", "bare", "--host", "alpha", "--address", "10.77.0.61/24", "--rootfs", "/srv/bare", "--", "/nameserver", "-ask", "127.0.0.1:53")
 	finds := func() {
 		t.Helper()
 		for _, line := range []string{"udp [192.0.2.1] <nil>", "myself [10.77.0.61] <nil>"} {
-			hosttest.Eventually(t, "the workload says "+line, func() bool { return strings.Contains(s.do(t, "logs", "bare", "--tail", "4"), line) })
+			hosttest.Eventually(t, "the workload says "+line, func() bool { return strings.Contains(tail(t, s, "bare", 4), line) })
 		}
 	}
 	finds()
-	s.move(t, "bare", "beta")
+	s.Move(t, "bare", "beta")
 	finds()
 }

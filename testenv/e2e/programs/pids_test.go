@@ -3,20 +3,20 @@ package programs
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // pidsOf returns the ids that the processes and threads of a workload have in its own view.
-func (s *stage) pidsOf(t *testing.T, name string) []string {
+func pidsOf(t *testing.T, s *fixture.Cluster, name string) []string {
 	t.Helper()
-	w := s.workload(t, name)
-	owner := s.Workers[slices.IndexFunc(s.Workers, func(m *cluster.Member) bool { return m.Name == w.Owner })]
+	w := s.Workload(t, name)
+	owner := s.Member(t, w.Owner)
 	const script = `cd /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/$0/cgroup)
 		for id in $(cat cgroup.threads); do awk '/^NSpid/ {print $NF}' /proc/$id/status 2>/dev/null; done; true`
 	return strings.Fields(hosttest.Run(t, owner.Host, "sh", "-c", script, strconv.Itoa(w.Status.Pid)))
@@ -63,13 +63,13 @@ func hasNoInit(t *testing.T, m *cluster.Member) {
 }
 
 func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Systemd: true})
-	on(t, s.alpha, "systemctl start nginx")
-	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.61/24")
-	own := s.pidsOf(t, "web")
+	s := unitCluster(t)
+	on(t, s.Alpha, "systemctl start nginx")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.61/24")
+	own := pidsOf(t, s, "web")
 	obeys := func(m *cluster.Member) {
 		t.Helper()
-		pid := s.workload(t, "web").Status.Pid
+		pid := s.Workload(t, "web").Status.Pid
 		soon(t, m, fmt.Sprintf("test $(systemctl show nginx -P MainPID) = %d && ! systemctl show nginx -P DropInPaths | grep -q zz-drover.conf", pid))
 		if has := on(t, m, "cat /run/nginx.pid"); has != strconv.Itoa(pid) {
 			t.Fatalf("the pid file has %s, and the root is %d", has, pid)
@@ -79,62 +79,60 @@ func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
 		soon(t, m, fmt.Sprintf("! test -e /proc/%s && pgrep -P %d", before, pid))
 	}
 
-	others := takePids(t, s.beta, own)
-	s.move(t, "web", "beta")
-	obeys(s.beta)
-	pid := strconv.Itoa(s.workload(t, "web").Status.Pid)
-	if seen := on(t, s.beta, "nsenter -t "+pid+" -m -p cat /proc/"+own[0]+"/comm"); seen != "nginx" {
+	others := takePids(t, s.Beta, own)
+	s.Move(t, "web", "beta")
+	obeys(s.Beta)
+	pid := strconv.Itoa(s.Workload(t, "web").Status.Pid)
+	if seen := on(t, s.Beta, "nsenter -t "+pid+" -m -p cat /proc/"+own[0]+"/comm"); seen != "nginx" {
 		t.Errorf("in its own /proc its pid is that of %q", seen)
 	}
 	t.Log("what the tree writes to its pid file is corrected")
-	on(t, s.beta, "echo "+own[0]+" > /run/nginx.new; mv /run/nginx.new /run/nginx.pid")
-	soon(t, s.beta, "grep -qx "+pid+" /run/nginx.pid")
+	on(t, s.Beta, "echo "+own[0]+" > /run/nginx.new; mv /run/nginx.new /run/nginx.pid")
+	soon(t, s.Beta, "grep -qx "+pid+" /run/nginx.pid")
 
 	inside := "nsenter -t " + pid + " -m -p sh -c "
-	on(t, s.beta, "echo "+own[0]+" > /run/stranger.pid; "+inside+`'echo $0 > /run/other.pid
+	on(t, s.Beta, "echo "+own[0]+" > /run/stranger.pid; "+inside+`'echo $0 > /run/other.pid
 		cd /run; echo $0 > renamed.pid.new; mv renamed.pid.new renamed.pid
 		cd /var/lib/nginx/body; echo $0 > pidfile; echo $0 > count' `+own[0])
-	soon(t, s.beta, "test $(cat /run/other.pid /run/renamed.pid /var/lib/nginx/body/pidfile | grep -cx "+pid+") = 3")
-	on(t, s.beta, "test $(cat /run/stranger.pid /var/lib/nginx/body/count | grep -cx "+own[0]+") = 2")
+	soon(t, s.Beta, "test $(cat /run/other.pid /run/renamed.pid /var/lib/nginx/body/pidfile | grep -cx "+pid+") = 3")
+	on(t, s.Beta, "test $(cat /run/stranger.pid /var/lib/nginx/body/count | grep -cx "+own[0]+") = 2")
 
 	t.Log("so is what it tells systemd")
-	on(t, s.beta, `mkdir -p /run/systemd/system/nginx.service.d; printf '[Service]\nNotifyAccess=all\n' > /run/systemd/system/nginx.service.d/tell.conf
+	on(t, s.Beta, `mkdir -p /run/systemd/system/nginx.service.d; printf '[Service]\nNotifyAccess=all\n' > /run/systemd/system/nginx.service.d/tell.conf
 		systemctl daemon-reload; echo $$ > /sys/fs/cgroup/system.slice/nginx.service/cgroup.procs
 		NOTIFY_SOCKET=/run/systemd/notify nsenter -t `+pid+` -m -p systemd-notify --status told MAINPID=`+own[0])
-	soon(t, s.beta, `test "$(systemctl show nginx -p StatusText,MainPID | xargs)" = 'MainPID=`+pid+` StatusText=told'`)
-	on(t, s.beta, "rm -r /run/systemd/system/nginx.service.d/tell.conf; systemctl daemon-reload")
+	soon(t, s.Beta, `test "$(systemctl show nginx -p StatusText,MainPID | xargs)" = 'MainPID=`+pid+` StatusText=told'`)
+	on(t, s.Beta, "rm -r /run/systemd/system/nginx.service.d/tell.conf; systemctl daemon-reload")
 
 	t.Log("where its pids are free it has no namespace")
-	on(t, s.alpha, "echo 25000 > /proc/sys/kernel/ns_last_pid")
-	s.move(t, "web", "alpha")
-	obeys(s.alpha)
-	on(t, s.alpha, "grep -qx "+own[0]+" /var/lib/nginx/body/pidfile")
-	hasNoInit(t, s.beta)
+	on(t, s.Alpha, "echo 25000 > /proc/sys/kernel/ns_last_pid")
+	s.Move(t, "web", "alpha")
+	obeys(s.Alpha)
+	on(t, s.Alpha, "grep -qx "+own[0]+" /var/lib/nginx/body/pidfile")
+	hasNoInit(t, s.Beta)
 
 	t.Log("it is drilled and recovered where they are taken")
-	s.do(t, "protect", "web", "--every", "1h")
-	s.newestPoint(t, "web")
-	s.do(t, "drill", "web")
-	hasNoInit(t, s.beta)
-	s.do(t, "stop", "web")
-	s.do(t, "recover", "web")
-	obeys(s.beta)
-	s.newestPoint(t, "web")
+	s.Do(t, "protect", "web", "--every", "1h")
+	newestPoint(t, s, "web")
+	s.Do(t, "drill", "web")
+	hasNoInit(t, s.Beta)
+	s.Do(t, "stop", "web")
+	s.Do(t, "recover", "web")
+	obeys(s.Beta)
+	newestPoint(t, s, "web")
 
 	t.Log("it outlasts the worker, and drover's care")
-	if err := s.beta.Restart(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	soon(t, s.beta, "pgrep -f '^drover keeper init'")
-	s.do(t, "unprotect", "web")
-	hosttest.Eventually(t, "it is released", func() bool { return s.ask(t, "release", "web").code == 0 })
-	on(t, s.beta, "test $(systemctl show nginx -P MainPID) = $(cat /run/nginx.pid)")
-	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "beta")
-	obeys(s.beta)
+	fixture.Check(t, s.Beta.Restart(t.Context()))
+	soon(t, s.Beta, "pgrep -f '^drover keeper init'")
+	s.Do(t, "unprotect", "web")
+	hosttest.Eventually(t, "it is released", func() bool { return s.Ask(t, "release", "web").Code == 0 })
+	on(t, s.Beta, "test $(systemctl show nginx -P MainPID) = $(cat /run/nginx.pid)")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "beta")
+	obeys(s.Beta)
 
 	t.Log("systemd sees how it ends")
-	on(t, s.beta, "systemctl kill -s SEGV --kill-whom=main nginx")
-	soon(t, s.beta, "test $(systemctl show nginx -P ExecMainStatus) = 11")
-	hasNoInit(t, s.beta)
+	on(t, s.Beta, "systemctl kill -s SEGV --kill-whom=main nginx")
+	soon(t, s.Beta, "test $(systemctl show nginx -P ExecMainStatus) = 11")
+	hasNoInit(t, s.Beta)
 	others.areUntouched(t)
 }

@@ -8,6 +8,7 @@ import (
 
 	"drover/internal/workload"
 	"drover/testenv/cluster"
+	"drover/testenv/internal/fixture"
 )
 
 // apart keeps a copy of each of its segments, and writes to both until it is asked. It answers with the number of the
@@ -55,23 +56,21 @@ SystemCallFilter=@system-service
 `
 
 func TestAServiceWithPrivateIPCKeepsItsSystemVMemory(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Systemd: true, With: []string{"python"}})
+	s := unitCluster(t)
 	hosts := map[*cluster.Member]string{}
 	for i, m := range s.Workers {
 		for path, text := range map[string]string{"/srv/apart.py": apart, "/etc/systemd/system/apart.service": apartUnit} {
-			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, os.WriteFile(m.Path(path), []byte(text), 0o644))
 		}
 		on(t, m, fmt.Sprintf("systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid; %s", 10000*(i+1), othersMemory))
 		hosts[m] = sharedMemory(t, m)
 	}
-	on(t, s.alpha, "systemctl start apart")
-	soon(t, s.alpha, "ss -Hltn sport = 7071 | grep -q .")
-	s.do(t, "adopt", "apart", "--unit", "apart", "--host", "alpha")
+	on(t, s.Alpha, "systemctl start apart")
+	soon(t, s.Alpha, "ss -Hltn sport = 7071 | grep -q .")
+	s.Do(t, "adopt", "apart", "--unit", "apart", "--host", "alpha")
 
 	const objects = "nsenter --ipc -t $(pgrep -oxf '/usr/bin/python3 /srv/apart.py') ipcs"
-	asked, had := 0, on(t, s.alpha, objects)
+	asked, had := 0, on(t, s.Alpha, objects)
 	if strings.Count(had, "\n0x") != 4 {
 		t.Fatalf("it starts with\n%s", had)
 	}
@@ -85,23 +84,23 @@ func TestAServiceWithPrivateIPCKeepsItsSystemVMemory(t *testing.T) {
 		soon(t, m, `test "$(`+objects+` | xargs)" = '`+strings.Join(strings.Fields(had), " ")+"'") // its child ends
 		on(t, m, "systemctl reload apart")
 		for host, own := range hosts {
-			s.hasSharedMemory(t, host, own)
+			hasSharedMemory(t, s, host, own)
 		}
 	}
-	isWholeOn(s.alpha)
-	s.move(t, "apart", "beta")
-	isWholeOn(s.beta)
-	s.move(t, "apart", "alpha", "--fill", "held", "--tracker", "hash")
-	isWholeOn(s.alpha)
+	isWholeOn(s.Alpha)
+	s.Move(t, "apart", "beta")
+	isWholeOn(s.Beta)
+	s.Move(t, "apart", "alpha", "--fill", "held", "--tracker", "hash")
+	isWholeOn(s.Alpha)
 
-	others := takePids(t, s.beta, s.pidsOf(t, "apart"))
-	s.move(t, "apart", "beta")
-	isWholeOn(s.beta)
+	others := takePids(t, s.Beta, pidsOf(t, s, "apart"))
+	s.Move(t, "apart", "beta")
+	isWholeOn(s.Beta)
 	others.areUntouched(t)
 
-	s.do(t, "checkpoint", "apart", "--dir", "/srv/saved", "--final-state", "dead")
-	s.awaitState(t, "apart", workload.Exited)
-	s.do(t, "restore", "apart", "--host", "beta", "--dir", "/srv/saved")
-	soon(t, s.beta, "systemctl reload apart") // systemd takes it over a little later
-	isWholeOn(s.beta)
+	s.Do(t, "checkpoint", "apart", "--dir", "/srv/saved", "--final-state", "dead")
+	s.AwaitState(t, "apart", workload.Exited)
+	s.Do(t, "restore", "apart", "--host", "beta", "--dir", "/srv/saved")
+	soon(t, s.Beta, "systemctl reload apart") // systemd takes it over a little later
+	isWholeOn(s.Beta)
 }

@@ -12,8 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/redisload"
 )
 
@@ -22,50 +24,42 @@ const postgres = "/usr/lib/postgresql/17/bin/"
 
 // TestProgramsMove moves real programs to beta and back while a client holds a connection to them, and uses them afterwards.
 func TestProgramsMove(t *testing.T) {
-	s := newStage(t, "counter", "shm", "segments", "httpd", "dirtier")
-	s.remember(t)
-	for _, p := range []struct {
-		name string
-		test func(*testing.T, *stage)
-	}{
+	s := newCluster(t, "counter", "shm", "segments", "httpd", "dirtier")
+	inTurn(t, s, []subtest{
 		{"an nginx with its workers", nginxMoves},
 		{"a postgres in the middle of a transaction", postgresMoves},
 		{"a python with threads, a child and pipes", pythonMoves},
 		{"node", nodeMoves},
 		{"a Go server without multipath TCP", goServerMoves},
-		{"a pair that shares System V memory", func(t *testing.T, s *stage) { pairMoves(t, s, "sysv") }},
+		{"a pair that shares System V memory", func(t *testing.T, s *fixture.Cluster) { pairMoves(t, s, "sysv") }},
 		{"System V objects of several kinds, of another user", systemVMoves},
 		{"processes that write to System V memory and leave some", segmentsMove},
-		{"a pair that shares anonymous memory", func(t *testing.T, s *stage) { pairMoves(t, s, "anonymous") }},
-		{"a pair that shares a memory file", func(t *testing.T, s *stage) { pairMoves(t, s, "memfd") }},
+		{"a pair that shares anonymous memory", func(t *testing.T, s *fixture.Cluster) { pairMoves(t, s, "anonymous") }},
+		{"a pair that shares a memory file", func(t *testing.T, s *fixture.Cluster) { pairMoves(t, s, "memfd") }},
 		{"a tree of processes and threads", treeMoves},
 		{"a program that reserves 8 TiB of address space", reserverMoves},
-	} {
-		if t.Run(p.name, func(t *testing.T) { p.test(t, s) }) {
-			s.nothingLeft(t)
-		}
-	}
+	})
 }
 
 // thereAndBack moves a workload to beta and back; works is called before, between and afterwards, with the number of moves so far.
 // Then the workload is removed.
-func thereAndBack(t *testing.T, s *stage, name string, works func(t *testing.T, moves int)) {
+func thereAndBack(t *testing.T, s *fixture.Cluster, name string, works func(t *testing.T, moves int)) {
 	t.Helper()
 	works(t, 0)
 	for i, to := range []string{"beta", "alpha"} {
-		s.move(t, name, to)
-		if w := s.workload(t, name); w.Owner != to || w.Status.State != "running" {
+		s.Move(t, name, to)
+		if w := s.Workload(t, name); w.Owner != to || w.Status.State != "running" {
 			t.Fatalf("after the move to %s it is %s on %s", to, w.Status.State, w.Owner)
 		}
 		works(t, i+1)
 	}
-	s.do(t, "rm", "--force", name)
+	s.Do(t, "rm", "--force", name)
 }
 
-func redisMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "cache", "--host", "alpha", "--address", "10.77.0.50/24", "--volume", "/srv/cache:/data", "--",
+func redisMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "cache", "--host", "alpha", "--address", "10.77.0.50/24", "--volume", "/srv/cache:/data", "--",
 		"redis-server", "--dir", "/data", "--save", "", "--appendonly", "yes", "--bind", "0.0.0.0", "--protected-mode", "no")
-	counter := redisload.Count(s.dial(t, "10.77.0.50:6379"), "n")
+	counter := redisload.Count(fixture.Dial(t, s.Client, "10.77.0.50:6379"), "n")
 	thereAndBack(t, s, "cache", func(t *testing.T, moves int) {
 		if _, err := counter.Next(t.Context()); err != nil {
 			t.Fatalf("the connection broke: %v", err)
@@ -85,9 +79,9 @@ type browser struct {
 	r    *bufio.Reader
 }
 
-func (s *stage) browse(t *testing.T, address string) *browser {
+func browse(t *testing.T, s *fixture.Cluster, address string) *browser {
 	t.Helper()
-	conn := s.dial(t, address)
+	conn := fixture.Dial(t, s.Client, address)
 	return &browser{conn, bufio.NewReader(conn)}
 }
 
@@ -125,44 +119,42 @@ http {
 }
 `
 
-func nginxMoves(t *testing.T, s *stage) {
-	hosttest.Run(t, s.alpha.Host, "mkdir", "-p", "/srv/web")
+func nginxMoves(t *testing.T, s *fixture.Cluster) {
+	hosttest.Run(t, s.Alpha.Host, "mkdir", "-p", "/srv/web")
 	put(t, s, "/srv/web/nginx.conf", nginxConf)
-	defer hosttest.Run(t, s.alpha.Host, "rm", "-r", "/srv/web")
-	s.do(t, "run", "web", "--host", "alpha", "--address", "10.77.0.51/24", "--volume", "/srv/web:/srv/web", "--", "nginx", "-p", "/srv/web", "-c", "nginx.conf")
-	old := s.browse(t, "10.77.0.51:80")
+	defer hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/srv/web")
+	s.Do(t, "run", "web", "--host", "alpha", "--address", "10.77.0.51/24", "--volume", "/srv/web:/srv/web", "--", "nginx", "-p", "/srv/web", "-c", "nginx.conf")
+	old := browse(t, s, "10.77.0.51:80")
 	worker := old.page(t)
 	thereAndBack(t, s, "web", func(t *testing.T, moves int) {
 		if now := old.page(t); now != worker {
 			t.Errorf("the old connection is now served by %s, it was %s", now, worker)
 		}
-		s.browse(t, "10.77.0.51:80").page(t)
-		hosttest.Eventually(t, "an init, a master and two workers are known", func() bool { return s.workload(t, "web").Status.Processes == 4 })
+		browse(t, s, "10.77.0.51:80").page(t)
+		s.AwaitWorkload(t, "web", "an init, a master and two workers are known", func(w api.Workload) bool { return w.Status.Processes == 4 })
 		if moves == 2 {
-			hosttest.Run(t, s.alpha.Host, "kill", "-HUP", strconv.Itoa(s.workload(t, "web").Status.Pid))
-			hosttest.Eventually(t, "new workers serve after a reload", func() bool { return s.browse(t, "10.77.0.51:80").page(t) != worker })
+			hosttest.Run(t, s.Alpha.Host, "kill", "-HUP", strconv.Itoa(s.Workload(t, "web").Status.Pid))
+			hosttest.Eventually(t, "new workers serve after a reload", func() bool { return browse(t, s, "10.77.0.51:80").page(t) != worker })
 		}
 	})
 }
 
 // put writes a file on alpha, readable for everybody.
-func put(t *testing.T, s *stage, path, content string) {
+func put(t *testing.T, s *fixture.Cluster, path, content string) {
 	t.Helper()
-	if err := os.WriteFile(s.alpha.Path(path), []byte(content), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, os.WriteFile(s.Alpha.Path(path), []byte(content), 0o644))
 }
 
-func postgresMoves(t *testing.T, s *stage) {
-	hosttest.Run(t, s.alpha.Host, "install", "-d", "-o", "postgres", "-g", "postgres", "-m", "0700", "/srv/db")
-	defer hosttest.Run(t, s.alpha.Host, "rm", "-r", "/srv/db")
-	hosttest.Run(t, s.alpha.Host, "setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", postgres+"initdb", "-D", "/srv/db", "-A", "trust", "--no-sync", "--no-instructions")
+func postgresMoves(t *testing.T, s *fixture.Cluster) {
+	hosttest.Run(t, s.Alpha.Host, "install", "-d", "-o", "postgres", "-g", "postgres", "-m", "0700", "/srv/db")
+	defer hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/srv/db")
+	hosttest.Run(t, s.Alpha.Host, "setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", postgres+"initdb", "-D", "/srv/db", "-A", "trust", "--no-sync", "--no-instructions")
 	put(t, s, "/srv/db/pg_hba.conf", "host all all 10.77.0.0/24 trust\n")
-	id := hosttest.Run(t, s.alpha.Host, "sh", "-c", "echo $(id -u postgres):$(id -g postgres)")
-	s.do(t, "run", "db", "--host", "alpha", "--address", "10.77.0.52/24", "--user", id, "--volume", "/srv/db:/srv/db", "--",
+	id := hosttest.Run(t, s.Alpha.Host, "sh", "-c", "echo $(id -u postgres):$(id -g postgres)")
+	s.Do(t, "run", "db", "--host", "alpha", "--address", "10.77.0.52/24", "--user", id, "--volume", "/srv/db:/srv/db", "--",
 		postgres+"postgres", "-D", "/srv/db", "-c", "listen_addresses=10.77.0.52", "-c", "unix_socket_directories=", "-c", "shared_buffers=16MB")
-	s.dial(t, "10.77.0.52:5432").Close()
-	sql := s.psql(t)
+	fixture.Dial(t, s.Client, "10.77.0.52:5432").Close()
+	sql := openSession(t, s)
 	sql.say(t, "create table seen (n int); begin; insert into seen values (0);")
 	thereAndBack(t, s, "db", func(t *testing.T, moves int) {
 		n := moves + 1
@@ -170,7 +162,7 @@ func postgresMoves(t *testing.T, s *stage) {
 		if got, want := sql.ask(t, "select count(*), sum(n) from seen;"), fmt.Sprintf("%d|%d", n+1, n*(n+1)/2); got != want {
 			t.Errorf("the transaction sees %s, want %s", got, want)
 		}
-		other := s.psql(t)
+		other := openSession(t, s)
 		if got := other.ask(t, "select count(*) from seen;"); got != "0" {
 			t.Errorf("another session sees %s rows of the open transaction", got)
 		}
@@ -189,11 +181,11 @@ type session struct {
 	out *bufio.Reader
 }
 
-func (s *stage) psql(t *testing.T) *session {
+func openSession(t *testing.T, s *fixture.Cluster) *session {
 	t.Helper()
 	var q session
 	hosttest.Eventually(t, "postgres takes connections", func() bool {
-		cmd := s.client.Command(t.Context(), postgres+"psql", "-h", "10.77.0.52", "-U", "postgres", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1")
+		cmd := s.Client.Command(t.Context(), postgres+"psql", "-h", "10.77.0.52", "-U", "postgres", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1")
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -203,9 +195,7 @@ func (s *stage) psql(t *testing.T) *session {
 			t.Fatal(err)
 		}
 		cmd.Stderr = cmd.Stdout
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, cmd.Start())
 		q = session{in, bufio.NewReader(out)}
 		fmt.Fprintln(in, "select 'ready';")
 		line, _ := q.out.ReadString('\n')
@@ -270,9 +260,9 @@ while True:
     threading.Thread(target=serve, args=(server.accept()[0],), daemon=True).start()
 `
 
-func pythonMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "tree", "--host", "alpha", "--address", "10.77.0.53/24", "--", "python3", "-c", pythonTree)
-	conn := s.dial(t, "10.77.0.53:5000")
+func pythonMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "tree", "--host", "alpha", "--address", "10.77.0.53/24", "--", "python3", "-c", pythonTree)
+	conn := fixture.Dial(t, s.Client, "10.77.0.53:5000")
 	answers := bufio.NewReader(conn)
 	asked, before := 0, 0
 	ask := func(t *testing.T) (counted int) {
@@ -301,22 +291,22 @@ func pythonMoves(t *testing.T, s *stage) {
 const nodeServer = `let n = 0; setInterval(() => { n += 1000000 }, 1000);
 require('http').createServer({keepAliveTimeout: 600000}, (q, a) => a.end(String(++n % 1000000))).listen(8080, '10.77.0.54')`
 
-func nodeMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "site", "--host", "alpha", "--address", "10.77.0.54/24", "--", "node", "-e", nodeServer)
+func nodeMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "site", "--host", "alpha", "--address", "10.77.0.54/24", "--", "node", "-e", nodeServer)
 	countsOn(t, s, "site", "10.77.0.54:8080")
 }
 
-func goServerMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "api", "--host", "alpha", "--address", "10.77.0.55/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd", "-listen", "10.77.0.55:8080")
+func goServerMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "api", "--host", "alpha", "--address", "10.77.0.55/24", "--env", "GODEBUG=multipathtcp=0", "--", "httpd", "-listen", "10.77.0.55:8080")
 	countsOn(t, s, "api", "10.77.0.55:8080")
 }
 
 // countsOn moves a web server that numbers its answers.
-func countsOn(t *testing.T, s *stage, name, address string) {
+func countsOn(t *testing.T, s *fixture.Cluster, name, address string) {
 	t.Helper()
-	old, n := s.browse(t, address), 0
+	old, n := browse(t, s, address), 0
 	thereAndBack(t, s, name, func(t *testing.T, _ int) {
-		for _, b := range []*browser{old, s.browse(t, address), old} {
+		for _, b := range []*browser{old, browse(t, s, address), old} {
 			n++
 			if got := b.page(t); got != strconv.Itoa(n) {
 				t.Errorf("answer %s, want %d", got, n)
@@ -325,8 +315,8 @@ func countsOn(t *testing.T, s *stage, name, address string) {
 	})
 }
 
-func pairMoves(t *testing.T, s *stage, kind string) {
-	s.do(t, "run", "pair", "--host", "alpha", "--", "shm", "-kind", kind, "-say", "100ms")
+func pairMoves(t *testing.T, s *fixture.Cluster, kind string) {
+	s.Do(t, "run", "pair", "--host", "alpha", "--", "shm", "-kind", kind, "-say", "100ms")
 	var last int
 	thereAndBack(t, s, "pair", func(t *testing.T, _ int) {
 		r := saysMore(t, s, "pair", "rounds", last)
@@ -338,13 +328,13 @@ func pairMoves(t *testing.T, s *stage, kind string) {
 }
 
 // systemVMoves has a segment that the target makes ahead, beside objects that CRIU makes.
-func systemVMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "objects", "--host", "alpha", "--", "setpriv", "--reuid", "65534", "--regid", "65533", "--clear-groups", "sh", "-c",
+func systemVMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "objects", "--host", "alpha", "--", "setpriv", "--reuid", "65534", "--regid", "65533", "--clear-groups", "sh", "-c",
 		"ipcmk -S 2 -p 660; ipcmk -Q; ipcmk -M 8192 -p 604; exec shm -kind sysv -key -77 -say 100ms")
 	last, first := 0, ""
 	thereAndBack(t, s, "objects", func(t *testing.T, moves int) {
 		r := saysMore(t, s, "objects", "rounds", last)
-		has := s.do(t, "exec", "objects", "--", "ipcs")
+		has := s.Do(t, "exec", "objects", "--", "ipcs")
 		if last = r["rounds"]; moves == 0 {
 			first = has
 		}
@@ -354,8 +344,8 @@ func systemVMoves(t *testing.T, s *stage) {
 	})
 }
 
-func segmentsMove(t *testing.T, s *stage) {
-	s.do(t, "run", "writers", "--host", "alpha", "--", "segments", "-say", "100ms")
+func segmentsMove(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "writers", "--host", "alpha", "--", "segments", "-say", "100ms")
 	last := 0
 	thereAndBack(t, s, "writers", func(t *testing.T, _ int) {
 		r := saysMore(t, s, "writers", "rounds", last)
@@ -366,8 +356,8 @@ func segmentsMove(t *testing.T, s *stage) {
 	})
 }
 
-func treeMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "counters", "--host", "alpha", "--", "counter", "-processes", "7", "-threads", "4", "-say", "100ms")
+func treeMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "counters", "--host", "alpha", "--", "counter", "-processes", "7", "-threads", "4", "-say", "100ms")
 	var last int
 	thereAndBack(t, s, "counters", func(t *testing.T, _ int) {
 		r := saysMore(t, s, "counters", "steps", last)
@@ -379,8 +369,8 @@ func treeMoves(t *testing.T, s *stage) {
 }
 
 // reserverMoves moves what reserves address space as MariaDB does. It also goes through a checkpoint.
-func reserverMoves(t *testing.T, s *stage) {
-	s.do(t, "run", "reserver", "--host", "alpha", "--", "dirtier", "-memory", "4M", "-reserve", "8192G", "-say", "100ms")
+func reserverMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "reserver", "--host", "alpha", "--", "dirtier", "-memory", "4M", "-reserve", "8192G", "-say", "100ms")
 	var last int
 	goesOn := func(t *testing.T, _ int) {
 		r := saysMore(t, s, "reserver", "written", last)
@@ -390,18 +380,18 @@ func reserverMoves(t *testing.T, s *stage) {
 		last = r["written"]
 	}
 	goesOn(t, 0)
-	s.do(t, "checkpoint", "reserver", "--dir", "/var/tmp/reserver", "--final-state", "dead")
-	defer hosttest.Run(t, s.alpha.Host, "rm", "-r", "/var/tmp/reserver")
-	s.do(t, "restore", "reserver", "--dir", "/var/tmp/reserver", "--host", "alpha")
+	s.Do(t, "checkpoint", "reserver", "--dir", "/var/tmp/reserver", "--final-state", "dead")
+	defer hosttest.Run(t, s.Alpha.Host, "rm", "-r", "/var/tmp/reserver")
+	s.Do(t, "restore", "reserver", "--dir", "/var/tmp/reserver", "--host", "alpha")
 	thereAndBack(t, s, "reserver", goesOn)
 }
 
 // saysMore returns a victim's report as soon as the given figure has grown by a good deal.
-func saysMore(t *testing.T, s *stage, name, figure string, than int) (report map[string]int) {
+func saysMore(t *testing.T, s *fixture.Cluster, name, figure string, than int) (report map[string]int) {
 	t.Helper()
 	hosttest.Eventually(t, name+" goes on", func() bool {
 		var said map[string]any
-		if json.Unmarshal([]byte(s.do(t, "logs", name, "--tail", "1")), &said) != nil {
+		if json.Unmarshal([]byte(tail(t, s, name, 1)), &said) != nil {
 			return false
 		}
 		report = map[string]int{}
@@ -415,10 +405,9 @@ func saysMore(t *testing.T, s *stage, name, figure string, than int) (report map
 	return report
 }
 
-// TestTheDoctorSaysHowToMendWhatCannotMove starts programs as people do and asks the doctor, who refuses them; as the doctor
+// doctorSaysHowToMend starts programs as people do and asks the doctor, who refuses them; as the doctor
 // says, they move (TestProgramsMove).
-func TestTheDoctorSaysHowToMendWhatCannotMove(t *testing.T) {
-	s := newStage(t, "httpd")
+func doctorSaysHowToMend(t *testing.T, s *fixture.Cluster) {
 	for _, c := range []struct {
 		name, address, mend string
 		command             []string
@@ -428,16 +417,16 @@ func TestTheDoctorSaysHowToMendWhatCannotMove(t *testing.T) {
 		{"site", "10.77.0.54", "--io-uring", []string{"node", "-e", nodeServer}, "io_uring"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			s.do(t, append([]string{"run", c.name, "--host", "alpha", "--io-uring", "--address", c.address + "/24", "--"}, c.command...)...)
-			b := s.browse(t, c.address+":8080")
+			s.Do(t, append([]string{"run", c.name, "--host", "alpha", "--io-uring", "--address", c.address + "/24", "--"}, c.command...)...)
+			b := browse(t, s, c.address+":8080")
 			b.page(t)
-			a := s.ask(t, "doctor", c.name, "--to", "beta")
-			if a.code != errs.Refused.ExitCode() || !strings.Contains(a.out, "NO-GO") || !strings.Contains(a.out, c.why) || !strings.Contains(a.out, c.mend) {
-				t.Errorf("the doctor ended with %d and said:\n%s%s", a.code, a.out, a.complaint)
+			a := s.Ask(t, "doctor", c.name, "--to", "beta")
+			if !a.Is(errs.Refused) || !strings.Contains(a.Out, "NO-GO") || !strings.Contains(a.Out, c.why) || !strings.Contains(a.Out, c.mend) {
+				t.Errorf("the doctor ended with %d and said:\n%s%s", a.Code, a.Out, a.Complaint)
 			}
-			s.refuses(t, errs.Refused, []string{c.name, c.why}, "migrate", c.name, "--to", "beta")
+			s.Refuses(t, errs.Refused, []string{c.name, c.why}, "migrate", c.name, "--to", "beta")
 			b.page(t)
-			s.do(t, "rm", "--force", c.name)
+			s.Do(t, "rm", "--force", c.name)
 		})
 	}
 }

@@ -36,19 +36,19 @@ func awaitUnit(t *testing.T, m *cluster.Member) {
 }
 
 func TestAContainerTakesItsQuadletUnitAlong(t *testing.T) {
-	s := containerStage(t, true)
-	on(t, s.alpha, startQuadlet)
+	s := podmanCluster(t, true)
+	on(t, s.Alpha, startQuadlet)
 	const files = `find /etc/containers/systemd /etc/systemd/system/db.* -type f -printf '%P %m %s\n' 2>/dev/null | sort`
-	want := on(t, s.alpha, files)
-	s.refuses(t, errs.Refused, []string{"looked after by podman"}, "adopt", "db", "--unit", "db", "--host", "alpha")
-	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24")
+	want := on(t, s.Alpha, files)
+	s.Refuses(t, errs.Refused, []string{"looked after by podman"}, "adopt", "db", "--unit", "db", "--host", "alpha")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24")
 	ask := redisClient(t, s, containerAddress, 0)
 	if err := ask(1); err != nil {
 		t.Fatal(err)
 	}
 	for i, from := range s.Workers {
 		to := s.Workers[1-i]
-		s.move(t, "db", to.Name)
+		s.Move(t, "db", to.Name)
 		awaitUnit(t, to)
 		if got := on(t, to, files); got != want {
 			t.Fatalf("%s has the files\n%s\nand not\n%s", to.Name, got, want)
@@ -60,22 +60,22 @@ func TestAContainerTakesItsQuadletUnitAlong(t *testing.T) {
 		hasNoContainer(t, from)
 	}
 
-	w := s.workload(t, "db")
-	on(t, s.alpha, `[ $(cat /run/db.cid) = $(podman inspect db -f '{{.Id}}') ]; podman exec db redis-cli set kept yes
+	w := s.Workload(t, "db")
+	on(t, s.Alpha, `[ $(cat /run/db.cid) = $(podman inspect db -f '{{.Id}}') ]; podman exec db redis-cli set kept yes
 		kill -9 $(podman inspect db -f '{{.State.Pid}}')`)
-	s.awaitNext(t, w, workload.Crashed)
+	awaitNext(t, s, w, workload.Crashed)
 	hosttest.Eventually(t, "systemd has started it again, with its data", func() bool {
-		return on(t, s.alpha, "podman exec db redis-cli get kept 2>&1 || true") == "yes"
+		return on(t, s.Alpha, "podman exec db redis-cli get kept 2>&1 || true") == "yes"
 	})
-	s.move(t, "db", "beta") // the new container, under the old address
-	awaitUnit(t, s.beta)
-	if kept := hosttest.Run(t, s.client, "redis-cli", "-h", containerAddress, "get", "kept"); kept != "yes" {
+	s.Move(t, "db", "beta") // the new container, under the old address
+	awaitUnit(t, s.Beta)
+	if kept := hosttest.Run(t, s.Client, "redis-cli", "-h", containerAddress, "get", "kept"); kept != "yes" {
 		t.Errorf("it has %q", kept)
 	}
-	s.do(t, "release", "db")
-	awaitUnit(t, s.beta)
-	s.do(t, "rearm", "db", "--host", "alpha", "--old-data")
+	s.Do(t, "release", "db")
+	awaitUnit(t, s.Beta)
+	s.Do(t, "rearm", "db", "--host", "alpha", "--old-data")
 	hosttest.Eventually(t, "alpha has neither the unit nor a drop-in", func() bool {
-		return on(t, s.alpha, "ls /etc/systemd/system/db.* 2>/dev/null || systemctl show -P LoadState db") == "not-found"
+		return on(t, s.Alpha, "ls /etc/systemd/system/db.* 2>/dev/null || systemctl show -P LoadState db") == "not-found"
 	})
 }

@@ -5,23 +5,16 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/testenv/cluster"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 func TestARemovedHostJoinsAgainWhileItsWorkerRuns(t *testing.T) {
-	s := newStageOf(t, cluster.Options{Systemd: true})
-	s.do(t, "host", "rm", "beta")
-	var token api.Token
-	if err := s.JSON(t.Context(), &token, "token", "new"); err != nil {
-		t.Fatal(err)
-	}
-	if said := on(t, s.beta, drover+" join --token "+token.Token); !strings.Contains(said, "joined as worker beta") {
+	s := unitCluster(t)
+	s.Do(t, "host", "rm", "beta")
+	token := fixture.Decode[api.Token](t, s, "token", "new")
+	if said := on(t, s.Beta, drover+" join --token "+token.Token); !strings.Contains(said, "joined as worker beta") {
 		t.Fatalf("join says: %s", said)
 	}
-	hosttest.Eventually(t, "beta is up", func() bool {
-		var hosts []api.Host
-		return s.JSON(t.Context(), &hosts, "hosts") == nil && len(hosts) == 2 && hosts[1].State == "up"
-	})
-	s.do(t, "run", "idle", "--host", "beta", "--", "sleep", "100000")
+	s.AwaitUp(t, "beta")
+	s.Do(t, "run", "idle", "--host", "beta", "--", "sleep", "100000")
 }

@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/reason"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/release"
 )
 
@@ -32,26 +34,19 @@ WantedBy=sysinit.target
 END
 systemctl -q enable --now own-pids`
 
-// serviceStage is a stage whose three workers have systemd, and have each run the script.
-func serviceStage(t *testing.T, script string) *stage { return serviceStageOf(t, "", script) }
+// serviceCluster is a cluster whose three workers have systemd, and have each run the script.
+func serviceCluster(t *testing.T, script string) *fixture.Cluster {
+	return serviceClusterOf(t, "", script)
+}
 
-// serviceStageOf is serviceStage with another build of drover.
-func serviceStageOf(t *testing.T, drover, script string) *stage {
+// serviceClusterOf is serviceCluster with another build of drover.
+func serviceClusterOf(t *testing.T, drover, script string) *fixture.Cluster {
 	t.Helper()
-	s := newStageOf(t, cluster.Options{Drover: drover, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
+	s := newClusterOf(t, cluster.Options{Drover: drover, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
 	for i, m := range s.Workers {
-		if err := os.WriteFile(m.Path("/var/lib/own-pids"), []byte(strconv.Itoa(i*10000)), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, os.WriteFile(m.Path("/var/lib/own-pids"), []byte(strconv.Itoa(i*10000)), 0o644))
 		on(t, m, ownPids+"\n"+script)
 	}
-	t.Cleanup(func() {
-		for _, m := range s.Workers {
-			if t.Failed() {
-				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
-			}
-		}
-	})
 	return s
 }
 
@@ -70,26 +65,25 @@ END
 systemctl daemon-reload`
 )
 
-func (s *stage) redis(t *testing.T, args ...string) string {
+func askShop(t *testing.T, s *fixture.Cluster, args ...string) string {
 	t.Helper()
-	said, _ := s.client.Run(t.Context(), append([]string{"timeout", "5", "redis-cli", "-h", shopAddress}, args...)...)
+	said, _ := s.Client.Run(t.Context(), append([]string{"timeout", "5", "redis-cli", "-h", shopAddress}, args...)...)
 	return strings.TrimSpace(said)
 }
 
 // adoptShop starts shop on alpha, where it alone is enabled, and adopts it.
-func (s *stage) adoptShop(t *testing.T) api.Workload {
+func adoptShop(t *testing.T, s *fixture.Cluster) api.Workload {
 	t.Helper()
-	on(t, s.alpha, "ip addr add "+shopAddress+"/24 dev eth0; systemctl -q enable --now shop")
-	hosttest.Eventually(t, "shop answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
-	s.do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha", "--address", shopAddress+"/24")
-	return s.workload(t, "shop")
+	on(t, s.Alpha, "ip addr add "+shopAddress+"/24 dev eth0; systemctl -q enable --now shop")
+	hosttest.Eventually(t, "shop answers", func() bool { return askShop(t, s, "set", "orders", "1") == "OK" })
+	s.Do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha", "--address", shopAddress+"/24")
+	return s.Workload(t, "shop")
 }
 
 // awaitNext returns a workload once it runs as another tree than in was, and fails unless that one has ended so.
-func (s *stage) awaitNext(t *testing.T, was api.Workload, cause workload.Cause) (w api.Workload) {
+func awaitNext(t *testing.T, s *fixture.Cluster, was api.Workload, cause workload.Cause) (w api.Workload) {
 	t.Helper()
-	hosttest.Eventually(t, was.Name+" has another tree", func() bool {
-		w = s.workload(t, was.Name)
+	w = s.AwaitWorkload(t, was.Name, was.Name+" has another tree", func(w api.Workload) bool {
 		return w.Status.State == workload.Running && w.Restarts > was.Restarts && w.Status.Pid != 0 && w.Status.Pid != was.Status.Pid
 	})
 	if w.Status.Last.Cause != cause {
@@ -98,48 +92,21 @@ func (s *stage) awaitNext(t *testing.T, was api.Workload, cause workload.Cause) 
 	return w
 }
 
-// awaitEnd returns a workload once it has ended so, and nothing is about to start it.
-func (s *stage) awaitEnd(t *testing.T, name string, cause workload.Cause) (w api.Workload) {
+// awaitCause returns a workload once it has ended so, and nothing is about to start it.
+func awaitCause(t *testing.T, s *fixture.Cluster, name string, cause workload.Cause) api.Workload {
 	t.Helper()
-	hosttest.Eventually(t, name+" has ended: "+string(cause), func() bool {
-		w = s.workload(t, name)
+	return s.AwaitWorkload(t, name, name+" has ended: "+string(cause), func(w api.Workload) bool {
 		return w.Status.End != nil && w.Status.End.Cause == cause && !w.Status.End.Restarting
 	})
-	return w
 }
 
 // awaitPoint returns once a workload has a restore point from after the call.
-func (s *stage) awaitPoint(t *testing.T, name string) {
+func awaitPoint(t *testing.T, s *fixture.Cluster, name string) {
 	t.Helper()
 	asked := time.Now()
-	hosttest.Eventually(t, name+" has a new restore point", func() bool {
-		w := s.workload(t, name)
+	s.AwaitWorkload(t, name, name+" has a new restore point", func(w api.Workload) bool {
 		return w.Newest != nil && w.Newest.Time.After(asked)
 	})
-}
-
-func (s *stage) healthSays(t *testing.T, code string) bool {
-	t.Helper()
-	return strings.Contains(s.ask(t, "health", "--json").out, `"`+code+`"`)
-}
-
-func (s *stage) awaitSilent(t *testing.T, m *cluster.Member) {
-	t.Helper()
-	hosttest.Eventually(t, m.Name+" is silent", func() bool { return strings.Contains(s.do(t, "show", "host/"+m.Name, "--json"), `"silent"`) })
-}
-
-func powerOff(t *testing.T, m *cluster.Member) {
-	t.Helper()
-	if err := m.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func powerOn(t *testing.T, m *cluster.Member) {
-	t.Helper()
-	if err := m.PowerOn(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // shutDown returns once systemd has taken a host down.
@@ -151,232 +118,227 @@ func shutDown(t *testing.T, m *cluster.Member) {
 
 func TestAServiceOutlastsItsTrees(t *testing.T) {
 	// After the boot, the worker finds systemd waiting to repeat a start that has failed for want of the address.
-	s := serviceStage(t, strings.Replace(shopUnit, "Restart=on-failure", "Restart=on-failure\nRestartSec=2", 1))
-	w := s.adoptShop(t)
-	on(t, s.alpha, "systemctl restart shop")
-	s.awaitNext(t, w, workload.Restarted)
-	s.do(t, "health")
+	s := serviceCluster(t, strings.Replace(shopUnit, "Restart=on-failure", "Restart=on-failure\nRestartSec=2", 1))
+	w := adoptShop(t, s)
+	on(t, s.Alpha, "systemctl restart shop")
+	awaitNext(t, s, w, workload.Restarted)
+	s.Do(t, "health")
 
-	s.move(t, "shop", "beta")
-	w = s.workload(t, "shop")
-	s.redis(t, "set", "orders", "2")
-	on(t, s.beta, "systemctl stop drover-worker; systemctl kill -s KILL shop; systemctl start drover-worker")
-	w = s.awaitNext(t, w, workload.Crashed)
-	if !s.healthSays(t, reason.WorkloadRestarted) {
+	s.Move(t, "shop", "beta")
+	w = s.Workload(t, "shop")
+	askShop(t, s, "set", "orders", "2")
+	on(t, s.Beta, "systemctl stop drover-worker; systemctl kill -s KILL shop; systemctl start drover-worker")
+	w = awaitNext(t, s, w, workload.Crashed)
+	if len(fixture.Problems(s.Health(t), reason.WorkloadRestarted, "shop")) == 0 {
 		t.Error("health says nothing of the crash")
 	}
 
-	on(t, s.beta, "systemctl stop shop")
-	if end := s.awaitEnd(t, "shop", workload.StoppedBy).Status.End; end.By != "systemd" {
+	on(t, s.Beta, "systemctl stop shop")
+	if end := awaitCause(t, s, "shop", workload.StoppedBy).Status.End; end.By != "systemd" {
 		t.Errorf("it %s", end)
 	}
-	s.do(t, "start", "shop")
-	w = s.awaitNext(t, w, workload.StoppedBy)
+	s.Do(t, "start", "shop")
+	w = awaitNext(t, s, w, workload.StoppedBy)
 
 	// It was enabled on alpha only, and its address was never in beta's configuration.
-	powerOff(t, s.beta)
-	powerOn(t, s.beta)
-	s.awaitNext(t, w, workload.HostDown)
-	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
-	s.move(t, "shop", "gamma")
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	awaitNext(t, s, w, workload.HostDown)
+	hosttest.Eventually(t, "it has its data", func() bool { return askShop(t, s, "get", "orders") == "2" })
+	s.Move(t, "shop", "gamma")
 
 	pid := on(t, s.Workers[2], "systemctl show -P MainPID shop")
-	s.do(t, "release", "shop")
-	if now := on(t, s.Workers[2], "systemctl show -P MainPID shop"); now != pid || s.redis(t, "get", "orders") != "2" {
+	s.Do(t, "release", "shop")
+	if now := on(t, s.Workers[2], "systemctl show -P MainPID shop"); now != pid || askShop(t, s, "get", "orders") != "2" {
 		t.Errorf("released, it is process %s and was %s", now, pid)
 	}
-	s.do(t, "doctor", "--unit", "shop", "--host", "gamma", "--to", "alpha", "--address", shopAddress+"/24")
-	powerOff(t, s.alpha)
-	powerOn(t, s.alpha)
-	skipsStart(t, s.alpha, "shop")
+	s.Do(t, "doctor", "--unit", "shop", "--host", "gamma", "--to", "alpha", "--address", shopAddress+"/24")
+	powerOff(t, s.Alpha)
+	powerOn(t, s.Alpha)
+	skipsStart(t, s.Alpha, "shop")
 	hosttest.Eventually(t, "alpha says what data it has", func() bool {
-		a := s.ask(t, "rearm", "shop", "--host", "alpha")
-		return a.code == errs.Refused.ExitCode() && strings.Contains(a.out+a.complaint, "/var/lib/shop")
+		a := s.Ask(t, "rearm", "shop", "--host", "alpha")
+		return a.Is(errs.Refused) && strings.Contains(a.Out+a.Complaint, "/var/lib/shop")
 	})
-	s.do(t, "rearm", "shop", "--host", "alpha", "--old-data")
-	on(t, s.alpha, "! systemctl show -P DropInPaths shop | grep drover")
+	s.Do(t, "rearm", "shop", "--host", "alpha", "--old-data")
+	on(t, s.Alpha, "! systemctl show -P DropInPaths shop | grep drover")
 }
 
 func TestAProtectedServiceStartsOnItsOwnerAndNowhereElse(t *testing.T) {
-	s := serviceStage(t, shopUnit+"\nmkdir /etc/systemd/system/shop.service.d; printf '[Service]\\nRestartSec=20\\n' > /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload")
-	w := s.adoptShop(t)
-	s.do(t, "protect", "shop", "--every", "1s", "--to", "beta")
-	on(t, s.alpha, "systemctl restart shop")
-	w = s.awaitNext(t, w, workload.Restarted)
-	s.awaitPoint(t, "shop")
+	s := serviceCluster(t, shopUnit+"\nmkdir /etc/systemd/system/shop.service.d; printf '[Service]\\nRestartSec=20\\n' > /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload")
+	w := adoptShop(t, s)
+	s.Do(t, "protect", "shop", "--every", "1s", "--to", "beta")
+	on(t, s.Alpha, "systemctl restart shop")
+	w = awaitNext(t, s, w, workload.Restarted)
+	awaitPoint(t, s, "shop")
 
 	// While systemd waits to restart it, its end proves nothing.
-	on(t, s.alpha, "systemctl kill -s KILL shop")
-	hosttest.Eventually(t, "it is being restarted", func() bool { return s.workload(t, "shop").Status.End.Restarts() })
-	s.refuses(t, errs.Conflict, []string{"is being started"}, "recover", "shop")
-	on(t, s.alpha, "systemctl stop drover-worker")
-	s.awaitSilent(t, s.alpha)
-	s.refuses(t, errs.Refused, []string{"may still run on alpha"}, "recover", "shop")
-	on(t, s.alpha, "systemctl restart shop; systemctl start drover-worker")
-	w = s.awaitNext(t, w, workload.Crashed)
+	on(t, s.Alpha, "systemctl kill -s KILL shop")
+	s.AwaitWorkload(t, "shop", "it is being restarted", func(w api.Workload) bool { return w.Status.End.Restarts() })
+	s.Refuses(t, errs.Conflict, []string{"is being started"}, "recover", "shop")
+	on(t, s.Alpha, "systemctl stop drover-worker")
+	s.AwaitSilent(t, "alpha")
+	s.Refuses(t, errs.Refused, []string{"may still run on alpha"}, "recover", "shop")
+	on(t, s.Alpha, "systemctl restart shop; systemctl start drover-worker")
+	w = awaitNext(t, s, w, workload.Crashed)
 
 	// After a shutdown it starts on its own files, which are newer than any point.
-	hosttest.Eventually(t, "it takes an order", func() bool { return s.redis(t, "set", "orders", "2") == "OK" })
-	shutDown(t, s.alpha)
-	powerOn(t, s.alpha)
-	s.awaitNext(t, w, workload.HostDown)
-	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
-	s.awaitPoint(t, "shop")
+	hosttest.Eventually(t, "it takes an order", func() bool { return askShop(t, s, "set", "orders", "2") == "OK" })
+	shutDown(t, s.Alpha)
+	powerOn(t, s.Alpha)
+	awaitNext(t, s, w, workload.HostDown)
+	hosttest.Eventually(t, "it has its data", func() bool { return askShop(t, s, "get", "orders") == "2" })
+	awaitPoint(t, s, "shop")
 
 	// Recovered, it is a service of its new host, which is pinned in turn.
-	powerOff(t, s.alpha)
-	s.awaitSilent(t, s.alpha)
-	s.do(t, "recover", "shop", "--off", "alpha", "--reason", "power cut")
-	w = s.workload(t, "shop")
+	powerOff(t, s.Alpha)
+	s.AwaitSilent(t, "alpha")
+	s.Do(t, "recover", "shop", "--off", "alpha", "--reason", "power cut")
+	w = s.Workload(t, "shop")
 	hosttest.Eventually(t, "beta's systemd has it", func() bool {
-		return on(t, s.beta, "for p in MainPID UnitFileState; do systemctl show -P $p shop; done; ls /etc/systemd/system/shop.service.d") ==
+		return on(t, s.Beta, "for p in MainPID UnitFileState; do systemctl show -P $p shop; done; ls /etc/systemd/system/shop.service.d") ==
 			strconv.Itoa(w.Status.Pid)+"\nenabled\nslow.conf\nzz-drover-protected.conf"
 	})
-	powerOn(t, s.alpha)
-	skipsStart(t, s.alpha, "shop")
+	powerOn(t, s.Alpha)
+	skipsStart(t, s.Alpha, "shop")
 
 	// Its lease holds the next tree too, and that tree's address.
-	s.do(t, "protect", "shop", "--auto", "--lease", "5s", "--to", "gamma")
-	hosttest.Eventually(t, "its lease is confirmed", func() bool { w = s.workload(t, "shop"); return w.Lease != nil && w.Lease.Confirmed })
-	on(t, s.beta, "systemctl restart shop")
-	w = s.awaitNext(t, w, workload.Restarted)
-	s.awaitPoint(t, "shop")
-	on(t, s.beta, "ip route add blackhole "+strings.Split(s.Coordinators[0].Options.Address, "/")[0])
-	hosttest.Eventually(t, "it has failed over", func() bool {
-		now := s.workload(t, "shop")
+	s.Do(t, "protect", "shop", "--auto", "--lease", "5s", "--to", "gamma")
+	w = s.AwaitWorkload(t, "shop", "its lease is confirmed", func(w api.Workload) bool { return w.Lease != nil && w.Lease.Confirmed })
+	on(t, s.Beta, "systemctl restart shop")
+	w = awaitNext(t, s, w, workload.Restarted)
+	awaitPoint(t, s, "shop")
+	on(t, s.Beta, "ip route add blackhole "+strings.Split(s.Coordinators[0].Options.Address, "/")[0])
+	s.AwaitWorkload(t, "shop", "it has failed over", func(now api.Workload) bool {
 		return now.Owner == "gamma" && now.Status.State == workload.Running
 	})
-	on(t, s.beta, "grep -q 'frozen 1' "+w.Status.Cgroup+"/cgroup.events")
-	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
+	on(t, s.Beta, "grep -q 'frozen 1' "+w.Status.Cgroup+"/cgroup.events")
+	hosttest.Eventually(t, "it has its data", func() bool { return askShop(t, s, "get", "orders") == "2" })
 }
 
 func TestACommandIsRestartedByItsPolicy(t *testing.T) {
-	s := newStage(t)
+	s := newCluster(t)
 	line := []string{
 		"run", "shop", "--host", "alpha", "--restart", "on-failure", "--address", shopAddress + "/24", "--volume", "/srv/shop:/data", "--user", "redis",
 		"--", "redis-server", "--protected-mode", "no", "--dir", "/data", "--appendonly", "yes", "--appendfsync", "always",
 	}
 	hasOrder := func() {
 		t.Helper()
-		hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
+		hosttest.Eventually(t, "it has its data", func() bool { return askShop(t, s, "get", "orders") == "1" })
 	}
-	s.do(t, line...)
-	hosttest.Eventually(t, "it answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
+	s.Do(t, line...)
+	hosttest.Eventually(t, "it answers", func() bool { return askShop(t, s, "set", "orders", "1") == "OK" })
 	logs := hosttest.Start(t, s.Coordinators[0].Host, "logs", drover, "logs", "-f", "shop")
-	s.move(t, "shop", "beta")
-	s.do(t, line...)
+	s.Move(t, "shop", "beta")
+	s.Do(t, line...)
 
-	w := s.workload(t, "shop")
-	on(t, s.beta, "kill -KILL $(pidof redis-server)")
-	w = s.awaitNext(t, w, workload.Crashed)
+	w := s.Workload(t, "shop")
+	on(t, s.Beta, "kill -KILL $(pidof redis-server)")
+	w = awaitNext(t, s, w, workload.Crashed)
 	hasOrder()
-	s.do(t, "restart", "shop")
-	w = s.awaitNext(t, w, workload.Restarted)
-	powerOff(t, s.beta)
-	powerOn(t, s.beta)
-	w = s.awaitNext(t, w, workload.HostDown)
+	s.Do(t, "restart", "shop")
+	w = awaitNext(t, s, w, workload.Restarted)
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	w = awaitNext(t, s, w, workload.HostDown)
 	hasOrder()
 	hosttest.Eventually(t, "the output of four trees was followed", func() bool { return strings.Count(logs.Log(), "Ready to accept") == 4 })
 
-	s.do(t, "update", "shop", "--restart", "always")
-	if now := s.workload(t, "shop"); now.Status.Pid != w.Status.Pid || now.Spec.Restart != workload.Always {
+	s.Do(t, "update", "shop", "--restart", "always")
+	if now := s.Workload(t, "shop"); now.Status.Pid != w.Status.Pid || now.Spec.Restart != workload.Always {
 		t.Errorf("a new policy has restarted it, or is not set: %+v", now)
 	}
-	s.refuses(t, errs.NotFound, []string{"/no/such is not on this host"}, "update", "shop", "--", "/no/such")
-	if now := s.workload(t, "shop"); now.Status.Pid != w.Status.Pid {
+	s.Refuses(t, errs.NotFound, []string{"/no/such is not on this host"}, "update", "shop", "--", "/no/such")
+	if now := s.Workload(t, "shop"); now.Status.Pid != w.Status.Pid {
 		t.Error("it was ended for a command that is not there")
 	}
-	if a := s.ask(t, "update", "shop", "--", "redis-server", "--no-such-option"); a.code == 0 || !strings.Contains(a.complaint, "started as before") {
-		t.Errorf("a command that fails at once was taken: %+v", a)
-	}
+	fails(t, s, errs.Failed, []string{"started as before"}, "update", "shop", "--", "redis-server", "--no-such-option")
 	hasOrder()
-	s.do(t, slices.Concat([]string{"update", "shop"}, line[slices.Index(line, "--"):], []string{"--databases", "3"})...)
-	if hasOrder(); s.redis(t, "config", "get", "databases") != "databases\n3" {
+	s.Do(t, slices.Concat([]string{"update", "shop"}, line[slices.Index(line, "--"):], []string{"--databases", "3"})...)
+	if hasOrder(); askShop(t, s, "config", "get", "databases") != "databases\n3" {
 		t.Error("it does not run the new command")
 	}
-	s.move(t, "shop", "alpha")
+	s.Move(t, "shop", "alpha")
 
-	s.do(t, "update", "shop", "--restart", "no")
-	on(t, s.alpha, "kill -SEGV $(pidof redis-server)")
-	s.awaitEnd(t, "shop", workload.Crashed)
-	if !s.healthSays(t, reason.WorkloadCrashed) {
+	s.Do(t, "update", "shop", "--restart", "no")
+	on(t, s.Alpha, "kill -SEGV $(pidof redis-server)")
+	awaitCause(t, s, "shop", workload.Crashed)
+	if len(fixture.Problems(s.Health(t), reason.WorkloadCrashed, "shop")) == 0 {
 		t.Error("health says nothing of the crash")
 	}
-	s.do(t, "start", "shop")
-	s.move(t, "shop", "beta")
-	s.do(t, "stop", "shop")
-	if end := s.awaitEnd(t, "shop", workload.StoppedBy).Status.End; !strings.HasPrefix(end.By, "operator:") {
+	s.Do(t, "start", "shop")
+	s.Move(t, "shop", "beta")
+	s.Do(t, "stop", "shop")
+	if end := awaitCause(t, s, "shop", workload.StoppedBy).Status.End; !strings.HasPrefix(end.By, "operator:") {
 		t.Errorf("it %s", end)
 	}
 
-	s.do(t, "rm", "shop")
-	s.refuses(t, errs.Refused, []string{"on beta", "/srv/shop"}, line...)
-	s.do(t, append(line[:2:2], line[4:]...)...)
+	s.Do(t, "rm", "shop")
+	s.Refuses(t, errs.Refused, []string{"on beta", "/srv/shop"}, line...)
+	s.Do(t, append(line[:2:2], line[4:]...)...)
 	hasOrder()
 }
 
 func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
-	s := containerStage(t, true)
-	on(t, s.alpha, "podman run -d --name db --restart always --ip 10.88.5.1 -p 6379:6379 -v data:/data small "+
+	s := podmanCluster(t, true)
+	on(t, s.Alpha, "podman run -d --name db --restart always --ip 10.88.5.1 -p 6379:6379 -v data:/data small "+
 		"redis-server --protected-mode no --dir /data --appendonly yes --appendfsync always")
-	s.do(t, "doctor", "--container", "podman:db", "--host", "alpha", "--to", "beta")
-	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", shopAddress+"/24")
-	hosttest.Eventually(t, "it answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
-	w := s.workload(t, "db")
-	on(t, s.alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
-	s.awaitNext(t, w, workload.Crashed)
-	s.move(t, "db", "beta")
-	awaitPolicy(t, s.beta, "{always 0}")
+	s.Do(t, "doctor", "--container", "podman:db", "--host", "alpha", "--to", "beta")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", shopAddress+"/24")
+	hosttest.Eventually(t, "it answers", func() bool { return askShop(t, s, "set", "orders", "1") == "OK" })
+	w := s.Workload(t, "db")
+	on(t, s.Alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
+	awaitNext(t, s, w, workload.Crashed)
+	s.Move(t, "db", "beta")
+	awaitPolicy(t, s.Beta, "{always 0}")
 
-	w = s.workload(t, "db")
-	s.do(t, "restart", "db")
-	w = s.awaitNext(t, w, workload.Restarted)
-	powerOff(t, s.beta)
-	powerOn(t, s.beta)
-	w = s.awaitNext(t, w, workload.HostDown)
-	s.do(t, "stop", "db")
-	on(t, s.beta, "! podman start db")
-	s.do(t, "start", "db")
-	s.awaitNext(t, w, workload.StoppedBy)
+	w = s.Workload(t, "db")
+	s.Do(t, "restart", "db")
+	w = awaitNext(t, s, w, workload.Restarted)
+	powerOff(t, s.Beta)
+	powerOn(t, s.Beta)
+	w = awaitNext(t, s, w, workload.HostDown)
+	s.Do(t, "stop", "db")
+	on(t, s.Beta, "! podman start db")
+	s.Do(t, "start", "db")
+	awaitNext(t, s, w, workload.StoppedBy)
 
 	// podman is killed in a start, after its runtime has started the program: it never learns that the container runs.
-	on(t, s.beta, "podman stop db")
-	s.awaitEnd(t, "db", workload.StoppedBy)
-	on(t, s.beta, "podman init db; crun start $(podman inspect --format '{{.ID}}' db)")
-	hosttest.Eventually(t, "it counts as running", func() bool { w = s.workload(t, "db"); return w.Status.State == workload.Running })
-	s.do(t, "restart", "db")
-	s.awaitNext(t, w, workload.Restarted)
-	s.move(t, "db", "alpha")
-	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
+	on(t, s.Beta, "podman stop db")
+	awaitCause(t, s, "db", workload.StoppedBy)
+	on(t, s.Beta, "podman init db; crun start $(podman inspect --format '{{.ID}}' db)")
+	w = s.AwaitWorkload(t, "db", "it counts as running", func(w api.Workload) bool { return w.Status.State == workload.Running })
+	s.Do(t, "restart", "db")
+	awaitNext(t, s, w, workload.Restarted)
+	s.Move(t, "db", "alpha")
+	hosttest.Eventually(t, "it has its data", func() bool { return askShop(t, s, "get", "orders") == "1" })
 }
 
 // keepsNewKindsFrom fails unless moves from alpha are refused beforehand that a host of the last release cannot take.
-func (s *stage) keepsNewKindsFrom(t *testing.T, older *cluster.Member) {
+func keepsNewKindsFrom(t *testing.T, s *fixture.Cluster, older *cluster.Member) {
 	t.Helper()
-	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
+	far, err := s.Client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer far.Close()
-	on(t, s.alpha, `systemd-run -q --unit plain sleep 100000; systemd-run -q --unit hard -p PrivateTmp=yes sleep 100000
+	on(t, s.Alpha, `systemd-run -q --unit plain sleep 100000; systemd-run -q --unit hard -p PrivateTmp=yes sleep 100000
 		systemd-run -q --unit tied bash -c 'exec 3<>/dev/tcp/10.77.0.40/5432; exec sleep 100000'`)
-	soon(t, s.alpha, "ss -Htn dst 10.77.0.40:5432 | grep ESTAB")
+	soon(t, s.Alpha, "ss -Htn dst 10.77.0.40:5432 | grep ESTAB")
 	for _, name := range []string{"plain", "hard", "tied"} {
-		s.do(t, "adopt", name, "--unit", name, "--host", "alpha")
-		defer s.do(t, "rm", "--force", name)
+		s.Do(t, "adopt", name, "--unit", name, "--host", "alpha")
+		defer s.Do(t, "rm", "--force", name)
 	}
-	hosttest.Eventually(t, "a plain service could move", func() bool { return s.ask(t, "doctor", "plain", "--to", older.Name).code == 0 })
+	awaitGo(t, s, "plain", older.Name)
 	for _, how := range [][]string{{"hard"}, {"tied", "--reset-connections"}, {"plain", "--with", "shop"}} {
-		if said := s.ask(t, slices.Concat([]string{"migrate", "--to", older.Name}, how)...); said.code == 0 || !strings.Contains(said.complaint, "upgrade") {
-			t.Errorf("the move of %s ends with %d: %s", how, said.code, said.complaint)
-		} else {
-			t.Log(said.complaint)
-		}
+		fails(t, s, unknownKind, []string{"upgrade"}, slices.Concat([]string{"migrate", "--to", older.Name}, how)...)
 	}
-	takePids(t, older, s.pidsOf(t, "plain"))
-	s.refuses(t, errs.Refused, []string{"taken here"}, "migrate", "plain", "--to", older.Name)
-	if said := s.do(t, "migrations", "--json"); strings.Contains(said, older.Name) {
-		t.Errorf("a move has begun: %s", said)
+	takePids(t, older, pidsOf(t, s, "plain"))
+	s.Refuses(t, errs.Refused, []string{"taken here"}, "migrate", "plain", "--to", older.Name)
+	for _, m := range fixture.Read(t, s, fixture.Of((*client.Client).Migrations, "")) {
+		if m.Target == older.Name {
+			t.Errorf("a move has begun: %+v", m)
+		}
 	}
 }
 
@@ -386,61 +348,61 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := serviceStageOf(t, old, shopUnit+"\nprintf '[Service]\\nExecStart=sleep 100000\\n' > /etc/systemd/system/idle.service; systemctl daemon-reload")
-	s.adoptShop(t)
-	on(t, s.alpha, "systemctl start idle")
-	s.do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
-	s.do(t, "protect", "idle", "--every", "1h", "--to", "beta")
-	s.do(t, "stop", "idle")
-	s.do(t, "recover", "idle") // beta's systemd knows nothing of it
-	s.do(t, "run", "job", "--host", "alpha", "--", "sh", "-c", "echo ran; sleep 1; exit 3")
-	on(t, s.alpha, "systemctl stop shop")
-	s.awaitState(t, "shop", workload.Exited)
-	s.awaitState(t, "job", workload.Exited)
-	on(t, s.alpha, "ip addr replace "+shopAddress+"/24 dev eth0; systemctl start shop")
+	s := serviceClusterOf(t, old, shopUnit+"\nprintf '[Service]\\nExecStart=sleep 100000\\n' > /etc/systemd/system/idle.service; systemctl daemon-reload")
+	adoptShop(t, s)
+	on(t, s.Alpha, "systemctl start idle")
+	s.Do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
+	s.Do(t, "protect", "idle", "--every", "1h", "--to", "beta")
+	s.Do(t, "stop", "idle")
+	s.Do(t, "recover", "idle") // beta's systemd knows nothing of it
+	s.Do(t, "run", "job", "--host", "alpha", "--", "sh", "-c", "echo ran; sleep 1; exit 3")
+	on(t, s.Alpha, "systemctl stop shop")
+	s.AwaitState(t, "shop", workload.Exited)
+	s.AwaitState(t, "job", workload.Exited)
+	on(t, s.Alpha, "ip addr replace "+shopAddress+"/24 dev eth0; systemctl start shop")
 
 	for _, m := range slices.Concat(s.Coordinators, s.Workers) {
 		if m.Name == "gamma" {
-			hosttest.Eventually(t, "the cluster is back", func() bool { return s.ask(t, "workloads").code == 0 })
-			s.awaitState(t, "shop", workload.Running)
-			s.keepsNewKindsFrom(t, m)
+
+			s.AwaitState(t, "shop", workload.Running)
+			keepsNewKindsFrom(t, s, m)
 		}
-		if err := errors.Join(m.Install(program(t, "drover"), on(t, m, "command -v drover")), m.Restart(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, errors.Join(m.Install(program(t, "drover"), on(t, m, "command -v drover")), m.Restart(t.Context())))
 	}
-	hosttest.Eventually(t, "gamma is back", func() bool { return s.ask(t, "doctor", "shop", "--to", "gamma").code == 0 })
-	s.move(t, "shop", "gamma")
-	if got := s.redis(t, "get", "orders"); got != "1" {
+	awaitGo(t, s, "shop", "gamma")
+	s.Move(t, "shop", "gamma")
+	if got := askShop(t, s, "get", "orders"); got != "1" {
 		t.Errorf("it has %q", got)
 	}
-	skipsStart(t, s.beta, "idle")
-	if end := s.awaitEnd(t, "job", workload.Crashed).Status.End; end.Detail != "exit code 3" {
+	skipsStart(t, s.Beta, "idle")
+	if end := awaitCause(t, s, "job", workload.Crashed).Status.End; end.Detail != "exit code 3" {
 		t.Errorf("it %s", end)
 	}
-	s.do(t, "start", "job")
-	hosttest.Eventually(t, "its output is that of two runs", func() bool { return s.do(t, "logs", "job") == "ran\nran\n" })
+	s.Do(t, "start", "job")
+	hosttest.Eventually(t, "its output is that of two runs", func() bool { return output(t, s, "job") == "ran\nran\n" })
 }
 
-func TestARestartKeepsToItsDataAndHoldsItsOutputAgain(t *testing.T) {
-	s := newStage(t)
-	s.do(t, "run", "shop", "--host", "alpha", "--restart", "always", "--address", shopAddress+"/24", "--volume", "/srv/shop:/data",
+// restartKeepsToItsData also checks that a new tree has its output held again.
+func restartKeepsToItsData(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "shop", "--host", "alpha", "--restart", "always", "--address", shopAddress+"/24", "--volume", "/srv/shop:/data",
 		"--", "redis-server", "--protected-mode", "no", "--dir", "/data")
-	s.do(t, "protect", "shop", "--every", "1s", "--hold-output")
-	held := func() bool {
-		w := s.workload(t, "shop")
+	s.Do(t, "protect", "shop", "--every", "1s", "--hold-output")
+	held := func(w api.Workload) bool {
 		return w.Status.OutputHeld && w.Status.Points != nil && w.Status.Points.Covered
 	}
-	hosttest.Eventually(t, "its output is held", held)
-	s.do(t, "restart", "shop")
-	hosttest.Eventually(t, "its output is held again", held)
-	s.do(t, "unprotect", "shop")
+	s.AwaitWorkload(t, "shop", "its output is held", held)
+	s.Do(t, "restart", "shop")
+	s.AwaitWorkload(t, "shop", "its output is held again", held)
+	s.Do(t, "unprotect", "shop")
 
-	w := s.workload(t, "shop")
-	on(t, s.alpha, "mv /srv/shop /srv/elsewhere")
-	s.refuses(t, errs.Refused, []string{"/srv/shop is missing"}, "restart", "shop")
-	on(t, s.alpha, "kill -KILL $(pidof redis-server)")
-	hosttest.Eventually(t, "its restart is refused", func() bool { return strings.Contains(s.ask(t, "health").out, "/srv/shop is missing") })
-	on(t, s.alpha, "mv -T /srv/elsewhere /srv/shop")
-	s.awaitNext(t, w, workload.Crashed)
+	w := s.Workload(t, "shop")
+	on(t, s.Alpha, "mv /srv/shop /srv/elsewhere")
+	s.Refuses(t, errs.Refused, []string{"/srv/shop is missing"}, "restart", "shop")
+	on(t, s.Alpha, "kill -KILL $(pidof redis-server)")
+	fixture.Await(t, s, "health names the volume that its restart lacks", (*client.Client).Health, func(h api.Health) bool {
+		return slices.ContainsFunc(fixture.Problems(h, reason.WorkloadRestarted, "shop"), func(p api.Problem) bool { return strings.Contains(p.Text, "/srv/shop") })
+	})
+	on(t, s.Alpha, "mv -T /srv/elsewhere /srv/shop")
+	awaitNext(t, s, w, workload.Crashed)
+	s.Do(t, "rm", "--force", "shop")
 }

@@ -2,7 +2,6 @@ package programs
 
 import (
 	"cmp"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"hash/crc32"
@@ -16,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/reason"
 	"drover/internal/testseed"
@@ -23,6 +23,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 var (
@@ -43,7 +44,7 @@ systemctl daemon-reload`
 
 // life is PostgreSQL as a protected unit, and what its client was promised.
 type life struct {
-	*stage
+	*fixture.Cluster
 	t    *testing.T
 	draw *rand.Rand
 	rows int // were committed, and must be there
@@ -53,7 +54,7 @@ type life struct {
 func TestADatabaseLivesThroughDrawnEvents(t *testing.T) {
 	stream := crc32.ChecksumIEEE([]byte(os.Getenv(testseed.PartEnv))) // each part draws its own events
 	draw := rand.New(rand.NewPCG(cmp.Or(*lifeSeed, testseed.Seed(t)), uint64(stream)))
-	l := &life{stage: serviceStage(t, lifeSetUp), t: t, draw: draw}
+	l := &life{Cluster: serviceCluster(t, lifeSetUp), t: t, draw: draw}
 	l.begin()
 	defer l.watchServers()()
 	events := []struct {
@@ -66,20 +67,16 @@ func TestADatabaseLivesThroughDrawnEvents(t *testing.T) {
 	l.draw.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
 	count := map[string]int{}
 	for i := range max(*lifeEvents, len(events)) {
-		e, w := events[i%len(events)], l.workload(t, "db")
+		e, w := events[i%len(events)], l.Workload(t, "db")
 		if *lifeEvents > 0 {
 			e = events[l.draw.IntN(len(events))]
 		}
 		t.Logf("%d: %s, on %s", i+1, e.name, w.Owner)
-		e.do(l.member(w.Owner), w)
+		e.do(l.Member(t, w.Owner), w)
 		l.check()
 		count[e.name]++
 	}
 	t.Logf("%v; %d rows, none lost", count, l.rows)
-}
-
-func (l *life) member(name string) *cluster.Member {
-	return l.Workers[slices.IndexFunc(l.Workers, func(m *cluster.Member) bool { return m.Name == name })]
 }
 
 func (l *life) other(than *cluster.Member) *cluster.Member {
@@ -87,17 +84,17 @@ func (l *life) other(than *cluster.Member) *cluster.Member {
 }
 
 func (l *life) sql(statement string) (string, error) {
-	said, err := l.client.Run(l.t.Context(), "timeout", "5", "/usr/lib/postgresql/17/bin/psql", "-XAtq", "-U", "postgres", "-h", lifeAddress, "-c", statement)
+	said, err := l.Client.Run(l.t.Context(), "timeout", "5", "/usr/lib/postgresql/17/bin/psql", "-XAtq", "-U", "postgres", "-h", lifeAddress, "-c", statement)
 	return strings.TrimSpace(said), err
 }
 
 // begin adopts the unit and protects it.
 func (l *life) begin() {
 	t := l.t
-	on(t, l.alpha, "systemctl -q enable --now "+lifeUnit)
-	l.do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha", "--address", lifeAddress+"/24")
+	on(t, l.Alpha, "systemctl -q enable --now "+lifeUnit)
+	l.Do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha", "--address", lifeAddress+"/24")
 	hosttest.Eventually(t, "it takes a table", func() bool { _, err := l.sql("create table if not exists t (n int)"); return err == nil })
-	l.do(t, "protect", "db", "--every", "2s")
+	l.Do(t, "protect", "db", "--every", "2s")
 }
 
 // watchServers looks at all hosts until stop is called, and fails if two of them have a server that is not frozen.
@@ -140,19 +137,15 @@ func (l *life) check() {
 	if rows != strconv.Itoa(l.rows) {
 		t.Fatalf("it has %s rows, and %d were committed", rows, l.rows)
 	}
-	l.awaitPoint(t, "db")
-	w := l.workload(t, "db")
-	hosttest.Eventually(t, "the owner's systemd alone has it, and health has no other news than a crash", func() bool {
-		var health api.Health
-		if err := json.Unmarshal([]byte(l.ask(t, "health", "--json").out), &health); err != nil {
-			t.Fatal(err)
-		}
+	awaitPoint(t, l.Cluster, "db")
+	w := l.Workload(t, "db")
+	fixture.Await(t, l.Cluster, "the owner's systemd alone has it, and health has no other news than a crash", (*client.Client).Health, func(health api.Health) bool {
 		for _, p := range health.Checks {
 			if p.Code != reason.WorkloadRestarted {
 				return false
 			}
 		}
-		return slices.Equal(l.servers(), []string{w.Owner}) && on(t, l.member(w.Owner), "systemctl show -P MainPID "+lifeUnit) == strconv.Itoa(w.Status.Pid)
+		return slices.Equal(l.servers(), []string{w.Owner}) && on(t, l.Member(t, w.Owner), "systemctl show -P MainPID "+lifeUnit) == strconv.Itoa(w.Status.Pid)
 	})
 	if _, err := l.sql(fmt.Sprintf("insert into t values (%d)", l.rows)); err != nil {
 		t.Fatal(err)
@@ -162,36 +155,38 @@ func (l *life) check() {
 
 func (l *life) restart(owner *cluster.Member, w api.Workload) {
 	on(l.t, owner, "systemctl restart "+lifeUnit)
-	l.awaitNext(l.t, w, workload.Restarted)
+	awaitNext(l.t, l.Cluster, w, workload.Restarted)
 }
 
 func (l *life) crash(owner *cluster.Member, w api.Workload) {
 	on(l.t, owner, "kill -KILL "+strconv.Itoa(w.Status.Pid))
-	if l.awaitNext(l.t, w, workload.Crashed); !l.healthSays(l.t, reason.WorkloadRestarted) {
+	if awaitNext(l.t, l.Cluster, w, workload.Crashed); len(fixture.Problems(l.Health(l.t), reason.WorkloadRestarted, "db")) == 0 {
 		l.t.Error("health says nothing of the crash")
 	}
 }
 
 func (l *life) migrate(owner *cluster.Member, _ api.Workload) {
-	l.move(l.t, "db", l.other(owner).Name)
+	l.Move(l.t, "db", l.other(owner).Name)
 }
 
 // awaitAlarm returns once health knows that the database does not run.
 func (l *life) awaitAlarm() {
-	hosttest.Eventually(l.t, "health is an error", func() bool { return l.healthSays(l.t, "error") })
+	fixture.Await(l.t, l.Cluster, "health has an error", (*client.Client).Health, func(h api.Health) bool {
+		return slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Severity == api.HealthError })
+	})
 }
 
 func (l *life) powerCut(owner *cluster.Member, w api.Workload) {
 	powerOff(l.t, owner)
 	powerOn(l.t, owner)
-	l.awaitNext(l.t, w, workload.HostDown)
+	awaitNext(l.t, l.Cluster, w, workload.HostDown)
 }
 
 func (l *life) reboot(owner *cluster.Member, w api.Workload) {
 	shutDown(l.t, owner)
 	l.awaitAlarm()
 	powerOn(l.t, owner)
-	l.awaitNext(l.t, w, workload.HostDown)
+	awaitNext(l.t, l.Cluster, w, workload.HostDown)
 }
 
 func (l *life) rebootOther(owner *cluster.Member, _ api.Workload) {
@@ -202,10 +197,10 @@ func (l *life) rebootOther(owner *cluster.Member, _ api.Workload) {
 
 // recover keeps the rows that a restore point has, which is all that is promised.
 func (l *life) recover(owner *cluster.Member, _ api.Workload) {
-	l.awaitPoint(l.t, "db")
+	awaitPoint(l.t, l.Cluster, "db")
 	powerOff(l.t, owner)
 	l.awaitAlarm()
-	l.do(l.t, "recover", "db", "--off", owner.Name, "--reason", "power cut")
+	l.Do(l.t, "recover", "db", "--off", owner.Name, "--reason", "power cut")
 	powerOn(l.t, owner)
 }
 

@@ -2,17 +2,16 @@ package programs
 
 import (
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // talks is a service that logs what it is told by `systemctl reload`, and has a log file of its own.
@@ -47,52 +46,37 @@ WantedBy=timers.target
 func hasService(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	for path, text := range map[string]string{"/srv/talks.py": talks, "/etc/systemd/system/talks.service": talksUnit, "/etc/systemd/system/talks.timer": talksTimer} {
-		if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, os.WriteFile(m.Path(path), []byte(text), 0o644))
 	}
 	hosttest.Run(t, m.Host, "sh", "-c", "mkdir /srv/log && systemctl daemon-reload && systemctl -q enable talks")
 }
 
 func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
-	s := unitStage(t)
-	hasService(t, s.alpha)
-	hasService(t, s.beta)
+	s := unitCluster(t)
+	hasService(t, s.Alpha)
+	hasService(t, s.Beta)
 	show := func(m *cluster.Member, property string) string {
 		return hosttest.Run(t, m.Host, "systemctl", "show", "talks", "-P", property)
 	}
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks", "talks.timer")
-	first := show(s.alpha, "MainPID")
-	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
-	said := s.do(t, "doctor", "talks", "--to", "beta", "--verbose")
-	for _, words := range []string{"takes the tree over as talks.service", "talks.timer", "this host's journal"} {
-		if !strings.Contains(said, words) {
-			t.Errorf("the doctor does not say %q:\n%s", words, said)
-		}
-	}
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "talks", "talks.timer")
+	first := show(s.Alpha, "MainPID")
+	s.Do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
+	report := doctorAccepts(t, s, "talks", "beta")
+	finds(t, report, "GO service manager beta", "talks.service")
+	finds(t, report, "WARNING service manager alpha", "talks.timer")
+	finds(t, report, "GO journal beta")
 
-	hosttest.Run(t, s.alpha.Host, "systemd-run", "--unit=shut", "-p", "TemporaryFileSystem=/opt", "-p", "ProtectHome=yes", "sleep", "100000")
-	s.do(t, "adopt", "shut", "--unit", "shut", "--host", "alpha")
-	if said := s.ask(t, "doctor", "shut", "--to", "beta", "--verbose"); said.code == 0 || !strings.Contains(said.out, "'[Service]' TemporaryFileSystem= >>") {
-		t.Errorf("the doctor does not say how a service with a tmpfs of its own can move:\n%s%s", said.out, said.complaint)
-	}
+	hosttest.Run(t, s.Alpha.Host, "systemd-run", "--unit=shut", "-p", "TemporaryFileSystem=/opt", "-p", "ProtectHome=yes", "sleep", "100000")
+	s.Do(t, "adopt", "shut", "--unit", "shut", "--host", "alpha")
+	finds(t, doctorRefuses(t, s, "shut", "beta"), "NO-GO unit alpha", "'[Service]' TemporaryFileSystem= >>")
 
 	// A move that is undone leaves both hosts as they were.
-	killed := false
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && s.processes(t, s.beta) != "" {
-			hosttest.Run(t, s.beta.Host, "kill", "-9", first)
-			killed = true
-		}
-	}, "talks", "beta", "--probation", "20s")
-	if err == nil || back.Phase != migration.RolledBack || !killed {
-		t.Fatalf("the migration ended as %s, %v", back.Phase, err)
-	}
+	failsProbation(t, s, "talks", s.Beta, func() { on(t, s.Beta, "grep -q talks.py /proc/"+first+"/cmdline; kill -9 "+first) })
 	hosttest.Eventually(t, "systemd of both hosts has the unit as it was", func() bool {
-		return show(s.alpha, "DropInPaths") == "" && show(s.beta, "DropInPaths") == ""
+		return show(s.Alpha, "DropInPaths") == "" && show(s.Beta, "DropInPaths") == ""
 	})
-	if show(s.alpha, "MainPID") != first || show(s.beta, "ActiveState") != "inactive" {
-		t.Errorf("it is process %s on alpha, and %s on beta", show(s.alpha, "MainPID"), show(s.beta, "ActiveState"))
+	if show(s.Alpha, "MainPID") != first || show(s.Beta, "ActiveState") != "inactive" {
+		t.Errorf("it is process %s on alpha, and %s on beta", show(s.Alpha, "MainPID"), show(s.Beta, "ActiveState"))
 	}
 
 	runsOn := func(here, there *cluster.Member) {
@@ -123,27 +107,27 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 		}
 	}
 	// On hosts that have booted alike, the target's next pids are the tree's.
-	hosttest.Run(t, s.beta.Host, "sh", "-c", "echo $(($0 - 500)) > /proc/sys/kernel/ns_last_pid", first)
-	s.move(t, "talks", "beta")
-	runsOn(s.beta, s.alpha)
-	soon(t, s.beta, "test $$ -gt $(("+first+" + 1000))")
-	if said := hosttest.Run(t, s.beta.Host, "journalctl", "-u", "drover-worker"); strings.Contains(said, "keeper has died") {
+	hosttest.Run(t, s.Beta.Host, "sh", "-c", "echo $(($0 - 500)) > /proc/sys/kernel/ns_last_pid", first)
+	s.Move(t, "talks", "beta")
+	runsOn(s.Beta, s.Alpha)
+	soon(t, s.Beta, "test $$ -gt $(("+first+" + 1000))")
+	if said := hosttest.Run(t, s.Beta.Host, "journalctl", "-u", "drover-worker"); strings.Contains(said, "keeper has died") {
 		t.Errorf("the worker takes the takeover for a fault:\n%s", said)
 	}
-	s.move(t, "talks", "alpha")
-	runsOn(s.alpha, s.beta)
+	s.Move(t, "talks", "alpha")
+	runsOn(s.Alpha, s.Beta)
 
-	w := s.workload(t, "talks")
-	hosttest.Run(t, s.alpha.Host, "systemctl", "restart", "talks")
-	s.awaitNext(t, w, workload.Restarted)
+	w := s.Workload(t, "talks")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "restart", "talks")
+	awaitNext(t, s, w, workload.Restarted)
 
 	// A stop overtakes a restart.
-	hosttest.Run(t, s.alpha.Host, "sh", "-c", "touch /run/talks-waits && systemctl restart --no-block talks")
-	hosttest.Eventually(t, "talks is restarting", func() bool { return s.workload(t, "talks").Status.End.Restarts() })
-	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
-	s.awaitEnd(t, "talks", workload.StoppedBy)
-	s.do(t, "rm", "talks")
-	s.do(t, "rearm", "talks", "--host", "beta", "--old-data")
+	hosttest.Run(t, s.Alpha.Host, "sh", "-c", "touch /run/talks-waits && systemctl restart --no-block talks")
+	s.AwaitWorkload(t, "talks", "talks is restarting", func(w api.Workload) bool { return w.Status.End.Restarts() })
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "stop", "talks")
+	awaitCause(t, s, "talks", workload.StoppedBy)
+	s.Do(t, "rm", "talks")
+	s.Do(t, "rearm", "talks", "--host", "beta", "--old-data")
 	for _, m := range s.Workers {
 		if state, drop := show(m, "ActiveState"), show(m, "DropInPaths"); state != "inactive" || drop != "" {
 			t.Errorf("%s: after drover rm it is %s, with %q", m.Name, state, drop)
@@ -151,87 +135,76 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	}
 }
 
-func TestAServiceThatSystemdHasStartedAgainIsNotRecoveredBesideIt(t *testing.T) {
-	s := unitStage(t)
-	hasService(t, s.alpha)
-	hasService(t, s.beta)
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
-	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
-	s.do(t, "protect", "talks", "--every", "1h", "--to", "beta")
-	w := s.workload(t, "talks")
-	hosttest.Run(t, s.alpha.Host, "systemctl", "restart", "talks")
-	s.awaitNext(t, w, workload.Restarted)
-	s.refuses(t, errs.Conflict, []string{"running on alpha"}, "recover", "talks")
-	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
-	s.awaitEnd(t, "talks", workload.StoppedBy)
-	s.do(t, "recover", "talks")
-	skipsStart(t, s.alpha, "talks")
-	s.do(t, "rm", "talks", "--force")
-	s.do(t, "rearm", "talks", "--host", "alpha", "--old-data")
+func restartedServiceIsNotRecovered(t *testing.T, s *fixture.Cluster) {
+	hasService(t, s.Alpha)
+	hasService(t, s.Beta)
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "talks")
+	s.Do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
+	s.Do(t, "protect", "talks", "--every", "1h", "--to", "beta")
+	w := s.Workload(t, "talks")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "restart", "talks")
+	awaitNext(t, s, w, workload.Restarted)
+	s.Refuses(t, errs.Conflict, []string{"running on alpha"}, "recover", "talks")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "stop", "talks")
+	awaitCause(t, s, "talks", workload.StoppedBy)
+	s.Do(t, "recover", "talks")
+	skipsStart(t, s.Alpha, "talks")
+	s.Do(t, "rm", "talks", "--force")
+	s.Do(t, "rearm", "talks", "--host", "alpha", "--old-data")
 	hosttest.Eventually(t, "the unit is alpha's again", func() bool {
-		return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") == ""
+		return hosttest.Run(t, s.Alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") == ""
 	})
 }
 
 func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testing.T) {
-	s := unitStage(t)
-	hasService(t, s.alpha)
-	hasService(t, s.beta)
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
-	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
-	dropIns := func() string { return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") }
-	soon(t, s.alpha, "grep -qx 1 /srv/log/talks")
-	s.do(t, "protect", "talks", "--every", "1s", "--to", "beta")
-	s.do(t, "unprotect", "talks")
+	s := unitCluster(t)
+	hasService(t, s.Alpha)
+	hasService(t, s.Beta)
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "talks")
+	s.Do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
+	dropIns := func() string { return hosttest.Run(t, s.Alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") }
+	soon(t, s.Alpha, "grep -qx 1 /srv/log/talks")
+	s.Do(t, "protect", "talks", "--every", "1s", "--to", "beta")
+	s.Do(t, "unprotect", "talks")
 	hosttest.Eventually(t, "the unit is as it was", func() bool { return dropIns() == "" })
-	s.do(t, "protect", "talks", "--every", "1s", "--to", "beta")
-	hosttest.Eventually(t, "beta has a restore point", func() bool {
-		w, err := s.Workload(t.Context(), "talks")
-		return err == nil && w.Status.Points != nil && !w.Status.Points.Newest.IsZero()
-	})
-	if err := s.alpha.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	hosttest.Eventually(t, "alpha is silent", func() bool {
-		var hosts []api.Host
-		return s.JSON(t.Context(), &hosts, "hosts") == nil && slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == "alpha" && h.State == "silent" })
-	})
-	s.do(t, "recover", "talks", "--off", "alpha", "--reason", "a test has struck it")
-	if err := s.alpha.Boot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	s.Do(t, "protect", "talks", "--every", "1s", "--to", "beta")
+	awaitPoint(t, s, "talks")
+	powerOff(t, s.Alpha)
+	s.AwaitSilent(t, "alpha")
+	s.Do(t, "recover", "talks", "--off", "alpha", "--reason", "a test has struck it")
+	fixture.Check(t, s.Alpha.Boot(t.Context()))
 	copies := func(m *cluster.Member) string {
 		return hosttest.Run(t, m.Host, "sh", "-c", "pgrep -f '[t]alks.py' || true")
 	}
 	hosttest.Eventually(t, "the unit is disarmed", func() bool { return strings.Contains(dropIns(), "zz-drover.conf") })
-	said := hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-p", "ExecMainStartTimestampMonotonic,ConditionTimestampMonotonic")
+	said := hosttest.Run(t, s.Alpha.Host, "systemctl", "show", "talks", "-p", "ExecMainStartTimestampMonotonic,ConditionTimestampMonotonic")
 	if !strings.Contains(said, "StartTimestampMonotonic=0") || strings.Contains(said, "ConditionTimestampMonotonic=0") {
 		t.Errorf("the boot has started a second copy, or has not tried to:\n%s", said)
 	}
-	if skipsStart(t, s.alpha, "talks"); copies(s.alpha) != "" {
+	if skipsStart(t, s.Alpha, "talks"); copies(s.Alpha) != "" {
 		t.Error("it can be started again")
 	}
-	if log := hosttest.Run(t, s.beta.Host, "head", "-n", "2", "/srv/log/talks"); copies(s.beta) == "" || log != "0\n1" {
-		t.Errorf("where it was recovered its process is %q, and its log begins with %q", copies(s.beta), log)
+	if log := hosttest.Run(t, s.Beta.Host, "head", "-n", "2", "/srv/log/talks"); copies(s.Beta) == "" || log != "0\n1" {
+		t.Errorf("where it was recovered its process is %q, and its log begins with %q", copies(s.Beta), log)
 	}
-	s.do(t, "rm", "talks", "--force")
-	s.do(t, "rearm", "talks", "--host", "alpha", "--old-data")
+	s.Do(t, "rm", "talks", "--force")
+	s.Do(t, "rearm", "talks", "--host", "alpha", "--old-data")
 	hosttest.Eventually(t, "the unit is alpha's again", func() bool { return dropIns() == "" })
 }
 
 func TestAProtectedServiceIsKeptFromBootsAsSoonAsItHasMoved(t *testing.T) {
-	s := unitStage(t)
-	hasService(t, s.alpha)
-	hasService(t, s.beta)
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
-	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
+	s := unitCluster(t)
+	hasService(t, s.Alpha)
+	hasService(t, s.Beta)
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "talks")
+	s.Do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
 
-	s.do(t, "protect", "talks", "--every", "1h")
-	s.do(t, "cordon", "alpha") // no host takes points from beta
-	s.move(t, "talks", "beta")
+	s.Do(t, "protect", "talks", "--every", "1h")
+	s.Do(t, "cordon", "alpha") // no host takes points from beta
+	s.Move(t, "talks", "beta")
 	const dropIns = "/etc/systemd/system/talks.service.d/zz-drover"
-	soon(t, s.beta, "! test -e "+dropIns+".conf")
-	hosttest.Run(t, s.beta.Host, "test", "-e", dropIns+"-protected.conf")
-	s.do(t, "unprotect", "talks")
-	soon(t, s.beta, "! test -e "+dropIns+"-protected.conf")
+	soon(t, s.Beta, "! test -e "+dropIns+".conf")
+	hosttest.Run(t, s.Beta.Host, "test", "-e", dropIns+"-protected.conf")
+	s.Do(t, "unprotect", "talks")
+	soon(t, s.Beta, "! test -e "+dropIns+"-protected.conf")
 }

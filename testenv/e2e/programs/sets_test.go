@@ -12,9 +12,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 var (
@@ -40,7 +40,7 @@ echo 'server { listen 80; access_log off; location / { proxy_pass http://127.0.0
 systemctl daemon-reload`
 
 // shoppers has four clients check every count of the shop until stop is called. Two of them connect anew for each request.
-func (s *stage) shoppers(t *testing.T, address string) (answered func(), stop func()) {
+func shoppers(t *testing.T, s *fixture.Cluster, address string) (answered func(), stop func()) {
 	var counts [4]atomic.Int64
 	var over atomic.Bool
 	var clients sync.WaitGroup
@@ -74,42 +74,42 @@ func (s *stage) shoppers(t *testing.T, address string) (answered func(), stop fu
 }
 
 func TestASiteOnLoopbackIsDrainedUnderLoad(t *testing.T) {
-	s := serviceStage(t, shopSite)
-	on(t, s.alpha, "systemctl start redis-server nginx shop")
-	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24")
-	s.do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha")
-	s.do(t, "adopt", "cache", "--unit", "redis-server", "--host", "alpha")
-	soon(t, s.alpha, "grep -q ':1F40 00000000:0000 0A' /proc/net/tcp")
-	answered, stop := s.shoppers(t, "10.77.0.63:80")
+	s := serviceCluster(t, shopSite)
+	on(t, s.Alpha, "systemctl start redis-server nginx shop")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24")
+	s.Do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha")
+	s.Do(t, "adopt", "cache", "--unit", "redis-server", "--host", "alpha")
+	soon(t, s.Alpha, "grep -q ':1F40 00000000:0000 0A' /proc/net/tcp")
+	answered, stop := shoppers(t, s, "10.77.0.63:80")
 	together := func() *cluster.Member {
 		t.Helper()
-		web := s.workload(t, "web")
+		web := s.Workload(t, "web")
 		for _, name := range []string{"shop", "cache"} {
-			if w := s.workload(t, name); w.Owner != web.Owner || w.Migration != "" || w.Labels[api.SetLabel] != web.Labels[api.SetLabel] {
+			if w := s.Workload(t, name); w.Owner != web.Owner || w.Migration != "" || w.Labels[api.SetLabel] != web.Labels[api.SetLabel] {
 				t.Fatalf("web is on %s with the labels %v, and %s on %s with %v", web.Owner, web.Labels, name, w.Owner, w.Labels)
 			}
 		}
-		return map[string]*cluster.Member{"alpha": s.alpha, "beta": s.beta, "gamma": s.Workers[2]}[web.Owner]
+		return s.Member(t, web.Owner)
 	}
 	answered()
 
-	s.refuses(t, errs.Refused, []string{"shop talks to cache at 127.0.0.1:6379"}, "migrate", "cache", "--to", "beta")
-	s.refuses(t, errs.Refused, []string{"when it leaves this host"}, "migrate", "cache", "--to", "beta", "--alone")
-	hosttest.Eventually(t, "the doctor has seen nginx talk to the application", func() bool {
-		return strings.Contains(s.ask(t, "doctor", "web", "--to", "beta").out, "drover migrate web --to beta --with shop,cache")
+	s.Refuses(t, errs.Refused, []string{"shop talks to cache at 127.0.0.1:6379"}, "migrate", "cache", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"when it leaves this host"}, "migrate", "cache", "--to", "beta", "--alone")
+	awaitReport(t, s, "web", "beta", "the doctor has seen nginx talk to the application", func(r api.DoctorReport) bool {
+		return len(findings(r, "NO-GO set", "drover migrate web --to beta --with shop,cache")) > 0
 	})
 
-	s.do(t, "drain", "alpha")
-	t.Log(s.do(t, "migrations")) // it says why, if the drain needed a second attempt
+	s.Do(t, "drain", "alpha")
+	t.Log(s.Do(t, "migrations")) // it says why, if the drain needed a second attempt
 	answered()
 	host := together()
-	if host == s.alpha {
+	if host == s.Alpha {
 		t.Fatal("the set is still on alpha")
 	}
-	s.do(t, "uncordon", "alpha")
+	s.Do(t, "uncordon", "alpha")
 	for i := range *setMoves {
 		from := host
-		m := s.move(t, "shop", map[bool]string{false: "alpha", true: "beta"}[host == s.alpha], "--with", "web")
+		m := s.Move(t, "shop", map[bool]string{false: "alpha", true: "beta"}[host == s.Alpha], "--with", "web")
 		answered()
 		t.Logf("move %d: blackout %s", i, m.Blackout)
 		if host = together(); host == from {
@@ -119,15 +119,10 @@ func TestASiteOnLoopbackIsDrainedUnderLoad(t *testing.T) {
 	stop()
 
 	// If one member dies in probation, all go back, with their connections.
-	other, killed := s.Workers[map[bool]int{false: 0, true: 1}[host == s.alpha]], false
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && !killed {
-			on(t, other, "kill -9 $(pidof redis-server)")
-			killed = true
-		}
-	}, "cache", other.Name, "--probation", "30s")
-	if err == nil || back.Verdict != migration.Reclaim || len(back.With) != 2 || together() != host {
-		t.Fatalf("the migration of cache with %v ended as %s: %v", back.With, back.Phase, err)
+	other := s.Workers[map[bool]int{false: 0, true: 1}[host == s.Alpha]]
+	back := failsProbation(t, s, "cache", other, func() { on(t, other, "kill -9 $(pidof redis-server)") })
+	if len(back.With) != 2 || together() != host {
+		t.Fatalf("cache has moved with %v, and the set is on %s", back.With, together().Name)
 	}
 	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
 		t.Errorf("after the rollback the site answers %.40q: %v", strings.TrimSpace(string(got)), err)

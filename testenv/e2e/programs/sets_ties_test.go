@@ -11,6 +11,7 @@ import (
 	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // member answers each line at the port of its argument with its value as a Python expression.
@@ -65,27 +66,20 @@ while True:
 // memberAt is that program as a workload.
 type memberAt struct {
 	t    *testing.T
-	s    *stage
+	s    *fixture.Cluster
 	name string
 	port int
 }
 
 func (m memberAt) host() *cluster.Member {
 	m.t.Helper()
-	owner := m.s.workload(m.t, m.name).Owner
-	for _, w := range m.s.Workers {
-		if w.Name == owner {
-			return w
-		}
-	}
-	m.t.Fatalf("%s is on %q", m.name, owner)
-	return nil
+	return m.s.Member(m.t, m.s.Workload(m.t, m.name).Owner)
 }
 
 // askOn evaluates an expression in the program on a host.
 func (m memberAt) askOn(host *cluster.Member, expression string) string {
 	m.t.Helper()
-	conn := dialFrom(m.t, host.Host, fmt.Sprint("127.0.0.1:", m.port))
+	conn := fixture.Dial(m.t, host.Host, fmt.Sprint("127.0.0.1:", m.port))
 	defer conn.Close()
 	return tiedTree{m.t, conn}.ask(expression)
 }
@@ -113,24 +107,22 @@ func TestASetKeepsWhatTiesItsMembers(t *testing.T) {
 		t.Run("a site", aSiteOnUnixSocketsMoves)
 		t.Run("PostgreSQL", postgresMovesWithItsClient)
 	}
-	s := newStageOf(t, cluster.Options{With: []string{"python"}, Workers: []string{"alpha", "beta", "gamma"}})
+	s := newClusterOf(t, cluster.Options{Workers: []string{"alpha", "beta", "gamma"}})
 	for i, m := range s.Workers {
-		if err := os.WriteFile(m.Path("/srv/member.py"), []byte(member), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, os.WriteFile(m.Path("/srv/member.py"), []byte(member), 0o644))
 		on(t, m, fmt.Sprintf("echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
 	}
 	t.Run("unix connections and volumes", func(t *testing.T) { unixAndVolumesMove(t, s) })
 	t.Run("an address", func(t *testing.T) { tiedByAddressMove(t, s) })
 }
 
-func unixAndVolumesMove(t *testing.T, s *stage) {
+func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	server, client := memberAt{t, s, "server", 7071}, memberAt{t, s, "client", 7072}
-	on(t, s.alpha, "mkdir -p /srv/site/uploads; echo page > /srv/site/index; truncate -s 4096 /srv/site/uploads/map; chmod -R a+rwX /srv/site")
-	on(t, s.beta, "mkdir -p /srv/site/uploads /srv/both; echo own > /srv/site/uploads/betas; echo own > /srv/both/betas")
+	on(t, s.Alpha, "mkdir -p /srv/site/uploads; echo page > /srv/site/index; truncate -s 4096 /srv/site/uploads/map; chmod -R a+rwX /srv/site")
+	on(t, s.Beta, "mkdir -p /srv/site/uploads /srv/both; echo own > /srv/site/uploads/betas; echo own > /srv/both/betas")
 	const asItWas = `test "$(find /srv/site* /srv/both* -type f | sort | xargs)" = "/srv/both/betas /srv/site/uploads/betas" && ! test -e /var/lib/drover/*/departures.json`
-	s.do(t, "run", "client", "--host", "alpha", "--user", "33", "--volume", "/srv/both:/both", "--volume", "/srv/site/uploads:/uploads", "--", "python3", "/srv/member.py", "7072")
-	s.do(t, "run", "server", "--host", "alpha", "--volume", "/srv/both:/both", "--volume", "/srv/site:/srv/site", "--", "python3", "/srv/member.py", "7071")
+	s.Do(t, "run", "client", "--host", "alpha", "--user", "33", "--volume", "/srv/both:/both", "--volume", "/srv/site/uploads:/uploads", "--", "python3", "/srv/member.py", "7072")
+	s.Do(t, "run", "server", "--host", "alpha", "--volume", "/srv/both:/both", "--volume", "/srv/site:/srv/site", "--", "python3", "/srv/member.py", "7071")
 	server.does(`os.umask(0), listen("path", "/both/socket"), listen("busy", "/both/busy"), listen("abstract", "\0a\0b"), listen("packets", "\0packets", SOCK_SEQPACKET)`)
 	client.does(`[call(i, "/both/socket") for i in range(100)], call("half", "\0a\0b", own="\0mine"), call("packet", "\0packets", SOCK_SEQPACKET)`)
 	server.does(`[accept(i, "path") for i in range(100)], accept("half", "abstract"), accept("packet", "packets"), held[3].setsockopt(SOL_SOCKET, SO_PASSCRED, 1)`)
@@ -164,11 +156,11 @@ func unixAndVolumesMove(t *testing.T, s *stage) {
 	}
 	fill()
 
-	s.refuses(t, errs.Refused, []string{"talk over a unix socket", "have a volume in common"}, "migrate", "server", "--to", "beta")
-	s.refuses(t, errs.Refused, []string{"also has a volume of workload server"}, "migrate", "client", "--to", "beta", "--alone", "--reset-connections")
+	s.Refuses(t, errs.Refused, []string{"talk over a unix socket", "have a volume in common"}, "migrate", "server", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"also has a volume of workload server"}, "migrate", "client", "--to", "beta", "--alone", "--reset-connections")
 	server.does(`os.mkfifo("/both/fifo"), keep("fifo", open("/both/fifo", "rb+", 0))`)
 	client.does(`keep("fifo", open("/both/fifo", "rb+", 0))`)
-	s.refuses(t, errs.Refused, []string{"the FIFO /both/fifo"}, "migrate", "server", "--to", "beta", "--with", "client")
+	s.Refuses(t, errs.Refused, []string{"the FIFO /both/fifo"}, "migrate", "server", "--to", "beta", "--with", "client")
 	client.does(`held["fifo"].close()`)
 	server.does(`held["fifo"].close(), forever(answer)`)
 	client.does(`[forever(request, i) for i in range(4)]`)
@@ -179,27 +171,27 @@ func unixAndVolumesMove(t *testing.T, s *stage) {
 		t.Fatalf("with a descriptor in flight the move has ended as %s: %s", m.Phase, m.Reason)
 	}
 	server.says(`[os.close(fd) for fd in recv_fds(held[1], 9, 9)[1]]`, "[None]")
-	intact(s.alpha)
-	soon(t, s.beta, asItWas)
+	intact(s.Alpha)
+	soon(t, s.Beta, asItWas)
 
-	s.moveAndDie(t, "server", s.beta)
+	moveAndDie(t, s, "server", s.Beta)
 	awaitSettled(t, s, "client")
-	intact(s.alpha)
-	soon(t, s.beta, asItWas)
+	intact(s.Alpha)
+	soon(t, s.Beta, asItWas)
 
 	for range 1 + *setMoves/2 {
-		t.Log("blackout", s.move(t, "server", "beta", "--reset-connections").Blackout)
+		t.Log("blackout", s.Move(t, "server", "beta", "--reset-connections").Blackout)
 		awaitSettled(t, s, "client")
-		intact(s.beta)
-		soon(t, s.alpha, "! test -e /srv/both && test -s /srv/site/index") // drover has made only the first
-		t.Log("blackout", s.move(t, "client", "alpha").Blackout)
+		intact(s.Beta)
+		soon(t, s.Alpha, "! test -e /srv/both && test -s /srv/site/index") // drover has made only the first
+		t.Log("blackout", s.Move(t, "client", "alpha").Blackout)
 		awaitSettled(t, s, "server")
-		intact(s.alpha)
-		soon(t, s.beta, asItWas)
+		intact(s.Alpha)
+		soon(t, s.Beta, asItWas)
 	}
 
 	client.does(`keep("stop", 1)`)
-	hosttest.Eventually(t, "the requests have ended", func() bool { return client.askOn(s.alpha, "threading.active_count()") == "1" })
+	hosttest.Eventually(t, "the requests have ended", func() bool { return client.askOn(s.Alpha, "threading.active_count()") == "1" })
 	rounds := client.ask("rounds")
 	server.says(`[counted("/both/asked-%d" % i) for i in range(4)]`, rounds)
 	server.says(`list(struct.unpack("4q", open("/srv/site/uploads/map", "rb").read(32)))`, rounds)
@@ -207,32 +199,32 @@ func unixAndVolumesMove(t *testing.T, s *stage) {
 	server.says(`reads("half"), reads("half"), open("/srv/site/index").read(4)`, "('last', 'EOF', 'page')")
 	client.does(`held[2].close()`)
 	server.says(`reads(2)`, "EOF") // nobody else has that end
-	s.do(t, "rm", "--force", "client")
-	s.do(t, "rm", "--force", "server")
+	s.Do(t, "rm", "--force", "client")
+	s.Do(t, "rm", "--force", "server")
 }
 
 // awaitSettled waits until a member's own migration has ended too.
-func awaitSettled(t *testing.T, s *stage, name string) {
+func awaitSettled(t *testing.T, s *fixture.Cluster, name string) {
 	t.Helper()
-	hosttest.Eventually(t, name+" does not move", func() bool { return s.workload(t, name).Migration == "" })
+	s.AwaitWorkload(t, name, name+" does not move", func(w api.Workload) bool { return w.Migration == "" })
 }
 
-func tiedByAddressMove(t *testing.T, s *stage) {
+func tiedByAddressMove(t *testing.T, s *fixture.Cluster) {
 	front, back := memberAt{t, s, "front", 7073}, memberAt{t, s, "back", 7074}
 	for m, args := range map[memberAt][]string{front: {"--address", "10.77.0.64/24"}, back: nil} {
-		pid := on(t, s.alpha, fmt.Sprintf("cd /; setsid python3 /srv/member.py %d <>/dev/null >&0 2>&0 & echo $!", m.port))
-		m.askOn(s.alpha, "0")
-		s.do(t, append([]string{"adopt", m.name, "--pid", pid, "--host", "alpha"}, args...)...)
+		pid := on(t, s.Alpha, fmt.Sprintf("cd /; setsid python3 /srv/member.py %d <>/dev/null >&0 2>&0 & echo $!", m.port))
+		m.askOn(s.Alpha, "0")
+		s.Do(t, append([]string{"adopt", m.name, "--pid", pid, "--host", "alpha"}, args...)...)
 	}
-	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
+	far, err := s.Client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer far.Close()
 	back.does(`listen("door", ("10.77.0.64", 8000), family=AF_INET)`)
-	outside := s.dial(t, "10.77.0.64:8000")
+	outside := fixture.Dial(t, s.Client, "10.77.0.64:8000")
 	back.does(`accept("outside", "door")`)
-	s.refuses(t, errs.Refused, []string{"back uses 10.77.0.64, the address of front"}, "migrate", "front", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"back uses 10.77.0.64, the address of front"}, "migrate", "front", "--to", "beta")
 
 	back.does(`listen("local", ("127.0.0.1", 8001), family=AF_INET), listen("unix", "\0back")`)
 	front.does(`call("address", ("10.77.0.64", 8000), family=AF_INET, own=("10.77.0.64", 0)), call("loopback", ("127.0.0.1", 8001), family=AF_INET), call("socket", "\0back")`)
@@ -255,30 +247,30 @@ func tiedByAddressMove(t *testing.T, s *stage) {
 	}
 
 	// Only the connection that leaves the set is reset, and both trees get a pid namespace.
-	s.refuses(t, errs.Refused, []string{"to 10.77.0.40:5432"}, "migrate", "front", "--to", "beta", "--with", "back")
-	others := takePids(t, s.beta, append(s.pidsOf(t, "front"), s.pidsOf(t, "back")...))
-	s.move(t, "front", "beta", "--with", "back", "--reset-connections")
-	talk(s.beta)
+	s.Refuses(t, errs.Refused, []string{"to 10.77.0.40:5432"}, "migrate", "front", "--to", "beta", "--with", "back")
+	others := takePids(t, s.Beta, append(pidsOf(t, s, "front"), pidsOf(t, s, "back")...))
+	s.Move(t, "front", "beta", "--with", "back", "--reset-connections")
+	talk(s.Beta)
 	isReset(t, peer)
 	back.says(`reads("far"), held["far"].close()`, "('ECONNRESET', None)")
 	others.areUntouched(t)
 
-	s.do(t, "maintain", "beta", "--do", "! pgrep -f '^python3 /srv/member.py'", "--no-reboot", "--return", "--leave-clients", "--probation", "500ms")
-	talk(s.beta)
+	s.Do(t, "maintain", "beta", "--do", "! pgrep -f '^python3 /srv/member.py'", "--no-reboot", "--return", "--leave-clients", "--probation", "500ms")
+	talk(s.Beta)
 
 	// The members are recovered on one host, although their points are on two.
 	front.does(`held["socket"].close()`)
 	back.does(`held["socket"].close()`)
 	for name, host := range map[string]string{"front": "alpha", "back": "gamma"} {
-		s.do(t, "protect", name, "--every", "1h", "--to", host)
-		s.newestPoint(t, name)
+		s.Do(t, "protect", name, "--every", "1h", "--to", host)
+		newestPoint(t, s, name)
 	}
-	powerOff(t, s.beta)
-	s.awaitSilent(t, s.beta)
-	s.do(t, "recover", "--host", "beta", "--off", "beta", "--reason", "a test")
-	if a, b := s.workload(t, "front"), s.workload(t, "back"); a.Owner != b.Owner || a.Owner == "beta" || a.Labels[api.SetLabel] == "" {
+	powerOff(t, s.Beta)
+	s.AwaitSilent(t, "beta")
+	s.Do(t, "recover", "--host", "beta", "--off", "beta", "--reason", "a test")
+	if a, b := s.Workload(t, "front"), s.Workload(t, "back"); a.Owner != b.Owner || a.Owner == "beta" || a.Labels[api.SetLabel] == "" {
 		t.Fatalf("front is recovered on %s with the labels %v, and back on %s", a.Owner, a.Labels, b.Owner)
 	}
-	s.dial(t, "10.77.0.64:8000")
+	fixture.Dial(t, s.Client, "10.77.0.64:8000")
 	back.does(`accept("again", "door")`)
 }

@@ -24,20 +24,20 @@ redis, log = redis.makefile("rwb"), open("/var/www/html/uploads/log", "ab", 0)`,
 mkdir /var/www/html/uploads; echo 'unixsocket /run/redis/socket' >> /etc/redis/redis.conf`
 
 func aSiteOnUnixSocketsMoves(t *testing.T) {
-	s := serviceStage(t, onUnixSockets)
-	on(t, s.alpha, "systemctl start redis-server nginx shop")
-	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24", "--volume", "/var/www/html")
-	s.do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha", "--volume", "/var/www/html/uploads")
-	s.do(t, "adopt", "cache", "--unit", "redis-server", "--host", "alpha")
-	soon(t, s.alpha, "test -e /var/www/html/uploads/log")
-	answered, stop := s.shoppers(t, "10.77.0.63:80")
+	s := serviceCluster(t, onUnixSockets)
+	on(t, s.Alpha, "systemctl start redis-server nginx shop")
+	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24", "--volume", "/var/www/html")
+	s.Do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha", "--volume", "/var/www/html/uploads")
+	s.Do(t, "adopt", "cache", "--unit", "redis-server", "--host", "alpha")
+	soon(t, s.Alpha, "test -e /var/www/html/uploads/log")
+	answered, stop := shoppers(t, s, "10.77.0.63:80")
 	answered()
-	s.refuses(t, errs.Refused, []string{"cache and shop talk over a unix socket"}, "migrate", "cache", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"cache and shop talk over a unix socket"}, "migrate", "cache", "--to", "beta")
 	for i := range 2 + *setMoves {
 		if i == 1 {
-			takePids(t, s.alpha, s.pidsOf(t, "cache"))
+			takePids(t, s.Alpha, pidsOf(t, s, "cache"))
 		}
-		t.Log("blackout", s.move(t, "shop", s.Workers[(i+1)%2].Name, "--with", "web,cache").Blackout)
+		t.Log("blackout", s.Move(t, "shop", s.Workers[(i+1)%2].Name, "--with", "web,cache").Blackout)
 		awaitSettled(t, s, "web")
 		awaitSettled(t, s, "cache")
 		answered()
@@ -50,17 +50,17 @@ func aSiteOnUnixSocketsMoves(t *testing.T) {
 }
 
 func postgresMovesWithItsClient(t *testing.T) {
-	s := serviceStage(t, "true")
-	unit := on(t, s.alpha, "unit=postgresql@$(ls /etc/postgresql)-main; systemctl start $unit; echo $unit")
-	s.do(t, "adopt", "db", "--unit", unit, "--host", "alpha")
+	s := serviceCluster(t, "true")
+	unit := on(t, s.Alpha, "unit=postgresql@$(ls /etc/postgresql)-main; systemctl start $unit; echo $unit")
+	s.Do(t, "adopt", "db", "--unit", unit, "--host", "alpha")
 	// One session lasts, and others begin all the time. The server knows their user by the socket.
 	const app = `psql -c 'create table t (n serial, pid int default pg_backend_pid(), lasts bool)'
 		{ while psql -qc 'insert into t (lasts) values (false)'; do echo 'insert into t (lasts) values (true);'; done; } | psql -q -v ON_ERROR_STOP=1`
-	s.do(t, "run", "app", "--host", "alpha", "--user", "postgres", "--volume", "/run/postgresql:/run/postgresql", "--", "sh", "-ec", app)
+	s.Do(t, "run", "app", "--host", "alpha", "--user", "postgres", "--volume", "/run/postgresql:/run/postgresql", "--", "sh", "-ec", app)
 	for i := range 3 + *setMoves {
 		host := s.Workers[i%2]
 		if i > 0 {
-			t.Log("blackout", s.move(t, "db", host.Name, "--with", "app").Blackout)
+			t.Log("blackout", s.Move(t, "db", host.Name, "--with", "app").Blackout)
 			awaitSettled(t, s, "app")
 		}
 		ask := func(query string) string {
@@ -74,6 +74,6 @@ func postgresMovesWithItsClient(t *testing.T) {
 		if got := ask("select count(distinct pid) from t where lasts"); got != "1" {
 			t.Fatalf("the application has had %s lasting sessions", got)
 		}
-		s.refuses(t, errs.Refused, []string{"volume"}, "migrate", "db", "--to", "gamma", "--alone", "--reset-connections")
+		s.Refuses(t, errs.Refused, []string{"volume"}, "migrate", "db", "--to", "gamma", "--alone", "--reset-connections")
 	}
 }

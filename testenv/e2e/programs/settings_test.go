@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // tuned has a child and a thread with settings of their own.
@@ -36,28 +38,26 @@ done | sort`
 // its own, which the tree must not inherit. It sets the limits that this machine has controllers for; testenv/vm has
 // all of them.
 func TestWhatWasSetStaysSet(t *testing.T) {
-	s := newStage(t)
-	first := hosttest.Run(t, s.beta.Host, "python3", "-c", "import os; print(min(os.sched_getaffinity(0)))")
-	s.beta.Under = strings.Fields("choom -n 300 -- ionice -c 2 -n 1 taskset -c " + first)
-	if err := s.beta.Restart(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	controllers := strings.Fields(hosttest.Run(t, s.alpha.Host, "cat", "/sys/fs/cgroup/cgroup.controllers"))
+	s := newCluster(t)
+	first := hosttest.Run(t, s.Beta.Host, "python3", "-c", "import os; print(min(os.sched_getaffinity(0)))")
+	s.Beta.Under = strings.Fields("choom -n 300 -- ionice -c 2 -n 1 taskset -c " + first)
+	fixture.Check(t, s.Beta.Restart(t.Context()))
+	controllers := strings.Fields(hosttest.Run(t, s.Alpha.Host, "cat", "/sys/fs/cgroup/cgroup.controllers"))
 	run := []string{"run", "tuned", "--host", "alpha", "--limit=memory=2GiB", "--", "python3", "-c", tuned}
 	files, script := []string{"cgroup.max.descendants"}, "echo 7 > tuned/cgroup.max.descendants"
 	if slices.Contains(controllers, "memory") {
 		files = append(files, "memory.max")
 	} else {
-		s.refuses(t, errs.Refused, []string{"no memory controller"}, run...)
+		s.Refuses(t, errs.Refused, []string{"no memory controller"}, run...)
 		run = slices.Delete(run, 4, 5)
 	}
-	s.do(t, run...)
-	hosttest.Run(t, s.alpha.Host, "sh", "-ec", "cd /sys/fs/cgroup/drover; echo 5 > cgroup.max.depth; "+script)
+	s.Do(t, run...)
+	hosttest.Run(t, s.Alpha.Host, "sh", "-ec", "cd /sys/fs/cgroup/drover; echo 5 > cgroup.max.depth; "+script)
 	on := func(m *cluster.Member) string {
 		return hosttest.Run(t, m.Host, append([]string{"sh", "-c", showSettings, "sh"}, files...)...)
 	}
-	hosttest.Eventually(t, "the tree has tuned itself", func() bool { return strings.Contains(on(s.alpha), "sleep ") })
-	want := on(s.alpha)
+	hosttest.Eventually(t, "the tree has tuned itself", func() bool { return strings.Contains(on(s.Alpha), "sleep ") })
+	want := on(s.Alpha)
 	t.Log("\n" + want)
 	same := func(m *cluster.Member, after string) {
 		t.Helper()
@@ -66,53 +66,48 @@ func TestWhatWasSetStaysSet(t *testing.T) {
 		}
 	}
 
-	hosttest.Eventually(t, "beta answers", func() bool { return s.ask(t, "doctor", "tuned", "--to", "beta").code == 0 })
-	said := s.do(t, "doctor", "tuned", "--to", "beta", "--verbose")
-	for _, words := range []string{"come along: cgroup.max.descendants=7", "stay on this host: cgroup.max.depth=5"} {
-		if !strings.Contains(said, words) {
-			t.Errorf("the doctor does not say %q:\n%s", words, said)
-		}
-	}
-	s.move(t, "tuned", "beta")
-	same(s.beta, "a move")
+	awaitGo(t, s, "tuned", "beta")
+	report := doctorAccepts(t, s, "tuned", "beta")
+	finds(t, report, "GO settings", "cgroup.max.descendants=7")
+	finds(t, report, "WARNING settings alpha", "cgroup.max.depth=5")
+	s.Move(t, "tuned", "beta")
+	same(s.Beta, "a move")
 
-	s.do(t, "checkpoint", "tuned", "--dir", "/root/tuned", "--final-state", "dead")
-	s.awaitState(t, "tuned", workload.Exited)
-	s.do(t, "restore", "tuned", "--dir", "/root/tuned", "--host", "beta")
-	same(s.beta, "a restore")
+	s.Do(t, "checkpoint", "tuned", "--dir", "/root/tuned", "--final-state", "dead")
+	s.AwaitState(t, "tuned", workload.Exited)
+	s.Do(t, "restore", "tuned", "--dir", "/root/tuned", "--host", "beta")
+	same(s.Beta, "a restore")
 
-	s.do(t, "protect", "tuned", "--every", "1h")
-	hosttest.Eventually(t, "there is a restore point", func() bool {
-		p := s.workload(t, "tuned").Status.Points
+	s.Do(t, "protect", "tuned", "--every", "1h")
+	s.AwaitWorkload(t, "tuned", "there is a restore point", func(w api.Workload) bool {
+		p := w.Status.Points
 		return p != nil && !p.Newest.IsZero()
 	})
-	if err := s.beta.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	powerOff(t, s.Beta)
 	hosttest.Eventually(t, "it is recovered", func() bool {
-		return s.ask(t, "recover", "tuned", "--off", "beta", "--reason", "the test has ended it").code == 0
+		return s.Ask(t, "recover", "tuned", "--off", "beta", "--reason", "the test has ended it").Code == 0
 	})
-	same(s.alpha, "a recovery")
+	same(s.Alpha, "a recovery")
 }
 
-func TestUsersAreComparedByName(t *testing.T) {
-	s := newStage(t)
-	hosttest.Run(t, s.alpha.Host, "sh", "-ec", "groupadd -g 712 shop; useradd -r -u 712 -g 712 shop")
-	hosttest.Run(t, s.beta.Host, "sh", "-ec", "groupadd -g 716 shop; useradd -r -u 715 -g 716 shop")
-	s.do(t, "run", "shop", "--host", "alpha", "--user", "712", "--", "sleep", "9999")
+func usersAreComparedByName(t *testing.T, s *fixture.Cluster) {
+	on(t, s.Alpha, "groupadd -g 712 shop; useradd -r -u 712 -g 712 shop")
+	on(t, s.Beta, "groupadd -g 716 shop; useradd -r -u 715 -g 716 shop")
+	s.Do(t, "run", "shop", "--host", "alpha", "--user", "712", "--", "sleep", "9999")
 	mends := []string{"usermod -u 712 shop", "groupmod -g 712 shop"}
-	said := s.do(t, "doctor", "shop", "--to", "beta", "--verbose")
-	for _, words := range append(mends, "user shop is 712 on alpha and 715 here", "group shop is 712 on alpha and 716 here") {
-		if !strings.Contains(said, words) {
-			t.Errorf("the doctor does not say %q:\n%s", words, said)
-		}
+	report := doctorAccepts(t, s, "shop", "beta")
+	finds(t, report, "WARNING users beta", "shop", "712", "715", mends[0])
+	finds(t, report, "WARNING users beta", "shop", "712", "716", mends[1])
+	hosttest.Run(t, s.Beta.Host, "sh", "-ec", strings.Join(mends, "; "))
+	if left := findings(doctorAccepts(t, s, "shop", "beta"), "WARNING users"); len(left) > 0 {
+		t.Errorf("its advice was followed, and the doctor says %+v", left)
 	}
-	hosttest.Run(t, s.beta.Host, "sh", "-ec", strings.Join(mends, "; "))
-	if said := s.do(t, "doctor", "shop", "--to", "beta", "--verbose"); strings.Contains(said, " users ") {
-		t.Errorf("its advice was followed, and the doctor says:\n%s", said)
-	}
-	s.move(t, "shop", "beta")
-	if user := hosttest.Run(t, s.beta.Host, "ps", "-o", "user=", "-C", "sleep"); !strings.Contains(user, "shop") {
+	s.Move(t, "shop", "beta")
+	if user := hosttest.Run(t, s.Beta.Host, "ps", "-o", "user=", "-C", "sleep"); !strings.Contains(user, "shop") {
 		t.Errorf("it runs as %q", user)
+	}
+	s.Do(t, "rm", "--force", "shop")
+	for _, m := range s.Workers {
+		on(t, m, "userdel shop")
 	}
 }

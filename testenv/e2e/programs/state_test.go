@@ -13,6 +13,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 var stateMoves = flag.Int("state-moves", 3, "how often SQLite's writers move, and a program whose threads end")
@@ -60,17 +61,17 @@ lost = n - db.execute(f"select count(*) from {table}").fetchone()[0]
 print(f"table {table} lacks {lost} rows and is", db.execute("pragma integrity_check").fetchone()[0], flush=True)
 `
 
-// writes returns when the writers have committed twice more.
-func (s *stage) writes(t *testing.T) {
+// ledgerGoesOn returns when the writers have committed twice more.
+func ledgerGoesOn(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
-	count := func() int { return strings.Count(s.do(t, "logs", "ledger"), "wrote") }
+	count := func() int { return strings.Count(output(t, s, "ledger"), "wrote") }
 	before := count()
 	hosttest.Eventually(t, "the writers go on", func() bool { return count() > before+1 })
 }
 
 func TestSQLiteKeepsItsLocksAndItsRows(t *testing.T) {
-	s := newStageOf(t, cluster.Options{With: []string{"python"}})
-	s.do(t, "run", "ledger", "--host", "alpha", "--volume", "/srv/ledger:/srv/ledger", "--", "python3", "-c", writers)
+	s := newCluster(t)
+	s.Do(t, "run", "ledger", "--host", "alpha", "--volume", "/srv/ledger:/srv/ledger", "--", "python3", "-c", writers)
 	// Each connection has a read lock on byte 128 of the mapped file for as long as it is open.
 	locked := func(on *cluster.Member) {
 		t.Helper()
@@ -78,83 +79,79 @@ func TestSQLiteKeepsItsLocksAndItsRows(t *testing.T) {
 			t.Errorf("the writers lack locks on %s:\n%s", on.Name, locks)
 		}
 	}
-	on, other := s.alpha, s.beta
+	on, other := s.Alpha, s.Beta
 	for range *stateMoves {
-		s.writes(t)
-		s.move(t, "ledger", other.Name, "--probation", "50ms")
+		ledgerGoesOn(t, s)
+		s.Move(t, "ledger", other.Name, "--probation", "50ms")
 		on, other = other, on
 		locked(on)
 	}
-	s.do(t, "protect", "ledger", "--every", "1h")
-	s.do(t, "stop", "ledger", "--signal", "KILL")
-	s.awaitState(t, "ledger", workload.Exited)
-	s.do(t, "recover", "ledger")
+	s.Do(t, "protect", "ledger", "--every", "1h")
+	s.Do(t, "stop", "ledger", "--signal", "KILL")
+	s.AwaitState(t, "ledger", workload.Exited)
+	s.Do(t, "recover", "ledger")
 	locked(other)
-	s.writes(t)
-	if err := os.WriteFile(other.Path("/srv/ledger/stop"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s.awaitState(t, "ledger", workload.Exited)
-	if said := s.do(t, "logs", "ledger", "--tail", "5"); strings.Count(said, "lacks 0 rows and is ok") != 2 {
+	ledgerGoesOn(t, s)
+	fixture.Check(t, os.WriteFile(other.Path("/srv/ledger/stop"), nil, 0o600))
+	s.AwaitState(t, "ledger", workload.Exited)
+	if said := tail(t, s, "ledger", 5); strings.Count(said, "lacks 0 rows and is ok") != 2 {
 		t.Errorf("the writers say:\n%s", said)
 	}
 }
 
 // runSundry starts that program, and returns when it has set up its state.
-func (s *stage) runSundry(t *testing.T, name, dir string, args ...string) {
+func runSundry(t *testing.T, s *fixture.Cluster, name, dir string, args ...string) {
 	t.Helper()
-	s.runUntilReady(t, name, append([]string{"--address", "10.77.0.60/24", "--volume", dir + ":" + dir, "--", "sundry", "-dir", dir}, args...)...)
+	runUntilReady(t, s, name, append([]string{"--address", "10.77.0.60/24", "--volume", dir + ":" + dir, "--", "sundry", "-dir", dir}, args...)...)
 }
 
 // runUntilReady starts a workload on alpha, and returns when it has printed "ready".
-func (s *stage) runUntilReady(t *testing.T, name string, args ...string) {
+func runUntilReady(t *testing.T, s *fixture.Cluster, name string, args ...string) {
 	t.Helper()
-	s.do(t, append([]string{"run", name, "--host", "alpha"}, args...)...)
-	t.Cleanup(func() { s.ask(t, "rm", "--force", name) })
+	s.Do(t, append([]string{"run", name, "--host", "alpha"}, args...)...)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", name) })
 	hosttest.Eventually(t, "it is ready", func() bool {
-		if s.workload(t, name).Status.State == workload.Exited {
-			t.Fatalf("it has exited: %+v", s.ask(t, "logs", name))
+		if s.Workload(t, name).Status.State == workload.Exited {
+			t.Fatalf("it has exited: %+v", s.Ask(t, "logs", name))
 		}
-		return strings.Contains(s.do(t, "logs", name), "ready")
+		return strings.Contains(output(t, s, name), "ready")
 	})
 }
 
 // checksQueues has sundry compare its queues with what it has put there. dir is its directory, as the test reaches it.
-func (s *stage) checksQueues(t *testing.T, name, dir string) {
+func checksQueues(t *testing.T, s *fixture.Cluster, name, dir string) {
 	t.Helper()
 	_ = os.Remove(dir + "/result")
-	if err := os.WriteFile(dir+"/check", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, os.WriteFile(dir+"/check", nil, 0o600))
 	var result []byte
 	hosttest.Eventually(t, "it has checked its queues", func() bool {
 		result, _ = os.ReadFile(dir + "/result")
-		return len(result) > 0 || s.workload(t, name).Status.State == workload.Exited
+		return len(result) > 0 || s.Workload(t, name).Status.State == workload.Exited
 	})
 	if string(result) != "right" {
-		t.Fatalf("its queues are wrong: %s\n%+v", result, s.ask(t, "logs", name))
+		t.Fatalf("its queues are wrong: %s\n%+v", result, s.Ask(t, "logs", name))
 	}
 }
 
 func TestAwkwardStates(t *testing.T) {
-	s := newStage(t, "sundry")
+	s := newCluster(t, "sundry")
 	t.Run("threads that end fail no move and no checkpoint", func(t *testing.T) {
-		s.runSundry(t, "relay", "/disk/relay", "-only", "ending threads")
+		runSundry(t, s, "relay", "/disk/relay", "-only", "ending threads")
 		for i := range *stateMoves {
-			s.move(t, "relay", s.Workers[(i+1)%2].Name, "--probation", "50ms", "--policy", "must-move", "--downtime", "20s")
-			s.do(t, "checkpoint", "relay", "--dir", fmt.Sprint("/var/tmp/relay-", i))
+			s.Move(t, "relay", s.Workers[(i+1)%2].Name, "--probation", "50ms", "--policy", "must-move", "--downtime", "20s")
+			s.Do(t, "checkpoint", "relay", "--dir", fmt.Sprint("/var/tmp/relay-", i))
 		}
 	})
 	t.Run("a terminal that is mounted moves twice", func(t *testing.T) {
-		s.runSundry(t, "console", "/disk/console", "-only", "console")
-		s.movesAlike(t, "console", s.alpha, s.beta)
-		s.move(t, "console", "alpha")
+		runSundry(t, s, "console", "/disk/console", "-only", "console")
+		movesAlike(t, s, "console", s.Alpha, s.Beta)
+		s.Move(t, "console", "alpha")
 	})
 	t.Run("a directory that is mounted on itself stays so", func(t *testing.T) {
 		const binds = "mkdir /disk/binds/d; mount --bind /disk/binds/d /disk/binds/d; mount --bind -o ro /opt /opt; echo ready; exec sleep inf"
-		s.runUntilReady(t, "binds", "--volume", "/disk/binds:/disk/binds", "--", "sh", "-ec", binds)
-		for _, to := range []*cluster.Member{s.beta, s.alpha} {
-			s.move(t, "binds", to.Name, "--probation", "50ms")
+		runUntilReady(t, s, "binds", "--volume", "/disk/binds:/disk/binds", "--", "sh", "-ec", binds)
+		for _, to := range []*cluster.Member{s.Beta, s.Alpha} {
+			s.Move(t, "binds", to.Name, "--probation", "50ms")
 			table := hosttest.Run(t, to.Host, "sh", "-c", "cat /proc/$(head -n 1 /sys/fs/cgroup/drover/binds/cgroup.procs)/mountinfo")
 			if !strings.Contains(table, " /disk/binds/d rw") || !strings.Contains(table, " /opt ro") {
 				t.Fatalf("on %s it has:\n%s", to.Name, table)
@@ -162,52 +159,50 @@ func TestAwkwardStates(t *testing.T) {
 		}
 	})
 	t.Run("a checkpoint ends no process that it lacks", func(t *testing.T) {
-		s.runUntilReady(t, "joined", "--", "sh", "-c", "echo ready; exec sleep inf")
-		hosttest.Run(t, s.alpha.Host, "sh", "-c", "setsid sleep inf <&- >&- 2>&- & echo $! > /sys/fs/cgroup/drover/joined/cgroup.procs")
-		if a := s.ask(t, "checkpoint", "joined", "--dir", "/var/tmp/joined", "--final-state", "dead"); a.code == 0 || !strings.Contains(a.complaint, "stay behind") {
-			t.Errorf("%+v", a)
-		}
-		s.awaitState(t, "joined", workload.Running)
+		runUntilReady(t, s, "joined", "--", "sh", "-c", "echo ready; exec sleep inf")
+		hosttest.Run(t, s.Alpha.Host, "sh", "-c", "setsid sleep inf <&- >&- 2>&- & echo $! > /sys/fs/cgroup/drover/joined/cgroup.procs")
+		fails(t, s, unknownKind, []string{"stay behind"}, "checkpoint", "joined", "--dir", "/var/tmp/joined", "--final-state", "dead")
+		s.AwaitState(t, "joined", workload.Running)
 	})
 	t.Run("message queues and creators come along, and stay on the source", func(t *testing.T) {
-		s.runSundry(t, "post", "/disk/post", "-only", "queues")
-		s.checksQueues(t, "post", s.alpha.Path("/disk/post"))
-		s.move(t, "post", "beta", "--probation", "50ms")
-		if a := s.ask(t, "protect", "post", "--every", "1h"); a.code != 0 || !strings.Contains(a.out+a.complaint, "SEM_UNDO") {
+		runSundry(t, s, "post", "/disk/post", "-only", "queues")
+		checksQueues(t, s, "post", s.Alpha.Path("/disk/post"))
+		s.Move(t, "post", "beta", "--probation", "50ms")
+		if a := s.Ask(t, "protect", "post", "--every", "1h"); a.Code != 0 || !strings.Contains(a.Out+a.Complaint, "SEM_UNDO") {
 			t.Fatalf("it has semaphores and threads, and gets no warning: %+v", a)
 		}
-		s.checksQueues(t, "post", s.beta.Path("/disk/post"))
-		s.do(t, "stop", "post", "--signal", "KILL")
-		s.awaitState(t, "post", workload.Exited)
-		s.do(t, "recover", "post")
-		s.checksQueues(t, "post", s.alpha.Path("/disk/post"))
+		checksQueues(t, s, "post", s.Beta.Path("/disk/post"))
+		s.Do(t, "stop", "post", "--signal", "KILL")
+		s.AwaitState(t, "post", workload.Exited)
+		s.Do(t, "recover", "post")
+		checksQueues(t, s, "post", s.Alpha.Path("/disk/post"))
 	})
 	t.Run("a unix listener whose queue is never empty moves", func(t *testing.T) {
-		s.runSundry(t, "busy", "/disk/busy", "-only", "busy listener")
-		answers := func() int { return strings.Count(s.do(t, "logs", "busy"), "answered") }
+		runSundry(t, s, "busy", "/disk/busy", "-only", "busy listener")
+		answers := func() int { return strings.Count(output(t, s, "busy"), "answered") }
 		for _, to := range []string{"beta", "alpha"} {
-			s.move(t, "busy", to, "--probation", "50ms", "--policy", "must-move", "--downtime", "20s", "--max-rounds", "1")
+			s.Move(t, "busy", to, "--probation", "50ms", "--policy", "must-move", "--downtime", "20s", "--max-rounds", "1")
 		}
 		before := answers()
 		hosttest.Eventually(t, "its clients get answers", func() bool { return answers() > before })
-		if said := s.do(t, "logs", "busy"); strings.Contains(said, "sundry:") {
+		if said := output(t, s, "busy"); strings.Contains(said, "sundry:") {
 			t.Errorf("it says:\n%s", said)
 		}
 	})
 	t.Run("the log of a failed dump is quoted, and stays until the workload is removed", func(t *testing.T) {
-		s.runSundry(t, "packets", "/disk/packets", "-only", "packet pipe")
-		a := s.ask(t, "checkpoint", "packets", "--dir", "/var/tmp/packets")
-		named := regexp.MustCompile(`packetized mode.* log is (\S+) on alpha`).FindStringSubmatch(a.complaint)
+		runSundry(t, s, "packets", "/disk/packets", "-only", "packet pipe")
+		a := s.Ask(t, "checkpoint", "packets", "--dir", "/var/tmp/packets")
+		named := regexp.MustCompile(`packetized mode.* log is (\S+) on alpha`).FindStringSubmatch(a.Complaint)
 		if named == nil {
 			t.Fatalf("%+v", a)
 		}
-		if log, err := os.ReadFile(s.alpha.Path(named[1])); !strings.Contains(string(log), "packetized mode") {
+		if log, err := os.ReadFile(s.Alpha.Path(named[1])); !strings.Contains(string(log), "packetized mode") {
 			t.Errorf("%s has %q: %v", named[1], log, err)
 		}
-		if err := errors.Join(os.MkdirAll(filepath.Dir(s.beta.Path(named[1])), 0o700), os.WriteFile(s.beta.Path(named[1]), nil, 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(s.Beta.Path(named[1])), 0o700), os.WriteFile(s.Beta.Path(named[1]), nil, 0o600)); err != nil {
 			t.Fatal(err) // as a failed restore leaves it
 		}
-		s.do(t, "rm", "--force", "packets")
+		s.Do(t, "rm", "--force", "packets")
 		for _, m := range s.Workers {
 			if _, err := os.Stat(m.Path(named[1])); err == nil {
 				t.Errorf("%s is left on %s", named[1], m.Name)
@@ -215,24 +210,19 @@ func TestAwkwardStates(t *testing.T) {
 		}
 	})
 	t.Run("images that no restore could use are not kept", func(t *testing.T) {
-		s.runSundry(t, "fifo", "/disk/fifo", "-only", "packet FIFO")
-		if a := s.ask(t, "checkpoint", "fifo", "--dir", "/var/tmp/fifo", "--final-state", "dead"); a.code == 0 || !strings.Contains(a.complaint, "packet mode") {
-			t.Errorf("%+v", a)
-		}
-		s.awaitState(t, "fifo", workload.Running)
+		runSundry(t, s, "fifo", "/disk/fifo", "-only", "packet FIFO")
+		fails(t, s, unknownKind, []string{"packet mode"}, "checkpoint", "fifo", "--dir", "/var/tmp/fifo", "--final-state", "dead")
+		s.AwaitState(t, "fifo", workload.Running)
 	})
 	t.Run("events that drover causes are no obstacle", func(t *testing.T) {
-		s.runSundry(t, "nosy", "/disk/nosy", "-only", "watch for reads")
-		s.move(t, "nosy", "beta")
+		runSundry(t, s, "nosy", "/disk/nosy", "-only", "watch for reads")
+		s.Move(t, "nosy", "beta")
 	})
 	t.Run("inotify events that are not read are not lost", func(t *testing.T) {
-		s.runSundry(t, "deaf", "/disk/deaf", "-only", "unread event")
-		for _, verb := range [][]string{{"doctor", "deaf", "--to", "beta"}, {"checkpoint", "deaf", "--dir", "/var/tmp/deaf", "--final-state", "dead"}} {
-			if a := s.ask(t, verb...); a.code == 0 || !strings.Contains(a.out+a.complaint, "inotify events") {
-				t.Errorf("%s: %+v", verb[0], a)
-			}
-		}
-		s.do(t, "protect", "deaf", "--every", "1h") // a point without them is better than none
-		s.awaitState(t, "deaf", workload.Running)
+		runSundry(t, s, "deaf", "/disk/deaf", "-only", "unread event")
+		finds(t, doctorRefuses(t, s, "deaf", "beta"), "NO-GO inotify alpha")
+		fails(t, s, unknownKind, []string{"inotify events"}, "checkpoint", "deaf", "--dir", "/var/tmp/deaf", "--final-state", "dead")
+		s.Do(t, "protect", "deaf", "--every", "1h") // a point without them is better than none
+		s.AwaitState(t, "deaf", workload.Running)
 	})
 }

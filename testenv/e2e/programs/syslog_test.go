@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"drover/internal/workload"
-	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // syslogs keeps one connection to /dev/log, as libc does, and numbers its messages. At SIGTERM it sends more of them
@@ -23,13 +23,13 @@ for n in itertools.count():
     time.sleep(0.05)
 `
 
-func TestSyslogMessagesAreInAWorkloadsOutputWhereverItRuns(t *testing.T) {
-	s := newStageOf(t, cluster.Options{With: []string{"python"}}) // its hosts have no journal
-	s.do(t, "run", "logs", "--host", "alpha", "--user", "1000", "--", "python3", "-c", syslogs)
+// syslogMessagesAreInTheOutput needs hosts without a journal.
+func syslogMessagesAreInTheOutput(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "logs", "--host", "alpha", "--user", "1000", "--", "python3", "-c", syslogs)
 	goesOn := func(when string) {
 		t.Helper()
 		messages := func() (n int) {
-			for line := range strings.Lines(s.do(t, "logs", "logs", "--stream", "stderr")) {
+			for line := range strings.Lines(stream(t, s, "logs", "stderr")) {
 				if !strings.HasSuffix(line, fmt.Sprintf(": message %d\n", n)) {
 					t.Fatalf("%s, line %d is %q", when, n, line)
 				}
@@ -41,17 +41,19 @@ func TestSyslogMessagesAreInAWorkloadsOutputWhereverItRuns(t *testing.T) {
 		hosttest.Eventually(t, "messages arrive "+when, func() bool { return messages() > before+1 })
 	}
 	goesOn("after the start")
-	s.move(t, "logs", "beta")
+	s.Move(t, "logs", "beta")
 	goesOn("after a move")
-	s.do(t, "checkpoint", "logs", "--dir", "/var/tmp/logs", "--final-state", "dead")
-	s.do(t, "restore", "logs", "--dir", "/var/tmp/logs", "--host", "beta")
+	s.Do(t, "checkpoint", "logs", "--dir", "/var/tmp/logs", "--final-state", "dead")
+	s.Do(t, "restore", "logs", "--dir", "/var/tmp/logs", "--host", "beta")
 	goesOn("after a restore")
-	s.do(t, "protect", "logs", "--every", "1h")
-	s.do(t, "stop", "logs")
-	s.awaitState(t, "logs", workload.Exited)
-	if n := strings.Count(s.do(t, "logs", "logs"), "last words"); n != 600 {
+	s.Do(t, "protect", "logs", "--every", "1h")
+	s.Do(t, "stop", "logs")
+	s.AwaitState(t, "logs", workload.Exited)
+	if n := strings.Count(output(t, s, "logs"), "last words"); n != 600 {
 		t.Errorf("%d of its last 600 messages are there", n)
 	}
-	s.do(t, "recover", "logs")
+	s.Do(t, "recover", "logs")
 	goesOn("after a recovery")
+	s.Do(t, "rm", "--force", "logs")
+	on(t, s.Beta, "rm -r /var/tmp/logs")
 }

@@ -8,6 +8,7 @@ import (
 
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // reloads is a service of Type=notify-reload. It logs its monotonic clock at each reload.
@@ -34,17 +35,14 @@ StandardOutput=truncate:/srv/log/out
 OpenFile=/srv/log/opened:log:truncate
 `
 
-func TestATakeoverKeepsAServicesLogsAndItsReload(t *testing.T) {
-	s := unitStage(t)
+func takeoverKeepsLogsAndReload(t *testing.T, s *fixture.Cluster) {
 	for _, m := range s.Workers {
 		for path, text := range map[string]string{"/srv/reloads.py": reloads, "/etc/systemd/system/reloads.service": reloadsUnit} {
-			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, os.WriteFile(m.Path(path), []byte(text), 0o644))
 		}
 	}
-	hosttest.Run(t, s.alpha.Host, "sh", "-c", "mkdir /srv/log && touch /srv/log/opened && systemctl start reloads")
-	s.do(t, "adopt", "reloads", "--unit", "reloads", "--host", "alpha", "--volume", "/srv/log")
+	hosttest.Run(t, s.Alpha.Host, "sh", "-c", "mkdir /srv/log && touch /srv/log/opened && systemctl start reloads")
+	s.Do(t, "adopt", "reloads", "--unit", "reloads", "--host", "alpha", "--volume", "/srv/log")
 	count := 0
 	reloadsOn := func(m *cluster.Member) {
 		t.Helper()
@@ -65,22 +63,25 @@ func TestATakeoverKeepsAServicesLogsAndItsReload(t *testing.T) {
 			t.Errorf("the file that systemd opened for it has %q", got)
 		}
 	}
-	reloadsOn(s.alpha)
-	for _, m := range []*cluster.Member{s.beta, s.alpha} { // each pause puts its clock further behind
-		s.move(t, "reloads", m.Name)
+	reloadsOn(s.Alpha)
+	for _, m := range []*cluster.Member{s.Beta, s.Alpha} { // each pause puts its clock further behind
+		s.Move(t, "reloads", m.Name)
 		reloadsOn(m)
 	}
 
-	hosttest.Run(t, s.alpha.Host, "systemctl", "restart", "reloads")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "restart", "reloads")
 	isAsItWas := func(m *cluster.Member) {
 		t.Helper()
 		if got := hosttest.Run(t, m.Host, "systemctl", "show", "reloads", "-P", "Type,DropInPaths"); got != "notify-reload" {
 			t.Errorf("on %s its type and drop-ins are %q", m.Name, got)
 		}
 	}
-	isAsItWas(s.alpha)
-	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "reloads")
-	s.do(t, "rm", "reloads")
-	s.do(t, "rearm", "reloads", "--host", "beta", "--old-data")
-	isAsItWas(s.beta)
+	isAsItWas(s.Alpha)
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "stop", "reloads")
+	s.Do(t, "rm", "reloads")
+	s.Do(t, "rearm", "reloads", "--host", "beta", "--old-data")
+	isAsItWas(s.Beta)
+	for _, m := range s.Workers {
+		on(t, m, "rm -rf /srv/log")
+	}
 }

@@ -2,7 +2,6 @@ package programs
 
 import (
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,10 +9,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // beats is a service with a watchdog, which it answers many times in the watchdog's time.
@@ -50,165 +49,139 @@ Type=oneshot
 ExecStart=/bin/sh -c 'echo alarm >> /srv/done'
 `
 
-// unitStage is two workers on hosts with systemd, the first of which has the unit.
-func unitStage(t *testing.T) *stage {
+// unitCluster is two workers on hosts with systemd.
+func unitCluster(t *testing.T) *fixture.Cluster {
 	t.Helper()
-	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: program(t, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, Systemd: true,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &stage{Cluster: c, alpha: c.Workers[0], beta: c.Workers[1]}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("--- the journal of alpha\n%s", s.alpha.Journal())
-		}
-	})
-	for path, text := range map[string]string{"/etc/systemd/system/beats.service": beatsUnit, "/etc/systemd/system/alarm.service": alarmUnit} {
-		if err := os.WriteFile(s.alpha.Path(path), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, m := range c.Workers {
-		if err := os.WriteFile(m.Path("/srv/beats.py"), []byte(beats), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	hosttest.Run(t, s.alpha.Host, "sh", "-c", "systemctl daemon-reload && systemctl -q enable --now beats")
-	return s
+	return newClusterOf(t, cluster.Options{Systemd: true})
 }
 
-// unit is a property of the unit on alpha.
-func (s *stage) unit(t *testing.T, property string) string {
+// startBeats starts the service on alpha. beta gets its program, but not its unit.
+func startBeats(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
-	return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "beats", "-P", property)
+	put(t, s, "/etc/systemd/system/beats.service", beatsUnit)
+	put(t, s, "/etc/systemd/system/alarm.service", alarmUnit)
+	for _, m := range s.Workers {
+		fixture.Check(t, os.WriteFile(m.Path("/srv/beats.py"), []byte(beats), 0o644))
+	}
+	on(t, s.Alpha, "systemctl daemon-reload; systemctl -q enable --now beats")
 }
 
-// processes are those of the service on a host.
-func (s *stage) processes(t *testing.T, m *cluster.Member) string {
+// beatsProperty is a property of the unit on alpha.
+func beatsProperty(t *testing.T, s *fixture.Cluster, property string) string {
+	t.Helper()
+	return hosttest.Run(t, s.Alpha.Host, "systemctl", "show", "beats", "-P", property)
+}
+
+// serviceProcesses are those of the service on a host.
+func serviceProcesses(t *testing.T, m *cluster.Member) string {
 	t.Helper()
 	return hosttest.Run(t, m.Host, "sh", "-c", "pgrep -f '[b]eats.py|[t]alks.py' || true")
 }
 
 // refusesStart says whether systemd refuses to start the unit, and tells why.
-func (s *stage) refusesStart(t *testing.T) {
+func refusesStart(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
-	skipsStart(t, s.alpha, "beats")
-	if status := hosttest.Run(t, s.alpha.Host, "sh", "-c", "systemctl status beats || true"); !strings.Contains(status, "zz-drover.conf was not met") {
+	skipsStart(t, s.Alpha, "beats")
+	if status := hosttest.Run(t, s.Alpha.Host, "sh", "-c", "systemctl status beats || true"); !strings.Contains(status, "zz-drover.conf was not met") {
 		t.Errorf("its status does not say why it cannot be started:\n%s", status)
 	}
 }
 
 func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
-	s := unitStage(t)
-	first := s.unit(t, "MainPID")
-	s.do(t, "adopt", "beats", "--unit", "beats.service", "--host", "alpha")
-	if said := s.do(t, "doctor", "beats", "--to", "beta", "--verbose"); !strings.Contains(said, "systemd's beats.service") {
-		t.Errorf("the doctor does not name the service manager:\n%s", said)
-	}
+	s := unitCluster(t)
+	startBeats(t, s)
+	first := beatsProperty(t, s, "MainPID")
+	s.Do(t, "adopt", "beats", "--unit", "beats.service", "--host", "alpha")
+	finds(t, doctorAccepts(t, s, "beats", "beta"), "GO service manager alpha", "beats.service")
 
 	// A move that is undone after the watchdog's time.
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && s.processes(t, s.beta) != "" {
-			time.Sleep(4500 * time.Millisecond) // the watchdog's time has to pass
-			hosttest.Run(t, s.beta.Host, "kill", "-9", first)
-		}
-	}, "beats", "beta", "--probation", "20s")
-	if err == nil || back.Phase != migration.RolledBack {
-		t.Fatalf("the migration ended as %s, %v", back.Phase, err)
-	}
-	if now := s.unit(t, "MainPID"); now != first {
+	failsProbation(t, s, "beats", s.Beta, func() {
+		time.Sleep(4500 * time.Millisecond) // the watchdog's time has to pass, and nothing may happen in it
+		on(t, s.Beta, "grep -q beats.py /proc/"+first+"/cmdline; kill -9 "+first)
+	})
+	if now := beatsProperty(t, s, "MainPID"); now != first {
 		t.Errorf("the source was process %s and is %s", first, now)
 	}
 	hosttest.Eventually(t, "systemd looks after it again", func() bool {
-		return s.unit(t, "DropInPaths") == "" && s.unit(t, "WatchdogUSec") == "4s" && s.unit(t, "Restart") == "always"
+		return beatsProperty(t, s, "DropInPaths") == "" && beatsProperty(t, s, "WatchdogUSec") == "4s" && beatsProperty(t, s, "Restart") == "always"
 	})
 
-	s.move(t, "beats", "beta")
-	s.refusesStart(t)
-	if err := s.alpha.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.alpha.Boot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s.refusesStart(t)
-	if left := s.processes(t, s.alpha); left != "" {
+	s.Move(t, "beats", "beta")
+	refusesStart(t, s)
+	powerOff(t, s.Alpha)
+	fixture.Check(t, s.Alpha.Boot(t.Context()))
+	refusesStart(t, s)
+	if left := serviceProcesses(t, s.Alpha); left != "" {
 		t.Errorf("alpha has a second copy: %s", left)
 	}
-	if done := hosttest.Run(t, s.alpha.Host, "cat", "/srv/done"); done != "start" {
+	if done := hosttest.Run(t, s.Alpha.Host, "cat", "/srv/done"); done != "start" {
 		t.Errorf("systemd has done for it: %s", done)
 	}
 
-	boot := hosttest.Run(t, s.alpha.Host, "cat", "/proc/sys/kernel/random/boot_id")
-	hosttest.Eventually(t, "the record knows that alpha has booted", func() bool {
-		var hosts []api.Host
-		return s.JSON(t.Context(), &hosts, "hosts") == nil && slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == "alpha" && h.Facts.Boot == boot })
+	boot := hosttest.Run(t, s.Alpha.Host, "cat", "/proc/sys/kernel/random/boot_id")
+	s.AwaitHost(t, "alpha", "alpha is up in its new boot", func(h api.Host) bool { return h.Facts.Boot == boot && h.State == "up" })
+	s.Move(t, "beats", "alpha")
+	hosttest.Eventually(t, "systemd has taken it over", func() bool {
+		return beatsProperty(t, s, "MainPID") == first && beatsProperty(t, s, "DropInPaths") == ""
 	})
-	s.awaitUp(t)
-	s.move(t, "beats", "alpha")
-	hosttest.Eventually(t, "systemd has taken it over", func() bool { return s.unit(t, "MainPID") == first && s.unit(t, "DropInPaths") == "" })
-	w := s.workload(t, "beats")
-	hosttest.Run(t, s.alpha.Host, "kill", "-9", first)
-	s.awaitNext(t, w, workload.Crashed)
-	s.do(t, "release", "beats")
-	if s.unit(t, "ActiveState") != "active" || len(strings.Fields(s.processes(t, s.alpha))) != 1 {
-		t.Errorf("after drover release the service is %s: %s", s.unit(t, "ActiveState"), s.processes(t, s.alpha))
+	w := s.Workload(t, "beats")
+	hosttest.Run(t, s.Alpha.Host, "kill", "-9", first)
+	awaitNext(t, s, w, workload.Crashed)
+	s.Do(t, "release", "beats")
+	if beatsProperty(t, s, "ActiveState") != "active" || len(strings.Fields(serviceProcesses(t, s.Alpha))) != 1 {
+		t.Errorf("after drover release the service is %s: %s", beatsProperty(t, s, "ActiveState"), serviceProcesses(t, s.Alpha))
 	}
 }
 
-func TestAUnitThatIsStoppedOrForgottenIsItsManagersAgain(t *testing.T) {
-	s := unitStage(t)
-	adopt := func() { s.do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha") }
+func forgottenUnitIsItsManagersAgain(t *testing.T, s *fixture.Cluster) {
+	startBeats(t, s)
+	adopt := func() { s.Do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha") }
 	adopt()
-	s.do(t, "stop", "beats")
-	s.refusesStart(t)
-	s.do(t, "rm", "beats")
-	if left := s.processes(t, s.alpha); left != "" {
+	s.Do(t, "stop", "beats")
+	refusesStart(t, s)
+	s.Do(t, "rm", "beats")
+	if left := serviceProcesses(t, s.Alpha); left != "" {
 		t.Errorf("it was stopped, and runs: %s", left)
 	}
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "beats")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "beats")
 
 	adopt()
-	s.do(t, "checkpoint", "beats", "--dir", "/root/running")
-	hosttest.Eventually(t, "systemd looks after it again", func() bool { return s.unit(t, "DropInPaths") == "" })
-	s.do(t, "checkpoint", "beats", "--dir", "/root/dead", "--final-state", "dead")
-	s.refusesStart(t)
-	s.awaitState(t, "beats", workload.Exited)
-	s.do(t, "restore", "beats", "--dir", "/root/dead", "--host", "alpha")
-	pid := strconv.Itoa(s.workload(t, "beats").Status.Pid)
-	hosttest.Eventually(t, "systemd has taken it over", func() bool { return s.unit(t, "MainPID") == pid && s.unit(t, "DropInPaths") == "" })
-	s.do(t, "rm", "--force", "beats")
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "beats")
+	s.Do(t, "checkpoint", "beats", "--dir", "/root/running")
+	hosttest.Eventually(t, "systemd looks after it again", func() bool { return beatsProperty(t, s, "DropInPaths") == "" })
+	s.Do(t, "checkpoint", "beats", "--dir", "/root/dead", "--final-state", "dead")
+	refusesStart(t, s)
+	s.AwaitState(t, "beats", workload.Exited)
+	s.Do(t, "restore", "beats", "--dir", "/root/dead", "--host", "alpha")
+	pid := strconv.Itoa(s.Workload(t, "beats").Status.Pid)
+	hosttest.Eventually(t, "systemd has taken it over", func() bool { return beatsProperty(t, s, "MainPID") == pid && beatsProperty(t, s, "DropInPaths") == "" })
+	s.Do(t, "rm", "--force", "beats")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "beats")
 
 	adopt()
-	s.move(t, "beats", "beta")
-	s.refuses(t, errs.Conflict, []string{"belongs to beta"}, "rearm", "beats", "--host", "alpha", "--old-data")
-	s.do(t, "rm", "--force", "beats")
-	s.refusesStart(t)
-	s.do(t, "rearm", "beats", "--host", "alpha", "--old-data")
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "beats")
-	if drop := s.unit(t, "DropInPaths"); drop != "" {
+	s.Move(t, "beats", "beta")
+	s.Refuses(t, errs.Conflict, []string{"belongs to beta"}, "rearm", "beats", "--host", "alpha", "--old-data")
+	s.Do(t, "rm", "--force", "beats")
+	refusesStart(t, s)
+	s.Do(t, "rearm", "beats", "--host", "alpha", "--old-data")
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", "beats")
+	if drop := beatsProperty(t, s, "DropInPaths"); drop != "" {
 		t.Errorf("drover has left %s", drop)
 	}
+	on(t, s.Alpha, "systemctl -q disable --now beats; rm -r /root/running /root/dead")
 }
 
 func TestAUnitWhoseHostGoesDownInItsMoveIsStartedByTheNextBoot(t *testing.T) {
-	s := unitStage(t)
-	s.do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha")
-	s.do(t, "migrate", "beats", "--to", "beta", "--bandwidth", "100B", "--detach")
-	hosttest.Eventually(t, "its service manager is disarmed", func() bool { return s.unit(t, "Restart") == "no" })
-	if err := s.alpha.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.alpha.Boot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	s := unitCluster(t)
+	startBeats(t, s)
+	s.Do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha")
+	s.Do(t, "migrate", "beats", "--to", "beta", "--bandwidth", "100B", "--detach")
+	hosttest.Eventually(t, "its service manager is disarmed", func() bool { return beatsProperty(t, s, "Restart") == "no" })
+	powerOff(t, s.Alpha)
+	fixture.Check(t, s.Alpha.Boot(t.Context()))
 	hosttest.Eventually(t, "the move is undone and the service runs", func() bool {
-		return s.unit(t, "ActiveState") == "active" && s.unit(t, "DropInPaths") == ""
+		return beatsProperty(t, s, "ActiveState") == "active" && beatsProperty(t, s, "DropInPaths") == ""
 	})
-	if left := s.processes(t, s.beta); left != "" {
+	if left := serviceProcesses(t, s.Beta); left != "" {
 		t.Errorf("beta has a copy: %s", left)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // touchy has what a look can harm, and what is easily taken for immovable. SIGIO would end it. Whenever a file is made
@@ -42,14 +43,13 @@ while True:
 `
 
 // The hosts' roots are overlays, and so is this volume.
-func TestALeaseOwnTerminalsAndWatchesOnAnOverlayMove(t *testing.T) {
-	s := newStageOf(t, cluster.Options{With: []string{"python"}})
-	s.do(t, "run", "touchy", "--host", "alpha", "--volume", "/srv/touchy:/mnt", "--", "python3", "-c", touchy)
+func touchyStateMoves(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, "run", "touchy", "--host", "alpha", "--volume", "/srv/touchy:/mnt", "--", "python3", "-c", touchy)
 	says := func(words string) (said string) {
 		t.Helper()
 		hosttest.Eventually(t, "it says "+words, func() bool {
-			said = s.do(t, "logs", "touchy")
-			return strings.Contains(said, words) || s.workload(t, "touchy").Status.Pid == 0
+			said = output(t, s, "touchy")
+			return strings.Contains(said, words) || s.Workload(t, "touchy").Status.Pid == 0
 		})
 		return said
 	}
@@ -61,12 +61,14 @@ func TestALeaseOwnTerminalsAndWatchesOnAnOverlayMove(t *testing.T) {
 		}
 	}
 	says("ready")
-	s.do(t, "doctor", "touchy", "--to", "beta")
-	whole(s.alpha, "doctor")
-	s.move(t, "touchy", "beta")
-	whole(s.beta, "move")
-	s.move(t, "touchy", "alpha")
-	whole(s.alpha, "return")
-	s.do(t, "checkpoint", "touchy", "--dir", "/var/tmp/touchy")
-	whole(s.alpha, "checkpoint")
+	s.Do(t, "doctor", "touchy", "--to", "beta")
+	whole(s.Alpha, "doctor")
+	s.Move(t, "touchy", "beta")
+	whole(s.Beta, "move")
+	s.Move(t, "touchy", "alpha")
+	whole(s.Alpha, "return")
+	s.Do(t, "checkpoint", "touchy", "--dir", "/var/tmp/touchy")
+	whole(s.Alpha, "checkpoint")
+	s.Do(t, "rm", "--force", "touchy")
+	on(t, s.Alpha, "rm -r /var/tmp/touchy")
 }

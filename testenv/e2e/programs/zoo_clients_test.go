@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // connecting connects a client to a program as soon as that serves. ask asks the n-th question, from 1 on, over the same connection,
 // and returns an error if the answer is wrong or does not come.
-type connecting func(t *testing.T, s *stage, address string, client int) (ask func(n int) error)
+type connecting func(t *testing.T, s *fixture.Cluster, address string, client int) (ask func(n int) error)
 
 // wants fails unless the answer is n: the program counts what it is asked.
 func wants(n int, answer string, err error) error {
@@ -43,33 +44,33 @@ func (l *line) ask(question string) (string, error) {
 }
 
 // dialLine connects to a port of the program.
-func (s *stage) dialLine(t *testing.T, address, port string) *line {
+func dialLine(t *testing.T, s *fixture.Cluster, address, port string) *line {
 	t.Helper()
-	conn := s.dial(t, address+":"+port)
+	conn := fixture.Dial(t, s.Client, address+":"+port)
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		t.Fatal(err)
 	}
 	return &line{conn, bufio.NewReader(conn)}
 }
 
-func lineClient(t *testing.T, s *stage, address string, _ int) func(int) error {
-	l := s.dialLine(t, address, "8080")
+func lineClient(t *testing.T, s *fixture.Cluster, address string, _ int) func(int) error {
+	l := dialLine(t, s, address, "8080")
 	return func(n int) error {
 		answer, err := l.ask("question " + strconv.Itoa(n))
 		return wants(n, answer, err)
 	}
 }
 
-func redisClient(t *testing.T, s *stage, address string, client int) func(int) error {
-	l := s.dialLine(t, address, "6379")
+func redisClient(t *testing.T, s *fixture.Cluster, address string, client int) func(int) error {
+	l := dialLine(t, s, address, "6379")
 	return func(n int) error {
 		answer, err := l.ask(fmt.Sprint("INCR client", client))
 		return wants(n, strings.TrimPrefix(answer, ":"), err)
 	}
 }
 
-func memcachedClient(t *testing.T, s *stage, address string, client int) func(int) error {
-	l := s.dialLine(t, address, "11211")
+func memcachedClient(t *testing.T, s *fixture.Cluster, address string, client int) func(int) error {
+	l := dialLine(t, s, address, "11211")
 	if answer, err := l.ask(fmt.Sprintf("set client%d 0 0 1\r\n0\r", client)); err != nil || answer != "STORED" {
 		t.Fatalf("memcached answers %q, %v", answer, err)
 	}
@@ -81,17 +82,17 @@ func memcachedClient(t *testing.T, s *stage, address string, client int) func(in
 
 // visitor asks a web server for pages, over one connection for as long as the server keeps that.
 type visitor struct {
-	s       *stage
+	s       *fixture.Cluster
 	address string
 	conn    net.Conn
 	in      *bufio.Reader
 }
 
-func visit(t *testing.T, s *stage, address string) *visitor {
+func visit(t *testing.T, s *fixture.Cluster, address string) *visitor {
 	t.Helper()
 	v := &visitor{s: s, address: address}
 	t.Cleanup(v.leave)
-	s.dial(t, address).Close()
+	fixture.Dial(t, s.Client, address).Close()
 	return v
 }
 
@@ -106,7 +107,7 @@ func (v *visitor) page(path string) ([]byte, error) {
 	if v.conn == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), hosttest.Patience)
 		defer cancel()
-		conn, err := v.s.client.Dial(ctx, "tcp", v.address)
+		conn, err := v.s.Client.Dial(ctx, "tcp", v.address)
 		if err != nil {
 			return nil, err
 		}
@@ -131,7 +132,7 @@ func (v *visitor) page(path string) ([]byte, error) {
 }
 
 // countClient is for web applications that count what each client asks.
-func countClient(t *testing.T, s *stage, address string, client int) func(int) error {
+func countClient(t *testing.T, s *fixture.Cluster, address string, client int) func(int) error {
 	v := visit(t, s, address+":8080")
 	return func(n int) error {
 		page, err := v.page(fmt.Sprint("/?client=", client))
@@ -140,7 +141,7 @@ func countClient(t *testing.T, s *stage, address string, client int) func(int) e
 }
 
 // pageClient is for web servers that have staticPage.
-func pageClient(t *testing.T, s *stage, address string, _ int) func(int) error {
+func pageClient(t *testing.T, s *fixture.Cluster, address string, _ int) func(int) error {
 	var want bytes.Buffer
 	for i := range 125000 {
 		fmt.Fprintf(&want, "%07d\n", i+1)
@@ -156,7 +157,7 @@ func pageClient(t *testing.T, s *stage, address string, _ int) func(int) error {
 }
 
 // prometheusClient asks for how many pages the server has served, itself among its clients.
-func prometheusClient(t *testing.T, s *stage, address string, _ int) func(int) error {
+func prometheusClient(t *testing.T, s *fixture.Cluster, address string, _ int) func(int) error {
 	const served = `prometheus_http_requests_total{code="200",handler="/metrics"} `
 	v, last := visit(t, s, address+":9090"), -1
 	return func(int) error {
@@ -177,8 +178,8 @@ func prometheusClient(t *testing.T, s *stage, address string, _ int) func(int) e
 
 // streamClient receives a film as MPEG transport stream: packets of 188 bytes, which are numbered modulo 16 within each of its
 // parts. An answer is a tenth of a second of it, about.
-func streamClient(t *testing.T, s *stage, address string, _ int) func(int) error {
-	l := s.dialLine(t, address, "9000")
+func streamClient(t *testing.T, s *fixture.Cluster, address string, _ int) func(int) error {
+	l := dialLine(t, s, address, "9000")
 	next := map[int]byte{}
 	return func(int) error {
 		packet := make([]byte, 188)
@@ -202,13 +203,13 @@ func streamClient(t *testing.T, s *stage, address string, _ int) func(int) error
 	}
 }
 
-// console starts a program on the client's host that prints "ready" when it has a connection to the server, and then a line for
+// openConsole starts a program on the client's host that prints "ready" when it has a connection to the server, and then a line for
 // each line that it reads.
-func (s *stage) console(t *testing.T, greeting string, argv ...string) *line {
+func openConsole(t *testing.T, s *fixture.Cluster, greeting string, argv ...string) *line {
 	t.Helper()
 	var l *line
 	hosttest.Eventually(t, argv[0]+" connects", func() bool {
-		cmd := s.client.Command(context.WithoutCancel(t.Context()), argv...)
+		cmd := s.Client.Command(context.WithoutCancel(t.Context()), argv...)
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -219,9 +220,7 @@ func (s *stage) console(t *testing.T, greeting string, argv ...string) *line {
 		}
 		var complaint strings.Builder
 		cmd.Stderr = &complaint
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Check(t, cmd.Start())
 		l = &line{in, bufio.NewReader(out)}
 		end := func() { in.Close(); _ = cmd.Process.Kill(); _ = cmd.Wait() } // how it ends says nothing
 		if greeting != "" {
@@ -239,8 +238,8 @@ func (s *stage) console(t *testing.T, greeting string, argv ...string) *line {
 
 // sqlClient writes a row and counts those that it has written, by a database's own client; the address is added to its arguments.
 func sqlClient(argv ...string) connecting {
-	return func(t *testing.T, s *stage, address string, client int) func(int) error {
-		l := s.console(t, "select 'ready';", append(argv[:len(argv):len(argv)], address)...)
+	return func(t *testing.T, s *fixture.Cluster, address string, client int) func(int) error {
+		l := openConsole(t, s, "select 'ready';", append(argv[:len(argv):len(argv)], address)...)
 		if answer, err := l.ask(fmt.Sprintf("create table asked%d (n int primary key); select 'made';", client)); err != nil || answer != "made" {
 			t.Fatalf("the database answers %q, %v", answer, err)
 		}
@@ -251,8 +250,8 @@ func sqlClient(argv ...string) connecting {
 	}
 }
 
-func rabbitClient(t *testing.T, s *stage, address string, client int) func(int) error {
-	l := s.console(t, "", "python3", "-c", rabbitQueue, address, strconv.Itoa(client))
+func rabbitClient(t *testing.T, s *fixture.Cluster, address string, client int) func(int) error {
+	l := openConsole(t, s, "", "python3", "-c", rabbitQueue, address, strconv.Itoa(client))
 	return func(n int) error {
 		answer, err := l.ask(strconv.Itoa(n))
 		return wants(n, answer, err)
@@ -271,11 +270,11 @@ for line in sys.stdin:
     print(channel.basic_get(queue, auto_ack=True)[2].decode(), flush=True)`
 
 // sshClient logs in, with a terminal, and lets the shell count lines.
-func sshClient(t *testing.T, s *stage, address string, client int) func(int) error {
+func sshClient(t *testing.T, s *fixture.Cluster, address string, client int) func(int) error {
 	key := fmt.Sprint("/srv/key", client)
-	hosttest.Run(t, s.client, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
-	hosttest.Run(t, s.alpha.Host, "sh", "-ec", "mkdir -p -m 0700 /root/.ssh; echo '"+hosttest.Run(t, s.client, "cat", key+".pub")+"' >> /root/.ssh/authorized_keys")
-	l := s.console(t, "", "ssh", "-tt", "-i", key, "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null",
+	hosttest.Run(t, s.Client, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
+	hosttest.Run(t, s.Alpha.Host, "sh", "-ec", "mkdir -p -m 0700 /root/.ssh; echo '"+hosttest.Run(t, s.Client, "cat", key+".pub")+"' >> /root/.ssh/authorized_keys")
+	l := openConsole(t, s, "", "ssh", "-tt", "-i", key, "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null",
 		"-o", "ServerAliveInterval=0", address, "stty -echo; echo ready; n=0; while read line; do n=$((n + 1)); echo $n; done")
 	return func(n int) error {
 		answer, err := l.ask("question")

@@ -9,6 +9,7 @@ import (
 
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // zooContainers are the options of `podman run` and `docker run` for those of the zoo's programs that also move in containers. What
@@ -43,14 +44,14 @@ func moveZooInContainers(t *testing.T, manager string, chosen []zooProgram, roun
 	if len(chosen) == 0 {
 		return nil
 	}
-	s := newStageOf(t, cluster.Options{With: slices.Concat(zooExtras, []string{manager}), Systemd: manager == "docker"})
+	s := newClusterOf(t, cluster.Options{With: slices.Concat(zooExtras, []string{manager}), Systemd: manager == "docker"})
 	if manager == "docker" {
-		hosttest.StartDocker(t, "", s.alpha.Host, s.beta.Host)
+		hosttest.StartDocker(t, "", s.Alpha.Host, s.Beta.Host)
 	}
 	for _, p := range chosen {
-		on(t, s.alpha, p.configure+"\n"+p.prepare)
+		on(t, s.Alpha, p.configure+"\n"+p.prepare)
 	}
-	on(t, s.alpha, zooImage+" | "+manager+" import - zoo")
+	on(t, s.Alpha, zooImage+" | "+manager+" import - zoo")
 	for i, p := range chosen {
 		figures := "FAILED | |"
 		t.Run(p.name, func(t *testing.T) { figures = p.movesInContainer(t, s, manager, fmt.Sprint("10.77.0.", 100+i), rounds) })
@@ -59,15 +60,15 @@ func moveZooInContainers(t *testing.T, manager string, chosen []zooProgram, roun
 	return rows
 }
 
-func (p zooProgram) movesInContainer(t *testing.T, s *stage, manager, address string, rounds int) string {
-	hosttest.Run(t, s.alpha.Host, append(strings.Fields(manager+" run -d --name "+p.name+" "+zooContainers[p.name]+" zoo"), p.command...)...)
-	t.Cleanup(func() { s.ask(t, "rm", "--force", p.name) })
+func (p zooProgram) movesInContainer(t *testing.T, s *fixture.Cluster, manager, address string, rounds int) string {
+	hosttest.Run(t, s.Alpha.Host, append(strings.Fields(manager+" run -d --name "+p.name+" "+zooContainers[p.name]+" zoo"), p.command...)...)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", p.name) })
 	defer func() {
 		if t.Failed() {
-			t.Log(on(t, s.alpha, manager+" logs --tail 20 "+p.name+" 2>&1 || true"))
+			t.Log(on(t, s.Alpha, manager+" logs --tail 20 "+p.name+" 2>&1 || true"))
 		}
 	}()
-	s.do(t, "adopt", p.name, "--container", manager+":"+p.name, "--host", "alpha", "--address", address+"/24")
+	s.Do(t, "adopt", p.name, "--container", manager+":"+p.name, "--host", "alpha", "--address", address+"/24")
 	load := startLoad(t, p, s, address)
 	var frozen []time.Duration
 	for i := range 2 * rounds {
@@ -95,7 +96,7 @@ func moveContainerKinds(t *testing.T) {
 	t.Run("older", refuseOlderTargets)
 	for _, manager := range []string{"cgroupfs", "systemd"} {
 		t.Run(manager, func(t *testing.T) {
-			s := containerStage(t, manager == "systemd")
+			s := podmanCluster(t, manager == "systemd")
 			for _, kind := range kinds {
 				t.Run(kind, func(t *testing.T) { movesContainer(t, s, kind) })
 			}
@@ -103,22 +104,22 @@ func moveContainerKinds(t *testing.T) {
 	}
 }
 
-func movesContainer(t *testing.T, s *stage, options string) {
-	on(t, s.alpha, "ip address replace "+containerAddress+"/24 dev eth0; podman run -d --name db -v /data "+options+redisInImage)
+func movesContainer(t *testing.T, s *fixture.Cluster, options string) {
+	on(t, s.Alpha, "ip address replace "+containerAddress+"/24 dev eth0; podman run -d --name db -v /data "+options+redisInImage)
 	defer func() {
-		s.ask(t, "rm", "--force", "db")
+		s.Ask(t, "rm", "--force", "db")
 		for _, m := range s.Workers {
 			on(t, m, "podman rm --force --ignore --time 0 db")
 		}
 	}()
-	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24")
 	ask := func(int) error { return nil }
 	if options != "--network none" {
 		ask = redisClient(t, s, containerAddress, 0)
 	}
 	for i, from := range s.Workers {
 		to := s.Workers[1-i]
-		t.Log("it stood still for", s.move(t, "db", to.Name).Blackout)
+		t.Log("it stood still for", s.Move(t, "db", to.Name).Blackout)
 		if err := wants(i+1, on(t, to, "podman exec db redis-cli incr moves"), ask(i+1)); err != nil {
 			t.Fatal(err)
 		}

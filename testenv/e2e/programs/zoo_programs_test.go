@@ -124,7 +124,7 @@ var zoo = []zooProgram{
 }
 
 // zooExtras are the packages that the hosts of TestZoo need if a program is not a short one.
-var zooExtras = []string{"python", "php", "java", "mariadb", "zoo"}
+var zooExtras = []string{"php", "java", "mariadb", "zoo"}
 
 // staticPage makes a page of a million bytes.
 const staticPage = `seq -f %07.0f 125000 > /var/www/html/page`

@@ -16,6 +16,7 @@ import (
 	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 var (
@@ -84,7 +85,7 @@ func moveZoo(t *testing.T, chosen []zooProgram, way zooWay, rounds int) (rows []
 	if slices.ContainsFunc(chosen, func(p zooProgram) bool { return !p.short }) {
 		o.With = zooExtras
 	}
-	s := newStageOf(t, o)
+	s := newClusterOf(t, o)
 	for i, p := range chosen {
 		r := &zooRun{zooProgram: p, s: s, address: fmt.Sprint("10.77.0.", 100+i), asUnit: way != byDrover, crowded: way == asCrowdedUnit}
 		figures := "FAILED | | | |"
@@ -111,7 +112,7 @@ func chooseFromZoo(t *testing.T, names string) (chosen []zooProgram) {
 // zooRun is one program in one cluster.
 type zooRun struct {
 	zooProgram
-	s       *stage
+	s       *fixture.Cluster
 	address string
 	asUnit  bool
 	crowded bool
@@ -122,9 +123,9 @@ type zooRun struct {
 func (r *zooRun) moves(t *testing.T, rounds int) string {
 	s := r.s
 	for _, m := range s.Workers {
-		hosttest.Run(t, m.Host, "sh", "-ec", r.configure)
+		on(t, m, r.configure)
 	}
-	hosttest.Run(t, s.alpha.Host, "sh", "-ec", r.prepare)
+	on(t, s.Alpha, r.prepare)
 	start := r.startByHand
 	if r.asUnit {
 		start = r.startUnit
@@ -134,13 +135,13 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 	var frozen []time.Duration
 	var confined []string
 	if r.asUnit {
-		confined = confinementOf(t, s.alpha, r.unit)
+		confined = confinementOf(t, s.Alpha, r.unit)
 	}
 	var others []strangers
 	for i := range 2 * rounds {
 		to := s.Workers[(i+1)%2]
 		if r.crowded {
-			others = append(others, takePids(t, to, s.pidsOf(t, r.name)))
+			others = append(others, takePids(t, to, pidsOf(t, s, r.name)))
 			upgrade(t, to, fmt.Sprint(r.name, i), upgraded)
 		}
 		frozen = append(frozen, r.move(t, s, to.Name).Blackout)
@@ -151,7 +152,7 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 		}
 	}
 	answers, longest := load.end(t)
-	r.found = s.workload(t, r.name).Spec.Found()
+	r.found = s.Workload(t, r.name).Spec.Found()
 	for _, dir := range r.takes {
 		if !slices.Contains(r.found, dir) {
 			t.Fatalf("%s has not moved with it, only %v", dir, r.found)
@@ -163,8 +164,8 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 			o.areUntouched(t)
 		}
 	} else {
-		s.movesAlike(t, r.name, s.alpha, s.beta)
-		s.move(t, r.name, "alpha")
+		movesAlike(t, s, r.name, s.Alpha, s.Beta)
+		s.Move(t, r.name, "alpha")
 	}
 	return fmt.Sprintf("%s | %s | %d | %d to %d, median %d | %d", how, asCode(r.found), answers, slices.Min(frozen).Milliseconds(),
 		slices.Max(frozen).Milliseconds(), slices.Sorted(slices.Values(frozen))[len(frozen)/2].Milliseconds(), longest.Milliseconds())
@@ -173,15 +174,15 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 // startByHand has drover start the program, and returns its command.
 func (r *zooRun) startByHand(t *testing.T) string {
 	s := r.s
-	s.remember(t)
-	s.do(t, append([]string{"run", r.name, "--host", "alpha", "--address", r.address + "/24", "--"}, r.command...)...)
+	s.Remember(t)
+	s.Do(t, append([]string{"run", r.name, "--host", "alpha", "--address", r.address + "/24", "--"}, r.command...)...)
 	t.Cleanup(func() { // after those of the clients
 		if t.Failed() {
-			t.Logf("%s says:\n%s", r.name, s.ask(t, "logs", r.name, "--tail", "30").out)
+			t.Logf("%s says:\n%s", r.name, s.Ask(t, "logs", r.name, "--tail", "30").Out)
 		}
-		s.ask(t, "rm", "--force", r.name)
+		s.Ask(t, "rm", "--force", r.name)
 		if !t.Failed() {
-			s.nothingLeftBut(t, r.isOf)
+			s.NothingLeft(t, r.isOf)
 		}
 	})
 	words := slices.Clone(r.command)
@@ -202,10 +203,10 @@ func asCode(words []string) string {
 }
 
 // move migrates the program without an option. What the doctor calls GO must arrive.
-func (p zooProgram) move(t *testing.T, s *stage, to string) (m api.Migration) {
+func (p zooProgram) move(t *testing.T, s *fixture.Cluster, to string) (m api.Migration) {
 	t.Helper()
-	if a := s.ask(t, "doctor", p.name, "--to", to); a.code != 0 {
-		t.Fatalf("it may not move to %s:\n%s%s", to, a.out, a.complaint)
+	if a := s.Ask(t, "doctor", p.name, "--to", to); a.Code != 0 {
+		t.Fatalf("it may not move to %s:\n%s%s", to, a.Out, a.Complaint)
 	}
 	m, err := s.Migrate(t.Context(), nil, p.name, to)
 	if err != nil || m.Phase != migration.Done {
@@ -226,7 +227,7 @@ type load struct {
 }
 
 // startLoad returns when every client has had an answer.
-func startLoad(t *testing.T, p zooProgram, s *stage, address string) *load {
+func startLoad(t *testing.T, p zooProgram, s *fixture.Cluster, address string) *load {
 	t.Helper()
 	l := &load{stop: make(chan struct{}), answers: make([]int, max(1, p.clients))}
 	l.halt = sync.OnceFunc(func() { close(l.stop) })

@@ -13,6 +13,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // startUnit has alpha's systemd start the program, adopts it, and does once what the doctor prints. It returns the unit
@@ -24,13 +25,11 @@ func (r *zooRun) startUnit(t *testing.T) string {
 		r.unit, how = r.name, "a plain one"
 		for _, m := range s.Workers {
 			text := "[Service]\nExecStart=" + strings.Join(r.command, " ") + "\n"
-			if err := os.WriteFile(m.Path("/etc/systemd/system/"+r.unit+".service"), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Check(t, os.WriteFile(m.Path("/etc/systemd/system/"+r.unit+".service"), []byte(text), 0o644))
 		}
 	}
 	t.Cleanup(func() {
-		s.ask(t, "rm", "--force", r.name)
+		s.Ask(t, "rm", "--force", r.name)
 		for _, m := range s.Workers {
 			said, _ := m.Run(context.WithoutCancel(t.Context()), "sh", "-c", `journalctl -n 25 -u "$0" -u drover-worker; systemctl stop "$0"`, r.unit)
 			if t.Failed() {
@@ -41,17 +40,17 @@ func (r *zooRun) startUnit(t *testing.T) string {
 	for i, m := range s.Workers { // so that its pids are free on the target
 		hosttest.Run(t, m.Host, "sh", "-c", fmt.Sprintf("echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
 	}
-	hosttest.Run(t, s.alpha.Host, "systemctl", "start", r.unit)
+	hosttest.Run(t, s.Alpha.Host, "systemctl", "start", r.unit)
 	r.adopt(t)
 	var report api.DoctorReport
-	if a := s.ask(t, "doctor", r.name, "--to", "beta", "--json"); json.Unmarshal([]byte(a.out), &report) != nil {
-		t.Fatalf("the doctor says %s%s", a.out, a.complaint)
+	if a := s.Ask(t, "doctor", r.name, "--to", "beta", "--json"); json.Unmarshal([]byte(a.Out), &report) != nil {
+		t.Fatalf("the doctor says %s%s", a.Out, a.Complaint)
 	}
 	for _, f := range report.Findings {
 		if f.Check == "unit" {
-			w := s.workload(t, r.name)
-			hosttest.Run(t, s.alpha.Host, "sh", "-ec", strings.Split(f.Mend, "`")[1])
-			s.awaitNext(t, w, workload.Restarted)
+			w := s.Workload(t, r.name)
+			hosttest.Run(t, s.Alpha.Host, "sh", "-ec", strings.Split(f.Mend, "`")[1])
+			awaitNext(t, s, w, workload.Restarted)
 			r.adopt(t)
 			return how + ": " + asCode(r.settings(t))
 		}
@@ -63,21 +62,21 @@ func (r *zooRun) startUnit(t *testing.T) string {
 func (r *zooRun) adopt(t *testing.T) {
 	t.Helper()
 	hosttest.Eventually(t, r.unit+" listens", func() bool {
-		return strings.Contains(hosttest.Run(t, r.s.alpha.Host, "ss", "-Hltn", "--cgroup"), "/"+r.unit+".service")
+		return strings.Contains(hosttest.Run(t, r.s.Alpha.Host, "ss", "-Hltn", "--cgroup"), "/"+r.unit+".service")
 	})
-	var a answer
+	var a fixture.Answer
 	hosttest.Eventually(t, "what its start has left in the background has ended", func() bool {
-		a = r.s.ask(t, "adopt", r.name, "--unit", r.unit, "--host", "alpha", "--address", r.address+"/24")
-		return !strings.Contains(a.complaint, "trees, with the roots")
+		a = r.s.Ask(t, "adopt", r.name, "--unit", r.unit, "--host", "alpha", "--address", r.address+"/24")
+		return !strings.Contains(a.Complaint, "trees, with the roots")
 	})
-	if a.code != 0 {
-		t.Fatal(a.complaint)
+	if a.Code != 0 {
+		t.Fatal(a.Complaint)
 	}
 }
 
 // settings returns the names of what the doctor's command has set.
 func (r *zooRun) settings(t *testing.T) (names []string) {
-	for line := range strings.Lines(hosttest.Run(t, r.s.alpha.Host, "cat", "/etc/systemd/system/"+r.unit+".service.d/movable.conf")) {
+	for line := range strings.Lines(hosttest.Run(t, r.s.Alpha.Host, "cat", "/etc/systemd/system/"+r.unit+".service.d/movable.conf")) {
 		if name, _, ok := strings.Cut(line, "="); ok {
 			names = append(names, name)
 		}
@@ -102,8 +101,8 @@ func (r *zooRun) isUnitOf(t *testing.T, here, there *cluster.Member) {
 // obeysSystemctl has the unit, which is back on alpha, reload, and start anew from the files that have moved.
 func (r *zooRun) obeysSystemctl(t *testing.T) {
 	t.Helper()
-	if r.property(t, r.s.alpha, "CanReload") == "yes" {
-		hosttest.Run(t, r.s.alpha.Host, "systemctl", "reload", r.unit)
+	if r.property(t, r.s.Alpha, "CanReload") == "yes" {
+		hosttest.Run(t, r.s.Alpha.Host, "systemctl", "reload", r.unit)
 	}
-	hosttest.Run(t, r.s.alpha.Host, "systemctl", "restart", r.unit)
+	hosttest.Run(t, r.s.Alpha.Host, "systemctl", "restart", r.unit)
 }
