@@ -32,15 +32,14 @@ var pair = shape{processes: 2, threads: 2, pages: 64, rest: 50 * time.Millisecon
 func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 	t.Helper()
 	tree.pause = *beat
-	g := newGroundOf(t, cluster.Options{Drover: haltingDrover(t), Coordinators: coordinators, Workers: []string{"alpha", "beta"}})
+	g := newGround(t, cluster.Options{Drover: haltingDrover(t), Coordinators: coordinators})
 	a := &arena{ground: g, tree: tree, clean: map[string]map[string]int{}}
 	a.mountDisks(t)
+	a.remember(t)
 	a.seen, a.address = a.watch(t, 9000)
 	a.begin(t)
 	for _, to := range []string{"beta", "alpha"} {
-		if _, err := a.Migrate(t.Context(), nil, struckTree, to, append(slices.Clone(quick), "--max-rounds", "1")...); err != nil {
-			t.Fatal(err)
-		}
+		a.Move(t, struckTree, to, append(slices.Clone(quick), "--max-rounds", "1")...)
 		a.service.lives(t, to)
 		a.rooms.settled(t, to)
 		a.clean[to] = a.present(t)
@@ -48,11 +47,28 @@ func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 	return a
 }
 
+// bout is a test that strikes an arena's tree. Only the last one in an arena may lose the tree or its client's connection.
+type bout struct {
+	name   string
+	strike func(*testing.T, *arena)
+}
+
+// shareArena runs bouts in turn in one arena, until one fails. At the end nothing may be left.
+func shareArena(t *testing.T, bouts []bout) {
+	a := newArena(t, []string{"ceres"}, pair)
+	for _, b := range bouts {
+		if !t.Run(b.name, func(t *testing.T) { b.strike(t, a) }) {
+			return
+		}
+	}
+	a.end(t, 0)
+}
+
 // watch begins to hear a tree's heartbeat on the client's host, at that port, until the test ends.
 func (g *ground) watch(t *testing.T, port int) (seen *witness.Trace, address string) {
 	t.Helper()
 	address = fmt.Sprintf("10.77.0.99:%d", port)
-	conn, err := g.client.ListenPacket(t.Context(), "udp4", address)
+	conn, err := g.Client.ListenPacket(t.Context(), "udp4", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,11 +103,8 @@ func (a *arena) end(t *testing.T, spare int) {
 // home is the worker that has the tree.
 func (a *arena) home(t *testing.T) *cluster.Member {
 	t.Helper()
-	w, err := a.Workload(t.Context(), struckTree)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return a.worker(t, w.Owner)
+	w := a.Workload(t, struckTree)
+	return a.Member(t, w.Owner)
 }
 
 func (a *arena) close(t *testing.T) {

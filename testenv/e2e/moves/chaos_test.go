@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -57,58 +56,38 @@ type trial struct {
 }
 
 func TestKillPoints(t *testing.T) {
-	all := points(matrix)
-	if *chaosOnly != "" {
-		want := regexp.MustCompile(*chaosOnly)
-		all = slices.DeleteFunc(all, func(p point) bool { return !want.MatchString(p.String()) })
-	}
-	draws := draw(t)
-	rounds := *chaosRounds
-	if rounds == 0 {
-		if *chaosOnly == "" { // what is stopped, cut off, full or starved takes its time
-			fixed := points(deaths) // are gone through anyway
-			all = slices.DeleteFunc(all, func(p point) bool { return p.what != killed || slices.Contains(fixed, p) })
-		}
-		draws.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		all, rounds = all[:min(len(all), *chaosDrawn)], 1
-	}
 	tree := pair
 	tree.database = true
-	if a := goThrough(t, tree, all, rounds, draws); a != nil {
+	if a := goThrough(t, tree, choosePoints(t, points(matrix), 6)); a != nil {
 		a.service.base.end(t, a.home(t))
 		a.close(t)
 	}
 }
 
-// goThrough strikes a tree of that shape at every point, as often as that, and returns the arena unless the last one has left it as it
-// should not be.
-func goThrough(t *testing.T, tree shape, all []point, rounds int, draws *rand.Rand) (a *arena) {
+// goThrough strikes a tree of that shape at every point. It returns the arena, or nil if the last point has failed.
+func goThrough(t *testing.T, tree shape, all []point) (a *arena) {
 	t.Helper()
 	table := tabwriter.NewWriter(os.Stdout, 0, 4, 2, ' ', 0)
 	defer table.Flush()
-	fmt.Fprintln(table, "round\tpoint\toutcome\tseconds to one live copy\tconnection")
-	begun := time.Now()
-	failed := 0
-	for round := range rounds {
-		for n, p := range all {
-			if a == nil {
-				a = newArena(t, coordinators, tree)
-			}
-			tr := &trial{arena: a, point: p}
-			ok := tr.sub(t, p.String(), draws)
-			done, of := round*len(all)+n+1, rounds*len(all)
-			left := time.Since(begun) / time.Duration(done) * time.Duration(of-done)
-			verdict := fmt.Sprintf("%s\t%.1f\t%s", tr.ended, tr.seconds, tr.kept)
-			if !ok {
-				verdict = "FAILED: " + verdict
-				failed++
-			}
-			fmt.Fprintf(table, "%d\t%s\t%s\n", round+1, p, verdict)
-			fmt.Printf("%d of %d, %d failed, %s left: %s: %s\n", done, of, failed, left.Round(time.Second), p, strings.ReplaceAll(verdict, "\t", ", "))
-			if !ok { // the next one shall not start on hosts that are not as they should be
-				a.close(t)
-				a = nil
-			}
+	fmt.Fprintln(table, "point\toutcome\tseconds to one live copy\tconnection")
+	draws, begun, failed := draw(t), time.Now(), 0
+	for n, p := range all {
+		if a == nil {
+			a = newArena(t, coordinators, tree)
+		}
+		tr := &trial{arena: a, point: p}
+		ok := tr.sub(t, p.String(), draws)
+		left := time.Since(begun) / time.Duration(n+1) * time.Duration(len(all)-n-1)
+		verdict := fmt.Sprintf("%s\t%.1f\t%s", tr.ended, tr.seconds, tr.kept)
+		if !ok {
+			verdict = "FAILED: " + verdict
+			failed++
+		}
+		fmt.Fprintf(table, "%s\t%s\n", p, verdict)
+		fmt.Printf("%d of %d, %d failed, %s left: %s: %s\n", n+1, len(all), failed, left.Round(time.Second), p, strings.ReplaceAll(verdict, "\t", ", "))
+		if !ok { // the next one shall not start on hosts that are not as they should be
+			a.close(t)
+			a = nil
 		}
 	}
 	return a
@@ -124,17 +103,6 @@ func (c *trial) sub(t *testing.T, name string, draws *rand.Rand) (ok bool) {
 	return ok
 }
 
-// draw is what draws, by the seed that was given or a new one, which is told.
-func draw(t *testing.T) *rand.Rand {
-	t.Helper()
-	s := *seed
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
-	fmt.Printf("drawn with -seed %d\n", s)
-	return rand.New(rand.NewPCG(s, 0))
-}
-
 // strikeAt goes through a point, with further options of the move, and returns what became of the migration.
 func (a *arena) strikeAt(t *testing.T, p point, meanwhile func(c *trial, over <-chan struct{}), args ...string) api.Migration {
 	t.Helper()
@@ -146,11 +114,8 @@ func (a *arena) strikeAt(t *testing.T, p point, meanwhile func(c *trial, over <-
 func (c *trial) run(draws *rand.Rand) api.Migration {
 	t := c.t
 	c.ended, c.kept = "?", "?"
-	w, err := c.Workload(t.Context(), struckTree)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.source, c.target = c.worker(t, w.Owner), c.other(t, w.Owner)
+	w := c.Workload(t, struckTree)
+	c.source, c.target = c.Member(t, w.Owner), c.other(t, w.Owner)
 	c.processes = c.service.copies(c.source.Host)
 	c.seen.Begin()
 	c.forgetPast()
@@ -158,7 +123,7 @@ func (c *trial) run(draws *rand.Rand) api.Migration {
 		c.service.base.count.Mark()
 	}
 	logs := map[*cluster.Member]int{}
-	for _, m := range c.members() {
+	for _, m := range c.Members() {
 		logs[m] = len(m.Daemon.Log())
 	}
 	defer func() {
@@ -217,10 +182,7 @@ func (c *trial) hurry(over <-chan struct{}) {
 func (c *trial) comesTo(p migration.Phase) {
 	c.t.Helper()
 	<-c.begun
-	hosttest.Eventually(c.t, "the migration is "+string(p), func() bool {
-		var m api.Migration
-		return c.JSON(c.t.Context(), &m, "show", "migration/"+string(c.id)) == nil && m.Phase == p
-	})
+	c.AwaitMigration(c.t, c.id, "the migration is "+string(p), func(m api.Migration) bool { return m.Phase == p })
 }
 
 // move begins to move a tree; the channel is closed when the command that asked for it has ended.
@@ -324,7 +286,7 @@ func (c *trial) judge(repaired time.Time) api.Migration {
 	if c.id == "" {
 		t.Fatal("the move did not begin")
 	}
-	m := c.outcome(t, c.id)
+	m := c.AwaitEnd(t, c.id)
 	c.mend(t)
 	tenures := append([]witness.Tenure{{Host: m.Source}}, tenuresBy(m)...)
 	home := tenures[len(tenures)-1].Host
@@ -342,7 +304,7 @@ func (c *trial) judge(repaired time.Time) api.Migration {
 		c.rooms.settled(t, home)
 		c.lost = true
 		if c.service.base != nil {
-			c.service.base.recovers(t, c.worker(t, home), m.Verdict == migration.Reclaim)
+			c.service.base.recovers(t, c.Member(t, home), m.Verdict == migration.Reclaim)
 		}
 		return m
 	}
@@ -381,7 +343,7 @@ func tenuresBy(m api.Migration) []witness.Tenure {
 
 // gone says whether the tree has ended on its owner, or some of its processes have.
 func (c *trial) gone(home string) bool {
-	return c.service.copies(c.worker(c.t, home).Host) < c.processes
+	return c.service.copies(c.Member(c.t, home).Host) < c.processes
 }
 
 // connection holds the client's connection to the design: it is lost only with a copy that had run, or might have, and was killed.
@@ -406,7 +368,7 @@ func (c *trial) renew(t *testing.T) {
 	case c.lost:
 		c.service.call.hangUp()
 		c.rooms.empty(t)
-		c.drover(t, "rm", "--force", struckTree)
+		c.Do(t, "rm", "--force", struckTree)
 		c.begin(t)
 	case c.kept == "lost":
 		c.service.dial(t)
@@ -441,7 +403,7 @@ func (c *trial) nothingNew(home string) {
 func (c *trial) tell(logs map[*cluster.Member]int) {
 	show, _ := c.Drover(context.WithoutCancel(c.t.Context()), "show", "migration/"+string(c.id))
 	c.t.Log(show)
-	for _, m := range c.members() {
+	for _, m := range c.Members() {
 		if log := m.Daemon.Log(); m.Up() && len(log) > logs[m] {
 			log = log[logs[m]:]
 			c.t.Logf("--- %s\n%s", m.Name, log[max(0, len(log)-20000):])

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
@@ -105,7 +106,7 @@ func (c *till) count(t *testing.T) (stop func()) {
 func (c *till) add(ctx context.Context) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	conn, err := c.client.Dial(ctx, "tcp", tillAddress+":6379")
+	conn, err := c.Client.Dial(ctx, "tcp", tillAddress+":6379")
 	if err != nil {
 		return 0, err
 	}
@@ -134,15 +135,14 @@ func (c *till) servers() (hosts []string) {
 }
 
 func TestKillPointsOfAColdMove(t *testing.T) {
-	all := points(coldDeaths)
-	if *chaosRounds > 0 || *chaosOnly != "" {
-		want := regexp.MustCompile(*chaosOnly)
-		all = slices.Repeat(slices.DeleteFunc(points(coldMatrix), func(p point) bool { return !want.MatchString(p.String()) }), max(1, *chaosRounds))
+	all := choosePoints(t, points(coldMatrix), 4)
+	if *chaosRounds == 0 && *chaosOnly == "" {
+		all = append(points(coldDeaths), all...)
 	}
-	g := newGroundOf(t, cluster.Options{Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
+	g := newGround(t, cluster.Options{Drover: haltingDrover(t)})
 	a, c, draws := &arena{ground: g, seen: &witness.Trace{}}, &till{ground: g}, draw(t)
 	a.mountDisks(t)
-	g.drover(t, "run", struckTree, "--host", "alpha", "--address", tillAddress+"/24", "--restart", "on-failure", "--volume", volumesDir+"/till:/data", "--",
+	g.Do(t, "run", struckTree, "--host", "alpha", "--address", tillAddress+"/24", "--restart", "on-failure", "--volume", volumesDir+"/till:/data", "--",
 		"redis-server", "--protected-mode", "no", "--dir", "/data", "--appendonly", "yes", "--appendfsync", "always")
 	defer c.count(t)()
 	c.goesOn(t)
@@ -181,7 +181,7 @@ func (a *arena) coldTrial(t *testing.T, p point) *trial {
 	tr := &trial{arena: a, t: t, point: p, source: a.home(t), args: []string{"--mode", "cold", "--freeze-deadline", "60s"}}
 	tr.target = a.other(t, tr.source.Name)
 	logs := map[*cluster.Member]int{}
-	for _, m := range a.members() {
+	for _, m := range a.Members() {
 		logs[m] = len(m.Daemon.Log())
 	}
 	t.Cleanup(func() {
@@ -207,7 +207,7 @@ func (c *trial) fillVolumes(m *cluster.Member) (repair func(), err error) {
 // other host.
 func (c *till) judge(tr *trial) {
 	t := tr.t
-	m := c.outcome(t, tr.id)
+	m := c.AwaitEnd(t, tr.id)
 	c.mend(t)
 	c.proved(t, m.ID)
 	home := tr.home(t)
@@ -216,9 +216,8 @@ func (c *till) judge(tr *trial) {
 		t.Errorf("it ended on %s, because of %q; want: %s", home.Name, m.Reason, want)
 	}
 	c.goesOn(t)
-	hosttest.Eventually(t, "the record says that it runs", func() bool {
-		w, err := c.Workload(t.Context(), struckTree)
-		return err == nil && w.Status.State == workload.Running && w.Status.Epoch == w.Epoch
+	c.AwaitWorkload(t, struckTree, "the record says that it runs", func(w api.Workload) bool {
+		return w.Status.State == workload.Running && w.Status.Epoch == w.Epoch
 	})
 	if on := c.servers(); !slices.Equal(on, []string{home.Name}) {
 		t.Errorf("servers are on %v, the owner is %s", on, home.Name)

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -64,25 +63,17 @@ func containerPoints(quadlet bool) (all []containerPoint) {
 	return all
 }
 
-// TestKillPointsOfAContainer goes through three of them; with -rounds, as in `make chaos`, through all.
-func TestKillPointsOfAContainer(t *testing.T) {
-	only := *chaosOnly
-	if only == "" && *chaosRounds == 0 {
-		only = "^container.*(target's (runtime|worker) before target: answer yes|source's restart before source: leave)"
-	}
-	for _, quadlet := range []bool{false, true} {
-		points := slices.DeleteFunc(containerPoints(quadlet), func(p containerPoint) bool { return !regexp.MustCompile(only).MatchString(p.String()) })
-		if len(points) == 0 {
-			continue
+func TestKillPointsOfAContainer(t *testing.T) { strikeContainer(t, false) }
+
+func TestKillPointsOfAQuadletContainer(t *testing.T) { strikeContainer(t, true) }
+
+func strikeContainer(t *testing.T, quadlet bool) {
+	points := choosePoints(t, containerPoints(quadlet), 4)
+	c := newStruckContainer(t, quadlet)
+	for _, p := range points {
+		if !t.Run(p.String(), func(t *testing.T) { c.strike(t, p) }) {
+			return
 		}
-		t.Run(fmt.Sprint("quadlet=", quadlet), func(t *testing.T) {
-			c := newStruckContainer(t, quadlet)
-			for _, p := range slices.Repeat(points, max(1, *chaosRounds)) {
-				if !t.Run(p.String(), func(t *testing.T) { c.strike(t, p) }) {
-					return
-				}
-			}
-		})
 	}
 }
 
@@ -95,10 +86,7 @@ type struckContainer struct {
 }
 
 func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
-	g := newGroundOf(t, cluster.Options{
-		Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
-		Systemd: quadlet,
-	})
+	g := newGround(t, cluster.Options{Drover: haltingDrover(t), With: []string{"podman"}, Systemd: quadlet})
 	c := &struckContainer{ground: g, cleanup: t.Cleanup, home: g.Workers[0]}
 	hosttest.Image(t, c.home.Host, "small", "/usr/bin/redis-server")
 	start := "podman run -d --name db --restart always -p 6379:6379 -v data:/data small redis-server --protected-mode no"
@@ -108,7 +96,7 @@ func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
 			> /etc/containers/systemd/db.container; systemctl daemon-reload; systemctl start db`
 	}
 	hosttest.Run(t, c.home.Host, "sh", "-efc", start)
-	g.drover(t, "adopt", "db", "--container", "podman:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
+	g.Do(t, "adopt", "db", "--container", "podman:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
 	c.connect(t)
 	return c
 }
@@ -118,7 +106,7 @@ func (c *struckContainer) connect(t *testing.T) {
 	hosttest.Eventually(t, "redis listens", func() bool {
 		soon, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		conn, err := c.client.Dial(soon, "tcp", "10.77.0.60:6379")
+		conn, err := c.Client.Dial(soon, "tcp", "10.77.0.60:6379")
 		if err != nil {
 			return false
 		}
@@ -141,12 +129,9 @@ func (c *struckContainer) connect(t *testing.T) {
 func (c *struckContainer) moveUntil(t *testing.T, halts migration.Role, before rules.Op) (map[migration.Role]*cluster.Member, *halt, migration.ID) {
 	hosts := map[migration.Role]*cluster.Member{migration.Source: c.home, migration.Target: c.other(t, c.home.Name)}
 	halt := c.halt(t, hosts[halts], halts, before)
-	var m api.Migration
-	if err := c.JSON(t.Context(), &m, append([]string{"migrate", "db", "--to", hosts[migration.Target].Name, "--detach"}, quick...)...); err != nil {
-		t.Fatal(err)
-	}
+	m := fixture.Decode[api.Migration](t, c.Cluster, append([]string{"migrate", "db", "--to", hosts[migration.Target].Name, "--detach"}, quick...)...)
 	if !halt.reached(nil) {
-		t.Fatalf("the move has not come so far: %s", c.outcome(t, m.ID).Reason)
+		t.Fatalf("the move has not come so far: %s", c.AwaitEnd(t, m.ID).Reason)
 	}
 	return hosts, halt, m.ID
 }
@@ -154,7 +139,7 @@ func (c *struckContainer) moveUntil(t *testing.T, halts migration.Role, before r
 // end waits for the end of a move, and checks its evidence.
 func (c *struckContainer) end(t *testing.T, id migration.ID) {
 	c.mend(t)
-	m := c.outcome(t, id)
+	m := c.AwaitEnd(t, id)
 	if m.Phase == migration.Done {
 		c.home = c.other(t, c.home.Name)
 	}
@@ -183,7 +168,7 @@ func (c *struckContainer) strike(t *testing.T, p containerPoint) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.victim == "runtime" && *chaosRounds == 0 { // a copy that is killed after its release takes the connection along
+	if p.victim == "runtime" && p.before == rules.LetRun && *chaosRounds == 0 { // a copy that is killed after its release takes the connection along
 		c.has(t, hosts[p.on], "", "pgrep "+containerVictims["stand-in"])
 	}
 	halt.letGo()

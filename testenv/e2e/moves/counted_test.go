@@ -22,7 +22,7 @@ type database struct {
 func (g *ground) createDatabase(t *testing.T, name, volume, address string, on *cluster.Member) *database {
 	t.Helper()
 	d := &database{server: &pgload.Server{
-		Name: name, Dir: volume + "/data", Address: address, Buffers: "4MB", Client: g.client,
+		Name: name, Dir: volume + "/data", Address: address, Buffers: "4MB", Client: g.Client,
 	}}
 	hosttest.Run(t, on.Host, "chmod", "o+x", volume) // PostgreSQL's user has to reach them
 	if err := d.server.Create(t.Context(), on.Host); err != nil {

@@ -25,7 +25,7 @@ type tableReport struct {
 
 func (g *ground) tableReport(t *testing.T, name string) (r tableReport) {
 	t.Helper()
-	for line := range strings.Lines(g.drover(t, "logs", name, "--tail", "3")) {
+	for line := range strings.Lines(g.Logs(t, name, 3)) {
 		_ = json.Unmarshal([]byte(line), &r) // the last line may be half written
 	}
 	if r.Faults > 0 {
@@ -45,12 +45,11 @@ func (g *ground) sweeps(t *testing.T, name string) (r tableReport) {
 	return r
 }
 
-// TestADatabaseMovesWithItsFiles moves a program there and back that writes to its files all the time, and knows what they hold. Beside them lie files
+// aDatabaseMovesWithItsFiles moves a program there and back that writes to its files all the time, and knows what they hold. Beside them lie files
 // of all kinds that nobody writes.
-func TestADatabaseMovesWithItsFiles(t *testing.T) {
+func aDatabaseMovesWithItsFiles(t *testing.T, g *ground) {
 	const dir = volumesDir + "/base"
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
-	alpha, beta := g.worker(t, "alpha").Host, g.worker(t, "beta").Host
+	alpha, beta := g.Alpha.Host, g.Beta.Host
 	hosttest.Run(t, alpha, "sh", "-ec", `mkdir -p `+dir+`/kept; cd `+dir+`/kept
 		head -c 3000000 /dev/urandom > one; ln one two; ln -s one link; mkfifo -m 620 fifo; mknod null c 1 3; mkdir -m 2750 deep; ln one deep/three
 		truncate -s 3G holes; printf x | dd of=holes bs=1 seek=2000000000 conv=notrunc status=none
@@ -59,24 +58,21 @@ func TestADatabaseMovesWithItsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := filesIn(t, alpha, dir+"/kept")
-	g.drover(t, "run", "base", "--host", "alpha", "--volume", dir+":/data", "--", "table", "-dir", "/data", "-size", *tableSize, "-verify", "500ms", "-say", "100ms")
+	g.Do(t, "run", "base", "--host", "alpha", "--volume", dir+":/data", "--", "table", "-dir", "/data", "-size", *tableSize, "-verify", "500ms", "-say", "100ms")
 	g.sweeps(t, "base")
 	for _, to := range []*host.Host{beta, alpha} {
-		m, err := g.Migrate(t.Context(), nil, "base", to.Name, "--probation", "100ms", "--downtime", "500ms")
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := g.Move(t, "base", to.Name, "--probation", "100ms", "--downtime", "500ms")
 		r := g.sweeps(t, "base")
 		t.Logf("to %s: blackout %s, by its own clock %.0f ms at most", to.Name, m.Blackout.Round(time.Millisecond), r.LongestGap)
 		if after := filesIn(t, to, dir+"/kept"); after != before {
 			t.Errorf("on %s there is\n%s\nwas\n%s", to.Name, after, before)
 		}
 	}
-	g.drover(t, "stop", "base")
+	g.Do(t, "stop", "base")
 	for _, h := range []*host.Host{alpha, beta} {
 		hosttest.Run(t, h, "sh", "-c", "rm -rf "+dir+"*")
 	}
-	g.drover(t, "rm", "base")
+	g.Do(t, "rm", "base")
 	g.nothingLeft(t, 0)
 }
 

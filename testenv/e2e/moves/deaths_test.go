@@ -1,6 +1,8 @@
 package moves
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"drover/worker/session/rules"
@@ -16,7 +18,7 @@ var (
 	untold  = boundary{role: dst, op: rules.TellReleased}      // the same, and nobody has heard that it runs
 )
 
-// deaths are the points of the matrix that every run of the tests goes through.
+// deaths are the points of the matrix that have tests of their own, whatever the seed.
 var deaths = []row{
 	{theLeader, "", killed, []boundary{copying, frozen, decided}, there},
 	{theMajority, "", killed, []boundary{copying, frozen, decided}, there},
@@ -43,8 +45,20 @@ var deaths = []row{
 	{theHost, dst, killed, []boundary{untold}, here},
 }
 
-func TestWhoeverDiesOneCopyLivesOn(t *testing.T) {
-	if a := goThrough(t, pair, points(deaths), 1, draw(t)); a != nil {
+func TestOneCopyLivesOnWhenAWorkerDies(t *testing.T) { goThroughDeaths(t, theWorker, theCommand) }
+
+func TestOneCopyLivesOnWhenCoordinatorsOrHostsDie(t *testing.T) {
+	goThroughDeaths(t, theLeader, theMajority, theLink, theHost)
+}
+
+func TestOneCopyLivesOnWhenWhatHoldsItDies(t *testing.T) {
+	goThroughDeaths(t, append(slices.Collect(maps.Keys(together)), theKeeper, theCRIU, theFiller)...)
+}
+
+// goThroughDeaths goes through the deaths of some parties, and then checks that nothing is left.
+func goThroughDeaths(t *testing.T, of ...party) {
+	theirs := slices.DeleteFunc(points(deaths), func(p point) bool { return !slices.Contains(of, p.who) })
+	if a := goThrough(t, pair, theirs); a != nil {
 		a.end(t, spare)
 	}
 }

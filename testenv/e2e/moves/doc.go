@@ -2,7 +2,6 @@
 // The workloads check themselves, a client keeps one connection busy, and every test ends with a check for leftovers.
 // In fault tests the workload sends beats to an external witness.
 //
-// Start with the fixture in ground_test.go, then moves_test.go. deaths_test.go lists which process is killed when, and
-// points_test.go has the full matrix. Run the package alone: `go test ./testenv/e2e/moves`. Add -moves 100 for a long
-// run.
+// Start with ground_test.go, then moves_test.go. deaths_test.go lists which process is killed when, and
+// points_test.go has the full matrix. A run takes the next few kill points by DROVER_SEED; -rounds 1 takes all.
 package moves

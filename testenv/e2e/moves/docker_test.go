@@ -3,14 +3,14 @@ package moves
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -56,19 +56,9 @@ func dockerPoints() (all []dockerPoint) {
 	return all
 }
 
-// TestKillPointsOfDocker goes through three of them; with -rounds, as in `make chaos`, through all.
 func TestKillPointsOfDocker(t *testing.T) {
-	only := *chaosOnly
-	if only == "" && *chaosRounds == 0 {
-		only = "target's (usher|worker) before target: answer yes|source's restart before source: leave"
-	}
-	points := slices.DeleteFunc(dockerPoints(), func(p dockerPoint) bool { return !regexp.MustCompile(only).MatchString(p.String()) })
-	if len(points) == 0 {
-		return
-	}
-	g := newGroundOf(t, cluster.Options{
-		Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"docker"}, Systemd: true,
-	})
+	points := choosePoints(t, dockerPoints(), 4)
+	g := newGround(t, cluster.Options{Drover: haltingDrover(t), With: []string{"docker"}, Systemd: true})
 	c := &struckContainer{ground: g, cleanup: t.Cleanup, home: g.Workers[0]}
 	for _, m := range g.Workers {
 		hosttest.Run(t, m.Host, "sh", "-ec", `for unit in docker containerd drover-worker; do mkdir -p /etc/systemd/system/$unit.service.d
@@ -77,9 +67,9 @@ func TestKillPointsOfDocker(t *testing.T) {
 	hosttest.StartDocker(t, "", g.Workers[0].Host, g.Workers[1].Host)
 	hosttest.ImageOf(t, c.home.Host, "docker", "small", "/usr/bin/redis-server")
 	hosttest.Run(t, c.home.Host, "sh", "-efc", "docker run -d --name db --restart always --stop-timeout 1 -p 6379:6379 -v data:/data small redis-server --protected-mode no")
-	g.drover(t, "adopt", "db", "--container", "docker:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
+	g.Do(t, "adopt", "db", "--container", "docker:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
 	c.connect(t)
-	for _, p := range slices.Repeat(points, max(1, *chaosRounds)) {
+	for _, p := range points {
 		if !t.Run(p.String(), func(t *testing.T) { c.strikeDocker(t, p) }) {
 			return
 		}
@@ -105,10 +95,8 @@ func (c *struckContainer) strikeDocker(t *testing.T, p dockerPoint) {
 		hosttest.Run(t, m.Host, "systemctl", "start", "containerd", "docker")
 	}
 	c.has(t, c.home, "running always 1", "echo $(docker inspect db -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}') $(pgrep -c redis)")
-	hosttest.Eventually(t, "drover follows the tree that docker has", func() bool {
-		var w struct{ Status struct{ Pid int } }
-		return c.JSON(t.Context(), &w, "show", "workload/db") == nil &&
-			fmt.Sprint(w.Status.Pid) == hosttest.Run(t, c.home.Host, "sh", "-c", "pgrep redis || true")
+	c.AwaitWorkload(t, "db", "drover follows the tree that docker has", func(w api.Workload) bool {
+		return fmt.Sprint(w.Status.Pid) == fixture.Sh(t, c.home.Host, "pgrep redis || true")
 	})
 	if p.ends {
 		c.connect(t)

@@ -17,6 +17,7 @@ import (
 	"drover/internal/pki"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // watch notes every command line of this machine, the hosts' among them, until stop.
@@ -50,23 +51,20 @@ func watch(t *testing.T) (stop func() []byte) {
 // said while a host joined, another was refused, a tree moved and the authority's key was changed, and in every command line meanwhile.
 func TestNoSecretIsInALogAnErrorOrAProcessList(t *testing.T) {
 	stop := watch(t)
-	g := newGroundOf(t, cluster.Options{Coordinators: []string{"ceres", "juno", "vesta"}, Workers: []string{"alpha", "beta"}, Args: []string{"--log-level", "debug"}})
+	g := newGround(t, cluster.Options{Coordinators: []string{"ceres", "juno", "vesta"}, Args: []string{"--log-level", "debug"}})
 	said := new(bytes.Buffer)
 	secrets := map[string]string{}
-	var token api.Token
-	if err := g.JSON(t.Context(), &token, "token", "new"); err != nil {
-		t.Fatal(err)
-	}
+	token := fixture.Decode[api.Token](t, g.Cluster, "token", "new")
 	parsed, err := pki.ParseToken(token.Token)
 	if err != nil {
 		t.Fatal(err)
 	}
 	secrets["a token"], secrets["a token's secret"] = token.Token, parsed.Secret
-	if err := g.client.Install(hosttest.Build(t, "./cmd/drover"), "/usr/local/bin/drover"); err != nil {
+	if err := g.Client.Install(hosttest.Build(t, "./cmd/drover"), "/usr/local/bin/drover"); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // it joins; the second time the token is refused, under another name
-		cmd := g.client.Command(t.Context(), "/usr/local/bin/drover", "join", "--token", "-", "--name", fmt.Sprintf("late%d", said.Len()), "--advertise", "10.77.0.99:7202",
+		cmd := g.Client.Command(t.Context(), "/usr/local/bin/drover", "join", "--token", "-", "--name", fmt.Sprintf("late%d", said.Len()), "--advertise", "10.77.0.99:7202",
 			"--config", fmt.Sprintf("/tmp/late%d.yaml", said.Len()), "--state-dir", fmt.Sprintf("/tmp/late%d", said.Len()))
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token.Token), said, said
 		_ = cmd.Run()
@@ -93,7 +91,7 @@ func TestNoSecretIsInALogAnErrorOrAProcessList(t *testing.T) {
 	out, err = g.Drover(t.Context(), "cluster", "rotate-keys", "--switch", "--force", "--json") // late0 never came up
 	fmt.Fprint(said, out, err)
 	lines := stop()
-	for _, m := range g.members() {
+	for _, m := range g.Members() {
 		for _, file := range keysBelow(t, m.Path("/var/lib")) {
 			noteKey(t, secrets, m.Name+":"+file, file)
 		}

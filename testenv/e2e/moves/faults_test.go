@@ -48,9 +48,9 @@ func (c *trial) strike(p point) (repair func(), err error) {
 	case theWorker:
 		return c.strikeDaemon(c.side(p.role), p.what)
 	case theLeader:
-		return c.strikeDaemon(c.leader(c.t), p.what)
+		return c.strikeDaemon(c.AwaitLeader(c.t), p.what)
 	case theMajority:
-		leader := c.leader(c.t)
+		leader := c.AwaitLeader(c.t)
 		other := c.Coordinators[0]
 		if other == leader {
 			other = c.Coordinators[1]

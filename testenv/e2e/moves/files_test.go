@@ -36,7 +36,6 @@ func (a *arena) mountDisks(t *testing.T) {
 		}
 		a.disks[w.Name] = d
 	}
-	a.before = a.footprint(t)
 }
 
 // forgetPast frees what the disks remember of moves that are over.
@@ -136,7 +135,7 @@ func (a *arena) cutPower(t *testing.T, m *cluster.Member) (repair func(), err er
 		return nil, err
 	}
 	at := a.disks[m.Name].Now()
-	left := a.disks[m.Name].Cut(at, rand.New(rand.NewPCG(*seed, uint64(at))))
+	left := a.disks[m.Name].Cut(at, rand.New(rand.NewPCG(draw(t).Uint64(), uint64(at))))
 	return func() {
 		a.disks[m.Name] = left
 		err := m.Boot(t.Context())

@@ -1,12 +1,12 @@
 package moves
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
-	"drover/testenv/host/hosttest"
+	"drover/internal/reason"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -57,8 +57,7 @@ func TestATreeThatIsStillFilledIn(t *testing.T) {
 func (c *trial) isFilledIn() {
 	c.t.Helper()
 	<-c.begun
-	hosttest.Eventually(c.t, "the migration says that memory is being filled in", func() bool {
-		var m api.Migration
-		return c.JSON(c.t.Context(), &m, "show", "migration/"+string(c.id)) == nil && strings.Contains(m.Reason, "filling in")
+	c.AwaitMigration(c.t, c.id, "the migration says that memory is being filled in", func(m api.Migration) bool {
+		return fixture.HasReason(m.Reasons, reason.WaitsForMemory)
 	})
 }

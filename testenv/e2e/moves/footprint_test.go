@@ -2,15 +2,15 @@ package moves
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"drover/testenv/cluster"
 	"drover/testenv/host"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // footprint is what exists on the hosts. A daemon is called by its name, not by its pid: a restarted one is the same.
@@ -31,12 +31,8 @@ func expected(thing string) bool {
 
 func (g *ground) footprint(t *testing.T) footprint {
 	t.Helper()
-	seen, err := g.Bed.Snapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
 	print := footprint{host.Snapshot{}, map[*cluster.Member]int{}}
-	for line := range seen {
+	for line := range g.Snapshot(t) {
 		if m, rest := g.daemon(line); m != nil {
 			var n int
 			if _, err := fmt.Sscanf(rest, "has %d descriptors", &n); err == nil {
@@ -52,7 +48,7 @@ func (g *ground) footprint(t *testing.T) footprint {
 
 // daemon is the member whose daemon a line of a snapshot is about, and what it says of it.
 func (g *ground) daemon(line string) (*cluster.Member, string) {
-	for _, m := range g.members() {
+	for _, m := range g.Members() {
 		if m.Daemon == nil { // it is a unit
 			continue
 		}
@@ -61,10 +57,6 @@ func (g *ground) daemon(line string) (*cluster.Member, string) {
 		}
 	}
 	return nil, ""
-}
-
-func (g *ground) members() []*cluster.Member {
-	return slices.Concat(g.Coordinators, g.Workers)
 }
 
 // since lists what has appeared and what is gone. A daemon may have as many descriptors as before and spare ones more.
@@ -78,20 +70,13 @@ func (f footprint) since(earlier footprint, spare int) []string {
 	return diff
 }
 
-// nothingLeft fails the test unless the hosts look as they did before the first tree ran there.
+// nothingLeft fails the test unless the hosts look as they did at remember.
 func (g *ground) nothingLeft(t *testing.T, spare int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
-	defer cancel()
-	for {
-		diff := g.footprint(t).since(g.before, spare)
-		if len(diff) == 0 {
-			return
+	fixture.Until(t, "the hosts are as they were", func(context.Context) error {
+		if diff := g.footprint(t).since(g.before, spare); len(diff) > 0 {
+			return errors.New(strings.Join(diff, "\n"))
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("the hosts are not as they were:\n%s", strings.Join(diff, "\n"))
-		}
-	}
+		return nil
+	})
 }

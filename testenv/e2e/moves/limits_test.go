@@ -4,16 +4,17 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
-func TestADryRunMeasuresAndLeavesNothing(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aDryRunMeasuresAndLeavesNothing(t *testing.T, g *ground) {
 	s := g.start(t, "weighed", "alpha", 0, small)
-	lines := strings.Split(strings.TrimSpace(g.drover(t, "migrate", s.name, "--to", "beta", "--dry-run", "--json")), "\n")
+	lines := strings.Split(strings.TrimSpace(g.Do(t, "migrate", s.name, "--to", "beta", "--dry-run", "--json")), "\n")
 	var d api.DryRun
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &d); err != nil {
 		t.Fatal(err)
@@ -22,37 +23,32 @@ func TestADryRunMeasuresAndLeavesNothing(t *testing.T) {
 		t.Fatalf("it ended with %+v", d)
 	}
 	s.lives(t, "alpha")
-	var all []api.Migration
-	if err := g.JSON(t.Context(), &all, "migrations", s.name); err != nil || len(all) > 0 {
-		t.Errorf("the record has %+v: %v", all, err)
+	if all := fixture.Decode[[]api.Migration](t, g.Cluster, "migrations", s.name); len(all) > 0 {
+		t.Errorf("the record has %+v", all)
 	}
-	m, err := g.Migrate(t.Context(), nil, s.name, "beta")
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := g.Move(t, s.name, "beta")
 	t.Logf("a dry run expected %s (%s), the move %s; it took %s", d.Forecast.Blackout, d.Forecast.Ends, m.Downtime.Predicted, m.Downtime.Measured)
 	s.lives(t, "beta")
 	s.end(t)
 	g.nothingLeft(t, 0)
 }
 
-func TestADryRunWhoseCoordinatorDiesIsUndoneByTheHosts(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aDryRunWhoseCoordinatorDiesIsUndoneByTheHosts(t *testing.T, g *ground) {
 	s := g.start(t, "weighed", "alpha", 0, small)
-	from := len(g.worker(t, "alpha").Daemon.Log())
+	from := len(g.Alpha.Daemon.Log())
 	ended := make(chan error, 1)
 	go func() {
 		_, err := g.Drover(t.Context(), "migrate", s.name, "--to", "beta", "--dry-run", "--bandwidth", "500kB", "--compression", "none")
 		ended <- err
 	}()
-	hosttest.Eventually(t, "it has begun", func() bool { return strings.Contains(g.worker(t, "alpha").Daemon.Log()[from:], "note=opened") })
+	hosttest.Eventually(t, "it has begun", func() bool { return strings.Contains(g.Alpha.Daemon.Log()[from:], "note=opened") })
 	restart(t, g.Coordinators[0])
 	if err := <-ended; err == nil {
 		t.Error("it ended well")
 	}
-	g.whole(t)
+	g.AwaitWell(t, time.Time{})
 	hosttest.Eventually(t, "both hosts have undone it", func() bool {
-		return strings.Contains(g.worker(t, "alpha").Daemon.Log()[from:], "step=undone") && s.copies(g.worker(t, "beta").Host) == 0
+		return strings.Contains(g.Alpha.Daemon.Log()[from:], "step=undone") && s.copies(g.Beta.Host) == 0
 	})
 	s.lives(t, "alpha")
 	if m, err := g.Migrate(t.Context(), nil, s.name, "beta"); err != nil {
@@ -63,8 +59,7 @@ func TestADryRunWhoseCoordinatorDiesIsUndoneByTheHosts(t *testing.T) {
 }
 
 // At the limit that each of these begins with, the copy would take a minute.
-func TestLimitsAreChangedWhileAMoveRuns(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func limitsAreChangedWhileAMoveRuns(t *testing.T, g *ground) {
 	own := []string{"limit", "patient", "none"}
 	for what, limit := range map[string]struct {
 		set  []string
@@ -77,7 +72,7 @@ func TestLimitsAreChangedWhileAMoveRuns(t *testing.T) {
 	} {
 		s := g.start(t, "patient", "alpha", 0, small)
 		if limit.set != nil {
-			g.drover(t, limit.set...)
+			g.Do(t, limit.set...)
 		}
 		limited, lifted := false, false
 		m, err := g.Migrate(t.Context(), func(m api.Migration) {
@@ -88,7 +83,7 @@ func TestLimitsAreChangedWhileAMoveRuns(t *testing.T) {
 			if limited && !lifted {
 				lifted = true
 				for _, lift := range limit.lift {
-					g.drover(t, lift...)
+					g.Do(t, lift...)
 				}
 			}
 		}, s.name, "beta", "--compression", "none", "--bandwidth", limit.own)

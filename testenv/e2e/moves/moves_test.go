@@ -3,18 +3,53 @@ package moves
 import (
 	"testing"
 	"time"
+
+	"drover/coordinator/api"
+	"drover/testenv/cluster"
+	"drover/testenv/internal/fixture"
 )
 
-func TestATreeOf50ProcessesAnd400ThreadsMoves(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func TestADatabaseMovesAndAHostIsDrained(t *testing.T) {
+	share(t, []story{
+		{"database", aDatabaseMovesWithItsFiles},
+		{"drain", aDrainMovesWhatCanMoveAndNamesTheRest},
+	})
+}
+
+func TestPlainMovesLeaveNothingBehind(t *testing.T) {
+	share(t, []story{
+		{"golden trace", aMoveGoesAsTheGoldenTraceSays},
+		{"many threads", aTreeOf50ProcessesAnd400ThreadsMoves},
+		{"files in memory", filesInMemoryMoveWithTheirTree},
+		{"memory from before", aTreeThatComesBackSendsLittle},
+		{"files from before", filesThatAHostHasFromBeforeAreNotSent},
+	})
+}
+
+func TestMovesAreTriedPlannedAndLimited(t *testing.T) {
+	share(t, []story{
+		{"dry run", aDryRunMeasuresAndLeavesNothing},
+		{"limits", limitsAreChangedWhileAMoveRuns},
+		{"paused plan", aPlanIsPausedResumedAndCancelled},
+		{"scheduled drain", aDrainBeginsWhenItWasToldTo},
+		{"dry run without its coordinator", aDryRunWhoseCoordinatorDiesIsUndoneByTheHosts},
+	})
+}
+
+func TestTreesThatNeverSettle(t *testing.T) {
+	share(t, []story{
+		{"must move", aTreeThatNeverSettlesIsSlowedDownAndThenMovesOverItsBudget},
+		{"gentle", aGentleMoveGivesUpAndSaysWhatItWouldHaveCost},
+		{"interrupted", whatIsTakenFromATreeIsGivenBack},
+	})
+}
+
+func aTreeOf50ProcessesAnd400ThreadsMoves(t *testing.T, g *ground) {
 	s := g.start(t, "large", "alpha", 0, shape{processes: 50, threads: 8, pages: 4, pause: 50 * time.Millisecond, rest: 200 * time.Millisecond})
-	m, err := g.Migrate(t.Context(), nil, s.name, "beta")
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := g.Move(t, s.name, "beta")
 	t.Logf("blackout %s", m.Blackout)
 	s.lives(t, "beta")
-	if e := g.evidence(t, m.ID); !e.Complete() {
+	if e := fixture.Decode[api.Evidence](t, g.Cluster, "prove", string(m.ID)); !e.Complete() {
 		t.Errorf("not known: %q, wrong: %q", e.Unknown, e.Wrong)
 	}
 	s.end(t)
@@ -22,7 +57,7 @@ func TestATreeOf50ProcessesAnd400ThreadsMoves(t *testing.T) {
 }
 
 func TestMovesInARowLeaveNothingBehind(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+	g := newGround(t, cluster.Options{}).remember(t)
 	s := g.start(t, "wanderer", "alpha", 0, small)
 	at, other := "alpha", "beta"
 	var longest time.Duration

@@ -1,10 +1,14 @@
 package moves
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
+	"drover/internal/reason"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -36,14 +40,13 @@ func TestAWorkerComesBackWhileAKeeperIsStopped(t *testing.T) {
 				log := m.Daemon.Log()
 				return len(log) > before && strings.Contains(log[before:], "a migration cannot be taken up yet") && strings.Contains(log[before:], "SIGCONT")
 			})
-			hosttest.Eventually(tr.t, "the migration says what it waits for", func() bool {
-				said, _ := tr.Drover(tr.t.Context(), "show", "migration/"+string(tr.id))
-				return strings.Contains(said, "SIGCONT") || strings.Contains(said, "has not answered since COMMIT")
+			<-tr.begun
+			tr.AwaitMigration(tr.t, tr.id, "the migration says what it waits for", func(m api.Migration) bool {
+				return slices.ContainsFunc(m.Reasons, advisesToContinue) || fixture.HasReason(m.Reasons, reason.WaitsForProof)
 			})
 			if c.ends == here {
-				hosttest.Eventually(tr.t, "the workload says what it waits for", func() bool {
-					said, _ := tr.Drover(tr.t.Context(), "show", struckTree)
-					return strings.Contains(said, "trouble") && strings.Contains(said, "SIGCONT")
+				tr.AwaitWorkload(tr.t, struckTree, "the workload says what it waits for", func(w api.Workload) bool {
+					return advisesToContinue(reason.Find(w.Reasons, reason.WorkloadTrouble))
 				})
 			}
 		}
@@ -53,3 +56,5 @@ func TestAWorkerComesBackWhileAKeeperIsStopped(t *testing.T) {
 	}
 	a.end(t, spare)
 }
+
+func advisesToContinue(r reason.Reason) bool { return strings.Contains(r.Text+r.Command, "SIGCONT") }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -36,9 +38,9 @@ func (g *ground) dialGateway(t *testing.T) (w gateway) {
 	hosttest.Eventually(t, "the gateway listens", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		conn, err := g.client.Dial(ctx, "tcp", "10.77.0.62:7001")
-		if its, _ := g.Workload(t.Context(), "gateway"); err != nil && its.Status.State == workload.Exited {
-			t.Fatal(g.drover(t, "logs", "gateway"))
+		conn, err := g.Client.Dial(ctx, "tcp", "10.77.0.62:7001")
+		if err != nil && g.Workload(t, "gateway").Status.State == workload.Exited {
+			t.Fatal(g.Logs(t, "gateway", 0))
 		}
 		w = gateway{conn, bufio.NewReader(conn)}
 		return err == nil
@@ -69,7 +71,7 @@ func (g *ground) isAsItWas(t *testing.T, w gateway, when, settings string) {
 		t.Errorf("%s, the tun device gets something else", when)
 	}
 	w.ask(t, "member.sendto(b'out', ('239.1.2.3', 9))")
-	group, err := g.client.Dial(t.Context(), "udp", "239.1.2.3:5353")
+	group, err := g.Client.Dial(t.Context(), "udp", "239.1.2.3:5353")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,18 +82,10 @@ func (g *ground) isAsItWas(t *testing.T, w gateway, when, settings string) {
 	})
 }
 
-func (g *ground) awaitEnd(t *testing.T, name string) {
-	t.Helper()
-	hosttest.Eventually(t, name+" has ended", func() bool {
-		w, err := g.Workload(t.Context(), name)
-		return err == nil && w.Status.State == workload.Exited
-	})
-}
-
 func TestWhatAWorkloadSetInItsNetworkComesAlong(t *testing.T) {
-	g := newGroundOf(t, cluster.Options{Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"python"}})
-	hosttest.Run(t, g.client, "ip", "route", "add", "224.0.0.0/4", "dev", "eth0")
-	g.drover(t, "run", "gateway", "--host", "alpha", "--address", "10.77.0.61/24", "--", "python3", "-c", gatewayProgram, gatewaySetup)
+	g := newGround(t, cluster.Options{With: []string{"python"}})
+	hosttest.Run(t, g.Client, "ip", "route", "add", "224.0.0.0/4", "dev", "eth0")
+	g.Do(t, "run", "gateway", "--host", "alpha", "--address", "10.77.0.61/24", "--", "python3", "-c", gatewayProgram, gatewaySetup)
 	defer func() {
 		if t.Failed() {
 			t.Log(g.Drover(t.Context(), "logs", "gateway"))
@@ -106,7 +100,7 @@ func TestWhatAWorkloadSetInItsNetworkComesAlong(t *testing.T) {
 	go func() {
 		for knocking.Err() == nil {
 			ctx, cancel := context.WithTimeout(knocking, 20*time.Millisecond)
-			if conn, err := g.client.Dial(ctx, "tcp", "10.77.0.61:6379"); err == nil {
+			if conn, err := g.Client.Dial(ctx, "tcp", "10.77.0.61:6379"); err == nil {
 				conn.Close()
 			}
 			<-ctx.Done()
@@ -114,9 +108,7 @@ func TestWhatAWorkloadSetInItsNetworkComesAlong(t *testing.T) {
 		}
 	}()
 	for _, to := range []string{"beta", "alpha"} {
-		if _, err := g.Migrate(t.Context(), nil, "gateway", to, "--probation", "50ms"); err != nil {
-			t.Fatal(err)
-		}
+		g.Move(t, "gateway", to, "--probation", "50ms")
 		g.isAsItWas(t, w, "on "+to, settings)
 		if size := w.ask(t, "connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) > 1000"); size != "True" {
 			t.Errorf("on %s, its connection has small segments", to)
@@ -127,36 +119,31 @@ func TestWhatAWorkloadSetInItsNetworkComesAlong(t *testing.T) {
 	}
 
 	w.ask(t, "sh('ip link add overlay type vxlan id 7 dstport 4789')")
-	if out, err := g.Drover(t.Context(), "doctor", "gateway", "--to", "beta"); err == nil || !strings.Contains(out+err.Error(), "link overlay") {
-		t.Errorf("of a link that cannot be carried, the doctor says %s, %v", out, err)
+	if a := g.Ask(t, "doctor", "gateway", "--to", "beta"); !a.Is(errs.Refused) || !strings.Contains(a.Out+a.Complaint, "link overlay") {
+		t.Errorf("of a link that cannot be carried, the doctor says: %s", a)
 	}
-	if _, err := g.Drover(t.Context(), "checkpoint", "gateway", "--dir", "/var/tmp/refused"); err == nil || !strings.Contains(err.Error(), "link overlay") {
-		t.Errorf("a checkpoint without that link: %v", err)
-	}
+	g.Refuses(t, errs.Refused, []string{"link overlay"}, "checkpoint", "gateway", "--dir", "/var/tmp/refused")
 	w.ask(t, "sh('ip link delete overlay')")
 
-	g.drover(t, "checkpoint", "gateway", "--dir", "/var/tmp/gateway", "--final-state", "dead")
-	g.awaitEnd(t, "gateway")
+	g.Do(t, "checkpoint", "gateway", "--dir", "/var/tmp/gateway", "--final-state", "dead")
+	g.AwaitState(t, "gateway", workload.Exited)
 	hosttest.Run(t, g.Workers[0].Host, "sh", "-c", `grep -q '"format": *3' /var/tmp/gateway/drover-manifest.json`) // which older releases refuse
-	g.drover(t, "restore", "gateway", "--host", "alpha", "--dir", "/var/tmp/gateway")
+	g.Do(t, "restore", "gateway", "--host", "alpha", "--dir", "/var/tmp/gateway")
 	g.isAsItWas(t, w, "after a restore", settings)
 
-	g.drover(t, "protect", "gateway", "--every", "1h")
-	hosttest.Eventually(t, "it has a restore point", func() bool {
-		w, err := g.Workload(t.Context(), "gateway")
-		return err == nil && w.Status.Points != nil && !w.Status.Points.Newest.IsZero()
+	g.Do(t, "protect", "gateway", "--every", "1h")
+	g.AwaitWorkload(t, "gateway", "it has a restore point", func(w api.Workload) bool {
+		return w.Status.Points != nil && !w.Status.Points.Newest.IsZero()
 	})
-	g.drover(t, "stop", "gateway", "--signal", "KILL")
-	g.awaitEnd(t, "gateway")
-	g.drover(t, "recover", "gateway", "--to", "beta")
+	g.Do(t, "stop", "gateway", "--signal", "KILL")
+	g.AwaitState(t, "gateway", workload.Exited)
+	g.Do(t, "recover", "gateway", "--to", "beta")
 	w = g.dialGateway(t)
 	g.isAsItWas(t, w, "after a recovery", settings)
 
 	// Without a tun device, CRIU works inside the namespace.
 	w.ask(t, "drop_tuns()")
 	settings = w.ask(t, "settings()")
-	if _, err := g.Migrate(t.Context(), nil, "gateway", "alpha", "--probation", "50ms"); err != nil {
-		t.Fatal(err)
-	}
+	g.Move(t, "gateway", "alpha", "--probation", "50ms")
 	g.isAsItWas(t, w, "without tun devices", settings)
 }

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"drover/client"
 	"drover/coordinator/api"
-	"drover/testenv/host/hosttest"
+	"drover/internal/errs"
+	"drover/testenv/cluster"
+	"drover/testenv/internal/fixture"
 )
 
 var coordinators = []string{"ceres", "pallas", "vesta"}
@@ -24,17 +27,13 @@ func (g *ground) apply(t *testing.T, name, to string, services ...*service) {
 	if err := os.WriteFile(g.Coordinators[0].Path(at), []byte(b.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	g.drover(t, "apply", at, "--detach")
+	g.Do(t, "apply", at, "--detach")
 }
 
 // planned returns the plan once it is as wanted.
-func (g *ground) planned(t *testing.T, name, what string, wanted func(api.Plan) bool) (p api.Plan) {
+func (g *ground) planned(t *testing.T, name, what string, wanted func(api.Plan) bool) api.Plan {
 	t.Helper()
-	hosttest.Eventually(t, "plan "+name+" "+what, func() bool {
-		p = api.Plan{}
-		return g.JSON(t.Context(), &p, "plan", "show", name) == nil && wanted(p)
-	})
-	return p
+	return fixture.Await(t, g.Cluster, "plan "+name+" "+what, fixture.Of((*client.Client).Plan, name), wanted)
 }
 
 func ended(p api.Plan) bool { return !p.Ended.IsZero() }
@@ -52,11 +51,11 @@ func (g *ground) several(t *testing.T, on string, n int) (all []*service) {
 }
 
 func TestAPlanGoesOnUnderTheNextLeader(t *testing.T) {
-	g := newGround(t, coordinators, "alpha", "beta")
+	g := newGround(t, cluster.Options{Coordinators: coordinators}).remember(t)
 	all := g.several(t, "alpha", 3)
 	g.apply(t, "friday", "beta", all...)
 	g.planned(t, "friday", "moves its first", itemIs(0, "moving"))
-	if err := g.leader(t).Daemon.Kill(t.Context()); err != nil {
+	if err := g.AwaitLeader(t).Daemon.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	p := g.planned(t, "friday", "has ended", ended)
@@ -71,24 +70,23 @@ func TestAPlanGoesOnUnderTheNextLeader(t *testing.T) {
 	g.nothingLeft(t, spare)
 }
 
-func TestAPlanIsPausedResumedAndCancelled(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aPlanIsPausedResumedAndCancelled(t *testing.T, g *ground) {
 	all := g.several(t, "alpha", 3)
 	g.apply(t, "friday", "beta", all...)
 	g.planned(t, "friday", "moves its first", itemIs(0, "moving"))
-	g.drover(t, "plan", "pause", "friday")
+	g.Do(t, "plan", "pause", "friday")
 	p := g.planned(t, "friday", "has moved its first", itemIs(0, "moved"))
 	if p.State != api.PlanPaused || p.Items[1].State != "waiting" {
 		t.Errorf("paused, it is %s and its second move is %s", p.State, p.Items[1].State)
 	}
-	g.drover(t, "plan", "resume", "friday")
+	g.Do(t, "plan", "resume", "friday")
 	g.planned(t, "friday", "moves its second", itemIs(1, "moving"))
-	g.drover(t, "plan", "cancel", "friday")
+	g.Do(t, "plan", "cancel", "friday")
 	p = g.planned(t, "friday", "has ended", ended)
 	if p.State != api.PlanCancelled || p.Items[2].State == "moved" {
 		t.Errorf("cancelled, it is %s and its third move is %s", p.State, p.Items[2].State)
 	}
-	g.outcome(t, p.Items[1].Migration)
+	g.AwaitEnd(t, p.Items[1].Migration)
 	for i, home := range []string{"beta", "alpha", "alpha"} {
 		all[i].lives(t, home)
 		all[i].end(t)
@@ -96,40 +94,27 @@ func TestAPlanIsPausedResumedAndCancelled(t *testing.T) {
 	g.nothingLeft(t, 0)
 }
 
-func TestADrainMovesWhatCanMoveAndNamesTheRest(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aDrainMovesWhatCanMoveAndNamesTheRest(t *testing.T, g *ground) {
 	s := g.start(t, "movable", "alpha", 0, small)
-	g.drover(t, "run", "rooted", "--host", "alpha", "--", "sh", "-c", "exec sleep infinity 9>/srv/only-here")
+	g.Do(t, "run", "rooted", "--host", "alpha", "--", "sh", "-c", "exec sleep infinity 9>/srv/only-here")
 
-	out, err := g.Drover(t.Context(), "drain", "alpha")
-	if err == nil || !strings.Contains(err.Error(), "exit status 1") {
-		t.Errorf("the drain of a host that cannot be emptied: %v", err)
-	}
-	if !strings.Contains(out, "rooted") || !strings.Contains(out, "/srv/only-here") {
-		t.Errorf("it does not say what stays and why:\n%s", out)
+	if a := g.Ask(t, "drain", "alpha"); !a.Is(errs.Failed) || !strings.Contains(a.Out, "rooted") || !strings.Contains(a.Out, "/srv/only-here") {
+		t.Errorf("the drain of a host that cannot be emptied does not fail with what stays and why: %s", a)
 	}
 	s.lives(t, "beta")
 
-	if _, err := g.Drover(t.Context(), "migrate", s.name, "--to", "alpha"); err == nil || !strings.Contains(err.Error(), "exit status 4") {
-		t.Errorf("a move to a cordoned host: %v", err)
-	}
-	g.drover(t, "uncordon", "alpha")
-	if _, err := g.Migrate(t.Context(), nil, s.name, "alpha", "--probation", "100ms"); err != nil {
-		t.Error(err)
-	}
+	g.Refuses(t, errs.Conflict, []string{"alpha"}, "migrate", s.name, "--to", "alpha") // it is cordoned
+	g.Do(t, "uncordon", "alpha")
+	g.Move(t, s.name, "alpha", "--probation", "100ms")
 	s.lives(t, "alpha")
-	g.drover(t, "rm", "--force", "rooted")
+	g.Do(t, "rm", "--force", "rooted")
 	s.end(t)
 	g.nothingLeft(t, 0)
 }
 
-func TestADrainBeginsWhenItWasToldTo(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aDrainBeginsWhenItWasToldTo(t *testing.T, g *ground) {
 	s := g.start(t, "movable", "alpha", 0, small)
-	var report api.DrainReport
-	if err := g.JSON(t.Context(), &report, "drain", "alpha", "--at", "+4s", "--probation", "100ms"); err != nil {
-		t.Fatal(err)
-	}
+	report := fixture.Decode[api.DrainReport](t, g.Cluster, "drain", "alpha", "--at", "+4s", "--probation", "100ms")
 	if p := g.planned(t, report.Plan, "is there", func(api.Plan) bool { return true }); p.State != api.PlanScheduled {
 		t.Errorf("before its time it is %s", p.State)
 	}
@@ -138,7 +123,7 @@ func TestADrainBeginsWhenItWasToldTo(t *testing.T) {
 		t.Errorf("it ended %s and began at %s, told to at %s", p.State, p.Started, p.Spec.StartAt)
 	}
 	s.lives(t, "beta")
-	g.drover(t, "uncordon", "alpha")
+	g.Do(t, "uncordon", "alpha")
 	s.end(t)
 	g.nothingLeft(t, 0)
 }

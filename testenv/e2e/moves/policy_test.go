@@ -28,7 +28,7 @@ type restless struct {
 
 func (g *ground) restless(t *testing.T, name string) *restless {
 	t.Helper()
-	g.drover(t, "run", name, "--host", "alpha", "--", "dirtier", "-memory", "64M", "-working-set", "64M", "-rate", "1000000", "-verify", "0", "-say", "200ms")
+	g.Do(t, "run", name, "--host", "alpha", "--", "dirtier", "-memory", "64M", "-working-set", "64M", "-rate", "1000000", "-verify", "0", "-say", "200ms")
 	r := &restless{g, t, name}
 	hosttest.Eventually(t, name+" writes", func() bool { return len(r.paces()) > 3 })
 	return r
@@ -38,7 +38,7 @@ func (g *ground) restless(t *testing.T, name string) *restless {
 func (r *restless) paces() (paces []int) {
 	r.t.Helper()
 	last := 0
-	for line := range strings.Lines(r.drover(r.t, "logs", r.name)) {
+	for line := range strings.Lines(r.Logs(r.t, r.name, 0)) {
 		var said struct{ Written, Faults int }
 		if json.Unmarshal([]byte(line), &said) != nil {
 			continue
@@ -57,9 +57,8 @@ func (r *restless) paces() (paces []int) {
 // runsFreely fails the test unless it runs on that host, as fast as it did at first.
 func (r *restless) runsFreely(on *cluster.Member) {
 	r.t.Helper()
-	w, err := r.Workload(r.t.Context(), r.name)
-	if err != nil || w.Owner != on.Name || w.Migration != "" {
-		r.t.Fatalf("it is on %s, in migration %q: %v", w.Owner, w.Migration, err)
+	if w := r.Workload(r.t, r.name); w.Owner != on.Name || w.Migration != "" {
+		r.t.Fatalf("it is on %s, in migration %q", w.Owner, w.Migration)
 	}
 	if frozen := hosttest.Run(r.t, on.Host, "cat", "/sys/fs/cgroup/drover/"+r.name+"/cgroup.freeze"); strings.TrimSpace(frozen) != "0" {
 		r.t.Errorf("its group says that it is frozen: %s", frozen)
@@ -119,10 +118,9 @@ func median(of []int) int {
 // never is a budget that nothing can meet, so that every step of a policy is seen.
 var never = []string{"--downtime", "1ms", "--patience", "500ms", "--max-rounds", "3", "--probation", "200ms"}
 
-func TestATreeThatNeverSettlesIsSlowedDownAndThenMovesOverItsBudget(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aTreeThatNeverSettlesIsSlowedDownAndThenMovesOverItsBudget(t *testing.T, g *ground) {
 	r := g.restless(t, "busy")
-	source := g.worker(t, "alpha")
+	source := g.Alpha
 	stop := r.watchTaken(source)
 	from := len(source.Daemon.Log())
 	m, err := g.Migrate(t.Context(), nil, r.name, "beta", append(never, "--policy", "must-move")...)
@@ -153,7 +151,7 @@ func TestATreeThatNeverSettlesIsSlowedDownAndThenMovesOverItsBudget(t *testing.T
 	if said := strings.Join(recorded(m), "\n"); !strings.Contains(said, "over the budget") || !strings.Contains(said, "80 %") || !m.Downtime.Missed {
 		t.Errorf("the record does not say that it went over its budget:\n%s", said)
 	}
-	r.runsFreely(g.worker(t, "beta"))
+	r.runsFreely(g.Beta)
 	var percents []int
 	for _, told := range seen {
 		if told.at.After(since) && told.at.Before(until) {
@@ -164,35 +162,33 @@ func TestATreeThatNeverSettlesIsSlowedDownAndThenMovesOverItsBudget(t *testing.T
 		t.Errorf("at 80 %% there was taken from it in each period, percent: %v", percents)
 	}
 	t.Logf("at 80 %%, for %s, there was taken from it in each period, percent: %v; blackout %s, predicted %s", until.Sub(since), percents, m.Downtime.Measured, m.Downtime.Predicted)
-	g.drover(t, "rm", "--force", r.name)
+	g.Do(t, "rm", "--force", r.name)
 	g.nothingLeft(t, 0)
 }
 
 // noted are a source's words in its log on what it takes from its tree, and that it will take no more; with when it said so.
 var noted = regexp.MustCompile(`time=(\S+) .*note="(?:taking (\d+) % of its time|over the budget)`)
 
-func TestAGentleMoveGivesUpAndSaysWhatItWouldHaveCost(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aGentleMoveGivesUpAndSaysWhatItWouldHaveCost(t *testing.T, g *ground) {
 	r := g.restless(t, "busy")
 	m, err := g.Migrate(t.Context(), nil, r.name, "beta", append(never, "--policy", "gentle", "--bandwidth", "0")...)
 	if err == nil || m.Phase != migration.RolledBack || !strings.Contains(m.Reason, "more than the 1ms allowed") || m.Blackout != 0 {
 		t.Errorf("it ended %s after %s: %s, %v", m.Phase, m.Blackout, m.Reason, err)
 	}
-	r.runsFreely(g.worker(t, "alpha"))
-	g.drover(t, "rm", "--force", r.name)
+	r.runsFreely(g.Alpha)
+	g.Do(t, "rm", "--force", r.name)
 	g.nothingLeft(t, 0)
 }
 
-func TestWhatIsTakenFromATreeIsGivenBack(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func whatIsTakenFromATreeIsGivenBack(t *testing.T, g *ground) {
 	for what, happens := range map[string]func(api.Migration){
-		"after an abort":            func(m api.Migration) { g.drover(t, "abort", string(m.ID), "--detach") },
-		"when the worker is killed": func(api.Migration) { restart(t, g.worker(t, "alpha")) },
+		"after an abort":            func(m api.Migration) { g.Do(t, "abort", string(m.ID), "--detach") },
+		"when the worker is killed": func(api.Migration) { restart(t, g.Alpha) },
 		"when the worker is told to end": func(api.Migration) {
-			if err := g.worker(t, "alpha").Daemon.Stop(t.Context()); err != nil {
+			if err := g.Alpha.Daemon.Stop(t.Context()); err != nil {
 				t.Error(err)
 			}
-			restart(t, g.worker(t, "alpha"))
+			restart(t, g.Alpha)
 		},
 	} {
 		r := g.restless(t, "busy")
@@ -203,11 +199,11 @@ func TestWhatIsTakenFromATreeIsGivenBack(t *testing.T) {
 				happens(m)
 			}
 		}, r.name, "beta", append(never, "--policy", "must-move")...)
-		if m = g.outcome(t, m.ID); !done || m.Phase != migration.RolledBack {
+		if m = g.AwaitEnd(t, m.ID); !done || m.Phase != migration.RolledBack {
 			t.Errorf("%s: happened %v, it ended %s: %s", what, done, m.Phase, m.Reason)
 		}
-		r.runsFreely(g.worker(t, "alpha"))
-		g.drover(t, "rm", "--force", r.name)
+		r.runsFreely(g.Alpha)
+		g.Do(t, "rm", "--force", r.name)
 		g.nothingLeft(t, spare)
 	}
 }
@@ -223,15 +219,12 @@ func restart(t *testing.T, m *cluster.Member) {
 // correct what is expected is held to figures by worker/session's tests, and measured by make bench-report.
 func TestEveryMoveSaysHowFarItsPredictionWasOff(t *testing.T) {
 	const moves = 6
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
-	g.drover(t, "run", "steady", "--host", "alpha", "--", "dirtier", "-memory", "256M", "-working-set", "8M", "-rate", "2000", "-verify", "0", "-say", "1h")
+	g := newGround(t, cluster.Options{}).remember(t)
+	g.Do(t, "run", "steady", "--host", "alpha", "--", "dirtier", "-memory", "256M", "-working-set", "8M", "-rate", "2000", "-verify", "0", "-say", "1h")
 	at, other := "alpha", "beta"
 	var off []float64
 	for range moves {
-		m, err := g.Migrate(t.Context(), nil, "steady", other, "--probation", "100ms")
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := g.Move(t, "steady", other, "--probation", "100ms")
 		at, other = other, at
 		if d := m.Downtime; d.Predicted <= 0 || d.Measured <= 0 || d != api.NewDowntime(d.Budget, d.Predicted, d.Measured) {
 			t.Errorf("to %s: %+v does not say what was expected, what was taken and how far apart they are", at, d)
@@ -245,14 +238,14 @@ func TestEveryMoveSaysHowFarItsPredictionWasOff(t *testing.T) {
 	}
 	slices.Sort(last)
 	t.Logf("off by %.0f %% in the middle, %.0f %% at most", last[len(last)/2], last[len(last)-1])
-	g.drover(t, "rm", "--force", "steady")
+	g.Do(t, "rm", "--force", "steady")
 	g.nothingLeft(t, 0)
 }
 
 // No prediction knows of a file that is written just before the freeze.
 func TestAStrictMoveThatWouldTakeMuchLongerThanAllowedIsUndone(t *testing.T) {
-	g := newGroundOf(t, cluster.Options{Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
-	source := g.worker(t, "alpha")
+	g := newGround(t, cluster.Options{Drover: haltingDrover(t)}).remember(t)
+	source := g.Alpha
 	s := g.start(t, "sudden", "alpha", 0, small)
 	before := g.halt(t, source, migration.Source, rules.WriteFreeze)
 	over := make(chan struct{})

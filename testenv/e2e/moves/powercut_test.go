@@ -29,14 +29,15 @@ var endings = []string{"done", "aborted", "reclaimed"}
 // workload had synced must be on one of the hosts, and all that a host had in the volume's place must still be there.
 func TestPowerCuts(t *testing.T) {
 	draws, begun := draw(t), time.Now()
-	g := newGroundOf(t, cluster.Options{Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
+	g := newGround(t, cluster.Options{})
 	a := &arena{ground: g}
 	a.mountDisks(t)
+	a.remember(t)
 	a.seen, a.address = a.watch(t, 9000)
 	cuts, moves := 0, max(*powerMoves, 2*len(endings))
 	for _, volume := range []string{volumesDir + "/" + scribe, volumesDir} { // a directory on the disk, and the disk itself
 		a.rooms = a.furnish(t, volume, "alpha", a.seen)
-		a.drover(t, "run", scribe, "--host", "alpha", "--volume", volume+":/data", "--",
+		a.Do(t, "run", scribe, "--host", "alpha", "--volume", volume+":/data", "--",
 			"counter", "-processes", "1", "-threads", "1", "-pages", "64", "-say", "0", "-witness", a.address, "-ledger", "/data")
 		home := "alpha"
 		for n := range moves / 2 {
@@ -55,9 +56,9 @@ func TestPowerCuts(t *testing.T) {
 				t.Fatalf("after %d power cuts, in move %d of the volume %s, which was %s", cuts, n+1, volume, ending)
 			}
 		}
-		a.drover(t, "stop", scribe)
+		a.Do(t, "stop", scribe)
 		a.rooms.empty(t)
-		a.drover(t, "rm", scribe)
+		a.Do(t, "rm", scribe)
 	}
 	a.nothingLeft(t, 0)
 	fmt.Printf("%d moves, %d power cuts in %s: no file was lost\n", moves, cuts, time.Since(begun).Round(time.Second))
@@ -128,14 +129,14 @@ func (a *arena) moveTo(t *testing.T, home, ending string) api.Migration {
 		case struck:
 		case ending == "aborted" && m.Phase == migration.Copying && m.Progress.PagesSent > 0:
 			struck = true
-			a.drover(t, "abort", scribe)
+			a.Do(t, "abort", scribe)
 		case ending == "reclaimed" && m.Phase == migration.Released:
 			struck = true
 			hosttest.Run(t, target.Host, "sh", "-c", "echo 1 > /sys/fs/cgroup/drover/"+scribe+"/cgroup.kill")
 		}
 	}, scribe, target.Name, args...)
 	want := map[string]migration.Verdict{"done": migration.Commit, "aborted": migration.Abort, "reclaimed": migration.Reclaim}[ending]
-	if m = a.outcome(t, m.ID); m.Verdict != want {
+	if m = a.AwaitEnd(t, m.ID); m.Verdict != want {
 		t.Fatalf("the move was to be %s, and its verdict is %q: %v", ending, m.Verdict, err)
 	}
 	return m

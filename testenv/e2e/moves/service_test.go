@@ -69,14 +69,14 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 	}
 	sv := &service{ground: g, name: name, address: address + ":7000", shape: s}
 	if s.database {
-		sv.base = g.createDatabase(t, name, volume, address, g.worker(t, on))
+		sv.base = g.createDatabase(t, name, volume, address, g.Member(t, on))
 		count += " & " + strings.Join(sv.base.server.Command(), " ")
 	}
 	at := []string{"--address", address + "/24"}
 	if *inNetwork {
 		at = []string{"--network", "site", "--address", address}
 	}
-	g.drover(t, slices.Concat([]string{"run", name, "--host", on}, at,
+	g.Do(t, slices.Concat([]string{"run", name, "--host", on}, at,
 		[]string{"--volume", volume + ":" + volume, "--", "sh", "-c", count + " & exec echo serve -listen " + address + ":7000"})...)
 	sv.dial(t)
 	if s.database {
@@ -90,7 +90,7 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 func (s *service) dial(t *testing.T) {
 	t.Helper()
 	hosttest.Eventually(t, s.name+" answers", func() bool {
-		conn, err := s.ground.client.Dial(t.Context(), "tcp", s.address)
+		conn, err := s.ground.Client.Dial(t.Context(), "tcp", s.address)
 		if err != nil {
 			return false
 		}
@@ -104,24 +104,21 @@ func (s *service) dial(t *testing.T) {
 func (s *service) end(t *testing.T) {
 	t.Helper()
 	s.call.hangUp()
-	s.ground.drover(t, "stop", s.name)
+	s.ground.Do(t, "stop", s.name)
 	for _, w := range s.ground.Workers {
 		hosttest.Run(t, w.Host, "sh", "-c", "rm -rf "+volumesDir+"/"+s.name+"*")
 	}
-	s.ground.drover(t, "rm", s.name) // after what it had set aside
+	s.ground.Do(t, "rm", s.name) // after what it had set aside
 }
 
 // lives fails the test unless the service runs on that host and nowhere else, without a fault, with its client's connection.
 func (s *service) lives(t *testing.T, on string) {
 	t.Helper()
-	w, err := s.ground.Workload(t.Context(), s.name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := s.ground.Workload(t, s.name)
 	if w.Owner != on || w.Migration != "" {
 		t.Errorf("%s belongs to %s and is in migration %q, want %s and none", s.name, w.Owner, w.Migration, on)
 	}
-	home := s.ground.worker(t, on)
+	home := s.ground.Member(t, on)
 	first := s.report(t, home, "beats", func(report) bool { return true })
 	last := s.report(t, home, "beats and makes steps", func(r report) bool { return r.Beat > first.Beat && r.Steps > first.Steps })
 	if last.Faults != 0 {

@@ -20,9 +20,9 @@ import (
 // kernel says that the source's worker has used: processor time, whatever the machine does beside it.
 func TestCopyingLeavesTheProcessorsToOthers(t *testing.T) {
 	const percent, nice = 10, 7
-	g := newGroundWith(t, []string{"--copy-cpu", strconv.Itoa(percent), "--copy-nice", strconv.Itoa(nice)}, []string{"ceres"}, "alpha", "beta")
+	g := newGround(t, cluster.Options{Args: []string{"--copy-cpu", strconv.Itoa(percent), "--copy-nice", strconv.Itoa(nice)}}).remember(t)
 	s := g.start(t, "heavy", "alpha", 0, heavy)
-	source := g.worker(t, "alpha")
+	source := g.Alpha
 	var first, last spent
 	low := false
 	m, err := g.Migrate(t.Context(), func(m api.Migration) {

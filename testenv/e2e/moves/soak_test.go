@@ -70,8 +70,9 @@ func (s *soaked) home() string { return s.tenures[len(s.tenures)-1].Host }
 
 func TestMovesUnderRandomFaults(t *testing.T) {
 	hops := schedule(draw(t), max(*soakMoves, 10))
-	a := &arena{ground: newGround(t, coordinators, "alpha", "beta", "gamma")}
+	a := &arena{ground: newGround(t, cluster.Options{Coordinators: coordinators, Workers: []string{"alpha", "beta", "gamma"}})}
 	a.mountDisks(t)
+	a.remember(t)
 	var trees []*soaked
 	for n := range soakTrees {
 		s := &soaked{name: "tree" + strconv.Itoa(n), tenures: []witness.Tenure{{Host: a.Workers[n%len(a.Workers)].Name}}}
@@ -83,11 +84,11 @@ func TestMovesUnderRandomFaults(t *testing.T) {
 		command := []string{"counter", "-processes", "1", "-threads", "1", "-pages", "64", "-pause", "50ms", "-say", "0", "-witness", witness, "-ledger", volume}
 		if n%basesEach == 0 {
 			address := fmt.Sprintf("10.77.0.%d", 50+n)
-			s.base = a.createDatabase(t, s.name, volume, address, a.worker(t, s.home()))
+			s.base = a.createDatabase(t, s.name, volume, address, a.Member(t, s.home()))
 			args = append(args, "--address", address+"/24")
 			command = []string{"sh", "-c", strings.Join(s.base.server.Command(), " ") + " & exec " + strings.Join(command, " ")}
 		}
-		a.drover(t, append(append(args, "--"), command...)...)
+		a.Do(t, append(append(args, "--"), command...)...)
 		if s.base != nil {
 			s.base.begin(t)
 		}
@@ -110,11 +111,11 @@ func TestMovesUnderRandomFaults(t *testing.T) {
 	fmt.Printf("%d moves in %s: %v, none lost, none doubled\n", len(hops), time.Since(begun).Round(time.Second), ends)
 	for _, s := range trees {
 		if s.base != nil {
-			s.base.end(t, a.worker(t, s.home()))
+			s.base.end(t, a.Member(t, s.home()))
 		}
-		a.drover(t, "stop", s.name)
+		a.Do(t, "stop", s.name)
 		s.rooms.empty(t)
-		a.drover(t, "rm", s.name)
+		a.Do(t, "rm", s.name)
 	}
 	a.nothingLeft(t, spare)
 }
@@ -132,7 +133,7 @@ func (a *arena) hop(t *testing.T, s *soaked, h hop) migration.Phase {
 	if s.base != nil {
 		s.base.count.Mark()
 	}
-	c := &trial{arena: a, t: t, source: a.worker(t, s.home()), target: others[h.on]}
+	c := &trial{arena: a, t: t, source: a.Member(t, s.home()), target: others[h.on]}
 	over := c.move(s.name)
 	repaired := c.strikeAfter(s, h, over)
 	<-over
@@ -140,7 +141,7 @@ func (a *arena) hop(t *testing.T, s *soaked, h hop) migration.Phase {
 		a.mend(t)
 		return "not begun"
 	}
-	m := a.outcome(t, c.id)
+	m := a.AwaitEnd(t, c.id)
 	a.mend(t)
 	s.tenures = append(s.tenures, tenuresBy(m)...)
 	if err := s.seen.Judge(s.tenures...); err != nil {

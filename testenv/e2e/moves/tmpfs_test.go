@@ -20,21 +20,17 @@ mount -t tmpfs -o size=2m twice twice; echo two > twice/two; mount --bind twice 
 mount -t tmpfs -o size=3m,mpol=local odd odd; echo three > odd/three
 exec table -dir /dev/shm -size 32M -verify 500ms -say 100ms`
 
-// TestFilesInMemoryMoveWithTheirTree moves a program there and back that writes to files in /dev/shm all the time, by
+// filesInMemoryMoveWithTheirTree moves a program there and back that writes to files in /dev/shm all the time, by
 // calls and through memory, and knows what they hold.
-func TestFilesInMemoryMoveWithTheirTree(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
-	alpha, beta := g.worker(t, "alpha").Host, g.worker(t, "beta").Host
-	g.drover(t, "run", "base", "--host", "alpha", "--run", "own", "--", "sh", "-ec", furnishShm) // mount(8) writes there
+func filesInMemoryMoveWithTheirTree(t *testing.T, g *ground) {
+	alpha, beta := g.Alpha.Host, g.Beta.Host
+	g.Do(t, "run", "base", "--host", "alpha", "--run", "own", "--", "sh", "-ec", furnishShm) // mount(8) writes there
 	g.sweeps(t, "base")
 	before := inTree(t, alpha)
-	g.drover(t, "migrate", "base", "--to", "beta", "--dry-run")
+	g.Do(t, "migrate", "base", "--to", "beta", "--dry-run")
 	noneKept(t, beta)
 	for _, to := range []*host.Host{beta, alpha} {
-		m, err := g.Migrate(t.Context(), nil, "base", to.Name, "--probation", "100ms", "--downtime", "500ms")
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := g.Move(t, "base", to.Name, "--probation", "100ms", "--downtime", "500ms")
 		r := g.sweeps(t, "base")
 		took := m.Blackout.Round(time.Millisecond)
 		t.Logf("to %s: blackout %s, by its own clock %.0f ms at most", to.Name, took, r.LongestGap)
@@ -43,7 +39,7 @@ func TestFilesInMemoryMoveWithTheirTree(t *testing.T) {
 		}
 		noneKept(t, to)
 	}
-	g.drover(t, "rm", "--force", "base")
+	g.Do(t, "rm", "--force", "base")
 	g.nothingLeft(t, 0)
 }
 

@@ -18,8 +18,7 @@ import (
 // golden is the trace of a move as it should be, below the module's root.
 const golden = "testenv/traces/move.txt"
 
-func TestAMoveGoesAsTheGoldenTraceSays(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aMoveGoesAsTheGoldenTraceSays(t *testing.T, g *ground) {
 	s := g.start(t, "traced", "alpha", 0, small)
 	from := map[string]int{}
 	for _, w := range g.Workers {
@@ -36,7 +35,7 @@ func TestAMoveGoesAsTheGoldenTraceSays(t *testing.T) {
 	}
 	for _, side := range []struct{ role, host string }{{"source", m.Source}, {"target", m.Target}} {
 		fmt.Fprintln(&b, side.role)
-		for _, line := range steps(g.worker(t, side.host).Daemon.Log()[from[side.host]:], side.role) {
+		for _, line := range steps(g.Member(t, side.host).Daemon.Log()[from[side.host]:], side.role) {
 			fmt.Fprintln(&b, "   ", line)
 		}
 	}

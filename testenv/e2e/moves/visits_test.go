@@ -7,20 +7,16 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	workerapi "drover/worker/api"
 )
 
 // kept is what a host keeps of a workload, nil if nothing.
 func (g *ground) kept(t *testing.T, host, workload string) *workerapi.Kept {
 	t.Helper()
-	var hosts []api.Host
-	if err := g.JSON(t.Context(), &hosts, "hosts"); err != nil {
-		t.Fatal(err)
-	}
-	for _, h := range hosts {
-		if i := slices.IndexFunc(h.Facts.Kept, func(k workerapi.Kept) bool { return k.Workload == workload }); h.Name == host && i >= 0 {
-			return &h.Facts.Kept[i]
-		}
+	all := g.Host(t, host).Facts.Kept
+	if i := slices.IndexFunc(all, func(k workerapi.Kept) bool { return k.Workload == workload }); i >= 0 {
+		return &all[i]
 	}
 	return nil
 }
@@ -28,23 +24,19 @@ func (g *ground) kept(t *testing.T, host, workload string) *workerapi.Kept {
 // quiet is a workload with 64 MiB of memory, of which it rewrites little.
 func (g *ground) quiet(t *testing.T, name string) *restless {
 	t.Helper()
-	g.drover(t, "run", name, "--host", "alpha", "--", "dirtier", "-memory", "64M", "-working-set", "256K", "-rate", "20", "-verify", "500ms", "-say", "200ms")
+	g.Do(t, "run", name, "--host", "alpha", "--", "dirtier", "-memory", "64M", "-working-set", "256K", "-rate", "20", "-verify", "500ms", "-say", "200ms")
 	r := &restless{g, t, name}
 	hosttest.Eventually(t, name+" writes", func() bool { return len(r.paces()) > 1 })
 	return r
 }
 
-// TestATreeThatComesBackSendsLittle moves a tree away, back, and, once a move was aborted, away again: what a host has of it is not
+// aTreeThatComesBackSendsLittle moves a tree away, back, and, once a move was aborted, away again: what a host has of it is not
 // sent. The dirtier checks all of its memory.
-func TestATreeThatComesBackSendsLittle(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+func aTreeThatComesBackSendsLittle(t *testing.T, g *ground) {
 	r := g.quiet(t, "guest")
 	move := func(to string) (first workerapi.Round) {
 		t.Helper()
-		m, err := g.Migrate(t.Context(), nil, r.name, to, "--compression", "none")
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := g.Move(t, r.name, to, "--compression", "none")
 		p := m.Progress
 		first = p.Rounds[0]
 		t.Logf("to %s: %d pages kept, %d found; the first round sent %d of %d in %d bytes and %s, blackout %s",
@@ -64,14 +56,14 @@ func TestATreeThatComesBackSendsLittle(t *testing.T) {
 		t.Errorf("the way back found %d pages and sent %d bytes, the way there %d", back.PagesFound, back.WireBytes, whole.WireBytes)
 	}
 
-	g.drover(t, "rm", "--force", r.name)
+	g.Do(t, "rm", "--force", r.name)
 	hosttest.Eventually(t, "nothing is kept of what is no more", func() bool { return g.kept(t, "alpha", r.name) == nil && g.kept(t, "beta", r.name) == nil })
 	r = g.quiet(t, "late")
 	aborted := false
 	m, err := g.Migrate(t.Context(), func(m api.Migration) {
 		if m.Phase == migration.Copying && m.Progress.Round > 1 && !aborted {
 			aborted = true
-			g.drover(t, "abort", r.name)
+			g.Do(t, "abort", r.name)
 		}
 	}, r.name, "beta", "--compression", "none", "--downtime", "1ms", "--patience", "1m")
 	if err == nil || !aborted {
@@ -81,26 +73,22 @@ func TestATreeThatComesBackSendsLittle(t *testing.T) {
 	if again := move("beta"); again.PagesFound < 64<<8*9/10 || again.WireBytes > whole.WireBytes*3/100 {
 		t.Errorf("the second try found %d pages and sent %d bytes", again.PagesFound, again.WireBytes)
 	}
-	g.drover(t, "rm", "--force", r.name)
+	g.Do(t, "rm", "--force", r.name)
 	g.nothingLeft(t, 0)
 }
 
-// TestFilesThatAHostHasFromBeforeAreNotSent moves a tree with a volume away and back to where its files still are, as they were when it left.
-func TestFilesThatAHostHasFromBeforeAreNotSent(t *testing.T) {
-	g := newGround(t, []string{"ceres"}, "alpha", "beta")
+// filesThatAHostHasFromBeforeAreNotSent moves a tree with a volume away and back to where its files still are, as they were when it left.
+func filesThatAHostHasFromBeforeAreNotSent(t *testing.T, g *ground) {
 	const size = 64 << 20
 	hosttest.Run(t, g.Workers[0].Host, "sh", "-c", "mkdir -p /srv/guest && head -c 64M /dev/urandom > /srv/guest/table")
 	sum := func(host int) string {
 		return hosttest.Run(t, g.Workers[host].Host, "sh", "-c", "head -c 64M /srv/guest/table | sha256sum")
 	}
 	want := sum(0)
-	g.drover(t, "run", "guest", "--host", "alpha", "--volume", "/srv/guest:/data", "--", "sh", "-c", "while sleep .1; do echo line >> /data/table; done")
+	g.Do(t, "run", "guest", "--host", "alpha", "--volume", "/srv/guest:/data", "--", "sh", "-c", "while sleep .1; do echo line >> /data/table; done")
 	move := func(to string) (sent uint64) {
 		t.Helper()
-		m, err := g.Migrate(t.Context(), nil, "guest", to, "--compression", "none")
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := g.Move(t, "guest", to, "--compression", "none")
 		for _, r := range m.Progress.Rounds {
 			sent += r.WireBytes
 		}
@@ -115,10 +103,11 @@ func TestFilesThatAHostHasFromBeforeAreNotSent(t *testing.T) {
 	if got := sum(0); got != want {
 		t.Errorf("back home the files are %s, want %s", got, want)
 	}
-	g.drover(t, "rm", "--force", "guest")
+	g.Do(t, "rm", "--force", "guest")
 	if left := hosttest.Run(t, g.Workers[0].Host, "sh", "-c", "ls -A /srv/guest"); left != "table" && left != "table\n" {
 		t.Errorf("left in the volume: %s", left)
 	}
-	hosttest.Run(t, g.Workers[0].Host, "sh", "-c", "rm -rf /srv/guest*")
-	hosttest.Run(t, g.Workers[1].Host, "sh", "-c", "rm -rf /srv/guest*")
+	for _, w := range g.Workers {
+		fixture.Sh(t, w.Host, "rm -rf /srv/guest*")
+	}
 }
