@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // Faults of a disk, for the directory of a point. No time of a file betrays them.
@@ -32,19 +34,14 @@ type mishaps struct {
 }
 
 const (
-	needed            = "/etc/web.conf"
-	pointsOfWeb       = "/var/lib/drover/points/web"
-	healthSaysDamaged = "(drover health || true) | grep -x 'error: " + reason.PointDamaged + "'"
+	needed      = "/etc/web.conf"
+	pointsOfWeb = "/var/lib/drover/points/web"
 )
 
 // TestDamagedAndUnrestorablePoints follows a workload with two copies of its points through faults of their disks, and
 // through restores that fail.
 func TestDamagedAndUnrestorablePoints(t *testing.T) {
-	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: hosttest.Build(t, "./cmd/drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta", "gamma"},
-		With: []string{"jq"},
-	})
-	must(t, err)
+	c := fixture.New(t, cluster.Options{Workers: three, With: []string{"jq"}})
 	m := mishaps{t, &field{Cluster: c}}
 	m.everywhere("touch " + needed)
 	m.on("alpha", "mkdir /srv/web; seq 50000 >/srv/web/archive")
@@ -70,17 +67,17 @@ func (m mishaps) findsAndRepairs() {
 	m.harm("beta", zeroedSector)
 	m.harm("gamma", zeroedSector)
 	harmed := time.Now()
-	m.fails("drover drill web", "archive")
-	m.until("the source has sent a whole point", "drover points verify web")
+	m.fails("drill web", "archive")
+	m.Insist(m, "points", "verify", "web") // until the source has sent a whole point
 	m.stored(harmed)
-	m.until("health is content", "! "+healthSaysDamaged)
+	m.AwaitNoProblem(m, reason.PointDamaged, "")
 }
 
 func (m mishaps) takesTheNextCopy() {
 	m.harm("beta", flippedBit)
-	m.strike(m, m.worker(m, "alpha"), false)
+	m.strike(m, m.Alpha, false)
 	m.do("drover cordon gamma") // beta is tried first
-	m.repair(m, m.worker(m, "alpha"), false)
+	m.repair(m, m.Alpha, false)
 	m.runs(3, 1)
 	m.do("drover uncordon gamma")
 
@@ -98,22 +95,28 @@ func (m mishaps) handsOverToADamagedHost() {
 	m.do("drover stop web")
 	m.harm("beta", zeroedSector)
 	m.do("drover cordon alpha gamma")
-	m.until("gamma has handed its points over", "drover points web --json | jq -e 'all(.points[]; .host != \"gamma\")'")
+	m.awaitPoints("web", "gamma has handed its points over", func(all []api.Point) bool {
+		return !slices.ContainsFunc(all, func(p api.Point) bool { return p.Host == "gamma" })
+	})
 	m.do("drover uncordon alpha gamma; drover recover web")
 	m.runs(0, 1)
 }
 
 func (m mishaps) namesAnOlderPoint() {
 	m.do("drover protect web --every 1s --keep 2x24h")
-	m.until("it has an older point", `test $(drover points web --json | jq '.points[0].epoch as $e | [.points[] | select(.epoch == $e).time] | unique | length') -gt 1`)
+	m.awaitPoints("web", "it has an older point", func(all []api.Point) bool {
+		return slices.ContainsFunc(all, func(p api.Point) bool { return p.Epoch == all[0].Epoch && !p.Time.Equal(all[0].Time) })
+	})
 	m.protect("--every 1h")
 	m.do("drover stop web")
 	for _, host := range m.web().Newest.Hosts {
 		m.harm(host, zeroedSector)
 	}
-	m.fails("drover recover web", "drover recover web --point ")
-	m.fails("drover points verify web", "DAMAGED")
-	m.until("health reports it", healthSaysDamaged)
+	m.fails("recover web", "drover recover web --point ")
+	m.fails("points verify web", "DAMAGED")
+	if p := m.AwaitProblem(m, reason.PointDamaged, ""); p.Severity != api.HealthError {
+		m.Errorf("health has %+v", p)
+	}
 	hosttest.Follow(m, "recovery.md", "A point is damaged", m.Coordinators[0].Host)
 	m.runs(0, 1)
 }
@@ -122,7 +125,7 @@ func (m mishaps) startsOnFiles() {
 	m.stored(time.Time{})
 	m.do("drover stop web")
 	m.everywhere("rm " + needed)
-	m.fails("drover recover web", "drover recover web --files-only")
+	m.fails("recover web", "drover recover web --files-only")
 	m.everywhere("touch " + needed)
 	begun := time.Now()
 	hosttest.Follow(m, "recovery.md", "The processes cannot be restored", m.Coordinators[0].Host)
@@ -130,33 +133,36 @@ func (m mishaps) startsOnFiles() {
 
 	m.stored(begun)
 	m.everywhere("rm " + needed)
-	m.strike(m, m.worker(m, was.Owner), false)
-	m.repair(m, m.worker(m, was.Owner), false)
+	m.strike(m, m.Member(m, was.Owner), false)
+	m.repair(m, m.Member(m, was.Owner), false)
 	if r := m.runs(was.Epoch+1, 3).Recovery; !r.FilesOnly {
 		m.Errorf("the failover is %+v", r)
 	}
 }
 
+// do runs a script as the operator types it.
 func (m mishaps) do(script string) string {
 	m.Helper()
 	return hosttest.Shell(m, m.Coordinators[0].Host, script)
 }
 
-func (m mishaps) fails(script, with string) {
+// fails ends the test unless drover fails with the words of a line, and says a text.
+func (m mishaps) fails(line, with string) {
 	m.Helper()
-	if said, err := hosttest.TryShell(m, m.Coordinators[0].Host, script); err == nil || !strings.Contains(said, with) {
-		m.Fatalf("%s does not fail with %q: %v", script, with, err)
+	if a := m.Ask(m, strings.Fields(line)...); a.Code == 0 || !strings.Contains(a.Out+a.Complaint, with) {
+		m.Fatalf("drover %s does not fail with %q: %s", line, with, a)
 	}
 }
 
-func (m mishaps) until(what, script string) {
+// awaitPoints returns a workload's restore points once they satisfy holds.
+func (m mishaps) awaitPoints(name, what string, holds func([]api.Point) bool) []api.Point {
 	m.Helper()
-	hosttest.Eventually(m, what, func() bool { _, err := hosttest.TryShell(m, m.Coordinators[0].Host, script); return err == nil })
+	return fixture.Await(m, m.Cluster, what, fixture.Of((*client.Client).Points, name), func(l api.PointList) bool { return holds(l.Points) }).Points
 }
 
 func (m mishaps) on(host, script string) {
 	m.Helper()
-	hosttest.Shell(m, m.worker(m, host).Host, script)
+	hosttest.Shell(m, m.Member(m, host).Host, script)
 }
 
 func (m mishaps) everywhere(script string) {
@@ -172,12 +178,7 @@ func (m mishaps) harm(host, fault string) {
 	m.on(host, "for d in "+pointsOfWeb+"/*/memory; do cd $d/..; "+fault+"; done")
 }
 
-func (m mishaps) web() api.Workload {
-	m.Helper()
-	w, err := m.Workload(m.Context(), "web")
-	must(m, err)
-	return w
-}
+func (m mishaps) web() api.Workload { return m.Workload(m, "web") }
 
 // protect changes web's protection, and returns when that has its point.
 func (m mishaps) protect(flags string) {
@@ -190,27 +191,23 @@ func (m mishaps) protect(flags string) {
 // stored returns when both other hosts have a point of the running tree from after a time, twice each.
 func (m mishaps) stored(after time.Time) {
 	m.Helper()
-	hosttest.Eventually(m, "two hosts have the newest point", func() bool {
-		w := m.web()
+	w := m.AwaitWorkload(m, "web", "two hosts have the newest point", func(w api.Workload) bool {
 		return w.Newest != nil && w.Newest.Epoch == w.Epoch && w.Newest.Time.After(after) &&
 			len(w.Newest.Hosts) == 2 && !slices.Contains(w.Newest.Hosts, w.Owner) &&
 			(w.Protection.Lease == 0 || w.Lease != nil && w.Lease.Confirmed)
 	})
-	for _, host := range m.web().Newest.Hosts {
-		hosttest.Eventually(m, host+" has its second copy", func() bool {
-			_, err := hosttest.TryShell(m, m.worker(m, host).Host, "cd "+pointsOfWeb+"; test -e a/memory/seal -a -e b/memory/seal; ! pgrep -x cp")
-			return err == nil
-		})
+	for _, host := range w.Newest.Hosts {
+		fixture.AwaitSh(m, m.Member(m, host).Host, host+" has its second copy",
+			"cd "+pointsOfWeb+"; test -e a/memory/seal -a -e b/memory/seal; ! pgrep -x cp")
 	}
 }
 
 // runs returns web once it runs at that epoch or a later one. It checks its files.
-func (m mishaps) runs(epoch migration.Epoch, starts int) (w api.Workload) {
+func (m mishaps) runs(epoch migration.Epoch, starts int) api.Workload {
 	m.Helper()
-	hosttest.Eventually(m, "web runs again", func() bool {
-		w = m.web()
+	w := m.AwaitWorkload(m, "web", "web runs again", func(w api.Workload) bool {
 		return w.Epoch >= epoch && w.Status.State == workload.Running
 	})
-	m.until("web has its files", "drover exec web -- sh -ec 'seq 50000 | cmp - /data/archive; wc -l </data/starts' | grep -x "+strconv.Itoa(starts))
+	m.Insist(m, "exec", "web", "--", "sh", "-ec", "seq 50000 | cmp - /data/archive; test $(wc -l </data/starts) = "+strconv.Itoa(starts))
 	return w
 }

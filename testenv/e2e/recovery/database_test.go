@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/testenv/host/hosttest"
+	"drover/coordinator/api"
 	"drover/testenv/pgload"
 )
 
@@ -12,8 +12,8 @@ import (
 // transaction that they were told of before its newest point, and of those after it none in part.
 func TestADatabaseIsRecoveredAsItWas(t *testing.T) {
 	f := newField(t)
-	db := pgload.Server{Name: "db", Dir: "/srv/db", Address: "10.77.0.51", Buffers: "64MB", Scale: 2, Client: f.client}
-	if err := db.Start(t.Context(), f.Cluster, f.Workers[0]); err != nil {
+	db := pgload.Server{Name: "db", Dir: "/srv/db", Address: "10.77.0.51", Buffers: "64MB", Scale: 2, Client: f.Client}
+	if err := db.Start(t.Context(), f.Cluster.Cluster, f.Workers[0]); err != nil {
 		t.Fatal(err)
 	}
 	clients, err := db.Count(t.Context(), 4, 5*time.Millisecond)
@@ -21,18 +21,17 @@ func TestADatabaseIsRecoveredAsItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer clients.Stop()
-	f.drover(t, "protect", db.Name, "--every", "2s")
+	f.Do(t, "protect", db.Name, "--every", "2s")
 	clients.Mark()
 	marked := time.Now()
-	hosttest.Eventually(t, "a point is newer than what the clients were told of", func() bool {
-		w, err := f.Workload(t.Context(), db.Name)
-		return err == nil && w.Newest != nil && w.Newest.Time.After(marked)
+	f.AwaitWorkload(t, db.Name, "a point is newer than what the clients were told of", func(w api.Workload) bool {
+		return w.Newest != nil && w.Newest.Time.After(marked)
 	})
 	if err := f.Workers[0].Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.Eventually(t, "its host is silent", func() bool { return f.host(t, "alpha").State == "silent" })
-	f.drover(t, "recover", db.Name, "--off", "alpha", "--reason", "killed")
+	f.AwaitSilent(t, "alpha")
+	f.Do(t, "recover", db.Name, "--off", "alpha", "--reason", "killed")
 	if err := clients.Verify(t.Context(), true); err != nil {
 		t.Error(err)
 	}

@@ -7,32 +7,25 @@ import (
 	"time"
 
 	"drover/testenv/cluster"
-	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // These checks run with `-bench Failover`. They expect that no lease runs out by itself, which a slow machine breaks.
 
 func BenchmarkFailoverOfAService(b *testing.B) {
-	bed, f := hosttest.Bed(b), &field{}
-	var err error
-	f.Cluster, err = cluster.New(b.Context(), bed, cluster.Options{
-		Drover: hosttest.Build(b, "./cmd/drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, Systemd: true,
-	})
-	must(b, err)
-	f.client, err = bed.Host(b.Context(), "client", host.Options{Address: "10.77.0.99/24"})
-	must(b, err)
-	f.heard = listen(b, f.client, hears)
-	hosttest.Install(b, "./testenv/victims/counter", "/usr/local/bin/counter", f.Workers[0].Host, f.Workers[1].Host)
+	f := &field{Cluster: fixture.New(b, cluster.Options{Systemd: true})}
+	f.heard = listen(b, f.AddClient(b, "10.77.0.99/24"), hears)
+	f.Install(b, "./testenv/victims/counter")
 	for _, m := range f.Workers {
-		must(b, os.WriteFile(m.Path("/etc/systemd/system/counter.service"), []byte("[Service]\nRestart=always\n"+
+		fixture.Check(b, os.WriteFile(m.Path("/etc/systemd/system/counter.service"), []byte("[Service]\nRestart=always\n"+
 			"ExecStart=/usr/local/bin/counter -processes 1 -pages 64 -say 0 -witness "+hears+"\n"), 0o600))
 	}
 	hosttest.Run(b, f.Workers[0].Host, "systemctl", "start", name)
-	f.drover(b, "adopt", name, "--host", "alpha", "--unit", "counter.service", "--address", "10.77.0.50/24")
-	f.drover(b, "protect", name, "--every", "1s", "--auto", "--lease", "5s")
+	f.Do(b, "adopt", name, "--host", "alpha", "--unit", "counter.service", "--address", "10.77.0.50/24")
+	f.Do(b, "protect", name, "--every", "1s", "--auto", "--lease", "5s")
 	for range 3 { // there and back, over the fenced tree
-		old := f.worker(b, f.leased(b).Owner)
+		old := f.Member(b, f.leased(b).Owner)
 		f.heard.begin()
 		f.strike(b, old, true)
 		f.heardElsewhere(b, old)
@@ -47,18 +40,18 @@ func BenchmarkFailoverOfAService(b *testing.B) {
 func BenchmarkFailoverWithHeldOutput(b *testing.B) {
 	f := newField(b)
 	f.runLeased(b, "5s", "--every", "1s", "--hold-output")
-	conn, err := f.client.Dial(b.Context(), "tcp", service)
-	must(b, err)
+	conn, err := f.Client.Dial(b.Context(), "tcp", service)
+	fixture.Check(b, err)
 	defer conn.Close()
 	talk := func() {
-		must(b, conn.SetDeadline(time.Now().Add(time.Minute)))
+		fixture.Check(b, conn.SetDeadline(time.Now().Add(time.Minute)))
 		_, err := conn.Write(make([]byte, 8))
-		must(b, err)
+		fixture.Check(b, err)
 		_, err = io.ReadFull(conn, make([]byte, 16))
-		must(b, err)
+		fixture.Check(b, err)
 	}
 	for _, cut := range []bool{true, false} {
-		old := f.worker(b, f.leased(b).Owner)
+		old := f.Member(b, f.leased(b).Owner)
 		talk()
 		f.strike(b, old, cut)
 		talk()

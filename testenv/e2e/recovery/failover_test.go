@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"regexp"
 	"slices"
@@ -15,14 +14,16 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/reason"
+	"drover/internal/testseed"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/witness"
 )
 
 var (
-	failures = flag.Int("failures", 0, "how many failures BenchmarkDrawnFailures draws")
+	failures = flag.Int("failures", 4, "how many failures TestDrawnFailuresLeaveOneCopy goes through")
 	only     = flag.String("failure", "", "draw only the failures whose name this regular expression matches")
 )
 
@@ -36,18 +37,18 @@ const (
 // A slow machine may let a short lease run out at any time. So the tree has nowhere to go until the test wants that.
 func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 	f := newField(t)
-	alpha, beta := f.worker(t, "alpha"), f.worker(t, "beta")
+	alpha, beta := f.Alpha, f.Beta
 	f.runLeased(t, "5m", "--every", "1h", "--to", "beta")
 	f.leased(t)
 	obstacle := alpha.Path("/run/drover/leases/" + name + ".json.new") // a lease that cannot be stored is not confirmed
 	hosttest.Eventually(t, "the lease's file is blocked", func() bool { return os.Mkdir(obstacle, 0o700) == nil })
-	f.drover(t, "protect", name, "--auto", "--lease", "2s", "--detach")
-	hosttest.Eventually(t, "it says why the lease does not count", func() bool {
-		return reason.Find(f.workload(t).Reasons, reason.LeaseRefused).Code != ""
+	f.Do(t, "protect", name, "--auto", "--lease", "2s", "--detach")
+	f.AwaitWorkload(t, name, "it says why the lease does not count", func(w api.Workload) bool {
+		return fixture.HasReason(w.Reasons, reason.LeaseRefused)
 	})
 	resumeBeta := stop(t, beta, workerProcess)
-	must(t, os.Remove(obstacle))
-	hosttest.Eventually(t, "the lease is confirmed", func() bool { return f.workload(t).Lease.Confirmed })
+	fixture.Check(t, os.Remove(obstacle))
+	f.AwaitWorkload(t, name, "the lease is confirmed", func(w api.Workload) bool { return w.Lease.Confirmed })
 
 	for _, hang := range []string{keeperProcess, guardProcess} {
 		resume := stop(t, alpha, workerProcess+"|"+hang)
@@ -61,11 +62,11 @@ func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 	resume := stop(t, alpha, workerProcess+"|"+keeperProcess+"|"+guardProcess) // only the kernel is left
 	resumeBeta()
 	hosttest.Eventually(t, "it is recovered on beta", func() bool { return f.heard.first("beta").Count > 0 })
-	f.drover(t, "unprotect", name)
+	f.Do(t, "unprotect", name)
 	f.answers(t)
 	resume()
 	f.fenced(t, alpha)
-	if r := f.workload(t).Recovery; r == nil || r.Off || !frozen(alpha) {
+	if r := f.Workload(t, name).Recovery; r == nil || r.Off || !frozen(alpha) {
 		t.Errorf("the recovery: %+v; the old tree is frozen: %t", r, frozen(alpha))
 	}
 	if err := f.heard.oneAnswers("alpha", "beta", f.heard.first("beta").Seen); err != nil {
@@ -80,26 +81,23 @@ func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 
 func (f *field) runLeased(t testing.TB, length string, protection ...string) {
 	t.Helper()
-	f.drover(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--volume", volume+":/data", "--",
+	f.Do(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--volume", volume+":/data", "--",
 		"sh", "-c", "counter -processes 2 -threads 1 -pages 64 -say 0 -witness "+hears+
 			" -ledger /data & exec echo serve -listen "+service)
-	f.drover(t, append([]string{"protect", name, "--auto", "--lease", length}, protection...)...)
+	f.Do(t, append([]string{"protect", name, "--auto", "--lease", length}, protection...)...)
 }
 
 // leased returns the workload once it runs, has a restore point, and its host renews its lease.
-func (f *field) leased(t testing.TB) (w api.Workload) {
+func (f *field) leased(t testing.TB) api.Workload {
 	t.Helper()
 	since := time.Now()
-	hosttest.Eventually(t, "it runs under a lease", func() bool {
-		<-time.After(100 * time.Millisecond) // each look starts a program
-		w, _ = f.Workload(t.Context(), name) // there may be no leader
-		w.Reasons = slices.DeleteFunc(w.Reasons, func(r reason.Reason) bool {
+	return f.AwaitWorkload(t, name, "it runs under a lease", func(w api.Workload) bool {
+		troubles := slices.DeleteFunc(w.Reasons, func(r reason.Reason) bool {
 			return r.Code == reason.CopyLeft || r.Code == reason.MoveRefused || r.Code == reason.BlackoutTooLong
 		})
-		return w.Lease != nil && w.Lease.Confirmed && w.Newest != nil && w.Newest.Epoch == w.Epoch && w.Migration == "" &&
-			w.Status.State == workload.Running && len(w.Reasons) == 0 && f.heard.last(w.Owner, time.Now()).Seen.After(since)
+		return w.Lease != nil && w.Lease.Confirmed && isProtected(w) && w.Migration == "" &&
+			w.Status.State == workload.Running && len(troubles) == 0 && f.heard.last(w.Owner, time.Now()).Seen.After(since)
 	})
-	return w
 }
 
 func frozen(m *cluster.Member) bool {
@@ -124,20 +122,13 @@ func stop(t testing.TB, m *cluster.Member, which string) (resume func()) {
 	return func() { signal(m, which, syscall.SIGCONT) }
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // BenchmarkFailover measures from the death of a host to the first answer on another one.
 func BenchmarkFailover(b *testing.B) {
 	f := newField(b)
 	f.runLeased(b, "15s", "--every", "1s")
 	for _, length := range []string{"15s", "15s", "2s", "2s", "2s", "2s", "2s"} {
-		f.drover(b, "protect", name, "--auto", "--lease", length)
-		old := f.worker(b, f.leased(b).Owner)
+		f.Do(b, "protect", name, "--auto", "--lease", length)
+		old := f.Member(b, f.leased(b).Owner)
 		f.heard.begin()
 		died := time.Now()
 		f.strike(b, old, false)
@@ -177,15 +168,15 @@ func (f *field) failures(t testing.TB) []failure {
 	kill := func(which ...string) func(member) func() {
 		return func(m member) func() {
 			signal(m, strings.Join(which, "|"), syscall.SIGKILL)
-			return func() { must(t, m.Restart(ctx)) }
+			return func() { fixture.Check(t, m.Restart(ctx)) }
 		}
 	}
-	suspend := func(m member) func() { must(t, m.Pause(ctx)); return func() { must(t, m.Resume(ctx)) } }
-	both := func(a, b func()) func() { return func() { a(); b() } }
-	leader := func() (m member) {
-		hosttest.Eventually(t, "somebody leads", func() bool { m, _ = f.Leader(ctx); return m != nil })
-		return m
+	suspend := func(m member) func() {
+		fixture.Check(t, m.Pause(ctx))
+		return func() { fixture.Check(t, m.Resume(ctx)) }
 	}
+	both := func(a, b func()) func() { return func() { a(); b() } }
+	leader := func() member { return f.AwaitLeader(t) }
 	next := func(m member) member { return f.Workers[(slices.Index(f.Workers, m)+1)%len(f.Workers)] }
 	move := func(m member, args ...string) {
 		to := next(m).Name
@@ -224,45 +215,42 @@ func (f *field) failures(t testing.TB) []failure {
 	}
 }
 
-// BenchmarkDrawnFailures is `make failovers`. Half of the failures last until the workload runs elsewhere, the others
-// end about when its lease does.
-func BenchmarkDrawnFailures(b *testing.B) {
-	if *failures == 0 {
-		return
-	}
-	draws, f := rand.New(rand.NewPCG(*seed, 0)), newField(b, "pallas", "vesta")
-	all := slices.DeleteFunc(f.failures(b), func(one failure) bool { return !regexp.MustCompile(*only).MatchString(one.name) })
-	f.runLeased(b, shortLease.String(), "--every", "1s", "--copies", "2")
-	for n, was := 1, f.leased(b); n <= *failures; n++ {
-		one, lasts, old := all[draws.IntN(len(all))], draws.IntN(2) == 0, f.worker(b, was.Owner)
+// TestDrawnFailuresLeaveOneCopy strikes around a workload with a lease. Half of the failures last until the workload
+// runs elsewhere, the others end about when its lease does.
+func TestDrawnFailuresLeaveOneCopy(t *testing.T) {
+	draws, f := draw(t), newField(t, "pallas", "vesta")
+	all := slices.DeleteFunc(f.failures(t), func(one failure) bool { return !regexp.MustCompile(*only).MatchString(one.name) })
+	f.runLeased(t, shortLease.String(), "--every", "1s", "--copies", "2")
+	next := testseed.Next(t, all, *failures) // a few of all kinds in turn; more than there are kinds are drawn
+	for n, was := 1, f.leased(t); n <= *failures; n++ {
+		one := all[draws.IntN(len(all))]
+		if n <= len(next) {
+			one = next[n-1]
+		}
+		lasts, old := draws.IntN(2) == 0, f.Member(t, was.Owner)
 		fmt.Printf("%3d %s %s: %s, lasting: %t", n, time.Now().Format(time.TimeOnly), old.Name, one.name, lasts)
 		f.heard.begin()
 		<-time.After(time.Duration(draws.Int64N(int64(time.Second))))
 		repair := one.begin(old)
 		if lasts && one.moves {
-			if f.heardElsewhere(b, old); one.frozen && !frozen(old) && !f.traced(b, old) {
-				b.Fatalf("the tree on %s is not frozen", old.Name)
+			if f.heardElsewhere(t, old); one.frozen && !frozen(old) && !f.traced(t, old) {
+				t.Fatalf("the tree on %s is not frozen", old.Name)
 			}
 		} else {
 			<-time.After(shortLease*3/4 + time.Duration(draws.Int64N(int64(shortLease/2))))
 		}
 		repair()
-		repaired := time.Now()
-		hosttest.Eventually(b, old.Name+" is heard of", func() bool {
-			var hosts []api.Host
-			f.leased(b)
-			return f.JSON(b.Context(), &hosts, "hosts") == nil &&
-				slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == old.Name && h.LastSeen.After(repaired) })
-		})
-		is := f.leased(b)
+		f.leased(t)
+		f.AwaitUp(t, old.Name)
+		is := f.leased(t)
 		fmt.Printf("; now on %s at epoch %d\n", is.Owner, is.Epoch)
 		if turns := f.heard.turns(); turns > int(is.Epoch-was.Epoch) {
-			b.Fatalf("two copies were heard: the speaker changed %d times in %d epochs", turns, is.Epoch-was.Epoch)
+			t.Fatalf("two copies were heard: the speaker changed %d times in %d epochs", turns, is.Epoch-was.Epoch)
 		}
 		if r := is.Recovery; r != nil && r.Epoch > was.Epoch && r.Point.Before(was.Newest.Time) {
-			b.Fatalf("it was recovered from the point of %s, and one of %s was known", is.Recovery.Point, was.Newest.Time)
+			t.Fatalf("it was recovered from the point of %s, and one of %s was known", is.Recovery.Point, was.Newest.Time)
 		}
-		must(b, witness.Ledger(f.worker(b, is.Owner).Path(volume)).Holds(f.heard.last(is.Owner, time.Now()).Count))
+		fixture.Check(t, witness.Ledger(f.Member(t, is.Owner).Path(volume)).Holds(f.heard.last(is.Owner, time.Now()).Count))
 		was = is
 	}
 }

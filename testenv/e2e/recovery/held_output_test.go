@@ -2,11 +2,11 @@ package recovery
 
 import (
 	"bufio"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/redisload"
 )
 
@@ -31,8 +33,8 @@ const redisAt = "10.77.0.50:6379"
 
 // TestHeldOutputKeepsConnectionsAndAnswers has clients count over connections that they never open again.
 func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
-	f, draws := newField(t), rand.New(rand.NewPCG(*seed, 0))
-	f.drover(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--",
+	f, draws := newField(t), draw(t)
+	f.Do(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--",
 		"redis-server", "--save", "", "--appendonly", "no", "--bind", "0.0.0.0", "--protected-mode", "no")
 	if *heldLong {
 		if _, err := redisload.Fill(t.Context(), f.dialRedis(t), 64<<20); err != nil {
@@ -44,17 +46,17 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 	if !*heldLong && *powerCuts == 1 {
 		to = "beta" // on a slow machine it may seem silent, and must not be replaced just before the power cut
 	}
-	f.drover(t, "protect", name, "--hold-output", "--every", "1h", "--to", to, "--detach")
+	f.Do(t, "protect", name, "--hold-output", "--every", "1h", "--to", to, "--detach")
 	if *heldAuto {
-		f.drover(t, "protect", name, "--auto", "--lease", "5s")
+		f.Do(t, "protect", name, "--auto", "--lease", "5s")
 	}
 	if f.held(t); *heldLong {
 		f.measure(t, "held output")
 		f.dialRedis(t)
-		hosttest.Eventually(t, "an idle connection causes no points", func() bool {
-			return time.Since(f.workload(t).Status.Points.Newest) > 4*time.Second
+		f.AwaitWorkload(t, name, "an idle connection causes no points", func(w api.Workload) bool {
+			return time.Since(w.Status.Points.Newest) > 4*time.Second
 		})
-		f.drover(t, "drill", name, "--command", "redis-cli ping") // which closes the point's connections
+		f.Do(t, "drill", name, "--command", "redis-cli ping") // which closes the point's connections
 	}
 	clients := f.count(t, 8)
 	if *heldLong && *powerCuts > 0 {
@@ -62,7 +64,7 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 	}
 	var waits []time.Duration
 	for n := range *powerCuts {
-		old := f.worker(t, f.held(t).Owner)
+		old := f.Member(t, f.held(t).Owner)
 		clients.goOn(t)
 		<-time.After(time.Duration(draws.Int64N(int64(300 * time.Millisecond))))
 		f.strike(t, old, false)
@@ -82,8 +84,8 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 		return
 	}
 	f.held(t)
-	f.drover(t, "unprotect", name)
-	hosttest.Eventually(t, "its output passes", func() bool { return !f.workload(t).Status.OutputHeld })
+	f.Do(t, "unprotect", name)
+	f.AwaitWorkload(t, name, "its output passes", func(w api.Workload) bool { return !w.Status.OutputHeld })
 	clients.goOn(t)
 	if slices.Sort(waits); len(waits) > 0 {
 		fmt.Printf("%d power cuts: no connection broke, no answer was contradicted; all clients had answers %s after "+
@@ -94,12 +96,12 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 // otherFaults kills the worker and the point host, and moves the workload.
 func (f *field) otherFaults(t *testing.T, clients *counters) {
 	t.Helper()
-	owner := f.worker(t, f.held(t).Owner)
+	owner := f.Member(t, f.held(t).Owner)
 	probe := f.dialRedis(t)
 	if err := owner.Daemon.Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.Eventually(t, "the worker is missed", func() bool { return f.host(t, owner.Name).State == "silent" })
+	f.AwaitSilent(t, owner.Name)
 	_ = probe.SetDeadline(time.Now().Add(time.Second))
 	fmt.Fprint(probe, "PING\r\n")
 	if n, _ := probe.Read(make([]byte, 1)); n > 0 {
@@ -110,55 +112,37 @@ func (f *field) otherFaults(t *testing.T, clients *counters) {
 	}
 	clients.goOn(t)
 
-	keeps, struck := f.worker(t, f.held(t).Newest.Hosts[0]), time.Now()
+	keeps, struck := f.Member(t, f.held(t).Newest.Hosts[0]), time.Now()
 	f.strike(t, keeps, false)
 	clients.goOn(t)
 	fmt.Printf("clients waited %s when the point host died\n", time.Since(struck).Round(time.Millisecond))
 	f.repair(t, keeps, false)
-	hosttest.Eventually(t, "it is back", func() bool { return f.host(t, keeps.Name).State == "up" })
+	f.AwaitUp(t, keeps.Name)
 
-	_, err := f.Drover(t.Context(), "migrate", name, "--to", keeps.Name, "--dry-run")
-	if err == nil || !strings.Contains(err.Error(), "would interrupt") {
-		t.Errorf("a dry run: %v", err)
+	if a := f.Ask(t, "migrate", name, "--to", keeps.Name, "--dry-run"); !a.Is(errs.Refused) || !strings.Contains(a.Complaint, "would interrupt") {
+		t.Errorf("a dry run: %s", a)
 	}
-	if _, err := f.Migrate(t.Context(), nil, name, keeps.Name); err != nil {
-		t.Fatal(err)
-	}
+	f.Move(t, name, keeps.Name)
 	clients.goOn(t)
 }
 
 // held returns the workload once its output is held where it runs.
-func (f *field) held(t *testing.T) (w api.Workload) {
+func (f *field) held(t *testing.T) api.Workload {
 	t.Helper()
-	hosttest.Eventually(t, "its output is held", func() bool {
-		w = f.protected(t)
-		if w.Status.Points != nil && w.Status.Points.Covered {
-			return true
-		}
-		<-time.After(100 * time.Millisecond) // each look starts a command
-		return false
+	return f.AwaitWorkload(t, name, "its output is held", func(w api.Workload) bool {
+		return isProtected(w) && w.Status.Points != nil && w.Status.Points.Covered
 	})
-	return w
 }
 
 // recoverFrom recovers the workload from a dead host.
 func (f *field) recoverFrom(t *testing.T, dead *cluster.Member) api.Recovery {
 	t.Helper()
+	if *heldAuto {
+		return *f.AwaitWorkload(t, name, "it is recovered", func(w api.Workload) bool { return w.Owner != dead.Name && w.Recovery != nil }).Recovery
+	}
 	var r api.Recovered
-	hosttest.Eventually(t, "it is recovered", func() bool {
-		if *heldAuto {
-			w := f.workload(t)
-			if w.Recovery != nil {
-				r.Recovery = *w.Recovery
-			}
-			return w.Owner != dead.Name
-		}
-		err := f.JSON(t.Context(), &r, "recover", name, "--off", dead.Name, "--reason", "a test has struck it")
-		if err != nil {
-			t.Log(err)
-		}
-		return err == nil
-	})
+	out := f.Insist(t, "--json", "recover", name, "--off", dead.Name, "--reason", "a test has struck it")
+	fixture.Check(t, json.Unmarshal([]byte(out), &r))
 	return r.Recovery
 }
 
@@ -166,7 +150,7 @@ func (f *field) dialRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	hosttest.Eventually(t, "redis listens", func() bool {
 		var err error
-		conn, err = f.client.Dial(t.Context(), "tcp", redisAt)
+		conn, err = f.Client.Dial(t.Context(), "tcp", redisAt)
 		return err == nil
 	})
 	t.Cleanup(func() { conn.Close() })

@@ -11,71 +11,54 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // TestASurvivorThatMissedVerdictsRebuildsTheCluster stops one coordinator, lets the others decide, and cuts them off.
 func TestASurvivorThatMissedVerdictsRebuildsTheCluster(t *testing.T) {
-	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover:       hosttest.Build(t, "./cmd/drover"),
-		Coordinators: []string{"ceres", "eris", "pluto"}, Workers: []string{"alpha", "beta", "gamma"},
-	})
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	check(err)
+	c := fixture.New(t, cluster.Options{Coordinators: []string{"ceres", "eris", "pluto"}, Workers: three})
 	f, survivor, old, off := &field{Cluster: c}, c.Coordinators[0], c.Coordinators[1:], "eris,pluto,gamma"
 	runs := func(name, host string) {
 		t.Helper()
-		hosttest.Eventually(t, name+" runs on "+host, func() bool {
-			w, err := c.Workload(t.Context(), name)
-			return err == nil && w.Owner == host && w.Status.State == workload.Running && w.Migration == ""
+		c.AwaitWorkload(t, name, name+" runs on "+host, func(w api.Workload) bool {
+			return w.Owner == host && w.Status.State == workload.Running && w.Migration == ""
 		})
 	}
-	f.drover(t, "run", name, "--host", "alpha", "--", "sleep", "1d")
-	f.drover(t, "run", "far", "--host", "gamma", "--", "sleep", "1d")
-	f.drover(t, "protect", "far", "--to", "beta")
-	f.drover(t, "run", "leased", "--host", "alpha", "--", "sleep", "1d")
-	f.drover(t, "protect", "leased", "--to", "beta", "--auto", "--lease", "8s")
-	check(survivor.Daemon.Kill(t.Context()))
+	f.Do(t, "run", name, "--host", "alpha", "--", "sleep", "1d")
+	f.Do(t, "run", "far", "--host", "gamma", "--", "sleep", "1d")
+	f.Do(t, "protect", "far", "--to", "beta")
+	f.Do(t, "run", "leased", "--host", "alpha", "--", "sleep", "1d")
+	f.Do(t, "protect", "leased", "--to", "beta", "--auto", "--lease", "8s")
+	fixture.Check(t, survivor.Daemon.Kill(t.Context()))
 	runs(name, "alpha")
-	_, err = c.Migrate(t.Context(), nil, name, "beta")
-	check(err)
-	f.drover(t, "run", "late", "--host", "alpha", "--", "sleep", "1d")
-	var m api.Migration
-	check(f.JSON(t.Context(), &m, "migrate", "late", "--to", "gamma", "--probation", "10m", "--detach"))
-	hosttest.Eventually(t, "it is in probation", func() bool {
-		return f.JSON(t.Context(), &m, "show", string(m.ID)) == nil && m.Phase == migration.Released
-	})
-	f.strike(t, f.worker(t, "gamma"), false)
-	check(errors.Join(old[0].Link().Cut(), old[1].Link().Cut()))
+	c.Move(t, name, "beta")
+	f.Do(t, "run", "late", "--host", "alpha", "--", "sleep", "1d")
+	m := fixture.Decode[api.Migration](t, c, "migrate", "late", "--to", "gamma", "--probation", "10m", "--detach")
+	c.AwaitMigration(t, m.ID, "it is in probation", func(m api.Migration) bool { return m.Phase == migration.Released })
+	f.strike(t, f.Member(t, "gamma"), false)
+	fixture.Check(t, errors.Join(old[0].Link().Cut(), old[1].Link().Cut()))
 
-	said, err := c.Drover(t.Context(), "cluster", "rebuild", "--off", off, "--reason", "a test has struck them")
-	if t.Log(said); err != nil || !strings.Contains(said, name+" is on beta") {
-		t.Fatal(err)
+	said := c.Do(t, "cluster", "rebuild", "--off", off, "--reason", "a test has struck them")
+	if t.Log(said); !strings.Contains(said, name+" is on beta") {
+		t.Fatal("the rebuild does not say where the workload is")
 	}
-	check(survivor.Restart(t.Context()))
+	fixture.Check(t, survivor.Restart(t.Context()))
 	runs(name, "beta")
 	runs("late", "alpha")
-	hosttest.Eventually(t, "beta has told of its points", func() bool {
-		w, err := c.Workload(t.Context(), "far")
-		return err == nil && w.Newest != nil
+	c.AwaitWorkload(t, "far", "beta has told of its points", func(w api.Workload) bool {
+		return w.Newest != nil
 	})
-	f.drover(t, "recover", "far")
+	f.Do(t, "recover", "far")
 	runs("far", "beta")
 	for _, m := range old {
-		check(m.Link().Heal())
+		fixture.Check(t, m.Link().Heal())
 		hosttest.Eventually(t, m.Name+" knows that it was replaced", func() bool {
 			_, err := os.Stat(m.Path("/var/lib/drover-coordinator/replaced"))
 			return err == nil
 		})
 	}
-	_, err = c.Migrate(t.Context(), nil, name, "alpha")
-	check(err)
-	_, err = c.Migrate(t.Context(), nil, "leased", "beta") // which a paused tree could not
-	check(err)
-	f.repair(t, f.worker(t, "gamma"), false)
-	f.onlyOn(t, f.workload(t).Owner)
+	c.Move(t, name, "alpha")
+	c.Move(t, "leased", "beta") // which a paused tree could not
+	f.repair(t, f.Member(t, "gamma"), false)
+	f.onlyOn(t, f.Workload(t, name).Owner)
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,17 +17,19 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/safety"
+	"drover/internal/testseed"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
-	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/witness"
 )
 
 var (
 	recoveries = flag.Int("recoveries", 2, "how many times the workload's host dies, or is cut off, in turn")
-	seed       = flag.Uint64("seed", 1, "draws when it does; 0 takes the time")
+	seed       = flag.Uint64("seed", 0, "draws what is drawn; 0 takes DROVER_SEED")
 )
 
 const (
@@ -40,15 +43,12 @@ const (
 // be cut off, at drawn instants. Each time the workload is recovered on another host, goes on from its newest point, and
 // is protected again. Before every tenth round only its worker is stopped.
 func TestAProtectedWorkloadComesBackWhenItsHostDies(t *testing.T) {
-	if *seed == 0 {
-		*seed = uint64(time.Now().UnixNano())
-	}
-	draws, begun := rand.New(rand.NewPCG(*seed, 0)), time.Now()
+	draws, begun := draw(t), time.Now()
 	f := newField(t)
-	f.drover(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--volume", volume+":/data", "--",
+	f.Do(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--volume", volume+":/data", "--",
 		"sh", "-c", "counter -processes 2 -threads 1 -pages 64 -say 0 -witness "+hears+
 			" -ledger /data & exec echo serve -listen "+service)
-	f.drover(t, "protect", name, "--every", "1s")
+	f.Do(t, "protect", name, "--every", "1s")
 	var answers [2][]time.Duration // of hosts that died, and of those that were cut off
 	for n := range *recoveries {
 		cut := n%2 == 1
@@ -57,10 +57,10 @@ func TestAProtectedWorkloadComesBackWhenItsHostDies(t *testing.T) {
 		}
 		answers[n%2] = append(answers[n%2], f.round(t, cut, time.Duration(draws.Int64N(int64(2*time.Second)))))
 		if t.Failed() {
-			t.Fatalf("in recovery %d, drawn with -seed %d; the host was only cut off: %t", n+1, *seed, cut)
+			t.Fatalf("in recovery %d; the host was only cut off: %t", n+1, cut)
 		}
 	}
-	fmt.Printf("%d recoveries in %s, -seed %d\n", *recoveries, time.Since(begun).Round(time.Second), *seed)
+	fmt.Printf("%d recoveries in %s\n", *recoveries, time.Since(begun).Round(time.Second))
 	for i, what := range []string{"silent for 10 s", "silent just now"} {
 		if all := answers[i]; len(all) > 0 {
 			slices.Sort(all)
@@ -73,15 +73,15 @@ func TestAProtectedWorkloadComesBackWhenItsHostDies(t *testing.T) {
 // A tree in its host's network is told from others there by its cgroup.
 func TestAWorkloadWithoutAnAddressIsNotHeardWhenItsHostComesBack(t *testing.T) {
 	f := newField(t)
-	f.drover(t, "run", name, "--host", "alpha", "--", "counter", "-processes", "1", "-pages", "64", "-say", "0", "-witness", hears)
-	f.drover(t, "protect", name, "--every", "1h", "--to", "beta")
-	alpha := f.worker(t, "alpha")
+	f.Do(t, "run", name, "--host", "alpha", "--", "counter", "-processes", "1", "-pages", "64", "-say", "0", "-witness", hears)
+	f.Do(t, "protect", name, "--every", "1h", "--to", "beta")
+	alpha := f.Alpha
 	f.cutOff(t, alpha)
 	f.repair(t, alpha, true)
 	f.speaks(t, alpha)
 
 	f.cutOff(t, alpha)
-	f.drover(t, "recover", name, "--off", "alpha", "--reason", "a test has struck it")
+	f.Do(t, "recover", name, "--off", "alpha", "--reason", "a test has struck it")
 	// A point that was taken in the middle of a beat sends that beat from beta under alpha's name.
 	hosttest.Eventually(t, "it counts on beta", func() bool { return f.heard.first("beta").Count > 0 })
 	over := time.Now()
@@ -96,7 +96,7 @@ func TestAWorkloadWithoutAnAddressIsNotHeardWhenItsHostComesBack(t *testing.T) {
 func (f *field) cutOff(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	f.strike(t, m, true)
-	hosttest.Eventually(t, m.Name+" is silent", func() bool { return f.host(t, m.Name).State == "silent" })
+	f.AwaitSilent(t, m.Name)
 }
 
 // speaks returns when clients hear the workload from a host, and the coordinators that host.
@@ -104,15 +104,15 @@ func (f *field) speaks(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	since := time.Now()
 	hosttest.Eventually(t, "it is heard from "+m.Name, func() bool {
-		return f.heard.last(m.Name, time.Now()).Seen.After(since) && f.host(t, m.Name).State == "up"
+		return f.heard.last(m.Name, time.Now()).Seen.After(since) && f.Host(t, m.Name).State == "up"
 	})
 }
 
 // fenced returns when a host has fenced its tree.
 func (f *field) fenced(t *testing.T, m *cluster.Member) {
 	t.Helper()
-	hosttest.Eventually(t, "the tree on "+m.Name+" is fenced", func() bool {
-		return slices.ContainsFunc(f.workload(t).Copies, func(c api.Copy) bool {
+	f.AwaitWorkload(t, name, "the tree on "+m.Name+" is fenced", func(w api.Workload) bool {
+		return slices.ContainsFunc(w.Copies, func(c api.Copy) bool {
 			return c.Host == m.Name && c.State == workload.Fenced
 		})
 	})
@@ -121,83 +121,74 @@ func (f *field) fenced(t *testing.T, m *cluster.Member) {
 // workerStands stops the owner's worker and says that its host is off. That is false, and no second copy may run.
 func (f *field) workerStands(t *testing.T, after time.Duration) {
 	t.Helper()
-	owner := f.worker(t, f.protected(t).Owner)
+	owner := f.Member(t, f.protected(t).Owner)
 	<-time.After(after)
 	if err := owner.Daemon.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.Eventually(t, owner.Name+" is silent", func() bool { return f.host(t, owner.Name).State == "silent" })
-	_, refused := f.Drover(t.Context(), "recover", name, "--off", owner.Name, "--reason", "a test is mistaken")
+	f.AwaitSilent(t, owner.Name)
+	refused := f.Ask(t, "recover", name, "--off", owner.Name, "--reason", "a test is mistaken")
 	if err := owner.Daemon.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	if refused == nil || !strings.Contains(refused.Error(), "is not off") {
+	if !refused.Is(errs.Refused) || !strings.Contains(refused.Complaint, "is not off") {
 		t.Fatalf("a recovery while the worker is stopped: %v", refused)
 	}
 	f.speaks(t, owner)
 	since := time.Now()
-	hosttest.Eventually(t, "it has a new point", func() bool { return f.protected(t).Newest.Time.After(since) })
+	f.AwaitWorkload(t, name, "it has a new point", func(w api.Workload) bool { return isProtected(w) && w.Newest.Time.After(since) })
 	f.onlyOn(t, owner.Name)
 }
 
 // field is a cluster with a client that hears the workload.
 type field struct {
-	*cluster.Cluster
-	client *host.Host
-	heard  *heard
+	*fixture.Cluster
+	heard *heard
 }
+
+// three are the workers of most clusters here.
+var three = []string{"alpha", "beta", "gamma"}
 
 func newField(t testing.TB, moreCoordinators ...string) *field {
 	t.Helper()
-	bed := hosttest.Bed(t)
-	f := &field{}
-	var err error
-	f.Cluster, err = cluster.New(t.Context(), bed, cluster.Options{
-		Drover: hosttest.Build(t, "./cmd/drover"), Coordinators: append([]string{"ceres"}, moreCoordinators...),
-		Workers: []string{"alpha", "beta", "gamma"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var hosts []*host.Host
+	f := &field{Cluster: fixture.New(t, cluster.Options{Coordinators: append([]string{"ceres"}, moreCoordinators...), Workers: three})}
 	for _, w := range f.Workers {
-		hosts = append(hosts, w.Host)
-		hosttest.Run(t, w.Host, "mkdir", "-p", volume)
+		fixture.Check(t, os.MkdirAll(w.Path(volume), 0o755))
 	}
-	hosttest.Install(t, "./testenv/victims/counter", "/usr/local/bin/counter", hosts...)
-	hosttest.Install(t, "./testenv/victims/echo", "/usr/local/bin/echo", hosts...)
-	if f.client, err = bed.Host(t.Context(), "client", host.Options{Address: "10.77.0.99/24"}); err != nil {
-		t.Fatal(err)
-	}
-	f.heard = listen(t, f.client, hears)
+	f.Install(t, "./testenv/victims/counter", "./testenv/victims/echo")
+	f.heard = listen(t, f.AddClient(t, "10.77.0.99/24"), hears)
 	t.Cleanup(func() {
 		if t.Failed() {
-			said, err := f.Drover(context.WithoutCancel(t.Context()), "show", name)
-			t.Log(said, err)
+			t.Log(f.Drover(context.WithoutCancel(t.Context()), "show", name))
 		}
 	})
 	return f
+}
+
+// draw returns a generator for the seed of this run.
+func draw(t testing.TB) *rand.Rand {
+	t.Helper()
+	if *seed == 0 {
+		return testseed.Rand(t)
+	}
+	return rand.New(rand.NewPCG(*seed, 0))
 }
 
 // round recovers the workload once. It returns how long after the command a client had an answer.
 func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered time.Duration) {
 	t.Helper()
 	f.heard.begin()
-	old := f.worker(t, f.protected(t).Owner)
+	old := f.Member(t, f.protected(t).Owner)
 	waits := f.waits(t)
 	<-time.After(after)
-	said := f.workload(t)
+	said := f.Workload(t, name)
 	f.strike(t, old, cut)
-	hosttest.Eventually(t, old.Name+" is silent", func() bool {
-		h := f.host(t, old.Name)
+	f.AwaitHost(t, old.Name, old.Name+" is silent", func(h api.Host) bool {
 		return h.State == "silent" && (cut || time.Since(h.LastSeen) > 10*time.Second)
 	})
 
 	told := time.Now()
-	var r api.Recovered
-	if err := f.JSON(t.Context(), &r, "recover", name, "--off", old.Name, "--reason", "a test has struck it"); err != nil {
-		t.Fatal(err)
-	}
+	r := fixture.Decode[api.Recovered](t, f.Cluster, "recover", name, "--off", old.Name, "--reason", "a test has struck it")
 	t.Logf("the command took %s", time.Since(told).Round(time.Millisecond))
 	waits.heardOfIt(t)
 	f.answers(t)
@@ -206,10 +197,10 @@ func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered tim
 
 	over := f.heard.first(r.Recovery.To).Seen // from here on the old host's copy must not answer
 	f.repair(t, old, cut)
-	hosttest.Eventually(t, old.Name+" is heard of again", func() bool { return f.host(t, old.Name).State == "up" })
+	f.AwaitUp(t, old.Name)
 	if cut {
 		f.fenced(t, old)
-		f.drover(t, "rm", name, "--host", old.Name)
+		f.Do(t, "rm", name, "--host", old.Name)
 	}
 	again := f.protected(t)
 	if again.Owner != r.Recovery.To || slices.Contains(again.Newest.Hosts, again.Owner) {
@@ -237,14 +228,10 @@ func (f *field) strike(t testing.TB, m *cluster.Member, cut bool) {
 // repair ends what strike has done.
 func (f *field) repair(t testing.TB, m *cluster.Member, cut bool) {
 	t.Helper()
-	var err error
 	if cut {
-		err = m.Link().Heal()
-	} else if err = m.Boot(t.Context()); err == nil {
-		err = m.Restart(context.WithoutCancel(t.Context()))
-	}
-	if err != nil {
-		t.Fatal(err)
+		fixture.Check(t, m.Link().Heal())
+	} else {
+		fixture.Check(t, m.PowerOn(t.Context()))
 	}
 }
 
@@ -263,20 +250,18 @@ func (f *field) goesOn(t *testing.T, said api.Workload, r api.Recovered) {
 	if last := f.heard.last(said.Owner, time.Now()).Count; now > last+1 {
 		t.Errorf("it goes on with beat %d, and had told of %d beats", now, last)
 	}
-	if err := witness.Ledger(f.worker(t, r.Recovery.To).Path(volume)).Holds(now); err != nil {
+	if err := witness.Ledger(f.Member(t, r.Recovery.To).Path(volume)).Holds(now); err != nil {
 		t.Errorf("its volume: %v", err)
 	}
 }
 
 // protected returns the workload once its tree has a restore point on another host.
-func (f *field) protected(t *testing.T) (w api.Workload) {
+func (f *field) protected(t *testing.T) api.Workload {
 	t.Helper()
-	hosttest.Eventually(t, "it is protected where it runs", func() bool {
-		w = f.workload(t)
-		return w.Newest != nil && w.Newest.Epoch == w.Epoch
-	})
-	return w
+	return f.AwaitWorkload(t, name, "it is protected where it runs", isProtected)
 }
+
+func isProtected(w api.Workload) bool { return w.Newest != nil && w.Newest.Epoch == w.Epoch }
 
 // answers returns when a client has an answer at the workload's address.
 func (f *field) answers(t testing.TB) {
@@ -284,7 +269,7 @@ func (f *field) answers(t testing.TB) {
 	hosttest.Eventually(t, "it answers at its address", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		conn, err := f.client.Dial(ctx, "tcp", service)
+		conn, err := f.Client.Dial(ctx, "tcp", service)
 		if err != nil {
 			return false
 		}
@@ -304,7 +289,7 @@ type waiting chan error
 // waits connects a client that only waits, and returns when a restore point has its connection.
 func (f *field) waits(t *testing.T) waiting {
 	t.Helper()
-	conn, err := f.client.Dial(t.Context(), "tcp", service)
+	conn, err := f.Client.Dial(t.Context(), "tcp", service)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -324,9 +309,8 @@ func (f *field) waits(t *testing.T) waiting {
 		_, err := conn.Read(answer)
 		w <- err
 	}()
-	hosttest.Eventually(t, "a point has the client's connection", func() bool {
-		newest := f.workload(t).Newest
-		return newest != nil && newest.Time.After(begun)
+	f.AwaitWorkload(t, name, "a point has the client's connection", func(w api.Workload) bool {
+		return w.Newest != nil && w.Newest.Time.After(begun)
 	})
 	return w
 }
@@ -359,44 +343,5 @@ func (f *field) onlyOn(t *testing.T, owner string) {
 	}
 	if err := safety.Settled(copies, owner); err != nil {
 		t.Error(err)
-	}
-}
-
-func (f *field) workload(t testing.TB) api.Workload {
-	t.Helper()
-	w, err := f.Workload(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return w
-}
-
-// host returns what the cluster says of a host.
-func (f *field) host(t *testing.T, name string) api.Host {
-	t.Helper()
-	var hosts []api.Host
-	if err := f.JSON(t.Context(), &hosts, "hosts"); err != nil {
-		t.Fatal(err)
-	}
-	i := slices.IndexFunc(hosts, func(h api.Host) bool { return h.Name == name })
-	if i < 0 {
-		t.Fatalf("no host %q", name)
-	}
-	return hosts[i]
-}
-
-func (f *field) worker(t testing.TB, name string) *cluster.Member {
-	t.Helper()
-	i := slices.IndexFunc(f.Workers, func(m *cluster.Member) bool { return m.Name == name })
-	if i < 0 {
-		t.Fatalf("no worker %q", name)
-	}
-	return f.Workers[i]
-}
-
-func (f *field) drover(t testing.TB, args ...string) {
-	t.Helper()
-	if _, err := f.Drover(t.Context(), args...); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/workload"
-	"drover/testenv/host/hosttest"
 )
 
 // front asks whether the database can be reached from where the web server runs.
@@ -19,12 +19,12 @@ const front = `[{workload: web, command: "python3 -c 'import socket; socket.crea
 func TestASiteComesUpInOrder(t *testing.T) {
 	f := newField(t)
 	for name, address := range map[string]string{"db": "10.77.0.50", "web": "10.77.0.51"} {
-		f.drover(t, "run", name, "--host", "alpha", "--address", address+"/24", "--", "echo", "serve", "-listen", address+":7000")
-		f.drover(t, "protect", name, "--every", "10s")
+		f.Do(t, "run", name, "--host", "alpha", "--address", address+"/24", "--", "echo", "serve", "-listen", address+":7000")
+		f.Do(t, "protect", name, "--every", "10s")
 	}
 	for _, name := range []string{"queue", "mail"} {
-		f.drover(t, "run", name, "--host", "alpha", "--", "sleep", "3600")
-		f.drover(t, "protect", name, "--every", "10s")
+		f.Do(t, "run", name, "--host", "alpha", "--", "sleep", "3600")
+		f.Do(t, "protect", name, "--every", "10s")
 	}
 	desk := f.Coordinators[0]
 	plan := func(file, text string) string {
@@ -42,8 +42,8 @@ func TestASiteComesUpInOrder(t *testing.T) {
 	if err != nil || !regexp.MustCompile(`(?m)^the whole +at most .* lost \(RPO\), all answers after .* \(RTO\)$`).MatchString(drill) {
 		t.Errorf("the drill: %v\n%s", err, drill)
 	}
-	f.strike(t, f.worker(t, "alpha"), false)
-	hosttest.Eventually(t, "alpha is silent", func() bool { return f.host(t, "alpha").State == "silent" })
+	f.strike(t, f.Alpha, false)
+	f.AwaitSilent(t, "alpha")
 	off := []string{"--off", "alpha", "--reason", "a test has struck it"}
 	says := func(what string, fails bool, want []string, args ...string) {
 		t.Helper()
@@ -61,37 +61,33 @@ func TestASiteComesUpInOrder(t *testing.T) {
 	says("before it begins", false, []string{`db alpha (beta|gamma) .* can be recovered$`, `web alpha`}, site, "--dry-run")
 	says("in the wrong order", true, []string{`1 web failed (beta|gamma)`, `2 db not begun`}, reversed)
 	for name, want := range map[string]string{"db": "alpha", "web": "beta gamma"} {
-		if w, err := f.Workload(t.Context(), name); err != nil || !strings.Contains(want, w.Owner) {
-			t.Errorf("%s belongs to %s, not %s: %v", name, w.Owner, want, err)
+		if w := f.Workload(t, name); !strings.Contains(want, w.Owner) {
+			t.Errorf("%s belongs to %s, not %s", name, w.Owner, want)
 		}
 	}
 	says("in order", false, []string{`data db works (beta|gamma)`, `front web ran already (beta|gamma)`}, site)
 	says("again", false, []string{`data db ran already`, `front web ran already`}, site)
+	recovered := func(w api.Workload) bool { return w.Owner != "alpha" && w.Status.State == workload.Running }
 	for _, name := range []string{"db", "web"} {
-		w, err := f.Workload(t.Context(), name)
-		if err != nil || w.Owner == "alpha" || w.Status.State != workload.Running {
-			t.Errorf("%s is %s on %s: %v", name, w.Status.State, w.Owner, err)
+		if w := f.Workload(t, name); !recovered(w) {
+			t.Errorf("%s is %s on %s", name, w.Status.State, w.Owner)
 		}
 	}
 	f.answers(t) // db
 
 	// The command is killed while its first stage is being probed, and the leader goes on.
 	slow := plan("slow.yaml", "groups:\n- workloads: [{workload: queue, command: sleep 3}]\n- workloads: [mail]\n")
-	recovered := func(name string) bool {
-		w, err := f.Workload(t.Context(), name)
-		return err == nil && w.Owner != "alpha" && w.Status.State == workload.Running
-	}
 	terminal, kill := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		f.Drover(terminal, append([]string{"recover", slow}, off...)...)
 	}()
-	hosttest.Eventually(t, "the first stage runs", func() bool { return recovered("queue") })
+	f.AwaitWorkload(t, "queue", "the first stage runs", recovered)
 	kill()
 	<-ended
-	hosttest.Eventually(t, "the second stage runs", func() bool { return recovered("mail") })
+	f.AwaitWorkload(t, "mail", "the second stage runs", recovered)
 	for _, name := range []string{"db", "web", "queue", "mail"} {
-		f.drover(t, "rm", name, "--force")
+		f.Do(t, "rm", name, "--force")
 	}
 }

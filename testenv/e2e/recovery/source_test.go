@@ -7,23 +7,24 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // TestASourceThatWasGivenUpComesBackHarmless loses a migration's source and recovers the workload elsewhere. When the
 // source returns, its tree must stop or stay stopped, be removable, and not block a move back.
 func TestASourceThatWasGivenUpComesBackHarmless(t *testing.T) {
 	f := newField(t)
-	f.drover(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--",
+	f.Do(t, "run", name, "--host", "alpha", "--address", "10.77.0.50/24", "--",
 		"counter", "-processes", "1", "-pages", "1024", "-say", "0", "-witness", hears)
-	f.drover(t, "protect", name, "--every", "1h", "--to", "gamma")
-	alpha, beta := f.worker(t, "alpha"), f.worker(t, "beta")
+	f.Do(t, "protect", name, "--every", "1h", "--to", "gamma")
+	alpha, beta := f.Alpha, f.Beta
 
 	t.Log("its tree still runs")
-	f.giveUpSource(t, migration.Copying, func(id string) { f.cutOff(t, alpha); f.drover(t, "abort", id, "--detach") },
+	f.giveUpSource(t, migration.Copying, func(id string) { f.cutOff(t, alpha); f.Do(t, "abort", id, "--detach") },
 		"--bandwidth", "10KiB")
 	f.repair(t, alpha, true)
 	f.fenced(t, alpha)
-	f.drover(t, "rm", name, "--host", "alpha")
+	f.Do(t, "rm", name, "--host", "alpha")
 	f.moveBack(t)
 
 	t.Log("its tree is held")
@@ -33,8 +34,8 @@ func TestASourceThatWasGivenUpComesBackHarmless(t *testing.T) {
 	}, "--probation", "10m")
 	recovered := time.Now()
 	f.repair(t, alpha, true)
-	hosttest.Eventually(t, "alpha is heard of", func() bool { return f.host(t, "alpha").State == "up" })
-	f.drover(t, "rm", name, "--host", "alpha", "--force")
+	f.AwaitUp(t, "alpha")
+	f.Do(t, "rm", name, "--host", "alpha", "--force")
 	if beat := f.heard.last("alpha", time.Now()); beat.Seen.After(recovered) {
 		t.Errorf("the held tree has run again: %+v", beat)
 	}
@@ -46,13 +47,10 @@ func TestASourceThatWasGivenUpComesBackHarmless(t *testing.T) {
 func (f *field) giveUpSource(t *testing.T, phase migration.Phase, fail func(id string), options ...string) {
 	t.Helper()
 	f.protected(t)
-	var m api.Migration
-	must(t, f.JSON(t.Context(), &m, append([]string{"migrate", name, "--to", "beta", "--detach"}, options...)...))
+	m := fixture.Decode[api.Migration](t, f.Cluster, append([]string{"migrate", name, "--to", "beta", "--detach"}, options...)...)
 	id := string(m.ID)
 	await := func(what string, is func(migration.Phase) bool) {
-		hosttest.Eventually(t, "the migration "+what, func() bool {
-			return f.JSON(t.Context(), &m, "show", "migration/"+id) == nil && is(m.Phase)
-		})
+		f.AwaitMigration(t, m.ID, "the migration "+what, func(m api.Migration) bool { return is(m.Phase) })
 	}
 	await("is "+string(phase), func(p migration.Phase) bool { return p == phase })
 	fail(id)
@@ -62,14 +60,14 @@ func (f *field) giveUpSource(t *testing.T, phase migration.Phase, fail func(id s
 		return err == nil
 	})
 	await("has ended", migration.Phase.Final)
-	f.drover(t, "recover", name, "--off", "alpha", "--reason", "a test has struck it")
-	f.speaks(t, f.worker(t, "gamma"))
+	f.Do(t, "recover", name, "--off", "alpha", "--reason", "a test has struck it")
+	f.speaks(t, f.Member(t, "gamma"))
 }
 
 // moveBack moves the workload from gamma to alpha.
 func (f *field) moveBack(t *testing.T) {
 	t.Helper()
-	f.drover(t, "migrate", name, "--to", "alpha", "--probation", "50ms")
-	f.speaks(t, f.worker(t, "alpha"))
+	f.Do(t, "migrate", name, "--to", "alpha", "--probation", "50ms")
+	f.speaks(t, f.Alpha)
 	f.onlyOn(t, "alpha")
 }
