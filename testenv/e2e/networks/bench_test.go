@@ -9,6 +9,7 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
@@ -16,14 +17,14 @@ func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[le
 // gaps moves web back and forth, and reports by how much each client's longest wait exceeds the blackout: the median of
 // the moves, and the worst. settled returns when the network has followed a move.
 func (s *site) gaps(b *testing.B, at string, settled func(from string)) {
-	clients := map[string]*client{"request": s.requests(s.client, at), "download": s.download(s.client, at), "connect": s.newConnections(s.client, at)}
+	clients := map[string]*client{"request": s.requests(s.Client, at), "download": s.download(s.Client, at), "connect": s.newConnections(s.Client, at)}
 	beyond, lost, hosts := map[string][]float64{}, 0, []string{"alpha", "beta"}
 	for b.Loop() {
-		missing := s.datagrams(s.client, at)
+		missing := s.datagrams(s.Client, at)
 		for _, c := range clients {
 			c.gap()
 		}
-		m := s.move("web", hosts[1])
+		m := s.Move(s.t, "web", hosts[1])
 		settled(hosts[0])
 		for name, c := range clients {
 			s.goOn(c)
@@ -56,16 +57,16 @@ func BenchmarkGapsWhileAProviderSwitches(b *testing.B) {
 // and to a program in the host's own network.
 func BenchmarkTunnel(b *testing.B) {
 	s := newSite(b, cluster.Options{Workers: []string{"alpha", "beta"}})
-	alpha := s.worker("alpha").Host
+	alpha := s.Alpha.Host
 	s.drover("network add dc 10.99.0.0/24 --announce table")
 	web := s.run("web", "--host alpha --network dc")
-	s.sh(s.Router, "ip route add 10.99.0.1 via "+addressOf(alpha))
+	fixture.Sh(s.t, s.Router, "ip route add 10.99.0.1 via "+addressOf(alpha))
 	hosttest.Start(b, alpha, "traffic", traffic)
 	ways := []struct {
 		name string
 		from *host.Host
 		at   string
-	}{{"tunnel", s.worker("beta").Host, web}, {"routed", s.client, web}, {"host", s.client, s.door("alpha", 7000)}}
+	}{{"tunnel", s.Beta.Host, web}, {"routed", s.Client, web}, {"host", s.Client, s.door("alpha", 7000)}}
 	measured := map[string][]float64{}
 	for b.Loop() {
 		for _, w := range ways {
@@ -83,25 +84,25 @@ func BenchmarkTunnel(b *testing.B) {
 func (s *site) throughput(from *host.Host, at string) float64 {
 	const size = 2 << 30
 	c, err := ask(s.t.Context(), from, at, "download 0")
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	defer c.Close()
 	began := time.Now()
 	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.LimitReader(c, size), make([]byte, 256<<10))
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	return size * 8 / float64(time.Since(began).Nanoseconds())
 }
 
 func (s *site) roundTrip(from *host.Host, at string) float64 {
 	c, err := ask(s.t.Context(), from, at, "echo")
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	defer c.Close()
 	var all []float64
 	for b := []byte{0}; len(all) < 5000; {
 		began := time.Now()
 		_, err := c.Write(b)
-		must(s.t, err)
+		fixture.Check(s.t, err)
 		_, err = io.ReadFull(c, b)
-		must(s.t, err)
+		fixture.Check(s.t, err)
 		all = append(all, float64(time.Since(began).Nanoseconds())/1000)
 	}
 	return median(all)

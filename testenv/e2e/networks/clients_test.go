@@ -18,6 +18,7 @@ import (
 
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // client repeats one step, and notes the longest time between two.
@@ -126,14 +127,14 @@ func (s *site) requests(from *host.Host, at string) *client {
 	s.t.Helper()
 	s.reach(from, at)
 	c, err := ask(s.t.Context(), from, at, "echo")
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	return s.echoes("requests from "+from.Name+" to "+at, c)
 }
 
 func (s *site) download(from *host.Host, at string) *client {
 	s.t.Helper()
 	c, err := ask(s.t.Context(), from, at, "download 300")
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	b, offset := make([]byte, 64<<10), 0
 	return s.repeat("a download from "+at+" to "+from.Name, 0, func() error {
 		n, err := c.Read(b)
@@ -157,19 +158,19 @@ func (s *site) newConnections(from *host.Host, at string) *client {
 // outgoing has the server, which from reaches at that address, open a connection to the client.
 func (s *site) outgoing(from *host.Host, at string) (cl *client, seen string) {
 	s.t.Helper()
-	own := addressOf(s.client)
+	own := addressOf(s.Client)
 	if strings.HasPrefix(at, "[") {
-		own = sixOf(s.client)
+		own = sixOf(s.Client)
 	}
-	l, err := s.client.Listen(s.t.Context(), "tcp", net.JoinHostPort(own, "0"))
-	must(s.t, err)
+	l, err := s.Client.Listen(s.t.Context(), "tcp", net.JoinHostPort(own, "0"))
+	fixture.Check(s.t, err)
 	defer l.Close()
 	s.reach(from, at)
 	if said, err := s.reply(from, at, "call "+l.Addr().String(), hosttest.Patience); err != nil || said != "<nil>" {
 		s.t.Fatalf("the server cannot connect to the client: %s, %v", said, err)
 	}
 	c, err := l.Accept()
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	seen, _, _ = net.SplitHostPort(c.RemoteAddr().String())
 	return s.echoes("a connection from "+at+" to the client", c), seen
 }
@@ -178,12 +179,12 @@ func (s *site) outgoing(from *host.Host, at string) (cl *client, seen string) {
 func (s *site) datagrams(from *host.Host, at string) (lost func() int) {
 	s.t.Helper()
 	c, err := from.Dial(s.t.Context(), "udp", at)
-	must(s.t, err)
+	fixture.Check(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
 	raw, err := c.(*net.UDPConn).SyscallConn()
-	must(s.t, err)
-	must(s.t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20) }))
-	must(s.t, err)
+	fixture.Check(s.t, err)
+	fixture.Check(s.t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20) }))
+	fixture.Check(s.t, err)
 	var back sync.Map
 	go func() {
 		for b := make([]byte, 8); ; {

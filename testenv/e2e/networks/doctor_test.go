@@ -5,15 +5,17 @@ import (
 	"strings"
 	"testing"
 
+	"drover/internal/errs"
 	"drover/internal/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 	s := newSite(t, cluster.Options{Workers: []string{"alpha", "beta"}, Args: []string{"--tunnel-port", "4789", "--divert-mark", "77", "--divert-table", "77"}})
-	alpha, beta := s.worker("alpha").Host, s.worker("beta").Host
+	alpha, beta := s.Alpha.Host, s.Beta.Host
 	s.drover("network add inner 10.88.0.0/16")
 	web := s.run("web", "--host alpha --network inner --publish 7000")
 
@@ -26,74 +28,84 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 		{s.Router, "meta l4proto udp meta length gt 1400 drop", "the MTU on the way is below 1500"},
 		{beta, "drop", "a firewall on beta drops the packets that it forwards"},
 	} {
-		s.sh(c.on, forward+c.rule)
+		fixture.Sh(t, c.on, forward+c.rule)
 		hosttest.Eventually(t, "the doctor says: "+c.says, func() bool {
-			out, err := s.try("doctor web --to beta")
-			return err != nil && strings.Contains(strings.Join(strings.Fields(out), " "), c.says)
+			a := s.Ask(t, "doctor", "web", "--to", "beta")
+			return a.Is(errs.Refused) && says(a, c.says)
 		})
-		s.sh(c.on, "nft delete table ip fault")
+		fixture.Sh(t, c.on, "nft delete table ip fault")
 	}
 
 	t.Run("docker's policy does not", func(t *testing.T) {
 		s := s.with(t)
-		s.sh(beta, "iptables-nft -N DOCKER-USER; iptables-nft -A FORWARD -j DOCKER-USER; iptables-nft -P FORWARD DROP")
-		c := s.requests(s.client, s.door("beta", 7000))
+		fixture.Sh(t, beta, "iptables-nft -N DOCKER-USER; iptables-nft -A FORWARD -j DOCKER-USER; iptables-nft -P FORWARD DROP")
+		c := s.requests(s.Client, s.door("beta", 7000))
 		s.eventually("migrate web --to beta")
 		s.goOn(c)
-		if rules := s.sh(beta, "iptables-nft -S FORWARD"); strings.Count(rules, "drover-+") != 2 {
+		if rules := fixture.Sh(t, beta, "iptables-nft -S FORWARD"); strings.Count(rules, "drover-+") != 2 {
 			t.Errorf("iptables shows: %s", rules)
 		}
 	})
 	t.Run("a machine that is no member cannot use the tunnel", func(t *testing.T) {
 		s := s.with(t)
 		s.reach(alpha, web)
-		mac := strings.Fields(s.sh(beta, "ip -br link show drover-vx"))[2]
-		s.sh(s.client, "ip link add vx type vxlan id 7203 dstport 4789 remote "+addressOf(beta)+"; ip link set vx up; ip addr add 198.19.9.9/32 dev vx;"+
+		mac := strings.Fields(fixture.Sh(t, beta, "ip -br link show drover-vx"))[2]
+		fixture.Sh(t, s.Client, "ip link add vx type vxlan id 7203 dstport 4789 remote "+addressOf(beta)+"; ip link set vx up; ip addr add 198.19.9.9/32 dev vx;"+
 			"ip route add 10.88.0.1 dev vx; ip neigh add 10.88.0.1 lladdr "+mac+" dev vx")
-		s.sh(beta, "nft add table ip count; nft add chain ip count c '{ type filter hook prerouting priority -400; }';"+
-			"nft add rule ip count c ip saddr "+addressOf(s.client)+" udp dport 4789 counter; nft add rule ip count c ip saddr 198.19.9.9 counter")
-		s.sh(s.client, "ping -c 3 -i 0.01 -W 0.1 10.88.0.1 || true")
-		hosttest.Eventually(t, "its packets arrive", func() bool { return !strings.Contains(s.sh(beta, "nft list table ip count"), "4789 counter packets 0") })
-		if counted := s.sh(beta, "nft list table ip count"); !strings.Contains(counted, "198.19.9.9 counter packets 0") {
+		fixture.Sh(t, beta, "nft add table ip count; nft add chain ip count c '{ type filter hook prerouting priority -400; }';"+
+			"nft add rule ip count c ip saddr "+addressOf(s.Client)+" udp dport 4789 counter; nft add rule ip count c ip saddr 198.19.9.9 counter")
+		fixture.Sh(t, s.Client, "ping -c 3 -i 0.01 -W 0.1 10.88.0.1 || true")
+		hosttest.Eventually(t, "its packets arrive", func() bool {
+			return !strings.Contains(fixture.Sh(t, beta, "nft list table ip count"), "4789 counter packets 0")
+		})
+		if counted := fixture.Sh(t, beta, "nft list table ip count"); !strings.Contains(counted, "198.19.9.9 counter packets 0") {
 			t.Errorf("they have left the tunnel: %s", counted)
 		}
 	})
 	t.Run("a range that a host uses is refused, or else is a problem", func(t *testing.T) {
 		s := s.with(t)
-		s.sh(beta, "ip link add podman0 type bridge; ip address add 10.90.0.1/16 dev podman0")
-		s.refused("network add other 10.90.0.0/16", "overlaps the address 10.90.0.1/16 on link podman0 of host beta")
-		s.sh(beta, "ip address add 10.88.200.1/24 dev podman0")
-		s.health(reason.NetworkOverlaps, true)
-		s.sh(beta, "ip link del podman0")
-		s.health(reason.NetworkOverlaps, false)
+		fixture.Sh(t, beta, "ip link add podman0 type bridge; ip address add 10.90.0.1/16 dev podman0")
+		s.refused(errs.Conflict, "network add other 10.90.0.0/16", "overlaps the address 10.90.0.1/16 on link podman0 of host beta")
+		fixture.Sh(t, beta, "ip address add 10.88.200.1/24 dev podman0")
+		s.AwaitProblem(t, reason.NetworkOverlaps, "")
+		fixture.Sh(t, beta, "ip link del podman0")
+		s.AwaitNoProblem(t, reason.NetworkOverlaps, "")
 	})
 	t.Run("bad input", func(t *testing.T) {
 		s := s.with(t)
-		for line, says := range map[string]string{
-			"network add other 10.89.0.0/16 --mtu 9000":         "leaves 1450 for a network",
-			"update web --network none --dry-run":               `no network is called "none"`,
-			"network add other 10.88.4.0/24":                    "overlaps 10.88.0.0/16",
-			"network add inner 10.88.0.0/16 --announce table":   "network inner exists already",
-			"network add other 10.77.0.0/16":                    "on link eth0 of host alpha",
-			"network add other 10.89.0.1/16":                    "write 10.89.0.0/16",
-			"network add other 198.18.0.0/15":                   "is reserved",
-			"network add other 10.89.0.0/16 --announce bgp":     "by table or by hook",
-			"run x --network none -- true":                      `no network is called "none"`,
-			"run x --network inner --address 10.88.0.1 -- true": "workload web has it",
-			"run x --network inner --address 10.9.0.1 -- true":  "is not in 10.88.0.0/16",
-			"run x --address 10.88.0.9/16 -- true":              "add --network inner",
-			"run x --network inner --publish 7000 -- true":      "published by workload web",
-			"run x --network inner --publish 7202 -- true":      "the cluster uses it",
-			"run x --network inner --publish 70000 -- true":     "from 1 to 65535",
-			"run x --publish 80 -- true":                        "--publish needs --network",
+		for kind, lines := range map[errs.Kind]map[string]string{
+			errs.Invalid: {
+				"network add other 10.89.0.1/16":                   "write 10.89.0.0/16",
+				"network add other 198.18.0.0/15":                  "is reserved",
+				"network add other 10.89.0.0/16 --announce bgp":    "by table or by hook",
+				"run x --network inner --address 10.9.0.1 -- true": "is not in 10.88.0.0/16",
+				"run x --network inner --publish 70000 -- true":    "from 1 to 65535",
+				"run x --publish 80 -- true":                       "--publish needs --network",
+			},
+			errs.NotFound: {
+				"update web --network none --dry-run": `"none"`,
+				"run x --network none -- true":        `"none"`,
+			},
+			errs.Conflict: {
+				"network add other 10.88.4.0/24":                    "10.88.0.0/16",
+				"network add inner 10.88.0.0/16 --announce table":   "network inner",
+				"network add other 10.77.0.0/16":                    "link eth0 of host alpha",
+				"run x --network inner --address 10.88.0.1 -- true": "workload web",
+				"run x --address 10.88.0.9/16 -- true":              "add --network inner",
+				"run x --network inner --publish 7000 -- true":      "workload web",
+				"run x --network inner --publish 7202 -- true":      "the cluster uses it",
+			},
+			errs.Refused: {"network add other 10.89.0.0/16 --mtu 9000": "1450"},
 		} {
-			s.refused(line, says)
+			for line, text := range lines {
+				s.refused(kind, line, text)
+			}
 		}
 		file := "workloads:\r\n- {name: first, command: sleep 9}\r\n- {name: second, command: sleep 9, network: inner, publish: [7000]}\r\n"
-		must(t, os.WriteFile(s.Coordinators[0].Path("/tmp/workloads.yaml"), []byte(file), 0o600))
-		s.refused("apply /tmp/workloads.yaml", "line 3: port 7000 is published by workload web", "nothing was changed")
+		fixture.Check(t, os.WriteFile(s.Coordinators[0].Path("/tmp/workloads.yaml"), []byte(file), 0o600))
+		s.refused(errs.Conflict, "apply /tmp/workloads.yaml", "line 3: port 7000 is published by workload web", "nothing was changed")
 		s.drover("network add inner 10.88.0.0/16")
 		s.drover("network add vpc 10.99.0.0/31 --announce hook")
-		s.refused("run x --network vpc --host alpha -- true", "set announce_hook")
+		s.refused(errs.Refused, "run x --network vpc --host alpha -- true", "set announce_hook")
 	})
 }

@@ -11,30 +11,25 @@ import (
 	"time"
 
 	"drover/internal/reason"
-	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // newSegment returns a site whose hosts share a subnet. Its client is the coordinator's host.
 func newSegment(t testing.TB) *site {
 	t.Helper()
-	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: hosttest.Build(t, built.Drover), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"},
-	})
-	must(t, err)
-	for _, m := range c.Workers {
-		hosttest.Install(t, "./testenv/victims/traffic", traffic, m.Host)
-	}
-	return &site{c, t, c.Coordinators[0].Host}
+	c := fixture.New(t, cluster.Options{})
+	c.Install(t, "./testenv/victims/traffic")
+	c.Client = c.Coordinators[0].Host
+	return &site{c, t}
 }
 
 // adopt starts a server in a host's own network, and adopts it.
 func (s *site) adopt(name, on string, port int, flags string) {
 	s.t.Helper()
-	h := s.worker(on).Host
-	pid := s.sh(h, fmt.Sprintf("cd /; setsid %s -listen :%d </dev/null >/dev/null 2>&1 & echo $!", traffic, port))
+	h := s.Member(s.t, on).Host
+	pid := fixture.Sh(s.t, h, fmt.Sprintf("cd /; setsid %s -listen :%d </dev/null >/dev/null 2>&1 & echo $!", traffic, port))
 	s.holds(h, name+" listens", fmt.Sprintf("ss -ltn | grep -q :%d", port))
 	s.drover(fmt.Sprintf("adopt %s --host %s --pid %s %s", name, on, strings.TrimSpace(pid), flags))
 }
@@ -50,7 +45,7 @@ drops() { nft list chain "$@" | grep -q drop; }
 // holds waits until a script succeeds.
 func (s *site) holds(h *host.Host, what, script string) {
 	s.t.Helper()
-	hosttest.Eventually(s.t, what, func() bool { _, err := h.Run(s.t.Context(), "sh", "-ec", tools+script); return err == nil })
+	fixture.AwaitSh(s.t, h, what, tools+script)
 }
 
 // removal is something that other software removes on alpha. there is a script that succeeds while it exists.
@@ -105,21 +100,21 @@ func (s *site) furnish() {
 	s.adopt("stale", "alpha", 7004, "--address 10.77.0.62/24")
 	s.run("stale-own", "--host alpha --address 10.77.0.63/24")
 	for _, name := range []string{"stale-in", "stale", "stale-own"} {
-		s.move(name, "beta", "--source-final-state", "stopped", "--policy", "must-move", "--probation", "100ms")
+		s.Move(s.t, name, "beta", "--source-final-state", "stopped", "--policy", "must-move", "--probation", "100ms")
 	}
 	s.drover("protect web --every 1h --to beta --auto --lease 5m --hold-output")
-	s.holds(s.worker("alpha").Host, "web has its lease", "grep -q on_link /run/drover/leases/web.json")
+	s.holds(s.Alpha.Host, "web has its lease", "grep -q on_link /run/drover/leases/web.json")
 }
 
 // remove removes one thing, and returns how long it was gone.
 func (s *site) remove(r removal) time.Duration {
 	s.t.Helper()
-	alpha := s.worker("alpha").Host
+	alpha := s.Alpha.Host
 	if !strings.Contains(r.remove, "/tmp/was") {
 		s.holds(alpha, r.what+" exists", r.there)
 	}
 	// One script, so that the time is not that of the test's polling.
-	out := s.sh(alpha, fmt.Sprintf("%s%s\nbegan=$(date +%%s%%N)\nfor _ in $(seq 1200); do\nif sh -ec \"$(cat <<'END'\n%s%s\nEND\n)\" >/dev/null 2>&1; then echo $(($(date +%%s%%N) - began))ns; exit; fi\nsleep 0.1\ndone",
+	out := fixture.Sh(s.t, alpha, fmt.Sprintf("%s%s\nbegan=$(date +%%s%%N)\nfor _ in $(seq 1200); do\nif sh -ec \"$(cat <<'END'\n%s%s\nEND\n)\" >/dev/null 2>&1; then echo $(($(date +%%s%%N) - began))ns; exit; fi\nsleep 0.1\ndone",
 		tools, r.remove, tools, r.there))
 	gone, err := time.ParseDuration(strings.TrimSpace(out))
 	if err != nil {
@@ -130,7 +125,7 @@ func (s *site) remove(r removal) time.Duration {
 
 // whileMoving calls f with the fence of a live move to alpha, and then with the barrier of a cold one.
 func (s *site) whileMoving(f func(removal)) {
-	alpha, beta := s.worker("alpha").Host, s.worker("beta").Host
+	alpha, beta := s.Alpha.Host, s.Beta.Host
 	s.adopt("moving", "beta", 7005, "--address 10.77.0.64/24")
 	s.drover("migrate moving --to alpha --bandwidth 100B --compression none --detach")
 	s.holds(alpha, "the target has the address", "ip address show to 10.77.0.64 | grep -q .")
@@ -140,26 +135,26 @@ func (s *site) whileMoving(f func(removal)) {
 
 	// On alpha it serves at once, but lacks its second port until the file is there.
 	script := "printf '#!/bin/sh\\n" + traffic + " -listen :7006 &\\nuntil [ -e /usr/local/ready ]; do sleep 0.2; done\\nexec " + traffic + " -listen :7007\\n' > /usr/local/bin/slow; chmod +x /usr/local/bin/slow"
-	s.sh(alpha, script)
-	s.sh(beta, script+"; touch /usr/local/ready")
+	fixture.Sh(s.t, alpha, script)
+	fixture.Sh(s.t, beta, script+"; touch /usr/local/ready")
 	s.drover("run slow --host beta -- /usr/local/bin/slow")
-	s.reach(s.client, s.door("beta", 7006))
-	s.reach(s.client, s.door("beta", 7007))
+	s.reach(s.Client, s.door("beta", 7006))
+	s.reach(s.Client, s.door("beta", 7007))
 	s.drover("migrate slow --to alpha --mode cold --freeze-deadline 10m --detach")
 	s.holds(alpha, "the program starts", "ss -ltn | grep -q :7006")
 	f(removal{"the barrier of a cold move", "nft flush ruleset", "drops inet drover-starting-slow in"})
-	s.sh(alpha, "touch /usr/local/ready")
-	s.reach(s.client, s.door("alpha", 7006))
+	fixture.Sh(s.t, alpha, "touch /usr/local/ready")
+	s.reach(s.Client, s.door("alpha", 7006))
 }
 
 // silent fails the test if alpha answers the client at an address, with or without a server at the port.
 func (s *site) silent(at string) {
 	s.t.Helper()
 	address, _, _ := strings.Cut(at, ":")
-	mac := strings.TrimSpace(s.sh(s.worker("alpha").Host, "ip -br link show eth0 | awk '{print $3}'"))
-	s.sh(s.client, "ip neigh replace "+address+" lladdr "+mac+" dev eth0")
-	s.unreached(s.client, at)
-	s.sh(s.client, "ip neigh del "+address+" dev eth0")
+	mac := strings.TrimSpace(fixture.Sh(s.t, s.Alpha.Host, "ip -br link show eth0 | awk '{print $3}'"))
+	fixture.Sh(s.t, s.Client, "ip neigh replace "+address+" lladdr "+mac+" dev eth0")
+	s.unreached(s.Client, at)
+	fixture.Sh(s.t, s.Client, "ip neigh del "+address+" dev eth0")
 }
 
 // unreached fails the test if a connection is accepted or refused.
@@ -175,24 +170,14 @@ func (s *site) unreached(from *host.Host, at string) {
 	}
 }
 
-// health waits until `drover health` has a code, or until it has not.
-func (s *site) health(code string, has bool) {
-	s.t.Helper()
-	hosttest.Eventually(s.t, fmt.Sprintf("health has %s: %t", code, has), func() bool {
-		out, err := s.try("health --json")
-		out += fmt.Sprint(err)
-		return strings.Contains(out, `"status"`) && strings.Contains(out, code) == has
-	})
-}
-
 func TestWhatOtherSoftwareRemovesComesBack(t *testing.T) {
 	s := newSegment(t)
-	alpha, beta := s.worker("alpha"), s.worker("beta").Host
+	alpha, beta := s.Alpha, s.Beta.Host
 	s.furnish()
 	allServe := func() {
 		t.Helper()
 		for _, at := range []string{"10.77.0.60:7000", "10.77.0.61:7001", "10.77.0.62:7004", "10.77.0.63:7000", s.door("alpha", 7000)} {
-			s.reach(s.client, at)
+			s.reach(s.Client, at)
 		}
 		for _, at := range []string{"10.77.0.60:7000", "172.16.128.1:7000", "172.16.128.2:7002", "172.16.128.3:7003", "192.0.2.1:7000"} {
 			s.reach(alpha.Host, at)
@@ -204,26 +189,26 @@ func TestWhatOtherSoftwareRemovesComesBack(t *testing.T) {
 		s.remove(r)
 	}
 	allServe()
-	s.health(reason.RepairFailed, false)
+	s.AwaitNoProblem(t, reason.RepairFailed, "")
 
 	t.Run("a move's fence and barrier hold before they are repaired", func(t *testing.T) {
 		s := s.with(t)
 		at := []string{"10.77.0.64:7005", s.door("alpha", 7006)}
 		s.whileMoving(func(r removal) {
-			s.sh(alpha.Host, fmt.Sprintf("kill -STOP %d; %s", alpha.Daemon.Pid, r.remove))
+			fixture.Sh(t, alpha.Host, fmt.Sprintf("kill -STOP %d; %s", alpha.Daemon.Pid, r.remove))
 			s.silent(at[0])
-			s.sh(alpha.Host, fmt.Sprintf("kill -CONT %d", alpha.Daemon.Pid))
+			fixture.Sh(t, alpha.Host, fmt.Sprintf("kill -CONT %d", alpha.Daemon.Pid))
 			at = at[1:]
 			s.remove(r)
 		})
 	})
 	t.Run("a stale copy needs neither its fence nor a worker", func(t *testing.T) {
 		s := s.with(t)
-		must(t, alpha.Daemon.Kill(t.Context()))
-		s.sh(alpha.Host, "nft flush ruleset; echo 0 > /proc/sys/net/ipv4/ip_forward")
+		fixture.Check(t, alpha.Daemon.Kill(t.Context()))
+		fixture.Sh(t, alpha.Host, "nft flush ruleset; echo 0 > /proc/sys/net/ipv4/ip_forward")
 		s.silent("10.77.0.62:7004")
-		s.sh(alpha.Host, "ip address add 10.77.0.62/24 dev eth0") // as an earlier release leaves it
-		must(t, alpha.Restart(t.Context()))
+		fixture.Sh(t, alpha.Host, "ip address add 10.77.0.62/24 dev eth0") // as an earlier release leaves it
+		fixture.Check(t, alpha.Restart(t.Context()))
 		s.holds(alpha.Host, "the next worker hides it", "drops inet "+staleFence+" in; test -z \"$(ip address show to 10.77.0.62)\"")
 		allServe()
 	})
@@ -237,13 +222,13 @@ func TestWhatOtherSoftwareRemovesComesBack(t *testing.T) {
 	})
 	t.Run("an address that another machine has taken is reported", func(t *testing.T) {
 		s := s.with(t)
-		s.sh(s.client, "ip address add 10.77.0.61/24 dev eth0")
-		s.sh(alpha.Host, "ip address del 10.77.0.61/24 dev eth0")
-		s.health(reason.RepairFailed, true)
-		s.sh(alpha.Host, `test -z "$(ip address show to 10.77.0.61)"`)
-		s.sh(s.client, "ip address del 10.77.0.61/24 dev eth0")
-		s.health(reason.RepairFailed, false)
-		s.reach(s.client, "10.77.0.61:7001")
+		fixture.Sh(t, s.Client, "ip address add 10.77.0.61/24 dev eth0")
+		fixture.Sh(t, alpha.Host, "ip address del 10.77.0.61/24 dev eth0")
+		s.AwaitProblem(t, reason.RepairFailed, "")
+		fixture.Sh(t, alpha.Host, `test -z "$(ip address show to 10.77.0.61)"`)
+		fixture.Sh(t, s.Client, "ip address del 10.77.0.61/24 dev eth0")
+		s.AwaitNoProblem(t, reason.RepairFailed, "")
+		s.reach(s.Client, "10.77.0.61:7001")
 	})
 }
 

@@ -1,67 +1,47 @@
 package networks
 
 import (
-	"context"
+	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/testenv/built"
+	"drover/internal/errs"
+	"drover/internal/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
-	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 const traffic = "/usr/local/bin/traffic"
 
-// site is a cluster whose workers share no subnet, and a client that is no member.
+// site is a cluster and the clients of its workloads, for one test.
 type site struct {
-	*cluster.Cluster
-	t      testing.TB
-	client *host.Host
+	*fixture.Cluster
+	t testing.TB
 }
 
+// newSite returns a site whose workers share no subnet.
 func newSite(t testing.TB, o cluster.Options) *site {
 	t.Helper()
-	bed := hosttest.Bed(t)
-	o.Drover, o.Coordinators, o.Routed = hosttest.Build(t, built.Drover), []string{"ceres"}, true
-	if o.Workers == nil {
+	if o.Routed = true; o.Workers == nil {
 		o.Workers = []string{"alpha", "beta", "gamma"}
 	}
-	c, err := cluster.New(t.Context(), bed, o)
-	must(t, err)
-	s := &site{Cluster: c, t: t}
-	s.client, err = bed.Host(t.Context(), "client", host.Options{Address: "10.77.99.2/24", Gateway: "10.77.99.1", Router: c.Router})
-	must(t, err)
-	for _, m := range c.Workers {
-		hosttest.Install(t, "./testenv/victims/traffic", traffic, m.Host)
-		s.sh(m.Host, "nft add table inet strict; nft add chain inet strict f '{ type filter hook forward priority 0; }';"+
+	s := &site{fixture.New(t, o), t}
+	s.AddClient(t, "10.77.99.2/24")
+	s.Install(t, "./testenv/victims/traffic")
+	for _, m := range s.Workers {
+		fixture.Sh(t, m.Host, "nft add table inet strict; nft add chain inet strict f '{ type filter hook forward priority 0; }';"+
 			"nft add rule inet strict f ct state invalid drop") // as podman and most firewalls do
 	}
 	return s
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // with returns the site for a subtest.
-func (s *site) with(t testing.TB) *site { return &site{s.Cluster, t, s.client} }
-
-func (s *site) worker(name string) *cluster.Member {
-	for _, m := range s.Workers {
-		if m.Name == name {
-			return m
-		}
-	}
-	s.t.Fatalf("there is no worker %s", name)
-	return nil
-}
+func (s *site) with(t testing.TB) *site { return &site{s.Cluster, t} }
 
 func addressOf(h *host.Host) string {
 	address, _, _ := strings.Cut(h.Options.Address, "/")
@@ -70,53 +50,59 @@ func addressOf(h *host.Host) string {
 
 // door returns a port of a worker's own address.
 func (s *site) door(worker string, port int) string {
-	return fmt.Sprintf("%s:%d", addressOf(s.worker(worker).Host), port)
+	return fmt.Sprintf("%s:%d", addressOf(s.Member(s.t, worker).Host), port)
 }
 
-// try runs drover with the words of a line.
-func (s *site) try(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), hosttest.Patience)
-	defer cancel()
-	return s.Drover(ctx, strings.Fields(line)...)
-}
-
+// drover is Do for the words of a line.
 func (s *site) drover(line string) string {
 	s.t.Helper()
-	out, err := s.try(line)
-	must(s.t, err)
-	return out
+	return s.Do(s.t, strings.Fields(line)...)
 }
 
-// refused fails the test unless a command fails, and says all of these things.
-func (s *site) refused(line string, says ...string) {
+// says reports whether a command's output or error has a text, however that is wrapped.
+func says(a fixture.Answer, text string) bool {
+	return strings.Contains(strings.Join(strings.Fields(a.Out+" "+a.Complaint), " "), text)
+}
+
+// refused fails the test unless a command fails with an error of a kind, and says all the texts.
+func (s *site) refused(kind errs.Kind, line string, texts ...string) {
 	s.t.Helper()
-	out, err := s.try(line)
-	if err == nil {
-		s.t.Fatalf("drover %s has succeeded: %s", line, out)
+	a := s.Ask(s.t, strings.Fields(line)...)
+	if a.Code == 0 {
+		s.t.Fatalf("drover %s has succeeded: %s", line, a.Out)
 	}
-	for _, want := range says {
-		if said := strings.Join(strings.Fields(out+" "+err.Error()), " "); !strings.Contains(said, want) {
-			s.t.Errorf("drover %s does not say %q: %s", line, want, said)
+	if !a.Is(kind) || slices.ContainsFunc(texts, func(text string) bool { return !says(a, text) }) {
+		s.t.Errorf("drover %s is not %s with %q: %s", line, kind, texts, a)
+	}
+}
+
+// cannotStop fails the test unless `drover ok-to-stop` refuses a host, and each text is in a reason with the code.
+func (s *site) cannotStop(worker, code string, texts ...string) {
+	s.t.Helper()
+	a := s.Ask(s.t, "ok-to-stop", worker, "--json")
+	var report api.StopReport
+	if err := json.Unmarshal([]byte(a.Out), &report); err != nil || !a.Is(errs.Refused) {
+		s.t.Fatalf("drover ok-to-stop %s: %s", worker, a)
+	}
+	for _, text := range texts {
+		if !slices.ContainsFunc(report.Reasons, func(r reason.Reason) bool {
+			return r.Code == code && strings.Contains(r.Text+"\n"+r.Command, text)
+		}) {
+			s.t.Errorf("no reason %s says %q: %+v", code, text, report.Reasons)
 		}
 	}
 }
 
+// eventually is Insist for the words of a line.
 func (s *site) eventually(line string) {
 	s.t.Helper()
-	hosttest.Eventually(s.t, "drover "+line, func() bool { _, err := s.try(line); return err == nil })
-}
-
-func (s *site) sh(h *host.Host, script string) string {
-	s.t.Helper()
-	return hosttest.Run(s.t, h, "sh", "-ec", script)
+	s.Insist(s.t, strings.Fields(line)...)
 }
 
 // at returns the address and port of a workload's server.
 func (s *site) at(workload string) string {
 	s.t.Helper()
-	w, err := s.Workload(s.t.Context(), workload)
-	must(s.t, err)
-	addr, _ := w.Spec.Routed()
+	addr, _ := s.Workload(s.t, workload).Spec.Routed()
 	return netip.AddrPortFrom(addr, 7000).String()
 }
 
@@ -125,13 +111,4 @@ func (s *site) run(name, flags string) string {
 	s.t.Helper()
 	s.drover("run " + name + " " + flags + " -- " + traffic)
 	return s.at(name)
-}
-
-func (s *site) move(workload, to string, args ...string) api.Migration {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), hosttest.Patience)
-	defer cancel()
-	m, err := s.Migrate(ctx, nil, workload, to, args...)
-	must(s.t, err)
-	return m
 }
