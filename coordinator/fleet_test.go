@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"runtime/pprof"
@@ -20,6 +21,7 @@ import (
 	"drover/engine"
 	"drover/internal/compat"
 	"drover/internal/pki"
+	"drover/internal/testseed"
 	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/transfer/link"
@@ -90,8 +92,10 @@ func newFleet(t *testing.T, hosts int) *manyHosts {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var beating sync.WaitGroup
-	for _, h := range f.hosts {
-		beating.Go(func() { f.beat(ctx, h) })
+	seeds := testseed.Rand(t)
+	for _, name := range slices.Sorted(maps.Keys(f.hosts)) {
+		draws := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+		beating.Go(func() { f.beat(ctx, f.hosts[name], draws) })
 	}
 	f.stop = func() { cancel(); beating.Wait(); f.close() }
 	f.waitFor("all hosts pulse", f.allHeard)
@@ -137,7 +141,7 @@ func (h *modelHost) enrolment() []record.Change {
 	return changes
 }
 
-func (f *manyHosts) beat(ctx context.Context, h *modelHost) {
+func (f *manyHosts) beat(ctx context.Context, h *modelHost, draws *rand.Rand) {
 	pprof.SetGoroutineLabels(pprof.WithLabels(ctx, pprof.Labels("machine", "hosts")))
 	pool := link.NewPool(h.id, link.WithDial(func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := f.net.From(h.id.Name)(ctx, address)
@@ -150,12 +154,12 @@ func (f *manyHosts) beat(ctx context.Context, h *modelHost) {
 	heart := uplink.Heart{To: uplink.New(h.id.Name, []string{"c1:7201", "c2:7201", "c3:7201"}, func(address string) api.Coordinator {
 		return api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
 	})}
-	wait.Sleep(ctx, rand.N(time.Second))
+	wait.Sleep(ctx, time.Duration(draws.Int64N(int64(time.Second))))
 	uplink.Pace(ctx, func() error {
 		hb := h.hb
-		hb.Workloads, hb.Facts.Load1 = slices.Clone(hb.Workloads), float64(rand.N(400))/100
+		hb.Workloads, hb.Facts.Load1 = slices.Clone(hb.Workloads), float64(draws.IntN(400))/100
 		for i := range hb.Workloads {
-			hb.Workloads[i].RSS += rand.Int64N(1 << 20)
+			hb.Workloads[i].RSS += draws.Int64N(1 << 20)
 		}
 		if h.exited.Load() {
 			hb.Workloads[0].State = workload.Exited

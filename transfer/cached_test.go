@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"drover/internal/testseed/property"
 )
 
 // For any cache and tree: a slot is written only if no address has used it in this round, a match has the announced
 // content, and no content is in two slots.
 func TestNoSlotOfTheStockIsWrittenThatIsNeeded(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		const pages = 8
 		table, err := newPageTable(4 * pages)
 		if err != nil {

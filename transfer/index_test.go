@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"drover/internal/testseed/property"
 )
 
 // This includes digests that cluster in a few cells and wrap around the end of the table.
 func TestTheIndexFindsWhatWasAddedAndNotRemoved(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		x, err := newSlotIndex()
 		if err != nil {
 			t.Fatal(err)

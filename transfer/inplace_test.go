@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"drover/internal/testseed/property"
 	"drover/transfer"
 	"drover/transfer/transfertest"
 )
@@ -35,7 +36,7 @@ func TestWritingInPlaceChangesNoOtherAddress(t *testing.T) {
 	a, b, zero := pages(1, 1), pages(1, 2), make([]byte, page)
 	contents := [][]byte{zero, scribble(zero, 1), a, scribble(a, 1), scribble(a, 2), b, scribble(b, 1), scribble(b, 2)}
 	spaces := []transfer.Space{procA, procB}
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		s := open(t, &transfertest.Memory{Lim: transfer.Limits{Features: transfer.InPlace}},
 			transfer.SenderConfig{Features: transfer.InPlace, Compression: "none"})
 		defer s.Close()

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"drover/internal/testseed/property"
 )
 
 // A slot is written only if no address has used it in the current round. The final pass is one round, so a mapped slot
 // is never overwritten.
 func TestNoSlotIsOverwrittenWhileItIsNeeded(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		const spaces, pages = 2, 8
 		table, err := newPageTable(2 * spaces * pages)
 		if err != nil {

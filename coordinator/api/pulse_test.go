@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"drover/internal/testseed/property"
 	"drover/internal/workload"
 )
 
@@ -26,7 +27,7 @@ func drawHeartbeat(t *rapid.T) (hb Heartbeat) {
 }
 
 func TestPulsesSayTheSameAsHeartbeats(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var said, heard Heartbeat
 		for base := range uint64(10) {
 			now := drawHeartbeat(t)

@@ -14,6 +14,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/compat"
 	"drover/internal/reason"
+	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 )
 
@@ -315,7 +316,7 @@ func TestAWindowEndsWithoutCordonsAndTheNextOneGoesOn(t *testing.T) {
 }
 
 func TestWhateverHappensEachHostRunsTheCommandOnce(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newModel(t, 6, api.MaintenanceSpec{AtOnce: rapid.IntRange(1, 6).Draw(t, "by"), Return: rapid.Bool().Draw(t, "return")})
 		for _, event := range rapid.SliceOfN(rapid.IntRange(0, 6*12-1), 40, 150).Draw(t, "events") {
 			switch h := w.hosts["h"+strconv.Itoa(event%6)]; event / 6 {

@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/reason"
+	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 )
 
@@ -152,7 +153,7 @@ func TestAPersonMayNameACordonedHostButNoneThatCannotTakeIt(t *testing.T) {
 }
 
 func TestTheAnswerDoesNotDependOnTheOrderOfHostsAndAlwaysFits(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var hosts []api.Host
 		q := asked{Memory: rapid.Int64Range(0, 4).Draw(t, "need") * gib, Workloads: map[string]int{}, Reserved: map[string]int64{}}
 		for _, name := range []string{"a", "b", "c", "d", "e"} {

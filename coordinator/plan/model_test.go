@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
+	"drover/internal/testseed/property"
 )
 
 // cluster carries out what Next says, as the coordinator does, with moves that end as they are drawn to. It loses actions, as
@@ -144,7 +145,7 @@ func drawLimits(t *rapid.T, s *api.PlanSpec) {
 }
 
 func TestAnyPlanEndsWithinItsLimits(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
 		spec := api.PlanSpec{Name: "p", OnFailure: rapid.SampledFrom([]string{"continue", "stop", "move-back"}).Draw(t, "on failure")}
 		drawLimits(t, &spec)
@@ -176,7 +177,7 @@ func TestAnyPlanEndsWithinItsLimits(t *testing.T) {
 }
 
 func TestAnyDrainEmptiesItsHostOrSaysWhatIsLeft(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
 		spec := Drain(api.DrainRequest{Host: "alpha"})
 		drawLimits(t, &spec)

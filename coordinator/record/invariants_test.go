@@ -12,12 +12,13 @@ import (
 	"drover/internal/compat"
 	"drover/internal/migration"
 	"drover/internal/safety"
+	"drover/internal/testseed/property"
 )
 
 // TestWhateverIsProposedTheRecordKeepsItsPromises throws commands in any order at the record, right ones and stale ones, and
 // holds its promises after each.
 func TestWhateverIsProposedTheRecordKeepsItsPromises(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		b := newBook(t).join("a", "b", "c")
 		if format := rapid.IntRange(compat.First, compat.Format).Draw(r, "format"); format > compat.First {
 			b.do(Format{To: format})

@@ -12,6 +12,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/routes"
+	"drover/internal/testseed/property"
 	"drover/internal/workload"
 )
 
@@ -64,7 +65,7 @@ func TestAHostKeepsItsNumber(t *testing.T) {
 }
 
 func TestAHostThatFollowsTheUpdatesHasTheRecordsRoutes(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		b, view := networked(t), routes.View{}
 		name, host := rapid.SampledFrom([]string{"u", "v", "w"}), rapid.SampledFrom([]string{"a", "b", "c"})
 		n := rapid.IntRange(1, 4)

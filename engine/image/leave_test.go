@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/engine"
+	"drover/internal/testseed/property"
 )
 
 // writeMM writes an mm image that has just these mappings.
@@ -93,7 +94,7 @@ func TestPagesLeftOutAreNotedInThePagemap(t *testing.T) {
 }
 
 func TestPartingLosesNoPage(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		draw := func(name string) (all []Range) {
 			for range rapid.IntRange(0, 6).Draw(t, name) {
 				from := rapid.Uint64Range(0, 40).Draw(t, "from")

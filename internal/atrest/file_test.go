@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/errs"
+	"drover/internal/testseed/property"
 )
 
 func newKey(t testing.TB) *Key {
@@ -53,7 +54,7 @@ func same(t interface {
 // TestAFileIsWhatWasWrittenToIt does to an encrypted file what mirror.Apply does to copies, and to a slice beside it.
 func TestAFileIsWhatWasWrittenToIt(t *testing.T) {
 	k, dir := newKey(t), t.TempDir()
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		os, err := os.CreateTemp(dir, "")
 		if err != nil {
 			r.Fatal(err)

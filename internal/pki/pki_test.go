@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/errs"
+	"drover/internal/testseed/property"
 )
 
 func authority(t testing.TB) *Authority {
@@ -223,7 +224,7 @@ func TestADamagedTokenIsNeverTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := tok.String()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		b := []byte(good)
 		i := rapid.IntRange(0, len(b)-1).Draw(t, "at")
 		if rapid.Bool().Draw(t, "cut") {

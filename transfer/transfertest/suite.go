@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/errs"
+	"drover/internal/testseed/property"
 	"drover/transfer"
 )
 
@@ -22,7 +23,7 @@ type Connect func() (source, target io.ReadWriteCloser, err error)
 // the target must end up with its exact memory at the freeze, and both ends with the same digest.
 func Stream(t *testing.T, connect Connect) {
 	disk := t.TempDir()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		source, target, err := connect()
 		if err != nil {
 			t.Fatal(err)

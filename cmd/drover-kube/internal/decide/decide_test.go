@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/cmd/drover-kube/internal/pods"
+	"drover/internal/testseed/property"
 )
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -143,7 +144,7 @@ func TestNoPodIsGivenUpWhileItMayHaveTheTrees(t *testing.T) {
 		unfit, busy, nodeGone, lastTry, adopted, ordered, failed, noRoom, oldEnded, otherImage, opened, oldStopsOver, newStopsOver,
 		later(time.Minute), later(time.Hour),
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := State(rapid.IntRange(int(Unknown), int(Split)).Draw(t, "state"))
 		changes := append(rapid.SliceOf(rapid.SampledFrom(all)).Draw(t, "changes"), state(s))
 		changes = append(changes, rapid.SampledFrom([]change{state(s), oldGone, newGone}).Draw(t, "gone"))

@@ -8,6 +8,7 @@ import (
 	"github.com/rivo/uniseg"
 	"pgregory.net/rapid"
 
+	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 )
 
@@ -18,7 +19,7 @@ func shownAt(width int, v View) string {
 }
 
 func TestATableFitsItsTerminalAndLosesNothing(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		cell := rapid.StringOfN(rapid.RuneFrom([]rune("01 界")), 0, 90, -1)
 		rows := rapid.SliceOfN(rapid.SliceOfN(cell, 1, 4), 1, 3).Draw(t, "rows")
 		width := rapid.IntRange(8, 200).Draw(t, "width")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"testing"
@@ -33,7 +32,7 @@ func control(items ...[2]uint32) []byte {
 }
 
 func TestATreeHasTheFilesThatItWritesAndThoseThatPostgreSQLLists(t *testing.T) {
-	first := rand.Uint32N(1 << 31)
+	first := uint32(os.Getpid()) << 8 // the names are of this process alone
 	name := func(n uint32) string { return fmt.Sprint("/dev/shm/PostgreSQL.", first+n) }
 	const mapped, pinned, freed, written, read, closed = 0, 1, 2, 3, 4, 5
 	for n := range uint32(closed + 1) {

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -9,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"drover/internal/testseed"
 )
 
 // BenchmarkFreeze is what a pass costs over a tree that stands still, in whose one large file a page has changed.
@@ -20,9 +21,9 @@ func BenchmarkFreeze(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer f.Close()
-	data := make([]byte, chunk)
+	data, noise := make([]byte, chunk), testseed.Bytes(b)
 	for at := int64(0); at < size; at += chunk {
-		_, _ = rand.Read(data)
+		_, _ = noise.Read(data)
 		if _, err := f.WriteAt(data, at); err != nil {
 			b.Fatal(err)
 		}
@@ -66,7 +67,7 @@ func BenchmarkManyFiles(b *testing.B) {
 				if i%2 == 0 {
 					os.Remove(name(next))
 				}
-				if err := os.WriteFile(name(next), []byte(rand.Text()), 0o644); err != nil {
+				if err := os.WriteFile(name(next), fmt.Appendf(nil, "%026d", next), 0o644); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -2,8 +2,8 @@ package mirror
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/testseed"
 )
 
 const tableSize = 4 << 20
@@ -19,7 +21,8 @@ const tableSize = 4 << 20
 type table struct {
 	*pair
 	*os.File
-	fd int
+	fd    int
+	noise io.Reader
 }
 
 // newTable writes the file in pieces of that size, which its folios then have.
@@ -42,7 +45,7 @@ func newTable(t *testing.T, folio int) *table {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.Close() })
-	x := &table{newPair(t, from, memory+"/copy"), f, int(f.Fd())}
+	x := &table{newPair(t, from, memory+"/copy"), f, int(f.Fd()), testseed.Bytes(t)}
 	x.source.least, x.pids = thresholds{}, []int{os.Getpid()}
 	for at := 0; at < tableSize; at += folio {
 		if err := x.scribble(at, folio); err != nil {
@@ -54,7 +57,7 @@ func newTable(t *testing.T, folio int) *table {
 
 func (x *table) scribble(at, n int) error {
 	b := make([]byte, n)
-	rand.Read(b)
+	x.noise.Read(b)
 	_, err := x.WriteAt(b, int64(at))
 	return err
 }
@@ -78,7 +81,7 @@ func (x *table) writeDirectly(at int64) error {
 		return err
 	}
 	defer f.Close()
-	rand.Read(b)
+	x.noise.Read(b)
 	_, err = f.WriteAt(b, at)
 	return err
 }

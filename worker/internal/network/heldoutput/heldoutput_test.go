@@ -2,7 +2,6 @@ package heldoutput
 
 import (
 	"bytes"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"net"
@@ -14,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/testseed"
 	"drover/worker/internal/network"
 )
 
@@ -128,7 +128,7 @@ func TestNothingLeavesWithoutAReaderAndTheNextOneGoesOn(t *testing.T) {
 	inside, outside := connect(t, netns, "tcp", "10.9.0.1:80")
 	must(Open(netns)).Close()
 	sent, got := make([]byte, 4<<20), make(chan []byte)
-	must(rand.Read(sent))
+	must(testseed.Bytes(t).Read(sent))
 	must(inside.Write(sent[:10]))
 	expect(t, outside, "")
 	p := must(Open(netns))

@@ -1,7 +1,6 @@
 package points
 
 import (
-	"crypto/rand"
 	"errors"
 	"net"
 	"os"
@@ -13,6 +12,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/retention"
+	"drover/internal/testseed"
 	"drover/testenv/s3model"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/repository"
@@ -35,7 +35,7 @@ func newFarBed(t *testing.T, shared int) *farBed {
 	t.Cleanup(func() { b.bucket.Close() })
 	b.bed, b.target = newBed(t, "beta", "delta"), b.bucket.Target("drover")
 	table := make([]byte, shared)
-	rand.Read(table)
+	testseed.Bytes(t).Read(table)
 	if err := errors.Join(os.WriteFile(b.credentials, b.bucket.Credentials(), 0o600), os.WriteFile(b.volume+"/table", table, 0o600)); err != nil {
 		t.Fatal(err)
 	}

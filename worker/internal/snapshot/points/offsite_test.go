@@ -18,6 +18,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/retention"
 	"drover/internal/safety"
+	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/snapshot/repository"
@@ -289,7 +290,7 @@ func TestOneWrongClockRemovesNoPoint(t *testing.T) {
 }
 
 func TestDrawnOffsitePointsGoSafely(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		start := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 		clock := func() time.Time { return start.Add(time.Duration(rapid.IntRange(0, 100).Draw(t, "hour")) * time.Hour) }
 		var all []workerapi.Point

@@ -4,13 +4,13 @@ import (
 	"context"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"drover/internal/testseed"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 )
@@ -153,7 +153,7 @@ func TestAPointThatOneOfAGroupMissesReplacesNone(t *testing.T) {
 // However the source dies, the points that it leaves have an instant in common, and one that is not older than what it has told of.
 func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 	b := newBed(t, "beta", "gamma")
-	draws := rand.New(rand.NewPCG(1, 2))
+	draws := testseed.Rand(t)
 	for n := range 25 {
 		g := newGroup(b, hostsOf)
 		g.protect("db", "web", "cache")
@@ -163,7 +163,7 @@ func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 			g.fails["web"] = errCramp
 			g.mu.Unlock()
 		}
-		<-time.After(time.Duration(draws.Int64N(int64(250 * time.Millisecond))))
+		time.Sleep(time.Duration(draws.Int64N(int64(250 * time.Millisecond)))) //nolint:forbidigo // any instant will do
 		said := g.guard.Status("cache").Newest
 		g.guard.Close()
 		if now := g.common(); now.IsZero() || now.Before(said) {

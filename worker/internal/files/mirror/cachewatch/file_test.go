@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"drover/internal/testseed/property"
 )
 
 // disks returns a tmpfs, and an ext4 that lies in it.
@@ -98,7 +100,7 @@ func TestAllHasChangedWhenTheRingOverflows(t *testing.T) {
 }
 
 func TestRangesAreASet(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var s ranges
 		var want, got uint64
 		bits := func(r Range) uint64 { return 1<<r.End - 1<<r.Start }
