@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,6 +22,7 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/pki"
+	"drover/internal/testwait"
 	"drover/transfer/link"
 )
 
@@ -139,7 +140,7 @@ func exitsWith(ts *testscript.TestScript, neg bool, args []string) {
 func await(ts *testscript.TestScript, neg bool, args []string) {
 	look := time.NewTicker(5 * time.Millisecond)
 	defer look.Stop()
-	deadline := time.After(30 * time.Second)
+	deadline := time.After(testwait.Patience)
 	for {
 		if _, err := os.Stat(ts.MkAbs(args[0])); (err != nil) == neg {
 			return
@@ -158,7 +159,7 @@ func eventually(ts *testscript.TestScript, neg bool, args []string) {
 	pattern := regexp.MustCompile(args[0])
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
-	deadline := time.After(time.Minute)
+	deadline := time.After(testwait.Patience)
 	for {
 		if err := ts.Exec("drover", args[1:]...); (err != nil) == neg && pattern.MatchString(ts.ReadFile("stdout")) {
 			return
@@ -171,13 +172,22 @@ func eventually(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
+// reservations keeps the sockets of freePort open.
+var reservations sync.Map
+
 // freePort is a port that nobody has now, below those that outgoing connections get: the other scripts make many of them.
+// An abstract socket reserves it until this process ends, also against the tests of other processes.
 func freePort() (string, error) {
-	for range 100 {
-		port := strconv.Itoa(20000 + rand.IntN(12000))
+	for n := 20000; n < 32000; n++ {
+		port := strconv.Itoa(n)
+		reservation, err := net.Listen("unix", "@drover-test-port-"+port)
+		if err != nil {
+			continue
+		}
+		reservations.Store(port, reservation)
 		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
 			return port, l.Close()
 		}
 	}
-	return "", errors.New("100 ports were all taken")
+	return "", errors.New("all ports are taken")
 }

@@ -13,6 +13,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/testwait"
 )
 
 // watched is a migration on a terminal, with a person who can be asked.
@@ -48,7 +49,7 @@ func (k keyboard) answer(t *testing.T, line string) {
 // until reads what is printed until it says so.
 func (b *lockedBuffer) until(t *testing.T, say string) {
 	t.Helper()
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(testwait.Patience)
 	for {
 		select {
 		case piece := <-b.lines:
@@ -89,8 +90,8 @@ func (w watched) ends(t *testing.T) error {
 			return err
 		case piece := <-w.out.lines:
 			w.out.buf.WriteString(piece)
-		case <-time.After(10 * time.Second):
-			t.Fatal("it does not end")
+		case <-time.After(testwait.Patience):
+			t.Fatalf("it does not end:\n%s", testwait.Goroutines())
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (d *disk) write() error {
 
 // slow makes every write take a time.
 func (d *disk) slow(each time.Duration) {
-	d.set(func() error { <-time.After(each); return nil })
+	d.set(func() error { time.Sleep(each); return nil }) //nolint:forbidigo // a bubble's time
 }
 
 // fail makes the nth write from now on fail, after a time.
@@ -54,7 +54,7 @@ func (d *disk) fail(n int32, after time.Duration) {
 		if count.Add(1) != n {
 			return nil
 		}
-		<-time.After(after)
+		time.Sleep(after) //nolint:forbidigo // a bubble's time
 		return syscall.ENOSPC
 	})
 }

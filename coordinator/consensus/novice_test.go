@@ -75,7 +75,7 @@ func (l lab) staysNovice(n *Node, dir string) *Node {
 	l.t.Helper()
 	l.waitFor("it has the past", func() bool { return tokens(n) == 3 })
 	for _, when := range []string{"at first", "after a restart"} {
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute) //nolint:forbidigo // a bubble's time
 		if n.Leads() || !n.Novice() {
 			l.t.Errorf("%s it leads: %v, and is a novice: %v", when, n.Leads(), n.Novice())
 		}

@@ -12,6 +12,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/migration"
+	"drover/internal/testwait"
 )
 
 // saying is a shell script for an impostor that answers each message with the next of these.
@@ -58,9 +59,7 @@ func TestATreeRunsOnBeforeCRIUHasEnded(t *testing.T) {
 			d.s = impostor(t, saying(t, &rpc.CriuResp{Type: rpc.CriuReqType_DUMP.Enum(), Success: new(what != "abort")}))
 			ended := make(chan error, 1)
 			go func() { ended <- end(d) }()
-			for b := []byte("1"); string(b) != "0"; <-time.After(time.Millisecond) {
-				b, _ = os.ReadFile(freeze)
-			}
+			testwait.Until(t, "it is thawed", func() bool { b, _ := os.ReadFile(freeze); return string(b) == "0" })
 			if d.s.ended() {
 				t.Error("it was thawed when CRIU had ended")
 			}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/testwait"
 )
 
 // impostor starts a shell script in CRIU's place. Its conversation socket is descriptor 3.
@@ -82,11 +83,7 @@ func TestAConversationEndsWithCRIUThoughTheTreeLives(t *testing.T) {
 
 func TestWhatADumpsCRIUHasForkedEndsWithIt(t *testing.T) {
 	pid := impostor(t, forks).child(t)
-	for until := time.Now().Add(20 * time.Second); unix.Kill(pid, 0) == nil && !zombie(pid); <-time.After(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatal("its child lives")
-		}
-	}
+	testwait.Until(t, "its child has ended", func() bool { return unix.Kill(pid, 0) != nil || zombie(pid) })
 }
 
 // A pre-dump is made by a child, which has threads of the tree run its code: killed with CRIU, it would take a process along.
@@ -102,9 +99,7 @@ func TestWhatAPreDumpsCRIUHasForkedFinishesFirst(t *testing.T) {
 	}
 	defer say.Close()
 	s := impostorThat(t, forked{patience: time.Minute}, fmt.Sprintf("(read word <%s; echo >%s) & kill -9 $$", word, done))
-	for !zombie(s.cmd.Process.Pid) {
-		<-time.After(time.Millisecond)
-	}
+	testwait.Until(t, "CRIU is dead", func() bool { return zombie(s.cmd.Process.Pid) })
 	if s.ended() {
 		t.Error("CRIU has ended before its child")
 	}
@@ -122,7 +117,7 @@ func TestWhatAPreDumpsCRIUHasForkedDoesNotStayForEver(t *testing.T) {
 	if <-s.gone; !s.cutShort {
 		t.Error("what did not end was not cut short")
 	}
-	s.workers.SetReadDeadline(time.Now().Add(20 * time.Second))
+	s.workers.SetReadDeadline(time.Now().Add(testwait.Patience))
 	if _, err := s.workers.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("its child lives: %v", err)
 	}
@@ -145,7 +140,7 @@ func TestAConversationGoesOnAfterAContextHasEnded(t *testing.T) {
 	if err := s.answer(true); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel = context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel = context.WithTimeout(t.Context(), testwait.Patience)
 	defer cancel()
 	resp, err := s.receive(ctx)
 	if err != nil || resp.GetType() != rpc.CriuReqType_NOTIFY || !resp.GetSuccess() {

@@ -10,6 +10,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/migration"
+	"drover/internal/testwait"
 )
 
 // Ground is the suite's fixture: an engine and a way to start trees for it.
@@ -51,7 +52,7 @@ type Process struct {
 }
 
 // patience limits every wait for an expected event.
-const patience = 20 * time.Second
+const patience = testwait.Patience
 
 // bench is one test's tree and engine.
 type bench struct {

@@ -20,6 +20,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/osfile"
+	"drover/internal/testwait"
 )
 
 // The tree discards and faults memory just as the last page is filled.
@@ -48,10 +49,8 @@ func TestTheEndMayComeWhileTheTreeIsBusy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(10 * time.Second):
-			buf := make([]byte, 1<<20)
-			t.Logf("%s", buf[:runtime.Stack(buf, true)])
-			t.Fatal("Fill hangs")
+		case <-time.After(testwait.Patience):
+			t.Fatalf("Fill hangs:\n%s", testwait.Goroutines())
 		}
 		stop.Store(true)
 		busy.Wait()
@@ -176,33 +175,29 @@ func runTree(t *testing.T, mode string, n int, progress func(uint64, uint64)) (o
 	must(t, err)
 	must(t, cmd.Start())
 	done := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testwait.Patience)
 	defer cancel()
 	go func() { _, err := f.Fill(ctx, progress); done <- err }()
-	for r.Release() != nil {
-		<-time.After(time.Millisecond)
-	}
+	testwait.Until(t, "the tree is released", func() bool { return r.Release() == nil })
 	if c, err := net.Dial("unix", "/nowhere"); err == nil {
 		c.Close()
 	}
 	stdin.Write([]byte("g"))
-	stop := time.AfterFunc(40*time.Second, func() { t.Log("the tree hangs"); cmd.Process.Kill() })
+	stop := time.AfterFunc(testwait.Patience, func() { t.Log("the tree hangs"); cmd.Process.Kill() })
 	err = cmd.Wait()
 	stop.Stop()
 	select {
 	case filled = <-done:
 		f.Close()
 		t.Logf("reason: %v", f.err)
-	case <-time.After(20 * time.Second):
-		buf := make([]byte, 1<<18)
-		t.Logf("%s", buf[:runtime.Stack(buf, true)])
-		t.Error("Fill hangs")
+	case <-time.After(testwait.Patience):
+		t.Errorf("Fill hangs:\n%s", testwait.Goroutines())
 	}
 	return said.String(), kills.Load(), filled, err
 }
 
 func TestThreadsMayFaultWhileOneForks(t *testing.T) {
-	out, killed, filled, err := runTree(t, "fork", 60000, func(uint64, uint64) { <-time.After(20 * time.Millisecond) })
+	out, killed, filled, err := runTree(t, "fork", 60000, func(uint64, uint64) { time.Sleep(20 * time.Millisecond) }) //nolint:forbidigo // the pace of the fill
 	t.Logf("%s %v; filled: %v; killed %d", out, err, filled, killed)
 	if err != nil {
 		t.Error("wrong pages")

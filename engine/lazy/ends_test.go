@@ -1,13 +1,16 @@
 package lazy
 
 import (
-	"context"
 	"errors"
 	"os"
+	"regexp"
+	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/testwait"
 )
 
 // A child forked between the failure and the kill must keep its userfaultfd open, or it would read zeros.
@@ -24,50 +27,39 @@ func TestAChildOfATreeThatIsKilledSeesNoZeros(t *testing.T) {
 	}
 }
 
+// waitsIn returns the condition that the stack of a goroutine matches.
+func waitsIn(frames string) func() bool {
+	return func() bool { return regexp.MustCompile(frames).MatchString(testwait.Goroutines()) }
+}
+
 // A keeper that is stopped while the tree forks must still get packetFilled when it resumes.
 func TestTheLastWordIsSaidAgain(t *testing.T) {
 	b := newBed(t, 64)
 	b.ready()
-	for {
+	testwait.Until(t, "the processes have arrived", func() bool {
 		b.filler.mu.Lock()
-		in := b.filler.spaces != nil && b.filler.missing == 0
-		b.filler.mu.Unlock()
-		if in {
-			break
-		}
-		<-time.After(100 * time.Microsecond)
-	}
+		defer b.filler.mu.Unlock()
+		return b.filler.spaces != nil && b.filler.missing == 0
+	})
 	b.relay.mu.Lock() // blocks watchFiller at its next packet, like a stopped keeper
+	goesOn := sync.OnceFunc(b.relay.mu.Unlock)
+	defer goesOn()
 	done := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	go func() {
-		_, err := b.filler.Fill(ctx, func(uint64, uint64) { <-time.After(2 * time.Second) })
-		done <- err
-	}()
-	for { // once vouched, fill the socket as many forked children would
+	fillSocket := func(uint64, uint64) { // as many forked children would; the first call comes when it has vouched
+		testwait.Holds(waitsIn(`Mutex\)\.Lock.*\n.*\.watchFiller\+`)) // or the packet that it takes would make room
 		b.filler.mu.Lock()
-		v := b.filler.vouched
-		b.filler.mu.Unlock()
-		if v {
-			break
+		defer b.filler.mu.Unlock()
+		for b.filler.sendWithLocked(nil, packetHeld) == nil {
 		}
-		<-time.After(100 * time.Microsecond)
 	}
-	b.filler.mu.Lock()
-	n := 0
-	for b.filler.sendWithLocked(nil, packetHeld) == nil {
-		n++
-	}
-	b.filler.mu.Unlock()
-	t.Logf("%d packets fill the socket", n)
-	<-time.After(3500 * time.Millisecond)
-	b.relay.mu.Unlock() // the keeper goes on
+	go func() { _, err := b.filler.Fill(t.Context(), fillSocket); done <- err }()
+	testwait.Until(t, "the socket has refused the last word", waitsIn(`wait\.Sleep.*\n.*\n.*\.finish\+`))
+	goesOn()
 	select {
 	case err := <-done:
-		t.Log(err)
-	case <-time.After(8 * time.Second):
-		t.Error("the keeper goes on, and the filler still waits for it")
+		must(t, err)
+	case <-time.After(testwait.Patience):
+		t.Errorf("the keeper goes on, and the filler still waits for it:\n%s", testwait.Goroutines())
 		b.filler.mu.Lock()
 		b.filler.engine.Close()
 		b.filler.mu.Unlock()

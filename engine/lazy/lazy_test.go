@@ -23,6 +23,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/osfile"
+	"drover/internal/testwait"
 )
 
 // The tests act as CRIU: they register their own memory as that of process 1 and let a Filler fill it.
@@ -165,7 +166,7 @@ func (b *bed) say(n int32) {
 func (b *bed) ready() { b.send(pid, b.register(0, len(b.mem)/image.PageSize)) }
 
 func (b *bed) fill() (Stats, error) {
-	ctx, cancel := context.WithTimeout(b.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(b.Context(), 2*testwait.Patience)
 	defer cancel()
 	return b.filler.Fill(ctx, nil)
 }
@@ -429,7 +430,7 @@ type paced struct{ *pages }
 
 func (p paced) Runs(pid, from, to uint64) iter.Seq[Run] {
 	if to-from == chunkBytes {
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond) //nolint:forbidigo // the pace of the fill
 	}
 	return p.pages.Runs(pid, from, to)
 }

@@ -21,6 +21,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/proc"
 	"drover/internal/resume"
+	"drover/internal/testwait"
 )
 
 // The waiter's timeouts are 4 s long. A freeze begins when most of that has passed, so one that starts over ends
@@ -199,7 +200,7 @@ func (w *waiting) beforeLong() {
 		w.Fatalf("these never time out: %s", w.pending("/timeout/"))
 	}
 	ran := time.Now()
-	eventually(w, "the tree has run", func() bool { return time.Since(ran) > 200*time.Millisecond })
+	eventually(w, "the tree has run", func() bool { return time.Since(ran) > 200*time.Millisecond }) // at least
 }
 
 // await waits until those waiters have ended, and the others are asleep.
@@ -208,7 +209,7 @@ func (w *waiting) await(parts ...string) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for from := time.Now(); len(w.pending(parts...)) > 0 || !w.asleep(); <-tick.C {
-		if time.Since(from) > 30*time.Second {
+		if time.Since(from) > testwait.Patience {
 			w.Fatalf("these hang: %s", w.pending(parts...))
 		}
 	}
@@ -230,7 +231,7 @@ func (w *waiting) signal() {
 
 // outcomes freezes the tree, ends its calls, and returns how each has ended. It checks the timeouts.
 func (w *waiting) outcomes(freeze func(*waiting)) map[string]string {
-	<-time.After(time.Until(w.began.Add(freezeAfter)))
+	time.Sleep(time.Until(w.began.Add(freezeAfter))) // the calls are to be well into their timeouts
 	freeze(w)
 	w.await("/timeout/", "/signal/")
 	for _, pid := range w.pids() {

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/testseed"
 )
 
 // churned is how many programs TestTrackersUnderDrawnChurn draws; churnEnv carries it to the host.
@@ -55,13 +55,14 @@ func TestTrackersUnderDrawnChurn(t *testing.T) {
 		programs, err := strconv.Atoi(os.Getenv(churnEnv))
 		must(t, err)
 		var total sight
+		draws := testseed.Rand(t)
 		proved := func() bool { return total.differed > 0 && total.same > 0 && total.early > 0 }
 		for n := 0; n < programs || !proved() && n < 100; n++ { // a few programs need not show everything
 			c := churn{
-				seed: rand.Uint64(), rate: 1 << rand.IntN(18), changes: 1 << rand.IntN(12), processes: 1 + rand.IntN(4), threads: rand.IntN(4),
-				memory: strconv.Itoa(1<<rand.IntN(6)) + "M",
+				seed: draws.Uint64(), rate: 1 << draws.IntN(18), changes: 1 << draws.IntN(12), processes: 1 + draws.IntN(4), threads: draws.IntN(4),
+				memory: strconv.Itoa(1<<draws.IntN(6)) + "M",
 			}
-			seen := c.prove(t, trackers["wp"], 1+rand.IntN(3), 1+rand.IntN(10))
+			seen := c.prove(t, trackers["wp"], 1+draws.IntN(3), 1+draws.IntN(10))
 			if t.Failed() {
 				t.Fatalf("with %+v", c)
 			}

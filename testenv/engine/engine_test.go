@@ -6,10 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"drover/engine/enginetest"
+	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/host/hosttest"
 )
@@ -69,7 +71,8 @@ func onHost(t testing.TB, f func(), programs ...string) {
 	}
 	cmd := h.Command(ctx, argv...)
 	cmd.Env = append(cmd.Env, insideEnv+"=1", fmt.Sprint(churnEnv, "=", *churned), fmt.Sprint(killsEnv, "=", *kills),
-		fmt.Sprint(injectionKillsEnv, "=", *injectionKills))
+		fmt.Sprint(injectionKillsEnv, "=", *injectionKills), fmt.Sprint(testseed.SeedEnv, "=", testseed.Seed(t)))
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // a test that hangs prints its goroutines
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("on the host: %v\n%s", err, out)

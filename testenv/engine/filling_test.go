@@ -256,7 +256,7 @@ func TestATreeRunsWhileItsMemoryIsFilledIn(t *testing.T) {
 			}()
 			eventually(t, "it is vouched for, and CRIU has been told that it may run", func() bool {
 				before := tries.Load()
-				<-time.After(time.Second)
+				time.Sleep(time.Second) // nothing tells that the last try blocks
 				return tries.Load() == before
 			})
 			kill()

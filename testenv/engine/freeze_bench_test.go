@@ -3,7 +3,6 @@ package engine_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/testseed"
 )
 
 // BenchmarkFinalLook measures what is asked of the wp tracker in a freeze, when a hundredth of a program's memory was written since the
@@ -72,12 +72,12 @@ func BenchmarkChangedInAFreeze(b *testing.B) {
 		for range 3 {
 			v.roundAfter(b, tr, 250*time.Millisecond, ignore)
 		}
-		laps := map[string][]float64{}
+		laps, draws := map[string][]float64{}, testseed.Rand(b)
 		for range 9 {
 			for range 2 {
 				v.roundAfter(b, tr, 250*time.Millisecond, ignore)
 			}
-			rest(b, rand.N(250*time.Millisecond))
+			rest(b, upTo(draws, 250*time.Millisecond))
 			v.measureFrozen(b, tr, laps)
 		}
 		must(b, tr.Close())

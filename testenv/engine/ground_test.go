@@ -18,6 +18,7 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/engine/enginetest"
+	"drover/internal/testwait"
 )
 
 const cgroups = "/sys/fs/cgroup"
@@ -207,11 +208,5 @@ func (s *subject) Verify(t testing.TB) {
 
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within two minutes: %s", what)
-		}
-	}
+	testwait.Until(t, what, holds)
 }

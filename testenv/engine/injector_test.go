@@ -22,6 +22,7 @@ import (
 	"drover/engine"
 	"drover/engine/track"
 	"drover/engine/track/inject"
+	"drover/internal/testseed"
 )
 
 // injectsEnv makes this binary the process that injects ("serves"), or one that asks for injections into the processes that it names.
@@ -112,15 +113,20 @@ func startAsker(t *testing.T, pids []int) *asker {
 }
 
 // killed kills it, or one of those that inject for it, and returns when there is nobody left.
-func (a *asker) killed(t *testing.T, who string) {
+func (a *asker) killed(t *testing.T, who string, draws *rand.Rand) {
 	t.Helper()
 	victim := a.cmd.Process.Pid
 	if who == injector {
-		victim = a.injectors[rand.IntN(len(a.injectors))]
+		victim = a.injectors[draws.IntN(len(a.injectors))]
 	}
 	must(t, unix.Kill(victim, unix.SIGKILL))
 	_ = a.cmd.Wait() // it was killed, or says that who injected for it was
 	eventually(t, "who injects ends", func() bool { return !anyOf(a.injectors) })
+}
+
+// upTo draws a duration.
+func upTo(draws *rand.Rand, most time.Duration) time.Duration {
+	return time.Duration(draws.Int64N(int64(most)))
 }
 
 func anyOf(pids []int) bool {
@@ -142,15 +148,15 @@ func TestWhoAsksForInjectionsIsKilled(t *testing.T) {
 		must(t, err)
 		for _, who := range []string{"who asks", injector} {
 			t.Run(who, func(t *testing.T) {
-				n, harmed := 0, 0
+				n, harmed, draws := 0, 0, testseed.Rand(t)
 				for n < kills {
 					v := startOutside(t, "churn", "-processes", "2", "-threads", "3", "-memory", "4M", "-rate", "2000", "-changes", "100", "-say", "10ms")
 					v.works(t)
 					members, harm := v.pids(), ""
 					for ; harm == "" && n < kills; n++ {
 						a := startAsker(t, members)
-						<-time.After(time.Duration(rand.Int64N(int64(2 * time.Millisecond))))
-						a.killed(t, who)
+						time.Sleep(upTo(draws, 2*time.Millisecond)) // any instant will do
+						a.killed(t, who, draws)
 						harm = harmOf(members)
 					}
 					if harm == "" {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
+	"drover/internal/testseed"
 )
 
 // kills is how often TestADumpIsKilledAtAnyInstant kills each of those it can; killsEnv carries it to the host.
@@ -45,9 +45,9 @@ func TestADumpIsKilledAtAnyInstant(t *testing.T) {
 			t.Run(c.who+"/"+c.what, func(t *testing.T) {
 				lasts := killOne(t, c.who, c.what, -1).took
 				t.Logf("a dump takes %s", lasts)
-				seen := map[string]int{}
+				seen, draws := map[string]int{}, testseed.Rand(t)
 				for range n {
-					k := killOne(t, c.who, c.what, time.Duration(rand.Int64N(int64(lasts))))
+					k := killOne(t, c.who, c.what, upTo(draws, lasts))
 					seen[k.outcome]++
 					if k.outcome == treeDied {
 						t.Logf("the tree died (%s) with CRIU at %q", k.how, k.at)
@@ -139,7 +139,7 @@ func (v *outside) dumpAndKillDriver(t *testing.T, dir, what string, after time.D
 	}()
 	var end <-chan time.Time
 	if after >= 0 {
-		end = time.After(after)
+		end = time.After(after) // any instant will do
 	}
 	select {
 	case <-said:

@@ -2,7 +2,6 @@ package engine_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"drover/engine/criu"
 	"drover/internal/injected"
 	"drover/internal/proc"
+	"drover/internal/testseed"
 )
 
 // startCommand starts a command as a tree.
@@ -54,10 +54,11 @@ func TestNoChildKeepsAUserfaultfdWhenWhoAsksIsKilled(t *testing.T) {
 		cmd.Env = []string{"LD_PRELOAD=/usr/local/lib/forks.so"}
 		tree := startCommand(t, cmd)
 		eventually(t, "it forks", func() bool { return len(proc.InCgroup(tree.Cgroup)) > 2 })
+		draws := testseed.Rand(t)
 		for n := range kills {
 			a := startAsker(t, []int{tree.Pid})
-			<-time.After(rand.N(10 * time.Millisecond))
-			a.killed(t, "who asks")
+			time.Sleep(upTo(draws, 10*time.Millisecond)) // any instant will do
+			a.killed(t, "who asks", draws)
 			if left := userfaultfdsOf(tree); len(left) > 0 {
 				t.Fatalf("kill %d has left %v", n+1, left)
 			}

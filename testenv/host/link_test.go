@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -147,23 +148,32 @@ func TestLossyLinkLosesItsPart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	const sent = 4000
-	received := 0
-	b := make([]byte, 16)
-	for range sent { // one at a time, so that nothing is lost for want of room
-		if _, err := out.Write(b); err != nil {
-			t.Fatal(err)
-		}
-		if err := in.SetReadDeadline(time.Now().Add(3 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		if _, _, err := in.ReadFrom(b); err == nil {
-			received++
-		} else if !os.IsTimeout(err) {
+	const rounds, each = 80, 50 // so few at a time that nothing is lost for want of room
+	say := func(mark byte) {
+		if _, err := out.Write([]byte{mark}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if lost := 1 - float64(received)/sent; lost < 0.20 || lost > 0.32 {
+	var received, ended atomic.Int32
+	go func() {
+		for b := make([]byte, 1); ; {
+			if _, _, err := in.ReadFrom(b); err != nil {
+				return // it was closed
+			}
+			if b[0] == 0 {
+				received.Add(1)
+			} else {
+				ended.Store(int32(b[0]))
+			}
+		}
+	}()
+	for round := int32(1); round <= rounds; round++ {
+		for range each {
+			say(0)
+		}
+		hosttest.Eventually(t, "the end of a round arrives", func() bool { say(byte(round)); return ended.Load() == round })
+	}
+	if lost := 1 - float64(received.Load())/(rounds*each); lost < 0.20 || lost > 0.32 {
 		t.Errorf("lost %.3f, want about 0.25", lost)
 	}
 }
@@ -195,7 +205,7 @@ func TestCutLinkIsSilentAndHealsWithItsConnections(t *testing.T) {
 		if err := link.Heal(); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+		if err := c.SetReadDeadline(time.Now().Add(hosttest.Patience)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := c.Read(make([]byte, 1)); err != nil {

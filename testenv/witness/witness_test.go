@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"drover/internal/testwait"
 )
 
 func beats(lines string) *Witness {
@@ -69,16 +71,11 @@ func TestAWitnessListens(t *testing.T) {
 	defer out.Close()
 	begun := time.Now()
 	for w.Last().Count < 3 {
-		if time.Since(begun) > time.Minute {
-			t.Fatal("no beat arrives")
-		}
 		n := w.Last().Count
 		if _, err := out.Write([]byte(Beat{Host: "a", Count: n + 1, Clock: time.Since(begun)}.String())); err != nil {
 			t.Fatal(err)
 		}
-		for w.Last().Count == n && time.Since(begun) < time.Minute {
-			<-time.After(time.Millisecond)
-		}
+		testwait.Until(t, "the beat arrives", func() bool { return w.Last().Count > n })
 	}
 	conn.Close()
 	if err := <-heard; err != nil {

@@ -20,7 +20,7 @@ func TestAnExpiredHostIsAcceptedOnlyByItsKnownKey(t *testing.T) {
 		}
 		plain := AsDaemon(id)
 		knowing := plain.Knowing(map[string]string{"worker:alpha": pki.Format(id.HostCert.Key), "worker:beta": ""})
-		<-time.After(24 * time.Hour)
+		time.Sleep(24 * time.Hour) //nolint:forbidigo // a bubble's time
 		if _, err := identify(id.HostCert, knowing, "worker:alpha"); err != nil {
 			t.Error(err)
 		}

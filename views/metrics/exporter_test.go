@@ -20,7 +20,7 @@ import (
 // expect scrapes anew, and checks that lines begin with the given texts; after a "!", that none does.
 func expect(t *testing.T, e *Exporter, lines ...string) {
 	t.Helper()
-	<-time.After(reuseFor)
+	time.Sleep(reuseFor) //nolint:forbidigo // a bubble's time
 	text, _ := e.Scrape(t.Context())
 	for _, line := range lines {
 		if begin, absent := strings.CutPrefix(line, "!"); strings.Contains(string(text), "\ndrover_"+begin) == absent {

@@ -71,7 +71,7 @@ func TestAnEngineThatHangsIsAskedOnceAndHeardLate(t *testing.T) {
 			if err := p.now().fit(); err == nil || !strings.Contains(err.Error(), "it hangs") {
 				t.Errorf("it hangs: %v", err)
 			}
-			<-time.After(askAgain)
+			time.Sleep(askAgain) //nolint:forbidigo // a bubble's time
 		}
 		if n := e.asked.Load(); n != 1 {
 			t.Errorf("asked %d times at once", n)
@@ -108,18 +108,18 @@ func TestWhatIsMissingIsLookedForAgainAndWhatIsThereIsNot(t *testing.T) {
 				p := newProber(e, slog.New(slog.DiscardHandler))
 				defer p.end()
 				for _, after := range []time.Duration{0, askAgain - 1} {
-					<-time.After(after)
+					time.Sleep(after) //nolint:forbidigo // a bubble's time
 					p.now()
 					synctest.Wait()
 					if a := p.now(); a.LazyPages != c.f.LazyPages || a.Unfit != c.f.Unfit || !errors.Is(a.err, c.err) || e.asked.Load() != 1 {
 						t.Errorf("after %s: %+v, asked %d times", after, a, e.asked.Load())
 					}
 				}
-				<-time.After(1)
+				time.Sleep(1) //nolint:forbidigo // a bubble's time
 				for range 3 {
 					p.now()
 					synctest.Wait()
-					<-time.After(askAgain)
+					time.Sleep(askAgain) //nolint:forbidigo // a bubble's time
 				}
 				want := int32(2)
 				if c.what == "nothing" {
@@ -154,7 +154,7 @@ func TestAnAnswerThatIsWorseChangesNothing(t *testing.T) {
 			if a := p.now(); a.fit() != nil || !a.LazyPages {
 				t.Errorf("it can %+v", a)
 			}
-			<-time.After(askAgain)
+			time.Sleep(askAgain) //nolint:forbidigo // a bubble's time
 			p.now()
 		}
 	})

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +21,7 @@ import (
 	"drover/engine"
 	"drover/internal/proc"
 	"drover/internal/sqlite"
+	"drover/internal/testwait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
@@ -269,13 +269,10 @@ func child(what string, then func(*exec.Cmd) error, flags ...uintptr) error {
 }
 
 func waitFor(ok func() bool) error {
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
-		if ok() {
-			return nil
-		}
-		time.Sleep(time.Millisecond) //nolint:forbidigo // it waits for a condition, of another process
+	if !testwait.Holds(ok) {
+		return errors.New("it never came to be")
 	}
-	return errors.New("it never came to be")
+	return nil
 }
 
 func stateOf(pid int) string {

@@ -125,13 +125,11 @@ func TestAHoldThatNobodyHasHeardOfIsEnded(t *testing.T) {
 	}
 	<-m.frozen
 	conn.Close()
-	soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
+	soon, cancel := context.WithCancel(t.Context()) // a deadline would also limit the greeting
+	cancel()
 	if h, err := c.Hold(soon); !errors.Is(err, engine.ErrBusy) {
 		t.Errorf("in the middle of a dump the keeper says that it holds %v, %v", h, err)
 	}
-	soon, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
 	if err := c.Undo(soon, engine.Tree{}); !errors.Is(err, engine.ErrBusy) {
 		t.Errorf("a dump was undone beneath CRIU: %v", err)
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/testwait"
 )
 
 func TestAProcessThatWantsACPUIsToldFromOneThatIsStopped(t *testing.T) {
@@ -16,14 +18,10 @@ func TestAProcessThatWantsACPUIsToldFromOneThatIsStopped(t *testing.T) {
 	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
 	becomes := func(want bool) {
 		t.Helper()
-		for end := time.Now().Add(time.Minute); ; <-time.After(5 * time.Millisecond) {
-			runnable, used := activity(cmd.Process.Pid)
-			if runnable == want && used > 0 {
-				return
-			}
-			if time.Now().After(end) {
-				t.Fatalf("it is runnable: %t, and has used %s", runnable, used)
-			}
+		var runnable bool
+		var used time.Duration
+		if !testwait.Holds(func() bool { runnable, used = activity(cmd.Process.Pid); return runnable == want && used > 0 }) {
+			t.Fatalf("it is runnable: %t, and has used %s", runnable, used)
 		}
 	}
 	becomes(true)

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/testwait"
 	workerapi "drover/worker/api"
 	"drover/worker/session"
 	"drover/worker/session/hostmem"
@@ -32,14 +34,11 @@ func (p *pair) distinct() int64 {
 func (p *pair) keeps(r *session.Registry, pages int64) {
 	p.t.Helper()
 	var all []workerapi.Kept
-	for end := time.Now().Add(time.Minute); ; <-time.After(time.Millisecond) {
+	if !testwait.Holds(func() bool {
 		all = r.Kept()
-		if pages == 0 && len(all) == 0 || len(all) == 1 && all[0].Workload == name && all[0].Bytes == pages*image.PageSize {
-			return
-		}
-		if time.Now().After(end) {
-			p.t.Fatalf("it keeps %+v, not %d pages", all, pages)
-		}
+		return pages == 0 && len(all) == 0 || len(all) == 1 && all[0].Workload == name && all[0].Bytes == pages*image.PageSize
+	}) {
+		p.t.Fatalf("it keeps %+v, not %d pages", all, pages)
 	}
 }
 
@@ -164,7 +163,7 @@ func TestNobodyReadsATreeThatIsLetGo(t *testing.T) {
 		p.world.Before("alpha:memory", func() {
 			reads.Store(true)
 			close(reading)
-			<-time.After(50 * time.Millisecond) // in which the tree would be let go
+			time.Sleep(50 * time.Millisecond) //nolint:forbidigo // in which the tree would be let go
 			reads.Store(false)
 		})
 		p.world.Before("alpha:"+what, func() {
@@ -230,24 +229,26 @@ func TestWhatIsKeptGoesWhenAnythingElseNeedsTheMemory(t *testing.T) {
 }
 
 func TestWhatIsKeptIsOldOneDayOrOfAWorkloadThatIsNoMore(t *testing.T) {
-	p := newPairWith(t, hostmem.Stores{Keep: 1500 * time.Millisecond})
-	p.upTo(migration.Copying)
-	p.await(p.source, workerapi.StepReady)
-	p.decide(p.source, migration.Abort)
-	p.decide(p.target, migration.Abort)
-	p.keeps(p.target, p.distinct())
-	p.keeps(p.target, 0)
+	synctest.Test(t, func(t *testing.T) {
+		p := newPairWith(t, hostmem.Stores{Keep: 1500 * time.Millisecond})
+		p.upTo(migration.Copying)
+		p.await(p.source, workerapi.StepReady)
+		p.decide(p.source, migration.Abort)
+		p.decide(p.target, migration.Abort)
+		p.keeps(p.target, p.distinct())
+		p.keeps(p.target, 0)
 
-	p = newPairWith(t, keeping)
-	p.upTo(migration.Copying)
-	p.await(p.source, workerapi.StepReady)
-	p.decide(p.source, migration.Abort)
-	p.decide(p.target, migration.Abort)
-	p.keeps(p.target, p.distinct())
-	p.target.Forget("somebody-else")
-	p.keeps(p.target, p.distinct())
-	p.target.Forget(name)
-	p.keeps(p.target, 0)
+		p = newPairWith(t, keeping)
+		p.upTo(migration.Copying)
+		p.await(p.source, workerapi.StepReady)
+		p.decide(p.source, migration.Abort)
+		p.decide(p.target, migration.Abort)
+		p.keeps(p.target, p.distinct())
+		p.target.Forget("somebody-else")
+		p.keeps(p.target, p.distinct())
+		p.target.Forget(name)
+		p.keeps(p.target, 0)
+	})
 }
 
 // TestADryRunKeepsOnlyWhatItHasFound.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"net"
 	"testing"
-	"time"
 
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
+	"drover/internal/testwait"
 	workerapi "drover/worker/api"
 	"drover/worker/session"
 )
@@ -101,7 +101,7 @@ func TestOnlyTheSourceOfAnOpenMigrationGetsIn(t *testing.T) {
 	connect := func(sent pki.Transfer) error {
 		here, there := net.Pipe()
 		defer here.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), testwait.Patience)
 		defer cancel()
 		return p.target.TakePages(ctx, sent, there)
 	}

@@ -8,21 +8,23 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/testwait"
 	workerapi "drover/worker/api"
 )
 
 // reachable waits until the source's tree runs again after a freeze, and its address is shown.
 func (p *pair) reachable() {
 	p.t.Helper()
-	for end := time.Now().Add(time.Minute); !slices.Contains(p.world.Steps(), "alpha:unfence") || p.tree.State() != "running" || p.tree.Fenced(); <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			p.t.Fatalf("it is %s, fenced %t: %v", p.tree.State(), p.tree.Fenced(), p.world.Steps())
-		}
+	if !testwait.Holds(func() bool {
+		return slices.Contains(p.world.Steps(), "alpha:unfence") && p.tree.State() == "running" && !p.tree.Fenced()
+	}) {
+		p.t.Fatalf("it is %s, fenced %t: %v", p.tree.State(), p.tree.Fenced(), p.world.Steps())
 	}
 }
 
@@ -83,7 +85,7 @@ func TestATreeWhoseDumpFailsIsReachableThoughTheLinkIsDown(t *testing.T) {
 	})
 	p.world.Before("alpha:dump-page", func() { written.Add(1) })
 	p.world.Before("alpha:dump-pages", func() { // until nobody takes any more
-		for last := int64(0); last == 0 || last != written.Load(); <-time.After(100 * time.Millisecond) {
+		for last := int64(0); last == 0 || last != written.Load(); time.Sleep(100 * time.Millisecond) { //nolint:forbidigo // nothing tells of it
 			last = written.Load()
 		}
 	})
@@ -96,36 +98,40 @@ func TestATreeWhoseDumpFailsIsReachableThoughTheLinkIsDown(t *testing.T) {
 }
 
 func TestAStrictSourceCallsOffACutOverThatTakesMuchLongerThanAllowed(t *testing.T) {
-	p := newPair(t)
-	p.opts = workerapi.MoveOptions{Downtime: 300 * time.Millisecond, DowntimeStrict: new(true)}
-	p.world.Before("alpha:carry", func() {
-		if p.tree.State() == "frozen" {
-			p.reachable()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.opts = workerapi.MoveOptions{Downtime: 300 * time.Millisecond, DowntimeStrict: new(true)}
+		p.world.Before("alpha:carry", func() {
+			if p.tree.State() == "frozen" {
+				p.reachable()
+			}
+		})
+		p.cutOver()
+		st := p.await(p.source, workerapi.StepFailed)
+		if st.Kind != errs.Refused.String() || !strings.Contains(st.Error, "/data/heap") || !strings.Contains(st.Error, "300ms allowed") || !strings.Contains(st.Next, "--downtime") {
+			t.Errorf("failed with kind %q, next %q: %s", st.Kind, st.Next, st.Error)
 		}
+		p.abort()
+		p.livesOnlyOn("alpha")
+		p.nothingIsClaimed()
 	})
-	p.cutOver()
-	st := p.await(p.source, workerapi.StepFailed)
-	if st.Kind != errs.Refused.String() || !strings.Contains(st.Error, "/data/heap") || !strings.Contains(st.Error, "300ms allowed") || !strings.Contains(st.Next, "--downtime") {
-		t.Errorf("failed with kind %q, next %q: %s", st.Kind, st.Next, st.Error)
-	}
-	p.abort()
-	p.livesOnlyOn("alpha")
-	p.nothingIsClaimed()
 }
 
 func TestACutOverIsCalledOffWhenNothingArrivesAnyMore(t *testing.T) {
-	p := newPair(t)
-	p.still = 500 * time.Millisecond
-	p.restart("alpha")
-	p.world.Before("alpha:dump", func() { p.network.Cut("alpha", "beta") })
-	p.cutOver()
-	if st := p.await(p.source, workerapi.StepFailed); st.Kind != errs.Timeout.String() || !strings.Contains(st.Error, "beta has taken nothing") {
-		t.Errorf("failed with kind %q: %s", st.Kind, st.Error)
-	}
-	p.network.Heal("alpha", "beta")
-	p.abort()
-	p.livesOnlyOn("alpha")
-	p.nothingIsClaimed()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.still = 500 * time.Millisecond
+		p.restart("alpha")
+		p.world.Before("alpha:dump", func() { p.network.Cut("alpha", "beta") })
+		p.cutOver()
+		if st := p.await(p.source, workerapi.StepFailed); st.Kind != errs.Timeout.String() || !strings.Contains(st.Error, "beta has taken nothing") {
+			t.Errorf("failed with kind %q: %s", st.Kind, st.Error)
+		}
+		p.network.Heal("alpha", "beta")
+		p.abort()
+		p.livesOnlyOn("alpha")
+		p.nothingIsClaimed()
+	})
 }
 
 func TestAHeldTreeGoesOnBeforeItsTrackerIsDetached(t *testing.T) {

@@ -20,9 +20,9 @@ func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 			}
 		}
 		p.take(nil, pace.Yielding, group)
-		<-time.After(14 * time.Minute)
+		time.Sleep(14 * time.Minute) //nolint:forbidigo // a bubble's time
 		want(pace.Yielding, "early")
-		<-time.After(2 * time.Minute)
+		time.Sleep(2 * time.Minute) //nolint:forbidigo // a bubble's time
 		want(pace.Pressing, "late in the same round")
 		p.take(nil, pace.Closing, group)
 		want(pace.Closing, "in a closing round")

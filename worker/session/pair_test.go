@@ -19,6 +19,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
+	"drover/internal/testwait"
 	"drover/internal/workload"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
@@ -277,10 +278,8 @@ func (p *pair) confirm(r *session.Registry) {
 // until waits for a state of a session.
 func (p *pair) until(r *session.Registry, enough func(workerapi.SessionState) bool) {
 	p.t.Helper()
-	for end := time.Now().Add(time.Minute); !enough(p.state(r)); <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			p.t.Fatalf("it stays %+v", p.state(r))
-		}
+	if !testwait.Holds(func() bool { return enough(p.state(r)) }) {
+		p.t.Fatalf("it stays %+v\n%s", p.state(r), testwait.Goroutines())
 	}
 }
 

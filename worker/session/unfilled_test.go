@@ -3,6 +3,7 @@ package session_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/internal/migration"
@@ -42,19 +43,21 @@ func TestTheSourceIsNeededUntilAnUnfilledTreeIsDead(t *testing.T) {
 // No process has died, so only the stall timeout ends this. A filler that waits for the verdict, or is merely slow, is
 // left alone.
 func TestAFillingThatStandsStillEndsInTheSource(t *testing.T) {
-	p := newPair(t)
-	p.still = 300 * time.Millisecond
-	p.restart("beta")
-	p.opts.Fill = workerapi.FillRunning
-	never := make(chan struct{})
-	t.Cleanup(func() { close(never) })
-	p.world.Before("beta:filled", func() { <-never })
-	p.upTo(migration.Released)
-	<-time.After(3 * p.still) // it goes on
-	if st := p.state(p.target); !st.Alive || st.Filling == nil {
-		t.Fatalf("a filling that goes on: %+v", st)
-	}
-	p.world.Fail("beta:beat", errBroken)
-	p.until(p.target, func(st workerapi.SessionState) bool { return !st.Alive && st.ExitSignal != 0 })
-	p.reclaimed()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.still = 300 * time.Millisecond
+		p.restart("beta")
+		p.opts.Fill = workerapi.FillRunning
+		never := make(chan struct{})
+		t.Cleanup(func() { close(never) })
+		p.world.Before("beta:filled", func() { <-never })
+		p.upTo(migration.Released)
+		time.Sleep(3 * p.still) //nolint:forbidigo // a bubble's time: it goes on
+		if st := p.state(p.target); !st.Alive || st.Filling == nil {
+			t.Fatalf("a filling that goes on: %+v", st)
+		}
+		p.world.Fail("beta:beat", errBroken)
+		p.until(p.target, func(st workerapi.SessionState) bool { return !st.Alive && st.ExitSignal != 0 })
+		p.reclaimed()
+	})
 }

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/testwait"
 	workerapi "drover/worker/api"
 	"drover/worker/session"
 	"drover/worker/session/sessiontest"
@@ -51,14 +51,9 @@ func (p *pair) saysNotNow(r *session.Registry, role migration.Role) {
 // takenUp waits until a session has been recovered.
 func (p *pair) takenUp(r *session.Registry) {
 	p.t.Helper()
-	for end := time.Now().Add(time.Minute); ; <-time.After(time.Millisecond) {
-		_, err := r.Session(p.t.Context(), p.id)
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			p.t.Fatal(err)
-		}
+	var err error
+	if !testwait.Holds(func() bool { _, err = r.Session(p.t.Context(), p.id); return err == nil }) {
+		p.t.Fatal(err)
 	}
 }
 

@@ -112,7 +112,7 @@ func (g gap) measure(client, server net.Conn, blackout time.Duration) time.Durat
 		g.b.Fatalf("no answer: %v", err)
 	}
 	took := time.Since(began)
-	eventually(g.b, "the announcements are over", func() bool { return time.Since(began) > took+200*time.Millisecond })
+	eventually(g.b, "the announcements are over", func() bool { return time.Since(began) > took+200*time.Millisecond }) // at least
 	return took
 }
 

@@ -146,6 +146,26 @@ func (l *lan) neighbour(host, addr string) (known string) {
 	return known
 }
 
+// asksForNobody fails the test if a namespace has asked for a neighbour in vain. Packets for that one would wait for the
+// kernel's next question, up to a second.
+func (l *lan) asksForNobody(nsPath string) {
+	l.t.Helper()
+	err := within(nsPath, func() error {
+		return withHandle(func(h *netlink.Handle) error {
+			all, err := list(func() ([]netlink.Neigh, error) { return h.NeighList(0, netlink.FAMILY_ALL) })
+			for _, n := range all {
+				if n.State&(netlink.NUD_INCOMPLETE|netlink.NUD_FAILED) != 0 {
+					l.t.Errorf("%s was asked for, and has not answered", n.IP)
+				}
+			}
+			return err
+		})
+	})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
 // forget makes a host forget all its neighbours.
 func (l *lan) forget(host string) {
 	l.t.Helper()

@@ -58,18 +58,15 @@ func TestADatagramIsLostAtTheFenceAndItsSenderNotTold(t *testing.T) {
 		if err := Unfence(ctx, ns, address.Addr()); err != nil {
 			t.Fatal(err)
 		}
-		start := time.Now()
+		l.asksForNobody(ns)
 		say("shown")
 		got := make([]byte, 100)
-		if err := hears.SetReadDeadline(start.Add(2 * time.Minute)); err != nil {
+		if err := hears.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 			t.Fatal(err)
 		}
 		n, _, err := hears.ReadFrom(got)
 		if err != nil || string(got[:n]) != "shown" {
 			t.Errorf("the client hears %q, %v first", got[:n], err)
-		}
-		if took := time.Since(start); took > 900*time.Millisecond { // had it been asked for the neighbour behind the fence, it would be
-			t.Errorf("the first datagram took %v", took)
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/testwait"
 )
 
 // families are the two worlds every behaviour is shown in.
@@ -325,7 +326,7 @@ func TestWhoHasAsksAgainInCaseAFrameIsLost(t *testing.T) {
 	questions, listened := 0, make(chan error, 1)
 	go func() {
 		defer stop()
-		listened <- listen(ctx, heard, 10*time.Second, func(frame []byte) bool {
+		listened <- listen(ctx, heard, testwait.Patience, func(frame []byte) bool {
 			if len(frame) >= 42 && netip.AddrFrom4([4]byte(frame[38:42])) == address {
 				questions++
 			}
@@ -333,7 +334,7 @@ func TestWhoHasAsksAgainInCaseAFrameIsLost(t *testing.T) {
 		})
 	}()
 	l.in("client", func() error {
-		_, _ = WhoHas(asking, eth0, address, 10*time.Second) // it is cancelled
+		_, _ = WhoHas(asking, eth0, address, testwait.Patience) // it is cancelled
 		return nil
 	})
 	if err := <-listened; err != nil || questions < 3 {

@@ -14,7 +14,7 @@ func TestALateAnswerToAGlanceReachesTheRestoreAndNobodyAfterIt(t *testing.T) {
 		var probes atomic.Int32
 		p := &Prober{holder: func(_ context.Context, _ string, _ netip.Prefix, wait time.Duration) (string, error) {
 			first := wait == AnswersTake && probes.Add(1) == 1
-			if <-time.After(wait); first {
+			if time.Sleep(wait); first { //nolint:forbidigo // a bubble's time
 				return "a slow machine", nil
 			}
 			return "", nil
@@ -35,12 +35,12 @@ func TestALateAnswerToAGlanceReachesTheRestoreAndNobodyAfterIt(t *testing.T) {
 func TestAGlanceWaitsForAQuestionThatIsSentLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &Prober{holder: func(context.Context, string, netip.Prefix, time.Duration) (string, error) {
-			<-time.After(AnswersTake / 2) // the host is busy
+			time.Sleep(AnswersTake / 2) //nolint:forbidigo // a bubble's time: the host is busy
 			return "a machine", nil
 		}}
 		if who, err := p.Glance(t.Context(), "eth0", netip.MustParsePrefix("10.0.0.5/24"), AnswersTake/10); who == "" || err != nil {
 			t.Errorf("found %q: %v", who, err)
 		}
-		<-time.After(AnswersTake) // the full probe ends
+		time.Sleep(AnswersTake) //nolint:forbidigo // a bubble's time: the full probe ends
 	})
 }

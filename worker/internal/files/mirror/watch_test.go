@@ -30,7 +30,7 @@ func TestFilesInMemoryAreReadAgainIfSomebodyCouldWriteThem(t *testing.T) {
 	}
 	defer kept.Close()
 	p.pass(Running)
-	<-time.After(settledAfter + coarsest) // then their times alone would not have them read again
+	time.Sleep(settledAfter + coarsest) //nolint:forbidigo // the age of a file: then their times alone would not have them read again
 	p.pass(Running)
 
 	writes := func(name string, at int) {

@@ -35,7 +35,7 @@ func TestAWriteThroughAMappingIsFoundThoughItLeavesNoTime(t *testing.T) {
 		return e.seen()
 	}
 	before := times()
-	<-time.After(settledAfter + time.Until(time.Unix(0, before.ctime)) + coarsest) // then its time alone would not have it read again
+	time.Sleep(settledAfter + time.Until(time.Unix(0, before.ctime)) + coarsest) //nolint:forbidigo // the age of a file: then its time alone would not have it read again
 	p.pass(Running)
 	m[5000] = 2
 	if now := times(); now != before {
@@ -83,7 +83,7 @@ func TestWhatWasWrittenSinceAFreezeThatFailedIsReadAgain(t *testing.T) {
 	}
 	defer func() { _ = unix.Munmap(m) }()
 	m[0] = 1
-	<-time.After(settledAfter + coarsest)
+	time.Sleep(settledAfter + coarsest) //nolint:forbidigo // the age of a file
 	p.look(Look{When: Still, Since: frozen})
 	m[0] = 2 // leaves no time, as the end of a direct write does not
 	p.pass(Still)

@@ -81,7 +81,7 @@ func TestWhoIsBlocked(t *testing.T) {
 			{"the worker stops", stop, 0, ""},
 		} {
 			step.do()
-			<-time.After(step.wait)
+			time.Sleep(step.wait) //nolint:forbidigo // a bubble's time
 			synctest.Wait()
 			blocked := ""
 			h.locked(func() {

@@ -18,6 +18,7 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/pki"
 	"drover/internal/retention"
+	"drover/internal/testwait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 )
@@ -151,14 +152,8 @@ func (b *bed) protect(every time.Duration, keep retention.Rule, hosts ...string)
 // until waits for a condition.
 func (b *bed) until(what string, f func() bool) {
 	b.t.Helper()
-	tick, end := time.NewTicker(time.Millisecond), time.After(20*time.Second)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-tick.C:
-		case <-end:
-			b.t.Fatalf("never: %s; it says %+v", what, b.guard.Status("db"))
-		}
+	if !testwait.Holds(f) {
+		b.t.Fatalf("never: %s; it says %+v\n%s", what, b.guard.Status("db"), testwait.Goroutines())
 	}
 }
 

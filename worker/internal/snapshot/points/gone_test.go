@@ -20,7 +20,7 @@ func TestAWorkloadThatIsGoneWaitsNoLongerForTheOthersOfItsPoints(t *testing.T) {
 		}
 		for _, gone := range []bool{false, true} {
 			removed.Store(gone)
-			if <-time.After(time.Minute); (g.Status("web") == nil) != gone {
+			if time.Sleep(time.Minute); (g.Status("web") == nil) != gone { //nolint:forbidigo // a bubble's time
 				t.Errorf("removed: %t, and its order is %+v", gone, g.Status("web"))
 			}
 		}

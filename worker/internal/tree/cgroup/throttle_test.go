@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/internal/freezer"
+	"drover/internal/testwait"
 )
 
 // controlled is a directory that looks like a group with the cpu controller, whose processes use one processor and a half.
@@ -106,28 +107,27 @@ func TestAnIdleTreeKeepsTheLeastQuota(t *testing.T) {
 
 func TestPulsesTakeTheirShareAndLeaveTheGroupRunning(t *testing.T) {
 	g, _ := group(t)
+	synctest.Test(t, func(t *testing.T) {
+		p := startPulses(g, nil)
+		defer p.end()
+		p.percent.Store(60)
+		time.Sleep(pulsePeriod + time.Microsecond) //nolint:forbidigo // a bubble's time
+		frozen := 0
+		for range 100 {
+			if freezer.Frozen(string(g)) {
+				frozen++
+			}
+			time.Sleep(pulsePeriod / 50) //nolint:forbidigo // a bubble's time
+		}
+		if frozen != 60 {
+			t.Errorf("it was frozen %d %% of the time", frozen)
+		}
+	})
 	th := &Throttle{group: g} // as if there were no controller
 	if err := th.Set(60); err != nil {
 		t.Fatal(err)
 	}
-	frozen, running := 0, 0
-	deadline := time.After(time.Second)
-	for tick := time.NewTicker(time.Millisecond); ; {
-		select {
-		case <-tick.C:
-			if freezer.Frozen(string(g)) {
-				frozen++
-			} else {
-				running++
-			}
-			continue
-		case <-deadline:
-		}
-		break
-	}
-	if share := 100 * frozen / (frozen + running); share < 40 || share > 80 {
-		t.Errorf("it was frozen %d %% of the time", share)
-	}
+	testwait.Until(t, "a pulse freezes it", func() bool { return freezer.Frozen(string(g)) })
 	for range 2 {
 		if err := th.End(context.Background()); err != nil || g.Frozen() || freezer.Frozen(string(g)) {
 			t.Fatalf("afterwards: %v, frozen %v, told %v", err, g.Frozen(), freezer.Frozen(string(g)))

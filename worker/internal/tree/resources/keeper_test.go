@@ -44,7 +44,7 @@ func TestNoKeeperStartsWhileTheOneBeforeItIsAwaited(t *testing.T) {
 	select {
 	case <-spawned:
 		t.Fatal("a keeper was started, and its lock would be taken for the old one's")
-	case <-time.After(100 * time.Millisecond):
+	case <-time.After(100 * time.Millisecond): // for what must not happen
 	}
 	alive.Close()
 	fatal(<-quit)
