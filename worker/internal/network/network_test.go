@@ -308,6 +308,23 @@ func TestWhoHasFindsTheHolderAndOnlyTheOneThatMayBeSeen(t *testing.T) {
 	})
 }
 
+func TestABusyHostHearsAnAnswerThatCameInTime(t *testing.T) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	near, far := os.NewFile(uintptr(ends[0]), "near"), os.NewFile(uintptr(ends[1]), "far")
+	defer near.Close()
+	defer far.Close()
+	if _, err := far.WriteString("answer"); err != nil {
+		t.Fatal(err)
+	}
+	heard := ""
+	if err := listen(ctx, near, -time.Second, func(frame []byte) bool { heard += string(frame); return true }); err != nil || heard != "answer" {
+		t.Errorf("after its deadline it has heard %q: %v", heard, err)
+	}
+}
+
 func TestWhoHasAsksAgainInCaseAFrameIsLost(t *testing.T) {
 	l := newLAN(t)
 	l.host("alpha", "10.0.0.1/24")

@@ -164,6 +164,7 @@ func listen(ctx context.Context, s *os.File, wait time.Duration, f func([]byte) 
 		n, err := s.Read(buf)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
+			readQueued(s, buf, f)
 			return ctx.Err()
 		case err != nil:
 			return errs.New(errs.Failed, "wait for answers: %w", err)
@@ -172,6 +173,24 @@ func listen(ctx context.Context, s *os.File, wait time.Duration, f func([]byte) 
 			return nil
 		}
 	}
+}
+
+// readQueued passes on the frames that have arrived already, until f returns false. Read leaves them once its deadline
+// has passed, so a busy host would miss an answer that came in time.
+func readQueued(s *os.File, buf []byte, f func([]byte) bool) {
+	const most = 1024 // more than a socket holds by default; a flood must not keep the caller
+	raw, err := s.SyscallConn()
+	if err != nil {
+		return
+	}
+	_ = raw.Control(func(fd uintptr) { // a closed socket has no frames
+		for range most {
+			n, err := unix.Read(int(fd), buf) // a socket with deadlines does not block
+			if err != nil || !f(buf[:n]) {
+				return
+			}
+		}
+	})
 }
 
 // arpAnswer returns the sender of an ARP reply for addr, or nil for any other frame.
