@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 
 	"drover/engine"
 	"drover/engine/criu"
@@ -28,7 +28,7 @@ const droverInside = "/usr/local/sbin/drover"
 // byHand is a worker that does one thing and goes away: "start SPEC", "inspect NAME", "judge" with an inventory on its
 // standard input. It answers in JSON.
 func byHand(args []string) int {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*hosttest.Patience)
 	defer cancel()
 	answer, err := doByHand(ctx, args)
 	if err != nil {
@@ -78,9 +78,10 @@ func doByHand(ctx context.Context, args []string) (any, error) {
 // hand lets the worker of a test host do one thing.
 func hand[T any](t *testing.T, h *host.Host, stdin []byte, args ...string) (answer T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
 	defer cancel()
 	cmd := h.Command(ctx, append([]string{droverInside, "hand"}, args...)...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // a worker that hangs prints its goroutines
 	var out, complaints bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(stdin), &out, &complaints
 	if err := cmd.Run(); err != nil {

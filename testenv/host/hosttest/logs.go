@@ -1,6 +1,7 @@
 package hosttest
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"drover/testenv/host"
+	"drover/testenv/rootfs"
 )
 
 // told are the folders with a host's logs, and how much of the end of each log is told, in bytes: of a daemon some
@@ -71,20 +73,21 @@ func evidence(bed *host.Bed) string {
 	return logged + doing.String()
 }
 
-// logs is the end of every log on the hosts that are up.
+// logs is the end of every log on all hosts. A host that is down has only those on its disk.
 func logs(bed *host.Bed) string {
 	var crashes, b strings.Builder
 	for _, h := range bed.Hosts() {
+		root := h.Path("/")
 		if !h.Up() {
 			fmt.Fprintf(&b, "--- %s is down\n", h.Name)
-			continue
+			root = diskOf(bed, h)
 		}
-		if journal := h.Journal(); journal != "" {
-			fmt.Fprintf(&b, "--- %s: the journal\n%s", h.Name, journal)
+		if h.Options.Systemd {
+			fmt.Fprintf(&b, "--- %s: the journal\n%s", h.Name, journal(bed, h))
 		}
 		for _, f := range told {
-			for _, file := range logsBelow(h.Path(f.top)) {
-				inside := filepath.Join(f.top, strings.TrimPrefix(file, h.Path(f.top)))
+			for _, file := range logsBelow(filepath.Join(root, f.top)) {
+				inside := strings.TrimPrefix(file, root)
 				if crash := crashIn(endOf(file, crashTail)); crash != "" {
 					fmt.Fprintf(&crashes, "--- %s:%s has a crash\n%s\n", h.Name, inside, crash)
 				}
@@ -93,6 +96,36 @@ func logs(bed *host.Bed) string {
 		}
 	}
 	return crashes.String() + b.String()
+}
+
+// diskOf returns the folder with the files that a host has written.
+func diskOf(bed *host.Bed, h *host.Host) string {
+	testbed, _ := rootfs.Testbed() // the bed lies in it
+	return filepath.Join(testbed, "beds", bed.ID, h.Name, "upper")
+}
+
+// journal returns the end of a host's journal, also of earlier boots. That of a host that is down is read on another one.
+func journal(bed *host.Bed, h *host.Host) string {
+	reader, argv := h, []string{"journalctl", "--lines=500", "--no-pager"}
+	if !h.Up() {
+		i := slices.IndexFunc(bed.Hosts(), func(other *host.Host) bool { return other.Up() })
+		if i < 0 {
+			return "no host is up that could read it\n"
+		}
+		copied := "/var/tmp/journal-of-" + h.Name
+		reader, argv = bed.Hosts()[i], append(argv, "--merge", "--directory", copied)
+		if err := os.CopyFS(reader.Path(copied), os.DirFS(filepath.Join(diskOf(bed, h), "var/log/journal"))); err != nil {
+			return err.Error() + "\n"
+		}
+		defer os.RemoveAll(reader.Path(copied))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), tellWithin/3)
+	defer cancel()
+	text, err := reader.Run(ctx, argv...)
+	if err != nil {
+		return text + err.Error() + "\n"
+	}
+	return text
 }
 
 // crashTail is how many bytes at the end of a log are searched for a crash.

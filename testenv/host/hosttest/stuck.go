@@ -73,8 +73,8 @@ func cgroupOf(pid int) string {
 	return short
 }
 
-// daemons matches the command lines of drover's daemons, keepers and fillers.
-var daemons = regexp.MustCompile(`^\S*drover\S* (.* )?(worker|coordinator|dev|keeper (run|fill))\b`)
+// daemons matches the command lines of drover's daemons, keepers and fillers, and of the tests' stand-ins for a worker.
+var daemons = regexp.MustCompile(`^\S*drover\S* (.* )?(worker|coordinator|dev|hand|keeper (run|fill))\b`)
 
 // quitWithin is how long a Go program may take to print its goroutines.
 const quitWithin = 3 * time.Second

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/testenv/built"
+	"drover/testenv/host"
 )
 
 func TestEvidenceSaysWhereAHostsProcessesWait(t *testing.T) {
@@ -27,6 +28,25 @@ func TestEvidenceSaysWhereAHostsProcessesWait(t *testing.T) {
 	} {
 		if !regexp.MustCompile(want).MatchString(said) {
 			t.Errorf("nothing matches %s in\n%s", want, said)
+		}
+	}
+}
+
+func TestEvidenceHasTheLogsOfAHostThatIsDown(t *testing.T) {
+	bed := Bed(t, "alpha")
+	beta, err := bed.Host(t.Context(), "beta", host.Options{Address: "10.77.0.2/24", Systemd: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	Run(t, beta, "sh", "-ec", "echo last words >/var/log/some.log; systemd-cat echo famous ones; journalctl --flush; journalctl --sync")
+	Eventually(t, "the journal has the line", func() bool { return strings.Contains(journal(bed, beta), "famous ones") })
+	if err := beta.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	said := evidence(bed)
+	for _, want := range []string{"--- beta:/var/log/some.log\nlast words", "famous ones"} {
+		if !strings.Contains(said, want) {
+			t.Errorf("%q is not in\n%s", want, said)
 		}
 	}
 }
