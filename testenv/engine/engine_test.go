@@ -63,7 +63,7 @@ func onHost(t testing.TB, f func(), programs ...string) {
 		}
 		hosttest.Install(t, p, "/usr/local/bin/"+filepath.Base(p), h)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute+time.Duration(*churned+*kills+*injectionKills)*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), limitOnHost(t))
 	defer cancel()
 	argv, ran := []string{at, "-test.v", "-test.run", "^" + t.Name() + "$"}, "--- PASS: "+t.Name()
 	if _, bench := t.(*testing.B); bench {
@@ -81,4 +81,16 @@ func onHost(t testing.TB, f func(), programs ...string) {
 		t.Fatalf("it did not run on the host:\n%s", out)
 	}
 	t.Logf("on the host:\n%s", out)
+}
+
+// limitOnHost returns how long a test may take on its host. It ends before this binary's own limit, whose panic would
+// lose the test's output.
+func limitOnHost(t testing.TB) time.Duration {
+	limit := 10*time.Minute + time.Duration(*churned+*kills+*injectionKills)*time.Second
+	if test, ok := t.(*testing.T); ok {
+		if deadline, ok := test.Deadline(); ok {
+			return min(limit, time.Until(deadline)*9/10)
+		}
+	}
+	return limit
 }

@@ -28,12 +28,13 @@ var told = []struct {
 }
 
 // TellIfFailed prints what all hosts are doing if the test fails, or is about to reach the time limit of its binary: their
-// threads, the end of the daemon, keeper and CRIU logs, and the daemons' goroutines. That ends the daemons. Call it after
-// registering the bed's cleanup and before the test's own.
+// threads, the end of the daemon, keeper and CRIU logs, and the daemons' goroutines. That ends the daemons. It also says
+// how long the machine has stalled. Call it after registering the bed's cleanup and before the test's own.
 func TellIfFailed(t testing.TB, bed *host.Bed) {
+	machine := watchStalls(t.Context())
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(evidence(bed))
+			t.Log(machine.String() + evidence(bed))
 		}
 	})
 	timed, ok := t.(interface{ Deadline() (time.Time, bool) })
@@ -47,7 +48,7 @@ func TellIfFailed(t testing.TB, bed *host.Bed) {
 	told := make(chan struct{})
 	late := time.AfterFunc(max(time.Until(deadline)-tellWithin, time.Until(deadline)*3/4), func() {
 		defer close(told)
-		fmt.Printf("    --- about to time out: %s\n%s\n", t.Name(), evidence(bed)) // the panic at the limit runs no cleanup
+		fmt.Printf("    --- about to time out: %s\n%s\n", t.Name(), machine.String()+evidence(bed)) // the panic at the limit runs no cleanup
 	})
 	t.Cleanup(func() {
 		if !late.Stop() {

@@ -1,0 +1,43 @@
+package hosttest
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// stallTick is how often a test looks whether the machine lets it run.
+const stallTick = 100 * time.Millisecond
+
+// stall is a time in which a thread that wanted a CPU got none.
+type stall struct {
+	took  time.Duration
+	ended time.Time
+}
+
+// stalls knows the longest stall of this process. All beds share the machine's CPUs, so the daemons may have stalled
+// too. That tells a timeout that the machine has caused from one that drover has.
+type stalls struct{ longest atomic.Pointer[stall] }
+
+// watchStalls measures until ctx ends.
+func watchStalls(ctx context.Context) *stalls {
+	s := &stalls{}
+	s.longest.Store(&stall{ended: time.Now()})
+	go func() {
+		for ctx.Err() == nil {
+			due := time.Now().Add(stallTick)
+			time.Sleep(stallTick)
+			if late := time.Since(due); late > s.longest.Load().took {
+				s.longest.Store(&stall{late, time.Now()})
+			}
+		}
+	}()
+	return s
+}
+
+func (s *stalls) String() string {
+	l := s.longest.Load()
+	return fmt.Sprintf("--- the machine: this test's longest wait for a CPU took %s, until %s\n",
+		l.took.Round(time.Millisecond), l.ended.UTC().Format("15:04:05.000 UTC"))
+}
