@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	drover "drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/testenv/year/script"
@@ -50,7 +51,7 @@ func (w *world) replaceWorker(args []string) {
 	defer w.seize(m)()
 	w.do("host", "rm", m.Name)
 	var hosts []api.Host
-	w.insist("list the hosts", func() bool { return w.ask(&hosts, "hosts") })
+	w.insist("list the hosts", func() bool { return read(w, &hosts, (*drover.Client).Hosts) })
 	if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == m.Name }) {
 		w.joinLocked(m, "systemctl stop drover-worker")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	drover "drover/client"
 	"drover/coordinator/api"
 )
 
@@ -105,7 +106,7 @@ func (w *world) deadHost(args []string) {
 	w.cutPowerLocked(m)
 	w.within(attention/2, func() (noticed bool) {
 		var health api.Health
-		w.ask(&health, "health", "--all")
+		read(w, &health, (*drover.Client).Health)
 		for _, c := range health.Checks {
 			for _, p := range c.Problems {
 				if p.Name == m.Name {

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	drover "drover/client"
 	"drover/coordinator/api"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/year/script"
 )
 
@@ -84,7 +86,7 @@ func (s *settling) findSavedWrite() *obstacle {
 			newer[p.Time.UTC()] = true
 		}
 		return len(newer) >= 2
-	}) || !s.ask(&list, "points", "memo") || len(list.Unheard) > 0 {
+	}) || !read(s.world, &list, fixture.Of((*drover.Client).Points, "memo")) || len(list.Unheard) > 0 {
 		return hindered(3, "health is ok, and memo gets no restore points")
 	}
 	probe := ledger + " --has 127.0.0.1:" + defined("memo").port + " " + s.saved.number

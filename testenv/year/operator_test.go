@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/year/script"
 )
 
@@ -59,6 +60,17 @@ func (w *world) typeIn(interrupt time.Duration, args ...string) answer {
 // ask decodes what a command prints, and reports whether it could.
 func (w *world) ask(v any, args ...string) bool {
 	return json.Unmarshal([]byte(w.typeIn(attention/4, append(args, "--json")...).out), v) == nil
+}
+
+// read asks the cluster from the desk, and reports whether it has answered.
+func read[T any](w *world, v *T, q fixture.Query[T]) bool {
+	ctx, cancel := context.WithTimeout(w.ctx, attention/4)
+	defer cancel()
+	answer, err := fixture.ReadFrom(ctx, w.desk, q)
+	if err == nil {
+		*v = answer
+	}
+	return err == nil
 }
 
 // do types a command that changes something.

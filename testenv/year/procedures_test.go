@@ -6,8 +6,10 @@ import (
 	"path"
 	"time"
 
+	drover "drover/client"
 	"drover/coordinator/api"
 	"drover/internal/migration"
+	"drover/testenv/internal/fixture"
 )
 
 // declareAgain repeats the command that made a workload.
@@ -56,7 +58,7 @@ func (w *world) resolve(args []string) {
 	}
 	var all []api.Migration
 	w.within(attention/2, func() bool {
-		return w.ask(&all, "migrations", args[0]) && len(all) > 0 && all[0].Verdict != migration.Undecided
+		return read(w, &all, fixture.Of((*drover.Client).Migrations, args[0])) && len(all) > 0 && all[0].Verdict != migration.Undecided
 	})
 	if len(all) > 0 && all[0].Verdict == migration.Commit && all[0].Target == target.Name {
 		w.cutPowerLocked(target)

@@ -8,9 +8,11 @@ import (
 	"sync"
 	"time"
 
+	drover "drover/client"
 	"drover/coordinator/api"
 	stored "drover/coordinator/record"
 	"drover/internal/migration"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/year/script"
 )
 
@@ -39,7 +41,7 @@ func newRecord() *record {
 func (w *world) look() map[string]api.Workload {
 	var list []api.Workload
 	asked := time.Now()
-	if !w.ask(&list, "workloads") {
+	if !read(w, &list, (*drover.Client).Workloads) {
 		return nil
 	}
 	all := map[string]api.Workload{}
@@ -65,7 +67,7 @@ func (w *world) look() map[string]api.Workload {
 // lookAtMigrations notes each probation that ended with RECLAIM: the source goes on from its freeze.
 func (w *world) lookAtMigrations() bool {
 	var all []api.Migration
-	ok := w.ask(&all, "migrations")
+	ok := read(w, &all, fixture.Of((*drover.Client).Migrations, ""))
 	for _, m := range all {
 		back := rollback{workload: m.Workload, kind: "a reclaimed move"}
 		for _, t := range m.Transitions {

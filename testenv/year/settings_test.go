@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	drover "drover/client"
 	"drover/coordinator/api"
 )
 
@@ -136,7 +137,7 @@ func (s *settling) portLeadsRight() *obstacle {
 // allAreMembers checks the part of rule 9 that is about hosts.
 func (s *settling) allAreMembers() *obstacle {
 	var hosts []api.Host
-	if !s.ask(&hosts, "hosts") {
+	if !read(s.world, &hosts, (*drover.Client).Hosts) {
 		return hindered(5, "the cluster does not list its hosts")
 	}
 	for _, m := range s.workers {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	drover "drover/client"
 	"drover/coordinator/api"
 	"drover/internal/reason"
 	"drover/internal/workload"
@@ -218,7 +219,7 @@ func (s *settling) livesWith(c api.Check, text string) bool {
 func (s *settling) endPlans() (o *obstacle) {
 	var plans []api.Plan
 	var maintenances []api.Maintenance
-	if !s.ask(&plans, "plans") || !s.ask(&maintenances, "maintenance", "list") {
+	if !read(s.world, &plans, (*drover.Client).Plans) || !read(s.world, &maintenances, (*drover.Client).Maintenances) {
 		return hindered(5, "the cluster does not list its plans")
 	}
 	for _, p := range plans {
@@ -251,7 +252,7 @@ func (s *settling) endPlans() (o *obstacle) {
 
 func (s *settling) uncordon(except []string) (o *obstacle) {
 	var hosts []api.Host
-	if !s.ask(&hosts, "hosts") {
+	if !read(s.world, &hosts, (*drover.Client).Hosts) {
 		return hindered(5, "the cluster does not list its hosts")
 	}
 	for _, h := range hosts {
@@ -271,7 +272,7 @@ func (s *settling) isNews(code string) bool {
 // followAdvice does what health says.
 func (s *settling) followAdvice() (o *obstacle) {
 	var health api.Health
-	if !s.ask(&health, "health", "--all") || health.Status == "" || health.Partial {
+	if !read(s.world, &health, (*drover.Client).Health) || health.Status == "" || health.Partial {
 		return hindered(5, "health does not know all hosts")
 	}
 	for _, c := range health.Checks {

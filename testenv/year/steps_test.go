@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	drover "drover/client"
 	"drover/coordinator/api"
 	"drover/internal/wait"
 	"drover/testenv/year/script"
@@ -82,19 +83,19 @@ func (w *world) fillIn(arg string) string {
 		return fmt.Sprintf("%s-%x", scratch, rand.Uint32())
 	case "PLAN":
 		var plans []api.Plan
-		if w.ask(&plans, "plans"); len(plans) > 0 {
+		if read(w, &plans, (*drover.Client).Plans); len(plans) > 0 {
 			return slices.MaxFunc(plans, func(a, b api.Plan) int { return a.Created.Compare(b.Created) }).Spec.Name
 		}
 		return "drain-alpha"
 	case "MAINTENANCE":
 		var all []api.Maintenance
-		if w.ask(&all, "maintenance", "list"); len(all) > 0 {
+		if read(w, &all, (*drover.Client).Maintenances); len(all) > 0 {
 			return all[len(all)-1].Spec.Name
 		}
 		return "maint-1"
 	case "CODE":
 		var health api.Health
-		if w.ask(&health, "health"); len(health.Checks) > 0 {
+		if read(w, &health, (*drover.Client).Health); len(health.Checks) > 0 {
 			return health.Checks[0].Code
 		}
 		return "host-silent"

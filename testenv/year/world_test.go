@@ -19,14 +19,14 @@ import (
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/release"
-	"drover/testenv/rootfs"
 	"drover/testenv/s3model"
 	"drover/testenv/year/script"
 )
 
 const (
-	program     = "/usr/local/bin/drover"
+	program     = fixture.Program
 	ledger      = "/usr/local/bin/ledger"
 	daemonLog   = "/var/log/drover.log"
 	operatorDir = "/root/.config/drover"
@@ -115,41 +115,33 @@ chmod +x patch patch-and-reboot patch-firmware
 
 // open makes a world in which all workloads run, under the last release if old is set.
 func open(t *testing.T, old bool) *world {
-	fatal := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}, routed: !old, old: old}
 	if w.manager = *manager; old {
 		w.manager = "podman"
 	}
 	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{w.manager}}
 	server := hosttest.Build(t, "./testenv/victims/ledger")
-	_, err := rootfs.Layers(t.Context(), os.Stderr, o.With...)
-	fatal(err)
+	var err error
 	if old {
 		o.Drover, err = release.Build(t.Context(), release.Commits[len(release.Commits)-1], release.Drover)
-		fatal(err)
+		fixture.Check(t, err)
 	}
 	w.ctx, w.stop = context.WithCancelCause(t.Context())
 	w.bed, err = host.NewBed(w.ctx, "year")
-	fatal(err)
+	fixture.Check(t, err)
 	t.Cleanup(w.close)
-	c, err := cluster.New(w.ctx, w.bed, o)
-	fatal(err)
-	for _, m := range slices.Concat(c.Coordinators, c.Workers) {
+	c := fixture.NewIn(t, w.bed, o)
+	for _, m := range c.Members() {
 		w.machines = append(w.machines, &machine{Member: m})
 	}
 	w.coordinators, w.workers = w.machines[:len(c.Coordinators)], w.machines[len(c.Coordinators):]
-	fatal(w.furnishDesk(o.Drover))
-	fatal(w.serveBucket())
+	fixture.Check(t, w.furnishDesk(o.Drover))
+	fixture.Check(t, w.serveBucket())
 	for _, m := range w.workers {
-		fatal(m.Install(server, ledger))
-		fatal(w.plugDisks(m))
+		fixture.Check(t, m.Install(server, ledger))
+		fixture.Check(t, w.plugDisks(m))
 		_, err := m.sh(w.ctx, mountDisks+workerSetUp+unitFiles()+"systemctl daemon-reload; systemctl restart drover-worker")
-		fatal(err)
+		fixture.Check(t, err)
 		if w.manager == "docker" {
 			hosttest.StartDocker(t, "", m.Host)
 		}
@@ -158,7 +150,7 @@ func open(t *testing.T, old bool) *world {
 		hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
 	}
 	w.empty, err = w.bed.Snapshot(w.ctx)
-	fatal(err)
+	fixture.Check(t, err)
 
 	w.copies = &copies{}
 	w.every(100*time.Millisecond, w.watchCopies)
