@@ -11,91 +11,74 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/errs"
+	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/host"
 )
 
-// hostTest is one test of a package that needs test hosts.
+// hostTest is one test of a package that needs test hosts or virtual machines.
 type hostTest struct {
-	pkg          goPackage
-	binary, name string
+	pkg, file, name string // the paths begin at the module's root
+	race            bool   // it runs with the race detector
+	seed            int    // 0 leaves the seed to the environment
 }
 
-func (t hostTest) String() string { return t.pkg.name() + " " + t.name }
+func (t hostTest) String() string {
+	if t.race {
+		return t.pkg + " " + t.name + " (race)"
+	}
+	return t.pkg + " " + t.name
+}
 
-// runOnHosts runs those tests of the packages that belong to a stage.
-func runOnHosts(ctx context.Context, r *results, packages []goPackage, stage string, parallel int) (err error) {
+// runOnHosts runs the tests in their order, some side by side, and then those that need the machine to themselves.
+func runOnHosts(ctx context.Context, r *results, tests []hostTest, parallel int) error {
 	programs, err := os.MkdirTemp("", "drover-programs-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(programs)
-	if err := os.Setenv(built.DirEnv, programs); err != nil {
-		return err
+	if os.Getenv(built.DirEnv) == "" {
+		if err := os.Setenv(built.DirEnv, programs); err != nil {
+			return err
+		}
+		defer os.Unsetenv(built.DirEnv)
 	}
-	if stage == "core" {
-		packages = filter(packages, hasCoreTests)
-	}
-	all, err := listTests(ctx, packages, parallel)
-	if err != nil {
-		return err
-	}
-	chosen, err := chooseFor(stage, all)
-	if err != nil {
-		return err
-	}
-	each(ctx, chosen, parallel, func(t hostTest) { t.run(ctx, r) })
+	run := func(t hostTest) { t.run(ctx, r) }
+	each(ctx, filter(tests, func(t hostTest) bool { return !aloneTests.has(t) }), parallel, run)
+	each(ctx, filter(tests, aloneTests.has), 1, run)
 	return errors.Join(ctx.Err(), host.Sweep(context.WithoutCancel(ctx))) // a test that was killed has left its bed
-}
-
-// listTests builds the packages' test binaries and asks them for their tests.
-func listTests(ctx context.Context, packages []goPackage, parallel int) (all []hostTest, err error) {
-	var mu sync.Mutex
-	found := map[string][]hostTest{}
-	each(ctx, packages, parallel, func(p goPackage) {
-		tests, failed := testsOf(ctx, p)
-		mu.Lock()
-		defer mu.Unlock()
-		found[p.ImportPath], err = tests, errors.Join(err, failed)
-	})
-	for _, p := range packages {
-		all = append(all, found[p.ImportPath]...)
-	}
-	return all, errors.Join(err, ctx.Err())
-}
-
-func testsOf(ctx context.Context, p goPackage) (tests []hostTest, err error) {
-	binary, err := built.Tests(ctx, "./"+p.name())
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(ctx, binary, "-test.list", "^(Test|Fuzz|Example)")
-	cmd.Dir, cmd.Stderr = p.Dir, os.Stderr
-	names, err := cmd.Output()
-	if err != nil {
-		return nil, errs.New(errs.Failed, "list the tests of %s: %w", p.name(), err)
-	}
-	for name := range strings.FieldsSeq(string(names)) {
-		tests = append(tests, hostTest{p, binary, name})
-	}
-	return tests, nil
 }
 
 var skipped = regexp.MustCompile(`(?m)^\s*--- SKIP: `)
 
 func (t hostTest) run(ctx context.Context, r *results) {
-	cmd := exec.CommandContext(ctx, t.binary, "-test.v", "-test.timeout", "20m", "-test.run", "^"+t.name+"$")
-	cmd.Dir, cmd.WaitDelay = t.pkg.Dir, time.Minute
+	binary, err := built.Tests(ctx, "./"+t.pkg)
+	if err != nil {
+		if ctx.Err() == nil {
+			r.fail(t.String(), 0, err.Error())
+		}
+		return
+	}
+	cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.timeout", "15m", "-test.run", "^"+t.name+"$")
+	cmd.Dir, cmd.WaitDelay, cmd.Env = t.pkg, time.Minute, os.Environ()
+	again := fmt.Sprintf("go test -v ./%s -run '^%s$'", t.pkg, t.name)
+	if t.race {
+		cmd.Args, again = append(cmd.Args, "-races"), again+" -races"
+	}
+	if t.seed != 0 {
+		seed := fmt.Sprintf("%s=%d", testseed.SeedEnv, t.seed)
+		cmd.Env, again = append(cmd.Env, seed), seed+" "+again
+	}
 	began := time.Now()
 	said, err := cmd.CombinedOutput()
 	seconds := time.Since(began).Seconds()
+	if err == nil && (skipped.Match(said) || !strings.Contains(string(said), "--- PASS: "+t.name+" (")) {
+		err = errors.New("it has not run to its end")
+	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		r.fail(t.String(), seconds, fmt.Sprintf("%s%v", said, err))
-	case skipped.Match(said) || !strings.Contains(string(said), "--- PASS: "+t.name+" ("):
-		r.fail(t.String(), seconds, fmt.Sprintf("%sit has not run to its end", said))
+		r.fail(t.String(), seconds, fmt.Sprintf("%s%v\nto repeat it: %s", said, err, again))
 	default:
 		r.pass(t.String(), seconds)
 		r.ok(t.String(), fmt.Sprintf("%.1fs\t%.1fs of CPU", seconds, (cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()).Seconds()))

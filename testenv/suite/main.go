@@ -1,10 +1,14 @@
-// Command suite runs one stage of drover's tests; the Makefile puts the stages together into tiers.
+// Command suite runs drover's tests in stages; the Makefile and .ci/run put the stages together.
 //
-//	suite unit    the packages that need no test hosts
-//	suite race    those of them that start goroutines, with the race detector; race-slow has their slowest tests
-//	suite core    the tests on hosts that `make test` has; see core.go
-//	suite slow    those that `make test-long` has; see slow.go
-//	suite rest    all other tests on hosts
+//	suite unit         the packages that need no test hosts
+//	suite race         those of them that start goroutines, with the race detector; race-slow has their slowest tests
+//	suite core         the tests on hosts that `make test` has; see lists.go
+//	suite fixed        the other tests on hosts that every run of CI has
+//	suite rotating     the tests on hosts that this commit adds; see rotation.go
+//	suite share N      one share of the rotation
+//	suite long [NAME]  the slices of the long tier, or those of one name; see slices.go
+//	suite due MINUTES  the most overdue slices that fit
+//	suite list         the record of the slices, and this commit's turn
 //
 // `go test` runs the tests of a package in turn, and most tests on hosts wait for half of their time. So each of them
 // gets a process of its own here, and some run side by side. No test is run twice, and a skipped one has failed.
@@ -14,20 +18,31 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"runtime"
+	"strconv"
+	"strings"
 	"syscall"
+	"time"
 
 	"drover/internal/errs"
 	"drover/testenv/rootfs"
 )
 
 func main() {
-	parallel := flag.Int("parallel", runtime.NumCPU()+1, "how many tests on hosts run side by side")
+	s := suite{out: os.Stdout}
+	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU()+1, "how many tests on hosts run side by side")
+	flag.BoolVar(&s.recording, "record", false, "add the results of tests on hosts to "+recordFile)
+	flag.Uint64Var(&s.seed, "seed", 0, "the seed of the slices; 0 gives each a new one")
+	flag.StringVar(&s.args, "args", "", "further flags for the slices' tests, which then run whole and are not recorded")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, flag.Args(), *parallel)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	err := s.run(ctx, flag.Arg(0), strings.Join(flag.Args()[min(1, flag.NArg()):], " "))
+	if ctx.Err() != nil {
+		err = errs.New(errs.Failed, "interrupted")
+	}
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
@@ -38,26 +53,20 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, args []string, parallel int) error {
-	r := &results{out: os.Stdout}
-	stages := map[string]func([]goPackage) error{
-		"unit": func(all []goPackage) error { return runUnits(ctx, r, unitPackages(all), false) },
-		"race": func(all []goPackage) error {
-			return runUnits(ctx, r, concurrentPackages(all), true, "-skip", slowWithRace)
-		},
-		"race-slow": func(all []goPackage) error {
-			return runUnits(ctx, r, concurrentPackages(all), true, "-run", slowWithRace)
-		},
-	}
-	for _, stage := range []string{"core", "rest", "slow"} {
-		stages[stage] = func(all []goPackage) error { return runOnHosts(ctx, r, hostPackages(all), stage, parallel) }
-	}
-	if len(args) != 1 || stages[args[0]] == nil || parallel < 1 {
-		return errs.New(errs.Invalid, "cannot run the stage %q, %d at once", args, parallel).
-			WithNext("suite [-parallel N] unit|race|race-slow|core|rest|slow")
-	}
-	bed, err := rootfs.Testbed()
-	if err != nil {
+// suite holds the flags, and what all stages need.
+type suite struct {
+	parallel  int
+	recording bool
+	seed      uint64
+	args      string
+
+	out      io.Writer
+	bed      string // the test bed's folder
+	packages []goPackage
+}
+
+func (s suite) run(ctx context.Context, verb, argument string) (err error) {
+	if s.bed, err = rootfs.Testbed(); err != nil {
 		return err
 	}
 	root, err := rootfs.ModuleRoot()
@@ -67,15 +76,23 @@ func run(ctx context.Context, args []string, parallel int) error {
 	if err := os.Chdir(root); err != nil {
 		return err
 	}
-	all, err := listPackages(ctx)
-	if err != nil {
+	if s.packages, err = listPackages(ctx); err != nil {
 		return err
 	}
-	if err := stages[args[0]](all); err != nil {
-		return err
+	number, _ := strconv.Atoi(argument) // 0 is refused below
+	switch {
+	case s.parallel < 1:
+	case verb == "long":
+		return s.runLong(ctx, argument)
+	case verb == "due" && number > 0:
+		return s.runDue(ctx, time.Duration(number)*time.Minute)
+	case verb == "list" && argument == "":
+		return s.list(ctx)
+	case verb == "share" && number > 0 && number <= shares:
+		return s.runStage(ctx, verb, s.onHosts(func(all []hostTest, rec record) ([]hostTest, error) { return rec.inShare(number, all), nil }))
+	case argument == "" && s.stages(ctx)[verb] != nil:
+		return s.runStage(ctx, verb, s.stages(ctx)[verb])
 	}
-	if err := r.save(bed, args[0]); err != nil {
-		return err
-	}
-	return r.conclude(args[0])
+	return errs.New(errs.Invalid, "cannot run %q, %d at once", strings.TrimSpace(verb+" "+argument), s.parallel).
+		WithNext("suite unit|race|race-slow|core|fixed|rotating|share 1…%d|long [NAME]|due MINUTES|list", shares)
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -95,9 +96,32 @@ func concurrentPackages(all []goPackage) []goPackage {
 	return filter(unitPackages(all), func(p goPackage) bool { return p.name() != "testenv/sim" && p.startsGoroutines() })
 }
 
-// hostPackages leaves out those that `make test-vm` and `make test-kube` run.
-func hostPackages(all []goPackage) []goPackage {
-	return filter(all, func(p goPackage) bool {
-		return p.needsHosts() && !p.needsMachines() && !p.uses("drover/testenv/kubelab")
-	})
+// hostTests returns the tests of all packages that need test hosts or virtual machines.
+func hostTests(all []goPackage) (tests []hostTest, err error) {
+	for _, p := range filter(all, func(p goPackage) bool { return p.needsHosts() || p.needsMachines() }) {
+		of, err := p.tests()
+		if err != nil {
+			return nil, err
+		}
+		tests = append(tests, of...)
+	}
+	return tests, nil
+}
+
+var testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|\P{Ll})`)
+
+// tests reads the package's tests from its source, so that only the packages of chosen tests have to be built.
+func (p goPackage) tests() (tests []hostTest, err error) {
+	for _, file := range slices.Concat(p.TestGoFiles, p.XTestGoFiles) {
+		src, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, file), nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, errs.New(errs.Failed, "list the tests of %s: %w", p.name(), err)
+		}
+		for _, decl := range src.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name != "TestMain" && testName.MatchString(f.Name.Name) {
+				tests = append(tests, hostTest{pkg: p.name(), file: p.name() + "/" + file, name: f.Name.Name})
+			}
+		}
+	}
+	return tests, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
 	"drover/internal/errs"
 )
@@ -54,11 +56,19 @@ func cause(output string) []string {
 type results struct {
 	out io.Writer
 
-	mu     sync.Mutex
-	passed int
-	failed []string
-	times  strings.Builder
-	causes strings.Builder // a few lines of each failure
+	mu       sync.Mutex
+	passed   int
+	failed   []string
+	outcomes []outcome
+	causes   strings.Builder // a few lines of each failure
+	outputs  strings.Builder // all that the failed tests said
+}
+
+// outcome is the result of one test.
+type outcome struct {
+	name   string
+	took   time.Duration
+	passed bool
 }
 
 // pass counts a test.
@@ -66,7 +76,7 @@ func (r *results) pass(name string, seconds float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.passed++
-	fmt.Fprintf(&r.times, "%7.1f s  %s\n", seconds, name)
+	r.outcomes = append(r.outcomes, outcome{name, time.Duration(seconds * float64(time.Second)), true})
 }
 
 // fail counts a test, or a package that failed outside its tests, and prints all that it said.
@@ -74,12 +84,12 @@ func (r *results) fail(name string, seconds float64, output string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failed = append(r.failed, name)
-	fmt.Fprintf(&r.times, "%7.1f s  %s (failed)\n", seconds, name)
+	r.outcomes = append(r.outcomes, outcome{name, time.Duration(seconds * float64(time.Second)), false})
 	fmt.Fprintf(&r.causes, "%s:\n", name)
 	for _, line := range cause(output) {
 		fmt.Fprintf(&r.causes, "    %.400s\n", line)
 	}
-	fmt.Fprintf(r.out, "%s\nFAIL\t%s\t%.1fs\n", strings.TrimRight(output, "\n"), name, seconds)
+	fmt.Fprintf(io.MultiWriter(r.out, &r.outputs), "%s\nFAIL\t%s\t%.1fs\n", strings.TrimRight(output, "\n"), name, seconds)
 }
 
 // ok prints that a package or a test on hosts has passed, and what that took.
@@ -90,9 +100,18 @@ func (r *results) ok(name, took string) {
 }
 
 // save writes two files named after the stage: in times/ a line for each test, with its seconds first, and in
-// failures/ a few lines of each failure.
+// failures/ a few lines of each failure. It adds the whole output of the failures to logs/, where no later run removes it.
 func (r *results) save(bed, stage string) error {
-	for dir, text := range map[string]string{"times": r.times.String(), "failures": r.causes.String()} {
+	var times strings.Builder
+	for _, o := range r.outcomes {
+		fmt.Fprintf(&times, "%7.1f s  %s\n", o.took.Seconds(), o.name)
+	}
+	if len(r.failed) > 0 {
+		if err := keepLog(r.out, bed, stage, r.outputs.String()); err != nil {
+			return err
+		}
+	}
+	for dir, text := range map[string]string{"times": times.String(), "failures": r.causes.String()} {
 		if err := os.MkdirAll(filepath.Join(bed, dir), 0o755); err != nil {
 			return err
 		}
@@ -100,6 +119,16 @@ func (r *results) save(bed, stage string) error {
 			return err
 		}
 	}
+	return nil
+}
+
+// keepLog writes the output of a failure to a new file in the test bed's folder, and prints its path.
+func keepLog(out io.Writer, bed, name, text string) error {
+	file := filepath.Join(bed, "logs", time.Now().UTC().Format("20060102-150405-")+strings.ReplaceAll(name, "/", "-")+".log")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o644)); err != nil {
+		return errs.New(errs.Failed, "keep the output of a failure: %w", err)
+	}
+	fmt.Fprintf(out, "the output of what has failed is in %s\n", file)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,18 +19,20 @@ func module(t *testing.T, files map[string]string) []goPackage {
 	t.Setenv(built.DirEnv, t.TempDir())
 	files["go.mod"] = "module drover\ngo 1.26\n"
 	for name, text := range files {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		write(t, name, text)
 	}
 	all, err := listPackages(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return all
+}
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 const head = "package p\nimport (\"os\"; \"testing\")\nvar _ = os.Exit\n"
@@ -84,7 +87,7 @@ func TestTheSummaryHasTheLastWordsBeforeTheLogs(t *testing.T) {
 }
 
 func TestEachTestOnHostsRunsOnceAndMustPass(t *testing.T) {
-	all, err := listTests(t.Context(), module(t, map[string]string{"mixed/p_test.go": mixed + "func TestLeaves(*testing.T) { os.Exit(0) }"}), 2)
+	all, err := module(t, map[string]string{"mixed/p_test.go": mixed + "func TestLeaves(*testing.T) { os.Exit(0) }\nfunc Testimony() {}"})[0].tests()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,27 +99,24 @@ func TestEachTestOnHostsRunsOnceAndMustPass(t *testing.T) {
 	}
 }
 
-func TestEveryTestIsInOneOfTheTwoStagesOnHosts(t *testing.T) {
-	var all []hostTest
-	for _, pkg := range []string{"some", "whole", "none"} {
-		for _, name := range []string{"TestA", "TestB"} {
-			all = append(all, hostTest{pkg: goPackage{ImportPath: "drover/" + pkg}, name: name})
-		}
+func TestAListMayNameOnlyTestsThatExist(t *testing.T) {
+	all := []hostTest{{pkg: "some", name: "TestA"}, {pkg: "some", name: "TestB"}, {pkg: "whole", name: "TestA"}, {pkg: "none", name: "TestA"}}
+	list := testList{"some": {"TestB"}, "whole": nil}
+	if got := names(filter(all, list.has)); list.check(all) != nil || !slices.Equal(got, []string{"some TestB", "whole TestA"}) {
+		t.Errorf("the list has %q: %v", got, list.check(all))
 	}
-	for listed, want := range map[bool][]string{
-		true:  {"some TestB", "whole TestA", "whole TestB"},
-		false: {"some TestA", "none TestA", "none TestB"},
-	} {
-		got, err := choose(all, map[string][]string{"some": {"TestB"}, "whole": nil}, listed)
-		if err != nil || !slices.EqualFunc(got, want, func(one hostTest, name string) bool { return one.String() == name }) {
-			t.Errorf("listed %t: %v, %v; want %q", listed, got, err, want)
-		}
-	}
-	for _, outdated := range []map[string][]string{{"some": {"TestRenamed"}}, {"moved": nil}} {
-		if _, err := choose(all, outdated, true); errs.KindOf(err) != errs.NotFound {
+	for _, outdated := range []testList{{"some": {"TestRenamed"}}, {"moved": nil}} {
+		if err := outdated.check(all); errs.KindOf(err) != errs.NotFound {
 			t.Errorf("with the list %v: %v", outdated, err)
 		}
 	}
+}
+
+func names(tests []hostTest) (all []string) {
+	for _, one := range tests {
+		all = append(all, one.String())
+	}
+	return all
 }
 
 func TestAPackagesStageFollowsFromItsSource(t *testing.T) {
@@ -126,14 +126,17 @@ func TestAPackagesStageFollowsFromItsSource(t *testing.T) {
 		"pure/p_test.go":     "package p",
 		"starts/p_test.go":   "package p\nfunc f() { go f() }",
 		"group/p_test.go":    "package p\nimport \"sync\"\nfunc f(g *sync.WaitGroup) { g.Go(nil) }",
-		"hosted/p_test.go":   "package p\nimport _ \"drover/testenv/host\"\nfunc f() { go f() }",
-		"emulated/p_test.go": "package p\nimport (_ \"drover/testenv/host\"; _ \"drover/testenv/vm\")",
+		"hosted/p_test.go":   "package p\nimport _ \"drover/testenv/host\"\nfunc TestA() { go f() }\nfunc TestMain() {}",
+		"emulated/p_test.go": "package p\nimport _ \"drover/testenv/vm\"\nfunc TestB() {}",
 	})
 	for want, got := range map[string][]goPackage{
-		"group pure starts": unitPackages(all), "group starts": concurrentPackages(all), "hosted": hostPackages(all),
+		"group pure starts": unitPackages(all), "group starts": concurrentPackages(all),
 	} {
 		if !slices.EqualFunc(got, strings.Fields(want), func(p goPackage, name string) bool { return p.name() == name }) {
 			t.Errorf("got %v, want %s", got, want)
 		}
+	}
+	if got, err := hostTests(all); err != nil || !slices.Equal(names(got), []string{"emulated TestB", "hosted TestA"}) {
+		t.Errorf("the tests on hosts are %q: %v", names(got), err)
 	}
 }

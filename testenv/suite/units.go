@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/testenv/internal/race"
 )
 
 // slowWithRace names tests that the race detector slows down to 20 s or more. The stage race leaves them to race-slow.
@@ -34,14 +35,11 @@ var slowWithRace = "^(" + strings.Join([]string{
 }, "|") + ")$"
 
 // runUnits runs the packages with `go test`, and further flags for that.
-func runUnits(ctx context.Context, r *results, packages []goPackage, race bool, flags ...string) error {
+func runUnits(ctx context.Context, r *results, packages []goPackage, withRace bool, flags ...string) error {
 	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w",
 		"-p", strconv.Itoa(2*runtime.NumCPU())) // they wait for half of their time
-	if race {
-		// The unit stage has drawn all inputs. The arithmetic of SSH's handshakes shares no memory, and checking it
-		// would take a third of the time.
-		cmd.Args = append(cmd.Args, "-race", "-short",
-			"-gcflags=crypto/internal/fips140/edwards25519/...=-race=false", "-gcflags=crypto/internal/fips140/mlkem=-race=false")
+	if withRace {
+		cmd.Args = append(append(cmd.Args, race.Flags()...), "-short") // the unit stage has drawn all inputs
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0", "GOGC=400")
 	}
 	cmd.Args = append(cmd.Args, flags...)

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"text/tabwriter"
+	"time"
+)
+
+// list prints what the record says of each slice, the tests on hosts that have ever failed, and the turn of HEAD.
+func (s suite) list(ctx context.Context) error {
+	l, all, err := s.beginLong(ctx)
+	if err != nil {
+		return err
+	}
+	table := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
+	line := func(name string) {
+		r := l.record[name]
+		took, passed := never, never
+		if !r.when.IsZero() {
+			took, passed = l.record.expected(name).String(), r.passed+", "+r.when.Format(time.DateOnly)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d of %d\n", name, took, passed, r.failures, r.runs)
+	}
+	fmt.Fprintln(table, "SLICE\tTAKES\tLAST PASSED ON\tFAILED")
+	for _, one := range all {
+		line(one.name)
+	}
+	fmt.Fprintf(table, "%d of %d slices have not passed on %s\n", len(l.record.overdue(all, l.commit)), len(all), l.commit)
+	fmt.Fprintln(table, "\nTEST THAT HAS FAILED\tTAKES\tLAST PASSED ON\tFAILED")
+	for _, name := range slices.Sorted(maps.Keys(l.record)) {
+		if !isSlice(name) && l.record[name].failures > 0 {
+			line(name)
+		}
+	}
+	t, err := turnAtHead(ctx)
+	tests, unread := hostTests(s.packages)
+	if err := errors.Join(table.Flush(), err, unread); err != nil {
+		return err
+	}
+	changed, share := t.rotating(tests)
+	fmt.Fprintf(s.out, "\nHEAD has turn %d, and so share %d. The shares' tests take %v seconds.\n", t.number, t.share(), t.record.secondsOfShares()[1:])
+	for _, one := range changed {
+		fmt.Fprintf(s.out, "  changed  %s\n", one)
+	}
+	for _, one := range share {
+		fmt.Fprintf(s.out, "  share    %s\n", one)
+	}
+	return nil
+}

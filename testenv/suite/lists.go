@@ -1,0 +1,83 @@
+package main
+
+import (
+	"slices"
+
+	"drover/internal/errs"
+)
+
+// testList names tests on hosts by package; nil stands for all of a package.
+type testList map[string][]string
+
+// coreTests are the tests on hosts that `make test` runs. They have to fit its eight minutes.
+var coreTests = testList{
+	"testenv/e2e/moves": {
+		"TestADatabaseMovesAndAHostIsDrained",
+		"TestAMoveIsUndoneWhenTheTargetsHostDies", // ABORT and RECLAIM
+	},
+	"testenv/e2e/networks": {"TestConnectionsSurviveMovesBetweenSubnets"},
+	"testenv/e2e/programs": {
+		"TestAContainerMovesAndDockerKnowsIt",
+		"TestAContainerMovesAndPodmanKnowsIt",
+		"TestAServiceMovesToTheSystemdOfAnotherHost",
+		"TestFinalStates",
+		"TestTheLifeOfAWorkload", // with an adopted process
+	},
+	"testenv/e2e/recovery":           {"TestAProtectedWorkloadComesBackWhenItsHostDies"},
+	"testenv/e2e/upgrade":            {"TestCoordinatorsAreUpgradedFirst"},
+	"worker/internal/driver/drivers": {"TestThePodDriverKeepsTheContract"},
+	"testenv/engine":                 {"TestRealEngineKeepsTheContract"},
+
+	// These have unit tests, but import the test bed.
+	"testenv/patchday":           nil,
+	"testenv/release/kept":       nil,
+	"testenv/rootfs":             nil,
+	"testenv/suite":              nil,
+	"worker/doctor":              nil,
+	"worker/internal/tree/probe": nil,
+	"worker/keeper/pid1":         nil,
+	"worker/workloads":           nil,
+}
+
+// fixedTests are in every run of `.ci/run`, however long they take.
+var fixedTests = testList{
+	"testenv/e2e/moves": {"TestKillPoints"}, // each turn takes the next few
+	"testenv/e2e/races": nil,
+}
+
+// raceTests run with the race detector in every run of `.ci/run`. Their packages have the flag -races for that.
+var raceTests = testList{"worker/workloads": nil}
+
+// aloneTests run with no other test beside them, because they depend on how fast their hosts are.
+var aloneTests = testList{}
+
+func (l testList) has(t hostTest) bool {
+	names, has := l[t.pkg]
+	return has && (names == nil || slices.Contains(names, t.name))
+}
+
+// check fails if the list names a test that does not exist.
+func (l testList) check(all []hostTest) error {
+	for pkg, names := range l {
+		of := filter(all, func(t hostTest) bool { return t.pkg == pkg })
+		missing := filter(names, func(name string) bool {
+			return !slices.ContainsFunc(of, func(t hostTest) bool { return t.name == name })
+		})
+		if len(of) == 0 || len(missing) > 0 {
+			return errs.New(errs.NotFound, "%s has no tests on hosts %v", pkg, missing).WithNext("correct testenv/suite/lists.go")
+		}
+	}
+	return nil
+}
+
+// mayRotate reports whether no list keeps the test in every run.
+func mayRotate(t hostTest) bool { return !coreTests.has(t) && !fixedTests.has(t) && !raceTests.has(t) }
+
+// listedForCI returns the tests that the lists add to `make test` in every run of `.ci/run`.
+func listedForCI(all []hostTest) []hostTest {
+	withRace := filter(all, raceTests.has)
+	for i := range withRace {
+		withRace[i].race = true
+	}
+	return append(filter(all, fixedTests.has), withRace...)
+}

@@ -1,0 +1,143 @@
+package main
+
+import (
+	"fmt"
+	"path"
+	"strings"
+)
+
+// group is a name in the long tier, with its commands. docs/internals/testing.md says what each group shows.
+type group struct {
+	name     string
+	commands []command
+}
+
+// command is a line for sh, and the number of slices that it makes.
+type command struct {
+	line   string
+	slices int
+	split  bool // each slice has a part of the cases; otherwise each has all of them, with another seed
+}
+
+// $DROVER_SEED and $TIMEOUT are set for each slice.
+const goTest = "go test -v -count 1 -vet off -timeout $TIMEOUT "
+
+func once(args string) command          { return command{goTest + args, 1, false} }
+func repeat(n int, args string) command { return command{goTest + args, n, false} }
+func split(n int, args string) command  { return command{goTest + args, n, true} }
+
+func of(name string, commands ...command) group { return group{name, commands} }
+
+const (
+	engine   = "./testenv/engine "
+	kube     = "./testenv/e2e/kube "
+	moves    = "./testenv/e2e/moves "
+	programs = "./testenv/e2e/programs "
+	recovery = "./testenv/e2e/recovery "
+)
+
+// groups are the long tier, without the shares of the rotation and the fuzz targets.
+var groups = []group{
+	of("race-slow", command{"go run ./testenv/suite race-slow", 1, false}),
+	of("sim",
+		repeat(10, "./testenv/sim -run Whatever -schedules 100000 -seed $DROVER_SEED"),
+		repeat(4, "./testenv/sim/leasesim -schedules 25000 -seed $DROVER_SEED"),
+		repeat(4, "./testenv/sim/setsim -schedules 12500 -seed $DROVER_SEED")),
+	of("mutations", split(12, "./testenv/mutations -run Every -all")),
+	of("damages", once("./worker/internal/snapshot/points -run DrawnDamage -damages 1000 -damage-seed $DROVER_SEED")),
+
+	of("chaos", split(24, moves+"-run 'TestKillPoints$' -rounds 1 -stop 30s -beat 5ms")),
+	of("chaos-containers", split(12, moves+"-run 'TestKillPointsOf(AContainer|AQuadletContainer|Docker)$' -rounds 1 -stop 30s -beat 5ms")),
+	of("chaos-network", split(10, moves+"-run 'TestKillPoints$' -rounds 1 -network")),
+	of("chaos-cold", split(3, moves+"-run KillPointsOfAColdMove -rounds 1")),
+	of("soak", repeat(10, moves+"-run TestMovesUnderRandomFaults -soak 50 -beat 5ms")),
+	of("powercut", repeat(5, moves+"-run TestPowerCuts -powermoves 20 -beat 5ms")),
+	of("repeats",
+		once(moves+"-run TestMovesInARow -moves 100"),
+		split(4, programs+"-run LikeItsSource -states 100"),
+		once(programs+"-run SQLiteKeeps -state-moves 100"),
+		once(programs+"-run Awkward -state-moves 100"),
+		once(programs+"-run ASetKeeps -set-unix -set-moves 10"),
+		once(programs+"-run OnABridge -bridge-moves 20"),
+		repeat(5, engine+"-run DrawnChurn -churn 100"),
+		repeat(4, engine+"-run IsKilled -kills 25 -injection-kills 250")),
+
+	of("recoveries", repeat(10, recovery+"-run TestAProtectedWorkload -recoveries 20")),
+	of("failovers", repeat(10, recovery+"-run DrawnFailures -failures 50")),
+	of("held-output", repeat(4, recovery+"-run TestHeldOutput -held-long -powercuts 25")),
+	of("drills", once(programs+"-run 'TestDrills$' -drilled 30")),
+	of("situations", once("./testenv/e2e/reasons -parallel 3 -all")),
+
+	of("zoo",
+		split(15, programs+"-parallel 2 -run 'TestZoo$/^(run|unit|crowded|container|docker|hardening)$' -zoo all"),
+		once(programs+"-run 'TestZoo$/^kinds$' -zoo all"),
+		once(programs+"-parallel 2 -run 'TestZoo$/^docker-kinds' -zoo all"),
+		once(programs+"-parallel 2 -run 'TestZoo$/^compose' -zoo all")),
+	of("suites", split(12, "./testenv/e2e/suites -run 'TestSuites$' -suites all")),
+	of("cold-moves", once(programs+"-run 'MovesColdOrStays|AContainerMovesAndPodmanKnowsIt' -all-cold")),
+	of("service-life", split(2, programs+"-run LivesThroughDrawnEvents -life-events 25")),
+	of("older-systemd",
+		once(programs+"-run 'HardenedService|PidsAreTaken' -older-systemd"),
+		once(programs+"-parallel 2 -run 'TestZoo$/^(unit|crowded)$' -older-systemd -zoo redis,postgres,nginx -zoo-rounds 1")),
+	of("newer-docker",
+		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker"),
+		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker -time-namespaces")),
+	of("upgrades",
+		once("./testenv/e2e/upgrade -run TestCoordinators -all"),
+		once("./testenv/e2e/upgrade -run 'TestWorkers|SharedMemory' -all")),
+
+	of("year", split(20, "./testenv/year -run AYear -seeds 20 -steps 250")),
+	of("year-docker", split(2, "./testenv/year -run AYear -manager docker -workload box -seeds 4 -steps 100")),
+	of("year-faults",
+		split(3, "./testenv/mutations -run 'TestTheYearFindsOldFaults$' -year"),
+		split(3, "./testenv/mutations -run OldFaultsAndPasses -year")),
+
+	of("chaos-kube", once(kube+"-run 'TestPods$' -newer-containerd")),
+}
+
+// allSlices returns the long tier.
+func allSlices(packages []goPackage) (all []slice, err error) {
+	hosts := of("hosts")
+	for share := range shares {
+		hosts.commands = append(hosts.commands, command{fmt.Sprint("go run ./testenv/suite -record share ", share+1), 1, false})
+	}
+	for _, g := range append([]group{hosts}, groups...) {
+		all = append(all, g.slices()...)
+	}
+	fuzz, err := fuzzSlices(packages)
+	return append(all, fuzz...), err
+}
+
+func (g group) slices() (all []slice) {
+	for _, c := range g.commands {
+		for i := range c.slices {
+			one := slice{name: fmt.Sprintf("%s/%d", g.name, len(all)+1), command: c.line}
+			if c.split {
+				one.part = fmt.Sprintf("%d/%d", i+1, c.slices)
+			}
+			all = append(all, one)
+		}
+	}
+	return placed(all)
+}
+
+// fuzzSlices returns a slice for each fuzz target.
+func fuzzSlices(packages []goPackage) (all []slice, err error) {
+	for _, p := range packages {
+		tests, err := p.tests()
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range filter(tests, func(t hostTest) bool { return strings.HasPrefix(t.name, "Fuzz") }) {
+			all = append(all, slice{name: path.Join("fuzz", t.pkg, t.name), command: fmt.Sprintf("go test ./%s -run '^%s$' -fuzz '^%[2]s$' -fuzztime 2m", t.pkg, t.name)})
+		}
+	}
+	return placed(all), nil
+}
+
+func placed(group []slice) []slice {
+	for i := range group {
+		group[i].place = float64(i) / float64(len(group))
+	}
+	return group
+}
