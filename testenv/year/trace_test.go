@@ -49,17 +49,17 @@ func (t *trace) String() string {
 	return t.text.String()
 }
 
-// tell prints the trace of the last round and the end of the daemons' logs, or keeps all of them in files.
+// tell prints the trace of the last round, the end of the daemons' logs and their goroutines, or keeps all in files.
 func (w *world) tell(played script.Script) {
 	wait.Sleep(w.t.Context(), *linger)
 	files := map[string]string{"script": played.String(), "trace": w.trace.String()}
 	for _, m := range w.machines {
 		m.read(func() {
-			if *keep != "" {
-				m.dumpStacks()
-			}
 			log, _ := os.ReadFile(m.Path(daemonLog))
 			files[m.Name+".log"], files[m.Name+".journal"] = string(log), m.Journal()
+			m.dumpStacks()
+			longer, _ := os.ReadFile(m.Path(daemonLog))
+			files[m.Name+".goroutines"] = strings.TrimPrefix(string(longer), string(log))
 		})
 	}
 	if *keep == "" {
@@ -67,6 +67,7 @@ func (w *world) tell(played script.Script) {
 		for _, m := range w.machines {
 			log := files[m.Name+".log"]
 			w.t.Logf("--- the log of %s ends so:\n%s", m.Name, log[max(0, len(log)-6000):])
+			w.t.Logf("--- the goroutines of %s:\n%s", m.Name, files[m.Name+".goroutines"])
 		}
 	} else {
 		dir := filepath.Join(*keep, w.bed.ID)
