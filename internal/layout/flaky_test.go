@@ -52,24 +52,41 @@ func (f testFile) explained(n ast.Node) bool {
 	return slices.ContainsFunc(f.Comments, func(c *ast.CommentGroup) bool { return f.set.Position(c.Pos()).Line == line })
 }
 
-// eachTestNode calls check with the syntax of all tests, except below those paths, and reports what it returns.
-func eachTestNode(t *testing.T, except []string, check func(testFile, ast.Node) (fault string)) {
+// testFiles has the files of all tests, once one test has parsed them.
+var testFiles []testFile
+
+func parseTests(t *testing.T) (all []testFile) {
 	t.Helper()
+	set := token.NewFileSet()
 	each(t, func(_, file string, _ *ast.File) {
-		if !strings.HasSuffix(file, "_test.go") || slices.ContainsFunc(except, func(e string) bool { return below(file, e) }) {
+		if !strings.HasSuffix(file, "_test.go") {
 			return
 		}
-		set := token.NewFileSet()
 		src, err := parser.ParseFile(set, filepath.Join("..", "..", file), nil, parser.SkipObjectResolution|parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for n := range ast.Preorder(src) {
-			if fault := check(testFile{src, file, set}, n); fault != "" {
-				t.Errorf("%s:%d %s", file, set.Position(n.Pos()).Line, fault)
+		all = append(all, testFile{src, file, set})
+	})
+	return all
+}
+
+// eachTestNode calls check with the syntax of all tests, except below those paths, and reports what it returns.
+func eachTestNode(t *testing.T, except []string, check func(testFile, ast.Node) (fault string)) {
+	t.Helper()
+	if testFiles == nil {
+		testFiles = parseTests(t)
+	}
+	for _, f := range testFiles {
+		if slices.ContainsFunc(except, func(e string) bool { return below(f.name, e) }) {
+			continue
+		}
+		for n := range ast.Preorder(f.File) {
+			if fault := check(f, n); fault != "" {
+				t.Errorf("%s:%d %s", f.name, f.set.Position(n.Pos()).Line, fault)
 			}
 		}
-	})
+	}
 }
 
 // callOf returns the first argument if n calls that function, such as "time.After".
@@ -115,7 +132,8 @@ func TestNoTestAsksTheMachineToBeFast(t *testing.T) {
 }
 
 func TestAllChanceInTestsHasASeed(t *testing.T) {
-	eachTestNode(t, measuring, func(f testFile, n ast.Node) string {
+	benchmarks := []string{"testenv/bench"} // their data has to be new each time
+	eachTestNode(t, benchmarks, func(f testFile, n ast.Node) string {
 		call, ok := n.(*ast.CallExpr)
 		if !ok {
 			return ""

@@ -43,9 +43,9 @@ func BenchmarkEmulation(b *testing.B) {
 
 // work measures each kind of work on the same data: pages that are noise in part, as a dirtier's are.
 func work(b *testing.B) {
-	data := make([]byte, 4<<20)
+	data, draws := make([]byte, 4<<20), rand.New(rand.NewPCG(1, 1))
 	for i := 0; i < len(data); i += 64 {
-		data[i], data[i+1] = byte(rand.Uint32()), byte(rand.Uint32())
+		data[i], data[i+1] = byte(draws.Uint32()), byte(draws.Uint32())
 	}
 	block, err := aes.NewCipher(make([]byte, 16))
 	if err != nil {

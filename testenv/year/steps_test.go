@@ -3,7 +3,6 @@ package year
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -80,7 +79,7 @@ const scratch = "/var/tmp/year"
 func (w *world) fillIn(arg string) string {
 	switch arg {
 	case "DIR":
-		return fmt.Sprintf("%s-%x", scratch, rand.Uint32())
+		return fmt.Sprintf("%s-%d", scratch, w.scratchDirs.Add(1))
 	case "PLAN":
 		var plans []api.Plan
 		if read(w, &plans, (*drover.Client).Plans); len(plans) > 0 {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,8 +48,9 @@ type world struct {
 	desk *host.Host // of the operator and the clients; nothing happens to it
 
 	machines, coordinators, workers []*machine
-	present                         string     // drover's program
-	members                         sync.Mutex // held by whoever changes the cluster's members
+	present                         string       // drover's program
+	members                         sync.Mutex   // held by whoever changes the cluster's members
+	scratchDirs                     atomic.Int32 // how many were named
 
 	trace      *trace
 	record     *record
