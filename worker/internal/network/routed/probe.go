@@ -90,13 +90,13 @@ func (r *Router) tryTunnel(ctx context.Context, n routes.Network, host string, m
 		return errs.Wrap(err, "send a packet through the tunnel")
 	case ping(ctx, "", own, peer, n.MTU, pingFor/2):
 		return errs.New(errs.Refused, "a firewall on %s drops the packets that it forwards between a workload and the tunnel", r.cfg.Host).
-			WithNext("let it forward from and to the links %s*, such as with: iptables -I FORWARD -i %[1]s+ -j ACCEPT; iptables -I FORWARD -o %[1]s+ -j ACCEPT", linkPrefix)
+			WithNext("let it forward from and to the links %s*, such as with: %s", linkPrefix, hostFirewall().forward)
 	case ping(ctx, "", own, peer, smallPacket, pingFor/2):
 		return errs.New(errs.Refused, "small packets pass the tunnel between %s and %s, but those of %d bytes do not: the MTU on the way is below %d",
 			host, r.cfg.Host, n.MTU, n.MTU+routes.Overhead(end.at.Addr())).WithNext("raise it, or use a network with a smaller --mtu")
 	}
 	return errs.New(errs.Refused, "no packet passes the tunnel between %s and %s: a UDP port is closed", m.Tunnel, end.at).
-		WithNext("open it in both directions, and let %s and %s take ICMP on %s", host, r.cfg.Host, TunnelLink)
+		WithNext("open it in both directions, and let %s and %s take ICMP on %s%s", host, r.cfg.Host, TunnelLink, hostFirewall().portAdvice(r.cfg.Port))
 }
 
 const smallPacket = 100
@@ -111,7 +111,14 @@ func (r *Router) pingFromInside(ctx context.Context, n routes.Network, peer neti
 		return cmp.Or(tune(LinkOf(addr)), h.LinkSetUp(linkAt(p.index)), r.awaitLocked(h, p), h.NeighSet(p.neighbour()),
 			h.RouteReplace(r.via(addr, nextHop(addr), p.index, unix.RT_TABLE_MAIN, hereMetric)))
 	})
-	return err == nil && ping(ctx, path, addr, peer, n.MTU, pingFor), err
+	if err != nil || !ping(ctx, path, addr, peer, n.MTU, pingFor) {
+		return false, err
+	}
+	if passes, err = forwardsDatagrams(ctx, path, addr, peer); err != nil { // the kernel may not let its tracker be asked
+		r.cfg.Log.Warn("cannot tell whether the firewall forwards more than ICMP", "error", err)
+		return true, nil
+	}
+	return passes, nil
 }
 
 // endProbe removes the namespace of a probe, also one that a worker has left when it died.

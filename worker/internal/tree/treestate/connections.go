@@ -17,8 +17,8 @@ import (
 	"drover/worker/internal/tree/resources"
 )
 
-// connector is an engine whose restored connections go on at full speed. They work without that, so its failures are
-// only logged.
+// connector is an engine whose restored connections go on at full speed, and pass the host's firewall. Most work
+// without that, so its failures are only logged.
 type connector struct {
 	engine.Engine
 	h   *resources.Host
@@ -38,7 +38,10 @@ func (c connector) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 	}
 	OnceReady(&req, func() (err error) {
 		if connections, err = image.Connections(files.Through(req.Images)); err == nil {
-			err = network.Prime(inheritedNetNS(req.Inherit), connections)
+			netns := inheritedNetNS(req.Inherit)
+			if err = network.Prime(netns, connections); netns == "" {
+				c.track(connections)
+			}
 		}
 		warn(err)
 		return nil
@@ -52,6 +55,12 @@ func (c connector) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 		warn(err)
 	}
 	return hold, err
+}
+
+func (c connector) track(connections []image.Connection) {
+	if err := network.Track(connections); err != nil {
+		c.h.Log.Warn("a stateful firewall may drop the packets of restored connections", "workload", c.rec.Spec.Name, "error", err)
+	}
 }
 
 // inheritedNetNS returns a path to the network namespace among the files that a restore inherits, or "". A container's
