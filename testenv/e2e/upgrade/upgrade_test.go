@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"strings"
+	"sync"
 	"testing"
 
 	"drover/client"
@@ -161,25 +162,34 @@ func (f *fleet) status(t *testing.T) api.ClusterStatus {
 	return fixture.Read(t, f.Cluster, (*client.Client).Cluster)
 }
 
-// serves fails the test unless the operators' programs of both versions can do what operators do every day.
+// serves fails the test unless the operators' programs of both versions can do what operators do every day. They work
+// side by side, each with a tree of its own.
 func (f *fleet) serves(t *testing.T) {
 	t.Helper()
-	for _, v := range []version{f.old, present} {
-		for _, verb := range []string{"status", "hosts", "workloads", "migrations", "plans", "show workload/a", "doctor a --to " + f.other(f.owners(t)["a"])} {
-			f.ask(t, v, strings.Fields(verb)...)
-		}
-		f.ask(t, v, "run", "brief", "--host", "alpha", "--", "echo", "done")
-		f.AwaitState(t, "brief", workload.Exited)
-		if shown := tell[api.Workload](t, f, v, "show", "workload/brief").Status.State; shown != workload.Exited {
-			t.Errorf("%s shows a workload that has ended as %s", v.name, shown)
-		}
-		if out := f.ask(t, v, "logs", "brief"); out != "done\n" {
-			t.Errorf("it wrote %q", out)
-		}
-		f.ask(t, v, "rm", "brief")
+	var operators sync.WaitGroup
+	for tree, v := range map[string]version{"a": f.old, "b": present} {
+		operators.Go(func() { t.Run(v.name, func(t *testing.T) { f.servesOne(t, v, tree) }) })
 	}
+	operators.Wait()
 	f.lives(t)
 	f.stage(t, "both operators are served")
+}
+
+func (f *fleet) servesOne(t *testing.T, v version, tree string) {
+	for _, verb := range []string{"status", "hosts", "workloads", "migrations", "plans", "show workload/" + tree} {
+		f.ask(t, v, strings.Fields(verb)...)
+	}
+	f.ask(t, v, "doctor", tree, "--to", f.other(f.owners(t)[tree]))
+	brief := "brief-" + tree
+	f.ask(t, v, "run", brief, "--host", "alpha", "--", "echo", "done")
+	f.AwaitState(t, brief, workload.Exited)
+	if shown := tell[api.Workload](t, f, v, "show", "workload/"+brief).Status.State; shown != workload.Exited {
+		t.Errorf("a workload that has ended is shown as %s", shown)
+	}
+	if out := f.ask(t, v, "logs", brief); out != "done\n" {
+		t.Errorf("it wrote %q", out)
+	}
+	f.ask(t, v, "rm", brief)
 }
 
 // other is the worker of two that is not called that.
