@@ -196,6 +196,7 @@ func deaths(s *scene) {
 	s.explains("a target is cut off on probation", "job", reason.WaitsForProof, "alpha", "drover resolve job-")
 	s.explains("restore points cannot be sent", "db", reason.PointsLate, "db", "drover explain host/alpha")
 	fixture.Check(s.t, s.Alpha.Link().Heal())
+	s.AwaitUp(s.t, "alpha")
 	s.reboot(s.Beta)
 	s.fixedBy("a protected workload is lost", "db", reason.WorkloadLost, "went down with host beta", "recover db")
 }
