@@ -2,7 +2,6 @@ package vm
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -11,8 +10,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/testenv/built"
 	"drover/testenv/rootfs"
 )
 
@@ -37,15 +40,17 @@ const (
 	Debian13 Kernel = "trixie"   // Linux 6.12
 )
 
-// parts are the files a machine boots from.
+// parts are what a machine boots from.
 type parts struct {
-	kernel, initramfs, disk string
-	counted                 bool     // the guest's clock counts instructions
-	layers                  []string // directories, of which each becomes a further disk
+	qemu    string   // a folder that QEMU is unpacked in
+	kernel  string   // a folder with vmlinuz and modules
+	disk    string   // a copy of the test hosts' root file system
+	guest   string   // the program that is pid 1
+	counted bool     // the guest's clock counts instructions
+	layers  []string // directories, of which each becomes a further disk
 }
 
-// build makes the parts once, under the test bed's folder; it installs what it needs through apt. The guest program is built each
-// time: it is the one part that is under development with the tests.
+// build makes the parts that the test bed's folder lacks. It installs what it needs through apt.
 func build(ctx context.Context, log io.Writer, k Kernel) (parts, error) {
 	root, err := rootfs.Build(ctx, log)
 	if err != nil {
@@ -55,36 +60,54 @@ func build(ctx context.Context, log io.Writer, k Kernel) (parts, error) {
 	if err != nil {
 		return parts{}, err
 	}
-	dir := filepath.Join(bed, "vm-"+string(k))
-	p := parts{kernel: filepath.Join(dir, "vmlinuz"), initramfs: filepath.Join(dir, "initramfs"), disk: filepath.Join(dir, "disk.ext4")}
-	if err := rootfs.Install(ctx, log, "qemu-system-x86", "mmdebstrap", "xz-utils", "e2fsprogs"); err != nil {
+	p := parts{qemu: filepath.Join(bed, "vm-qemu"), kernel: filepath.Join(bed, "vm-"+string(k)), disk: filepath.Join(bed, "vm-disk", "root.ext4")}
+	if p.guest, err = built.Program(ctx, "./testenv/vm/guest"); err != nil {
 		return p, err
 	}
-	stamp, recipe := filepath.Join(dir, "stamp"), recipe()
-	if have, err := os.ReadFile(stamp); err != nil || string(have) != recipe {
-		fmt.Fprintf(log, "building a kernel and a disk for virtual machines in %s\n", dir)
-		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(dir, "modules"), 0o755)); err != nil {
-			return p, errs.New(errs.Failed, "make the machines' folder: %w", err)
-		}
-		if err := fetchKernel(ctx, k, dir, p.kernel); err != nil {
-			return p, err
-		}
-		if err := run(ctx, "mkfs.ext4", "-q", "-F", "-d", root, p.disk, "2G"); err != nil {
-			return p, err
-		}
-		if err := os.WriteFile(stamp, []byte(recipe), 0o644); err != nil {
-			return p, errs.New(errs.Failed, "write the stamp: %w", err)
-		}
+	unlock, err := rootfs.Lock(ctx, log, filepath.Join(bed, "vm.lock"), unix.LOCK_EX)
+	if err != nil {
+		return p, err
 	}
-	return p, packInitramfs(ctx, dir, p.initramfs)
+	defer unlock()
+	if err := rootfs.Install(ctx, log, "mmdebstrap", "xz-utils", "e2fsprogs"); err != nil {
+		return p, err
+	}
+	if err := keep(log, p.qemu, qemuSuite, func() error { return fetchQEMU(ctx, p.qemu) }); err != nil {
+		return p, err
+	}
+	if err := keep(log, p.kernel, strings.Join(modules, " "), func() error { return fetchKernel(ctx, k, p.kernel) }); err != nil {
+		return p, err
+	}
+	return p, keep(log, filepath.Dir(p.disk), rootfs.Recipe(), func() error { return makeDisk(ctx, root, p.disk) })
 }
 
-func recipe() string {
-	return fmt.Sprintf("%x\n", sha256.Sum256([]byte(rootfs.Recipe()+strings.Join(modules, " "))))
+// keep empties a folder and calls fill, unless the folder was filled by the same recipe.
+func keep(log io.Writer, dir, recipe string, fill func() error) error {
+	stamp := filepath.Join(dir, "stamp")
+	if have, err := os.ReadFile(stamp); err == nil && string(have) == recipe {
+		return nil
+	}
+	started := time.Now()
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
+		return errs.New(errs.Failed, "make the machines' folder: %w", err)
+	}
+	if err := fill(); err != nil {
+		return err
+	}
+	if err := os.WriteFile(stamp, []byte(recipe), 0o644); err != nil {
+		return errs.New(errs.Failed, "write the stamp: %w", err)
+	}
+	fmt.Fprintf(log, "built %s in %s\n", dir, time.Since(started).Round(time.Second))
+	return nil
+}
+
+// makeDisk copies a directory into a new, sparse image of a file system.
+func makeDisk(ctx context.Context, from, image string) error {
+	return run(ctx, "mkfs.ext4", "-q", "-O", "^has_journal", "-d", from, image, "3G")
 }
 
 // fetchKernel unpacks Debian's cloud kernel and keeps of it what a machine boots.
-func fetchKernel(ctx context.Context, k Kernel, dir, kernel string) error {
+func fetchKernel(ctx context.Context, k Kernel, dir string) error {
 	scratch := filepath.Join(dir, "unpacked")
 	defer os.RemoveAll(scratch)
 	if err := rootfs.ExtractFrom(ctx, string(k), scratch, "linux-image-cloud-amd64"); err != nil {
@@ -94,7 +117,7 @@ func fetchKernel(ctx context.Context, k Kernel, dir, kernel string) error {
 	if err != nil || len(images) != 1 {
 		return errs.New(errs.Failed, "the kernel package holds %d kernels, want one", len(images))
 	}
-	if err := os.Rename(images[0], kernel); err != nil {
+	if err := errors.Join(os.Rename(images[0], filepath.Join(dir, "vmlinuz")), os.Mkdir(filepath.Join(dir, "modules"), 0o755)); err != nil {
 		return errs.New(errs.Failed, "keep the kernel: %w", err)
 	}
 	found := map[string]string{}
@@ -123,28 +146,18 @@ func fetchKernel(ctx context.Context, k Kernel, dir, kernel string) error {
 }
 
 // packInitramfs packs the guest program and the modules.
-func packInitramfs(ctx context.Context, dir, out string) error {
-	root, err := rootfs.ModuleRoot()
-	if err != nil {
-		return err
-	}
-	guest := filepath.Join(dir, "guest")
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", guest, "./testenv/vm/guest")
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return errs.New(errs.Failed, "build the guest program: %w: %s", err, said)
-	}
+func packInitramfs(p parts, out string) error {
 	var a archive
 	a.folder("modules")
-	if err := a.program("init", guest); err != nil {
+	if err := a.program("init", p.guest); err != nil {
 		return err
 	}
-	files, err := os.ReadDir(filepath.Join(dir, "modules"))
+	files, err := os.ReadDir(filepath.Join(p.kernel, "modules"))
 	if err != nil {
 		return errs.New(errs.Failed, "list the modules: %w", err)
 	}
 	for _, f := range files {
-		if err := a.program("modules/"+f.Name(), filepath.Join(dir, "modules", f.Name())); err != nil {
+		if err := a.module("modules/"+f.Name(), filepath.Join(p.kernel, "modules", f.Name())); err != nil {
 			return err
 		}
 	}

@@ -44,9 +44,9 @@ func BenchmarkCompareEmulated(b *testing.B) {
 // compare is what the comparison finds in a machine of its own. How it goes comes on the machine's console.
 func compare(b *testing.B) report.Data {
 	b.Helper()
-	m := boot(b, 4096)
+	m := bootForBenchmark(b, 4096)
 	installPrograms(b, m, []string{"./cmd/drover", "./testenv/victims/dirtier", "./testenv/bench/phaul"})
-	at := installTests(b, m, "drover/testenv/bench")
+	at := installTests(b, m, "./testenv/bench")
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Hour)
 	defer cancel()
 	out, err := m.Run(ctx, "sh", "-c", "cd / && "+hosttest.ProgramsEnv+"="+programs+" exec "+at+

@@ -5,6 +5,8 @@
 // file system. It needs no KVM and has no network. Its pid 1 is the guest program, which executes requests from a
 // virtio port. The test bed can run a cluster inside it.
 //
+// The first boot unpacks QEMU and the kernel from Debian's packages into the test bed's folder.
+//
 // Emulation is about ten times slower, so use its timings only to compare methods (BenchmarkCompareEmulated, `make
 // bench-report-vm`). Start with Boot.
 package vm

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // triesLock prints whether it may lock a file of /sys. Of all that confines a container, only AppArmor denies that.
@@ -43,7 +43,7 @@ func TestAContainerKeepsItsProfileAndItsLimits(t *testing.T) {
 			expect(m, "docker logs db | uniq", denied)
 		}
 
-		alpha, beta := c.Workers[0], c.Workers[1]
+		alpha, beta := c.Alpha, c.Beta
 		t.Log(on(alpha, "uname -r; dpkg-query --show docker.io containerd runc apparmor criu"))
 		hosttest.ImageOf(t, alpha.Host, "docker", "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/bin/sh", "/bin/cat", "/usr/bin/perl")
 		expect(alpha, `docker run --rm --network none --security-opt apparmor=unconfined small perl -e "$0"`, "locked")
@@ -51,12 +51,8 @@ func TestAContainerKeepsItsProfileAndItsLimits(t *testing.T) {
 			sh -c 'redis-server --save "" >/dev/null & exec perl -e "$0"' '$| = 1; $SIG{USR1} = sub { '"$0"' }; sleep while 1'`)
 		hosttest.Eventually(t, "redis answers", func() bool { return on(alpha, "docker exec db redis-cli set word kept || true") == "OK" })
 		confined(alpha)
-		if _, err := c.Drover(t.Context(), "adopt", "db", "--container", "docker:db", "--host", "alpha"); err != nil {
-			t.Fatal(err)
-		}
-		if m, err := c.Migrate(t.Context(), nil, "db", "beta"); err != nil || m.Phase != migration.Done {
-			t.Fatalf("the move ended as %s: %v", m.Phase, err)
-		}
+		c.Do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha")
+		c.Move(t, "db", "beta")
 		confined(beta)
 		// The profile must let runc's signal through.
 		expect(beta, "docker kill db; docker wait db", "db 137")
@@ -64,24 +60,12 @@ func TestAContainerKeepsItsProfileAndItsLimits(t *testing.T) {
 }
 
 // newDockerCluster is newCluster with docker on the workers, which sees AppArmor and all controllers.
-func newDockerCluster(t *testing.T, with []string) *cluster.Cluster {
+func newDockerCluster(t *testing.T, with []string) *fixture.Cluster {
 	t.Helper()
 	if err := os.WriteFile("/sys/fs/cgroup/cgroup.subtree_control", []byte("+memory +cpu +cpuset +io +pids"), 0); err != nil {
 		t.Fatal(err)
 	}
-	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: "/usr/local/bin/drover", Coordinators: []string{"gamma"}, Workers: []string{"alpha", "beta"}, With: with, Systemd: true,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		for _, m := range c.Workers {
-			if t.Failed() {
-				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
-			}
-		}
-	})
+	c := newCluster(t, cluster.Options{With: with, Systemd: true})
 	for _, m := range c.Workers {
 		// systemd leaves this out on a test host. The worker starts again because CRIU looks for AppArmor only once.
 		hosttest.Run(t, m.Host, "sh", "-ec", "mount -t securityfs securityfs /sys/kernel/security; rm -f /run/criu.kdat")

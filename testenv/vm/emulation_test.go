@@ -26,8 +26,8 @@ func BenchmarkEmulation(b *testing.B) {
 		return
 	}
 	b.Run("here", work)
-	m := boot(b, 1024)
-	at := installTests(b, m, ".")
+	m := bootForBenchmark(b, 1024)
+	at := installTests(b, m, thisPackage)
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	defer cancel()
 	out, err := m.Run(ctx, "env", insideEnv+"=1", at, "-test.run", "^$", "-test.bench", "^BenchmarkEmulation$", "-test.benchtime", "200ms")

@@ -3,15 +3,18 @@ package vm_test
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"drover/testenv/built"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/vm"
 )
+
+const thisPackage = "./testenv/vm"
 
 // insideEnv tells the test binary that it is in a machine.
 const insideEnv = "DROVER_VMTEST_INSIDE"
@@ -32,16 +35,21 @@ func inMachineWith(t *testing.T, megabytes int, with, packages []string, f func(
 	}
 	m := boot(t, megabytes, with...)
 	installPrograms(t, m, packages)
-	runTests(t, m, ".", "^"+t.Name()+"$", insideEnv)
+	runTests(t, m, thisPackage, "^"+t.Name()+"$", insideEnv)
 }
 
 // runTests runs in the machine those tests of a package that match, with env set. It fails the test unless the tests have run there and passed.
 func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 	t.Helper()
 	at := installTests(t, m, pkg)
-	ctx, cancel := context.WithTimeout(t.Context(), 26*time.Minute)
-	defer cancel()
-	out, err := m.Run(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "25m", "-test.run", match)
+	ctx := t.Context()
+	if deadline, ok := t.Deadline(); ok { // the error of a machine that is stopped has the end of its console
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-10*time.Second))
+		defer cancel()
+	}
+	out, err := m.Run(ctx, "bash", "-o", "pipefail", "-c", `"$@" 2>&1 | tee /dev/console`, "bash",
+		"env", env+"=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match)
 	if err != nil {
 		t.Fatalf("in the machine: %v\n%s", err, out)
 	}
@@ -51,14 +59,12 @@ func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 	t.Logf("in the machine:\n%s", out)
 }
 
-// installTests builds the tests of a package, without libc because the machine may have another, and says where they are in it.
+// installTests builds the tests of a package, and says where they are in the machine.
 func installTests(t testing.TB, m *vm.Machine, pkg string) string {
 	t.Helper()
-	binary := filepath.Join(t.TempDir(), "tests")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags", "-s -w", "-o", binary, pkg)
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the tests: %v\n%s", err, said)
+	binary, err := built.Tests(t.Context(), pkg)
+	if err != nil {
+		t.Fatal(err)
 	}
 	at := filepath.Join(programs, "tests")
 	install(t, m, binary, at)
@@ -83,12 +89,23 @@ func install(t testing.TB, m *vm.Machine, file, at string) {
 	}
 }
 
-func boot(t testing.TB, megabytes int, with ...string) *vm.Machine {
+// boot starts a machine whose clock counts instructions.
+func boot(t *testing.T, megabytes int, with ...string) *vm.Machine {
 	t.Helper()
-	m, err := vm.BootWith(t.Context(), os.Stderr, megabytes, with...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	return started(t, func() (*vm.Machine, error) { return vm.BootWith(t.Context(), os.Stderr, megabytes, with...) })
+}
+
+// bootForBenchmark starts a machine whose clock is the real one.
+func bootForBenchmark(b *testing.B, megabytes int) *vm.Machine {
+	b.Helper()
+	return started(b, func() (*vm.Machine, error) { return vm.Boot(b.Context(), os.Stderr, megabytes) })
+}
+
+// started returns a machine that ends with the test.
+func started(t testing.TB, start func() (*vm.Machine, error)) *vm.Machine {
+	t.Helper()
+	m, err := start()
+	fixture.Check(t, err)
 	t.Cleanup(func() {
 		if err := m.Close(); err != nil {
 			t.Error(err)

@@ -22,22 +22,8 @@ func TestLimitsHoldAfterAMove(t *testing.T) {
 		if err := os.WriteFile("/sys/fs/cgroup/cgroup.subtree_control", []byte("+memory +cpu +cpuset +io +pids"), 0); err != nil {
 			t.Fatal(err)
 		}
-		c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-			Drover: "/usr/local/bin/drover", Coordinators: []string{"gamma"}, Workers: []string{"alpha", "beta"},
-			Under: []string{"choom", "-n", "-900", "--"}, // as the worker's unit has it
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		alpha, beta := c.Workers[0], c.Workers[1]
-		drover := func(args ...string) string {
-			t.Helper()
-			out, err := c.Drover(t.Context(), args...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return out
-		}
+		c := newCluster(t, cluster.Options{Under: []string{"choom", "-n", "-900", "--"}}) // as the worker's unit has it
+		alpha, beta := c.Alpha, c.Beta
 		expect := func(m *cluster.Member, script, want string) {
 			t.Helper()
 			got := hosttest.Run(t, m.Host, "sh", "-ec", "cd /sys/fs/cgroup/drover/job; "+script)
@@ -45,28 +31,28 @@ func TestLimitsHoldAfterAMove(t *testing.T) {
 				t.Errorf("on %s, %s\nprints %q, want %q", m.Name, script, got, want)
 			}
 		}
-		drover("run", "job", "--host", "alpha", "--limit", "memory=64MiB,cpu=1.5,pids=16,cpu-weight=200", "--", "python3", "-c", forks)
-		hosttest.Eventually(t, "it has forked", func() bool { return strings.Contains(drover("logs", "job"), "ready") })
+		c.Do(t, "run", "job", "--host", "alpha", "--limit", "memory=64MiB,cpu=1.5,pids=16,cpu-weight=200", "--", "python3", "-c", forks)
+		hosttest.Eventually(t, "it has forked", func() bool { return strings.Contains(c.Do(t, "logs", "job"), "ready") })
 		expect(alpha, "cat memory.max cpu.max pids.max cpu.weight", "67108864 150000 100000 16 200")
 
 		if _, err := c.Drover(t.Context(), "migrate", "job", "--to", "beta"); err == nil || !strings.Contains(err.Error(), "above its memory.max") {
 			t.Fatalf("the move of a tree that would outgrow its limit: %v", err)
 		}
-		drover("checkpoint", "job", "--dir", "/root/job")
+		c.Do(t, "checkpoint", "job", "--dir", "/root/job")
 		expect(alpha, `echo +io +cpuset > ../../cgroup.subtree_control; echo +io +cpuset > ../cgroup.subtree_control
 			echo 256M > memory.max; echo 300 > io.weight; echo 0 > cpuset.cpus; echo $(cat /sys/block/vda/dev) wiops=900 > io.max
 			last=$(sort -n cgroup.procs | tail -n 1); echo -500 > /proc/$last/oom_score_adj; chrt -f -p 7 $last`, "")
-		said := drover("doctor", "job", "--to", "beta")
+		said := c.Do(t, "doctor", "job", "--to", "beta")
 		if t.Log(said); !strings.Contains(said, "stay on this host: io.max=") {
 			t.Error("the doctor does not name the limit on a device")
 		}
-		drover("migrate", "job", "--to", "beta")
+		c.Move(t, "job", "beta")
 		expect(beta, "cat memory.max cpu.max pids.max cpu.weight io.weight cpuset.cpus", "268435456 150000 100000 16 200 default 300 0")
 		expect(beta, "ps -o oomadj=,rtprio= $(cat cgroup.procs) | sort -n", "-500 7 0 - 0 - 0 -")
 		expect(beta, "echo $(($(cat memory.current) > 24 << 20))", "1")
 
-		drover("stop", "job")
-		drover("restore", "job", "--dir", "/root/job", "--host", "alpha")
+		c.Do(t, "stop", "job")
+		c.Do(t, "restore", "job", "--dir", "/root/job", "--host", "alpha")
 		expect(alpha, "echo $(($(cat memory.max) > 100 << 20)); grep -w oom_kill memory.events; wc -l < cgroup.procs", "1 oom_kill 0 4")
 	})
 }

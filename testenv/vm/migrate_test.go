@@ -2,41 +2,31 @@ package vm_test
 
 import (
 	"encoding/json"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
 	inMachine(t, 2048, []string{"./cmd/drover", "./testenv/victims/dirtier"}, func() {
-		c := newCluster(t)
-		drover := func(args ...string) string {
-			t.Helper()
-			out, err := c.Drover(t.Context(), args...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return strings.TrimSpace(out)
-		}
-		reports := func() int { return strings.Count(drover("logs", "memory"), `"written":`) }
+		c := newCluster(t, cluster.Options{})
+		reports := func() int { return strings.Count(c.Do(t, "logs", "memory"), `"written":`) }
 		works := func() {
 			t.Helper()
 			before := reports()
 			hosttest.Eventually(t, "the tree says how it goes", func() bool { return reports() > before+1 })
 		}
 		// With an address, because older kernels have their own ways with links.
-		drover("run", "memory", "--host", "alpha", "--address", "10.77.0.50/24", "--", "dirtier", "-memory", "32M", "-working-set", "1M", "-rate", "200", "-say", "200ms")
+		c.Do(t, "run", "memory", "--host", "alpha", "--address", "10.77.0.50/24", "--", "dirtier", "-memory", "32M", "-working-set", "1M", "-rate", "200", "-say", "200ms")
 		works()
 
-		m, err := c.Migrate(t.Context(), nil, "memory", "beta", "--max-rounds", "3", "--downtime", "1ms", "--tracker", "softdirty")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m.Phase != migration.Done || m.Progress.Tracker != "wp" {
-			t.Errorf("it ended as %s with the tracker %q", m.Phase, m.Progress.Tracker)
+		m := c.Move(t, "memory", "beta", "--max-rounds", "3", "--downtime", "1ms", "--tracker", "softdirty")
+		if m.Progress.Tracker != "wp" {
+			t.Errorf("its tracker was %q", m.Progress.Tracker)
 		}
 		rounds := m.Progress.Rounds
 		if n := len(rounds); n < 4 || !rounds[n-1].Final { // more while the cut-over was being decided
@@ -52,27 +42,21 @@ func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
 			}
 		}
 
-		w, err := c.Workload(t.Context(), "memory")
-		if err != nil || w.Owner != "beta" {
-			t.Fatalf("it belongs to %q, want beta: %v", w.Owner, err)
+		if w := c.Workload(t, "memory"); w.Owner != "beta" {
+			t.Fatalf("it belongs to %q, want beta", w.Owner)
 		}
 		works()
-		drover("stop", "memory", "--grace", "1m") // it looks at all its memory a last time
+		c.Do(t, "stop", "memory", "--grace", "1m") // it looks at all its memory a last time
 		var last struct{ Faults *int }
-		if said := drover("logs", "memory", "--tail", "1"); json.Unmarshal([]byte(said), &last) != nil || last.Faults == nil || *last.Faults != 0 {
+		if said := c.Do(t, "logs", "memory", "--tail", "1"); json.Unmarshal([]byte(said), &last) != nil || last.Faults == nil || *last.Faults != 0 {
 			t.Errorf("its last words on beta are %s", said)
 		}
 	})
 }
 
-// newCluster makes a coordinator and two workers on test hosts in this machine.
-func newCluster(t *testing.T) *cluster.Cluster {
+// newCluster starts a cluster on test hosts in this machine, with the drover that the machine was given.
+func newCluster(t *testing.T, o cluster.Options) *fixture.Cluster {
 	t.Helper()
-	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: "/usr/local/bin/drover", Coordinators: []string{"gamma"}, Workers: []string{"alpha", "beta"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
+	o.Drover = filepath.Join(programs, "drover")
+	return fixture.New(t, o)
 }

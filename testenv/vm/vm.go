@@ -11,8 +11,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"drover/internal/errs"
@@ -25,6 +28,8 @@ type Machine struct {
 	qemu *exec.Cmd
 	done chan struct{}
 
+	transferring sync.Mutex // guards the content of the transfer disk
+
 	mu   sync.Mutex
 	port net.Conn
 	in   *json.Decoder
@@ -33,7 +38,7 @@ type Machine struct {
 // Request is a JSON message to the guest.
 type Request struct {
 	Argv []string    // a command to run, or
-	Path string      // a file to write
+	Path string      // a file to write; Install is faster
 	Mode os.FileMode // of the file
 	Data []byte      // of the file
 }
@@ -44,33 +49,30 @@ type Answer struct {
 	Failed   string // why it failed, "" if it did not
 }
 
-// Boot starts a machine with that much memory and returns when it answers. The caller closes it. Build output goes to
-// log.
+// Boot starts a machine with that much memory and Debian 13's kernel, and returns when it answers. Its clock is the real
+// one, as benchmarks need it. The caller closes it. Build output goes to log.
 func Boot(ctx context.Context, log io.Writer, megabytes int) (*Machine, error) {
-	return BootWith(ctx, log, megabytes)
+	return boot(ctx, log, megabytes, Debian13, false, nil)
 }
 
-// BootWith is Boot for test hosts that have those extras, all of them together (see rootfs.Extras).
+// BootWith is BootKernel for Debian 13, and for test hosts that have those extras, all of them together (see
+// rootfs.Extras).
 func BootWith(ctx context.Context, log io.Writer, megabytes int, with ...string) (*Machine, error) {
-	p, err := build(ctx, log, Debian13)
-	if err != nil {
-		return nil, err
-	}
-	return boot(ctx, log, p, megabytes, with)
+	return boot(ctx, log, megabytes, Debian13, true, with)
 }
 
 // BootKernel is Boot for a kernel of choice. The machine's clock counts instructions, so no timeout in it depends on the
 // load outside.
 func BootKernel(ctx context.Context, log io.Writer, megabytes int, k Kernel) (*Machine, error) {
+	return boot(ctx, log, megabytes, k, true, nil)
+}
+
+func boot(ctx context.Context, log io.Writer, megabytes int, k Kernel, counted bool, with []string) (*Machine, error) {
 	p, err := build(ctx, log, k)
 	if err != nil {
 		return nil, err
 	}
-	p.counted = true
-	return boot(ctx, log, p, megabytes, nil)
-}
-
-func boot(ctx context.Context, log io.Writer, p parts, megabytes int, with []string) (*Machine, error) {
+	p.counted = counted
 	layers, err := rootfs.Layers(ctx, log, with...)
 	if err != nil {
 		return nil, err
@@ -90,6 +92,10 @@ func boot(ctx context.Context, log io.Writer, p parts, megabytes int, with []str
 
 func (m *Machine) console() string { return filepath.Join(m.dir, "console") }
 
+// transferDisk is the image of the machine's second disk, over which files enter it. Decoding a program from the port
+// would take the emulated processor half a minute.
+func (m *Machine) transferDisk() string { return filepath.Join(m.dir, "transfer") }
+
 // lastWords is the end of what came on the console: a kernel that fails says why there.
 func (m *Machine) lastWords() string {
 	text, _ := os.ReadFile(m.console())
@@ -103,38 +109,54 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 		return err
 	}
 	defer listener.Close()
+	initramfs := filepath.Join(m.dir, "initramfs")
+	if err := packInitramfs(p, initramfs); err != nil {
+		return err
+	}
+	if err := errors.Join(os.WriteFile(m.transferDisk(), nil, 0o600), os.Truncate(m.transferDisk(), int64(megabytes)<<20)); err != nil {
+		return err
+	}
 	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests. It has one processor because guests
 	// with two have crashed under load.
-	qemu := exec.Command("qemu-system-x86_64",
+	qemu, err := qemuCommand(p.qemu,
 		"-smp", "1", "-m", fmt.Sprint(megabytes),
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.console(),
-		"-kernel", p.kernel, "-initrd", p.initramfs,
+		"-kernel", filepath.Join(p.kernel, "vmlinuz"), "-initrd", initramfs,
 		"-append", "console=ttyS0 quiet panic=-1 mitigations=off",
 		"-drive", "file="+p.disk+",format=raw,if=virtio,snapshot=on,cache=unsafe",
+		"-drive", "file="+m.transferDisk()+",format=raw,if=virtio,readonly=on",
 		"-device", "virtio-serial", "-chardev", "socket,id=port,path="+socket, "-device", "virtserialport,chardev=port,name=drover")
+	if err != nil {
+		return err
+	}
 	if p.counted { // a string instruction would count once for each byte
-		qemu.Args = append(qemu.Args, "-accel", "tcg,tb-size=128", "-icount", "shift=0,sleep=on", "-cpu", "max,-cx16,-erms,-fsrm,-la57")
+		qemu.Args = append(qemu.Args, "-accel", "tcg,tb-size=1024", "-icount", "shift=0,sleep=on", "-cpu", "max,-cx16,-erms,-fsrm,-la57")
 	} else {
-		qemu.Args = append(qemu.Args, "-accel", "tcg,thread=multi,tb-size=128", "-cpu", "max,-cx16")
+		qemu.Args = append(qemu.Args, "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", "max,-cx16")
 	}
 	for _, layer := range p.layers {
 		disk := filepath.Join(m.dir, filepath.Base(layer))
-		if err := run(ctx, "mkfs.ext4", "-q", "-O", "^has_journal", "-d", layer, disk, "2G"); err != nil {
+		if err := makeDisk(ctx, layer, disk); err != nil {
 			return err
 		}
 		qemu.Args = append(qemu.Args, "-drive", "file="+disk+",format=raw,if=virtio,readonly=on")
 	}
 	var complaint bytes.Buffer
 	qemu.Stderr = &complaint
-	if err := qemu.Start(); err != nil {
-		return err
-	}
-	m.qemu = qemu
+	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	started := make(chan error)
 	go func() {
-		_ = m.qemu.Wait() // its complaint says more
+		runtime.LockOSThread() // Pdeathsig fires when the thread that started the child ends
+		defer runtime.UnlockOSThread()
+		started <- qemu.Start()
+		_ = qemu.Wait() // its complaint says more
 		close(m.done)
 		listener.Close()
 	}()
+	if err := <-started; err != nil {
+		return err
+	}
+	m.qemu = qemu
 	if m.port, err = listener.Accept(); err != nil {
 		return fmt.Errorf("qemu ended: %s", strings.TrimSpace(complaint.String()))
 	}
@@ -145,11 +167,11 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 	return m.mountLayers(ctx, p.layers)
 }
 
-// mountLayers puts the disks after the first where the machine's test bed looks for those layers.
+// mountLayers puts the disks after the second where the machine's test bed looks for those layers.
 func (m *Machine) mountLayers(ctx context.Context, layers []string) error {
 	for i, layer := range layers {
 		const script = `mount --mkdir --read-only "$0" "$` + rootfs.TestbedEnv + `/layers/$1"`
-		if _, err := m.Run(ctx, "sh", "-c", script, fmt.Sprintf("/dev/vd%c", 'b'+i), filepath.Base(layer)); err != nil {
+		if _, err := m.Run(ctx, "sh", "-c", script, fmt.Sprintf("/dev/vd%c", 'c'+i), filepath.Base(layer)); err != nil {
 			return err
 		}
 	}
@@ -185,11 +207,22 @@ func (m *Machine) Install(ctx context.Context, file, at string) error {
 	if err != nil {
 		return errs.New(errs.NotFound, "install in the virtual machine: %w", err)
 	}
-	a, err := m.ask(ctx, Request{Path: at, Mode: 0o755, Data: data})
-	if err == nil && a.Failed != "" {
-		err = errs.New(errs.Failed, "install %s in the virtual machine: %s", at, a.Failed)
+	m.transferring.Lock()
+	defer m.transferring.Unlock()
+	disk, err := os.OpenFile(m.transferDisk(), os.O_WRONLY, 0)
+	if err == nil {
+		_, err = disk.Write(data)
+		err = errors.Join(err, disk.Close())
 	}
-	return err
+	if err == nil { // direct, because the machine's cache may hold the previous file
+		const script = `mkdir -p "$(dirname "$0")"; dd if=/dev/vdb of="$0" iflag=direct bs=1M count=$(($1 / 1048576 + 1))
+			truncate --size "$1" "$0"; chmod 755 "$0"`
+		_, err = m.Run(ctx, "sh", "-ec", script, at, strconv.Itoa(len(data)))
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "install %s in the virtual machine: %w", at, err)
+	}
+	return nil
 }
 
 func (m *Machine) ask(ctx context.Context, r Request) (a Answer, err error) {
