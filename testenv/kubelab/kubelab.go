@@ -55,23 +55,35 @@ type Options struct {
 	Log        io.Writer // gets what is built on first use
 }
 
-// New returns when the nodes are ready.
+// Cluster returns the options of the drover cluster below a Lab.
+func (with Options) Cluster() cluster.Options {
+	o := cluster.Options{Drover: with.Drover, Coordinators: []string{"ceres"}, Workers: with.Nodes, Systemd: true, WithOn: map[string][]string{}}
+	for _, name := range with.Nodes {
+		o.WithOn[name] = append([]string{rootfs.Kube}, with.With...)
+	}
+	return o
+}
+
+// New starts both clusters, and returns when the nodes are ready.
 func New(ctx context.Context, bed *host.Bed, with Options) (*Lab, error) {
+	if _, err := rootfs.Kubernetes(ctx, with.Log); err != nil { // first, because micromamba may be missing
+		return nil, err
+	}
+	c, err := cluster.New(ctx, bed, with.Cluster())
+	if err != nil {
+		return nil, err
+	}
+	return On(ctx, c, with)
+}
+
+// On is like New, for a drover cluster that was started with Options.Cluster.
+func On(ctx context.Context, c *cluster.Cluster, with Options) (*Lab, error) {
 	programs, missing := rootfs.Kubernetes(ctx, with.Log)
 	own, err := with.Controller, error(nil)
 	if own == "" {
 		own, err = built.Program(ctx, "./cmd/drover-kube")
 	}
 	if err := errors.Join(missing, err); err != nil {
-		return nil, err
-	}
-	nodes := with.Nodes
-	o := cluster.Options{Drover: with.Drover, Coordinators: []string{"ceres"}, Workers: nodes, Systemd: true, WithOn: map[string][]string{}}
-	for _, name := range nodes {
-		o.WithOn[name] = append([]string{rootfs.Kube}, with.With...)
-	}
-	c, err := cluster.New(ctx, bed, o)
-	if err != nil {
 		return nil, err
 	}
 	l := &Lab{Cluster: c, Control: c.Coordinators[0], Daemons: map[string]*host.Daemon{}}
@@ -95,7 +107,7 @@ func New(ctx context.Context, bed *host.Bed, with Options) (*Lab, error) {
 	if err := l.start(ctx, addresses); err != nil {
 		return nil, err
 	}
-	return l, l.Await(ctx, "kubectl wait --for condition=Ready node/"+strings.Join(nodes, " node/")+"; kubectl get serviceaccount default")
+	return l, l.Await(ctx, "kubectl wait --for condition=Ready node/"+strings.Join(with.Nodes, " node/")+"; kubectl get serviceaccount default")
 }
 
 // Address returns that of a host.

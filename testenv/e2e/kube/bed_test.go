@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
@@ -14,10 +15,12 @@ import (
 
 	core "k8s.io/api/core/v1"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/kubelab"
 	"drover/testenv/rootfs"
 )
@@ -26,33 +29,28 @@ var newerContainerd = flag.Bool("newer-containerd", false, "use the containerd a
 
 // stage is a cluster with drover-kube, whose workers can be halted.
 type stage struct {
-	*kubelab.Lab
-	alpha, beta *cluster.Member
+	*fixture.Cluster
+	lab *kubelab.Lab
 }
 
 func newStage(t testing.TB, manifest string, more ...string) *stage {
 	t.Helper()
 	drover, err := built.Program(t.Context(), built.Drover, "halts")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Check(t, err)
 	o := kubelab.Options{Drover: drover, Nodes: append([]string{"alpha", "beta"}, more...), Log: os.Stderr}
 	if *newerContainerd {
 		o.With = []string{rootfs.NewerDocker}
 	}
-	l, err := kubelab.New(t.Context(), hosttest.Bed(t), o)
-	if err == nil {
-		err = l.Install(t.Context(), manifest)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &stage{l, l.Workers[0], l.Workers[1]}
+	c := fixture.New(t, o.Cluster())
+	lab, err := kubelab.On(t.Context(), c.Cluster, o)
+	fixture.Check(t, err)
+	fixture.Check(t, lab.Install(t.Context(), manifest))
+	return &stage{c, lab}
 }
 
 func (s *stage) sh(t testing.TB, script string) string {
 	t.Helper()
-	said, err := s.Shell(t.Context(), script)
+	said, err := s.lab.Shell(t.Context(), script)
 	if err != nil {
 		s.tell(t)
 		t.Fatal(err)
@@ -62,7 +60,7 @@ func (s *stage) sh(t testing.TB, script string) string {
 
 // tell logs what has happened to the pods.
 func (s *stage) tell(t testing.TB) {
-	said, _ := s.Shell(t.Context(), `kubectl get pods -o wide -L drover.dev/role; kubectl get events --sort-by lastTimestamp --field-selector reason!=MissingClusterDNS |
+	said, _ := s.lab.Shell(t.Context(), `kubectl get pods -o wide -L drover.dev/role; kubectl get events --sort-by lastTimestamp --field-selector reason!=MissingClusterDNS |
 		grep -vE ' (Pulled|Created|Started|Scheduled) ' | tail -25; kubectl -n drover-system logs -l app=drover-kube --tail 50 | grep WARN | tail -5; drover workloads`)
 	t.Log(said)
 }
@@ -70,7 +68,7 @@ func (s *stage) tell(t testing.TB) {
 // fails returns what a script says that must fail.
 func (s *stage) fails(t testing.TB, script string) string {
 	t.Helper()
-	said, err := s.Shell(t.Context(), script)
+	said, err := s.lab.Shell(t.Context(), script)
 	if err == nil {
 		t.Fatalf("%s has succeeded: %s", script, said)
 	}
@@ -85,7 +83,7 @@ func (s *stage) soon(t testing.TB, script string) {
 			s.tell(t)
 		}
 	}()
-	hosttest.Eventually(t, script, func() bool { _, err := s.Shell(t.Context(), script); return err == nil })
+	fixture.Until(t, script, func(ctx context.Context) error { _, err := s.lab.Shell(ctx, script); return err })
 	done = true
 }
 
@@ -94,9 +92,9 @@ func (s *stage) start(t testing.TB, objects string, pods int) {
 	t.Helper()
 	objects = strings.NewReplacer("IMAGE", kubelab.Image, "\t", "  ").Replace(objects)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), hosttest.Patience)
+		ctx, cancel := fixture.Context(t)
 		defer cancel()
-		_, _ = s.Shell(ctx, `kubectl uncordon -l kubernetes.io/os; kubectl label pods --all drover.dev/role-
+		_, _ = s.lab.Shell(ctx, `kubectl uncordon -l kubernetes.io/os; kubectl label pods --all drover.dev/role-
 			kubectl delete deployments,statefulsets,jobs,pods,pvc,pv --all --grace-period 1; kubectl delete services -l '!provider'; kubectl delete events --all`)
 	})
 	s.sh(t, "kubectl cordon -l kubernetes.io/hostname!=alpha; kubectl apply -f - <<'END'\n"+objects+"\nEND")
@@ -149,20 +147,16 @@ func runsOn(t testing.TB, p core.Pod, node string) {
 // hasNothingLeft waits until nothing of drover's is left of any move.
 func (s *stage) hasNothingLeft(t testing.TB) {
 	t.Helper()
-	hosttest.Eventually(t, "no container is a workload", func() bool {
-		var all []api.Workload
-		return s.JSON(t.Context(), &all, "workloads") == nil && len(all) == 0
-	})
+	fixture.Await(t, s.Cluster, "no container is a workload", (*client.Client).Workloads, func(all []api.Workload) bool { return len(all) == 0 })
 	const look = `pgrep -af '^drover-seat|^criu|^[^ ]*drover keeper' || true; nft list tables | grep drover || true
 		ls -d /var/lib/containerd/drover-* /var/lib/kubelet/pods/*/etc-hosts/ /run/drover/stand-in-* 2>/dev/null || true`
 	for _, m := range s.Workers {
-		left := ""
-		defer func() {
-			if left != "" {
-				t.Logf("%s still has:\n%s", m.Name, left)
+		fixture.Until(t, m.Name+" has nothing left", func(context.Context) error {
+			if left := fixture.Sh(t, m.Host, look); left != "" {
+				return errors.New(left)
 			}
-		}()
-		hosttest.Eventually(t, m.Name+" has nothing left", func() bool { left = hosttest.Run(t, m.Host, "sh", "-c", look); return left == "" })
+			return nil
+		})
 	}
 }
 
@@ -174,16 +168,10 @@ type redis struct {
 	in *bufio.Reader
 }
 
-func dialRedis(t testing.TB, from *cluster.Member, ip string) (r redis) {
+func dialRedis(t testing.TB, from *cluster.Member, ip string) redis {
 	t.Helper()
-	hosttest.Eventually(t, "redis answers at "+ip, func() bool {
-		conn, err := from.Dial(t.Context(), "tcp", ip+":6379")
-		if r = (redis{conn, bufio.NewReader(conn)}); err == nil {
-			t.Cleanup(func() { conn.Close() })
-		}
-		return err == nil
-	})
-	return r
+	conn := fixture.Dial(t, from.Host, ip+":6379")
+	return redis{conn, bufio.NewReader(conn)}
 }
 
 func (r redis) ask(command string) (string, error) {
@@ -248,8 +236,8 @@ const live, kept = `drover.dev/live: "true"`, `drover.dev/live: "true", drover.d
 
 // other returns the one of alpha and beta that has not that name.
 func (s *stage) other(node string) *cluster.Member {
-	if node == s.alpha.Name {
-		return s.beta
+	if node == s.Alpha.Name {
+		return s.Beta
 	}
-	return s.alpha
+	return s.Alpha
 }

@@ -35,7 +35,7 @@ type writer struct {
 func (w *writer) run(ctx context.Context, s *stage) {
 	for last := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, 100*time.Millisecond) {
 		dialling, cancel := context.WithTimeout(ctx, time.Second)
-		conn, err := s.alpha.Dial(dialling, "tcp", w.address)
+		conn, err := s.Alpha.Dial(dialling, "tcp", w.address)
 		if cancel(); err != nil {
 			continue
 		}

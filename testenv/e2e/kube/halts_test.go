@@ -4,15 +4,19 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"drover/client"
+	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -42,7 +46,7 @@ func halt(t *testing.T, on *cluster.Member, role migration.Role, op rules.Op) (r
 // background starts a script, and returns what waits for it.
 func (s *stage) background(t *testing.T, script string) (wait func() (string, error)) {
 	var said strings.Builder
-	cmd := s.Control.Command(t.Context(), "bash", "-ec", "export HOME=/root; "+script)
+	cmd := s.lab.Control.Command(t.Context(), "bash", "-ec", "export HOME=/root; "+script)
 	if cmd.Stdout, cmd.Stderr = &said, &said; cmd.Start() != nil {
 		t.Fatal("cannot start", script)
 	}
@@ -52,8 +56,14 @@ func (s *stage) background(t *testing.T, script string) (wait func() (string, er
 	}
 }
 
-// abort rolls back the migrations that are under way.
+// abort rolls back the migration that is under way. The command waits for the rollback, so it runs in the background.
 func (s *stage) abort(t *testing.T) {
-	s.sh(t, `drover abort $(drover migrations | awk 'NR > 1 && $5 != "DONE" && $5 != "ROLLED_BACK" {print $1; exit}') >/dev/null 2>&1 &`)
-	s.soon(t, "drover migrations | sed -n 2p | grep -E 'ABORT|ROLL'")
+	t.Helper()
+	all := fixture.Read(t, s.Cluster, fixture.Of((*client.Client).Migrations, ""))
+	i := slices.IndexFunc(all, func(m api.Migration) bool { return !m.Phase.Final() })
+	if i < 0 {
+		t.Fatal("no migration is under way")
+	}
+	s.sh(t, "drover abort "+string(all[i].ID)+" >/dev/null 2>&1 &")
+	s.AwaitMigration(t, all[i].ID, "it is aborted", func(m api.Migration) bool { return m.Verdict == migration.Abort })
 }

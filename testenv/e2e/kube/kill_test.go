@@ -14,14 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/migration"
+	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/kubelab"
 	"drover/worker/session/rules"
 )
 
-var killPoints = flag.String("points", "kubernetes.*held|drover-kube.*committed|source_node.*held",
-	"a regular expression for the kill points, which have the form VICTIM.MOMENT; . is all")
+var killPoints = flag.String("points", "",
+	"a regular expression for the kill points, which have the form VICTIM.MOMENT; . is all; without it the seed chooses a few")
 
 // beacon is a pod whose two containers tell the control plane's host that they run. Each start draws another name.
 const beacon = `{terminationGracePeriodSeconds: 0, containers: [
@@ -40,7 +41,7 @@ type listener struct {
 }
 
 func (s *stage) listen(t *testing.T) *listener {
-	conn, err := s.Control.ListenPacket(t.Context(), "udp4", ":7000")
+	conn, err := s.lab.Control.ListenPacket(t.Context(), "udp4", ":7000")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +139,7 @@ func killing(name, commandLine string) victim {
 // killAPIServer then restarts its clients in the control plane too, which would rest for up to a minute.
 func killAPIServer(t *testing.T, s *stage, _, _ *cluster.Member) {
 	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
-		if err := errors.Join(s.Daemons[program].Kill(t.Context()), s.Start(t.Context(), program), s.Await(t.Context(), "kubectl get --raw /readyz")); err != nil {
+		if err := errors.Join(s.lab.Daemons[program].Kill(t.Context()), s.lab.Start(t.Context(), program), s.lab.Await(t.Context(), "kubectl get --raw /readyz")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -168,33 +169,57 @@ var victims = []victim{
 	{"target node", migration.Target, func(t *testing.T, _ *stage, _, target *cluster.Member) { reboot(t, target) }},
 }
 
-func TestKillPoints(t *testing.T) {
-	t.Parallel()
-	s, chosen, ran := newStage(t, ""), regexp.MustCompile(*killPoints), 0
+// point is the death of a victim at a moment.
+type point struct {
+	name   string
+	victim victim
+	moment moment
+}
+
+// chosenPoints returns a part of the points that -points matches, or else the next few of all.
+func chosenPoints(t *testing.T) []point {
+	t.Helper()
+	matches, err := regexp.Compile(*killPoints)
+	if err != nil {
+		t.Fatal("-points:", err)
+	}
+	var points []point
 	for _, v := range victims {
 		for _, m := range moments {
-			if name := strings.ReplaceAll(v.name+"."+m.name, " ", "_"); chosen.MatchString(name) {
-				ran++
-				t.Run(name, func(t *testing.T) { s.killAt(t, v, m) })
+			if name := strings.ReplaceAll(v.name+"."+m.name, " ", "_"); matches.MatchString(name) {
+				points = append(points, point{name, v, m})
 			}
 		}
 	}
-	if ran == 0 {
+	if len(points) == 0 {
 		t.Fatal("-points chooses none")
+	}
+	if *killPoints == "" {
+		return testseed.Next(t, points, 3)
+	}
+	return testseed.Part(t, points)
+}
+
+func TestKillPoints(t *testing.T) {
+	t.Parallel()
+	points := chosenPoints(t)
+	s := newStage(t, "")
+	for _, p := range points {
+		t.Run(p.name, func(t *testing.T) { s.killAt(t, p.victim, p.moment) })
 	}
 }
 
 func (s *stage) killAt(t *testing.T, v victim, m moment) {
-	kind, source, target := "Deployment", s.alpha, s.beta
+	kind, source, target := "Deployment", s.Alpha, s.Beta
 	if m.second {
-		kind, source, target = "StatefulSet", s.beta, s.alpha
+		kind, source, target = "StatefulSet", s.Beta, s.Alpha
 	}
 	s.soon(t, "kubectl -n drover-system rollout status daemonset/drover-kube --timeout 1s")
 	// A kubelet that has lost the API server learns late that the previous point's pod was deleted.
 	hosttest.Eventually(t, "no earlier beacon runs", func() bool {
-		return len(s.alpha.Processes(beaconOf("."))) == 0 && len(s.beta.Processes(beaconOf("."))) == 0
+		return len(s.Alpha.Processes(beaconOf("."))) == 0 && len(s.Beta.Processes(beaconOf("."))) == 0
 	})
-	s.start(t, owned(kind, "beacon", 1, live, strings.Replace(beacon, "CONTROL", kubelab.Address(s.Control), 1)), 1)
+	s.start(t, owned(kind, "beacon", 1, live, strings.Replace(beacon, "CONTROL", kubelab.Address(s.lab.Control), 1)), 1)
 	l := s.listen(t)
 	l.await(t)
 	reached := halt(t, map[migration.Role]*cluster.Member{migration.Source: source, migration.Target: target}[m.role], m.role, m.op)
@@ -218,7 +243,7 @@ func (s *stage) killAt(t *testing.T, v victim, m moment) {
 			s.tell(t)
 			t.Errorf("container %s has run as %v", container, turns[:min(len(turns), 20)])
 		}
-		if running := len(s.alpha.Processes(beaconOf(container))) + len(s.beta.Processes(beaconOf(container))); running != 1 {
+		if running := len(s.Alpha.Processes(beaconOf(container))) + len(s.Beta.Processes(beaconOf(container))); running != 1 {
 			t.Errorf("container %s has %d processes", container, running)
 		}
 	}
@@ -236,7 +261,7 @@ func beaconOf(container string) *regexp.Regexp {
 func TestNodesThatStayDown(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, "", "gamma")
-	gamma, spec := s.Workers[2], strings.Replace(beacon, "CONTROL", kubelab.Address(s.Control), 1)
+	gamma, spec := s.Workers[2], strings.Replace(beacon, "CONTROL", kubelab.Address(s.lab.Control), 1)
 	s.start(t, owned("Deployment", "beacon", 1, live, spec), 1)
 	l := s.listen(t)
 	sameTree := func(node string) {
@@ -251,10 +276,10 @@ func TestNodesThatStayDown(t *testing.T) {
 	name := func() string { return s.sh(t, "kubectl get pods -l 'app,!drover.dev/role' -o name") }
 
 	t.Log("a container dies in probation, so both resume, and the move is repeated")
-	running := halt(t, s.beta, migration.Target, rules.TellReleased)
+	running := halt(t, s.Beta, migration.Target, rules.TellReleased)
 	moved := s.background(t, "kubectl drover migrate --to beta "+name())
 	letGo := running()
-	killing("a container", beaconOf("b").String()).kill(t, s, s.beta, gamma)
+	killing("a container", beaconOf("b").String()).kill(t, s, s.Beta, gamma)
 	letGo()
 	if said, err := moved(); err != nil || !strings.Contains(said, "rolled back") {
 		t.Fatal(said, err)
@@ -274,19 +299,19 @@ func TestNodesThatStayDown(t *testing.T) {
 	sameTree("beta")
 
 	t.Log("the old node dies after it")
-	committed := halt(t, s.alpha, migration.Target, rules.LetRun)
+	committed := halt(t, s.Alpha, migration.Target, rules.LetRun)
 	moved = s.background(t, "kubectl drover migrate --to alpha "+name())
 	s.soon(t, "kubectl get events | grep 'an earlier migration has not ended; see drover explain pod-'")
 	if err := gamma.PowerOn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	letGo = committed()
-	if err := s.beta.Kill(t.Context()); err != nil {
+	if err := s.Beta.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	letGo()
 	s.soon(t, "kubectl get pods -l app,drover.dev/role=arriving -o wide | grep -E '2/2 +Running +0 .* alpha .* 1/1'")
-	if err := s.beta.PowerOn(t.Context()); err != nil { // its kubelet still has the old pod, and must not start it
+	if err := s.Beta.PowerOn(t.Context()); err != nil { // its kubelet still has the old pod, and must not start it
 		t.Fatal(err)
 	}
 	if said, err := moved(); err != nil {

@@ -2,8 +2,10 @@ package kube
 
 import (
 	"errors"
+	"flag"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -11,28 +13,45 @@ import (
 	"time"
 
 	"drover/internal/migration"
+	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
 	"drover/worker/session/rules"
 )
 
+var allParts = flag.Bool("all", false, "run all parts of TestPods; without it the seed chooses a few")
+
+// podParts are the subtests of TestPods, in their order.
+var podParts = []struct {
+	name string
+	run  func(*stage, *testing.T)
+}{
+	{"a drain moves them, and their Services follow", (*stage).drainMoves},
+	{"connections are kept", (*stage).connectionsAreKept},
+	{"all parts of a pod move", (*stage).allPartsMove},
+	{"the probes of a held pod are answered", (*stage).probesAreAnswered},
+	{"what cannot move is evicted or blocks", (*stage).unfitPods},
+	{"a pod whose name is still reserved is evicted", (*stage).reservedName},
+	{"a rollout and a scale-down wait for a move", (*stage).ownersWait},
+	{"removing drover harms no pod", (*stage).removal}, // last, because it leaves no drover
+}
+
 // TestPods has its parts on one cluster, which takes half a minute to make. The webhook's certificate is renewed meanwhile.
 func TestPods(t *testing.T) {
 	t.Parallel()
+	var names []string
+	for _, part := range podParts {
+		names = append(names, part.name)
+	}
+	if *allParts {
+		names = testseed.Part(t, names)
+	} else {
+		names = testseed.Next(t, names, 3)
+	}
 	s := newStage(t, "--certificate-life 1m")
-	for _, part := range []struct {
-		name string
-		run  func(*testing.T)
-	}{
-		{"a drain moves them, and their Services follow", s.drainMoves},
-		{"connections are kept", s.connectionsAreKept},
-		{"all parts of a pod move", s.allPartsMove},
-		{"the probes of a held pod are answered", s.probesAreAnswered},
-		{"what cannot move is evicted or blocks", s.unfitPods},
-		{"a pod whose name is still reserved is evicted", s.reservedName},
-		{"a rollout and a scale-down wait for a move", s.ownersWait},
-		{"removing drover harms no pod", s.removal},
-	} {
-		t.Run(part.name, part.run)
+	for _, part := range podParts {
+		if slices.Contains(names, part.name) {
+			t.Run(part.name, func(t *testing.T) { part.run(s, t) })
+		}
 	}
 }
 
@@ -46,15 +65,15 @@ func (s *stage) drainMoves(t *testing.T) {
 		t.Errorf("the doctor says:\n%s", said)
 	}
 	s.sh(t, "kubectl drain alpha --dry-run=server"+drainFlags+"; [ -z \"$(kubectl get pods -l drover.dev/role -o name)\" ]")
-	old, idle := s.pod(t, "cache"), dialRedis(t, s.beta, "10.96.0.50")
-	probation := halt(t, s.alpha, migration.Source, rules.EndTree)
+	old, idle := s.pod(t, "cache"), dialRedis(t, s.Beta, "10.96.0.50")
+	probation := halt(t, s.Alpha, migration.Source, rules.EndTree)
 	moved := s.background(t, "kubectl drover migrate "+old.Name)
 	letGo := probation()
 	_ = idle.SetReadDeadline(time.Now().Add(hosttest.Patience))
 	if _, err := idle.in.ReadByte(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("an idle client has got %v", err)
 	}
-	if _, err := s.Control.Dial(t.Context(), "tcp", old.Status.PodIP+":6379"); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := s.lab.Control.Dial(t.Context(), "tcp", old.Status.PodIP+":6379"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a new client of the old address has got %v", err)
 	}
 	letGo()
@@ -70,7 +89,7 @@ func (s *stage) drainMoves(t *testing.T) {
 			t.Errorf("%s has %q, and the owners %v", p.Name, got, p.OwnerReferences)
 		}
 	}
-	if got, err := dialRedis(t, s.alpha, "10.96.0.50").ask("EXISTS word"); got != ":1" {
+	if got, err := dialRedis(t, s.Alpha, "10.96.0.50").ask("EXISTS word"); got != ":1" {
 		t.Errorf("the Service answers %q, %v", got, err)
 	}
 	if made := s.sh(t, "kubectl get events --field-selector reason=SuccessfulCreate | grep -vc plain"); made != "3" { // with the heading
@@ -91,11 +110,11 @@ func (s *stage) connectionsAreKept(t *testing.T) {
 		for (;;) { print $c "INCR user\r\n"; <$c> eq ":" . ++$n . "\r\n" or die; print "$n\n"; select undef, undef, undef, 0.02 }']}]}`
 	s.start(t, owned("Deployment", "cache", 1, kept, redisPod)+service("cache", "10.96.0.51", 6379)+bare("user", kept, user), 2)
 	stops := []func(){
-		dialRedis(t, s.alpha, "10.96.0.51").counts(t, "source"), dialRedis(t, s.beta, "10.96.0.51").counts(t, "target"),
-		dialRedis(t, s.Control, s.pod(t, "cache").Status.PodIP).counts(t, "outside"),
+		dialRedis(t, s.Alpha, "10.96.0.51").counts(t, "source"), dialRedis(t, s.Beta, "10.96.0.51").counts(t, "target"),
+		dialRedis(t, s.lab.Control, s.pod(t, "cache").Status.PodIP).counts(t, "outside"),
 	}
 	s.soon(t, "kubectl logs user | grep -x 3")
-	held := halt(t, s.beta, migration.Target, rules.WriteHeld)
+	held := halt(t, s.Beta, migration.Target, rules.WriteHeld)
 	moved := s.background(t, "kubectl drover migrate "+s.pod(t, "cache").Name)
 	letGo := held()
 	s.abort(t)
@@ -180,11 +199,11 @@ func (s *stage) probesAreAnswered(t *testing.T) {
 	s.start(t, owned("Deployment", "web", 1, live, probed), 1)
 	old := s.pod(t, "web")
 	s.sh(t, "kubectl exec -c redis "+old.Name+" -- redis-cli set word kept")
-	committed := halt(t, s.beta, migration.Target, rules.LetRun)
+	committed := halt(t, s.Beta, migration.Target, rules.LetRun)
 	moved := s.background(t, "kubectl drover migrate "+old.Name)
 	letGo := committed()
 	answers := regexp.MustCompile(`^drover-seat.sitter`)
-	hosttest.Eventually(t, "it has sitters", func() bool { return len(s.alpha.Processes(answers)) == 2 })
+	hosttest.Eventually(t, "it has sitters", func() bool { return len(s.Alpha.Processes(answers)) == 2 })
 	s.sh(t, "sleep 7") // no event says that probes have passed; three failures would kill a container by then
 	for _, p := range s.pods(t, "app=web") {
 		runsOn(t, p, p.Spec.NodeName)
@@ -279,10 +298,9 @@ func (s *stage) ownersWait(t *testing.T) {
 	s.hasNothingLeft(t)
 }
 
-// removal comes last, because it leaves no drover.
 func (s *stage) removal(t *testing.T) {
 	s.start(t, owned("Deployment", "cache", 1, live, redisPod)+owned("Deployment", "plain", 1, live, redisPod)+bare("blocks", "drover.dev/live: only", redisPod), 3)
-	held := halt(t, s.beta, migration.Target, rules.LetRun)
+	held := halt(t, s.Beta, migration.Target, rules.LetRun)
 	old := s.pod(t, "cache").Name
 	moved := s.background(t, "kubectl exec "+old+" -- redis-cli set word kept; kubectl drover migrate "+old)
 	letGo := held()
@@ -305,10 +323,10 @@ func (s *stage) removal(t *testing.T) {
 	s.hasNothingLeft(t)
 
 	s.sh(t, "drover-kube manifest --uninstall | kubectl delete --ignore-not-found --wait=false -f -")
-	hosttest.Run(t, s.beta.Host, "sh", "-ec", "systemctl disable --now drover-worker; rm /usr/local/bin/drover /usr/local/bin/drover-kube")
+	hosttest.Run(t, s.Beta.Host, "sh", "-ec", "systemctl disable --now drover-worker; rm /usr/local/bin/drover /usr/local/bin/drover-kube")
 	s.sh(t, "kubectl exec deployment/cache -- redis-cli get word | grep kept")
 	s.soon(t, "kubectl drain alpha"+drainFlags) // the API server keeps a deleted policy for a second
-	if err := errors.Join(s.beta.Kill(t.Context()), s.beta.Boot(t.Context())); err != nil {
+	if err := errors.Join(s.Beta.Kill(t.Context()), s.Beta.Boot(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	s.soon(t, "kubectl exec deployment/cache -- redis-cli ping && kubectl get pods -l app=cache | grep -E '1/1 +Running +1 '")
