@@ -68,12 +68,13 @@ type subtest struct {
 // failure, because the next subtest would fail on the remains.
 func inTurn(t *testing.T, s *fixture.Cluster, subtests []subtest, expected ...func(line string) bool) {
 	t.Helper()
-	s.Remember(t)
+	watch := &fixture.Cluster{Cluster: s.Cluster} // with its own snapshot, so that a subtest may call Remember too
+	watch.Remember(t)
 	for _, sub := range subtests {
 		if !t.Run(sub.name, func(t *testing.T) {
 			t.Cleanup(func() { // after the subtest's own
 				if !t.Failed() {
-					s.NothingLeft(t, expected...)
+					watch.NothingLeft(t, expected...)
 				}
 			})
 			sub.run(t, s)

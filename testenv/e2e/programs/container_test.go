@@ -75,8 +75,8 @@ func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 	const look = `podman inspect db -f '{{.Id}} {{.Image}} {{.ImageName}} {{.State.Status}} {{.NetworkSettings.IPAddress}} {{.NetworkSettings.MacAddress}}'
 		podman top db pid comm seccomp capeff; podman logs db 2>&1; podman volume inspect data -f '{{.Labels}}'
 		cat /var/lib/containers/storage/overlay-containers/*/userdata/shm/f
-		podman exec db sh -c 'echo $var; cat /run/secrets/*'; stat -c %u:%a /var/lib/containers/storage/overlay-containers/*/userdata/secrets/*
-		podman exec db sh -c 'echo /etc/* /etc/skel/.[a-z]* /conf/* /data/.[a-z]* /sys/firmware/*; cat /proc/1/cgroup /proc/keys /proc/sys/net/core/somaxconn \
+		stat -c %u:%a /var/lib/containers/storage/overlay-containers/*/userdata/secrets/*
+		podman exec db sh -ec 'echo $var; cat /run/secrets/*; echo /etc/* /etc/skel/.[a-z]* /conf/* /data/.[a-z]* /sys/firmware/*; cat /proc/1/cgroup /proc/keys /proc/sys/net/core/somaxconn \
 			/etc/debian_version /new /data/f /own/f /dev/shm/f /scratch/f'`
 	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
 	// The server speaks first on this connection: that needs the host to remember where it is forwarded from.

@@ -25,8 +25,7 @@ workloads:
   - {name: idle, command: sleep 1000, user: nobody, group: pair}
 `
 
-func TestDefinitionsAreAppliedAndWrittenBack(t *testing.T) {
-	s := newCluster(t)
+func definitionsAreApplied(t *testing.T, s *fixture.Cluster) {
 	desk := s.Coordinators[0]
 	write := func(name, text string) string {
 		fixture.Check(t, os.WriteFile(desk.Path("/srv/"+name), []byte(text), 0o600))
@@ -62,4 +61,7 @@ func TestDefinitionsAreAppliedAndWrittenBack(t *testing.T) {
 		return output(t, s, "notes") == "first hunter2\nfirst hunter2\nsecond hunter2\n"
 	})
 	applies(file, "4 unchanged\n")
+	for _, name := range []string{"notes", "idle"} {
+		s.Do(t, "rm", "--force", name)
+	}
 }

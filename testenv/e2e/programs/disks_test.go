@@ -7,12 +7,27 @@ import (
 
 	"drover/internal/errs"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
-// TestATreeSeesItsHostsDisks starts trees on hosts that are several file systems, as ordinary ones are: each sees the files there, the doctor judges by
+func TestHostsWithSeveralFileSystems(t *testing.T) {
+	inTurn(t, newCluster(t), []subtest{
+		{"a tree sees its host's disks", treeSeesItsHostsDisks},
+		{"a tree moves among a hundred mounts", treeMovesAmongManyMounts},
+	})
+}
+
+// unmountAll removes the file systems in /mnt of each worker.
+func unmountAll(t *testing.T, s *fixture.Cluster) {
+	t.Helper()
+	for _, m := range s.Workers {
+		on(t, m, "umount /mnt/*; rmdir /mnt/*")
+	}
+}
+
+// treeSeesItsHostsDisks starts trees on hosts that are several file systems, as ordinary ones are: each sees the files there, the doctor judges by
 // what it will see on the target, and what the doctor lets pass moves.
-func TestATreeSeesItsHostsDisks(t *testing.T) {
-	s := newCluster(t)
+func treeSeesItsHostsDisks(t *testing.T, s *fixture.Cluster) {
 	for _, m := range s.Workers {
 		on(t, m, "mkdir /mnt/disk; mount -t tmpfs disk /mnt/disk; for d in /run /tmp /mnt/disk; do echo here > $d/mark; done")
 	}
@@ -57,11 +72,14 @@ func TestATreeSeesItsHostsDisks(t *testing.T) {
 	}
 	s.NothingLeft(t)
 	s.Refuses(t, errs.Invalid, []string{"--tmp", "mine"}, "run", "bad", "--tmp", "mine", "--", "true")
+	unmountAll(t, s)
+	for _, m := range s.Workers {
+		on(t, m, "rm /run/mark /tmp/mark")
+	}
 }
 
-// TestManyMountsCostNoTime moves a tree from and to hosts that have a hundred file systems mounted.
-func TestManyMountsCostNoTime(t *testing.T) {
-	s := newCluster(t)
+// treeMovesAmongManyMounts moves a tree from and to hosts that have a hundred file systems mounted.
+func treeMovesAmongManyMounts(t *testing.T, s *fixture.Cluster) {
 	pause := func(name string) string {
 		var all []string
 		for i := range 6 {
@@ -79,4 +97,5 @@ func TestManyMountsCostNoTime(t *testing.T) {
 	t.Log("many mounts, ms:", pause("many"))
 	s.Do(t, "rm", "--force", "few")
 	s.Do(t, "rm", "--force", "many")
+	unmountAll(t, s)
 }

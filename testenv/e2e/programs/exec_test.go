@@ -316,8 +316,7 @@ func hasATerminal(t *testing.T, s *fixture.Cluster) {
 	}
 }
 
-func TestAnOpenExecDisturbsNeitherPointsNorMoves(t *testing.T) {
-	s := newCluster(t)
+func openExecDisturbsNothing(t *testing.T, s *fixture.Cluster) {
 	// It has no init, and so would never reap an orphan that it were given.
 	s.Do(t, "run", "db", "--host", "alpha", "--no-init", "--volume", "/srv/db:/data", "--address", "10.77.0.62/24", "--",
 		"redis-server", "--dir", "/data", "--save", "", "--unixsocket", "/tmp/redis.sock")
@@ -368,6 +367,7 @@ func TestAnOpenExecDisturbsNeitherPointsNorMoves(t *testing.T) {
 	if got := s.Do(t, "exec", "db", "--", "sh", "-c", "redis-cli get a; ls /data"); got != "b\ndebian_version\nwritten\n" {
 		t.Errorf("on beta the workload has %q", got)
 	}
+	s.Do(t, "rm", "--force", "db")
 }
 
 // newOperator lists a person whose name is their role, and writes their key on the first coordinator's host.

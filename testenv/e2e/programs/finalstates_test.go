@@ -22,7 +22,8 @@ const statusFile = "/srv/count/status"
 
 // TestFinalStates leaves trees running, stopped and dead, on both sides, and lets them continue.
 func TestFinalStates(t *testing.T) {
-	s := newCluster(t, "counter")
+	s := fixture.New(t, cluster.Options{})
+	s.Install(t, packageOf("counter"))
 	inTurn(t, s, []subtest{
 		{"a checkpoint leaves it running unless told otherwise", checkpointRunning},
 		{"a checkpoint leaves it stopped until it is continued", checkpointStopped},

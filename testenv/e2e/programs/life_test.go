@@ -9,13 +9,15 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/workload"
+	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
 // TestTheLifeOfAWorkload is what becomes of workloads that do not move.
 func TestTheLifeOfAWorkload(t *testing.T) {
-	s := newCluster(t, "counter")
+	s := fixture.New(t, cluster.Options{})
+	s.Install(t, packageOf("counter"))
 	inTurn(t, s, []subtest{
 		{"it runs where it is asked to, and asking twice changes nothing", runsOnce},
 		{"it runs in a world of its own", runsApart},

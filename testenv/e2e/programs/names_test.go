@@ -14,19 +14,36 @@ import (
 	"drover/testenv/internal/fixture"
 )
 
-// TestNamesResolveAndHostsReachTheirWorkloads: a program with an address of its own asks a name server on its host's loopback, with alpha's at
+func TestNamesResolve(t *testing.T) {
+	inTurn(t, newCluster(t, "nameserver", "httpd"), []subtest{
+		{"before and after a move, and hosts reach their workloads", namesResolveAndHostsReach},
+		{"in a root without any settings", namesResolveInABareRoot},
+	})
+}
+
+// serveNames runs a name server on a host until the test ends.
+func serveNames(t *testing.T, m *cluster.Member, argv ...string) {
+	t.Helper()
+	d := hosttest.Start(t, m.Host, "nameserver", argv...)
+	t.Cleanup(func() {
+		ctx, cancel := fixture.Context(t)
+		defer cancel()
+		fixture.Check(t, d.Kill(ctx))
+	})
+}
+
+// namesResolveAndHostsReach: a program with an address of its own asks a name server on its host's loopback, with alpha's at
 // 127.0.0.53 and beta's at 127.0.0.1. It finds names, its own too, before and after a move, and so does one that goes on asking at 127.0.0.53. Both
 // hosts reach it, over a connection that stays.
-func TestNamesResolveAndHostsReachTheirWorkloads(t *testing.T) {
-	s := newCluster(t, "nameserver", "httpd")
+func namesResolveAndHostsReach(t *testing.T, s *fixture.Cluster) {
 	for _, on := range []struct {
 		*cluster.Member
 		server, says string
 	}{{s.Alpha, "127.0.0.53", "192.0.2.1"}, {s.Beta, "127.0.0.1", "192.0.2.2"}} {
 		fixture.Check(t, os.WriteFile(on.Path("/etc/resolv.conf"), []byte("nameserver "+on.server+"\n"), 0o644))
-		hosttest.Start(t, on.Host, "nameserver", "nameserver", "-listen", on.server+":53", "-says", on.says)
+		serveNames(t, on.Member, "nameserver", "-listen", on.server+":53", "-says", on.says)
 	}
-	s.Remember(t)
+
 	const address = "10.77.0.60"
 	s.Do(t, "run", "web", "--host", "alpha", "--address", address+"/24", "--env", "GODEBUG=multipathtcp=0", "--", "sh", "-c", `
 httpd & nameserver -ask 127.0.0.53:53 &
@@ -62,7 +79,7 @@ while :; do echo "libc $(getent ahostsv4 app.example.com | head -n 1)"; echo "ow
 		c.Close()
 	}
 	s.Do(t, "rm", "--force", "web")
-	s.NothingLeft(t)
+
 }
 
 // get asks a web server over a connection that stays open.
@@ -79,13 +96,12 @@ func get(c net.Conn) error {
 	return err
 }
 
-// TestNamesResolveInARootWithoutAnySettings: a root file system with one program and no /etc at all.
-func TestNamesResolveInARootWithoutAnySettings(t *testing.T) {
-	s := newCluster(t)
+// namesResolveInABareRoot: a root file system with one program and no /etc at all.
+func namesResolveInABareRoot(t *testing.T, s *fixture.Cluster) {
 	for _, m := range s.Workers {
 		hosttest.Run(t, m.Host, "sh", "-c", "echo nameserver 127.0.0.53 > /etc/resolv.conf; mkdir -p /srv/bare")
 		fixture.Check(t, m.Install(program(t, "nameserver"), "/srv/bare/nameserver"))
-		hosttest.Start(t, m.Host, "nameserver", "/srv/bare/nameserver")
+		serveNames(t, m, "/srv/bare/nameserver")
 	}
 	s.Do(t, "run", "bare", "--host", "alpha", "--address", "10.77.0.61/24", "--rootfs", "/srv/bare", "--", "/nameserver", "-ask", "127.0.0.1:53")
 	finds := func() {
@@ -97,4 +113,5 @@ func TestNamesResolveInARootWithoutAnySettings(t *testing.T) {
 	finds()
 	s.Move(t, "bare", "beta")
 	finds()
+	s.Do(t, "rm", "--force", "bare")
 }

@@ -2,6 +2,7 @@ package programs
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,9 +14,16 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// TestATargetWithoutMemoryIsRefusedBeforeAnythingIsTouched gives beta's worker a limit that the tree does not fit into.
-func TestATargetWithoutMemoryIsRefusedBeforeAnythingIsTouched(t *testing.T) {
-	s := newCluster(t, "counter")
+func TestATargetWithLittleMemory(t *testing.T) {
+	inTurn(t, newCluster(t, "counter"), []subtest{
+		{"it is refused before anything is touched", targetWithoutMemoryIsRefused},
+		{"what it keeps makes room for a tree that comes", whatIsKeptMakesRoom},
+		{"a store without room is refused, or goes to a disk", storeWithoutRoomGoesToADisk},
+	})
+}
+
+// targetWithoutMemoryIsRefused gives beta's worker a limit that the tree does not fit into.
+func targetWithoutMemoryIsRefused(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
 	restartWith(t, s, "memory_limit: 3MiB")
 	s.AwaitHost(t, "beta", "beta is up with its limit", func(h api.Host) bool { return h.State == "up" && h.Facts.MemoryFree == 3<<20 })
@@ -32,7 +40,7 @@ func TestATargetWithoutMemoryIsRefusedBeforeAnythingIsTouched(t *testing.T) {
 	counts(t, s.Alpha)
 }
 
-// restartWith gives beta's worker more of a configuration, and starts it anew.
+// restartWith adds a line to the configuration of beta's worker until the test ends, and starts the worker anew.
 func restartWith(t *testing.T, s *fixture.Cluster, more string) {
 	t.Helper()
 	config := s.Beta.Path("/etc/drover/worker.yaml")
@@ -40,13 +48,13 @@ func restartWith(t *testing.T, s *fixture.Cluster, more string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fixture.Check(t, os.WriteFile(config, append(text, "\n"+more+"\n"...), 0o600))
+	fixture.Check(t, os.WriteFile(config, slices.Concat(text, []byte("\n"+more+"\n")), 0o600))
+	t.Cleanup(func() { fixture.Check(t, os.WriteFile(config, text, 0o600)) })
 	fixture.Check(t, s.Beta.Restart(t.Context()))
 }
 
-// TestAStoreWithoutRoomIsRefusedOrGoesToADisk gives beta's worker less memory for stores than the tree has, and then a disk.
-func TestAStoreWithoutRoomIsRefusedOrGoesToADisk(t *testing.T) {
-	s := newCluster(t, "counter")
+// storeWithoutRoomGoesToADisk gives beta's worker less memory for stores than the tree has, and then a disk.
+func storeWithoutRoomGoesToADisk(t *testing.T, s *fixture.Cluster) {
 	startCounting(t, s)
 	limited := func() bool {
 		h := s.Host(t, "beta")
@@ -74,11 +82,9 @@ func TestAStoreWithoutRoomIsRefusedOrGoesToADisk(t *testing.T) {
 	counts(t, s.Alpha)
 }
 
-// TestWhatIsKeptMakesRoomForATreeThatComes: beta has room for one store; what it keeps of a tree that has left is there until
+// whatIsKeptMakesRoom: beta has room for one store; what it keeps of a tree that has left is there until
 // another one comes.
-func TestWhatIsKeptMakesRoomForATreeThatComes(t *testing.T) {
-	s := newCluster(t)
-	s.Remember(t)
+func whatIsKeptMakesRoom(t *testing.T, s *fixture.Cluster) {
 	for _, name := range []string{"first", "second"} {
 		s.Do(t, "run", name, "--host", "alpha", "--", "sh", "-c", "x=$(head -c 20000000 /dev/urandom | base64 -w0); echo ${#x}; sleep infinity")
 		awaitOutput(t, s, name, "26666668")
@@ -86,7 +92,7 @@ func TestWhatIsKeptMakesRoomForATreeThatComes(t *testing.T) {
 	restartWith(t, s, "store_memory: 40MiB")
 	beta := func() workerapi.HostFacts { return s.Host(t, "beta").Facts }
 	// A tree that has just made its memory may still be known for more than it has: the doctor says when it fits.
-	s.AwaitHost(t, "beta", "beta is up with its limit", func(h api.Host) bool { return h.Facts.Stores != nil })
+	s.AwaitHost(t, "beta", "beta is up with its limit", func(h api.Host) bool { return h.Facts.Stores != nil && h.Facts.Stores.Memory == 40<<20 })
 	awaitGo(t, s, "first", "beta")
 	awaitGo(t, s, "second", "beta")
 	keeps := func(workload string) func() bool {
@@ -110,5 +116,4 @@ func TestWhatIsKeptMakesRoomForATreeThatComes(t *testing.T) {
 		s.Do(t, "rm", "--force", name)
 	}
 	hosttest.Eventually(t, "beta keeps nothing of what is no more", keeps(""))
-	s.NothingLeft(t)
 }

@@ -25,6 +25,13 @@ func TestObstaclesAreNamedAndHarmNothing(t *testing.T) {
 	})
 }
 
+func TestWorkloadsAreDefinedAndEntered(t *testing.T) {
+	inTurn(t, newCluster(t), []subtest{
+		{"definitions are applied and written back", definitionsAreApplied},
+		{"an open exec disturbs neither points nor moves", openExecDisturbsNothing},
+	})
+}
+
 func TestRootsAndDirectoriesComeAlong(t *testing.T) {
 	inTurn(t, newCluster(t), []subtest{
 		{"a root from an image", rootFromAnImageMoves},
