@@ -33,6 +33,9 @@ WantedBy=multi-user.target
 END
 systemctl daemon-reload`
 
+	// addedTables lists a host's nftables tables, without the one that Debian's nftables.service loads.
+	addedTables = "nft list tables | sed '/^table inet filter$/d'"
+
 	// ring has an io_uring, and adds a line to a file at each start.
 	ring = `use IO::Socket; -e "/etc/no-ring" and die "no ring here\n";
 my $p = "\0" x 120; syscall(425, 4, $p) >= 0 or die "io_uring: $!";
@@ -65,7 +68,7 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	on(t, s.Beta, "touch /etc/no-shop")
 	staysPut(t, s, "shop", "beta", "shop.service")
 	orders("1")
-	if left := on(t, s.Beta, "rm /etc/no-shop; nft list tables; ls -d /var/lib/shop /run/drover-shop* 2>/dev/null || true"); left != "" {
+	if left := on(t, s.Beta, "rm /etc/no-shop; "+addedTables+"; ls -d /var/lib/shop /run/drover-shop* 2>/dev/null || true"); left != "" {
 		t.Errorf("beta still has:\n%s", left)
 	}
 	s.AwaitState(t, "shop", workload.Running)
@@ -75,7 +78,7 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	}
 	orders("2")
 	hosttest.Eventually(t, "beta's systemd has it, also at a boot", func() bool {
-		return on(t, s.Beta, "systemctl show -P Restart shop; systemctl is-enabled shop || true; nft list tables") == "on-failure\nenabled"
+		return on(t, s.Beta, "systemctl show -P Restart shop; systemctl is-enabled shop || true; "+addedTables) == "on-failure\nenabled"
 	})
 	skipsStart(t, s.Alpha, "shop")
 

@@ -124,7 +124,7 @@ func refuseOlderTargets(t *testing.T) {
 	}
 	path := on(t, s.Beta, "command -v drover")
 	fixture.Check(t, errors.Join(s.Beta.Daemon.Kill(t.Context()), s.Beta.Install(old, path), s.Beta.Restart(t.Context())))
-	hosttest.Eventually(t, "the older worker answers", func() bool { return s.Ask(t, "run", "probe", "--host", "beta", "--", "true").Code == 0 })
+	s.Insist(t, "run", "probe", "--host", "beta", "--", "true")
 	fails(t, s, unknownKind, []string{"older release"}, "migrate", "db", "--to", "beta")
 	hasNoContainer(t, s.Beta)
 	awaitPolicy(t, s.Alpha, "{always 0}")

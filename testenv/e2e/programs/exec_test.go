@@ -256,12 +256,7 @@ func TestExecAndCpThroughAFollower(t *testing.T) {
 		fixture.Check(t, s.Alpha.Restart(t.Context()))
 		o.endsWith(t, errs.Unavailable, "lost")
 		noExecLeft(t, s.Alpha)
-		var after fixture.Answer
-		hosttest.Eventually(t, "the worker is back", func() bool {
-			after = s.Ask(t, "exec", "web", "--", "ls", "/tmp")
-			return after.Code == 0
-		})
-		if strings.Contains(after.Out, "whole") {
+		if strings.Contains(s.Insist(t, "exec", "web", "--", "ls", "/tmp"), "whole") {
 			t.Error("the command has taken the worker's death for the end of its input")
 		}
 	})

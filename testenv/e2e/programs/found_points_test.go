@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"drover/internal/workload"
-	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
@@ -49,10 +48,8 @@ func pointsFollowIntoNewDirectories(t *testing.T, s *fixture.Cluster) {
 	runObedient(t, s, "diary", "--", "sh")
 	s.Do(t, "protect", "diary", "--every", "1s")
 	obeys(t, s, s.Alpha, "diary", "cd /var/lib/diary; exec 4>open 5>gone; rm gone; echo early >&4", "")
-	hosttest.Eventually(t, "a drill has both directories", func() bool {
-		return s.Ask(t, "drill", "diary", "--within", "1s", "--command",
-			"grep early /var/lib/diary/open && grep closed /run/diary/note && touch /run/diary/new").Code == 0
-	})
+	s.Insist(t, "drill", "diary", "--within", "1s", "--command", // until a point has both directories
+		"grep early /var/lib/diary/open && grep closed /run/diary/note && touch /run/diary/new")
 	soon(t, s.Beta, "! test -e /var/lib/diary && ! test -e /run/diary")
 	s.Do(t, "unprotect", "diary")
 

@@ -125,7 +125,7 @@ func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
 	fixture.Check(t, s.Beta.Restart(t.Context()))
 	soon(t, s.Beta, "pgrep -f '^drover keeper init'")
 	s.Do(t, "unprotect", "web")
-	hosttest.Eventually(t, "it is released", func() bool { return s.Ask(t, "release", "web").Code == 0 })
+	s.Insist(t, "release", "web")
 	on(t, s.Beta, "test $(systemctl show nginx -P MainPID) = $(cat /run/nginx.pid)")
 	s.Do(t, "adopt", "web", "--unit", "nginx", "--host", "beta")
 	obeys(s.Beta)

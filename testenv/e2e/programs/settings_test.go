@@ -84,9 +84,7 @@ func TestWhatWasSetStaysSet(t *testing.T) {
 		return p != nil && !p.Newest.IsZero()
 	})
 	powerOff(t, s.Beta)
-	hosttest.Eventually(t, "it is recovered", func() bool {
-		return s.Ask(t, "recover", "tuned", "--off", "beta", "--reason", "the test has ended it").Code == 0
-	})
+	s.Insist(t, "recover", "tuned", "--off", "beta", "--reason", "the test has ended it")
 	same(s.Alpha, "a recovery")
 }
 
