@@ -335,6 +335,8 @@ func (a *Agent) release() error {
 	}
 	if a.guard != nil {
 		a.guard.Close()
+	}
+	if a.kept != nil {
 		a.kept.Close()
 	}
 	if a.workloads != nil {

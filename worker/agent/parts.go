@@ -28,6 +28,7 @@ func (a *Agent) makeParts() error {
 	if a.tracker == nil {
 		a.tracker = a.chooseTracker
 	}
+	a.guard = a.newGuard() // a tree may end as soon as the workloads are open
 	digests := digest.New()
 	a.workloads = p.Workloads
 	var mayMoveCold func(context.Context, workload.Status) error
@@ -37,6 +38,7 @@ func (a *Agent) makeParts() error {
 			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
 			Listening: doctor.Listening, Router: a.router, Drift: a.drift,
+			OnExit: func(st workload.Status) { a.guard.TreeEnded(st.Name) },
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},

@@ -20,7 +20,7 @@ import (
 	"drover/worker/workloads"
 )
 
-// openPoints creates the guard that takes restore points, and the store for those of other hosts.
+// openPoints opens the store for the restore points of other hosts.
 func (a *Agent) openPoints() (err error) {
 	if a.kept, err = points.OpenStore(filepath.Join(a.cfg.StateDir, "points"), a.log); err != nil {
 		return err
@@ -29,7 +29,12 @@ func (a *Agent) openPoints() (err error) {
 	a.kept.Limit = a.cfg.PointsLimit
 	a.kept.Host, a.kept.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
 	a.kept.KeepVerifying(cmp.Or(a.cfg.VerifyEvery, defaultVerifyEvery), cmp.Or(a.cfg.VerifyShare, defaultVerifyShare))
-	a.guard = points.NewGuard(points.GuardConfig{
+	return nil
+}
+
+// newGuard returns the guard that takes restore points. It uses the agent's parts only once it has an order.
+func (a *Agent) newGuard() *points.Guard {
+	return points.NewGuard(points.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			return a.workloads.PointsOf(ctx, name, a.tracker)
@@ -40,7 +45,6 @@ func (a *Agent) openPoints() (err error) {
 		},
 		Dial: a.dialPoints,
 	})
-	return nil
 }
 
 // dialPoints opens a channel to a host that keeps restore points.

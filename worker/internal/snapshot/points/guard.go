@@ -80,6 +80,7 @@ type guarded struct {
 	end     context.CancelFunc
 	ended   chan struct{}
 	changed chan struct{} // has a token after a new order
+	exited  chan struct{} // has a token after the end of a tree
 
 	// guarded by Guard.mu
 	order workerapi.Protection
@@ -128,7 +129,7 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	defer g.mu.Unlock()
 	w := g.all[name]
 	if w == nil {
-		w = &guarded{name: name, ended: make(chan struct{}), changed: make(chan struct{}, 1)}
+		w = &guarded{name: name, ended: make(chan struct{}), changed: make(chan struct{}, 1), exited: make(chan struct{}, 1)}
 		w.ctx, w.end = context.WithCancel(g.ctx)
 		g.all[name] = w
 		g.tasks.Go(func() {
@@ -164,6 +165,19 @@ func (g *Guard) Hurry(name string) {
 	if w := g.all[name]; w != nil {
 		w.atOnce = true
 		w.wake()
+	}
+}
+
+// TreeEnded frees the taker of a workload's ended tree without waiting for the next point, which may be hours away. The
+// order stays, for the workload's next tree. TreeEnded does not block.
+func (g *Guard) TreeEnded(name string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if w := g.all[name]; w != nil {
+		select {
+		case w.exited <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -237,15 +251,19 @@ func (g *Guard) Status(name string) *workload.Points {
 
 // run takes a point every so often until w's ctx is done.
 func (g *Guard) run(w *guarded) {
-	defer func() {
+	detach := func() {
 		w.hands.Lock()
 		defer w.hands.Unlock()
 		w.letGo()
-	}()
+	}
+	defer detach()
 	for next := time.Now(); ; {
 		select {
 		case <-w.ctx.Done():
 			return
+		case <-w.exited:
+			detach()
+			continue
 		case <-w.changed: // it may be asked for more often now
 			g.mu.Lock()
 			if next = wallclock.Earlier(next, time.Now().Add(w.order.Every)); w.atOnce {

@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/pki"
+	"drover/internal/retention"
 	workerapi "drover/worker/api"
 )
 
@@ -34,4 +35,24 @@ func TestAPointThatUnprotectCutsShortIsNoFailure(t *testing.T) {
 	if err := guard.Unprotect(t.Context(), "db"); err != nil || logged.Len() > 0 {
 		t.Errorf("it ends with %v, and warns:\n%s", err, &logged)
 	}
+}
+
+func TestTheTakerOfAnEndedTreeIsFreedAndTheOrderStays(t *testing.T) {
+	b := newBed(t, "beta")
+	b.protect(time.Hour, retention.Rule{}, "beta")
+	b.until("the first point", func() bool { return !b.guard.Status("db").Newest.IsZero() })
+	first := b.guard.Status("db").Newest
+
+	b.guard.TreeEnded("db")
+	b.guard.mu.Lock()
+	w := b.guard.all["db"]
+	b.guard.mu.Unlock()
+	b.until("the taker is freed", func() bool {
+		w.hands.Lock()
+		defer w.hands.Unlock()
+		return w.taker == nil
+	})
+
+	b.guard.Hurry("db")
+	b.until("a point of the next tree", func() bool { return b.guard.Status("db").Newest.After(first) })
 }
