@@ -93,7 +93,7 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	staysPut(t, s, "ring", "beta", "no ring here")
 	on(t, s.Beta, "rm /etc/no-ring")
 	fixture.Dial(t, s.Client, "10.77.0.63:7000")
-	fails(t, s, unknownKind, nil, "drain", "alpha")
+	fails(t, s, nil, "drain", "alpha")
 	s.Do(t, "update", "ring", "--fallback", "stay")
 	s.Do(t, "drain", "alpha")
 	if r := fixture.Decode[api.StopReport](t, s, "ok-to-stop", "alpha"); !r.OK || !slices.Equal(r.Staying, []string{"ring"}) {

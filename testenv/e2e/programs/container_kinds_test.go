@@ -125,7 +125,7 @@ func refuseOlderTargets(t *testing.T) {
 	path := on(t, s.Beta, "command -v drover")
 	fixture.Check(t, errors.Join(s.Beta.Daemon.Kill(t.Context()), s.Beta.Install(old, path), s.Beta.Restart(t.Context())))
 	s.Insist(t, "run", "probe", "--host", "beta", "--", "true")
-	fails(t, s, unknownKind, []string{"older release"}, "migrate", "db", "--to", "beta")
+	fails(t, s, []string{"older release"}, "migrate", "db", "--to", "beta")
 	hasNoContainer(t, s.Beta)
 	awaitPolicy(t, s.Alpha, "{always 0}")
 }

@@ -29,7 +29,7 @@ func TestDebiansPostgreSQLIsProtectedAsItComes(t *testing.T) {
 	s.Do(t, "stop", "db", "--signal", "KILL")
 	s.AwaitState(t, "db", workload.Exited)
 	on(t, s.Beta, "pg_ctlcluster 17 main start")
-	fails(t, s, unknownKind, []string{"/var/", "(postgres)"}, "recover", "db") // beta's server uses the directories
+	fails(t, s, []string{"is used here by"}, "recover", "db") // beta's server uses the directories
 	on(t, s.Beta, psql+"'select 1'; pg_ctlcluster 17 main stop")
 	before = on(t, s.Beta, "cat /var/log/postgresql/*")
 	s.Do(t, "recover", "db")

@@ -44,7 +44,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 
 	// A part of it lies elsewhere.
 	alpha("mkdir /mnt/rest; ln -s /mnt/rest " + dir + "/rest")
-	fails(t, s, errs.Refused, []string{"--volume /mnt/rest:/mnt/rest"}, "migrate", "diary", "--to", "beta")
+	failsAs(t, s, errs.Refused, []string{"--volume /mnt/rest:/mnt/rest"}, "migrate", "diary", "--to", "beta")
 	alpha("rm " + dir + "/rest")
 
 	// The tree would not see it on the target.

@@ -76,7 +76,7 @@ func TestHostsAreRebootedInTurnUnderClients(t *testing.T) {
 	}
 
 	const failsOnce = "test -e /srv/tried || { touch /srv/tried; echo disk $((50+50))% full; exit 3; }"
-	a := fails(t, s, errs.Failed, []string{"exited with 3"}, "maintain", rack[len(rack)-1].Name, "--name", "mend", "--do", failsOnce, "--no-reboot")
+	a := failsAs(t, s, errs.Failed, []string{"exited with 3"}, "maintain", rack[len(rack)-1].Name, "--name", "mend", "--do", failsOnce, "--no-reboot")
 	if !strings.Contains(a.Out, "disk 100% full") {
 		t.Fatalf("the command's output is not shown: %s", a)
 	}

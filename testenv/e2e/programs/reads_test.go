@@ -94,22 +94,26 @@ func finds(t testing.TB, r api.DoctorReport, kind string, names ...string) {
 	}
 }
 
-// fails runs a command that must fail with an error of a kind, and name all the names. Unlike a refusal, it may have
-// reported progress or warnings before.
-func fails(t testing.TB, s *fixture.Cluster, kind errs.Kind, names []string, args ...string) fixture.Answer {
+// fails runs a command that must fail, and name all the names. Unlike a refusal, it may have reported progress or
+// warnings before.
+func fails(t testing.TB, s *fixture.Cluster, names []string, args ...string) fixture.Answer {
 	t.Helper()
 	a := s.Ask(t, args...)
-	if kind == unknownKind && a.Code != 0 {
-		t.Logf("KIND %d %v", a.Code, args)
-		a.Code = kind.ExitCode()
-	}
-	if !a.Is(kind) || !hasAll(a.Complaint, names...) {
-		t.Errorf("drover %s: want an error of the kind %s that names %q: %s", strings.Join(args, " "), kind, names, a)
+	if a.Code == 0 || !hasAll(a.Complaint, names...) {
+		t.Fatalf("drover %s: want an error that names %q: %s", strings.Join(args, " "), names, a)
 	}
 	return a
 }
 
-const unknownKind = errs.Forbidden
+// failsAs is like fails, for an error of a kind.
+func failsAs(t testing.TB, s *fixture.Cluster, kind errs.Kind, names []string, args ...string) fixture.Answer {
+	t.Helper()
+	a := fails(t, s, names, args...)
+	if !a.Is(kind) {
+		t.Errorf("drover %s: want an error of the kind %s: %s", strings.Join(args, " "), kind, a)
+	}
+	return a
+}
 
 func hasAll(text string, parts ...string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })

@@ -252,7 +252,7 @@ func TestACommandIsRestartedByItsPolicy(t *testing.T) {
 	if now := s.Workload(t, "shop"); now.Status.Pid != w.Status.Pid {
 		t.Error("it was ended for a command that is not there")
 	}
-	fails(t, s, errs.Failed, []string{"started as before"}, "update", "shop", "--", "redis-server", "--no-such-option")
+	failsAs(t, s, errs.Failed, []string{"started as before"}, "update", "shop", "--", "redis-server", "--no-such-option")
 	hasOrder()
 	s.Do(t, slices.Concat([]string{"update", "shop"}, line[slices.Index(line, "--"):], []string{"--databases", "3"})...)
 	if hasOrder(); askShop(t, s, "config", "get", "databases") != "databases\n3" {
@@ -331,7 +331,7 @@ func keepsNewKindsFrom(t *testing.T, s *fixture.Cluster, older *cluster.Member) 
 	}
 	awaitGo(t, s, "plain", older.Name)
 	for _, how := range [][]string{{"hard"}, {"tied", "--reset-connections"}, {"plain", "--with", "shop"}} {
-		fails(t, s, unknownKind, []string{"upgrade"}, slices.Concat([]string{"migrate", "--to", older.Name}, how)...)
+		fails(t, s, []string{"upgrade"}, slices.Concat([]string{"migrate", "--to", older.Name}, how)...)
 	}
 	takePids(t, older, pidsOf(t, s, "plain"))
 	s.Refuses(t, errs.Refused, []string{"taken here"}, "migrate", "plain", "--to", older.Name)

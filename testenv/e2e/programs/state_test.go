@@ -161,7 +161,7 @@ func TestAwkwardStates(t *testing.T) {
 	t.Run("a checkpoint ends no process that it lacks", func(t *testing.T) {
 		runUntilReady(t, s, "joined", "--", "sh", "-c", "echo ready; exec sleep inf")
 		hosttest.Run(t, s.Alpha.Host, "sh", "-c", "setsid sleep inf <&- >&- 2>&- & echo $! > /sys/fs/cgroup/drover/joined/cgroup.procs")
-		fails(t, s, unknownKind, []string{"stay behind"}, "checkpoint", "joined", "--dir", "/var/tmp/joined", "--final-state", "dead")
+		fails(t, s, []string{"stay behind"}, "checkpoint", "joined", "--dir", "/var/tmp/joined", "--final-state", "dead")
 		s.AwaitState(t, "joined", workload.Running)
 	})
 	t.Run("message queues and creators come along, and stay on the source", func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestAwkwardStates(t *testing.T) {
 	})
 	t.Run("images that no restore could use are not kept", func(t *testing.T) {
 		runSundry(t, s, "fifo", "/disk/fifo", "-only", "packet FIFO")
-		fails(t, s, unknownKind, []string{"packet mode"}, "checkpoint", "fifo", "--dir", "/var/tmp/fifo", "--final-state", "dead")
+		fails(t, s, []string{"packet mode"}, "checkpoint", "fifo", "--dir", "/var/tmp/fifo", "--final-state", "dead")
 		s.AwaitState(t, "fifo", workload.Running)
 	})
 	t.Run("events that drover causes are no obstacle", func(t *testing.T) {
@@ -221,7 +221,7 @@ func TestAwkwardStates(t *testing.T) {
 	t.Run("inotify events that are not read are not lost", func(t *testing.T) {
 		runSundry(t, s, "deaf", "/disk/deaf", "-only", "unread event")
 		finds(t, doctorRefuses(t, s, "deaf", "beta"), "NO-GO inotify alpha")
-		fails(t, s, unknownKind, []string{"inotify events"}, "checkpoint", "deaf", "--dir", "/var/tmp/deaf", "--final-state", "dead")
+		fails(t, s, []string{"inotify events"}, "checkpoint", "deaf", "--dir", "/var/tmp/deaf", "--final-state", "dead")
 		s.Do(t, "protect", "deaf", "--every", "1h") // a point without them is better than none
 		s.AwaitState(t, "deaf", workload.Running)
 	})

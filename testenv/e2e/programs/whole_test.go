@@ -80,7 +80,7 @@ func TestPointsAndCheckpointsOfACommandOutliveUpgrades(t *testing.T) {
 	}
 	s.Do(t, "stop", "job")
 	on(t, s.Alpha, "printf x | dd conv=notrunc status=none seek=5000 bs=1 of=$(echo /srv/before/files/*/*-libc.so.6)")
-	fails(t, s, unknownKind, []string{"libc.so.6"}, "restore", "job", "--host", "alpha", "--dir", "/srv/before")
+	fails(t, s, []string{"libc.so.6"}, "restore", "job", "--host", "alpha", "--dir", "/srv/before")
 }
 
 // countsProgram is a service that answers on a port, and counts its starts in its directory.
@@ -161,7 +161,7 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 	s.Do(t, "stop", "counts")
 	on(t, s.Alpha, "rmdir /usr/share/counts")
 	on(t, s.Beta, "echo lost >> /srv/counts/starts")
-	fails(t, s, unknownKind, []string{"drover recover counts --files-only"}, "recover", "counts")
+	fails(t, s, []string{"drover recover counts --files-only"}, "recover", "counts")
 	s.Do(t, "recover", "counts", "--files-only")
 	soon(t, s.Alpha, `test "$(uniq -c /srv/counts/starts | xargs)" = '3 started again'`)
 	if w := s.AwaitState(t, "counts", workload.Running); w.Owner != "alpha" || !w.Recovery.FilesOnly {
