@@ -96,7 +96,7 @@ func mountSystem(plan) error {
 		{"dev", "tmpfs", unix.MS_NOSUID, "mode=755"},
 		{"dev/pts", "devpts", unix.MS_NOSUID | unix.MS_NOEXEC, "newinstance,ptmxmode=0666,mode=620,gid=5"},
 		{"dev/shm", "tmpfs", strict, "mode=1777"},
-		{"run", "tmpfs", strict, "mode=755"},
+		{"run", "tmpfs", strict | unix.MS_NOEXEC, "mode=755"}, // as Debian's initramfs does
 		{"tmp", "tmpfs", strict, "mode=1777"},
 	} {
 		if err := os.MkdirAll(m.at, 0o755); err != nil {

@@ -22,6 +22,7 @@ func TestHostsHaveWhatAStandardInstallationHas(t *testing.T) {
 	for _, h := range bed.Hosts() {
 		prints(h, "sysctl -n net.ipv4.conf.eth0.rp_filter net.ipv4.conf.eth0.promote_secondaries net.ipv4.ping_group_range", "2\n1\n0\t2147483647")
 		prints(h, "systemd-analyze cat-config sysctl.d | grep -E '^-?(kernel|fs|vm)' || true", "") // they are the machine's
+		prints(h, "findmnt -no VFS-OPTIONS /run", "rw,nosuid,nodev,noexec,relatime")
 		prints(h, "ls /usr/sbin | grep -E 'policy-rc.d|start-stop-daemon'", "start-stop-daemon")
 	}
 	for _, unit := range []string{"dbus", "cron", "nftables", "systemd-journald", "systemd-logind", "logrotate.timer", "apt-daily.timer"} {
