@@ -63,7 +63,7 @@ func (ns *Networks) lacks(s *record.State, host string) string {
 		return "it runs an older release"
 	case facts.Tunnel.Problem != "":
 		return facts.Tunnel.Problem
-	case facts.Tunnel.Number == 0 || facts.Routes.Line != s.RoutesVersion().Line:
+	case facts.Tunnel.Number == 0 || s.Hosts[host].Tunnel.Number == 0 || facts.Routes.Line != s.RoutesVersion().Line:
 		return notYet
 	}
 	return ""

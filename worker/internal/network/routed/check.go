@@ -50,8 +50,8 @@ func (r *Router) compare() (map[string]bool, error) {
 		return nil, err
 	}
 	r.cfg.Drift.Set("ranges", slices.Concat(overlaps(c.host, c.view.Networks), c.doubles())...)
-	if c.lacks = map[string]bool{}; c.tunnel.index == 0 {
-		return nil, nil
+	if c.lacks = map[string]bool{}; c.tunnel.index == 0 || c.view.Members[c.cfg.Host].Number == 0 {
+		return nil, nil // the view is not carried out yet
 	}
 	return c.lacks, withHandle(func(h *netlink.Handle) error {
 		c.checkTunnel(h)

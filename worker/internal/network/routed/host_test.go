@@ -128,6 +128,22 @@ func TestARouteStaysWhileAnyWorkloadHasItsAddress(t *testing.T) {
 	}
 }
 
+func TestAHostAsksANewRecordForTheNumberThatItHad(t *testing.T) {
+	for what, view := range map[string]routes.View{
+		"has no network": {},
+		"has a network":  {Version: routes.Version{Line: 7, Count: 1}, Networks: []routes.Network{inner}},
+	} {
+		t.Run("the record "+what, func(t *testing.T) {
+			r := newRouter(t, nil)
+			r.Take(&routes.Update{View: view}, false)
+			r.repair(t.Context(), true)
+			if report, version := r.Report(); report.Number != 1 || report.Problem != "" || version != view.Version {
+				t.Errorf("at version %v it reports %+v", version, report)
+			}
+		})
+	}
+}
+
 func TestTheFirstNameHasAPortThatSeveralPublishAndTheOthersHostSaysSo(t *testing.T) {
 	all := map[string]routes.Route{}
 	for i := range 20 {

@@ -70,6 +70,7 @@ type Router struct {
 	heard      time.Time // when the leader last confirmed the view
 	end        underlay
 	tunnel     tunnel // zero unless the view is carried out
+	number     int    // the last one that a view gave this host; see noteLocked
 	loaded     loaded
 	diversions map[netip.Addr]netip.Addr
 }
@@ -178,9 +179,11 @@ func (r *Router) ownsAnyLocked() bool {
 	return false
 }
 
-// noteLocked publishes the outcome of carrying out the view.
+// noteLocked publishes the outcome of carrying out the view. If the view has no number for this host, as in a cluster
+// that takes over, it asks for the former one: links and connections of the workloads here still have that address.
 func (r *Router) noteLocked(err error) {
-	report := routes.Report{Member: routes.Member{Number: r.view.Members[r.cfg.Host].Number, Tunnel: r.end.at}, MTU: r.end.mtu}
+	r.number = cmp.Or(r.view.Members[r.cfg.Host].Number, r.number)
+	report := routes.Report{Member: routes.Member{Number: r.number, Tunnel: r.end.at}, MTU: r.end.mtu}
 	if err != nil {
 		report.Problem = err.Error()
 		if next := errs.NextOf(err); next != "" {
