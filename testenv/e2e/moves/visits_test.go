@@ -36,7 +36,9 @@ func aTreeThatComesBackSendsLittle(t *testing.T, g *ground) {
 	r := g.quiet(t, "guest")
 	move := func(to string) (first workerapi.Round) {
 		t.Helper()
-		m := g.Move(t, r.name, to, "--compression", "none")
+		// The default probation: a source caches only what it has read when that ends.
+		m, err := g.Migrate(t.Context(), nil, r.name, to, "--compression", "none")
+		fixture.Check(t, err)
 		p := m.Progress
 		first = p.Rounds[0]
 		t.Logf("to %s: %d pages kept, %d found; the first round sent %d of %d in %d bytes and %s, blackout %s",
