@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"drover/client"
@@ -33,6 +34,8 @@ type app struct {
 	verbose bool     // --verbose
 	config  string   // --config, "" is the verb's default
 	render.Printer
+
+	connecting []*pflag.Flag // shared by all verbs that ask the cluster, since only one of them runs
 }
 
 func newApp(in, out, err *os.File) *app {

@@ -16,7 +16,7 @@ import (
 //go:embed drills.html
 var drillPageText string
 
-var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
+var drillPageFuncs = template.FuncMap{
 	"at":    func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 	"span":  func(d time.Duration) string { return render.OrDash(positive(d)) },
 	"style": web.Style,
@@ -28,7 +28,7 @@ var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
 	"asker":   render.Asker,
 	"late":    render.LateText,
 	"whole":   func(d api.Drill) string { return render.Drill(d).Whole() },
-}).Parse(drillPageText))
+}
 
 // positive formats a duration, or returns "" if there was none.
 func positive(d time.Duration) string {
@@ -41,7 +41,7 @@ func positive(d time.Duration) string {
 // writeDrillPage writes drills as a self-contained HTML page. of names the selected workload or drill, or is "" for
 // all.
 func writeDrillPage(w io.Writer, cluster, of string, drills []api.Drill) error {
-	err := drillPage.Execute(w, struct {
+	err := template.Must(template.New("drills").Funcs(drillPageFuncs).Parse(drillPageText)).Execute(w, struct {
 		Cluster, Of string
 		Written     time.Time
 		Drills      []api.Drill

@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,22 +63,26 @@ func (a *app) command(p page, run func(*cobra.Command, []string) error) *cobra.C
 		Annotations: map[string]string{exitsKey: exitLines(p)},
 	}
 	if !p.local {
-		a.connectingFlags(cmd.Flags())
+		for _, f := range a.connecting {
+			cmd.Flags().AddFlag(f)
+		}
 	}
 	return cmd
 }
 
+// exitLines lists a verb's exit codes. Every start of the program calls it for every verb.
 func exitLines(p page) string {
-	all := maps.Clone(everyExit)
-	if !p.local {
-		maps.Copy(all, clusterExit)
+	parts := append(make([]string, 0, 64), "0  ", successExit)
+	for kind := errs.Failed; kind <= errs.Forbidden; kind++ {
+		text := cmp.Or(p.exits[kind], everyExit[kind])
+		if text == "" && !p.local {
+			text = clusterExit[kind]
+		}
+		if text != "" {
+			parts = append(parts, "\n", strconv.Itoa(kind.ExitCode()), "  ", text)
+		}
 	}
-	maps.Copy(all, p.exits)
-	lines := []string{"0  " + successExit}
-	for _, kind := range slices.Sorted(maps.Keys(all)) {
-		lines = append(lines, fmt.Sprintf("%d  %s", kind.ExitCode(), all[kind]))
-	}
-	return strings.Join(lines, "\n")
+	return strings.Join(parts, "")
 }
 
 // arguments checks the arguments against the usage line and names the one that is missing.

@@ -35,6 +35,7 @@ var groups = []*cobra.Group{
 
 // newRoot builds the command tree.
 func newRoot(a *app) *cobra.Command {
+	a.connecting = connectingFlags()
 	root := &cobra.Command{
 		Use:           "drover",
 		Short:         "move running process trees between hosts, live",
@@ -159,14 +160,15 @@ func verbs(cmd *cobra.Command) string {
 	return path + ": "
 }
 
-// connectingFlags adds the flags that override the client's configuration.
-func (a *app) connectingFlags(flags *pflag.FlagSet) {
+// connectingFlags returns the flags that override the client's configuration.
+func connectingFlags() (flags []*pflag.Flag) {
 	defaults := configs.DefaultClient()
 	all := pflag.NewFlagSet("client", pflag.ContinueOnError)
 	configs.Flags(all, &defaults)
 	for _, name := range []string{"coordinators", "authority", "identity"} {
 		f := all.Lookup(name)
 		f.Annotations = map[string][]string{connecting: nil}
-		flags.AddFlag(f)
+		flags = append(flags, f)
 	}
+	return flags
 }
