@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -25,7 +26,8 @@ type topTerminal struct {
 	ts          *testscript.TestScript
 	master, tty *os.File
 	cmd         *exec.Cmd
-	written     []byte
+	drawn       picture
+	written     []byte // since then
 }
 
 func startTop(ts *testscript.TestScript) *topTerminal {
@@ -35,7 +37,7 @@ func startTop(ts *testscript.TestScript) *topTerminal {
 	ts.Check(unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
 	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	ts.Check(err)
-	p := &topTerminal{ts: ts, master: os.NewFile(uintptr(fd), "ptmx"), cmd: exec.Command("drover", "top")}
+	p := &topTerminal{ts: ts, master: os.NewFile(uintptr(fd), "ptmx"), cmd: exec.Command("drover", "top"), drawn: picture{x: 1, y: 1}}
 	p.tty, err = os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	ts.Check(err)
 	p.cmd.Env = []string{"HOME=" + ts.Getenv("HOME"), "TERM=xterm", "LANG=C.UTF-8"}
@@ -53,18 +55,35 @@ func startTop(ts *testscript.TestScript) *topTerminal {
 
 var terminalToken = regexp.MustCompile(`\x1b\[[ -?]*[@-~]|\x1b\][^\a\x1b]*(\a|\x1b\\)|\x1b\(?.|.`)
 
-// screen returns what the terminal shows. Of all control sequences, only those that place the cursor matter.
-func (p *topTerminal) screen() string {
-	cells, x, y := []rune(strings.Repeat(strings.Repeat(" ", 80)+"\n", 24)), 1, 1
-	for _, token := range terminalToken.FindAllString(string(p.written), -1) {
+// picture is a terminal's cells, and where its cursor is.
+type picture struct {
+	cells [24][80]rune
+	x, y  int
+}
+
+// after returns the picture after some output. Of all control sequences, only those that place the cursor matter.
+func (p picture) after(output []byte) picture {
+	for _, token := range terminalToken.FindAllString(string(output), -1) {
 		if token[0] == '\x1b' && strings.HasSuffix(token, "H") {
-			x, y = 1, 1
-			fmt.Sscanf(token, "\x1b[%d;%dH", &y, &x)
-		} else if token[0] >= ' ' && x <= 80 {
-			cells[(y-1)*81+x-1], x = []rune(token)[0], x+1
+			p.x, p.y = 1, 1
+			fmt.Sscanf(token, "\x1b[%d;%dH", &p.y, &p.x)
+		} else if token[0] >= ' ' && p.x <= 80 {
+			p.cells[p.y-1][p.x-1], p.x = []rune(token)[0], p.x+1
 		}
 	}
-	return string(cells)
+	return p
+}
+
+// screen returns what the terminal shows.
+func (p *topTerminal) screen() string {
+	if last := bytes.LastIndex(p.written, []byte("\x1b[")); last > 0 { // the last sequence may be incomplete
+		p.drawn, p.written = p.drawn.after(p.written[:last]), p.written[last:]
+	}
+	var rows strings.Builder
+	for _, row := range p.drawn.after(p.written).cells {
+		rows.WriteString(string(row[:]) + "\n")
+	}
+	return strings.ReplaceAll(rows.String(), "\x00", " ")
 }
 
 // press types keys, and waits until the screen has matched each pattern.

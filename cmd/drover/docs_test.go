@@ -1,3 +1,6 @@
+// These tests start no goroutine, so the race detector would only slow them down.
+//go:build !race
+
 package main
 
 import (

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -31,10 +32,18 @@ type message struct {
 
 // messages returns the strings that name drover or a flag in all packages of the product. It leaves out the help, whose examples
 // have a test of their own.
-func messages(t *testing.T) (all []message) {
+func messages(t *testing.T) []message {
 	t.Helper()
+	all, err := readMessages()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+var readMessages = sync.OnceValues(func() (all []message, err error) {
 	files := token.NewFileSet()
-	err := filepath.WalkDir(filepath.Join("..", ".."), func(path string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(filepath.Join("..", ".."), func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -53,11 +62,8 @@ func messages(t *testing.T) (all []message) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
+	return all, err
+})
 
 var action, markup = regexp.MustCompile(`{{.*?}}`), regexp.MustCompile(`<.*?>|"|^\s*#.*`)
 

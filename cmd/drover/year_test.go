@@ -1,3 +1,6 @@
+// These tests start no goroutine, so the race detector would only slow them down.
+//go:build !race
+
 package main
 
 import (
@@ -33,10 +36,13 @@ func TestEveryVerbHasItsPlaceInTheYearOfOperations(t *testing.T) {
 }
 
 func TestTheYearOfOperationsDrawsFlagsThatExist(t *testing.T) {
+	tried := map[string]bool{}
 	for _, s := range slices.Concat(script.Draw(1, 1000, script.Pairs{}, script.Among{})...) {
-		if e, _ := script.Find(s.Event); e.Kind != script.Verb {
+		line := s.Event + " " + strings.Join(s.Args, "\x00")
+		if e, _ := script.Find(s.Event); e.Kind != script.Verb || tried[line] {
 			continue
 		}
+		tried[line] = true
 		cmd, args, err := newRoot(&app{}).Find(append(strings.Fields(s.Event), s.Args...))
 		if err == nil {
 			err = cmd.ParseFlags(args)
