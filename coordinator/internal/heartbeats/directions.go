@@ -58,12 +58,16 @@ func (rc *Receiver) Run(ctx context.Context) {
 // directSilent tells silent hosts where the coordinators are, until ctx is done. They may know only old addresses.
 func (rc *Receiver) directSilent(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, directEvery) {
+		silent := rc.silentHosts()
+		if len(silent) == 0 {
+			continue // a new pool verifies two certificates
+		}
 		// In the coordinator's own pool, a call to a host that comes back would wait for an attempt from here.
 		pool := link.NewPool(rc.members.Certs.Identity(), link.WithDial(rc.node.Dial))
 		told := workerapi.Directions{Coordinators: rc.members.Addresses()}
 		var calls errgroup.Group
 		calls.SetLimit(directAtOnce)
-		for _, h := range rc.silentHosts() {
+		for _, h := range silent {
 			calls.Go(func() error {
 				ctx, cancel := context.WithTimeout(ctx, directWithin)
 				defer cancel()
