@@ -329,7 +329,18 @@ func (c *cluster) kill(m *member) {
 // waitFor waits until ok, for at most two minutes of the bubble.
 func (c *cluster) waitFor(what string, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) { //nolint:forbidigo // a condition, in a bubble's time
+	c.lookEvery(20*time.Millisecond, what, ok)
+}
+
+// waitLong is waitFor for a state that takes many seconds to come about, and then lasts. A look costs a call over SSH.
+func (c *cluster) waitLong(what string, ok func() bool) {
+	c.t.Helper()
+	c.lookEvery(250*time.Millisecond, what, ok)
+}
+
+func (c *cluster) lookEvery(pause time.Duration, what string, ok func() bool) {
+	c.t.Helper()
+	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(pause) { //nolint:forbidigo // a condition, in a bubble's time
 		if time.Now().After(end) {
 			c.t.Fatalf("in two minutes it did not come about that %s", what)
 		}

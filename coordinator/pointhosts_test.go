@@ -37,7 +37,7 @@ func TestOnlyHostsThatCouldRestoreAWorkloadKeepItsPoints(t *testing.T) {
 			t.Errorf("its points are on %v", n.Hosts)
 		}
 		c.burns(gamma)
-		c.waitFor("it says why nobody takes gamma's place",
+		c.waitLong("it says why nobody takes gamma's place",
 			func() bool { return strings.Contains(c.why(reason.NoHostForPoints).Text, "/etc/redis.conf differs") })
 		c.world.mu.Lock()
 		beta.findings = nil

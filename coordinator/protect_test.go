@@ -27,7 +27,7 @@ func everyMinute(to ...string) api.Protection {
 func (c *cluster) protect(p api.Protection) {
 	c.t.Helper()
 	must(c.any().Protect(c.t.Context(), "redis", p))(c.t)
-	c.waitFor("there is a point", func() bool { return c.newest() != nil })
+	c.waitLong("there is a point", func() bool { return c.newest() != nil })
 }
 
 // newest returns the newest point of redis.
@@ -165,18 +165,18 @@ func TestWhyThereIsNoNewerPoint(t *testing.T) {
 			t.Errorf("all is well, and it says %+v", r)
 		}
 		c.burns(beta)
-		c.waitFor("nobody keeps points", func() bool { return c.why(reason.NoHostForPoints).Code != "" })
+		c.waitLong("nobody keeps points", func() bool { return c.why(reason.NoHostForPoints).Code != "" })
 		if r := c.why(reason.NoHostForPoints); !strings.Contains(r.Text, "beta is not heard of") || r.Since.IsZero() ||
 			r.Command == "" {
 			t.Errorf("it says %+v", r)
 		}
 		gamma := c.addHost("gamma")
-		c.waitFor("gamma has taken its place",
+		c.waitLong("gamma has taken its place",
 			func() bool { return c.newest().Hosts[0] == "gamma" && c.why(reason.PointsLate).Code == "" })
 		c.world.mu.Lock()
 		gamma.dead = true // for alpha: its heartbeats are heard
 		c.world.mu.Unlock()
-		c.waitFor("the newest is late", func() bool { return c.why(reason.PointsLate).Code != "" })
+		c.waitLong("the newest is late", func() bool { return c.why(reason.PointsLate).Code != "" })
 		if r := c.why(reason.PointsLate); !strings.Contains(r.Text, "host gamma cannot be reached") ||
 			time.Since(r.Since) < often.Every {
 			t.Errorf("it says %+v", r)

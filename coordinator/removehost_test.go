@@ -19,7 +19,7 @@ import (
 func (c *cluster) burns(h *fakeWorker) {
 	c.t.Helper()
 	c.dies(h)
-	c.waitFor(h.name+" is silent", func() bool {
+	c.waitLong(h.name+" is silent", func() bool {
 		hosts := must(c.any().Hosts(c.t.Context()))(c.t)
 		i := slices.IndexFunc(hosts, func(x api.Host) bool { return x.Name == h.name })
 		return hosts[i].State == "silent"

@@ -18,7 +18,11 @@ var simSeeds = flag.Int("sim.seeds", 8, "how many drawn schedules of faults to t
 // TestUnderDrawnFaultsNoTreeRunsTwiceAndNoneIsLost moves trees back and forth while calls are lost, links are cut, targets fail
 // and leaders die, and then heals everything: each migration must end, and each tree run on exactly the host that owns it.
 func TestUnderDrawnFaultsNoTreeRunsTwiceAndNoneIsLost(t *testing.T) {
-	for seed := range *simSeeds {
+	seeds := *simSeeds
+	if testing.Short() {
+		seeds = min(seeds, 2)
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			inBubble(t, 3, func(t *testing.T, c *cluster) {
 				r := rand.New(rand.NewPCG(uint64(seed), 0))

@@ -210,7 +210,7 @@ func TestASiteComesUpWholeThoughItsClientIsGone(t *testing.T) {
 		if got := c.owners(); got != "beta alpha alpha" {
 			t.Fatalf("when the client left, the owners were %s", got)
 		}
-		c.waitFor("the site is up", func() bool { return c.owners() == "beta beta beta" })
+		c.waitLong("the site is up", func() bool { return c.owners() == "beta beta beta" })
 		if r := must(c.any().Workload(t.Context(), "w2"))(t).Recovery; !strings.Contains(r.By, "ada") || r.Reason != "fire" {
 			t.Errorf("the record says %+v", r)
 		}

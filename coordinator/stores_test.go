@@ -138,7 +138,7 @@ func TestAHostThatCannotKeepPointsAnyMoreIsReplaced(t *testing.T) {
 					t.Errorf("beta is said to be full: %t", full)
 				}
 				gamma := c.addHost("gamma")
-				c.waitFor("gamma has taken its place", func() bool {
+				c.waitLong("gamma has taken its place", func() bool {
 					return len(gamma.redisPoints()) > 0 && len(beta.redisPoints()) == 0 && c.why(reason.NoHostForPoints).Code == ""
 				})
 			})
