@@ -63,7 +63,7 @@ var groups = []group{
 		repeat(4, engine+"-run IsKilled -kills 25 -injection-kills 250")),
 
 	of("recoveries", repeat(10, recovery+"-run TestAProtectedWorkload -recoveries 20")),
-	of("failovers", repeat(10, recovery+"-run DrawnFailures -failures 50")),
+	of("failovers", repeat(20, recovery+"-run DrawnFailures -failures 25")),
 	of("held-output", repeat(4, recovery+"-run TestHeldOutput -held-long -powercuts 25")),
 	of("drills", once(programs+"-run 'TestDrills$' -drilled 30")),
 	of("situations", once("./testenv/e2e/reasons -parallel 3 -all")),
@@ -92,7 +92,12 @@ var groups = []group{
 		split(3, "./testenv/mutations -run 'TestTheYearFindsOldFaults$' -year"),
 		split(3, "./testenv/mutations -run OldFaultsAndPasses -year")),
 
-	of("chaos-kube", once(kube+"-run 'TestPods$' -newer-containerd")),
+	of("chaos-kube",
+		split(6, kube+"-run 'TestKillPoints$' -points ."),
+		once(kube+"-run TwentyPods -drains 6"),
+		split(2, kube+"-run 'TestPods$' -all"),
+		split(2, kube+"-run 'TestPods$' -all -newer-containerd")),
+	of("test-vm", split(2, "./testenv/vm -run Debian12 -all")),
 }
 
 // allSlices returns the long tier.

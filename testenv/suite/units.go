@@ -29,7 +29,6 @@ var slowWithRace = "^(" + strings.Join([]string{
 	"TestOneHostCannotBlindThoseWhoAskForAll",
 	"TestSmallChangesCostLittleAndSurvivePruningAndCopying",
 	"TestTheSwitchedFaultsAreOfFilesAsTheyAreAndCanBeDrawn",
-	"TestTheYearOfOperationsDrawsFlagsThatExist",
 	"TestWhereverAByteHasChangedTheNodeDoesNotStartOrLosesNothing",
 	"TestWhoFollowsOutputHearsThatItsHostIsSilentAndThatTheWorkloadWasRecovered",
 }, "|") + ")$"
