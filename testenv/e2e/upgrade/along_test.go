@@ -19,10 +19,9 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 	f.ask(t, present, "run", "diary", "--host", "alpha", "--", "sh", "-c", "exec 3>>/var/lib/diary/a; echo open; exec sleep 9999")
 	f.ask(t, present, "run", "own", "--host", "alpha", "--", "/opt/own/sleep", "9999")
 	fixture.Await(t, f.Cluster, "it has opened its file", fixture.LogsOf("diary", 1), func(line string) bool { return line != "" })
-	why := map[string]string{"diary": "older release", "own": "/opt/own/sleep"}
 	moves = func() {
 		t.Helper()
-		for name := range why {
+		for _, name := range []string{"diary", "own"} {
 			f.move(t, f.old, name, "beta")
 		}
 		if got := hosttest.Run(t, beta, "cat", "/var/lib/diary/a", "/var/lib/diary.drover-set-aside/a"); got != "ours\nelse" {
@@ -33,8 +32,7 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 		moves()
 		return func() {}
 	}
-	for name, words := range why {
-		f.refuses(t, errs.Refused, "migrate "+name+" --to beta", words)
-	}
+	f.refuses(t, errs.Unavailable, "migrate diary --to beta", "older release")
+	f.refuses(t, errs.Refused, "migrate own --to beta", "/opt/own/sleep")
 	return moves
 }

@@ -34,7 +34,7 @@ func (f *fleet) keepsNetworksFromTheOld(t *testing.T) (routed func()) {
 			t.Errorf("drover networks does not name beta: %s", said)
 		}
 		f.refuses(t, errs.Unavailable, "run second --host beta --network inner -- sleep 9999", "upgrade")
-		f.refuses(t, errs.Refused, "migrate inside --to beta", "upgrade")
+		f.refuses(t, errs.Unavailable, "migrate inside --to beta", "upgrade")
 	}
 	return func() {
 		t.Helper()
