@@ -115,7 +115,7 @@ func TestWhatIsMissingIsLookedForAgainAndWhatIsThereIsNot(t *testing.T) {
 						t.Errorf("after %s: %+v, asked %d times", after, a, e.asked.Load())
 					}
 				}
-				time.Sleep(1) //nolint:forbidigo // a bubble's time
+				time.Sleep(time.Nanosecond) //nolint:forbidigo // a bubble's time
 				for range 3 {
 					p.now()
 					synctest.Wait()
