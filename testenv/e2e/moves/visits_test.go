@@ -110,6 +110,7 @@ func filesThatAHostHasFromBeforeAreNotSent(t *testing.T, g *ground) {
 		t.Errorf("left in the volume: %s", left)
 	}
 	for _, w := range g.Workers {
-		fixture.Sh(t, w.Host, "rm -rf /srv/guest*")
+		// The files from before were set aside, and the list of such directories outlives the workload.
+		fixture.Sh(t, w.Host, "rm -rf /srv/guest* /var/lib/drover/set-aside.json")
 	}
 }
