@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
@@ -40,5 +41,46 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 		}
 		return true, false
 	})
+	if err == nil && resp.GetSuccess() && r.relay != nil && !endsWithin(thawed, handoverPatience) {
+		r.engine.log.Warn("the tree is released, but still waits for its memory before its first instruction", "cgroup", r.cgroup)
+		r.unfinishedThaw = thawed
+		return resp, nil
+	}
 	return resp, errors.Join(err, thawed())
+}
+
+// handoverPatience is how long the release of a lazily restored tree waits for the handover, which uses the tree's
+// memory and so waits for the filler. After it the tree counts as running, like one that waits in a page fault of its
+// own. Only then can the caller deal with a filler that hangs.
+const handoverPatience = 2 * time.Second
+
+// endsWithin reports whether wait returns within the limit.
+func endsWithin(wait func() error, limit time.Duration) bool {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = wait() // the caller asks for the result
+	}()
+	select {
+	case <-ended:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// freezeCloser closes a restore's Freeze once the handover no longer uses it.
+type freezeCloser struct{ r *restore }
+
+// Close does not wait for an unfinished handover.
+func (c freezeCloser) Close() error {
+	if c.r.unfinishedThaw == nil {
+		return c.r.freeze.Close()
+	}
+	go func() {
+		if err := errors.Join(c.r.unfinishedThaw(), c.r.freeze.Close()); err != nil {
+			c.r.engine.log.Warn("the released tree was not thawed", "cgroup", c.r.cgroup, "error", err)
+		}
+	}()
+	return nil
 }

@@ -40,7 +40,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 		return nil, err
 	}
 	r.freeze, r.leaves = e.resumer.Late(), r.newDeparture()
-	r.s.beside = append(r.s.beside, r.freeze, r.leaves)
+	r.s.beside = append(r.s.beside, freezeCloser{r}, r.leaves)
 	late, err := r.prepare(ctx, &req, inherit)
 	if err != nil {
 		r.giveUp()
@@ -194,6 +194,8 @@ type restore struct {
 	freeze   *resume.Freeze
 	calls    func() calls.Resumption // set by planHandover
 	leaves   *departure
+	// unfinishedThaw waits for a handover that has outlasted the release, and is nil otherwise.
+	unfinishedThaw func() error
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
 	// network is the namespace that the caller provided for the tree, or nil. It is locked until the hold ends.
