@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/freezer"
 	"drover/internal/proc"
+	"drover/internal/wait"
 )
 
 // Resume thaws a frozen tree, and makes the system calls go on that the freeze has interrupted. It leaves out threads
@@ -42,10 +44,11 @@ func resume(file int) error {
 	if err := readJSON(file, &r); err != nil {
 		return err
 	}
+	if len(r.Pids) == 0 {
+		return nil
+	}
+	defer exitIfKilled(r.Pids)()
 	return asTracer(func() error {
-		if len(r.Pids) == 0 {
-			return nil
-		}
 		// The tree waits for this thread, so it should not wait for other programs.
 		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
 		all := stopAll(r.Pids, r.Detaching)
@@ -61,6 +64,27 @@ func resume(file int) error {
 		}
 		return errors.Join(err, finishCalls(all))
 	})
+}
+
+// exitIfKilled ends the injector if all the processes are killed before stop is called. Its tracing thread may be waiting
+// for a page that a filler will never supply. Until that thread reaps the dead threads, their init cannot end, and the
+// kill never completes.
+func exitIfKilled(pids []int) (stop func()) {
+	const every = 500 * time.Millisecond
+	alive := func(pid int) bool {
+		p, err := proc.Stat(pid)
+		return err == nil && p.RSS > 0 // an init that waits for its children has no memory, but is no zombie yet
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for wait.Sleep(ctx, every) {
+			if !slices.ContainsFunc(pids, alive) && ctx.Err() == nil {
+				fmt.Fprintln(os.Stderr, "the tree was killed during its handover")
+				os.Exit(1) //nolint:forbidigo // nothing else ends the blocked thread
+			}
+		}
+	}()
+	return stop
 }
 
 // enterHandlers thaws the stopped tree for as long as its faulted threads need to take their signals.
