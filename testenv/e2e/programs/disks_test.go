@@ -17,11 +17,11 @@ func TestHostsWithSeveralFileSystems(t *testing.T) {
 	})
 }
 
-// unmountAll removes the file systems in /mnt of each worker.
+// unmountAll removes the file systems in /mnt of each worker, and the directory that mount(8) makes for itself.
 func unmountAll(t *testing.T, s *fixture.Cluster) {
 	t.Helper()
 	for _, m := range s.Workers {
-		on(t, m, "umount /mnt/*; rmdir /mnt/*")
+		on(t, m, "umount /mnt/*; rmdir /mnt/*; rm -r /run/mount")
 	}
 }
 
