@@ -32,7 +32,9 @@ func TestWhatSoftDirtyRoundsEmitAndAFinalDumpMakeAWholeTree(t *testing.T) {
 			shrinks bool // most of its memory is not written to
 		}{
 			{"memory", []string{"dirtier", "-memory", "64M", "-working-set", "2M", "-rate", "500"}, true},
-			{"processes", []string{"counter", "-processes", "4", "-fan-out", "3", "-threads", "2"}, true},
+			// A write marks a whole huge page as soft-dirty, and a counter's heap has only one or two.
+			{"processes", []string{"counter", "-processes", "4", "-fan-out", "3", "-threads", "2"}, false},
+			{"processes with small pages", []string{"env", "GODEBUG=disablethp=1", "counter", "-processes", "4", "-fan-out", "3", "-threads", "2"}, true},
 			{"shared memory", []string{"shm", "-size", "1M"}, false},
 		} {
 			t.Run(v.name, func(t *testing.T) { moves(t, start(t, append(v.argv, "-say", "100ms")...), v.shrinks) })
