@@ -48,8 +48,11 @@ var fixedTests = testList{
 // raceTests run with the race detector in every run of `.ci/run`. Their packages have the flag -races for that.
 var raceTests = testList{"worker/workloads": nil}
 
-// aloneTests run with no other test beside them, because they depend on how fast their hosts are.
-var aloneTests = testList{}
+// aloneTests run with no other test beside them, because each keeps two cores busy and has deadlines.
+var aloneTests = testList{
+	"testenv/e2e/kube": {"TestADrainOfTwentyPodsLosesNoWrite"},
+	"testenv/install":  {"TestTheManualLeadsThroughPatchDay"},
+}
 
 func (l testList) has(t hostTest) bool {
 	names, has := l[t.pkg]
