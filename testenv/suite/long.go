@@ -159,9 +159,10 @@ func (l longRun) runOne(ctx context.Context, one slice) (passed bool, err error)
 
 	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+one.command)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), out, out
-	// `go test` passes no signal on to its tests, so the whole process group gets it.
+	// `go test` passes no signal on to its tests, so the whole process group gets one. It is SIGTERM, because a
+	// script's background jobs ignore SIGINT.
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, time.Minute
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	began := time.Now()
 	failure := cmd.Run()
 	took := time.Since(began)

@@ -15,13 +15,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/testenv/rootfs"
 )
 
 // runSlices runs what is due of the slices, and returns the names of those that have begun.
 func runSlices(ctx context.Context, t *testing.T, all []slice, deadline time.Time) (begun []string, err error) {
 	t.Helper()
-	out := &strings.Builder{}
-	l, _, err := suite{out: out, bed: t.TempDir()}.beginLong(ctx)
+	out, bed := &strings.Builder{}, t.TempDir()
+	t.Setenv(rootfs.TestbedEnv, bed) // a failed slice sweeps it
+	l, _, err := suite{out: out, bed: bed}.beginLong(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
