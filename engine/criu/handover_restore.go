@@ -3,6 +3,7 @@ package criu
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"time"
 
@@ -18,8 +19,14 @@ func (r *restore) planHandover() {
 	if r.engine.resumer == nil {
 		return
 	}
+	images, err := os.Open(osfile.Path(r.s.images, ".")) // an abort may close the restore's descriptor meanwhile
+	if err != nil {
+		r.engine.log.Warn("the restore may interrupt system calls of the tree", "error", err)
+		return
+	}
 	r.calls = sync.OnceValue(func() calls.Resumption {
-		resumption, err := restoredCalls(osfile.Path(r.s.images, "."), r.cgroup, r.pid)
+		defer images.Close()
+		resumption, err := restoredCalls(osfile.Path(images, "."), r.cgroup, r.pid)
 		if err != nil {
 			r.engine.log.Warn("the restore may interrupt system calls of the tree", "error", err)
 		}
