@@ -48,13 +48,26 @@ func (m mapping) dumped() bool {
 }
 
 // readMappings lists the mappings of the process with that pid in the tree's own pid namespace.
-func readMappings(dir string, pid uint64) (all []mapping, err error) {
+func readMappings(dir string, pid uint64) ([]mapping, error) {
+	all, _, err := readMM(dir, pid)
+	return all, err
+}
+
+// readMM returns a process's mappings, and the pages that hold its arguments and its environment.
+func readMM(dir string, pid uint64) (all []mapping, arguments []Range, err error) {
 	name := fmt.Sprintf("mm-%d.img", pid)
 	err = eachRecordOf(dir, name, magicMM, maxMM, func(b []byte) error {
 		mm, ok := parse(b)
 		if !ok {
 			return bad(name, "its entry cannot be read")
 		}
+		const argStart, argEnd, envStart, envEnd = 8, 9, 10, 11
+		start, _ := mm.one(argStart)
+		end, _ := mm.one(argEnd)
+		arguments = appendPages(arguments, start, end)
+		start, _ = mm.one(envStart)
+		end, _ = mm.one(envEnd)
+		arguments = appendPages(arguments, start, end)
 		var vma fields
 		for b := range mm.strings(14) {
 			vma, ok = parseInto(vma, b)
@@ -74,17 +87,37 @@ func readMappings(dir string, pid uint64) (all []mapping, err error) {
 		}
 		return nil
 	})
-	return all, err
+	return all, arguments, err
+}
+
+// appendPages appends the whole pages that [start, end) touches, if there are any.
+func appendPages(to []Range, start, end uint64) []Range {
+	if start >= end {
+		return to
+	}
+	return append(to, Range{start &^ (PageSize - 1), (end + PageSize - 1) &^ (PageSize - 1)})
 }
 
 // ForkAdvised returns a process's mappings with MADV_DONTFORK or MADV_WIPEONFORK, which a child does not inherit
 // unchanged. pid is in the tree's pid namespace.
 func ForkAdvised(dir string, pid uint64) (all []Range, err error) {
 	mappings, err := readMappings(dir, pid)
+	return appendForkAdvised(nil, mappings), err
+}
+
+// NeededAtOnce returns the memory of a process that a userfaultfd cannot supply on demand. The ranges may overlap.
+//   - The mappings of ForkAdvised: a userfaultfd does not report how a child's copy differs from the parent's.
+//   - The arguments and the environment: a read of /proc/PID/cmdline or environ does not wait for a missing page.
+func NeededAtOnce(dir string, pid uint64) ([]Range, error) {
+	mappings, arguments, err := readMM(dir, pid)
+	return appendForkAdvised(arguments, mappings), err
+}
+
+func appendForkAdvised(to []Range, mappings []mapping) []Range {
 	for _, m := range mappings {
 		if m.advice&(1<<unix.MADV_DONTFORK|1<<unix.MADV_WIPEONFORK) != 0 {
-			all = append(all, m.Range)
+			to = append(to, m.Range)
 		}
 	}
-	return all, err
+	return to
 }

@@ -169,18 +169,17 @@ type pass struct {
 	progress func(done, all uint64)
 }
 
-// prepare fills the mappings that have fork advice (see image.ForkAdvised). They cannot wait, because a userfaultfd
-// does not report how a child's copy of them differs from the parent's.
+// prepare fills the memory that has to be in place before the tree runs; see image.NeededAtOnce.
 func (p *pass) prepare(ctx context.Context) error {
 	for _, s := range p.f.list() {
-		apart, err := image.ForkAdvised(osfile.Path(p.f.dir, "."), s.pid)
+		needed, err := image.NeededAtOnce(osfile.Path(p.f.dir, "."), s.pid)
 		if err != nil {
 			return err
 		}
 		s.mu.Lock()
 		p.all += s.wants.bytes()
 		s.mu.Unlock()
-		for _, r := range apart {
+		for _, r := range needed {
 			if err := p.within(ctx, s, r.Start, r.End); err != nil {
 				return err
 			}

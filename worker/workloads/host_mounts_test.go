@@ -88,7 +88,7 @@ func TestTreesAreTakenBackWithTheFileSystemsOfTheirHost(t *testing.T) {
 	for _, from := range []step{{Dir: point.Dir, Key: key}, {Dir: "/root/checkpoint"}} {
 		alpha.do(step{Do: "stop", Name: "binder", Signal: 9})
 		from.Do, from.Name, from.Epoch = "restore", "binder", 1
-		alpha.do(from)
+		alpha.do(from) // its memory may still be filled in, but pgrep finds its arguments
 		if got := alpha.sh("nsenter -t $(pgrep -f '^python3 -c') -m sh -c 'cat /tmp/own; ls /srv/disk'"); got != "keptnotes" {
 			t.Errorf("restored from %s, it sees %q", from.Dir, got)
 		}
