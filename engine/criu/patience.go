@@ -6,7 +6,6 @@ import (
 	"os"
 	"time"
 
-	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -58,12 +57,15 @@ func (s *swrk) moved(cgroup string) func() uint64 {
 		for _, pid := range proc.InCgroup(cgroup) {
 			sum += cpuTime(pid)
 		}
-		files, _ := os.ReadDir(osfile.Path(s.images, "."))
-		for _, f := range files {
-			if info, err := f.Info(); err == nil {
-				sum += uint64(info.Size())
+		_ = withPath(s.images, func(images string) error { // images that cannot be read show no progress
+			files, err := os.ReadDir(images)
+			for _, f := range files {
+				if info, err := f.Info(); err == nil {
+					sum += uint64(info.Size())
+				}
 			}
-		}
+			return err
+		})
 		return sum
 	}
 }

@@ -205,6 +205,12 @@ func (s *swrk) release() {
 	})
 }
 
+// withPath calls f with a path that leads to dir until f returns, even if dir is closed meanwhile. That Close does not
+// wait for f. A goroutine that may outlast release uses withPath for the images, because their number may be reused.
+func withPath(dir *os.File, f func(path string) error) error {
+	return osfile.Control(dir, func(fd int) error { return f(osfile.FDPath(fd)) })
+}
+
 // send sends one request or answer. It fails with engine.ErrLost when CRIU has ended.
 func (s *swrk) send(req *rpc.CriuReq) error {
 	b, err := req.MarshalVT()

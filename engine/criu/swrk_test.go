@@ -45,6 +45,28 @@ func impostorThat(t *testing.T, rest forked, script string) *swrk {
 	return s
 }
 
+func TestThePathOfTheImagesOutlastsTheirRelease(t *testing.T) {
+	s := impostor(t, "exec sleep 1000")
+	want, err := s.images.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = withPath(s.images, func(path string) error {
+		s.kill() // it would hang if Close waited
+		got, err := os.Stat(path)
+		if err == nil && !os.SameFile(got, want) {
+			t.Errorf("%s leads to another file", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	if withPath(s.images, func(string) error { return nil }) == nil {
+		t.Error("closed images still have a path")
+	}
+}
+
 func TestAConversationSaysHowCRIUEnded(t *testing.T) {
 	s := impostor(t, "echo library missing >&2; exit 127")
 	_, err := s.receive(t.Context())
