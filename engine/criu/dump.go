@@ -251,7 +251,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if d.stopped = true; d.frozen.IsZero() {
 				d.frozen = time.Now()
 			}
-			if d.handover.note(osfile.Path(d.s.images, ".")); d.left == nil { // else its stand-in waits for that
+			if d.handover.note(d.s.images); d.left == nil { // else its stand-in waits for that
 				defer d.handover.awaitWaits()
 			}
 			signals := inBackground(d.checkSignals)

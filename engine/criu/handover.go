@@ -2,6 +2,7 @@ package criu
 
 import (
 	"fmt"
+	"os"
 	"sync"
 
 	"drover/engine"
@@ -38,14 +39,14 @@ func (h *handover) begin() {
 }
 
 // note begins to add to the images what the stopped tree is waiting for.
-func (h *handover) note(images string) {
+func (h *handover) note(images *os.File) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	asked := sync.OnceValue(h.Waits)
 	h.asked, h.noted = asked, sync.OnceValues(func() ([]stoppedThread, error) {
 		waits := asked()
 		threads := stoppedThreads(proc.Below(h.tree.Pid))
-		return threads, writeWaits(images, h.tree.Pid, threads, waits)
+		return threads, withPath(images, func(dir string) error { return writeWaits(dir, h.tree.Pid, threads, waits) })
 	})
 	go h.noted() //nolint:errcheck // the end of the dump gets the result
 }
