@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +12,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 	"drover/internal/sqlite"
 )
@@ -77,8 +79,15 @@ func renumberDatabases(ctx context.Context, root int, images string, all []datab
 	if len(all) == 0 {
 		return nil
 	}
+	dir, err := os.Open(images) // a restore that times out closes the descriptor in that path
+	if err != nil {
+		return errs.New(errs.Failed, "restore: tell SQLite the new inodes of its databases: %w", err)
+	}
 	done := make(chan error, 1)
-	go func() { done <- renumber(root, images, all) }()
+	go func() {
+		defer dir.Close()
+		done <- renumber(root, osfile.Path(dir), all)
+	}()
 	select {
 	case err := <-done:
 		return errs.WrapAs(errs.Failed, err, "restore: tell SQLite the new inodes of its databases")

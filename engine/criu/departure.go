@@ -2,6 +2,7 @@ package criu
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -42,12 +43,16 @@ func (d *departure) begin() {
 const forkTime = 3 * time.Millisecond
 
 // afterFork calls begin when the root exists, unless ctx ends. CRIU tells that only of a tree with namespaces.
-func (d *departure) afterFork(ctx context.Context, images string) {
+func (d *departure) afterFork(ctx context.Context, images *os.File) {
 	go func() {
 		if !wait.Sleep(ctx, forkTime) || d.begun.Load() {
 			return
 		}
-		tasks, err := image.ReadTasks(images)
+		var tasks []image.Task
+		err := withPath(images, func(dir string) (err error) {
+			tasks, err = image.ReadTasks(dir)
+			return err
+		})
 		if err != nil || tasks[0].Pid == 1 {
 			return
 		}

@@ -326,7 +326,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		switch n.GetScript() {
 		case "pre-restore":
 			unfinished = unconfined(errors.Join(r.s.forked.by.yield(), r.confiner.usherRestore(ctx, r.s.cmd.Process.Pid)))
-			r.leaves.afterFork(ctx, osfile.Path(r.s.images, "."))
+			r.leaves.afterFork(ctx, r.s.images)
 			return unfinished == nil, false
 		case "setup-namespaces":
 			r.pid = r.confiner.onHost(n.GetPid())
