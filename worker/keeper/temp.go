@@ -34,7 +34,11 @@ func sweepTemp(images *os.File, log *slog.Logger) {
 
 // namedTemp returns the directory named in a restore's log, or "".
 func namedTemp(images *os.File) string {
-	fd, err := unix.Openat(int(images.Fd()), "restore.log", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	var fd int
+	err := osfile.Control(images, func(dir int) (err error) { // another abort of the same hold may close images
+		fd, err = unix.Openat(dir, "restore.log", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+		return err
+	})
 	if err != nil {
 		return "" // it failed before writing a log
 	}
