@@ -214,7 +214,11 @@ func (a *Arrival) replayLog() error {
 		if fd == 0 || stream == nil {
 			continue
 		}
-		own, err := os.OpenFile(osfile.Path(stream), os.O_WRONLY|unix.O_NONBLOCK, 0)
+		var own *os.File
+		err := osfile.Control(stream, func(held int) (err error) { // a restore that fails closes the Arrival meanwhile
+			own, err = os.OpenFile(osfile.FDPath(held), os.O_WRONLY|unix.O_NONBLOCK, 0)
+			return err
+		})
 		if err != nil {
 			return err
 		}
