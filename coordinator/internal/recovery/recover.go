@@ -134,7 +134,8 @@ var errEndUnrecorded = errors.New("the record has not learned it yet")
 
 // awaitEnd waits until the record has the end of w's tree, and updates w. It returns false if that takes too long.
 func (rc *Recovery) awaitEnd(ctx context.Context, w *record.Workload) bool {
-	ctx, cancel := context.WithTimeout(ctx, fleet.Silence)
+	// A host that has just booted needs a heartbeat to be heard, and then SettledAfter to be believed.
+	ctx, cancel := context.WithTimeout(ctx, fleet.Silence+fleet.SettledAfter)
 	defer cancel()
 	return wait.Until(ctx, 50*time.Millisecond, func() bool {
 		now, err := rc.node.Workload(w.Name)
