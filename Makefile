@@ -55,7 +55,7 @@ test-unit: ## tests that need no test hosts; a short simulation is among them
 test-core: layers-core ## the tests on hosts that make test has (needs root); PARALLEL=1 runs them in turn
 	$(SUITE_RUN) core
 
-test-race: ## the unit tests of packages that start goroutines, with the race detector
+test-race: ## with the race detector: the unit tests of what has changed, and the next quarter of all; make races runs all
 	$(SUITE_RUN) race
 
 test-fixed: layers-fixed ## the other tests on hosts that each run of CI has, some with the race detector (needs root)

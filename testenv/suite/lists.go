@@ -36,7 +36,6 @@ var coreTests = testList{
 	"worker/doctor":              nil,
 	"worker/internal/tree/probe": nil,
 	"worker/keeper/pid1":         nil,
-	"worker/workloads":           nil,
 }
 
 // fixedTests are in every run of `.ci/run`, however long they take.
@@ -71,6 +70,13 @@ func (l testList) check(all []hostTest) error {
 		}
 	}
 	return nil
+}
+
+// inCore reports whether `make test` runs a test. Of the raceTests it runs the cheap ones, without the detector.
+func (rec record) inCore(t hostTest) bool {
+	detected := t
+	detected.race = true
+	return coreTests.has(t) || raceTests.has(t) && rec[detected.String()].seconds <= cheapSeconds
 }
 
 // mayRotate reports whether no list keeps the test in every run.

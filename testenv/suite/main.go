@@ -1,7 +1,8 @@
 // Command suite runs drover's tests in stages; the Makefile and .ci/run put the stages together.
 //
 //	suite unit         the packages that need no test hosts
-//	suite race         those of them that start goroutines, with the race detector; race-slow has their slowest tests
+//	suite race         this commit's share of those that start goroutines, with the race detector; see races.go
+//	suite race N       one of those shares, with its slow tests
 //	suite core         the tests on hosts that `make test` has; see lists.go
 //	suite fixed        the other tests on hosts that every run of CI has
 //	suite rotating     the tests on hosts that this commit adds; see rotation.go
@@ -90,9 +91,13 @@ func (s suite) run(ctx context.Context, verb, argument string) (err error) {
 		return s.list(ctx)
 	case verb == "share" && number > 0 && number <= shares:
 		return s.runStage(ctx, verb, s.onHosts(func(all []hostTest, rec record) ([]hostTest, error) { return rec.inShare(number, all), nil }))
+	case verb == "race" && number > 0 && number <= raceShares:
+		return s.runStage(ctx, verb, s.withRace(func(_ context.Context, all []raceUnit) ([]raceUnit, error) {
+			return filter(all, func(u raceUnit) bool { return u.share() == number }), nil
+		}))
 	case argument == "" && s.stages(ctx)[verb] != nil:
 		return s.runStage(ctx, verb, s.stages(ctx)[verb])
 	}
 	return errs.New(errs.Invalid, "cannot run %q, %d at once", strings.TrimSpace(verb+" "+argument), s.parallel).
-		WithNext("suite unit|race|race-slow|core|fixed|rotating|share 1…%d|long [NAME]|due MINUTES|list", shares)
+		WithNext("suite unit|race [1…%d]|core|fixed|rotating|share 1…%d|long [NAME]|due MINUTES|list", raceShares, shares)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 )
 
 const (
@@ -44,7 +45,7 @@ func (t turn) rotating(all []hostTest) (changed, share []hostTest) {
 	left := changedSeconds
 	for _, files := range t.changes {
 		others = filter(others, func(one hostTest) bool {
-			seconds := t.record[one.String()].seconds
+			seconds := t.record.cost(one.String())
 			if seconds > left || !slices.ContainsFunc(files, one.concerns) {
 				return true
 			}
@@ -95,11 +96,22 @@ func (rec record) noteTests(all []hostTest, commit string, outcomes []outcome) {
 	}
 }
 
-// secondsOfShares adds up the times of each share's tests. The index is the share.
+// secondsOfShares adds up the times of each share's tests. The index is the share. A test that runs alone counts for all
+// that could have run beside it.
 func (rec record) secondsOfShares() []int {
 	seconds := make([]int, 1+shares)
-	for _, r := range rec {
-		seconds[r.share] += r.seconds
+	for name, r := range rec {
+		seconds[r.share] += rec.cost(name)
 	}
 	return seconds
+}
+
+// cost returns the seconds for which a test takes one of the places of those that run side by side.
+func (rec record) cost(test string) int {
+	const places = 3 // on two cores
+	pkg, name, _ := strings.Cut(test, " ")
+	if aloneTests.has(hostTest{pkg: pkg, name: name}) {
+		return places * rec[test].seconds
+	}
+	return rec[test].seconds
 }

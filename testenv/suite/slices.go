@@ -36,9 +36,8 @@ const (
 	recovery = "./testenv/e2e/recovery "
 )
 
-// groups are the long tier, without the shares of the rotation and the fuzz targets.
+// groups are the long tier, without the shares of the two rotations and the fuzz targets.
 var groups = []group{
-	of("race-slow", command{"go run ./testenv/suite race-slow", 1, false}),
 	of("sim",
 		repeat(10, "./testenv/sim -run Whatever -schedules 100000 -seed $DROVER_SEED"),
 		repeat(4, "./testenv/sim/leasesim -schedules 25000 -seed $DROVER_SEED"),
@@ -102,11 +101,14 @@ var groups = []group{
 
 // allSlices returns the long tier.
 func allSlices(packages []goPackage) (all []slice, err error) {
-	hosts := of("hosts")
+	hosts, races := of("hosts"), of("races")
 	for share := range shares {
 		hosts.commands = append(hosts.commands, command{fmt.Sprint("go run ./testenv/suite -record share ", share+1), 1, false})
 	}
-	for _, g := range append([]group{hosts}, groups...) {
+	for share := range raceShares {
+		races.commands = append(races.commands, command{fmt.Sprint("go run ./testenv/suite race ", share+1), 1, false})
+	}
+	for _, g := range append([]group{hosts, races}, groups...) {
 		all = append(all, g.slices()...)
 	}
 	fuzz, err := fuzzSlices(packages)

@@ -10,17 +10,14 @@ import (
 type stage func(context.Context, *results) error
 
 func (s suite) stages(ctx context.Context) map[string]stage {
-	units := func(packages func([]goPackage) []goPackage, withRace bool, flags ...string) stage {
-		return func(ctx context.Context, r *results) error {
-			return runUnits(ctx, r, packages(s.packages), withRace, flags...)
-		}
-	}
 	return map[string]stage{
-		"unit":      units(unitPackages, false),
-		"race":      units(concurrentPackages, true, "-skip", slowWithRace),
-		"race-slow": units(concurrentPackages, true, "-run", slowWithRace),
+		"unit": func(ctx context.Context, r *results) error { return runUnits(ctx, r, unitPackages(s.packages), false) },
+		"race": s.withRace(func(ctx context.Context, all []raceUnit) ([]raceUnit, error) {
+			t, err := turnAtHead(ctx)
+			return t.races(all), err
+		}),
 		"core": s.onHosts(func(all []hostTest, rec record) ([]hostTest, error) {
-			return rec.longestFirst(filter(all, coreTests.has)), nil
+			return rec.longestFirst(filter(all, rec.inCore)), nil
 		}),
 		"fixed": s.onHosts(func(all []hostTest, _ record) ([]hostTest, error) {
 			t, err := turnAtHead(ctx)

@@ -16,30 +16,14 @@ import (
 	"drover/testenv/internal/race"
 )
 
-// slowWithRace names tests that the race detector slows down to 20 s or more. The stage race leaves them to race-slow.
-var slowWithRace = "^(" + strings.Join([]string{
-	"TestACopyGoesOnAfterAnOutageAndThenSendsOnlyChanges",
-	"TestAFetchThatIsThrottledKeepsWhatItHas",
-	"TestALogWhoseBoundsLackItsEndDoesNotOpenIfAPageHasLostEntries",
-	"TestAPlanDrillsAtEachTick",
-	"TestAProtectedWorkloadHasPointsOnAnotherHostWhereverItIs",
-	"TestASenderKeepsToItsMemory",
-	"TestAnInventoryFollowsItsCopyAndUnpackMakesTheOriginal",
-	"TestNoChangeIsMissed",
-	"TestOneHostCannotBlindThoseWhoAskForAll",
-	"TestSmallChangesCostLittleAndSurvivePruningAndCopying",
-	"TestTheSwitchedFaultsAreOfFilesAsTheyAreAndCanBeDrawn",
-	"TestWhereverAByteHasChangedTheNodeDoesNotStartOrLosesNothing",
-	"TestWhoFollowsOutputHearsThatItsHostIsSilentAndThatTheWorkloadWasRecovered",
-}, "|") + ")$"
-
 // runUnits runs the packages with `go test`, and further flags for that.
 func runUnits(ctx context.Context, r *results, packages []goPackage, withRace bool, flags ...string) error {
 	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w",
 		"-p", strconv.Itoa(2*runtime.NumCPU())) // they wait for half of their time
+	cmd.Env = append(os.Environ(), "GOGC=400")
 	if withRace {
 		cmd.Args = append(append(cmd.Args, race.Flags()...), "-short") // the unit stage has drawn all inputs
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0", "GOGC=400")
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
 	}
 	cmd.Args = append(cmd.Args, flags...)
 	for _, p := range packages {
