@@ -1,9 +1,6 @@
 # Every ban says why. What is not here, `go vet` and review hold.
 version: "2"
 
-run:
-  timeout: 10m
-
 linters:
   default: none
   enable:

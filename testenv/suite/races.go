@@ -85,7 +85,7 @@ func (t turn) races(all []raceUnit) []raceUnit {
 			return false
 		})
 	}
-	chosen := append(changed, filter(all, inShare)...)
+	chosen := slices.Concat(changed, filter(all, inShare))
 	for i, u := range chosen {
 		chosen[i].tests = filter(u.tests, func(name string) bool { return !slices.Contains(slowWithRace, name) })
 	}
