@@ -43,13 +43,13 @@ func TestWhatProcessesShareCountsOnce(t *testing.T) {
 	}
 	near := func(what string, got, want int64) {
 		t.Helper()
-		if got < want-8*mib || got > want+90*mib { // the program's own, more with the race detector, which its children share too
+		if got < want-8*mib || got > want+64*mib { // the program grows meanwhile, and each child has that too
 			t.Errorf("%s: %d MiB, want some %d", what, got/mib, want/mib)
 		}
 	}
 	m := Of(pids)
 	near("distinct", m.Distinct, before.Distinct+private+shared)
-	near("apart", m.Apart, before.Apart+(children+1)*private+2*shared)
+	near("apart", m.Apart, (children+1)*(before.Apart+private)+2*shared)
 
 	var g Gauge
 	if m := g.Read(pids, 7*atOnce, false); m.Distinct != 7*atOnce || m.Apart != 7*atOnce {
