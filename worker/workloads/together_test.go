@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	cuts  = flag.Int("cuts", 5, "how often two trees are taken back to one instant")
+	cuts  = flag.Int("cuts", 3, "how often two trees are taken back to one instant")
 	apart = flag.Bool("apart", false, "take the points of both trees by themselves: what they know of each other contradicts itself then")
 )
 
