@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/engine"
@@ -280,24 +281,26 @@ func TestALostConnectionIsReplacedAndTheCopyGoesOn(t *testing.T) {
 func TestASourceThatNeverHearsThatItIsStagedStillEndsAsDecided(t *testing.T) {
 	for _, v := range []migration.Verdict{migration.Commit, migration.Abort} {
 		t.Run(string(v), func(t *testing.T) {
-			p := newPair(t)
-			p.world.Before("beta:receive", func() {
-				if p.tree.State() == "frozen" {
-					p.network.Delay(300 * time.Millisecond) // the target's answer is still on its way when the link breaks
+			synctest.Test(t, func(t *testing.T) { // where the target's journal takes no time
+				p := newPair(t)
+				p.world.Before("beta:receive", func() {
+					if p.tree.State() == "frozen" {
+						p.network.Delay(300 * time.Millisecond) // the target's answer is still on its way when the link breaks
+					}
+				})
+				p.world.Before("beta:restore", p.cut)
+				p.open()
+				p.await(p.source, workerapi.StepReady)
+				if err := p.source.CutOver(t.Context(), id, at); err != nil {
+					t.Fatal(err)
 				}
+				p.await(p.target, workerapi.StepHeld)
+				if st := p.state(p.source); st.Step != workerapi.StepFrozen {
+					t.Fatalf("the source is %s: it was to miss the answer", st.Step)
+				}
+				p.network.Delay(0)
+				p.carryOut(v)
 			})
-			p.world.Before("beta:restore", p.cut)
-			p.open()
-			p.await(p.source, workerapi.StepReady)
-			if err := p.source.CutOver(t.Context(), id, at); err != nil {
-				t.Fatal(err)
-			}
-			p.await(p.target, workerapi.StepHeld)
-			if st := p.state(p.source); st.Step != workerapi.StepFrozen {
-				t.Fatalf("the source is %s: it was to miss the answer", st.Step)
-			}
-			p.network.Delay(0)
-			p.carryOut(v)
 		})
 	}
 }

@@ -80,6 +80,7 @@ func newPairWith(t *testing.T, stores hostmem.Stores) *pair {
 	t.Cleanup(func() {
 		p.source.Close()
 		p.target.Close()
+		p.cut() // a channel whose first line is still on its way would outlive the test
 		for _, w := range p.world.Wrong() {
 			t.Errorf("two copies, or one risen from the dead: %s", w)
 		}
