@@ -7,8 +7,9 @@ VERSION := $(shell packaging/version)
 STATIC  := CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '-s -w -X main.release=$(VERSION)'
 LINT    := v2.15.0
 MINUTES ?= 60
-SUITE_RUN = $(GO) run ./testenv/suite $(if $(PARALLEL),-parallel $(PARALLEL)) $(if $(RECORD),-record) $(if $(SEED),-seed $(SEED)) \
-	$(if $(ARGS),-args '$(subst ','\'',$(value ARGS))')
+# With go run, the tests would outlive a make that gets SIGTERM.
+SUITE_RUN = $(GO) build -buildvcs=false -o $(BIN)/suite ./testenv/suite && exec $(BIN)/suite $(if $(PARALLEL),-parallel $(PARALLEL)) \
+	$(if $(RECORD),-record) $(if $(SEED),-seed $(SEED)) $(if $(ARGS),-args '$(subst ','\'',$(value ARGS))')
 ARCH     = $(shell $(GO) env GOARCH)
 
 # With one set of flags each package is compiled once for programs, tests and linter, and for all clones.

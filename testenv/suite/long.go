@@ -90,6 +90,7 @@ func (s suite) runLong(ctx context.Context, name string) error {
 		if name == "" {
 			return errs.New(errs.Invalid, "flags for tests need the name of their slices").WithNext("make NAME ARGS='%s'", s.args)
 		}
+		fmt.Fprintln(s.out, "a run with ARGS is not recorded")
 		return l.runAll(ctx, withArgs(all, s.args))
 	}
 	due := l.record.overdue(all, l.commit)
@@ -140,7 +141,8 @@ func (l longRun) runAll(ctx context.Context, due []slice) error {
 		return errs.New(errs.Failed, "failed: %s", strings.Join(failed, ", ")).WithNext("their output is in %s/logs", l.bed)
 	}
 	if len(due) > 0 && len(passed) == 0 {
-		return errs.New(errs.Invalid, "no slice that is due fits into the time").WithNext("make test-due MINUTES=%.0f", sliceLimit.Minutes()+1)
+		return errs.New(errs.Invalid, "no slice that is due fits into the time; one that has never passed counts as %s", sliceLimit).
+			WithNext("make test-due MINUTES=%.0f", sliceLimit.Minutes()+1)
 	}
 	return nil
 }
@@ -159,13 +161,20 @@ func (l longRun) runOne(ctx context.Context, one slice) (passed bool, err error)
 
 	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+one.command)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), out, out
-	// `go test` passes no signal on to its tests, so the whole process group gets one. It is SIGTERM, because a
-	// script's background jobs ignore SIGINT.
+	// `go test` passes no signal on to its tests, so the whole process group gets them. It removes its files only after
+	// SIGINT. SIGTERM follows, because a script's background jobs ignore SIGINT.
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, time.Minute
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	var terminate *time.Timer
+	cmd.Cancel = func() error {
+		terminate = time.AfterFunc(2*time.Second, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) })
+		return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
+	}
 	began := time.Now()
 	failure := cmd.Run()
 	took := time.Since(began)
+	if terminate != nil {
+		terminate.Stop()
+	}
 	if failure == nil && (skipped.MatchString(said.String()) || strings.Contains(said.String(), "no tests to run")) {
 		failure = errors.New("a test was skipped, or none has run")
 	}

@@ -87,6 +87,8 @@ func (s suite) run(ctx context.Context, verb, argument string) (err error) {
 		return s.runLong(ctx, argument)
 	case verb == "due" && number > 0:
 		return s.runDue(ctx, time.Duration(number)*time.Minute)
+	case verb == "due":
+		return errs.New(errs.Invalid, "%q is no whole number of minutes above 0", argument).WithNext("make test-due MINUTES=60")
 	case verb == "list" && argument == "":
 		return s.list(ctx)
 	case verb == "share" && number > 0 && number <= shares:
