@@ -19,6 +19,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/testenv/host/hosttest"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/snapshot"
@@ -90,7 +91,7 @@ func byHand(args []string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), hosttest.Patience-10*time.Second) // to answer before the test gives up
 	defer cancel()
 	h, err := Open(ctx, Config{StateDir: "/var/lib/drover", RunDir: "/run/drover", Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 	if err != nil {
