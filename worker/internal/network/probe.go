@@ -80,8 +80,6 @@ func whoHas(
 			return err
 		}
 		defer func() { go s.Close() }() // which waits for a grace period of the kernel
-		to := &unix.SockaddrLinklayer{Protocol: bigEndian(protocol), Ifindex: l.Attrs().Index, Halen: 6}
-		copy(to.Addr[:], question[:6])
 		raw, err := s.SyscallConn()
 		if err == nil && asGuest {
 			err = receiveFor(raw, l.Attrs().Index, mac)
@@ -90,6 +88,9 @@ func whoHas(
 			return err
 		}
 		ask := func() (err error) {
+			// Sendto writes into the address, and timers call ask from goroutines of their own.
+			to := &unix.SockaddrLinklayer{Protocol: bigEndian(protocol), Ifindex: l.Attrs().Index, Halen: 6}
+			copy(to.Addr[:], question[:6])
 			closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), question, 0, to) })
 			return errors.Join(err, closed)
 		}
