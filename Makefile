@@ -129,8 +129,8 @@ lab: ## a cluster on test hosts to try things on, until ctrl-C (needs root and D
 lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source once; and that everything compiles for arm64 too
 	GOGC=400 $< run ./...
 	GOARCH=arm64 GOGC=400 $(GO) vet ./...
-	$< run --build-tags halts ./worker/session
-	GOARCH=riscv64 $(GO) vet ./worker/keeper/pid1
+	$< run --build-tags halts ./worker/internal/session
+	GOARCH=riscv64 $(GO) vet ./worker/internal/keeper/pid1
 
 $(TESTBED)/bin/golangci-lint-$(LINT):
 	mkdir -p $(@D)

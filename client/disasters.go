@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"drover/coordinator/api"
-	"drover/internal/recoverykey"
+	"drover/internal/crypto/recoverykey"
 )
 
 var _ api.Disasters = (*Client)(nil)

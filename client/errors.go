@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // ErrorKind says what sort of failure an error is. Its number is the command line's exit code.

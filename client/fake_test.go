@@ -14,9 +14,9 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
 	"drover/transfer/link"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // hostNames wraps a coordinator to accept other spellings of a host's name. Only such a spelling costs an extra call.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"drover/coordinator/api"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/internal/rpc"
 )
 

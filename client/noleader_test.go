@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestAClusterWithoutALeaderSaysWhatItLacks(t *testing.T) {

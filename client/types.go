@@ -1,15 +1,15 @@
 package client
 
 import (
-	"drover/internal/atrest"
-	"drover/internal/labels"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/model/labels"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 // These aliases name the internal types in the API's requests and replies, which another module cannot import.

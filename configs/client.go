@@ -8,7 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Client configures the commands that an operator runs.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Problem is one thing wrong with a configuration.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Worker configures a host's worker.

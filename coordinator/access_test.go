@@ -9,10 +9,10 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/moves"
 	"drover/internal/compat"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

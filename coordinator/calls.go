@@ -8,8 +8,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/execs"
 	"drover/coordinator/overview"
-	"drover/internal/lease"
-	"drover/internal/migration"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

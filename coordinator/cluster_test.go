@@ -23,10 +23,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

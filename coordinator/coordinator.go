@@ -17,10 +17,10 @@ import (
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
 	"drover/internal/compat"
+	"drover/internal/crypto/pki"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/recoverykey"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/recoverykey"
+	"drover/internal/crypto/recoverykey"
 )
 
 var _ api.Disasters = service{}

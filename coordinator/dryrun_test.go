@@ -10,7 +10,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/moves"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

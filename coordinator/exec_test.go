@@ -12,9 +12,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"drover/coordinator/internal/fleet"
-	"drover/internal/atrest"
 	"drover/internal/compat"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

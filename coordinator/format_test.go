@@ -8,8 +8,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // upTo has a coordinator that wants to join read the record up to that format.

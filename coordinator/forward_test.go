@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"drover/coordinator/internal/base"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/transfer/link"
 )
 

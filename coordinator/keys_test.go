@@ -10,9 +10,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/members"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
 	"drover/internal/rpc"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

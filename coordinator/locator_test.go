@@ -9,9 +9,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

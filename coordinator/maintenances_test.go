@@ -12,8 +12,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

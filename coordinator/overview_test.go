@@ -12,9 +12,9 @@ import (
 	"drover/coordinator/internal/health"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

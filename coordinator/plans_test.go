@@ -10,8 +10,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/plan"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"drover/coordinator/internal/protection"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

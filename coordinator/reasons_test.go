@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

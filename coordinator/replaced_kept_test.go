@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/generation"
+	"drover/internal/model/generation"
 	"drover/testenv/release/kept"
 )
 

@@ -16,9 +16,9 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/recoverykey"
 	workerapi "drover/worker/api"
 )
 

@@ -13,8 +13,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/internal/members"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/transfer/link"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/labels"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/labels"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

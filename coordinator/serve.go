@@ -11,9 +11,9 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/internal/members"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/generation"
-	"drover/internal/pki"
+	"drover/internal/model/generation"
 	"drover/internal/rpc"
 	"drover/transfer/link"
 )

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/labels"
+	"drover/internal/model/reason"
 	"drover/internal/wait"
 	"drover/transfer/link"
 )

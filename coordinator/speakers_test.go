@@ -7,8 +7,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/fleet"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

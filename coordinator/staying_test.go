@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

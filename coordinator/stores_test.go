@@ -9,10 +9,10 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/lease"
-	"drover/internal/reason"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/lease"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -13,9 +13,9 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Engine checkpoints and restores process trees on this host.
@@ -135,7 +135,7 @@ const (
 	InitUsers = "/proc/1/fd/4" // the user namespace of the Seat
 )
 
-// Options are the CRIU options that a tree needs, as determined by worker/doctor. Dump and restore use the same.
+// Options are the CRIU options that a tree needs, as determined by worker/internal/doctor. Dump and restore use the same.
 type Options struct {
 	TCPEstablished bool   `json:"tcp_established,omitempty"`
 	FileLocks      bool   `json:"file_locks,omitempty"`
@@ -177,7 +177,7 @@ type Options struct {
 	HostSockets      []string `json:"host_sockets,omitempty" since:"6"`
 	ResetConnections bool     `json:"reset_connections,omitempty" since:"6"`
 	// NoRing is set if the tree was started with io_uring disabled. The first seccomp filter of its threads is then the
-	// one from internal/iouring.
+	// one from internal/linux/iouring.
 	NoRing bool `json:"no_ring,omitempty" since:"3"`
 	// Tuns is set if the tree may have /dev/net/tun open. The engine then dumps it from outside its network namespace.
 	Tuns bool `json:"tuns,omitempty" since:"4,needed"`

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Window bounds the bytes that are sent or ready to be sent and not yet acknowledged.

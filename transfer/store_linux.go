@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/crypto/sealed"
 	"drover/internal/errs"
-	"drover/internal/sealed"
 )
 
 // Store holds the target's slots in an unnamed memory file. The kernel allocates it as slots are written and frees it

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"io"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Target consumes what a Receiver receives. One goroutine calls its methods and those of its writers, in stream order.

@@ -13,7 +13,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/labels"
+	"drover/internal/model/labels"
 	workerapi "drover/worker/api"
 )
 

@@ -20,9 +20,9 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // typist types commands at a fake cluster, in this process.

@@ -21,7 +21,7 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/internal/testwait"
 	"drover/transfer/link"
 )

@@ -9,7 +9,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 var pageAbort = page{

@@ -13,7 +13,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 var pageApply = page{

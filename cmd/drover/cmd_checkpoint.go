@@ -10,7 +10,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/internal/advice"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 var pageCheckpoint = page{

@@ -13,8 +13,8 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 )
 
 // Where daemons look for their configuration unless --config says otherwise.

@@ -18,7 +18,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 )
 
 var pageClusterBackup = page{

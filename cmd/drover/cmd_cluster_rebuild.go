@@ -16,8 +16,8 @@ import (
 	"drover/configs"
 	"drover/coordinator"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 var pageClusterRebuild = page{

@@ -11,8 +11,8 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/cmd/drover/internal/setup"
 	"drover/coordinator/api"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 )
 
 var pageClusterRecoveryKey = page{

@@ -20,8 +20,8 @@ import (
 	"drover/coordinator"
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 )
 
 var pageClusterRestore = page{

@@ -11,8 +11,8 @@ import (
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/coordinator"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/internal/wait"
 )
 

@@ -14,7 +14,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	"drover/internal/filecopy"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -17,9 +17,9 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/engine/criu"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/owned"
-	"drover/internal/pki"
+	"drover/internal/linux/owned"
 	"drover/internal/wait"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // The default directory stands where any user may make one: a cluster of theirs in it would make them root here.

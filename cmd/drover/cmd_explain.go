@@ -12,7 +12,7 @@ import (
 	"drover/client"
 	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 var pageExplain = page{

@@ -11,10 +11,10 @@ import (
 
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
+	"drover/internal/model/workload"
 	"drover/internal/textfile"
-	"drover/internal/workload"
 )
 
 var pageJoin = page{

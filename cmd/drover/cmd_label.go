@@ -11,7 +11,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/labels"
+	"drover/internal/model/labels"
 )
 
 const labelRules = `KEY=VALUE sets a label and KEY- removes one. The change applies to all or none. Keys and values follow Kubernetes: up to 63 letters, digits, '-', '_' and '.'; a key may begin with a DNS name and a slash. See docs/fleets.md for selectors.`

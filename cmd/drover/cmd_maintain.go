@@ -12,7 +12,7 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 var pageMaintain = page{

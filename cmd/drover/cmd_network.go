@@ -16,9 +16,9 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 )
 
 var (

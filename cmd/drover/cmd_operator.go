@@ -8,8 +8,8 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/cmd/drover/internal/setup"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/filecopy"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 var (

@@ -13,9 +13,9 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 var pageRestore = page{

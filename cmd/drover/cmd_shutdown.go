@@ -10,8 +10,8 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/internal/wait"
 	"drover/transfer/link"
 )

@@ -9,9 +9,9 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 var pageTokenNew = page{

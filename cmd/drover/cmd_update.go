@@ -11,7 +11,7 @@ import (
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 var pageUpdate = page{

@@ -9,8 +9,8 @@ import (
 
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/worker/agent"
 )
 

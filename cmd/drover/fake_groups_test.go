@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func (*fake) Groups(context.Context) ([]api.WorkloadGroup, error) { return []api.WorkloadGroup{}, nil }

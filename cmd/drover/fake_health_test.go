@@ -11,9 +11,9 @@ import (
 	"drover/coordinator/overview"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func (f *fake) Health(ctx context.Context) (api.Health, error) { return f.Mute(ctx, api.MuteRequest{}) }

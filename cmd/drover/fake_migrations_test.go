@@ -11,8 +11,8 @@ import (
 	"drover/coordinator/api"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -8,8 +8,8 @@ import (
 	"drover/coordinator"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

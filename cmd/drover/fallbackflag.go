@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 const (

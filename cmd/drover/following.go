@@ -14,7 +14,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // follow shows a migration until its end and returns how it ended, as an error if it did not succeed.

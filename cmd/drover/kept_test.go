@@ -6,7 +6,7 @@ import (
 
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/testenv/release/kept"
 )
 

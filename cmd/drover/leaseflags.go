@@ -8,7 +8,7 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
-	"drover/internal/lease"
+	"drover/internal/model/lease"
 )
 
 // leaseFlags are --auto, and those that go with it.

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/coordinator/api"
-	"drover/internal/lease"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/lease"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func TestLeaseFlagsChangeOnlyWhatTheyName(t *testing.T) {

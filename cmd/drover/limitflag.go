@@ -9,7 +9,7 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // limitsFlag is the value of --limit: "memory=2GiB,cpu=1.5".

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 func TestLimitsAreReadOrRefusedWithTheReason(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // setRequest returns what --with and --alone ask for, or nil.

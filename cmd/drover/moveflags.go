@@ -9,7 +9,7 @@ import (
 
 	"drover/configs"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

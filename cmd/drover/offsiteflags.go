@@ -9,7 +9,7 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

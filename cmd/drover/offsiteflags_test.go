@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
-	"drover/internal/retention"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -16,7 +16,7 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/textfile"
 	workerapi "drover/worker/api"
 )

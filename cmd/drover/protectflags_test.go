@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 )
 
 func TestASetInheritsWhatEachOfItsMembersHad(t *testing.T) {

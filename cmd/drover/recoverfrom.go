@@ -10,10 +10,10 @@ import (
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
-	"drover/internal/atrest"
-	"drover/internal/recoverykey"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	workerapi "drover/worker/api"
 )
 

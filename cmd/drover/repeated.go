@@ -7,7 +7,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // runOnce starts or adopts a workload, unless the request repeats an earlier one. It looks before it asks, because the

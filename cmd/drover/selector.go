@@ -11,8 +11,8 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/reason"
+	"drover/internal/model/labels"
+	"drover/internal/model/reason"
 )
 
 // selectorFlag is the value of -l. If the flag is repeated, all selectors must match.

@@ -11,7 +11,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // happenings are what the script command "happen WHAT WORKLOAD [HOST]" does to a workload behind drover's back.

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/pflag"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // treeFlags describe a running tree, for drover adopt and drover doctor.

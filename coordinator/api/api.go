@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/labels"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

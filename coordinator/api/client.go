@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Disasters are the calls that prepare for the loss of all coordinators, and that pick up after it. The result of

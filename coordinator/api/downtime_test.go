@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestABlackoutIsComparedWithTheBudgetAndThePrediction(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

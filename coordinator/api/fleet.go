@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

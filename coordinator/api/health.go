@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // Watcher is the part of Coordinator that views use. Any member may read; muting needs the level mover.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"drover/internal/errs"
-	"drover/internal/labels"
+	"drover/internal/model/labels"
 	"drover/internal/rpc"
 )
 

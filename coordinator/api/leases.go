@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"drover/internal/lease"
+	"drover/internal/model/lease"
 )
 
 func (c client) Leases(ctx context.Context, req lease.Request) (lease.Reply, error) {

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
 	"drover/internal/window"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

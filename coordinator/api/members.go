@@ -3,11 +3,11 @@ package api
 import (
 	"time"
 
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // Bounds of an overview's lists.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

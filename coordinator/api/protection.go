@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

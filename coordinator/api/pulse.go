@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

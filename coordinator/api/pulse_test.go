@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"drover/internal/model/workload"
 	"drover/internal/testseed/property"
-	"drover/internal/workload"
 )
 
 func drawHeartbeat(t *rapid.T) (hb Heartbeat) {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Decision is a person's statement about an unreachable host that a migration waits for.

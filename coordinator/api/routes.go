@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"time"
 
+	"drover/internal/crypto/pki"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/recoverykey"
-	"drover/internal/routes"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

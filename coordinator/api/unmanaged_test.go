@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

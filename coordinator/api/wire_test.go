@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // specOnce asks for a list of workloads whose statuses do not repeat their specs. An older release ignores it.

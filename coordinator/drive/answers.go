@@ -2,7 +2,7 @@ package drive
 
 import (
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // answers returns both hosts' latest reports, which the record stores as evidence with a proposed change. It omits a

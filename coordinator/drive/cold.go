@@ -1,6 +1,6 @@
 package drive
 
-import "drover/internal/reason"
+import "drover/internal/model/reason"
 
 // cold reports whether the migration is a cold move.
 func (v *View) cold() bool { return v.Migration.Options.IsCold() }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

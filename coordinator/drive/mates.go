@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // Mates is what a driver knows of the migrations that share its verdict. It is zero for a workload that moves alone.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 func TestAReclaimPointsToALogThatOutlastsIt(t *testing.T) {

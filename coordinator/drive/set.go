@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/notify"
-	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -2,7 +2,7 @@ package drive
 
 import (
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Stray returns the actions, in order, that end a leftover session of a finished migration. Such a session arises when

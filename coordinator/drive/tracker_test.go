@@ -3,8 +3,8 @@ package drive
 import (
 	"testing"
 
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // A turn lasts three times the pause that was predicted, within these bounds: a cut-over that hangs holds up no other.

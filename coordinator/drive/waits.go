@@ -5,8 +5,8 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // wait records what the migration waits for. The record also keeps the start time, for the next leader. If the reason

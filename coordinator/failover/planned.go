@@ -3,7 +3,7 @@ package failover
 import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // Outage is a maintenance's turn on one host, as far as it explains why that host or its workloads are down.

@@ -7,7 +7,7 @@ import (
 
 	"drover/coordinator/life"
 	"drover/coordinator/record"
-	"drover/internal/lease"
+	"drover/internal/model/lease"
 )
 
 // Table is one leader's state of the leases. Its times are from that leader's monotonic clock. The caller serialises

@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 func TestFailoverLeavesAWorkloadToItsBootingHostForOneLease(t *testing.T) {

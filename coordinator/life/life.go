@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Late is how long after a change of the record a host's report may still predate that change.

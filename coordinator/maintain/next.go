@@ -7,7 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/window"
 	workerapi "drover/worker/api"
 )

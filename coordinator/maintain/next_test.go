@@ -13,7 +13,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/compat"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 )

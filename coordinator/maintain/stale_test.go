@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestARestartBeginsOnlyWhileTheMaintenanceMayWork(t *testing.T) {

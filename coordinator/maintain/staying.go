@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // Down is a workload that has gone down with its host, and does not run steadily yet.

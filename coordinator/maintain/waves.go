@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 const (

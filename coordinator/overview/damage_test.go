@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestHealthIsNotOKWithADamagedOrUnverifiedPoint(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // Source is the input of New: the record, and functions that add the leader's unreplicated state to its entries.

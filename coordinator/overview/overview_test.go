@@ -7,8 +7,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 var noon = time.Date(2026, 3, 7, 12, 0, 0, 0, time.UTC)

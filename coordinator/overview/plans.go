@@ -9,8 +9,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // failureLasts is for how long a plan or a maintenance that has failed is a problem, at most.

@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestTheAdviceForAFailedPlanEndsItsProblem(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // SetsApart returns a problem for each set whose living members are on several hosts, and none of which is moving. Its

@@ -6,8 +6,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/labels"
-	"drover/internal/reason"
+	"drover/internal/model/labels"
+	"drover/internal/model/reason"
 )
 
 // A drain leaves a stopped member behind, which is started there later.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // severities lists the exceptions to the default, by which a wait is ok and any other reason is a warning.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Question describes a workload to place.

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/testseed/property"
 	workerapi "drover/worker/api"
 )

@@ -8,7 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/engine"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // fit classifies whether a host can take a workload; the best result comes first. It is a number, not a text, because

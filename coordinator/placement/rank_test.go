@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 func TestWhatMakesAHostTheBetterOne(t *testing.T) {

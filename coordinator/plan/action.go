@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // Action is one thing to do: Start, Mark, SetState, Cordon, Abort or Drill; or Wait, which says why nothing is to be

@@ -8,8 +8,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // decision is the working state of one call of Next: the plan with the actions so far applied, and the counters.

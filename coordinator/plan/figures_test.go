@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/labels"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 )
 
 // All times here are simulated, and all draws seeded: every machine comes to the same figures.

@@ -10,8 +10,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/drive"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 const (

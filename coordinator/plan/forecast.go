@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // admission is about what the doctor's look and the opening of both sessions take.

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/testseed/property"
 )
 

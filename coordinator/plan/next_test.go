@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 var noon = time.Date(2026, 3, 7, 12, 0, 0, 0, time.UTC)

@@ -3,8 +3,8 @@ package plan
 import (
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // place starts an item on the host it names or on the best there is, or says why it cannot be yet or at all.

@@ -6,8 +6,8 @@ import (
 	"unicode"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // setItem marks an item with a state and a reason. If the item already has both, it only repeats the reason in a Wait.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // decided returns a plan as people see it once what Next says is in the record.

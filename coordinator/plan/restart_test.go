@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func TestAPlanWaitsForAWorkloadThatIsBeingRestarted(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // Return builds a plan that moves drained workloads back to their hosts. It may have no migrations. stay lists the

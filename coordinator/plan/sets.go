@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // mates returns the other members of a workload's set.

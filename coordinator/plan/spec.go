@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/cron"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 const (

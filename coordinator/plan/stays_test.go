@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func TestADrainLeavesWhatMayStayOnlyIfItCannotMove(t *testing.T) {

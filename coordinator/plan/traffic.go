@@ -8,9 +8,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/labels"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/labels"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // web makes workloads the group of that name.

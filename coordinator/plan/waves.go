@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // Waves are drains that follow each other, with each host open again before the next begins.

@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/engine"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // intact returns the points that are not known to be damaged, of a list that begins with the wanted one. It fails if that

@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 )
 
 // earlier returns the time of the newest intact point that is of an earlier tree than chosen, or zero. The tree of chosen

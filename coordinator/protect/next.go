@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -9,8 +9,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -3,7 +3,7 @@ package protect
 import (
 	"testing"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestPointsGoToHostsWhoseCRIUCanRestoreThem(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 // Type names a command. Never remove or change a name, because existing logs contain it.

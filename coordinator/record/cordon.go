@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // WhyCordoned says who has cordoned a host, and what ends that.

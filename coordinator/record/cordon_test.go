@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestTheHintAboutACordonFitsWhoSetIt(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 )
 
 // Bounds of the drills that are kept for comparing.

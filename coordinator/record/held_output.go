@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // HeldOutput names the hosts that must store a restore point before the owner releases the packets that it covers. It

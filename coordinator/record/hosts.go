@@ -8,7 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Found creates a cluster with one coordinator. It is accepted only as the first command.

@@ -8,10 +8,10 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/coordinator/api"
-	"drover/internal/atrest"
 	"drover/internal/compat"
-	"drover/internal/migration"
-	"drover/internal/safety"
+	"drover/internal/crypto/atrest"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
 	"drover/internal/testseed/property"
 )
 

@@ -3,7 +3,7 @@ package record
 import (
 	"time"
 
-	"drover/internal/lease"
+	"drover/internal/model/lease"
 )
 
 // Auto says whether the workload is to be recovered without a person.

@@ -10,7 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // maxMaintenances is how many the record keeps. The oldest that has ended makes room.

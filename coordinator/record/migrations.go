@@ -7,7 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 // NetworkAdd adds a cluster network.

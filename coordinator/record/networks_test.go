@@ -11,9 +11,9 @@ import (
 
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	"drover/internal/testseed/property"
-	"drover/internal/workload"
 )
 
 var inner = routes.Network{Name: "inner", Range: netip.MustParsePrefix("10.88.0.0/16"), MTU: 1450}

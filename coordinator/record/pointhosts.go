@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestTheRecordSaysWherePointsAre(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // WorkloadProtect sets a workload's protection. nil ends it, and orders its restore points dropped.

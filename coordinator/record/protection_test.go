@@ -8,10 +8,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/retention"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
 )
 
 // minutely takes a point each minute.

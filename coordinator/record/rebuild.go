@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/wallclock"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -26,7 +26,7 @@ const TypeRebuild Type = "rebuild"
 
 // Rebuilt describes the last rebuild, in which one coordinator replaced all others.
 type Rebuilt struct {
-	Generation uint64    `json:"generation"` // see internal/generation
+	Generation uint64    `json:"generation"` // see internal/model/generation
 	Time       time.Time `json:"time"`
 	By         string    `json:"by"`
 	Reason     string    `json:"reason"`

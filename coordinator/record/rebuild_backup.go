@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 )
 

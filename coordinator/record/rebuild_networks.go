@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 // newestView returns the latest networks that a host knows. ok is false unless they are later than the record's.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

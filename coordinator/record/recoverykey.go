@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 )
 
 // RecoveryKeySet sets the public half of the recovery key.

@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Resolve records and applies a person's decision about a host, if the migration is in phase From and the workload is

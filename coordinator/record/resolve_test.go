@@ -7,7 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func resolve(from migration.Phase, epoch migration.Epoch, d api.Decision, host string) Resolve {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // RevisionsFormat is the first format in which a spec has a revision, and a cold move begins a new Line.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

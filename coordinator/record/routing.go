@@ -1,7 +1,7 @@
 package record
 
 import (
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 // Routing has the cluster's networks, and counts the changes of what hosts must know about them.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // MayRestart reports whether the owner may start the ended workload again without the coordinators. Its end then proves

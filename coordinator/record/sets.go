@@ -7,8 +7,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/migration"
+	"drover/internal/model/labels"
+	"drover/internal/model/migration"
 )
 
 // A set moves as one migration for each member. They take four steps together, each in one entry of the log. The

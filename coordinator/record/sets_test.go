@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/labels"
+	"drover/internal/model/labels"
 )
 
 func TestTiedWorkloadsJoinOneSet(t *testing.T) {

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/atrest"
-	"drover/internal/labels"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/model/labels"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 func TestAMigrationKeepsWhyItWasUndone(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // WorkloadAdd records a new workload and its owner, at an epoch that no workload of that name has had. The start order

@@ -14,8 +14,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/internal/vmflags"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // accounts replaces /proc/PID/smaps for CRIU with a file that is cheaper to produce. CRIU needs only the addresses and

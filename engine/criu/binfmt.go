@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Since 4.3, CRIU mounts binfmt_misc from inside a tree's user namespace, to list the formats that the tree has

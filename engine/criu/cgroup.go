@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"drover/internal/freezer"
-	"drover/internal/proc"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"drover/engine"
-	"drover/internal/osfile"
-	"drover/internal/sysv"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/sysv"
 )
 
 // creatorsImage lists the semaphore sets and System V message queues that CRIU would not make as they were: it makes all

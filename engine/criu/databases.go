@@ -12,9 +12,9 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/sqlite"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/sqlite"
 )
 
 // databasesImage lists the SQLite databases that processes have open. A restore tells SQLite their new inodes.

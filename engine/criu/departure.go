@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

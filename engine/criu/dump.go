@@ -19,9 +19,9 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/freezer"
-	"drover/internal/migration"
-	"drover/internal/osfile"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/osfile"
+	"drover/internal/model/migration"
 	"drover/internal/wait"
 )
 

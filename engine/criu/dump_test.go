@@ -11,7 +11,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/testwait"
 )
 

@@ -19,12 +19,12 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/engine/track/inject"
-	"drover/internal/calls"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/resume"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/resume"
+	"drover/internal/model/migration"
 )
 
 // defaultTimeout bounds a pre-dump, and how long CRIU may take to carry a verdict out.

@@ -7,8 +7,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/proc"
-	"drover/internal/watches"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/watches"
 )
 
 // The kernel has no way to put an event into an inotify queue, so a dump must find every queue empty.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // maxLog limits how much of a log is read, from its end, where the cause of a failure is.

@@ -3,8 +3,8 @@ package criu
 import (
 	"context"
 
-	"drover/internal/calls"
-	"drover/internal/proc"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/proc"
 )
 
 // A program that faults all the time would have a signal pending in every attempt to dump it (see signals.go). After

@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"drover/engine"
-	"drover/internal/calls"
-	"drover/internal/freezer"
-	"drover/internal/proc"
-	"drover/internal/resume"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/resume"
 )
 
 // handover passes a dumped tree from CRIU to an injector. CRIU leaves the system calls that it has interrupted in a wrong

@@ -9,9 +9,9 @@ import (
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
-	"drover/internal/calls"
-	"drover/internal/freezer"
-	"drover/internal/osfile"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/osfile"
 )
 
 // planHandover begins to work out how the calls of the rebuilt tree go on.

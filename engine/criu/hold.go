@@ -6,7 +6,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // hold implements engine.Hold for dumps and restores. In both, CRIU is waiting for the answer to its last notification.

@@ -9,7 +9,7 @@ import (
 	"drover/engine"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // makeInjectionSites adds a page for CRIU's injected code to each process of a running tree that has no suitable one

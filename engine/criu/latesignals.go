@@ -7,9 +7,9 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // addLateSignals adds to the images the signals that have come during the dump.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/fdpass"
-	"drover/internal/osfile"
+	"drover/internal/linux/fdpass"
+	"drover/internal/linux/osfile"
 )
 
 // A restored tree becomes a child of the nearest subreaper above its CRIU. For a container, that must be its monitor.

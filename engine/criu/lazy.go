@@ -14,8 +14,8 @@ import (
 	"drover/engine"
 	"drover/engine/lazy"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // lazyPages returns nil if lazy dumps and restores work on this host, and otherwise the reason.

@@ -8,8 +8,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/filelock"
-	"drover/internal/proc"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/proc"
 )
 
 // CRIU opens each file of a tree again to read its build-id (store_validation_data in criu/files-reg.c). That breaks

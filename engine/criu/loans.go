@@ -10,7 +10,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // borrow makes a CRIU that waits for its request take the descriptors of an engine.Lender, and returns their keys. given

@@ -10,7 +10,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // A process loses its POSIX locks on a file when it closes any descriptor of that file. CRIU sets the locks, and then

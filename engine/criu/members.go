@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // members reaches the processes and open files that images name, in a tree that does not run.

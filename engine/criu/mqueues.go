@@ -18,9 +18,9 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/mqueue"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/mqueue"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // CRIU knows no POSIX message queues. A dump copies those of the tree's own IPC namespace into an image, and has CRIU

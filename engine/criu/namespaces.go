@@ -13,8 +13,8 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // namespaces holds a tree's UTS and IPC namespaces, so that CRIU can start inside them. CRIU then treats them as its

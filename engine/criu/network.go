@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // If the engine's caller provides the tree's network namespace on both hosts, CRIU is started inside it. CRIU then

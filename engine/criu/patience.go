@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // stillFor is how long a dump or restore may run without progress. The total time has no limit, because it depends on

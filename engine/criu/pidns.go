@@ -14,7 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/track/inject"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

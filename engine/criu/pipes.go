@@ -9,7 +9,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // In a lazy dump, CRIU keeps all memory that is not hidden from it in pipes until the verdict (criu/page-pipe.c). That

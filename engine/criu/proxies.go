@@ -14,9 +14,9 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/sysv"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/sysv"
 )
 
 // proxies lets CRIU dump the System V segments that a tree has in its host's IPC namespace, and no other program's.

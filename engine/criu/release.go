@@ -14,8 +14,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/nft"
-	"drover/internal/proc"
+	"drover/internal/linux/nft"
+	"drover/internal/linux/proc"
 )
 
 // release resumes a tree that CRIU left without rolling back, for example because it was killed. It takes the sockets

@@ -11,8 +11,8 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/proc"
-	"drover/internal/sysv"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/sysv"
 )
 
 // CRIU restores some kernel state wrongly, without an error. A dump adds to the images what is needed to do better, and

@@ -12,8 +12,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

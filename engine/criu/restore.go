@@ -13,12 +13,12 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/lazy"
-	"drover/internal/calls"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/resume"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/resume"
+	"drover/internal/model/migration"
 )
 
 const restoreLog = "restore.log"

@@ -18,8 +18,8 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/mqueue"
-	"drover/internal/proc"
+	"drover/internal/linux/mqueue"
+	"drover/internal/linux/proc"
 )
 
 // CRIU cannot rebuild the sandbox of a hardened service. So it works inside: in the tree's own for a dump, and in one

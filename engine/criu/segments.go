@@ -14,7 +14,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/sysv"
+	"drover/internal/linux/sysv"
 )
 
 // segments fills System V shared memory from files that the caller gives to a restore. CRIU creates the segments empty,

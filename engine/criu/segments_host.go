@@ -11,9 +11,9 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/pgshm"
-	"drover/internal/proc"
-	"drover/internal/sysv"
+	"drover/internal/linux/pgshm"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/sysv"
 )
 
 // hostSegment is a segment that a tree had in its host's IPC namespace. The engine makes it, and CRIU only attaches it.

@@ -11,7 +11,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/sysv"
+	"drover/internal/linux/sysv"
 )
 
 // useReady takes the segments that the caller has made and filled in an IPC namespace (engine.IPC), as far as they are

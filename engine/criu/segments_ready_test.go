@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/sysv"
+	"drover/internal/linux/sysv"
 )
 
 // TestOnlySegmentsThatAreStillTheTreesAreTakenAsTheyAre: a tree may replace a segment while its memory is copied.

@@ -5,8 +5,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // CRIU blocks a thread's signals while it runs code in it, and expects the next stop to be that code's breakpoint. Two

@@ -9,7 +9,7 @@ import (
 	"unsafe"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 
 	"golang.org/x/sys/unix"
 )

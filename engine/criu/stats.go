@@ -7,7 +7,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/stats"
 
 	"drover/engine"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // dumpStats reads the stats-dump image, which CRIU writes once a dump has succeeded; without it the figures are zero.

@@ -7,8 +7,8 @@ import (
 	"drover/engine"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/injected"
-	"drover/internal/proc"
+	"drover/internal/linux/injected"
+	"drover/internal/linux/proc"
 )
 
 // closeStrays handles a dump that has failed with why. If the tree has userfaultfds that a killed injector has left, it

@@ -5,7 +5,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // survey is what CRIU does not ask about a tree's open files.

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/osfile"
-	"drover/internal/thread"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/thread"
 )
 
 // maxMessage bounds one message from CRIU; error texts are the largest and stay below 4 KiB.

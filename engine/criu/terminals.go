@@ -12,7 +12,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // terminalsImage lists the owners and modes of the tree's pseudo-terminals. CRIU creates each as root, and restores the

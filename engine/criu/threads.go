@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"drover/engine/image"
-	"drover/internal/calls"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // stoppedThread is a thread of a tree that does not run.

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // CRIU gets a timerfd wrong in three ways (timerfd_arm in criu/pie/restorer.c):

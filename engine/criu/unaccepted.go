@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/proc"
-	"drover/internal/unixdiag"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/unixdiag"
 )
 
 // looseEnds returns the unix connections of a frozen tree that the options let CRIU dump without their other end, in the

@@ -15,9 +15,9 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // unseen hides private anonymous memory from CRIU in a lazy dump. Otherwise CRIU would map every page into pipes for a

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // unseenSpace is the address space of one process, split into hidden and shown memory.

@@ -2,8 +2,8 @@ package criu
 
 import (
 	"drover/engine"
-	"drover/internal/proc"
-	"drover/internal/watches"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/watches"
 )
 
 // watchedPaths returns where CRIU finds the files that a tree watches on overlayfs. CRIU searches all that is below

@@ -13,8 +13,8 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
+	"drover/internal/model/migration"
 )
 
 func probeSaysWhatTheEngineIs(b *bench) {

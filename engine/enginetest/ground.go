@@ -9,7 +9,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/testwait"
 )
 

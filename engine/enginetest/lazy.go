@@ -14,7 +14,7 @@ import (
 	"drover/engine/lazy"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // forLazy runs test if the engine supports lazy pages. Otherwise it checks that the engine refuses lazy requests and

@@ -8,7 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func restoreHoldsStill(b *bench) {

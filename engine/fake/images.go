@@ -13,7 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // Magic numbers of the images that image.Check looks at (criu/include/magic.h).

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"drover/internal/unixdiag"
+	"drover/internal/linux/unixdiag"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // Magic numbers of CRIU's images (criu/include/magic.h).

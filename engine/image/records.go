@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"drover/engine"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // More of CRIU's magic numbers (criu/include/magic.h).

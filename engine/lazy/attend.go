@@ -5,7 +5,7 @@ import (
 	"math"
 	"os"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 
 	"golang.org/x/sys/unix"
 )

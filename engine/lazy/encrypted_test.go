@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"drover/engine/image"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 func TestPagesComeFromAnEncryptedFile(t *testing.T) {

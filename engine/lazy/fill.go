@@ -12,7 +12,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )
 

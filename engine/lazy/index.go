@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/sealed"
 	"drover/internal/errs"
-	"drover/internal/sealed"
 )
 
 // Extent is a run of pages that are contiguous both in a process and in the page file.

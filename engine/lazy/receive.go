@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/fdpass"
-	"drover/internal/osfile"
+	"drover/internal/linux/fdpass"
+	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )
 

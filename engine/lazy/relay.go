@@ -12,8 +12,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/fdpass"
-	"drover/internal/osfile"
+	"drover/internal/linux/fdpass"
+	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )
 

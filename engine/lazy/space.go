@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )
 

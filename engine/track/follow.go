@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/track/inject"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // maxListings limits how often a round lists the tree to find processes forked while it attached to others.

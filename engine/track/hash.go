@@ -13,7 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"drover/engine/image"
-	"drover/internal/blocksum"
-	"drover/internal/mapped"
+	"drover/internal/crypto/blocksum"
+	"drover/internal/linux/mapped"
 )
 
 // hasher finds changed pages by comparing hashes between passes. Seed and key are random for each migration, so a

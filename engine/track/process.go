@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // process is another process's memory, open for reading.

@@ -16,7 +16,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Shared lists a tree's shared memory (anonymous mappings, memfds and SysV segments) by backing file. It includes only

@@ -13,7 +13,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // PreDumper is the part of engine.Engine that the soft-dirty tracker needs.

@@ -10,7 +10,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Still reads the memory of a tree that a dump holds frozen. It is not safe for concurrent use.

@@ -10,7 +10,7 @@ import (
 
 	"drover/engine/image"
 	"drover/engine/track/inject"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // The scan queries. They exclude the kernel's zero page, which does not belong to the program. Without `some`, the

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // watchSelf returns a watch of this process.

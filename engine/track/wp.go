@@ -14,8 +14,8 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // NewWP returns the tracker that has the kernel record writes. It sets up userfaultfd's asynchronous write protection

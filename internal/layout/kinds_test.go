@@ -13,8 +13,8 @@ var kindTest = regexp.MustCompile(`[!=]= workload\.(Run|Adopt|Podman)$|\.IsConta
 
 func TestOnlyDriversAskForAWorkloadsKind(t *testing.T) {
 	may := []string{
-		"internal/workload",      // it validates a spec, and derives the traits
-		"worker/internal/driver", // they are the kinds, and the managers that those need
+		"internal/model/workload", // it validates a spec, and derives the traits
+		"worker/internal/driver",  // they are the kinds, and the managers that those need
 	}
 	eachNode(t, may, func(at token.Position, n ast.Node) {
 		var asked []ast.Expr

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// procFile matches the ways to name a file that internal/proc reads. Opening one descriptor's link or a namespace is
+// procFile matches the ways to name a file that internal/linux/proc reads. Opening one descriptor's link or a namespace is
 // not reading, and is not matched.
 var procFile = func() *regexp.Regexp {
 	const names = `(stat|status|maps|smaps|smaps_rollup|cgroup|fd|fdinfo(/[^"]*)?|task(/[^"]*)?)"`
@@ -22,11 +22,11 @@ var procFile = func() *regexp.Regexp {
 
 // readProcThemselves lists the files and packages that may name such a file.
 var readProcThemselves = []string{
-	"internal/proc",
-	"engine/internal/vmflags",              // it writes smaps, from the bytes of maps
-	"engine/criu/accounts.go",              // it hands smaps to CRIU unparsed
-	"worker/doctor/crowds.go",              // it takes the size of the directory fd
-	"worker/session/sessiontest/engine.go", // it names a descriptor of its own
+	"internal/linux/proc",
+	"engine/internal/vmflags",                       // it writes smaps, from the bytes of maps
+	"engine/criu/accounts.go",                       // it hands smaps to CRIU unparsed
+	"worker/internal/doctor/crowds.go",              // it takes the size of the directory fd
+	"worker/internal/session/sessiontest/engine.go", // it names a descriptor of its own
 }
 
 func TestOnlyOnePackageReadsProcesses(t *testing.T) {
@@ -34,7 +34,7 @@ func TestOnlyOnePackageReadsProcesses(t *testing.T) {
 		switch n.(type) {
 		case *ast.CallExpr, *ast.BinaryExpr:
 			if text := types.ExprString(n.(ast.Expr)); procFile.MatchString(text) {
-				t.Errorf("%s has %s: read it with internal/proc", at, text)
+				t.Errorf("%s has %s: read it with internal/linux/proc", at, text)
 			}
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/bench/report"
 	"drover/testenv/cluster"
 )

@@ -16,11 +16,11 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/calls"
-	"drover/internal/freezer"
-	"drover/internal/migration"
-	"drover/internal/proc"
-	"drover/internal/resume"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/resume"
+	"drover/internal/model/migration"
 	"drover/internal/testwait"
 )
 

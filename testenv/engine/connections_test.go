@@ -17,7 +17,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // echo gives back what its clients send. It serves as many as places, and lets others wait to be accepted.

@@ -18,7 +18,7 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // TestRealFailuresAreExplained lets CRIU fail for real and holds what drover says of it.

@@ -7,7 +7,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestATreeThatFaultsAllTheTimeFailsAtMostOneDump(t *testing.T) {

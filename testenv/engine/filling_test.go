@@ -20,7 +20,7 @@ import (
 	"drover/engine/criu"
 	"drover/engine/image"
 	"drover/engine/lazy"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // brood is a process that does to its memory what a userfaultfd has to follow: it forks children, which look at their memory and

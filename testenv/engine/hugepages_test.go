@@ -10,8 +10,8 @@ import (
 
 	"drover/engine/criu"
 	"drover/engine/image"
-	"drover/internal/migration"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
+	"drover/internal/model/migration"
 )
 
 // library compiles a C file into a shared library, and returns its path.

@@ -21,7 +21,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/engine/track"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // dump dumps lazily and reads the memory that was left out.

@@ -10,7 +10,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestADumpClosesAUserfaultfdOnlyIfDroverHasLeftIt(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // elsewhere changes what its UTS and IPC namespaces hold.

@@ -17,7 +17,7 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/engine/lazy"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/worker/session/sessiontest"
 )
 

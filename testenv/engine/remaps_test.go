@@ -11,7 +11,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // TestATreeThatRanOnIsRestoredWithAFileWhoseNameIsGone keeps the file's name of the hold by a further link.

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // signalsEnv gives a victim's last child one of the signalHabits.

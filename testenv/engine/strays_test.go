@@ -12,8 +12,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/injected"
-	"drover/internal/proc"
+	"drover/internal/linux/injected"
+	"drover/internal/linux/proc"
 	"drover/internal/testseed"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/thread"
+	"drover/internal/linux/thread"
 )
 
 // Path returns the machine's path to a file of a running host, including its /run and /tmp. p must not contain absolute

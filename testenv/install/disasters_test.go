@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 )

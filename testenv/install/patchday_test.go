@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/patchday"

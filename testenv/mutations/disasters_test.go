@@ -22,6 +22,6 @@ var disasterBreakages = []breakage{
 		"./coordinator/record -run Backup"},
 	{"disasters: a restored record recovers by itself", []edit{{"coordinator/record/rebuild_backup.go", "if found.Stale && w.Life == Lost", "if false && w.Life == Lost"}},
 		"./coordinator/record -run Backup"},
-	{"disasters: the root of an outlived tree is deleted", []edit{{"worker/internal/tree/resources/root.go", "len(entries) == 0 || r.Started.IsZero()", "len(entries) >= 0 || r.Started.IsZero()"}},
-		"./worker/internal/tree/resources -run Outlived"},
+	{"disasters: the root of an outlived tree is deleted", []edit{{"worker/internal/state/resources/root.go", "len(entries) == 0 || r.Started.IsZero()", "len(entries) >= 0 || r.Started.IsZero()"}},
+		"./worker/internal/state/resources -run Outlived"},
 }

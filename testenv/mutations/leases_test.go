@@ -1,7 +1,7 @@
 package mutations
 
 const (
-	leaseTerms  = "internal/lease/lease.go"
+	leaseTerms  = "internal/model/lease/lease.go"
 	leaseTable  = "coordinator/failover/table.go"
 	leaseRecord = "coordinator/record/leases.go"
 	leaseSim    = "./testenv/sim/leasesim -schedules 20000"

@@ -16,14 +16,14 @@ const (
 	next      = "coordinator/drive/next.go"
 	proof     = "coordinator/drive/proof.go"
 	steps     = "coordinator/record/migrations.go"
-	table     = "internal/migration/table.go"
+	table     = "internal/model/migration/table.go"
 	programs  = "worker/session/rules/programs.go"
 	verdict   = "worker/session/rules/verdict.go"
 	takeup    = "worker/session/rules/takeup.go"
 	otherwise = "worker/session/rules/else.go"
 	past      = "worker/session/rules/past.go"
 	lines     = "worker/journal/record.go"
-	holds     = "worker/keeper/holds.go"
+	holds     = "worker/internal/keeper/holds.go"
 	ownership = "coordinator/record/workloads.go"
 	lives     = "coordinator/life/life.go"
 	removal   = "coordinator/internal/lifecycle/remove.go"
@@ -59,8 +59,8 @@ var breakages = []breakage{
 	{"a source is ended at COMMIT", []edit{{programs, "\treturn Program{WriteRuled}\n", "\treturn join(endSource, Program{WriteRuled})\n"}}, ""},
 	{"a source is confirmed without probation", []edit{{next, "\tcase !m.ProbationOver:\n", "\tcase false:\n"}}, ""},
 	{"probation ends while memory is being filled in", []edit{{next, "case !m.ProbationOver && v.Target.Session.Filling != nil:", "case false:"}}, ""},
-	{"a source is ended before its files are on the target's disk", []edit{{"worker/session/target_release.go",
-		"f.All > 0 && !f.Over || t.unsynced", "f.All > 0 && !f.Over"}}, "./worker/session"},
+	{"a source is ended before its files are on the target's disk", []edit{{"worker/internal/session/target_release.go",
+		"f.All > 0 && !f.Over || t.unsynced", "f.All > 0 && !f.Over"}}, "./worker/internal/session"},
 	{"a restarted host takes files that it was sent for its own", []edit{{"worker/internal/files/volumes/volume.go", "case !now.same(v.Dir):", "case now.IsZero():"}}, "./worker/internal/files/volumes"},
 	{"a volume's files are not written to the disk", []edit{{"worker/internal/files/volumes/volume.go", "if err := unix.Syncfs(int(d.Fd())); err != nil {", "if err := error(nil); err != nil {"}},
 		"./testenv/e2e/moves -run TestPowerCuts"},
@@ -85,7 +85,7 @@ var breakages = []breakage{
 		"return s.takenUp(\"\", Program{TellFrozen})", "return s.takenUp(WhileCopying, join(resumeTree, Program{TellFailed}))"}}, ""},
 	{"a restarted worker releases a held copy", []edit{{takeup,
 		"return s.takenUp(\"\", Program{TellHeld})", "return s.takenUp(\"\", join(releaseTree, Program{TellReleased}))"}}, ""},
-	{"a restarted worker says that a tree lives without a look", []edit{{takeup, "Program{SeeAlive, TellReleased}", "Program{TellReleased}"}}, "./worker/session"},
+	{"a restarted worker says that a tree lives without a look", []edit{{takeup, "Program{SeeAlive, TellReleased}", "Program{TellReleased}"}}, "./worker/internal/session"},
 	{"a worker that died while it removed a copy cannot prove it dead", []edit{{takeup, "Program{NoteDead, TellFailed}", "Program{TellFailed}"}}, ""},
 	{"a copy whose engine died at the release is left", []edit{{otherwise, "return join(makeDead, Program{TellFailed}), false", "return Program{TellFailed}, false"},
 		{programs, "case a == release && s.Broken && !s.Gone:", "case false:"}}, ""},
@@ -96,8 +96,8 @@ var breakages = []breakage{
 	{"a COMMIT in the journal is forgotten by a Reclaim", []edit{{past, "p.committed = p.committed || p.Ruling.Verdict == migration.Commit", "p.committed = p.Ruling.Verdict == migration.Commit"}}, "./worker/session/rules"},
 	{"the torn end of a journal is taken for damage", []edit{{lines, "case err != nil && last:", "case false && last:"}}, ""},
 	{"a journal's record is taken without its checksum", []edit{{lines, "if err != nil || uint32(want) != crc32.Checksum(body, castagnoli) {", "if err != nil || want == 1 {"}}, "./worker/journal"},
-	{"a dump that goes on passes for no hold", []edit{{holds, "\t\tif work == nil {\n", "\t\tif true {\n"}}, "./worker/keeper"},
-	{"a hold is kept that nobody has heard of", []edit{{holds, "\tif cl.unwanted() {\n", "\tif false {\n"}}, "./worker/keeper"},
+	{"a dump that goes on passes for no hold", []edit{{holds, "\t\tif work == nil {\n", "\t\tif true {\n"}}, "./worker/internal/keeper"},
+	{"a hold is kept that nobody has heard of", []edit{{holds, "\tif cl.unwanted() {\n", "\tif false {\n"}}, "./worker/internal/keeper"},
 	{"a workload is given away while it is not known whether it was started", []edit{{ownership, "if w.Life == Starting && (s.returns() || w.Owner != r.Owner) {", "if false {"}}, ""},
 	{"a refused restore takes the ownership", []edit{{lives, "return record.WorkloadReturn{Name: w.Name, Epoch: w.Epoch}", "return exited(w, st)"}}, "./coordinator/life"},
 	{"the last files of a workload go with it", []edit{{removal, "return left.State != workload.Fenced || owners.Epoch < left.Epoch", "return false"}}, "./coordinator"},
@@ -123,5 +123,5 @@ var breakages = []breakage{
 	{"a workload goes back to an instant that others miss", []edit{{"coordinator/protect/together.go", "return p.Apart && ", "return false && "}},
 		"./coordinator/protect"},
 	{"a tree that lives stays dead in the record", []edit{{lives, "w.Life != record.Started && now.Sub(w.Since) > Late", "false"}}, "./coordinator/life"},
-	{"a closed socket ends a hold", []edit{{holds, "\t\tcase <-cl.gone:\n\t\tcase <-cl.ctx.Done():\n", "\t\tcase <-cl.gone:\n\t\t\t_ = h.Abort(ctx)\n\t\tcase <-cl.ctx.Done():\n"}}, "./worker/keeper"},
+	{"a closed socket ends a hold", []edit{{holds, "\t\tcase <-cl.gone:\n\t\tcase <-cl.ctx.Done():\n", "\t\tcase <-cl.gone:\n\t\t\t_ = h.Abort(ctx)\n\t\tcase <-cl.ctx.Done():\n"}}, "./worker/internal/keeper"},
 }

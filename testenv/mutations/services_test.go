@@ -1,7 +1,7 @@
 package mutations
 
 const (
-	standing      = "internal/workload/standing.go"
+	standing      = "internal/model/workload/standing.go"
 	serviceRecord = "coordinator/record/services.go"
 	// serviceSim stands for the simulator's schedules of a service.
 	serviceSim      = "services"
@@ -17,13 +17,13 @@ var serviceBreakages = []breakage{
 	{"service: a unit that is not pinned counts as disarmed after a boot", []edit{{standing, "case s.Pinned && (", "case ("}}, serviceSim},
 	{"service: a pinned unit does not ask after a boot", []edit{{standing, "case s.Pinned && (", "case false && ("}}, serviceSim},
 	{"service: a unit that is about to be rearmed counts as disarmed", []edit{{standing, " || s.Returns || ", " || "}}, serviceSim},
-	{"service: a unit that a verdict may rearm counts as disarmed", []edit{{standing, "undecided && !s.Ends", "undecided && false"}}, "./internal/workload"},
+	{"service: a unit that a verdict may rearm counts as disarmed", []edit{{standing, "undecided && !s.Ends", "undecided && false"}}, "./internal/model/workload"},
 	{"service: a command that was ceded is restarted", []edit{{standing, "!s.Stopping && s.End != nil", "s.End != nil"}}, serviceSim},
 	{"service: a command starts after a boot without asking", []edit{{standing, "s.State == Exited && s.SameBoot && (", "("}}, serviceSim},
 	{"service: a boot during a restart leaves a command down", []edit{{standing, "case s.Stopping && !s.Again:", "case s.Stopping:"}}, serviceSim},
-	{"service: a boot starts what was stopped", []edit{{standing, "case s.Stopping && !s.Again:", "case false:"}}, "./internal/workload"},
-	{"service: a crash is not restarted", []edit{{"internal/workload/restart.go", "c == Crashed || ", ""}}, serviceSim},
-	{"service: a tree that lacked its memory is restarted", []edit{{"internal/workload/restart.go", "c == Crashed || ", "c == Crashed || c == Killed || "}}, "./internal/workload"},
+	{"service: a boot starts what was stopped", []edit{{standing, "case s.Stopping && !s.Again:", "case false:"}}, "./internal/model/workload"},
+	{"service: a crash is not restarted", []edit{{"internal/model/workload/restart.go", "c == Crashed || ", ""}}, serviceSim},
+	{"service: a tree that lacked its memory is restarted", []edit{{"internal/model/workload/restart.go", "c == Crashed || ", "c == Crashed || c == Killed || "}}, "./internal/model/workload"},
 	{"service: a silent owner's armed end is a proof", []edit{{recovery, " && !w.MayRestart()", ""}}, serviceSim},
 	{"service: the record overlooks that an end is armed", []edit{{serviceRecord, "w.Ended() && w.End.Armed", "false"}}, serviceSim},
 	{"service: the record does not learn that an owner is armed again", []edit{{lives, " || said.Armed != known.Armed", ""}}, "./coordinator/life"},

@@ -27,9 +27,9 @@ func drawn(workload, events string) string {
 }
 
 const (
-	ends        = "worker/workloads/ends.go"
+	ends        = "worker/internal/workloads/ends.go"
 	wholePoints = "worker/internal/snapshot/capture_whole.go"
-	supervisors = "worker/internal/driver/supervisor/"
+	supervisors = "worker/internal/supervisor/"
 )
 
 // oldFaults are faults of services, restore points and patch days that drover has had.
@@ -41,7 +41,7 @@ var oldFaults = []breakage{
 	{"a shutdown counts as the workload's own end", []edit{{ends, "case shuttingDown(ctx):", "case false:"}},
 		drawn("box", "reboot|label.workload")},
 	{"a service lacks its address after a boot", []edit{
-		{"worker/workloads/next.go", "h.takeAddress(ctx, r.Spec)", "error(nil)"},
+		{"worker/internal/workloads/next.go", "h.takeAddress(ctx, r.Spec)", "error(nil)"},
 		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
 	{"restore points hold no programs", []edit{{wholePoints, "if !c.whole.omitted && ", "if false && "}, {wholePoints, "if c.whole.omitted {", "if true {"}},
@@ -59,11 +59,11 @@ var oldFaults = []breakage{
 		drawn("box", "service-restart|ok-to-stop")},
 	{"a workload that is run anew misses its data", []edit{{ownership, "\ts.leave(w)\n", ""}}, drawn("job", "rm|cordon")},
 	{"a crash is not restarted, and raises no alarm", []edit{
-		{"internal/workload/restart.go", "c == Crashed || ", ""},
+		{"internal/model/workload/restart.go", "c == Crashed || ", ""},
 		{"coordinator/internal/status/ends.go", "\t\twhy.Code = reason.WorkloadCrashed\n", ""}},
 		drawn("job", "crash|label.workload")},
 	{"a crash is not restarted, and the advice is to remove the workload", []edit{
-		{"internal/workload/restart.go", "c == Crashed || ", ""},
+		{"internal/model/workload/restart.go", "c == Crashed || ", ""},
 		{"coordinator/internal/status/ends.go", "if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {", "if pointed = false; true {"}},
 		drawn("job", "crash|label.workload")},
 	{"a drain parts a site, and health is ok", []edit{{"coordinator/overview/sets.go", "if len(members) < 2 || ", "if true || "}},

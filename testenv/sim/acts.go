@@ -5,7 +5,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
@@ -18,7 +18,7 @@ var (
 	fillingNow = &workerapi.Filling{Done: 1, All: 2}
 )
 
-// do is what an op does to a host: worker/session's acts, worker/workloads' places, the keeper and CRIU, as far as the protocol sees them.
+// do is what an op does to a host: worker/internal/session's acts, worker/internal/workloads' places, the keeper and CRIU, as far as the protocol sees them.
 func (h *host) do(t *task, op rules.Op) error {
 	s := t.s
 	switch {
@@ -71,7 +71,7 @@ func (h *host) do(t *task, op rules.Op) error {
 	return nil
 }
 
-// record writes an op's record, with what worker/session puts into it.
+// record writes an op's record, with what worker/internal/session puts into it.
 func (h *host) record(s *session, op rules.Op) error {
 	var data any
 	switch op {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/safety"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
 	"drover/worker/session/rules"
 )
 

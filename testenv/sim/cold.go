@@ -5,14 +5,14 @@ import (
 	"syscall"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/safety"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
 
-// This file is what worker/workloads does in a cold move of a service. A program's files change when it stops, and when
+// This file is what worker/internal/workloads does in a cold move of a service. A program's files change when it stops, and when
 // clients reach it. What it writes behind the barrier nobody was promised.
 
 // coldPart is records.Cold.

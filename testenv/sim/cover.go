@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/worker/session/rules"
 )
 

@@ -3,7 +3,7 @@ package sim
 import (
 	"drover/coordinator/drive"
 	"drover/coordinator/life"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
@@ -64,7 +64,7 @@ func (w *world) do(e event) {
 	}
 }
 
-// sees is what a session's watchers would do now: watchHold, watchFilling and probation of worker/session.
+// sees is what a session's watchers would do now: watchHold, watchFilling and probation of worker/internal/session.
 func (h *host) sees(s *session) func() {
 	if s.Role != migration.Target || s.Nothing || s.Cold {
 		return nil

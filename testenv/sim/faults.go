@@ -6,8 +6,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/evidence"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/safety"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )

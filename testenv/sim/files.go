@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"drover/internal/migration"
-	"drover/internal/safety"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )

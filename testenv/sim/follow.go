@@ -4,11 +4,11 @@ import (
 	"syscall"
 	"time"
 
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
-// This file is what worker/workloads does between one tree of a service and the next. A function has the name that it
+// This file is what worker/internal/workloads does between one tree of a service and the next. A function has the name that it
 // has there, and one that returns a bool reports whether the worker has lived to its end.
 
 // between is records.Between.

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/journal"
 	"drover/worker/session/rules"
 )
 
-// What a host remembers of the workload, as worker/workloads' record of it.
+// What a host remembers of the workload, as worker/internal/workloads' record of it.
 type presence string
 
 const (
@@ -243,7 +243,7 @@ func (h *host) load() ([]journal.Record, error) {
 	return got.Records, err
 }
 
-// reconcile is worker/workloads' look at what became of the workload meanwhile.
+// reconcile is worker/internal/workloads' look at what became of the workload meanwhile.
 func (h *host) reconcile() {
 	p := &h.place
 	if h.w.services {
@@ -333,7 +333,7 @@ func (h *host) tookUp(t *task) {
 	}
 }
 
-// takeUpAgain takes up sessions whose keepers did not answer, and tries again what has failed when one was taken up, as worker/session's untilOver.
+// takeUpAgain takes up sessions whose keepers did not answer, and tries again what has failed when one was taken up, as worker/internal/session's untilOver.
 func (h *host) takeUpAgain() {
 	if !h.serves() {
 		return
@@ -355,7 +355,7 @@ func (h *host) takeUpAgain() {
 	}
 }
 
-// findUnknown is worker/session's: it gives a session to what is lent to a migration, or reserved for it, that has none here, because its opening could not
+// findUnknown is worker/internal/session's: it gives a session to what is lent to a migration, or reserved for it, that has none here, because its opening could not
 // be undone.
 func (h *host) findUnknown() {
 	p := &h.place

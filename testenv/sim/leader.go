@@ -8,8 +8,8 @@ import (
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // leader is a coordinator that leads, or that has been deposed and does not know it.

@@ -3,7 +3,7 @@ package sim
 import (
 	"syscall"
 
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 )
 
 // unit is what a host's systemd has of the service. It has Restart=always.

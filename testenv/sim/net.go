@@ -4,7 +4,7 @@ import (
 	"drover/coordinator/drive"
 	"drover/coordinator/protect"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

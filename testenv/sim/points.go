@@ -8,10 +8,10 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/life"
 	"drover/coordinator/protect"
-	"drover/internal/migration"
-	"drover/internal/retention"
-	"drover/internal/safety"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
+	"drover/internal/model/safety"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 	workerapi "drover/worker/api"
 )
 
@@ -228,7 +228,7 @@ func (h *host) restoreFrom(s *start) bool {
 func (h *host) replied(outlived bool) {
 	w, t := h.w, h.place.tree
 	wl := w.state.Workloads[name]
-	if outlived && h.place.state == running { // worker/workloads' Outlived
+	if outlived && h.place.state == running { // worker/internal/workloads' Outlived
 		if w.services && wl.Owner == h.name && !h.declaredOff {
 			w.breaks("%s fences the tree of its own service, and nobody has declared it off", h.name)
 		}

@@ -3,8 +3,8 @@ package sim
 import (
 	"drover/coordinator/life"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // start is an order to restore the workload, as coordinator's order and settle: the record has given it to the host before. One that withdraws asks what
@@ -55,7 +55,7 @@ func (w *world) restoreOn(wl record.Workload, h *host) {
 	w.send(&message{kind: order, to: h, start: &start{lead: l, to: h, epoch: wl.Epoch + 1}})
 }
 
-// ordered is an order's arrival: worker/workloads' Restore and Withdraw, and the answer.
+// ordered is an order's arrival: worker/internal/workloads' Restore and Withdraw, and the answer.
 func (h *host) ordered(s *start) {
 	w, p := h.w, &h.place
 	if !h.heeds() {

@@ -8,8 +8,8 @@ import (
 	"drover/coordinator/life"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/safety"
-	"drover/internal/workload"
+	"drover/internal/model/safety"
+	"drover/internal/model/workload"
 )
 
 // serviceProfile makes the workload a unit, or a command with a restart policy. Most are protected.

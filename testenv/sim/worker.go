@@ -6,12 +6,12 @@ import (
 
 	"drover/coordinator/drive"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
 
-// session is one side of a migration in a worker, as worker/session's: it is gone when the worker is.
+// session is one side of a migration in a worker, as worker/internal/session's: it is gone when the worker is.
 type session struct {
 	rules.Session
 	h      *host

@@ -10,8 +10,8 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/compat"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

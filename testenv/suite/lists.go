@@ -29,13 +29,13 @@ var coreTests = testList{
 	"testenv/engine":                 {"TestRealEngineKeepsTheContract"},
 
 	// These have unit tests, but import the test bed.
-	"testenv/patchday":           nil,
-	"testenv/release/kept":       nil,
-	"testenv/rootfs":             nil,
-	"testenv/suite":              nil,
-	"worker/doctor":              nil,
-	"worker/internal/tree/probe": nil,
-	"worker/keeper/pid1":         nil,
+	"testenv/patchday":            nil,
+	"testenv/release/kept":        nil,
+	"testenv/rootfs":              nil,
+	"testenv/suite":               nil,
+	"worker/internal/doctor":      nil,
+	"worker/internal/tree/probe":  nil,
+	"worker/internal/keeper/pid1": nil,
 }
 
 // fixedTests are in every run of `.ci/run`, however long they take.
@@ -45,7 +45,7 @@ var fixedTests = testList{
 }
 
 // raceTests run with the race detector in every run of `.ci/run`. Their packages have the flag -races for that.
-var raceTests = testList{"worker/workloads": nil}
+var raceTests = testList{"worker/internal/workloads": nil}
 
 // aloneTests run with no other test beside them, because each keeps two cores busy and has deadlines.
 var aloneTests = testList{

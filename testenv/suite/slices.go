@@ -58,7 +58,7 @@ var groups = []group{
 		once(programs+"-run Awkward -state-moves 100"),
 		once(programs+"-run ASetKeeps -set-unix -set-moves 10"),
 		once(programs+"-run OnABridge -bridge-moves 20"),
-		once("./worker/workloads -run TakenBackTogether -cuts 25"),
+		once("./worker/internal/workloads -run TakenBackTogether -cuts 25"),
 		repeat(5, engine+"-run DrawnChurn -churn 100"),
 		repeat(4, engine+"-run IsKilled -kills 25 -injection-kills 250")),
 

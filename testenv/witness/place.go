@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 )
 
 // Place is a volume's location on one host, with the files that the host had there before the workload arrived.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 )
 
 func write(t *testing.T, path, text string) {

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 )
 
 // Beat is one sign of life of a tree.

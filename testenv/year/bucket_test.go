@@ -4,7 +4,7 @@ import (
 	"os"
 	"strings"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/s3model"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/thread"
+	"drover/internal/linux/thread"
 )
 
 // flushRules is nft flush ruleset, but for the tables of podman and docker, whose loss is not drover's to repair. Like

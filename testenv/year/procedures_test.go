@@ -8,7 +8,7 @@ import (
 
 	drover "drover/client"
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/internal/fixture"
 )
 

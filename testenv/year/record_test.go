@@ -11,7 +11,7 @@ import (
 	drover "drover/client"
 	"drover/coordinator/api"
 	stored "drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/year/script"
 )

@@ -10,8 +10,8 @@ import (
 
 	drover "drover/client"
 	"drover/coordinator/api"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/year/script"
 )

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // joinUser is the SSH user whose password is a token's secret.

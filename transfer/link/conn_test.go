@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/nettest"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/transfer/link"
 	"drover/transfer/transfertest"
 )

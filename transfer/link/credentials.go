@@ -3,8 +3,8 @@ package link
 import (
 	"golang.org/x/crypto/ssh"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // Credentials define how a client authenticates itself and which hosts it trusts.

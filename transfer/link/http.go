@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 // HTTP returns a client that sends every request to host over ChannelAPI, regardless of the URL's host. Calls with the

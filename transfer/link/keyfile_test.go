@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 func TestAPersonalKeyIsReadAsWindowsSavesIt(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 func TestAnExpiredHostIsAcceptedOnlyByItsKnownKey(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/transfer"
 	"drover/transfer/link"
 	"drover/transfer/transfertest"

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"sync"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 // backlog is how many channels of one type may wait for Accept.

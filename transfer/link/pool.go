@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // idleAfter is how long a Pool keeps a connection without channels.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/internal/wait"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/transfer/link"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/internal/wait"
 )
 

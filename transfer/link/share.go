@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 // share counts one peer's connections and channels, so that it cannot starve the others.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/transfer/link"
 )
 

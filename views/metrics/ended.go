@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/views"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/views"
 	"drover/views/viewstest"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/views"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/release/kept"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/views"
 	"drover/views/viewstest"
 )

@@ -3,8 +3,8 @@ package viewstest
 import (
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // WithCrashes lets three workloads crash: redis-11 stays down, nginx-12 is being restarted, and billing-13 runs again.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"drover/coordinator/api"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	workerapi "drover/worker/api"
 )
 

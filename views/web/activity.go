@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/workload"
 )
 
 // event is a row of the activity, which reads "Who Text On After".

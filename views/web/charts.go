@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // percent returns a part of a whole as an SVG length. Charts in percent fit any width without scaling their text.

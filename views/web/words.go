@@ -10,9 +10,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // none stands for a value that is not known.

@@ -9,11 +9,11 @@ import (
 
 	"drover/engine"
 	"drover/engine/track"
-	"drover/internal/atrest"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/crypto/atrest"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 // Worker is one host's agent. Every call is idempotent: repeating one that succeeded succeeds and changes nothing.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Archive are the calls of a Worker that reach off-site points, and read the files of any point. The result of NewClient

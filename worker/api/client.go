@@ -8,10 +8,10 @@ import (
 	"net/url"
 	"time"
 
-	"drover/internal/atrest"
-	"drover/internal/migration"
+	"drover/internal/crypto/atrest"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // NewClient returns a Worker that is called through c, whose transport knows the address (link.Pool.HTTP). It returns

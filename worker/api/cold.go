@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // CheckCold is the check of the findings that say whether and why a move is cold.

@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Disasters are the calls of a Worker with which a cluster survives the loss of its record. The result of NewClient has

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 )
 

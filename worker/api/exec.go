@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Execer runs a command, or copies files, beside a workload's tree. The results of this package's and the coordinator's

@@ -5,9 +5,9 @@ import (
 	"strconv"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // NewHandler serves w to clients made by NewClient. It does no authentication, because its listener admits only

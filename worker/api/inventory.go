@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // Inventory is what a tree has and a target must offer. All lists are bounded (10,000 files, 4,096 processes) and
@@ -155,7 +155,7 @@ type File struct {
 	Append  bool   `json:"append,omitempty"` // open for writing, or mapped shared and writable
 	// Grows is true if the file is only appended to.
 	Grows bool `json:"grows,omitempty" since:"2"`
-	// Digest is the content digest (worker/doctor/digest) of a regular file without a build-id. Unread is how many
+	// Digest is the content digest (worker/internal/doctor/digest) of a regular file without a build-id. Unread is how many
 	// bytes remain to be hashed. Both are empty if the file could not be read.
 	Digest string `json:"digest,omitempty" since:"2"`
 	Unread int64  `json:"unread,omitempty" since:"2"`

@@ -7,8 +7,8 @@ import (
 	"net/http"
 
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // serveLogs streams the raw output. An error before the first byte becomes an error reply. After it, breaking the

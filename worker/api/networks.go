@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/internal/rpc"
 )
 

@@ -8,10 +8,10 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
 )
 
 // Offsite says where the hosts that store a workload's restore points copy them, and how often.

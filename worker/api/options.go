@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Unlimited as MoveOptions.Bandwidth means no limit, regardless of the policy.

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
 )
 
 // Protection tells a host to take restore points of a local workload and send them to other hosts.

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Services are the calls of a Worker that keep a workload going from one tree to the next. The result of NewClient has

@@ -1,10 +1,10 @@
 package api
 
 import (
-	"drover/internal/migration"
-	"drover/internal/recoverykey"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 // SurveyPath is the route to which a coordinator of any generation posts a SurveyRequest. The reply is a Survey.

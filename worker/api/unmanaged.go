@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Discoverer is the calls of a Worker that search its host for what drover has not arranged. They change nothing. The

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/rpc"
 )

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	"drover/worker/api"
 )
 

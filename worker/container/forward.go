@@ -1,11 +1,11 @@
 // Code generated from the API of release 3783d0c. DO NOT EDIT.
 
-// Package container forwards to worker/internal/driver/container.
+// Package container forwards to worker/internal/container.
 //
 // Deprecated: drover no longer uses this path.
 package container
 
-import "drover/worker/internal/driver/container"
+import "drover/worker/internal/container"
 
 const (
 	MendUnit    = container.MendUnit

@@ -3,5 +3,5 @@
 //
 // Each line is one record: the CRC-32C of the rest in hex, a space, and the record as JSON. A torn last line was never
 // acted on and is dropped. Damage elsewhere means that a real step is lost, so the journal is refused. Interpreting the
-// records is left to worker/session. Start with Open.
+// records is left to worker/internal/session. Start with Open.
 package journal

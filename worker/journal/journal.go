@@ -14,7 +14,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Record says that a session was about to do a step (Done false) or had done it (Done true).

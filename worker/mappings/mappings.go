@@ -1,9 +1,9 @@
-// Package mappings forwards to internal/proc, which reads /proc.
+// Package mappings forwards to internal/linux/proc, which reads /proc.
 //
 // Deprecated: drover no longer uses it.
 package mappings
 
-import "drover/internal/proc"
+import "drover/internal/linux/proc"
 
 // Mapping is a line of /proc/PID/maps.
 type Mapping struct {

@@ -1,11 +1,11 @@
 // Code generated from the API of release 3783d0c. DO NOT EDIT.
 
-// Package mounts forwards to worker/internal/files/mounts.
+// Package mounts forwards to worker/internal/host/mounts.
 //
 // Deprecated: drover no longer uses this path.
 package mounts
 
-import "drover/worker/internal/files/mounts"
+import "drover/worker/internal/host/mounts"
 
 type (
 	Place = mounts.Place

@@ -1,9 +1,9 @@
-// Package stat forwards to internal/proc, which reads /proc.
+// Package stat forwards to internal/linux/proc, which reads /proc.
 //
 // Deprecated: drover no longer uses it.
 package stat
 
-import "drover/internal/proc"
+import "drover/internal/linux/proc"
 
 // Process is one process, as this host sees it.
 type Process proc.Process

@@ -1,11 +1,11 @@
 // Code generated from the API of release 3783d0c. DO NOT EDIT.
 
-// Package supervisor forwards to worker/internal/driver/supervisor.
+// Package supervisor forwards to worker/internal/supervisor.
 //
 // Deprecated: drover no longer uses this path.
 package supervisor
 
-import "drover/worker/internal/driver/supervisor"
+import "drover/worker/internal/supervisor"
 
 const JournalStream = supervisor.JournalStream
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"drover/internal/lease"
+	"drover/internal/model/lease"
 )
 
 // askNextAfter is how long one coordinator is waited for before the next is asked too.

@@ -14,7 +14,7 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/record"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"

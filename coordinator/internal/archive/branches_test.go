@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )

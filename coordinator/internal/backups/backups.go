@@ -14,10 +14,10 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
+	"drover/internal/model/reason"
 )
 
 // Backups is a leader's backups.

@@ -12,9 +12,9 @@ import (
 
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/recoverykey"
 )
 
 // A backup is a tar archive, compressed with zstd and encrypted with age, so that standard tools open it too.

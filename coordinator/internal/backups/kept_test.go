@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"drover/internal/recoverykey"
+	"drover/internal/crypto/recoverykey"
 	"drover/testenv/release/kept"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/transfer/link"
 )
 

@@ -14,9 +14,9 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
 	"drover/transfer/link"
 )
 

@@ -16,8 +16,8 @@ import (
 	"drover/coordinator/internal/moves"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

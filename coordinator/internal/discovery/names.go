@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // answer is what a host has said of one workload when it was asked.

@@ -10,7 +10,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

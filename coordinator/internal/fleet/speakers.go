@@ -3,7 +3,7 @@ package fleet
 import (
 	"time"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"drover/coordinator/record"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -14,8 +14,8 @@ import (
 	"drover/coordinator/overview"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // causesOfACode is how many causes with one code an explanation lists.

@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/overview"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/wait"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
-	"drover/internal/generation"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/generation"
 	"drover/internal/rpc"
 	"drover/internal/wait"
 	"drover/transfer/link"

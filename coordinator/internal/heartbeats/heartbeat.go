@@ -14,10 +14,10 @@ import (
 	"drover/coordinator/internal/moves"
 	"drover/coordinator/life"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/routes"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
 	"drover/transfer/link"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/internal/rpc"
 	"drover/internal/wait"
 	"drover/transfer/link"

@@ -5,8 +5,8 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 )
 
 func addressClaim(addr netip.Addr) string { return "address " + addr.String() }

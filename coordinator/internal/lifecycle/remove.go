@@ -13,8 +13,8 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 )
 
 // Remove deletes a workload from the hosts and then from the record. Given a host other than the owner, it deletes only

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 func TestOnlyFilesThatAMoveHasLeftAreKnownToBeOld(t *testing.T) {

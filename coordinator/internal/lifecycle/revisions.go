@@ -7,8 +7,8 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 )
 
 // reviseAgain is how long a host is left alone that could not take a workload's settings.

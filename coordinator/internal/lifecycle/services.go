@@ -11,10 +11,10 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/life"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

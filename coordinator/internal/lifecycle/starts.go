@@ -13,8 +13,8 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -10,9 +10,9 @@ import (
 	"drover/coordinator/maintain"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

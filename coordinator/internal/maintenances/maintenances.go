@@ -23,7 +23,7 @@ import (
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

@@ -6,8 +6,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/workload"
 )
 
 // operators is a record that has only users.

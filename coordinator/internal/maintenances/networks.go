@@ -6,8 +6,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/maintain"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/routes"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
 )
 
 // Networks finds and ends the traffic that depends on hosts.

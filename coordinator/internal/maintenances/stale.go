@@ -16,11 +16,11 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/maintain"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	"drover/transfer/link"
 )
 

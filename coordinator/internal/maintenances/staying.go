@@ -8,8 +8,8 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/maintain"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // noteDown adds to f the workloads that the last drain has left on hosts which are back, and that do not run steadily.

@@ -8,7 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // CheckStop reports what would be lost if the hosts were switched off now.

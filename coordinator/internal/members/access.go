@@ -7,8 +7,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // NewToken makes a token that lets one machine join once.

@@ -10,9 +10,9 @@ import (
 	"drover/coordinator/consensus"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/rpc"
 	"drover/internal/wait"
 )

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/reason"
 )
 
 func TestACertificateThatIsNotRenewedBecomesAReason(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/internal/rpc"
 )
 

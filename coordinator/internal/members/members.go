@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"drover/coordinator/internal/base"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

@@ -8,9 +8,9 @@ import (
 
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/generation"
-	"drover/internal/pki"
+	"drover/internal/model/generation"
 	"drover/internal/rpc"
 	"drover/internal/wait"
 	"drover/transfer/link"

@@ -14,9 +14,9 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/rpc"
 )
 

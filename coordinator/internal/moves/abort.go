@@ -3,7 +3,7 @@ package moves
 import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // tooLateToAbort returns the error for an abort after COMMIT. owner has the workload now, and is "" if that is gone.

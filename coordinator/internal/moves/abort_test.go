@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestAnAbortThatComesTooLateAdvisesWhatCanStillBeDone(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

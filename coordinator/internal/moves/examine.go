@@ -13,7 +13,7 @@ import (
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

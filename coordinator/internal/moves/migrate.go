@@ -12,8 +12,8 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -12,7 +12,7 @@ import (
 	"drover/coordinator/internal/members"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // Moves is a leader's migrations.

@@ -10,8 +10,8 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // Evidence reads a migration's evidence linearizably, and then asks the other coordinators for their applied index.

@@ -6,9 +6,9 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 )
 

@@ -12,7 +12,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

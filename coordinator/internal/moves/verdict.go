@@ -8,10 +8,10 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/drive"
 	"drover/coordinator/record"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"drover/coordinator/record"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 func TestOnlyAVerdictThatWouldStartATreeIsWithheld(t *testing.T) {

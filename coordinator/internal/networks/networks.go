@@ -14,7 +14,7 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/internal/wait"
 )
 

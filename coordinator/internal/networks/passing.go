@@ -11,8 +11,8 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/routes"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )

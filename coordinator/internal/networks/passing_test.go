@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/reason"
-	"drover/internal/routes"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
 )
 
 func TestWhatPassesThroughAHostIsNamed(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 // rangeWithin bounds a host's look at its addresses and routes.

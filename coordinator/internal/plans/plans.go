@@ -19,7 +19,7 @@ import (
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // Plans is a leader's plans.

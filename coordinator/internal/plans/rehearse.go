@@ -15,7 +15,7 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -8,7 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // unknownLabel returns a reason if no host has the label that is to keep a group apart. That is no error, because the

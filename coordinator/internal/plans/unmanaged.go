@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // survey is what ran without drover on the hosts of a drain when it began.

@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // waker finds the plans that a change of the record concerns. What hosts say is not in the record: for that, plans that

@@ -8,7 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestPlansAreWokenByWhatConcernsThem(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	workerapi "drover/worker/api"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 	workerapi "drover/worker/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // A drain stops waiting for a workload's points after mostFailures hand-overs, or when nothing has been under way for

@@ -11,7 +11,7 @@ import (
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

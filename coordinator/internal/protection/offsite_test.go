@@ -8,8 +8,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/retention"
+	"drover/internal/model/reason"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

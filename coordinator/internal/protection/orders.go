@@ -11,12 +11,12 @@ import (
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/advice"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -12,9 +12,9 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/advice"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

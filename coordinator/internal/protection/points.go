@@ -14,8 +14,8 @@ import (
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // PointReasons says why a protected workload that lives has no restore point as new as it should be.

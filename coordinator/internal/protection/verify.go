@@ -11,7 +11,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/rpc"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"

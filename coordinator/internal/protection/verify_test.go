@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

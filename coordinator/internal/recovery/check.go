@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/placement"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // CheckRecover runs Recover's checks for each workload, and checks that the hosts have enough memory for all of them

@@ -7,7 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestADelayedFailoverSaysSinceWhenItIsBlocked(t *testing.T) {

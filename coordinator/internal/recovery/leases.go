@@ -10,8 +10,8 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/lease"
-	"drover/internal/reason"
+	"drover/internal/model/lease"
+	"drover/internal/model/reason"
 	"drover/internal/wait"
 	"drover/transfer/link"
 )

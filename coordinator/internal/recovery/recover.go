@@ -22,9 +22,9 @@ import (
 	"drover/coordinator/record"
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

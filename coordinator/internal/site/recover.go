@@ -10,9 +10,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/rpc"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

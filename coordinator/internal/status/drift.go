@@ -1,6 +1,6 @@
 package status
 
-import "drover/internal/reason"
+import "drover/internal/model/reason"
 
 // reportedBy passes on the problems that a host has found on itself.
 func reportedBy(host string, problems []reason.Reason) (all []reason.Reason) {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // crashShownFor is how long a crash stays a problem after the workload was started again.

@@ -8,8 +8,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func TestAnEndIsAProblemByItsCause(t *testing.T) {

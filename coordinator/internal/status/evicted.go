@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"drover/coordinator/internal/base"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

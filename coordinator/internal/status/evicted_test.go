@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

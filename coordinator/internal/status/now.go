@@ -9,8 +9,8 @@ import (
 	"drover/coordinator/life"
 	"drover/coordinator/maintain"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // Foresee tells views and single moves which hosts the maintenances will drain.

@@ -12,8 +12,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/transfer/link"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // HostReasons returns why a host is silent or accepts no new workloads, and what is wrong with its restore points.

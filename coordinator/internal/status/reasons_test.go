@@ -12,9 +12,9 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/engine"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -13,9 +13,9 @@ import (
 	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -3,8 +3,8 @@ package status
 import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 // staleOf says that a workload maps files that its host has replaced.

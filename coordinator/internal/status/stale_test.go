@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"drover/coordinator/record"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func TestOnlyAWorkloadWithReplacedFilesIsStale(t *testing.T) {

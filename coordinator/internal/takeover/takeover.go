@@ -13,7 +13,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

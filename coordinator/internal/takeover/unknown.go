@@ -17,11 +17,11 @@ import (
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/lifecycle"
 	"drover/coordinator/record"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/recoverykey"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

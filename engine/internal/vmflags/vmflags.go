@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Reader generates smaps text. It is safe for concurrent use.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // stranger has mappings with flags of every kind, says so and waits.

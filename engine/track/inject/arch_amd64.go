@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/calls"
+	"drover/internal/linux/calls"
 )
 
 // Supported reports whether this package works on this architecture.

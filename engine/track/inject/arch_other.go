@@ -2,7 +2,7 @@
 
 package inject
 
-import "drover/internal/calls"
+import "drover/internal/linux/calls"
 
 // Supported reports whether this package works on this architecture.
 //

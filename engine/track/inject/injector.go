@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"time"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 
 	"golang.org/x/sys/unix"
 )

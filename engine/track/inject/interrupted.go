@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/calls"
-	"drover/internal/proc"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/proc"
 )
 
 // The methods here carry out a calls.Plan in a thread that is stopped as by stop.

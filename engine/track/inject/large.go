@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // askForFile is ask for a request whose result comes from inFile.

@@ -3,7 +3,7 @@ package inject
 import (
 	"context"
 
-	"drover/internal/mqueue"
+	"drover/internal/linux/mqueue"
 )
 
 // Messages has the injector call mqueue.Peek. It puts the messages back even if the caller is killed meanwhile.

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/calls"
 	"drover/internal/errs"
-	"drover/internal/freezer"
-	"drover/internal/proc"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

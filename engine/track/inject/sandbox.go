@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Namespaces selects some of another process's namespaces.

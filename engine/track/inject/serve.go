@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/mqueue"
+	"drover/internal/linux/mqueue"
 )
 
 // Serve is the injector's main loop. It handles requests one at a time until the client closes the socket or dies, and

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // siteSize is the size of the mapping that Foothold creates.

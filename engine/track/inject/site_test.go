@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // The mappings of PHP 8.4 begin with those of its JIT buffer.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/injected"
+	"drover/internal/linux/injected"
 )
 
 const kcmpFile = 0 // KCMP_FILE of kcmp(2)

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/calls"
-	"drover/internal/proc"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/proc"
 )
 
 // include/uapi/linux/ptrace.h

@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/calls"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // timeSize is the size of a timespec and of a timeval.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/injected"
-	"drover/internal/proc"
+	"drover/internal/linux/injected"
+	"drover/internal/linux/proc"
 )
 
 // userModeOnly is UFFD_USER_MODE_ONLY, which lets an unprivileged process create a userfaultfd. The flag suppresses

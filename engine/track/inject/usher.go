@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // CRIU needs the host's privileges to rebuild a process, and only a process with one thread can enter a user namespace.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"drover/internal/calls"
+	"drover/internal/linux/calls"
 )
 
 // Watch makes the injector note the timeouts that stops cancel from now on, until it exits. It is idempotent.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/calls"
-	"drover/internal/fdpass"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/fdpass"
 )
 
 // The protocol is JSON over SOCK_SEQPACKET, one message per packet, and both ends are the same binary. A request

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
 	"drover/worker/session/rules"

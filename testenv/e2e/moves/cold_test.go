@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/witness"

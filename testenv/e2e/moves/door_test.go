@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

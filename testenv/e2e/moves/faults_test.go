@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 )

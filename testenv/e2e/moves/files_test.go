@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 	"drover/testenv/cluster"
 	"drover/testenv/host/disk"
 	"drover/testenv/host/hosttest"

@@ -6,7 +6,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

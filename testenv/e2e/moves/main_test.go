@@ -29,7 +29,7 @@ var (
 	update      = flag.Bool("update", false, "write the golden trace instead of comparing with it")
 )
 
-// haltingDrover returns a drover that stops at kill points; see worker/session/halt.go.
+// haltingDrover returns a drover that stops at kill points; see worker/internal/session/halt.go.
 func haltingDrover(t testing.TB) string {
 	t.Helper()
 	program, err := built.Program(t.Context(), built.Drover, "halts")

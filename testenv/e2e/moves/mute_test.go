@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/worker/session/rules"
 )
 

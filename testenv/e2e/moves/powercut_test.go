@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/safety"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
 	"drover/testenv/cluster"
 	"drover/testenv/host/disk"
 	"drover/testenv/host/hosttest"

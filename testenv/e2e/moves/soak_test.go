@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/witness"
 )

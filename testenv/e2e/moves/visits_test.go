@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	workerapi "drover/worker/api"

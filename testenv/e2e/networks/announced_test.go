@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/internal/fixture"

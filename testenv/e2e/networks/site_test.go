@@ -10,7 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/internal/fixture"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )

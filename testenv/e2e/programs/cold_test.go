@@ -8,9 +8,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

@@ -12,7 +12,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

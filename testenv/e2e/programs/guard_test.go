@@ -6,7 +6,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"drover/internal/model/workload"
 	"drover/internal/testseed"
-	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"

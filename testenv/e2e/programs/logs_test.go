@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

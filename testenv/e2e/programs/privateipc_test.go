@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )

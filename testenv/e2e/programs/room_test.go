@@ -8,7 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	workerapi "drover/worker/api"

@@ -17,10 +17,10 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/testseed"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

@@ -7,7 +7,7 @@ import (
 	"drover/client"
 	"drover/configs/systemd"
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

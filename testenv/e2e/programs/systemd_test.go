@@ -3,7 +3,7 @@ package programs
 import (
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

@@ -8,7 +8,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
 )

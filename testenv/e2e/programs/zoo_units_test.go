@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

@@ -10,8 +10,8 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host"

@@ -9,8 +9,8 @@ import (
 	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/testenv/internal/fixture"
 )
 

@@ -8,8 +8,8 @@ import (
 	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )

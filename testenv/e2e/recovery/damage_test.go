@@ -9,9 +9,9 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

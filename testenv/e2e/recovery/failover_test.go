@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/testseed"
-	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

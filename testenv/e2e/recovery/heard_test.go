@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/safety"
+	"drover/internal/model/safety"
 	"drover/testenv/host"
 	"drover/testenv/witness"
 )

@@ -12,7 +12,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

@@ -18,9 +18,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/safety"
+	"drover/internal/model/safety"
+	"drover/internal/model/workload"
 	"drover/internal/testseed"
-	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

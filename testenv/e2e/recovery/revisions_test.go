@@ -10,7 +10,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/internal/fixture"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // front asks whether the database can be reached from where the web server runs.

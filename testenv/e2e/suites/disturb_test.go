@@ -15,7 +15,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
@@ -102,7 +102,7 @@ func (r *run) refused(t *testing.T, said string) {
 }
 
 // rollBack aborts a move as late as possible: the source is dumped, and the target has rebuilt it. The target waits at a
-// kill point meanwhile; see worker/session/halt.go.
+// kill point meanwhile; see worker/internal/session/halt.go.
 func (r *run) rollBack(t *testing.T) {
 	t.Helper()
 	at := r.tree.other.Path("/run/drover-halts/" + string(migration.Target) + "." + rules.WriteHeld.String())

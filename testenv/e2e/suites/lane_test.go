@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/coordinator/api"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 )

@@ -8,7 +8,7 @@ import (
 	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/testenv/internal/fixture"
 )
 

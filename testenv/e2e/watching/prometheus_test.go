@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"

@@ -14,9 +14,9 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/transfer/link"

@@ -11,8 +11,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/routes"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
 	"drover/testenv/cluster"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"drover/coordinator/life"
 	"drover/coordinator/record"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 // host is a machine with its worker, guard, keeper and tree.

@@ -5,7 +5,7 @@ import (
 
 	"drover/coordinator/failover"
 	"drover/coordinator/record"
-	"drover/internal/lease"
+	"drover/internal/model/lease"
 )
 
 // leader is one term of a coordinator. It goes on with the record that it last saw when another has been elected.

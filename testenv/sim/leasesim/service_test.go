@@ -7,10 +7,10 @@ import (
 	"drover/coordinator/life"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
-	"drover/internal/lease"
-	"drover/internal/migration"
-	"drover/internal/safety"
-	"drover/internal/workload"
+	"drover/internal/model/lease"
+	"drover/internal/model/migration"
+	"drover/internal/model/safety"
+	"drover/internal/model/workload"
 )
 
 var (

@@ -13,8 +13,8 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/compat"
-	"drover/internal/safety"
-	"drover/internal/workload"
+	"drover/internal/model/safety"
+	"drover/internal/model/workload"
 )
 
 var (

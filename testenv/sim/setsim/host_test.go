@@ -6,7 +6,7 @@ import (
 
 	"drover/coordinator/drive"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )

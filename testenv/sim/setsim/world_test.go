@@ -14,8 +14,8 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 )
 
 var (

@@ -1,11 +1,11 @@
 // Code generated from the API of release 3783d0c. DO NOT EDIT.
 
-// Package standin forwards to worker/internal/driver/container/standin.
+// Package standin forwards to worker/internal/container/standin.
 //
 // Deprecated: drover no longer uses this path.
 package standin
 
-import "drover/worker/internal/driver/container/standin"
+import "drover/worker/internal/container/standin"
 
 const Name = standin.Name
 

@@ -9,14 +9,14 @@ import (
 	"sync"
 
 	"drover/engine"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/driver/container"
+	"drover/worker/internal/container"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/tmpfs"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Driver does all that depends on the kind of a workload. It has no state: that is in the record. Every method is

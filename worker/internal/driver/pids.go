@@ -10,12 +10,12 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/worker/internal/files"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/pidns"
 	"drover/worker/internal/tree/pids"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
 )
 
 // PidGiver is an engine for a tree that has no pid namespace in its images. It gives it one if its record says so, or if

@@ -7,16 +7,16 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/driver/container"
+	"drover/worker/internal/container"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/internal/tree/treestate"
-	"drover/worker/keeper"
 )
 
 // Plain has what most drivers do alike: one tree without a container manager, and its volumes. A driver embeds it,

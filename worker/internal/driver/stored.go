@@ -6,7 +6,7 @@ import (
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/driver/container"
+	"drover/worker/internal/container"
 	"drover/worker/internal/files"
 )
 

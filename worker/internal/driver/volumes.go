@@ -11,8 +11,8 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
 )
 
 // volumeChecker is an engine that verifies a restored tree's volumes before it runs. CRIU finds them by path, so anyone

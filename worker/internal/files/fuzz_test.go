@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree"
-	"drover/worker/internal/tree/records"
 )
 
 // FuzzReceive: whatever a source says of a file, or of two in turn, nothing outside its volume is made, changed or removed.

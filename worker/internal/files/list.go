@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/tree/records"
-	"drover/worker/keeper"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
 )
 
 // Numbers of a tree's directories. Its volumes have their indexes in its spec.

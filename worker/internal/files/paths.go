@@ -4,7 +4,7 @@ import (
 	"os"
 	"strconv"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 
 	"golang.org/x/sys/unix"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree"
-	"drover/worker/internal/tree/records"
 )
 
 // openToOthers lists the files below a directory that users who own nothing there can read.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"sync/atomic"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/tmpfs"

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/filelock"
-	"drover/internal/proc"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/proc"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/tree"
 )

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/state/records"
 	"drover/worker/internal/tree"
-	"drover/worker/internal/tree/records"
 )
 
 // carried carries from one to the other and says what came.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/notify"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 func TestMembersPassAPointTogetherOrNotAtAll(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 )
 
 // Changes tells whether the host's links, addresses, routes or nftables may have changed. While they have not, asking

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // eth0 is the one link, besides lo, of a namespace that Create made.

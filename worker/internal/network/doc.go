@@ -8,7 +8,7 @@
 // that only this process can remove (fence_check.go).
 //
 // A namespace is named by the file it is bound to; "" is the host's, which means the calling thread's. The package
-// never moves a process or decides when to fence; worker/workloads does.
+// never moves a process or decides when to fence; worker/internal/workloads does.
 //
 // A macvlan cannot reach its parent link, so a second link connects the namespace to its host (home.go). A name server
 // on the host's loopback is reached through a forwarder that listens in the namespace (names.go).

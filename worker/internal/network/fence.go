@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 )
 
 // Fence blocks one address in a namespace ("" for the host's): no packet passes in either direction, no connection is

@@ -8,7 +8,7 @@ import (
 	"github.com/google/nftables"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 )
 
 // RaiseTwin puts up a second fence around an address in the host's network, which no firewall can remove. It includes

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 )
 
 // This file has the rules for a network that somebody else has set up and will remove, such as a pod's.

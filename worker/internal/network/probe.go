@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // AnswersTake is how long to wait for the answers to WhoHas in a local network.

@@ -15,16 +15,16 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/internal/tree/treestate"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Subject is a tree that is to be captured.

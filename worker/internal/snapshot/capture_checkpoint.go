@@ -7,7 +7,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/snapshot/points"

@@ -11,7 +11,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // dumpFull makes the images of a lazy dump by a full one. CRIU streams all pages, and those that a lazy dump omits are

@@ -13,13 +13,13 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/loose"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/keeper"
 	"drover/worker/internal/snapshot/points"
-	"drover/worker/internal/tree/records"
-	"drover/worker/keeper"
+	"drover/worker/internal/state/records"
 )
 
 // Points captures a tree again and again, as a stream of changes for the hosts that keep its restore points.

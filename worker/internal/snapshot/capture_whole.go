@@ -14,9 +14,9 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/programs"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/internal/tree/treestate"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // whole is the part of a capture that makes it independent of the host that restores it. It works before and after the

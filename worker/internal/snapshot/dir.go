@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/owned"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/owned"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/snapshot/points"
 )

@@ -9,10 +9,10 @@ import (
 	"drover/internal/errs"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/snapshot/points"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // CheckOutsideVolumes refuses a checkpoint directory inside one of the workload's own. It would be copied into itself,

@@ -10,9 +10,9 @@ import (
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/wait"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
 )
 
 // Filler is the process that puts a lazily restored tree's memory in place. An earlier worker may have started it.

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"drover/engine/image"
-	"drover/internal/atrest"
-	"drover/internal/recoverykey"
-	"drover/internal/sysv"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/linux/sysv"
 	"drover/testenv/release/kept"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"

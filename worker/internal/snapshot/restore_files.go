@@ -12,14 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // A restore copies a checkpoint's files into the workload's directories, after setting their content aside as a

@@ -10,12 +10,12 @@ import (
 	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/snapshot/points"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // pointImages are a restore point's images, assembled on tmpfs. If this host can use a filler, they omit the memory,

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/snapshot/points"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // usePrograms makes a restore use the copies of those programs that this host does not have as they were. The caller

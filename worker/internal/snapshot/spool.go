@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // spool buffers in memory what is copied while a tree is frozen.

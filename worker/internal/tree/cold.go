@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // ColdHost is a Host that can lend a workload to a cold move.

@@ -3,7 +3,7 @@ package tree
 import (
 	"context"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/volumes"
 )

@@ -9,7 +9,7 @@ import (
 	"drover/worker/internal/network/inflight"
 )
 
-// worker/workloads implements every interface in this file. They are apart only because SourceTree and Reservation are
+// worker/internal/workloads implements every interface in this file. They are apart only because SourceTree and Reservation are
 // released: another method there would break other implementations.
 
 // Mirrored is a SourceTree that can send just the changed parts of its files, to a Reservation that implements Copy. A

@@ -1,5 +1,5 @@
 // Package tree defines the interfaces through which a session uses a workload's keeper, cgroup, namespaces and address:
-// SourceTree on the source and Reservation on the target. worker/workloads implements them, and sessiontest models
+// SourceTree on the source and Reservation on the target. worker/internal/workloads implements them, and sessiontest models
 // them.
 package tree
 
@@ -11,8 +11,8 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/lazy"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

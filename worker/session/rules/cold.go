@@ -3,7 +3,7 @@ package rules
 import (
 	"errors"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // A cold move has the phases and verdicts of a live one. Its source holds files instead of a tree, and so does its target

@@ -1,4 +1,4 @@
-// Package rules defines, as data, what a session does and in which order. worker/session executes the rules on a real
+// Package rules defines, as data, what a session does and in which order. worker/internal/session executes the rules on a real
 // host. The simulator (testenv/sim) executes them on a model, with a crash between any two ops.
 //
 // A Session holds everything that decisions depend on. For an event (opening, verdict, confirmation, restart), a

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"drover/engine"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

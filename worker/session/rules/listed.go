@@ -1,7 +1,7 @@
 package rules
 
 import (
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

@@ -83,7 +83,7 @@ const (
 	Serve       // removes the barrier
 )
 
-// ops defines every op. A new op needs a constant, a row here, and an implementation in worker/session and testenv/sim.
+// ops defines every op. A new op needs a constant, a row here, and an implementation in worker/internal/session and testenv/sim.
 var ops = [...]struct {
 	name    string         // shown in logs, traces and the manual
 	journal string         // the journal step that the op writes, if any

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/journal"
 )

@@ -3,7 +3,7 @@ package rules
 import (
 	"slices"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/journal"
 )

@@ -18,7 +18,7 @@ import (
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 type notes = map[string]any

@@ -15,7 +15,7 @@ import (
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 )
 
 // hop is one step's knowledge of a pod and its replacement.

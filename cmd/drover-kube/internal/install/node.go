@@ -18,7 +18,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // runtimeScript takes the place of runc for the containers of a replacement pod. Until a pod has its trees, they get seats

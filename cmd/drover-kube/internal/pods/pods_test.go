@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/yaml"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // parse returns a running pod with more metadata, more in its spec, and more in its container.

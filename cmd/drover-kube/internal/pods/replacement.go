@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Replacement returns the pod that is to get the trees of one that is Leaving. unfit are the nodes that cannot take it.

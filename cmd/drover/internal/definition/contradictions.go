@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // contradictions returns what the definitions of a file cannot have at the same time.

@@ -6,8 +6,8 @@ package definition
 
 import (
 	"drover/coordinator/api"
-	"drover/internal/labels"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 )
 
 // Limits of a file.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // The kinds of change.

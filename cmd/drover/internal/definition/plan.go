@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Plan returns the steps that make the cluster match a file: for its groups, its workloads and then their protections.

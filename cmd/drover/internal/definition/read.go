@@ -13,10 +13,10 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/labels"
-	"drover/internal/lease"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/lease"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/retention"
-	"drover/internal/workload"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
-	"drover/internal/labels"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 )
 
 // setting is a key of the format with its value in YAML. Write prints settings, and differences compare them.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // ParseVolume reads a volume as --volume takes it: HOST:INSIDE[:shared] for a sandboxed workload, and otherwise

@@ -9,9 +9,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
-	"drover/internal/migration"
-	"drover/internal/pki"
-	"drover/internal/reason"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	"drover/internal/releases"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 func TestTheStatusSaysWhatEndangersTheRecord(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/labels"
+	"drover/internal/model/labels"
 )
 
 // Fact writes one line of a description, unless value is empty.

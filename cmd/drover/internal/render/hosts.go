@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"drover/coordinator/api"
-	"drover/internal/labels"
+	"drover/internal/model/labels"
 	"drover/internal/releases"
 	workerapi "drover/worker/api"
 )

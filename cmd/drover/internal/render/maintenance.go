@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/window"
 )
 

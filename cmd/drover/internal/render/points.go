@@ -10,7 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 )
 
 type (

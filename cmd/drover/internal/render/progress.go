@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"drover/cmd/drover/internal/definition"
 	"drover/configs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // StartLine returns the command that starts or adopts a lost workload anew on host, where its files are. The environment

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
-	"drover/internal/labels"
-	"drover/internal/workload"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -5,8 +5,8 @@ import (
 	"io/fs"
 	"os"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // nextSuffix names the file of the authority's new key during a key change. It is stored beside the current signing

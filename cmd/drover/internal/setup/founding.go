@@ -15,10 +15,10 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Founding is the data that the first coordinator puts into the record at its first start.

@@ -12,9 +12,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
+	"drover/internal/crypto/pki"
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	"drover/transfer/link"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 func TestAMachineWhoseCertificatesHaveExpiredJoinsAgainByTheSameKey(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 )
 
 // RecoveryKey returns the public half of the recovery key in a file. If there is no such file, it first writes a new key

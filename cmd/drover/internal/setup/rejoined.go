@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	"drover/internal/wait"
 )
 

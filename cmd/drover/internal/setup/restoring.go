@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 )
 
 // Restoration is a coordinator that is made from a backup.

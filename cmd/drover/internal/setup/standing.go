@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"drover/coordinator/api"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/transfer/link"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/rivo/uniseg"
 
 	"drover/coordinator/api"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 )
 
 // overviewOf answers a query for a fleet with a problem, a host, a move, a plan and 301 workloads.

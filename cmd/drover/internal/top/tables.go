@@ -14,8 +14,8 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
-	"drover/internal/migration"
-	"drover/internal/reason"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
 )
 
 // table is one list of drover top.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/views/viewstest"
 )
 

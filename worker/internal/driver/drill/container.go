@@ -15,14 +15,14 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/worker/internal/container"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/container"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/files/mounts"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/internal/tree/treestate"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // makeContainer provides what a container's manager would: its root, the mounts of its bundle, and its streams. The

@@ -8,11 +8,11 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Driver drives the trees with the trait Apart. They are only ever restored and removed.

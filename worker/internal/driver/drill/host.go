@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/osfile"
-	"drover/internal/workload"
+	"drover/internal/linux/osfile"
+	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/sandbox"
 )
 

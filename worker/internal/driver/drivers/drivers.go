@@ -2,7 +2,7 @@
 package drivers
 
 import (
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/driver/hostmemory"

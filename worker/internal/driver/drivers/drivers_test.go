@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
-	"drover/worker/internal/driver/container/seat"
+	"drover/worker/internal/container/seat"
 	"drover/worker/internal/driver/drivertest"
 	"drover/worker/internal/driver/hostmemory"
-	"drover/worker/keeper"
+	"drover/worker/internal/keeper"
 )
 
 func TestMain(m *testing.M) {

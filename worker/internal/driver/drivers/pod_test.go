@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/workload"
-	"drover/worker/internal/driver/container"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
 	"drover/worker/internal/driver/drivertest"
 	"drover/worker/internal/files"
 )

@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
 )
 
 // Run attaches a workload, removes it as if it had moved away, and prepares for its return. The spec has one private

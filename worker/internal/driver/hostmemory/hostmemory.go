@@ -14,19 +14,19 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/sysv"
-	"drover/internal/workload"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/sysv"
+	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/loose"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/pidns"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
 	"drover/worker/internal/tree/sandbox"
-	"drover/worker/internal/tree/treestate"
-	"drover/worker/keeper"
 )
 
 // Driver decorates the driver of trees that live in their host's namespaces, or in a drill's likeness of them.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/testenv/release/kept"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/resources"
 )
 
 func TestTheLedgersOfEveryReleaseOpenWhole(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/sysv"
+	"drover/internal/linux/sysv"
 	"drover/worker/internal/files/loose"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/resources"
 )
 
 // ledger lists what a workload's last dump or restore on this host has had of the host's memory. Nothing else is ever

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
-	"drover/worker/internal/driver/container"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/tree/records"
+	"drover/worker/internal/state/records"
 )
 
 // Settle implements Arrival. The manager creates the container around the received layer and log.

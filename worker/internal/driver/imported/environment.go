@@ -1,6 +1,6 @@
 package imported
 
-import "drover/worker/internal/tree/records"
+import "drover/worker/internal/state/records"
 
 // Environment implements Owner.
 func (Driver) Environment(r records.Record) ([]string, error) { return r.Place.Container.Environment() }

@@ -4,9 +4,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"drover/worker/internal/driver/container"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/container"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // docker chooses a container's id, and with it its cgroup, only when it creates the container. The filler and the restore

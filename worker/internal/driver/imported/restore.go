@@ -9,12 +9,12 @@ import (
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/container"
-	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/files"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
 )
 
 // Setup implements Source.

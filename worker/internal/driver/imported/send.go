@@ -10,8 +10,8 @@ import (
 
 	"drover/internal/errs"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Send implements Source.

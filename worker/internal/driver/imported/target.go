@@ -18,17 +18,17 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/container"
-	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/files"
+	"drover/worker/internal/keeper"
 	"drover/worker/internal/network"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
 )
 
 // mostRecords bounds a container's records, in bytes.

@@ -12,7 +12,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/worker/internal/network"
-	"drover/worker/internal/tree/records"
+	"drover/worker/internal/state/records"
 )
 
 // The replacement has another IP, and its sockets get that. Connections with others are reset at COMMIT, unless the pod asks

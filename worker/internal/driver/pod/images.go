@@ -14,13 +14,13 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/proc"
-	"drover/worker/internal/driver/container"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/container"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/network"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/treestate"
+	"drover/worker/internal/state/records"
 )
 
 // podImage lies among the images, and has a rest.

@@ -12,17 +12,17 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container/seat"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/container/seat"
 	"drover/worker/internal/driver/imported"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Driver drives the containers of pods.

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
-	"drover/internal/workload"
-	"drover/worker/internal/tree/resources"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/state/resources"
 )
 
 // TestAKernelThreadIsNotAdopted asks for one that is made up and, where this machine shows its own, for all of those: no pid

@@ -12,15 +12,15 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
 	"drover/worker/internal/tree/settings"
-	"drover/worker/keeper"
 )
 
 // Driver drives the trees that are adopted by their pid or their cgroup.

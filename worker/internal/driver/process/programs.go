@@ -8,9 +8,9 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/internal/tree/treestate"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // An adopted tree has no output, so that directory only brings the programs that the target lacks. The restore opens them

@@ -10,12 +10,12 @@ import (
 	"drover/engine"
 	"drover/internal/durable"
 	"drover/worker/internal/files"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/keeper/pid1"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
 	"drover/worker/internal/tree/sandbox"
-	"drover/worker/keeper"
-	"drover/worker/keeper/pid1"
 )
 
 // The tree of a hardened service is restored into a sandbox that the target's systemd makes for a seat; see package

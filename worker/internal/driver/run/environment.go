@@ -3,7 +3,7 @@ package run
 import (
 	"slices"
 
-	"drover/worker/internal/tree/records"
+	"drover/worker/internal/state/records"
 )
 
 // Environment implements Owner.

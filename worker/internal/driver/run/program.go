@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
-	"drover/worker/internal/files/mounts"
-	"drover/worker/keeper"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/keeper"
 )
 
 // findsProgram fails if a command or its working directory is surely missing in root. What lies in a volume or in one of

@@ -11,18 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container/oci"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/oci"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/hostmounts"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/host/hostmounts"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/output"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/output"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
 	"drover/worker/internal/tree/settings"
-	"drover/worker/internal/tree/treestate"
-	"drover/worker/keeper"
 )
 
 // Driver drives the workloads of `drover run`.

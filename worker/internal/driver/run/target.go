@@ -8,12 +8,12 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/hostmounts"
 	"drover/worker/internal/files/programs"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/internal/tree/treestate"
-	"drover/worker/keeper"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/host/hostmounts"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 )
 
 // Expect implements Target. It asks for the programs or the root that this host lacks.

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
-	"drover/worker/internal/driver/oci"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container/oci"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/accounts"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
 )
 
 // launchOf returns how to start r's command, with the defaults of its image and its user.

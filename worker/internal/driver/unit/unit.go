@@ -5,11 +5,11 @@ import (
 	"context"
 
 	"drover/engine"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/driver/process"
-	"drover/worker/internal/driver/supervisor"
-	"drover/worker/internal/tree/records"
-	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
 )
 
 // Driver drives the trees that are adopted by the name of their unit. Once found, they are like any that a service

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/workload"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/mounts"
 )
 
 // Tree describes what a tree uses outside its volumes. Paths are absolute and have no symbolic links.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
 )
 

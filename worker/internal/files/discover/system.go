@@ -4,7 +4,7 @@ import (
 	"path"
 	"slices"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // IsSystem reports whether dir holds files of the host or of many programs. Nobody must be advised to move it as a

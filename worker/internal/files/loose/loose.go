@@ -14,12 +14,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/pgshm"
-	"drover/internal/proc"
-	"drover/internal/workload"
+	"drover/internal/linux/pgshm"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/discover"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // Memory is the directory of shm_open(3) and sem_open(3).

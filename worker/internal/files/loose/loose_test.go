@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 )

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/workload"
+	"drover/internal/linux/osfile"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 )
 

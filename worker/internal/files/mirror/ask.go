@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/blocksum"
+	"drover/internal/crypto/blocksum"
 	"drover/internal/errs"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // Piece is a part of an Inventory that is checked at once: an item with its names and attributes, or one segment of a

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
-	"drover/internal/blocksum"
-	"drover/internal/mapped"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/blocksum"
+	"drover/internal/linux/mapped"
 	"drover/worker/internal/files/mirror/cachewatch"
 )
 

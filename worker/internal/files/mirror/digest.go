@@ -1,8 +1,8 @@
 package mirror
 
 import (
-	"drover/internal/blocksum"
-	"drover/internal/mapped"
+	"drover/internal/crypto/blocksum"
+	"drover/internal/linux/mapped"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 
 	"golang.org/x/sys/unix"
 )

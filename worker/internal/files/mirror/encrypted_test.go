@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // TestAnEncryptedCopyIsReadBack keeps an encrypted copy up to date, and after each pass makes a plain one of it.

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/filelock"
-	"drover/internal/osfile"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/osfile"
 	"drover/worker/internal/files/mirror/cachewatch"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // follower knows which of a volume's many names a pass must look at. A scan finds a change by its ctime, and the kernel

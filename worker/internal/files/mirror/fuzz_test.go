@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/blocksum"
+	"drover/internal/crypto/blocksum"
 )
 
 // FuzzApply: whatever a source sends, nothing outside the copy is made, changed or removed.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // Inventory says what an encrypted directory must have: its names, links, attributes and sizes, and the sums of its

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // An encoded Inventory is a series of entries, and a later one overrides an earlier one. So its changes can be appended.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // listedPair is a directory, and an encrypted copy that has an Inventory.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Layer is the Volume.About, on both sides, of an overlay's upper directory. The copy is valid only over the same lower

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // pair is a directory and its copy.

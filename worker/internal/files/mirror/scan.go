@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/filelock"
+	"drover/internal/linux/filelock"
 )
 
 // entry is a name that a scan has found. A directory comes twice: before what is in it, and after.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
-	"drover/internal/blocksum"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/blocksum"
 	"drover/worker/internal/files/mirror/cachewatch"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/blocksum"
+	"drover/internal/crypto/blocksum"
 	"drover/internal/errs"
 )
 

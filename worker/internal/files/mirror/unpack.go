@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // Unpack fills to with the decrypted files of from, which do not change meanwhile. The result is that of a pass and

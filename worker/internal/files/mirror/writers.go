@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/filelock"
-	"drover/internal/proc"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/proc"
 )
 
 // Writers is the set of inodes that programs may write without changing their timestamps.

@@ -12,7 +12,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // Lacking returns the programs of a checkpoint that a root does not have exactly as they were.

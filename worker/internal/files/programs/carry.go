@@ -15,12 +15,12 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/filelock"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/workload"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files/mirror"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // Kept describes the copy of a program in a checkpoint or restore point.

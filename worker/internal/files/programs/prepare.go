@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/filelock"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/host/mounts"
 )
 
 // Prepared is a store that is ready for a dump. nil is valid, and means that the tree needs none.

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/proc"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/host/mounts"
 )
 
 // mostStale is how many files Stale names.

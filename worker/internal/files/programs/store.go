@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/filelock"
-	"drover/internal/osfile"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/osfile"
 )
 
 const (

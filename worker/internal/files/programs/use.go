@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/internal/proc"
-	"drover/internal/workload"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/mounts"
 )
 
 // MostBytes is the size limit for a file that is copied with a tree.

@@ -9,8 +9,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/host/mounts"
 )
 
 // Kind holds what is needed to recreate a tmpfs.

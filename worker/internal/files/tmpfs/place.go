@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // Most is how many tmpfs mounts can move with a tree. The engine gets all their paths before the number is known.

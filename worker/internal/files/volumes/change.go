@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/owned"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/owned"
 )
 
 // A volume's parent directory may belong to another user, who can replace it at any time. Every operation therefore

@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/internal/migration"
-	"drover/internal/workload"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/mounts"
 )
 
 // Member is a workload of a set, with the directories that it takes along.

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/owned"
-	"drover/internal/workload"
+	"drover/internal/linux/owned"
+	"drover/internal/model/workload"
 )
 
 // A volume may be a single file in a directory that stays the host's. It then has a family: the file, and those beside it

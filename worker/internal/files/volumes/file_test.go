@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 func TestAFileHasItsRotatedLogsAndItsJournals(t *testing.T) {

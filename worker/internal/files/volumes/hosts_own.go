@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"drover/internal/errs"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // hostsOwn lists what makes a host itself, or keeps a second copy of a workload from starting there.

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/internal/workload"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/mounts"
 )
 
 // Meets reports whether renaming or removing a host directory would affect a workload: one of its volumes overlaps dir

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // TestWhoOwnsTheDirectoryAboveGetsNothingElsewhere: a volume lies in a directory of another user, who puts links to root's directory in its place,

@@ -15,9 +15,9 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/owned"
-	"drover/internal/workload"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/owned"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/mounts"
 )
 
 // Volume is one of a workload's volumes on this host, as its record has it.

@@ -15,7 +15,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/wait"
-	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/supervisor"
 )
 
 // Boot identifies a boot.

@@ -3,7 +3,7 @@ package boot
 import (
 	"testing"
 
-	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/supervisor"
 )
 
 func TestOnlyASoftRebootBetweenTwoWorkersChangesTheID(t *testing.T) {

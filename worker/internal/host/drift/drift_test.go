@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/internal/model/reason"
 	"drover/internal/wait"
 )
 

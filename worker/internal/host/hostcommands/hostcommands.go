@@ -22,7 +22,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/api"
 	"drover/worker/internal/host/pace"
 )

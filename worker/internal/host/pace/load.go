@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
 

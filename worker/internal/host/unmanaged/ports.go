@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Port is where a socket listens.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Processes reads the host's processes, but for its init, the kernel's, drover's own, and those in the cgroups that

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net/netip"
 	"path/filepath"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"
 )

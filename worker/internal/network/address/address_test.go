@@ -20,8 +20,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/address/addresstest"

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 	"drover/worker/internal/network"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"
 )

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 	"drover/worker/internal/network"
 )
 

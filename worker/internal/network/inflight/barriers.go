@@ -7,8 +7,8 @@ import (
 	"github.com/google/nftables"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
-	"drover/internal/reason"
+	"drover/internal/linux/nft"
+	"drover/internal/model/reason"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 )
 
 // dropRequests drops the SYNs for these listeners in the calling thread's network, until the closer is closed, this

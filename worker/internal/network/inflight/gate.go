@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 	"drover/worker/internal/network"
 )

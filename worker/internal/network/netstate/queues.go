@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/sockets"
 )

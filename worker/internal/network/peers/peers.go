@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	"drover/internal/wait"
 	"drover/worker/internal/network/tcpdiag"
 )

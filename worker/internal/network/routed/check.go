@@ -12,8 +12,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/nft"
-	"drover/internal/routes"
+	"drover/internal/linux/nft"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

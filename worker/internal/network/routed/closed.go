@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

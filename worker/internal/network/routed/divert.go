@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
-	"drover/internal/routes"
+	"drover/internal/linux/nft"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

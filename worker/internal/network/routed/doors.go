@@ -13,7 +13,7 @@ import (
 	"github.com/google/nftables"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/tcpdiag"
 )

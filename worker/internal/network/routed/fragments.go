@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 // The full-size segments of a relayed IPv4 connection cross the tunnel in fragments, so they must lose the flag "don't

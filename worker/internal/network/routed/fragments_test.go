@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 const (

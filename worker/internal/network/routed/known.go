@@ -3,7 +3,7 @@ package routed
 import (
 	"slices"
 
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 // Known returns the host's view without the routes and the other hosts. A rebuilt record learns its networks from it.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 // ours is the protocol number by which drover knows its routes and rules.

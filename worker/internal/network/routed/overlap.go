@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/reason"
-	"drover/internal/routes"
-	"drover/internal/workload"
+	"drover/internal/model/reason"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"
 )

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/routes"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

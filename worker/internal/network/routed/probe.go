@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

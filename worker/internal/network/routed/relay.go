@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

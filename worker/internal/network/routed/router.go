@@ -17,7 +17,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/internal/wait"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/network"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/internal/wait"
 )
 

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
-	"drover/internal/routes"
+	"drover/internal/linux/nft"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 

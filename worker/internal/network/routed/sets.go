@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"drover/internal/nft"
+	"drover/internal/linux/nft"
 )
 
 // tableName is that of the networks' nftables table in each family. The family inet cannot duplicate packets.

@@ -15,7 +15,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 )
 
 // Priorities of the routes to an address in the main table, and of the rules. The lowest wins.

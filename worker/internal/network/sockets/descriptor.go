@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Descriptor names a descriptor of a tree by what a restore keeps.

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 )
 
 // socket is a duplicate of an internet socket that process pid has as descriptor number.

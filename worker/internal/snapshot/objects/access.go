@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/owned"
+	"drover/internal/linux/owned"
 	"drover/internal/textfile"
 )
 

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"drover/engine/image"
-	"drover/internal/atrest"
-	"drover/internal/pki"
-	"drover/internal/retention"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/retention"
 	"drover/internal/testwait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"

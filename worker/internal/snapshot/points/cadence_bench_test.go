@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"drover/engine/image"
-	"drover/internal/atrest"
-	"drover/internal/pki"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
 	workerapi "drover/worker/api"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/durable"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 )
 
 func TestAPointThatIsNotWhatWasSentIsNotKept(t *testing.T) {

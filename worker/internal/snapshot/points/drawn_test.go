@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 )

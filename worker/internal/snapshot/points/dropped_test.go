@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 )
 
 func TestPointsLoseTheirNameBeforeADropRemovesAnyOfThem(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/owned"
+	"drover/internal/linux/owned"
 )
 
 // noteKey says by which key the content of a new point is encrypted, unless it is plain.

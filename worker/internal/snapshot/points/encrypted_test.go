@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"drover/internal/durable"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/migration"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )
 

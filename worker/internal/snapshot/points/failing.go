@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 

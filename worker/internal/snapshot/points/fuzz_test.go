@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/pki"
+	"drover/internal/crypto/pki"
 	workerapi "drover/worker/api"
 )
 

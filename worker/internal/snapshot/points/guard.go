@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/internal/wallclock"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/atrest"
-	"drover/internal/pki"
-	"drover/internal/retention"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
 	workerapi "drover/worker/api"
 )
 

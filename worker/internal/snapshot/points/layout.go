@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/worker/internal/files/mirror"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 )
 
 // A host that loses its power has the newest point all the same, if its changes have come.

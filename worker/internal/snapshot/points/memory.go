@@ -16,8 +16,8 @@ import (
 
 	"drover/engine/image"
 	"drover/engine/lazy"
-	"drover/internal/atrest"
-	"drover/internal/blocksum"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/blocksum"
 	"drover/worker/internal/files/mirror"
 )
 

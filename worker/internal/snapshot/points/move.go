@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
+	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/objects"
 	"drover/worker/internal/snapshot/repository"

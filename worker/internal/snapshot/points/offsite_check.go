@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/objects"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	"drover/internal/testseed"
 	"drover/testenv/s3model"
 	workerapi "drover/worker/api"

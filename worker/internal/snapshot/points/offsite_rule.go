@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/atrest"
-	"drover/internal/retention"
+	"drover/internal/crypto/atrest"
+	"drover/internal/model/retention"
 	"drover/internal/wallclock"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/repository"

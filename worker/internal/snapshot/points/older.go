@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	"drover/internal/wallclock"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/objects"

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/repository"
 )

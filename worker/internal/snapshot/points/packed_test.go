@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/pki"
-	"drover/internal/retention"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

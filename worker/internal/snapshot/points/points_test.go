@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"drover/engine/image"
-	"drover/internal/pki"
-	"drover/internal/retention"
+	"drover/internal/crypto/pki"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/retention"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

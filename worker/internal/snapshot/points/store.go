@@ -16,11 +16,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/retention"
+	"drover/internal/model/retention"
+	"drover/internal/model/workload"
 	"drover/internal/wallclock"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/recoverykey"
 	workerapi "drover/worker/api"
 )
 

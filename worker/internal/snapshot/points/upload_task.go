@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"

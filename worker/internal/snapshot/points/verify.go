@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/internal/wallclock"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/atrest"
-	"drover/internal/retention"
+	"drover/internal/crypto/atrest"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

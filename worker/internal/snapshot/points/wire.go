@@ -12,11 +12,11 @@ import (
 	"net"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
+	"drover/internal/model/migration"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

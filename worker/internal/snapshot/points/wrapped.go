@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
 	"drover/internal/durable"
-	"drover/internal/recoverykey"
 )
 
 // WrappedKey returns the keys of the point in dir, wrapped for the recovery key. It is nil if the point has none.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/internal/atrest"
-	"drover/internal/recoverykey"
-	"drover/internal/retention"
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/recoverykey"
+	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )
 

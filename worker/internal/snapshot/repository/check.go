@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"time"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/worker/internal/snapshot/objects"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/snapshot/objects"
 )

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
-	"drover/internal/atrest"
+	"drover/internal/crypto/atrest"
 	"drover/worker/internal/snapshot/objects"
 )
 

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/freezer"
-	"drover/internal/osfile"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )
 

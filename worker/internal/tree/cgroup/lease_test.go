@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/freezer"
+	"drover/internal/linux/freezer"
 )
 
 func TestAGroupRunsOnlyIfNeitherAHoldNorItsLeaseForbidsIt(t *testing.T) {

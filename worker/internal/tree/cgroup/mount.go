@@ -7,7 +7,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Mount returns the directory where this host's cgroup v2 hierarchy is mounted, alone or beside cgroup v1.

@@ -4,10 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"drover/internal/calls"
-	"drover/internal/freezer"
-	"drover/internal/proc"
-	"drover/internal/resume"
+	"drover/internal/linux/calls"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/resume"
 )
 
 // pulsePeriod is the length of one freeze-and-run cycle. It is short enough to delay a request no more than a slow disk

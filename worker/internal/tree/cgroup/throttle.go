@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/resume"
+	"drover/internal/linux/resume"
 )
 
 // Throttle reduces a group's CPU time, through cpu.max if the controller is available and otherwise by freezer pulses.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/internal/freezer"
+	"drover/internal/linux/freezer"
 	"drover/internal/testwait"
 )
 

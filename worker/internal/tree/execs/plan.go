@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/tree/accounts"
 )

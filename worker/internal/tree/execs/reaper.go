@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/freezer"
+	"drover/internal/linux/freezer"
 )
 
 // The reaper's descriptors after the standard ones. The command's process gets those before orderFD.

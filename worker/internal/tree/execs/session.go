@@ -20,7 +20,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/execwire"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/tree/cgroup"

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/internal/wait"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"

@@ -14,7 +14,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 	"drover/worker/internal/network/sockets"
 	"drover/worker/internal/tree/pairs"
 )

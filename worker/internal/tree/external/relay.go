@@ -7,7 +7,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/routes"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"
 )

@@ -9,8 +9,8 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/sockets"
 )

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 // Service is a service of the host whose clients connect again by themselves when their connection is reset.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"drover/internal/workload"
+	"drover/internal/model/workload"
 )
 
 const (

@@ -4,8 +4,8 @@ package memory
 import (
 	"golang.org/x/sys/unix"
 
-	"drover/internal/proc"
-	"drover/internal/workload"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
 )
 
 const (

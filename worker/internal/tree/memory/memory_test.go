@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/sysv"
-	"drover/internal/thread"
+	"drover/internal/linux/sysv"
+	"drover/internal/linux/thread"
 )
 
 const mib = 1 << 20

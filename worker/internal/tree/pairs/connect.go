@@ -13,8 +13,8 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/thread"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/thread"
 )
 
 // Arrived is what one tree's images say of its connections.

@@ -12,9 +12,9 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/internal/unixdiag"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/unixdiag"
 	"drover/worker/internal/network"
 )
 

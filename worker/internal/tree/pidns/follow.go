@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/osfile"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/osfile"
+	"drover/worker/internal/host/mounts"
 )
 
 // follower is the part of the init that corrects the pid files which the tree writes.

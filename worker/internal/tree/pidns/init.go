@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/wait"
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // Main is the first process of a namespace. counter is Plan.Counter, and copied says that it has got a new mount namespace.

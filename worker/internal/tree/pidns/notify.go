@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/osfile"
+	"drover/internal/linux/osfile"
 )
 
 // Some services repeat their pid to systemd at each reload, as MAINPID= of sd_notify(3). systemd believes root, and would

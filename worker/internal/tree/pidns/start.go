@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/proc"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/host/pace"
 )
 

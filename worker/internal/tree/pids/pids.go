@@ -14,7 +14,7 @@ import (
 
 	"drover/engine/image"
 	"drover/engine/track/inject"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Counter holds the last pid that the kernel assigned. The next process gets the next free one.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"drover/engine/track/inject"
-	"drover/internal/proc"
-	"drover/worker/internal/files/mounts"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/tree/pidns"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/worker/internal/tree/cgroup"
 )
 

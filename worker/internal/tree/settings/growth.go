@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 	"drover/worker/internal/tree/cgroup"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
-	"drover/internal/workload"
+	"drover/internal/linux/osfile"
+	"drover/internal/model/workload"
 	"drover/worker/internal/tree/cgroup"
 )
 

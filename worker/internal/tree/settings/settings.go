@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
-	"drover/internal/proc"
 	"drover/worker/internal/tree/cgroup"
 )
 

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/proc"
+	"drover/internal/linux/proc"
 )
 
 // Thread holds one thread's settings. The zero value means all defaults.

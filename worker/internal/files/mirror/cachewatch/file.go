@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/mounts"
 )
 
 // Volume watches files of one file system. It and its files are used by one goroutine at a time.

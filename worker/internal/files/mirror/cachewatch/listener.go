@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/ebpf/ringbuf"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/kerneltypes"
+	"drover/internal/linux/kerneltypes"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
 
-	"drover/internal/kerneltypes"
+	"drover/internal/linux/kerneltypes"
 )
 
 // key names a file as the kernel does.

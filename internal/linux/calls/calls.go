@@ -1,0 +1,107 @@
+// Package calls works out how the system calls that a freeze has interrupted go on, so that a program sees only a slow
+// machine.
+//
+// Stopping a thread ends the call that it waits in, and leaves a result code in its registers. By that code the kernel
+// later restarts the call, or fails it with EINTR if a signal handler runs. Three things go wrong:
+//
+//   - CRIU rewinds such a call at once, before it is known whether a handler will run. A signal that comes due in the
+//     freeze then no longer interrupts it.
+//   - Sleeps, poll and futex waits keep their deadline in the thread's restart block. CRIU cannot read that, and makes
+//     them fail with EINTR.
+//   - epoll_wait, sigtimedwait, semop and sockets with timeouts fail with EINTR at any stop, and forget their deadline.
+//
+// A Watcher reads the deadlines from the kernel. Decide turns registers and deadlines into a Plan, which the injector
+// carries out (docs/internals/calls.md).
+package calls
+
+import (
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/proc"
+)
+
+// Instant is a time on CLOCK_MONOTONIC, in nanoseconds. It is the kernel's own clock unless a time namespace is named.
+// The zero Instant is no time.
+type Instant int64
+
+// Now returns the present Instant.
+func Now() Instant { return Instant(clock(unix.CLOCK_MONOTONIC)) }
+
+// clock reads one of the kernel's clocks, without what this process's time namespace adds.
+func clock(id int32) time.Duration {
+	var ts unix.Timespec
+	_ = unix.ClockGettime(id, &ts) // the kernel has named it
+	return time.Duration(ts.Nano()) - ownOffsets()[id]
+}
+
+var ownOffsets = sync.OnceValue(func() map[int32]time.Duration {
+	return map[int32]time.Duration{
+		unix.CLOCK_MONOTONIC: proc.ClockOffset(proc.Self, "monotonic"),
+		unix.CLOCK_BOOTTIME:  proc.ClockOffset(proc.Self, "boottime"),
+	}
+})
+
+// never is later than any machine runs, and far enough from overflow for clock offsets to be added.
+const never Instant = 1 << 62
+
+// Add returns the Instant that is d later. It keeps zero as it is, and does not overflow.
+func (i Instant) Add(d time.Duration) Instant {
+	switch {
+	case i == 0:
+		return 0
+	case d > 0 && Instant(d) > never-i:
+		return never
+	}
+	return max(1, i+Instant(d))
+}
+
+// Block names the call that a restart block continues.
+type Block string
+
+const (
+	Sleep Block = "sleep" // nanosleep and clock_nanosleep
+	Poll  Block = "poll"
+	Futex Block = "futex"
+)
+
+// Wait is what only the kernel knows about the call of a stopped thread.
+type Wait struct {
+	// Deadline is when the timeout would have ended that the stop has cancelled.
+	Deadline Instant `json:"deadline,omitempty"`
+
+	// The restart block is that of the thread's last call that had one. Only the registers tell whether it is current.
+	Block         Block   `json:"block,omitempty"`
+	BlockDeadline Instant `json:"block_deadline,omitempty"`
+	Clock         int32   `json:"clock,omitempty"`     // of a Sleep
+	Remainder     uint64  `json:"remainder,omitempty"` // the address at which a Sleep reports the time left
+}
+
+// Shift moves the deadlines by d.
+func (w Wait) Shift(d time.Duration) Wait {
+	w.Deadline, w.BlockDeadline = w.Deadline.Add(d), w.BlockDeadline.Add(d)
+	return w
+}
+
+// Waits has the Wait of threads, by their ids. It is nil if the kernel was not watched. Otherwise a call without a
+// Deadline had not begun to wait.
+type Waits map[int]Wait
+
+// Resumption is a frozen tree whose calls are to go on.
+type Resumption struct {
+	Cgroup string `json:"cgroup"`
+	Pids   []int  `json:"pids"`
+	Waits  Waits  `json:"waits"`
+	// Since, if it is not 0, is when the freeze began. The injector then asks its own Watcher for the waits.
+	Since Instant `json:"since,omitempty"`
+	// Detaching says that another tracer is about to let the threads go, and that they are to be waited for.
+	Detaching bool `json:"detaching,omitempty"`
+	// Faulted, if it is not nil, lists threads that have a fault's signal pending. They only enter their handlers, and
+	// the tree stays frozen.
+	Faulted []int `json:"faulted,omitempty"`
+	// Restored has the number of the call that each thread of a restored tree was in, which its registers lack. It is
+	// nil for a tree that has only been frozen.
+	Restored map[int]int64 `json:"restored"`
+}

@@ -1,0 +1,80 @@
+// Package fdpass sends and receives packets with file descriptors (SCM_RIGHTS) on Unix sockets.
+package fdpass
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"runtime"
+
+	"drover/internal/linux/osfile"
+
+	"golang.org/x/sys/unix"
+)
+
+// Send writes one packet with copies of the descriptors.
+func Send(c *net.UnixConn, data []byte, fds ...int) error {
+	_, _, err := c.WriteMsgUnix(data, rights(fds), nil)
+	return err
+}
+
+// SendFiles is Send for open files. It calls their Fd method, which can switch them to blocking mode.
+func SendFiles(c *net.UnixConn, data []byte, files ...*os.File) error {
+	defer runtime.KeepAlive(files)
+	fds := make([]int, len(files))
+	for i, f := range files {
+		fds[i] = int(f.Fd())
+	}
+	return Send(c, data, fds...)
+}
+
+// TrySend is Send without waiting: it returns unix.EAGAIN if the socket's buffer is full.
+func TrySend(c *net.UnixConn, data []byte, fds ...int) error {
+	return osfile.Control(c, func(fd int) error {
+		_, err := unix.SendmsgN(fd, data, rights(fds), nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
+		return err
+	})
+}
+
+func rights(fds []int) []byte {
+	if len(fds) == 0 {
+		return nil
+	}
+	return unix.UnixRights(fds...)
+}
+
+// Packet is a received packet.
+type Packet struct {
+	Data      []byte // a prefix of the buffer given to Receive
+	FDs       []int  // close-on-exec; the caller must close them
+	Truncated bool   // data or descriptors did not fit and were dropped
+}
+
+// Receive reads one packet into buf, with space for at least maxFDs descriptors. Alignment can leave space for one
+// more. On error there are no descriptors to close.
+func Receive(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
+	oob := make([]byte, unix.CmsgSpace(4*maxFDs))
+	n, oobn, flags, _, err := c.ReadMsgUnix(buf, oob) // passes MSG_CMSG_CLOEXEC
+	if err != nil {
+		return Packet{}, err
+	}
+	messages, err := unix.ParseSocketControlMessage(oob[:oobn])
+	if err != nil {
+		return Packet{}, fmt.Errorf("read descriptors: %w", err)
+	}
+	p := Packet{Data: buf[:n], Truncated: flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0}
+	for _, m := range messages {
+		if fds, err := unix.ParseUnixRights(&m); err == nil { // other control messages are ignored
+			p.FDs = append(p.FDs, fds...)
+		}
+	}
+	return p, nil
+}
+
+// Files wraps the descriptors in files, which then own them. Call it at most once.
+func (p Packet) Files() (files []*os.File) {
+	for _, fd := range p.FDs {
+		files = append(files, os.NewFile(uintptr(fd), "received"))
+	}
+	return files
+}

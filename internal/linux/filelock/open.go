@@ -1,0 +1,133 @@
+package filelock
+
+import (
+	"errors"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/linux/osfile"
+)
+
+// ErrIrregular means that a file was not opened because it is no regular one. A FIFO's other end or a device's driver
+// would notice an open.
+var ErrIrregular = errors.New("it is no regular file")
+
+// Opener opens regular files for reading, without breaking a write lease of certain processes. It may be used by
+// several goroutines. nil spares no lease.
+//
+// The kernel has no open that spares leases, so one that is taken just before an open is still broken.
+type Opener struct {
+	pids   func() []int
+	frozen bool
+
+	mu    sync.Mutex
+	open  map[file][]descriptor // nil until it is needed
+	until time.Time             // when open is stale, unless the processes are frozen
+}
+
+// staleAfter is how long a list of descriptors is used, in multiples of the time that it took to make.
+const staleAfter = 10
+
+// Sparing returns an Opener for running processes, which pids lists.
+func Sparing(pids func() []int) *Opener { return &Opener{pids: pids} }
+
+// SparingFrozen returns an Opener that lists the processes' descriptors at most once.
+func SparingFrozen(pids func() []int) *Opener { return &Opener{pids: pids, frozen: true} }
+
+// File is a file that is open for reading.
+type File struct {
+	*os.File
+	// Borrowed says that it is the lease holder's own open file. Read it only with ReadAt, because the holder shares its
+	// offset. Do not map it, and close it soon: the lease lasts as long as the file is open.
+	Borrowed bool
+}
+
+// Open opens the file at a path, which may be a link in /proc.
+func (o *Opener) Open(path string) (File, error) {
+	held, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return File{}, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer unix.Close(held)
+	return o.Reopen(held, path)
+}
+
+// Reopen opens the file of an O_PATH descriptor, and gives it that name. Reading leaves its access time alone, unless
+// it is borrowed.
+func (o *Opener) Reopen(held int, name string) (File, error) {
+	id, regular := identify(held, "")
+	if !regular {
+		return File{}, &os.PathError{Op: "open", Path: name, Err: ErrIrregular}
+	}
+	const tries = 3 // a lease may come or go meanwhile
+	for try := range tries {
+		var fd int
+		var err error
+		lease, leased := leaseOn(id, o.descriptors(id, try > 0))
+		if leased {
+			fd, err = lease.borrow()
+		} else {
+			fd, err = openAgain(held)
+		}
+		switch {
+		case err == nil:
+			return File{os.NewFile(uintptr(fd), name), leased}, nil
+		case !errors.Is(err, unix.EWOULDBLOCK):
+			return File{}, errs.New(errs.KindOf(err), "open %s: %w", name, err)
+		}
+	}
+	return File{}, errs.New(errs.Conflict, "open %s: another process has a lease on it", name).
+		WithNext("try again; `lslocks` names the process")
+}
+
+// descriptors returns those that the processes have for a file.
+func (o *Opener) descriptors(id file, anew bool) []descriptor {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if begun := time.Now(); o.open == nil || anew || !o.frozen && begun.After(o.until) {
+		o.open = openFiles(o.pids())
+		o.until = time.Now().Add(staleAfter * time.Since(begun))
+	}
+	return o.open[id]
+}
+
+func openAgain(held int) (int, error) {
+	const flags = unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC
+	link := osfile.FDPath(held)
+	fd, err := unix.Open(link, flags|unix.O_NOATIME, 0)
+	if errors.Is(err, unix.EPERM) { // only for its owner, or with CAP_FOWNER
+		return unix.Open(link, flags, 0)
+	}
+	return fd, err
+}
+
+// borrow duplicates the holder's descriptor. It fails with EWOULDBLOCK if that was closed meanwhile.
+func (l Lease) borrow() (int, error) {
+	if why := l.Unreadable(); why != "" {
+		return -1, errs.New(errs.Refused, "process %d has a write lease on it, and %s", l.Pid, why).WithNext("%s", LeaseFix)
+	}
+	fd := -1
+	process, err := unix.PidfdOpen(l.Pid, 0)
+	if err == nil {
+		fd, err = unix.PidfdGetfd(process, l.fd, 0)
+		unix.Close(process)
+	}
+	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
+		return -1, unix.EWOULDBLOCK
+	}
+	if err != nil {
+		return -1, err
+	}
+	if id, _ := identify(fd, ""); id != l.file {
+		unix.Close(fd)
+		return -1, unix.EWOULDBLOCK
+	}
+	return fd, nil
+}

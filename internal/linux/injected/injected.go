@@ -1,0 +1,25 @@
+// Package injected tells the userfaultfds that drover has made in a tree from a program's own. Start with Mark.
+package injected
+
+import (
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/proc"
+)
+
+// Link is the target of a userfaultfd's link in /proc/PID/fd.
+const Link = "anon_inode:[userfaultfd]"
+
+// mark is a file status flag that userfaultfd(2) refuses and that has no effect on its files, so no program sets it.
+const mark = unix.O_APPEND
+
+// Mark marks a new userfaultfd, with all its copies in any process.
+func Mark(fd int) error {
+	_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_NONBLOCK|mark)
+	return err
+}
+
+// Is reports whether a descriptor of a process is a marked userfaultfd. link is its target in /proc/PID/fd.
+func Is(pid, fd int, link string) bool {
+	return link == Link && proc.FDInfo(pid, fd).OpenFlags()&mark != 0
+}

@@ -1,0 +1,64 @@
+package sysv
+
+import (
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/proc"
+	"drover/internal/linux/thread"
+)
+
+// In calls f on a thread of its own in the IPC namespace of a process.
+func In(pid int, f func() error) error {
+	ns, err := os.Open(proc.Path(pid, "ns/ipc"))
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	return thread.Doomed(func() error { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC) }, f)
+}
+
+// Undo is what can be told of SEM_UNDO from outside. The kernel shows no adjustment, only whether a process has a list for
+// them. It gets one with its first use of SEM_UNDO, and also with its first thread.
+type Undo struct {
+	Users []int // the processes that have a list, if there is a semaphore set
+	// Certain are those without threads, except the root: that may have got its list from a launcher with threads, and
+	// nobody needs a semaphore after its end.
+	Certain []int
+	// Holder is one of Certain that has made the last operation on a semaphore which is 0: it has most likely taken a lock
+	// with SEM_UNDO. It is 0 if there is none.
+	Holder int
+	Held   Object // the set of that semaphore
+}
+
+// UndoOf looks at the processes of a tree, which begin with its root. The calling thread must be one of In, which has no list to compare with theirs.
+func UndoOf(pids []int) (u Undo, err error) {
+	sets, err := Objects(Semaphores)
+	if err != nil || len(sets) == 0 {
+		return u, err
+	}
+	for _, pid := range pids {
+		if order, _ := proc.Compare(unix.Gettid(), pid, proc.UndoList); order == 0 {
+			continue
+		}
+		u.Users = append(u.Users, pid)
+		if p, err := proc.Stat(pid); err == nil && p.Threads == 1 && pid != pids[0] {
+			u.Certain = append(u.Certain, pid)
+		}
+	}
+	for _, set := range sets {
+		for n := 0; n < set.size && set.Used && len(u.Certain) > 0; n++ {
+			last, _, e := unix.Syscall6(unix.SYS_SEMCTL, uintptr(set.ID), uintptr(n), getPid, 0, 0, 0)
+			if e != 0 || !slices.Contains(u.Certain, int(last)) {
+				continue
+			}
+			if value, _, e := unix.Syscall6(unix.SYS_SEMCTL, uintptr(set.ID), uintptr(n), getValue, 0, 0, 0); e == 0 && value == 0 {
+				u.Holder, u.Held = int(last), set
+				return u, nil
+			}
+		}
+	}
+	return u, nil
+}

@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+
+	"drover/engine"
+	"drover/engine/criu"
+	"drover/engine/track"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor"
+	"drover/worker/internal/doctor/digest"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/leases"
+	"drover/worker/internal/network/peers"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads"
+)
+
+// makeParts creates the components that Config.Parts leaves nil.
+func (a *Agent) makeParts() error {
+	p := a.cfg.Parts
+	if p.Engine == nil {
+		p.Engine = criu.New(criu.Config{Path: a.cfg.CRIU, Log: a.log})
+	}
+	a.engine = newProber(p.Engine, a.log)
+	a.tracker = p.Tracker
+	if a.tracker == nil {
+		a.tracker = a.chooseTracker
+	}
+	a.guard = a.newGuard() // a tree may end as soon as the workloads are open
+	digests := digest.New()
+	a.workloads = p.Workloads
+	var mayMoveCold func(context.Context, workload.Status) error
+	if a.workloads == nil {
+		h, err := workloads.Open(context.Background(), workloads.Config{
+			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Look: doctor.Look, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
+			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
+			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
+			Listening: doctor.Listening, Router: a.router, Drift: a.drift,
+			OnExit: func(st workload.Status) { a.guard.TreeEnded(st.Name) },
+			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
+				return doctor.Wants(ctx, inv, digests)
+			},
+		})
+		if err != nil {
+			return err
+		}
+		a.workloads, mayMoveCold = h, h.MayMoveCold
+	}
+	a.workloadCalls = a.workloads
+	a.doctorCalls = p.Doctor
+	if a.doctorCalls == nil {
+		a.doctorCalls = doctor.Doctor{
+			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
+			Tunnel: a.router,
+		}
+	}
+	return nil
+}
+
+// fit checks that the engine can dump and restore trees. It never blocks; callers that need the first probe have waited
+// for it.
+func (a *Agent) fit() error { return a.engine.now().fit() }
+
+// features returns what the installed CRIU can do. It waits for a probe only after a start or an upgrade.
+func (a *Agent) features(ctx context.Context) engine.Features {
+	_ = a.engine.await(ctx) // the caller notices the end of ctx
+	return a.engine.now().Features
+}
+
+// chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
+// over.
+func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree, _ string) (track.Tracker, error) {
+	can := a.engine.now()
+	if can.err != nil {
+		return nil, can.err
+	}
+	f := can.Features
+	chosen, err := track.Choose(f, name)
+	if err != nil {
+		return nil, err
+	}
+	return track.NewFalling(append([]string{chosen}, track.After(f, chosen)...), func(name string) track.Tracker {
+		if name == "wp" {
+			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
+		}
+		return track.NewHash(source.Tree())
+	}, a.log), nil
+}

@@ -1,0 +1,169 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"time"
+
+	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/pki"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/network/address"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/workloads"
+)
+
+// openPoints opens the store for the restore points of other hosts.
+func (a *Agent) openPoints() (err error) {
+	if a.kept, err = points.OpenStore(filepath.Join(a.cfg.StateDir, "points"), a.log); err != nil {
+		return err
+	}
+	a.backups.Dir = filepath.Join(a.cfg.StateDir, "backups")
+	a.kept.Limit = a.cfg.PointsLimit
+	a.kept.Host, a.kept.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
+	a.kept.KeepVerifying(cmp.Or(a.cfg.VerifyEvery, defaultVerifyEvery), cmp.Or(a.cfg.VerifyShare, defaultVerifyShare))
+	return nil
+}
+
+// newGuard returns the guard that takes restore points. It uses the agent's parts only once it has an order.
+func (a *Agent) newGuard() *points.Guard {
+	return points.NewGuard(points.GuardConfig{
+		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
+		Taker: func(ctx context.Context, name string) (points.Taker, error) {
+			return a.workloads.PointsOf(ctx, name, a.tracker)
+		},
+		Gone: func(name string) bool {
+			h, own := a.workloads.(*workloads.Host)
+			return own && !h.Has(name)
+		},
+		Dial: a.dialPoints,
+	})
+}
+
+// dialPoints opens a channel to a host that keeps restore points.
+func (a *Agent) dialPoints(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error) {
+	return a.dial(ctx, link.ChannelPoints, to.Peer, t, to.Permit)
+}
+
+// Protect implements workerapi.Worker.
+func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection) error {
+	if err := a.workloads.HoldOutput(ctx, name, p.Hold != 0); err != nil {
+		return err
+	}
+	if h, own := a.workloads.(*workloads.Host); own && a.guard.Status(name) == nil { // points of earlier trees may exist already
+		if err := h.Pin(ctx, name); err != nil {
+			return err
+		}
+	}
+	return a.guard.Protect(name, p)
+}
+
+// Unprotect implements workerapi.Worker.
+func (a *Agent) Unprotect(ctx context.Context, name string) error {
+	if err := a.workloads.HoldOutput(ctx, name, false); err != nil {
+		return err
+	}
+	took := a.guard.Status(name) != nil
+	if err := a.guard.Unprotect(ctx, name); err != nil || took { // its points are still kept, and can be recovered
+		return err
+	}
+	return a.workloads.Unprotected(ctx, name)
+}
+
+// Points implements workerapi.Worker.
+func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error) {
+	return a.kept.Points(name), nil
+}
+
+// DropPoints implements workerapi.Worker.
+func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
+
+// atOnce is how long Holder waits for an answer. The restore waits for the full probe that starts with it.
+const atOnce = 20 * time.Millisecond
+
+// Holder implements workerapi.Worker.
+func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (string, error) {
+	prefix, err := netip.ParsePrefix(at.Address)
+	if err != nil {
+		return "", errs.New(errs.Invalid, "the address of %s: %w", name, err)
+	}
+	if at.Network != "" {
+		return address.Host{Router: a.router}.Of(workload.Spec{Name: name, Address: at.Address, Network: at.Network}).Holder(ctx)
+	}
+	who, err := a.addresses.Glance(ctx, at.Link, prefix, atOnce)
+	if who == "" && err == nil {
+		err = address.CanAsk(at.Link, prefix)
+	}
+	return who, err
+}
+
+// MovePoints implements workerapi.Worker.
+func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {
+	key := *cmp.Or(m.Key, new(atrest.Secret))
+	return a.kept.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
+}
+
+// Workloads implements workerapi.Worker.
+func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
+	all, err := a.workloadCalls.Workloads(ctx)
+	for i := range all {
+		all[i].Points = a.guard.Status(all[i].Name)
+	}
+	return all, err
+}
+
+// Restore implements workerapi.Worker. It keeps the restore point unchanged while it is in use.
+func (a *Agent) Restore(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+) (st workload.Status, err error) {
+	dir, release, err := a.withPoint(name, dir, key, func(at string, resume bool) (err error) {
+		if key != nil { // it is a restore point
+			if err := a.endFenced(ctx, name, epoch); err != nil {
+				return err
+			}
+		}
+		restore := a.workloadCalls.Restore
+		if resume {
+			restore = a.workloads.Resume
+		}
+		st, err = restore(ctx, name, at, final, epoch, key)
+		return err
+	})
+	if err != nil {
+		return st, err
+	}
+	go func() { // the filler may still be reading the point
+		a.workloads.Filled(name)
+		release()
+		a.suspectUnfilled(name, dir)
+	}()
+	return st, nil
+}
+
+// Drill implements workerapi.Worker. It first reads all of the point, also what the probes would never touch.
+func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
+	release, err := a.kept.With(req.Dir, req.Key, func(at string) error {
+		req.Dir = at
+		if key, err := points.KeyFor(at, req.Key); err == nil { // else the restore says what is wrong
+			return points.Check(ctx, at, key)
+		}
+		return nil
+	})
+	if workerapi.DamageIn(err) != "" {
+		return workerapi.DrillReport{Workload: name, Host: a.cfg.Name, Began: time.Now().UTC(), Error: err.Error(), Next: errs.NextOf(err)}, nil
+	}
+	if err != nil {
+		return workerapi.DrillReport{}, err
+	}
+	defer release()
+	report, err := a.workloads.Drill(ctx, name, req)
+	report.Host = a.cfg.Name
+	return report, err
+}

@@ -1,0 +1,45 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"drover/internal/compat"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+)
+
+func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
+	for _, c := range []struct {
+		kind                 workload.Kind
+		free                 int64
+		check, verdict, says string
+	}{
+		{workload.Run, 1 << 30, "files", workerapi.Go, "come along (1, 1 MiB): /opt/app"},
+		{workload.Run, 1 << 20, "disk", workerapi.NoGo, "state directory"},
+		{workload.Adopt, 1 << 30, "files", workerapi.NoGo, "or start the workload with `drover run NAME"},
+	} {
+		program := workerapi.File{Path: "/opt/app", Mode: 0o100755, Size: 9, Program: c.kind == workload.Run}
+		f := &findings{}
+		judgeFiles(f, workerapi.Inventory{Format: 6, Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}},
+			place{facts: workerapi.HostFacts{DiskFree: c.free}})
+		if got, ok := find(f.list, c.check, c.verdict); !ok || !strings.Contains(got.Detail+got.Mend, c.says) {
+			t.Errorf("%+v: %+v", c, f.list)
+		}
+	}
+}
+
+func TestAnEarlierReleaseIsNotOfferedWhatItWouldLose(t *testing.T) {
+	for _, c := range []struct {
+		inv     workerapi.Inventory
+		refused bool
+	}{
+		{workerapi.Inventory{Copies: true}, true},
+		{workerapi.Inventory{Root: &workerapi.Root{}, OwnRoot: true}, true},
+		{workerapi.Inventory{Root: &workerapi.Root{}, Nameless: []string{"/bin/sh"}}, false},
+	} {
+		if _, err := compat.At(c.inv, 2); (err != nil) != c.refused {
+			t.Errorf("%+v: %v", c.inv, err)
+		}
+	}
+}

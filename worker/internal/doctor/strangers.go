@@ -1,0 +1,117 @@
+package doctor
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
+)
+
+// outside returns a test for living processes that are neither a workload's nor this worker. It asks for the cgroup
+// each time, because a tree forks while it is looked at.
+func outside(w workload.Status) func(pid int) bool {
+	mount, _ := cgroup.Mount() // without it every process is outside
+	return func(pid int) bool {
+		if w.Cgroup == "" && w.Pid != 0 && descends(pid, w.Pid) { // a tree that is not adopted may share its cgroup
+			return false
+		}
+		group, err := cgroup.Of(strconv.Itoa(pid))
+		return err == nil && pid != os.Getpid() && !execs.IsGroup(w.Name, group) && (w.Cgroup == "" || !mounts.Below(w.Cgroup, mount+group))
+	}
+}
+
+// descends reports whether a process is root or below it.
+func descends(pid, root int) bool {
+	for pid > 1 && pid != root {
+		p, _ := proc.Stat(pid) // one that has ended has no parent
+		pid = p.Parent
+	}
+	return pid == root
+}
+
+// strangersIn is like usersOf, but also finds users with no open file in the directory: processes with a socket bound
+// there, and programs known to open files there briefly.
+func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) ([][]use, error) {
+	if !anyMember(dirs) {
+		return make([][]use, len(dirs)), nil
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return nil, err
+	}
+	var pids []int
+	found, err := usersOfVolumes(ctx, host, dirs, func(pid int) bool {
+		if !which(pid) {
+			return false
+		}
+		pids = append(pids, pid)
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	bound := map[string]map[string]string{} // by network namespace
+	for _, pid := range pids {
+		ns := proc.Namespace(pid, "net")
+		if ns != "" && bound[ns] == nil {
+			bound[ns] = socketsIn(pid, dirs)
+		}
+		comm, sockets := commOf(pid), heldOf(pid, bound[ns])
+		for i, dir := range dirs {
+			listens := slices.ContainsFunc(sockets, func(s string) bool { return mounts.Below(dir, s) })
+			if (listens || discover.Visits(comm, dir)) && seesOurs(pid, dir) {
+				found[i] = append(found[i], use{owner{pid, comm, dir}, true})
+			}
+		}
+	}
+	return found, ctx.Err()
+}
+
+// socketsIn returns the paths of the unix sockets in these directories, by "socket:[inode]", that the network namespace
+// of a process has; nil if the process has ended.
+func socketsIn(pid int, dirs []string) map[string]string {
+	b, err := os.ReadFile(proc.Path(pid, "net/unix"))
+	if err != nil {
+		return nil
+	}
+	found := map[string]string{}
+	for line := range strings.Lines(string(b)) {
+		fields := strings.Fields(line) // Num RefCount Protocol Flags Type St Inode Path
+		if len(fields) < 8 || !strings.HasPrefix(fields[7], "/") {
+			continue
+		}
+		path := mounts.Resolve(fields[7])
+		if slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, path) }) {
+			found["socket:["+fields[6]+"]"] = path
+		}
+	}
+	return found
+}
+
+// heldOf returns the paths of those of the sockets that a process has.
+func heldOf(pid int, sockets map[string]string) (paths []string) {
+	if len(sockets) == 0 {
+		return nil
+	}
+	for d := range proc.Descriptors(pid) {
+		if path := sockets[d.Object()]; path != "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// seesOurs reports whether a process has this host's directory at that path.
+func seesOurs(pid int, dir string) bool {
+	ours, err1 := os.Stat(dir)
+	its, err2 := os.Stat(proc.Path(pid, "root") + dir)
+	return err1 == nil && err2 == nil && os.SameFile(ours, its)
+}

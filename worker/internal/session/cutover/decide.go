@@ -1,0 +1,192 @@
+package cutover
+
+import (
+	"time"
+
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	workerapi "drover/worker/api"
+)
+
+// MinRest is the least time between the starts of two rounds while a source only waits. It is short enough to keep the
+// copy fresh, long enough to cost the tree little, and long enough to measure how fast the tree writes.
+const MinRest = 250 * time.Millisecond
+
+const (
+	throttleStep = 20 // percent
+	// maxRest caps the pause between gentle rounds, since the first round may take minutes.
+	maxRest = 5 * time.Second
+	// extraTries is how many extra rounds an over-budget source makes while trying to match its best prediction.
+	extraTries = 4
+	// negligible is the part of a blackout that is not worth another round.
+	negligible = 3 * time.Millisecond
+	// long is the blackout of a tree whose processes, threads or sockets take much more time than the fixed costs.
+	long = 500 * time.Millisecond
+	// mostClosing is the number of pages (1 GiB) above which rounds keep yielding, as long as each halves what is left.
+	mostClosing = 1 << 18
+)
+
+// Limits are what the user allows a source.
+type Limits struct {
+	Rounds   int           // before the source freezes the tree, waits or throttles it
+	Downtime time.Duration // the longest blackout wanted
+	Strict   bool          // give up rather than exceed Downtime
+	Patience time.Duration // how long to wait for a quiet moment
+	Throttle int           // the highest throttle, in percent of CPU time
+	Gentle   bool          // rest between rounds for as long as they take
+}
+
+// LimitsOf returns the limits for validated options.
+func LimitsOf(o workerapi.MoveOptions) Limits {
+	o = o.Resolved()
+	return Limits{
+		Rounds: o.MaxRounds, Downtime: o.Downtime, Strict: *o.DowntimeStrict, Patience: *o.Patience, Throttle: *o.Throttle,
+		Gentle: o.Policy == migration.Gentle,
+	}
+}
+
+// ending estimates how long a cut-over lasts after everything is sent or it is cancelled.
+const ending = 50 * time.Millisecond
+
+// Longest returns the deadline for sending the frozen tree, or 0 if there is none. A strict source may exceed its
+// budget by a quarter, to allow for prediction error.
+func (l Limits) Longest() time.Duration {
+	if !l.Strict {
+		return 0
+	}
+	return max(l.Downtime*5/4-ending, l.Downtime/2)
+}
+
+// Choice is what a source does after a round.
+type Choice int
+
+// The choices.
+const (
+	Again  Choice = iota // copy another round: it may make the blackout shorter
+	Freeze               // rounds have done enough, or all they can
+	GiveUp               // the user prefers no move to one that exceeds the budget
+)
+
+// State carries the decision from round to round. Start with the zero State.
+type State struct {
+	Waited   time.Duration // for a quiet moment
+	Throttle int           // the throttle to apply, in percent
+	Best     time.Duration // the shortest blackout predicted since rounds stopped helping, or the throttle was raised
+
+	settled   bool // rounds do not help any more
+	blameless bool // the last prediction would exceed the budget even without writes
+	rounds    int  // since then, or since the throttle was raised
+	tries     int  // rounds made in vain to reach Best again
+}
+
+// Next returns the new state and what to do after the last of rounds. p is their prediction.
+func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
+	last := rounds[len(rounds)-1]
+	if p.Blackout <= l.Downtime {
+		if !s.settled && worthARound(l, rounds, p) {
+			return s, Again
+		}
+		return s, Freeze
+	}
+	if !s.settled {
+		if last.N < l.Rounds && (last.N == 1 || !p.littleToGain(l)) && (!stalled(rounds) || yieldedForSize(l, rounds)) {
+			return s, Again
+		}
+		s = State{settled: true, Best: p.Blackout}
+	} else {
+		s.Waited += last.Since
+	}
+	s.rounds, s.Best, s.blameless = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
+	switch {
+	case s.Waited < l.Patience:
+		return s, Again
+	case !l.Strict && p.littleToGain(l):
+		return s, Freeze
+	case s.Throttle > 0 && !s.throttleJudged(l, rounds):
+		return s, Again
+	case s.Throttle < l.Throttle:
+		s.Throttle, s.rounds, s.Best = min(s.Throttle+throttleStep, l.Throttle), 0, p.Blackout
+		return s, Again
+	case l.Strict:
+		return s, GiveUp
+	case p.Blackout*10 <= s.Best*11 || s.tries >= extraTries:
+		return s, Freeze
+	}
+	s.tries++
+	return s, Again
+}
+
+// littleToGain reports whether the blackout would be long and over the budget without any writes, and they cause less
+// than a tenth of it. Neither rounds nor a throttle are then worth their time.
+func (p Prediction) littleToGain(l Limits) bool {
+	return p.idle > max(l.Downtime, long) && 10*(p.Blackout-p.idle) < p.Blackout
+}
+
+// worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.
+func worthARound(l Limits, rounds []Round, p Prediction) bool {
+	n := rounds[len(rounds)-1].N
+	return n < l.Rounds && p.Changes > negligible && !stalled(rounds) && (n == 1 || !l.Gentle)
+}
+
+// Closes reports whether the next round is a closing round. Such a round does not yield the CPU: the faster it is, the
+// less remains for the freeze. The first two rounds read all memory and never qualify.
+func (s State) Closes(l Limits, rounds []Round) bool {
+	n := len(rounds)
+	if s.Throttle > 0 { // the tree is slowed down so that copying catches up
+		return true
+	}
+	if n < 2 || s.settled || l.Gentle {
+		return false
+	}
+	last := rounds[n-1]
+	return last.Closing || last.Track.Emitted <= mostClosing || 2*last.Track.Emitted > rounds[n-2].Track.Emitted
+}
+
+// yieldedForSize reports whether the last round yielded only because much was left. If it has stalled, a closing round
+// may still catch up.
+func yieldedForSize(l Limits, rounds []Round) bool {
+	n := len(rounds)
+	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > mostClosing
+}
+
+// Waits returns the reason to show while the source waits for a quiet moment, and otherwise the zero Reason.
+func (s State) Waits(l Limits, now time.Time) reason.Reason {
+	if !s.settled || s.Waited >= l.Patience {
+		return reason.Reason{}
+	}
+	why := reason.New(reason.WaitsForQuiet, "it writes too much now: it would be paused for longer than %s", l.Downtime).
+		WithCommand("if this continues, move it when it writes less, or raise --downtime")
+	if s.blameless {
+		why = reason.New(reason.WaitsForQuiet, "it would be paused for longer than %s, even if it wrote nothing", l.Downtime).
+			WithCommand("unless its hosts become less busy, raise --downtime; --patience sets how long a move waits")
+	}
+	why.Since, why.Until = now.Add(-s.Waited), now.Add(l.Patience-s.Waited)
+	return why
+}
+
+// throttleJudged reports whether rounds have shown that this throttle is not enough. A round that began before it was
+// raised says little; after that one, rounds may help again.
+func (s State) throttleJudged(l Limits, rounds []Round) bool {
+	return s.rounds > 1 && (stalled(rounds) || s.rounds >= l.Rounds)
+}
+
+// stalled reports whether rounds have stopped shrinking: the last of three or more found at least 90% as much as the
+// one before, in both memory and files.
+func stalled(rounds []Round) bool {
+	n := len(rounds)
+	if n >= 3 && rounds[n-1].Closing && !rounds[n-2].Closing { // it has found what was written during a slow round
+		return false
+	}
+	return n >= 3 && rounds[n-1].Track.Emitted*10 >= rounds[n-2].Track.Emitted*9 && rounds[n-1].Files.Sent*10 >= rounds[n-2].Files.Sent*9
+}
+
+// Rest returns how long to wait before the round that follows last.
+func (s State) Rest(l Limits, last Round) time.Duration {
+	switch {
+	case l.Gentle:
+		return min(max(last.Took, MinRest), maxRest)
+	case s.settled: // a longer pause would let the tree undo the rounds' gains
+		return max(0, MinRest-last.Took)
+	}
+	return 0
+}

@@ -1,0 +1,37 @@
+package hostmem
+
+import "drover/internal/model/migration"
+
+// Lend grants working memory to an outgoing migration: up to most bytes of unreserved memory, but no fewer than
+// min(least, most). Call Repay once it is allocated and so no longer counts as free.
+func (a *Account) Lend(id migration.ID, least, most int64) int64 {
+	free, err := a.cfg.Free()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.lent, id)
+	bytes := least
+	if err == nil {
+		bytes = max(least, a.unpromisedLocked(a.withoutCacheLocked(free).Memory)-reserve)
+	}
+	bytes = min(bytes, most)
+	a.lent[id] = bytes
+	return bytes
+}
+
+// Repay ends a migration's grant from Lend.
+func (a *Account) Repay(id migration.ID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.lent, id)
+}
+
+// unpromisedLocked returns the part of free that is neither reserved nor lent.
+func (a *Account) unpromisedLocked(free int64) int64 {
+	for _, r := range a.reserved {
+		free -= r.unused()
+	}
+	for _, bytes := range a.lent {
+		free -= bytes
+	}
+	return free
+}

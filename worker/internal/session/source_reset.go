@@ -1,0 +1,69 @@
+package session
+
+import (
+	"context"
+	"path/filepath"
+
+	"drover/engine"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/external"
+)
+
+// dumpOptions returns the options of the final dump.
+func (s *source) dumpOptions() engine.Options {
+	o := s.tree.Options()
+	o.ResetConnections = s.req.Options.ResetConnections
+	o.InSet, o.SetEnds = s.set != nil, s.setEnds()
+	o.SetAddresses, o.SetPeers = s.setAddresses()
+	return o
+}
+
+// leftBehind returns the connections that the dump has left behind.
+func (s *source) leftBehind() external.Connections {
+	all, err := external.Read(filepath.Join(s.dir, "dump"))
+	if err != nil {
+		s.log.Warn("the peers of connections that stay behind are not told", "error", err)
+	}
+	return all
+}
+
+// resetConnections ends the connections that stay behind. Only COMMIT allows that. It is idempotent.
+func (s *source) resetConnections() {
+	if all := s.leftBehind(); len(all) > 0 && s.tree != nil {
+		if err := all.Reset(proc.Below(s.tree.Tree().Pid)); err != nil {
+			s.log.Warn("a peer is not told yet that its connection has ended", "error", err)
+		}
+	}
+	if t, is := s.tree.(tree.Told); is {
+		if err := t.Committed(); err != nil {
+			s.log.Warn("new clients of the old address wait in vain", "error", err)
+		}
+	}
+}
+
+// takeBack undoes what the tree's driver has done about its connections. The tree runs again even if that fails.
+func (s *source) takeBack() {
+	if t, is := s.tree.(tree.Told); is {
+		if err := t.TakeBack(); err != nil {
+			s.log.Error("clients may not reach a tree that runs again", "error", err)
+		}
+	}
+}
+
+// remindPeers repeats the resets in the background, once CRIU's lock is gone. A reset is sent once and may be lost, and an
+// idle peer would wait for ever.
+func (s *source) remindPeers() {
+	peers := s.leftBehind().TCP()
+	if len(peers) == 0 {
+		return
+	}
+	s.host.background.Go(func() {
+		ctx, cancel := context.WithTimeout(s.host.ctx, actTimeout)
+		defer cancel()
+		if err := network.ResetPeers(ctx, "", peers); err != nil && ctx.Err() == nil {
+			s.log.Warn("idle peers may not know that their connections have ended", "error", err)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package records
+
+import (
+	"time"
+
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+)
+
+// Between is what a workload keeps from the end of one tree to the start of the next.
+type Between struct {
+	// End says how the tree has ended, and Last how the one before it did. End.Armed is not stored; see Record.Armed.
+	End  *workload.End `json:"end,omitempty"`
+	Last *workload.End `json:"last,omitempty"`
+	// Stopping is set from the moment that drover begins to end the tree on purpose, until another starts. It says how.
+	Stopping string `json:"stopping,omitempty"`
+	// Again says that drover starts the command again whatever its policy, because somebody has asked for a restart.
+	// NextSpec is the spec to try then, if it is another.
+	Again    bool           `json:"again,omitempty"`
+	NextSpec *workload.Spec `json:"next_spec,omitempty"`
+	// StopPending says that a cold move has told the tree to stop, and was rolled back while that still lived. If it ends
+	// after all, another is started.
+	StopPending bool `json:"stop_pending,omitempty"`
+	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.
+	Probation bool `json:"probation,omitempty"`
+	// Delay is how long the restart policy waits after End.
+	Delay time.Duration `json:"delay_ns,omitempty"`
+	// StartDue says that the service manager has yet to be told to start it.
+	StartDue bool `json:"start_due,omitempty"`
+	// Asks says that it is to start once the record confirms this host as its owner.
+	Asks bool `json:"asks,omitempty"`
+	// Settled is the last boot at which it was decided whether to start it.
+	Settled string `json:"settled,omitempty"`
+	// AddressKept is the boot in which the host holds the address for the service's next tree.
+	AddressKept string `json:"address_kept,omitempty"`
+	// SoftReboots is the number of the host's soft reboots when the record was written. It is valid only in a record that
+	// was just read.
+	SoftReboots int `json:"soft_reboots,omitempty"`
+}
+
+// Values of Between.Stopping.
+const (
+	ByOrder      = "order"
+	ByCheckpoint = "checkpoint"
+	ByCession    = "cession" // another host gets the workload
+)
+
+// GiveUp notes that the workload of a tree that has ended lives elsewhere, so that no other follows here.
+func (r *Record) GiveUp() {
+	r.Stopping, r.Again, r.NextSpec = ByCession, false, nil
+	r.Service.Ends, r.Service.Returns = r.Service.Name != "", false
+}
+
+// HasEnded reports whether the workload is on this host without a tree.
+func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
+
+// Armed reports whether this host, in that boot, may start the ended workload again without a new epoch.
+func (r Record) Armed(boot string) bool { return r.Standing(boot).Armed() }
+
+// MayStart reports whether a worker that reads r in that boot may start the workload without a new epoch, once its tree
+// has ended.
+func (r Record) MayStart(boot string) bool {
+	if r.Alive() {
+		r.State, r.End = workload.Exited, &workload.End{Cause: workload.Crashed}
+		if !r.Service.Ends && !r.Service.Arrives {
+			r.Service.MarkReturn()
+		}
+	}
+	return r.Armed(boot)
+}
+
+// Standing returns what decides about the workload's next tree in that boot.
+func (r Record) Standing(boot string) workload.Standing {
+	s := r.Service
+	return workload.Standing{
+		State: r.State, End: r.End, Policy: r.Spec.Restart, SameBoot: r.Boot == boot, Stopping: r.Stopping != "", Source: r.Role == migration.Source,
+		Service: s.Name != "", Pinned: s.Pinned, Disarmed: s.Disarmed, Returns: s.Returns, Ends: s.Ends, Arrives: s.Arrives, Again: r.Again,
+		Stays: r.Spec.Fallback == workload.Stay,
+	}
+}
+
+// Next returns the record for the tree that follows r's on the same files.
+func (r Record) Next(boot string) Record {
+	next := Record{Spec: r.Spec, Epoch: r.Epoch, State: workload.Starting, Boot: boot, Service: r.Service}
+	next.Place = Place{Volumes: r.Place.Volumes, Made: r.Place.Made, Points: r.Place.Points, Root: r.Place.Root}
+	if next.Last, next.Delay = r.End, r.Delay; r.NextSpec != nil {
+		next.Spec = *r.NextSpec
+	}
+	return next
+}
+
+// ServiceFor returns the service that r remembers, if it is that of a workload with that spec. An earlier workload of the
+// same name may have had another.
+func (r Record) ServiceFor(s workload.Spec) Service {
+	unit, was := s.Find.Unit, r.Spec.Find
+	unknown := was == workload.Find{} && (unit == "" || r.Service.Name == unit || r.Service.Name == unit+".service")
+	if s.Traits().Restarts && (was == s.Find || unknown) {
+		return r.Service
+	}
+	return Service{}
+}

@@ -1,0 +1,92 @@
+package records
+
+import (
+	"cmp"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/files/volumes"
+)
+
+// Place lists a tree's host resources. It is saved before they are created: listing a missing resource is harmless, but
+// an unlisted one would leak.
+type Place struct {
+	Cgroup string `json:"cgroup,omitempty"` // absolute
+	// Foreign says that the cgroup is an adopted tree's own, which drover did not make and does not remove.
+	Foreign bool `json:"foreign,omitempty"`
+	// HasSeat says that the process in it only waits to give way to the arriving tree.
+	HasSeat bool             `json:"-"`
+	Volumes []volumes.Volume `json:"volumes,omitempty"`
+	// Company is set if the tree has volumes in common with others that move with it. It counts only in that migration.
+	Company *volumes.Company `json:"company,omitempty"`
+	// Made are directories that drover made in the host's file system, outermost first; they go with the tree if they
+	// are empty.
+	Made []string `json:"made,omitempty"`
+	// Points are the volume mount points that drover created, as paths in the tree's root, outermost first.
+	Points []string `json:"points,omitempty"`
+	// Root is the tree's own copy of its root file system, "" if it has none.
+	Root string `json:"root,omitempty"`
+	// Wanted is what this host has asked the tree's source for, nil if nothing.
+	Wanted *workerapi.Wanted `json:"wanted,omitempty"`
+	// Covered are the paths in the tree's root that copies of its programs are mounted at. Stubs are the files and
+	// directories that drover made for that, outermost first.
+	Covered []string `json:"covered,omitempty"`
+	Stubs   []string `json:"stubs,omitempty"`
+	// Container is set if the tree is a container.
+	Container *container.Container `json:"container,omitempty"`
+	// Seat is the pid of the process for which the service's manager has made the sandbox of an arriving tree, or 0.
+	Seat int `json:"seat,omitempty"`
+	// PidCounter is not 0 if an arriving tree is to get a pid namespace; see pidns.Counter.
+	PidCounter int `json:"pid_counter,omitempty"`
+	// Lock is the nftables table with which a dump locked a stopped tree's connections, or "".
+	Lock string `json:"lock,omitempty"`
+}
+
+// Rooted returns the spec with the directory that is the tree's root on this host.
+func (p Place) Rooted(s workload.Spec) workload.Spec {
+	s.Rootfs = cmp.Or(p.Root, s.Rootfs)
+	return s
+}
+
+// AwayNotes returns the files that exist while the files that define the tree are retired for it.
+func (p Place) AwayNotes() []string { return p.Container.AwayNotes() }
+
+// AwaitsRoot reports whether the tree's root is filled by a migration, mount points and all.
+func (p Place) AwaitsRoot() bool { return p.Wanted != nil && p.Wanted.Root }
+
+// Mounted returns the volumes that are mounted for the tree. Each has the index that it has among all.
+func (p Place) Mounted() []volumes.Volume {
+	if i := slices.IndexFunc(p.Volumes, func(v volumes.Volume) bool { return v.Found }); i >= 0 {
+		return p.Volumes[:i]
+	}
+	return p.Volumes
+}
+
+// AddFound sets the discovered volumes to dirs. dirs must start with those that r already has, whose files exist on no
+// other host.
+func (r *Record) AddFound(dirs []string) error {
+	kept := r.Spec.Found()
+	if len(dirs) < len(kept) || !slices.Equal(dirs[:len(kept)], kept) {
+		return errs.New(errs.Conflict, "workload %s has the directories %v, and is to move with %v", r.Spec.Name, kept, dirs).WithNext("try again")
+	}
+	spec := r.Spec.WithFound(dirs)
+	if err := spec.CheckFound(); err != nil {
+		return err
+	}
+	for _, v := range spec.Volumes[len(r.Spec.Volumes):] {
+		r.Place.Volumes = append(slices.Clip(r.Place.Volumes), volumes.Volume{Volume: v, File: volumes.IsFile(v.Host)})
+		r.Added++
+	}
+	r.Spec = spec
+	return nil
+}
+
+// DropAdded undoes AddFound: the tree stays, and the next move searches anew.
+func (r *Record) DropAdded() {
+	found := r.Spec.Found()
+	r.Spec = r.Spec.WithFound(found[:len(found)-r.Added])
+	r.Place.Volumes, r.Added = r.Place.Volumes[:len(r.Place.Volumes)-r.Added], 0
+}

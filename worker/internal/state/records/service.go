@@ -1,0 +1,41 @@
+package records
+
+import (
+	"drover/worker/internal/supervisor"
+)
+
+// Service tracks an adopted workload's relation to this host's service manager. The manager supervises its own tree as
+// usual. Before drover pauses or ends that tree, it disarms the manager. The manager stays disarmed while the workload
+// is elsewhere, even after it was removed, and until it has taken over a tree that was restored here.
+type Service struct {
+	supervisor.Service
+
+	Disarmed bool `json:"disarmed,omitempty"` // set just before disarming
+	Returns  bool `json:"returns,omitempty"`  // to be given back to its manager as soon as possible
+	Ends     bool `json:"ends,omitempty"`     // the tree's exit is intended and does not rearm the service
+	// Arrives is set while the tree is migrating here. At the end, the manager takes the tree over or the earlier state
+	// is restored.
+	Arrives bool `json:"arrives,omitempty"`
+	New     bool `json:"new,omitempty"` // it was not disarmed before the tree came
+	// Pinned says that no boot starts it, because the workload has restore points.
+	Pinned bool `json:"pinned,omitempty"`
+	// Boots says that a boot started it where it last ran under its manager. So will this host's, after the handover.
+	Boots bool `json:"boots,omitempty"`
+	// Cold says that it is disarmed for a cold move. Enables says that Boots applies although this host has started it.
+	Cold    bool `json:"cold,omitempty"`
+	Enables bool `json:"enables,omitempty"`
+	// Data are the directories that the workload had when it left.
+	Data []string `json:"data,omitempty"`
+}
+
+// MarkReturn notes that the service is to be given back, if it was disarmed or pinned. giveBack does it, once that is
+// recorded.
+func (s *Service) MarkReturn() { s.Returns, s.Ends = s.Disarmed || s.Pinned, false }
+
+// Departs reverts the service to its earlier state when an incoming tree does not stay.
+func (s *Service) Departs() {
+	if s.Arrives && s.New {
+		s.MarkReturn()
+	}
+	s.Arrives, s.New = false, false
+}

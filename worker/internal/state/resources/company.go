@@ -1,0 +1,204 @@
+package resources
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/state/records"
+)
+
+// A member waits at most companyTime for its mates to make their directories, and looks every companyPause.
+const companyTime, companyPause = time.Minute, 5 * time.Millisecond
+
+// PlanCompany adapts the planned volumes of an incoming tree to its company, which may be nil.
+func PlanCompany(p *records.Place, c *volumes.Company) {
+	p.Company = c
+	for i, v := range p.Volumes {
+		if !v.Shared && c.Awaits(v.Host) {
+			p.Volumes[i] = volumes.Volume{Volume: v.Volume, Brought: true, Inner: true, On: v.On}
+		}
+	}
+}
+
+// CheckCompany refuses volumes in common that comparing their paths would get wrong.
+func CheckCompany(p records.Place) error {
+	for _, v := range p.Volumes {
+		if !v.Shared && p.Company.Shares(v.Host) && (v.File || mounts.Resolve(v.Host) != filepath.Clean(v.Host)) {
+			return errs.New(errs.Refused, "volume %s is also another member's, and is a single file or lies behind a symbolic link here", v.Host).
+				WithNext("name a directory, by its real path")
+		}
+	}
+	return nil
+}
+
+// ReceiveInCompany is ReceiveVolumes for a tree that may have a company. It returns when the mates have made their
+// directories too.
+func (h *Host) ReceiveInCompany(ctx context.Context, r *records.Record, save func() error) error {
+	c := r.Place.Company
+	if c == nil {
+		return h.ReceiveVolumes(r, save)
+	}
+	if err := errors.Join(CheckCompany(r.Place), h.mayArrive(*c)); err != nil {
+		return err
+	}
+	for _, v := range volumes.OuterFirst(r.Place.Volumes) {
+		if v.Shared {
+			continue
+		}
+		mate := func(o records.Record) bool { return c.Shares(v.Host) && c.Has(o.Spec.Name, o.Migration) }
+		if other := h.userBesides(r.Spec.Name, v.Host, mate); other != "" {
+			return errVolumeTaken(v.Host, other)
+		}
+		if v.Inner {
+			continue
+		}
+		err := h.ReceiveVolume(r.Spec.Name, &r.Place, v, save)
+		for _, inner := range c.Inside(v.Host) {
+			if err == nil {
+				err = volumes.MakeAll(filepath.Join(v.Host, inner), 0o700, nil)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.Place.Company = readied(*c, true)
+	if err := save(); err != nil {
+		return err
+	}
+	return h.awaitMates(ctx, c)
+}
+
+func readied(c volumes.Company, ready bool) *volumes.Company {
+	c.Ready = ready
+	return &c
+}
+
+func (h *Host) awaitMates(ctx context.Context, c *volumes.Company) error {
+	ctx, cancel := context.WithTimeout(ctx, companyTime)
+	defer cancel()
+	for _, m := range c.Mates {
+		if !wait.Until(ctx, companyPause, func() bool {
+			theirs := h.Store.Get(m.Name).Place.Company
+			return theirs != nil && theirs.Own.Migration == m.Migration && theirs.Ready
+		}) {
+			return errs.New(errs.Timeout, "%s has not made the volumes that it has in common with %s: %w", m.Name, c.Own.Name, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// departure is a member that has left this host, or whose arrival was undone, while a mate still had their volumes. The
+// last of the set to go cleans up for all. If one stays, so do the files.
+type departure struct {
+	Set       migration.ID  `json:"set"`
+	Workload  string        `json:"workload"`
+	Migration migration.ID  `json:"migration"`
+	Place     records.Place `json:"place"` // only the volumes in common, and Made
+}
+
+func (h *Host) departureList() string { return filepath.Join(h.Store.Dir(), "departures.json") }
+
+// changeDepartures calls f with the list, and saves its result unless it fails. No other call runs meanwhile.
+func (h *Host) changeDepartures(f func([]departure) ([]departure, error)) error {
+	h.departures.Lock()
+	defer h.departures.Unlock()
+	var all []departure
+	text, err := os.ReadFile(h.departureList())
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return errs.New(errs.Failed, "read which members of sets have left: %w", err).WithNext("remove %s; their files then stay", h.departureList())
+	}
+	if all, err = f(all); err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		return errs.Except(os.Remove(h.departureList()), fs.ErrNotExist)
+	}
+	if text, err = json.Marshal(all); err != nil {
+		return err
+	}
+	return durable.Replace(h.departureList(), text)
+}
+
+// mayArrive refuses a member that has been here and left in the same move. It would set its mates' files aside.
+func (h *Host) mayArrive(c volumes.Company) error {
+	return h.changeDepartures(func(all []departure) ([]departure, error) {
+		if slices.ContainsFunc(all, func(d departure) bool { return d.Migration == c.Own.Migration }) {
+			return nil, errs.New(errs.Conflict, "its arrival with its set was undone already").WithNext("migrate again")
+		}
+		return slices.DeleteFunc(all, func(d departure) bool { return d.Workload == c.Own.Name }), nil
+	})
+}
+
+// leaveCompany is leaveVolumes for a tree that may have moved in a company. Idempotent.
+func (h *Host) leaveCompany(s workload.Spec, p records.Place) error {
+	c := p.Company
+	if c == nil || c.Own.Migration != h.Store.Get(s.Name).Migration {
+		return h.leaveVolumes(s, p)
+	}
+	h.Store.Change(s.Name, func(r *records.Record) { r.Place.Company = readied(*c, false) }) // first: a mate that is not seen below must not go on
+	own, d := records.Place{Made: p.Made}, departure{c.Set, s.Name, c.Own.Migration, records.Place{Made: p.Made}}
+	for _, v := range p.Volumes {
+		if !v.Shared && c.Shares(v.Host) {
+			d.Place.Volumes = append(d.Place.Volumes, v)
+		} else {
+			own.Volumes = append(own.Volumes, v)
+		}
+	}
+	var failed error
+	err := h.changeDepartures(func(all []departure) ([]departure, error) {
+		all = append(slices.DeleteFunc(all, func(o departure) bool { return o.Workload == s.Name }), d)
+		ours := slices.DeleteFunc(slices.Clone(all), func(o departure) bool { return o.Set != c.Set })
+		if h.stillUsed(ours) {
+			return all, nil
+		}
+		if failed = h.cleanUp(ours); failed != nil {
+			return all, nil //nolint:nilerr // the list is saved for the next attempt
+		}
+		return slices.DeleteFunc(all, func(o departure) bool { return o.Set == c.Set }), nil
+	})
+	return errors.Join(err, failed, h.leaveVolumes(s, own))
+}
+
+// stillUsed reports whether a workload that has not left has one of the volumes of those that have.
+func (h *Host) stillUsed(left []departure) bool {
+	hasLeft := func(r records.Record) bool {
+		return slices.ContainsFunc(left, func(d departure) bool { return d.Workload == r.Spec.Name && d.Migration == r.Migration })
+	}
+	return slices.ContainsFunc(left, func(d departure) bool {
+		return slices.ContainsFunc(d.Place.Volumes, func(v volumes.Volume) bool { return h.userBesides("", v.Host, hasLeft) != "" })
+	})
+}
+
+// cleanUp removes the volumes that members had in common, and restores what those replaced.
+func (h *Host) cleanUp(left []departure) (all error) {
+	for _, brought := range []bool{false, true} { // what comes back must not be taken for a directory that drover has made
+		for _, d := range left {
+			for _, v := range d.Place.Volumes {
+				if v.Brought == brought {
+					all = errors.Join(all, leaveVolume(d.Place, v))
+				}
+			}
+		}
+	}
+	for _, d := range left {
+		h.RemoveMade(d.Workload, d.Place)
+	}
+	return all
+}

@@ -1,0 +1,126 @@
+// Package resources creates and removes what a tree has on its host: volumes, root, mount points, address, keeper and
+// images. The drivers combine these steps. Start with Host.Make and Host.TearDown.
+package resources
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"github.com/google/nftables"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/host/hostmounts"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/address"
+	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/routed"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/settings"
+)
+
+// Host creates and removes what trees have on one host. Its fields are set before the first call.
+type Host struct {
+	Store  *records.Store
+	RunDir string // keepers, images and network namespaces; lost in a reboot
+	Mount  string // of cgroup v2
+	CRIU   string // path of criu, "" looks in PATH
+	Binary string // drover's executable, for keepers; "" is the running one
+	Debug  bool
+	Log    *slog.Logger
+	Prober *network.Prober
+	Router *routed.Router // nil if the host has no cluster networks
+	// Hidden are the worker's directories, whose mounts trees do not see.
+	Hidden []string
+	// Peers groups this Host with those of the worker's drills. Drill says that it is one of those.
+	Peers *Peers
+	Drill bool
+	// DrillLog is the FailedLog of the workload that is drilled, which outlasts the drill's directories.
+	DrillLog string
+
+	// Wants returns the programs or root that this host lacks for an incoming tree. Vacant fails if a restore must not
+	// replace dir with a discovered directory. Both may be nil.
+	Wants  func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
+	Vacant func(ctx context.Context, dir string) error
+	// Go runs work in the background, until the worker ends.
+	Go func(work func(context.Context))
+	// LeavesNetwork is called before a workload's network namespace is deleted.
+	LeavesNetwork func(name string)
+
+	// Addresses and Barriers remember what the workloads should have in the network.
+	Addresses address.Ledger
+	Barriers  inflight.Barriers
+
+	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
+	asides     sync.Mutex // guards the list of what was set aside
+	departures sync.Mutex // guards the list of members that have left their company
+	roots      sync.Mutex // is held while the root cache is changed
+}
+
+// NetNSDir returns the directory of the workloads' network namespaces.
+func NetNSDir(runDir string) string { return filepath.Join(runDir, "netns") }
+
+// Address returns a workload's address on this host.
+func (h *Host) Address(s workload.Spec) address.Address {
+	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Ledger: &h.Addresses, Log: h.Log, Go: h.Go}.Of(s)
+}
+
+// AddressFree refuses a workload whose address this host or another machine in its network has already. A tree in the
+// host's network may use one of the host's own.
+func (h *Host) AddressFree(ctx context.Context, s workload.Spec) error {
+	if !s.HasOwnNetwork() {
+		return nil
+	}
+	return address.Free(ctx, h.Address(s), s)
+}
+
+// Disconnect removes the address and its fence from this host.
+func (h *Host) Disconnect(ctx context.Context, s workload.Spec) error {
+	if s.HasOwnNetwork() {
+		h.LeavesNetwork(s.Name)
+	}
+	return h.Address(s).Detach(ctx)
+}
+
+// RemoveLock removes a dump's network lock from the host's network. For a tree with its own namespace it does nothing,
+// because that is deleted as a whole.
+func (h *Host) RemoveLock(s workload.Spec, table string) error {
+	if s.HasOwnNetwork() || table == "" {
+		return nil
+	}
+	c, err := nftables.New()
+	if err != nil {
+		return errs.New(errs.Failed, "open nftables: %w", err)
+	}
+	t := &nftables.Table{Family: nftables.TableFamilyINet, Name: table}
+	c.AddTable(t) // so that deleting one that is gone is not an error
+	c.DelTable(t)
+	return errs.WrapAs(errs.Failed, c.Flush(), "remove CRIU's network lock %s", table)
+}
+
+// Sees lists the host mounts that are visible to a tree of that spec, excluding those in drover's own directories.
+func (h *Host) Sees(s workload.Spec) ([]string, error) {
+	return hostmounts.Mounts(s, h.Hidden...)
+}
+
+// PrepareLimits enables the cgroup controllers for an incoming tree's limits, and returns the limits that drover must
+// set. In a service's cgroup, the manager sets them.
+func (h *Host) PrepareLimits(r records.Record, l settings.Limits) settings.Limits {
+	own := cgroup.For(h.Mount, r.Spec.Name)
+	if r.Place.Cgroup != string(own) {
+		return nil
+	}
+	l.Prepare(own)
+	return l
+}
+
+// InCgroup reports whether a process is in that cgroup.
+func (h *Host) InCgroup(pid int, group string) bool {
+	path, err := cgroup.Of(strconv.Itoa(pid))
+	return err == nil && filepath.Join(h.Mount, path) == group
+}

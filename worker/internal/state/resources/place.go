@@ -1,0 +1,168 @@
+package resources
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// EndTime bounds the ending of keepers and cgroups.
+const EndTime = 20 * time.Second
+
+// Rootfs returns the directory that becomes the tree's root, or "" for a tree in the host's mount namespace.
+func Rootfs(s workload.Spec) string {
+	switch {
+	case s.Traits().Apart:
+		return "/"
+	case !s.Traits().Sandboxed:
+		return ""
+	case s.Rootfs == "":
+		return "/"
+	}
+	return s.Rootfs
+}
+
+// Plan returns the place that a spec needs on this host. It changes nothing. incoming says that its files come with a
+// migration; before is the place of the workload's last tree here.
+func (h *Host) Plan(s workload.Spec, incoming bool, before records.Place) (records.Place, error) {
+	p := records.Place{Cgroup: string(cgroup.For(h.Mount, s.Name)), Root: before.Root, Made: before.Made, Points: before.Points}
+	p.PidCounter = before.PidCounter
+	if root := Rootfs(s); root != "" && p.Root == "" {
+		if info, err := os.Stat(root); err != nil || !info.IsDir() {
+			return p, errs.New(errs.NotFound, "root file system %s of workload %s is not a directory on this host", root, s.Name).
+				WithNext("put it there, or choose another --rootfs")
+		}
+	}
+	var err error
+	p.Volumes, err = planVolumes(s, incoming, before)
+	return p, err
+}
+
+// MayUse refuses a cgroup that already has processes. They could belong to another worker's workload of the same name,
+// and a clean-up here would kill them.
+func MayUse(p records.Place) error {
+	if p.HasSeat || !cgroup.Group(p.Cgroup).Populated() {
+		return nil
+	}
+	return errs.New(errs.Conflict, "cgroup %s has processes that are not of a workload of this worker", p.Cgroup).
+		WithNext("see whose they are: cat %s/cgroup.procs; another worker on this machine may have a workload of that name", p.Cgroup)
+}
+
+// Make creates what p lists: the volumes, what own adds, the address and the keeper. After an error the caller calls
+// TearDown.
+func (h *Host) Make(ctx context.Context, s workload.Spec, p *records.Place, fenced bool, own func() error) (*keeper.Client, error) {
+	if err := makeVolumes(p, s); err != nil {
+		return nil, err
+	}
+	if err := own(); err != nil {
+		return nil, err
+	}
+	if err := h.Address(s).Attach(ctx, fenced); err != nil {
+		return nil, err
+	}
+	return h.Spawn(ctx, s, *p)
+}
+
+// Fate selects what TearDown does with a tree's files.
+type Fate int
+
+const (
+	KeepFiles  Fate = iota // it exited: keep the output readable
+	DropOutput             // it is removed: volumes belong to the user and stay
+	MoveAway               // it moved: also remove volumes that drover created or received
+)
+
+// TearDown kills a tree and then removes its host resources. own, which may be nil, removes its driver's. Idempotent.
+func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, fate Fate, own func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, EndTime)
+	defer cancel()
+	var all error
+	group := cgroup.Group(p.Cgroup)
+	dumped, lock := h.Keeper(s.Name).Images(), h.Keeper(s.Name).NetworkLock() // from a dump that was never recorded
+	if p.Cgroup != "" {
+		all = errors.Join(all, keeper.KillTree(ctx, group, h.Images(s.Name), dumped))
+	}
+	if t := s.Traits(); t.OwnTmpfs && !t.Sandboxed { // its keeper has no mount namespace whose end would unmount them
+		all = errors.Join(all, tmpfs.Place{Pid: os.Getpid(), Dir: h.TmpfsDir(s.Name)}.Leave())
+	}
+	all = errors.Join(all, h.EndKeeper(ctx, s.Name))
+	if p.Cgroup != "" && !p.Foreign {
+		all = errors.Join(all, group.Remove(ctx))
+	}
+	all = errors.Join(all, keeper.EndStrays(h.Images(s.Name), dumped))
+	keeper.SweepTemp(h.Images(s.Name), h.Log)
+	if own != nil { // before the fence goes: its dead sockets still send
+		all = errors.Join(all, own(ctx))
+	}
+	all = errors.Join(all, h.Disconnect(ctx, s), h.RemoveLock(s, p.Lock), h.RemoveLock(s, lock), h.RemoveImages(s.Name))
+	h.RemoveStubs(s, p)
+	if fate == MoveAway {
+		all = errors.Join(all, h.leaveCompany(s, p))
+	}
+	if fate == DropOutput {
+		all = errors.Join(all, h.dropAside(h.Store.Output(s.Name)))
+	}
+	if fate != KeepFiles {
+		all = errors.Join(all, os.RemoveAll(h.Store.Output(s.Name)), h.DropRoot(s.Name), h.ForgetAsides())
+		all = errors.Join(all, h.removeMountPoints(s, p))
+		h.RemoveMade(s.Name, p)
+	}
+	if all != nil {
+		return errs.New(errs.KindOf(all), "remove what is left of workload %s: %w", s.Name, all)
+	}
+	return nil
+}
+
+// LetGo takes a living tree out of the cgroup that drover has made for it, into the host's topmost one.
+func (h *Host) LetGo(ctx context.Context, p records.Place) error {
+	if group := cgroup.Group(p.Cgroup); p.Cgroup != "" && !p.Foreign {
+		if err := group.MoveAll(cgroup.Group(h.Mount)); err != nil {
+			h.Log.Warn("a released tree stays in its cgroup", "cgroup", group, "error", err)
+		} else if !group.Populated() {
+			return group.Remove(ctx)
+		}
+	}
+	return nil
+}
+
+// RemoveMade removes the directories that drover has made in the host's file system, if they are empty and nobody
+// else's.
+func (h *Host) RemoveMade(name string, p records.Place) {
+	for _, dir := range slices.Backward(p.Made) {
+		if !h.mountsAt(name, dir) {
+			_ = volumes.Remove(dir) // one with something in it stays
+		}
+	}
+}
+
+// mkdirs makes a directory and those above it and notes the new ones.
+func mkdirs(p *records.Place, path string, mode uint32) error {
+	return volumes.MakeAll(path, mode, func(made string) { p.Made = append(p.Made, made) })
+}
+
+// Claim plans the place of r's tree, whose files are on this host, and records it before anything of it is made.
+func (h *Host) Claim(r *records.Record) error {
+	p, err := h.Plan(r.Spec, false, r.Place)
+	if err != nil {
+		return err
+	}
+	if r.Service.Name != "" && r.Place.Cgroup != "" { // it is restored into its service's
+		r.Place.Volumes = p.Volumes // its driver has planned the rest
+		p = r.Place
+	}
+	if err := MayUse(p); err != nil {
+		return err
+	}
+	r.Place = p
+	return h.Store.Put(*r)
+}

@@ -1,0 +1,295 @@
+package resources
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+)
+
+// planVolumes plans the directories of a spec's volumes. It changes nothing. incoming says that their files come with a
+// migration; before is the place of the workload's last tree here, whose files are still there.
+func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volumes.Volume, error) {
+	var all []volumes.Volume
+	var seen mounts.Table
+	if len(s.Volumes) > 0 {
+		seen, _ = mounts.Own() // without them, HasData checks less
+	}
+	for _, v := range s.Volumes {
+		vol := volumes.Volume{Volume: v}
+		if i := slices.IndexFunc(before.Volumes, func(b volumes.Volume) bool { return b.Host == v.Host }); i >= 0 {
+			vol = before.Volumes[i]
+			vol.Volume = v
+		}
+		err := lookAtVolume(s, &vol, incoming)
+		switch {
+		case err != nil || !incoming || v.Shared:
+		case vol.File:
+			vol, err = volumes.IncomingFile(v)
+		default:
+			vol, err = volumes.Incoming(v, s.Volumes)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if m, ok := seen.At(v.Host); ok && m.FSType != "tmpfs" {
+			vol.On = m.Mountpoint
+		}
+		all = append(all, vol)
+	}
+	return all, nil
+}
+
+// lookAtVolume notes whether a volume is a single file. What is yet to come says that itself.
+func lookAtVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
+	info, err := os.Lstat(v.Host)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return errs.New(errs.Failed, "volume %s of workload %s: %w", v.Host, s.Name, err)
+	case err != nil && v.Shared:
+		return errs.New(errs.NotFound, "shared volume %s of workload %s is not on this host", v.Host, s.Name).WithNext("mount it here as on the other hosts")
+	case err != nil:
+	case incoming && !v.Shared:
+		if !v.File && !info.IsDir() {
+			return errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host", v.Host, s.Name).WithNext("move it away")
+		}
+	case !info.IsDir() && !info.Mode().IsRegular():
+		return errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host, nor a regular file", v.Host, s.Name).
+			WithNext("for a symbolic link, name what it leads to, or the directory that it is in")
+	case v.File != !info.IsDir():
+		*v = volumes.Volume{Volume: v.Volume, File: !info.IsDir()}
+	}
+	if !v.File || v.Shared {
+		return nil
+	}
+	for _, other := range s.Volumes {
+		if other != v.Volume && !other.Shared && (mounts.Below(mounts.Resolve(other.Host), mounts.Resolve(v.Host)) || volumes.InFamily(other.Host, v.Host)) {
+			return errs.New(errs.Invalid, "workload %s: the file %s moves with volume %s already", s.Name, v.Host, other.Host).WithNext("name only one of the two")
+		}
+	}
+	return nil
+}
+
+// Awaited returns the place from which to plan an incoming workload's. files are those of its volumes that are single files.
+func Awaited(files []string) (p records.Place) {
+	for _, file := range files {
+		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: file}, File: true})
+	}
+	return p
+}
+
+// ReceiveVolumes makes the directories that r's volumes are received in. save is called before anything is done that r
+// does not list yet.
+func (h *Host) ReceiveVolumes(r *records.Record, save func() error) error {
+	for _, v := range volumes.OuterFirst(r.Place.Volumes) {
+		if v.Shared {
+			continue
+		}
+		if other := h.UserOf(r.Spec.Name, v.Host); other != "" {
+			return errVolumeTaken(v.Host, other)
+		}
+		if err := h.ReceiveVolume(r.Spec.Name, &r.Place, v, save); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func errVolumeTaken(dir, other string) error {
+	return errs.New(errs.Conflict, "volume %s is also workload %s's on this host", dir, other).
+		WithNext("move one of the two elsewhere, or mark the volume :shared if every host sees the same files")
+}
+
+// ReceiveVolume makes the directory that one volume is received in.
+func (h *Host) ReceiveVolume(workload string, p *records.Place, v *volumes.Volume, save func() error) error {
+	if v.SetAside != "" {
+		if err := h.noteAside(workload, *v); err != nil {
+			return err
+		}
+	}
+	if err := mkdirs(p, filepath.Dir(v.Host), 0o755); err != nil {
+		return errs.New(errs.Failed, "make the directory above volume %s: %w", v.Host, err)
+	}
+	err := v.Receive()
+	if errors.Is(err, unix.EXDEV) && !v.File { // a directory of an overlay's lower layer cannot be renamed
+		if err = v.StayWithin(); err != nil {
+			return err
+		}
+		if err = errors.Join(h.noteAside(workload, *v), save()); err != nil {
+			return err
+		}
+		err = v.Receive()
+	}
+	if v.SetAside != "" { // another workload's ForgetAsides may have dropped the entry before the rename
+		err = errors.Join(err, h.noteAside(workload, *v))
+	}
+	return err
+}
+
+// makeVolumes makes the directories of volumes that are not there. They belong to the user who runs the workload.
+func makeVolumes(p *records.Place, s workload.Spec) error {
+	for _, v := range p.Volumes {
+		if files.Exists(v.At()) || v.File && v.Found {
+			continue
+		}
+		if v.File {
+			if err := v.MakeFile(); err != nil {
+				return errs.New(errs.Failed, "make volume %s of workload %s: %w", v.Host, s.Name, err)
+			}
+			continue
+		}
+		made := len(p.Made)
+		if err := mkdirs(p, v.At(), 0o755); err != nil {
+			return errs.New(errs.Failed, "make volume %s of workload %s: %w", v.At(), s.Name, err)
+		}
+		if len(p.Made) == made {
+			continue
+		}
+		uid, gid, err := keeper.IDs(s.User)
+		if err == nil {
+			err = volumes.Give(v.At(), uid, gid)
+		}
+		if err != nil {
+			return errs.New(errs.Failed, "give volume %s to the user of workload %s: %w", v.At(), s.Name, err)
+		}
+	}
+	return nil
+}
+
+// leaveVolumes removes the volumes of a tree that has moved away, and restores what they replaced. It keeps directories
+// that predate drover or that another workload uses.
+func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
+	for _, v := range p.Volumes {
+		if v.Shared {
+			continue
+		}
+		if other := h.UserOf(s.Name, v.Host); other != "" {
+			h.Log.Warn("a volume's files stay: another workload uses them", "volume", v.Host, "workload", s.Name, "other", other)
+			continue
+		}
+		all = errors.Join(all, leaveVolume(p, v))
+	}
+	return all
+}
+
+func leaveVolume(p records.Place, v volumes.Volume) error {
+	switch {
+	case v.Staged != "":
+		return volumes.RemoveAll(v.Staged)
+	case v.Brought:
+		return v.PutBack()
+	case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name a stranger
+		return v.RemoveFamily()
+	case slices.Contains(p.Made, v.Host):
+		return volumes.RemoveAll(v.Host)
+	}
+	return nil
+}
+
+// SharedWith returns a note for each private volume that another local workload also uses.
+func (h *Host) SharedWith(s workload.Spec) (notes []string) {
+	for _, v := range s.Volumes {
+		if other := h.UserOf(s.Name, v.Host); other != "" && !v.Shared {
+			notes = append(notes, "volume "+v.Host+" is also workload "+other+"'s: they can move only together, unless it is :shared")
+		}
+	}
+	return notes
+}
+
+// UserOf returns another local workload whose volumes overlap path (volumes.Meets), or "". Exited workloads count,
+// because their files still matter.
+func (h *Host) UserOf(name, path string) string {
+	return h.userBesides(name, path, func(records.Record) bool { return false })
+}
+
+// userBesides is UserOf without the workloads that skip selects.
+func (h *Host) userBesides(name, path string, skip func(records.Record) bool) string {
+	seen, err := mounts.Own()
+	if err != nil {
+		h.Log.Warn("cannot read the mounts; comparing volumes by path only", "error", err)
+	}
+	for _, other := range h.Store.Others(name) {
+		if !skip(other) && volumes.Meets(seen, other.Spec, path) {
+			return other.Spec.Name
+		}
+	}
+	return ""
+}
+
+// OwnVolumes plans the volumes of a running tree, whose directories must exist. before is the place of the workload's
+// previous tree here.
+func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error) {
+	for _, v := range s.Volumes {
+		if !files.Exists(v.Host) && !slices.ContainsFunc(before.Volumes, func(b volumes.Volume) bool { return b.File && b.Host == v.Host }) {
+			return nil, errs.New(errs.NotFound, "there is no directory or file %s on this host, which is to be a volume of workload %s", v.Host, s.Name)
+		}
+	}
+	return planVolumes(s, false, before)
+}
+
+// HasData fails if a volume of r's last tree is gone, or is empty and no longer on its file system: that may not be
+// mounted yet. The next tree would start on nothing.
+func HasData(r records.Record) error {
+	seen, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	for _, v := range r.Place.Volumes {
+		now, _ := seen.At(v.Host)
+		if now == nil || now.FSType == "tmpfs" || v.Found && v.On == "" || !slices.ContainsFunc(r.Spec.Volumes, func(s workload.Volume) bool { return s.Host == v.Host }) {
+			continue
+		}
+		moved := v.On != "" && now.Mountpoint != v.On
+		if !files.Exists(v.Host) && (moved || !v.Found) || moved && isEmpty(v.Host) {
+			return errs.New(errs.Refused, "its volume %s is missing, or its file system is not mounted", v.Host).
+				WithNext("mount it; to start without its files, make that directory with a file in it")
+		}
+	}
+	return nil
+}
+
+func isEmpty(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(1)
+	return len(names) == 0
+}
+
+// RenewVolumes brings r's volumes up to date for a new tree. A reboot or a service manager may have removed a directory
+// or made it anew; it is then the host's own.
+func RenewVolumes(r *records.Record) {
+	r.Place.Volumes = slices.Clone(r.Place.Volumes)
+	for i, v := range r.Place.Volumes {
+		if !v.Dir.IsZero() && v.Replaced() {
+			r.Place.Volumes[i] = volumes.Volume{Volume: v.Volume, File: v.File}
+		}
+	}
+	gone := func(v workload.Volume) bool {
+		return v.Found && !slices.ContainsFunc(volumes.Members(v.Host), files.Exists)
+	}
+	r.Spec.Volumes = slices.DeleteFunc(slices.Clone(r.Spec.Volumes), gone)
+	r.Place.Volumes = slices.DeleteFunc(r.Place.Volumes, func(v volumes.Volume) bool { return gone(v.Volume) })
+}
+
+// MayReplace refuses to replace a directory that others use with a discovered volume, which no user asked for.
+func (h *Host) MayReplace(ctx context.Context, v workload.Volume) error {
+	if !v.Found || h.Vacant == nil {
+		return nil
+	}
+	return h.Vacant(ctx, v.Host)
+}

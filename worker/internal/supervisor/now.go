@@ -1,0 +1,210 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/worker/internal/container"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// Now is what a manager says of a service at one moment.
+type Now struct {
+	State
+	Up     bool   // its start is complete
+	Main   int    // its main process, 0 if it has none or that is unknown
+	Cgroup string // below the mount point; it has processes whenever the service runs; "" if that is unknown
+	// Coming says that a start is under way or scheduled. Settling says that the manager has not decided about a
+	// restart yet.
+	Coming, Settling bool
+	// Ordered says that its last main process was ended on an order. Automatic says that Restart= has started the
+	// present one.
+	Ordered, Automatic bool
+	Failure            string    // why its last run has failed, in the manager's word, or ""
+	Began              time.Time // of its last start
+	Boots              bool      // a boot starts it
+}
+
+// Now asks the service's manager.
+func (s Service) Now(ctx context.Context) (now Now, err error) {
+	if unit := s.unit(); unit != "" {
+		now, err = unitNow(ctx, unit)
+	} else {
+		now, err = containerNow(ctx, s)
+	}
+	return now, errs.Wrap(err, "ask for %s", s)
+}
+
+// unit returns the unit of systemd that starts the service, "" if none does.
+func (s Service) unit() string {
+	if s.Manager == systemdName {
+		return s.Name
+	}
+	return s.Unit
+}
+
+// errJobEnded says that a unit's job has ended after its state was read. Together the two would make a unit that has just
+// started look like one that nothing starts.
+var errJobEnded = errors.New("its state keeps changing")
+
+func unitNow(ctx context.Context, name string) (now Now, err error) {
+	const tries = 10
+	for range tries {
+		if now, err = readNow(ctx, name); !errors.Is(err, errJobEnded) {
+			break
+		}
+	}
+	return now, err
+}
+
+func readNow(ctx context.Context, name string) (now Now, err error) {
+	err = withUnit(ctx, name, func(c *dbus.Conn, u unit) error {
+		job := ""
+		if u.hasJob {
+			jobs, err := c.ListJobsContext(ctx)
+			if err != nil {
+				return err
+			}
+			i := slices.IndexFunc(jobs, func(j dbus.JobStatus) bool { return j.Unit == u.name })
+			if i < 0 {
+				return errJobEnded
+			}
+			job = jobs[i].JobType
+		}
+		now = Now{
+			State: State{Restart: u.restart, Wanted: u.refused, Exit: u.exit}, Up: u.active && !u.remains, Main: u.main, Began: u.began, Boots: u.boots(ctx, c),
+			Coming:    u.state == "activating" || job == "start" || strings.HasSuffix(job, "restart"),
+			Settling:  u.state == "deactivating" && job == "",
+			Ordered:   job != "" && job != "start" || u.leftFirst && (u.result == "success" || u.exit.Code == 128+int(unix.SIGTERM)),
+			Automatic: u.restarts > 0,
+		}
+		if u.slice != "" {
+			now.Cgroup = filepath.Join(slicePath(u.slice), u.name)
+		}
+		if u.result != "success" {
+			now.Failure = u.result
+		}
+		return nil
+	})
+	return now, err
+}
+
+func containerNow(ctx context.Context, s Service) (Now, error) {
+	c, err := container.For(s.Manager).Inspect(ctx, s.Name)
+	if err != nil && errs.KindOf(err) == errs.NotFound {
+		return Now{}, nil
+	}
+	now := Now{
+		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: c.Restart == "always",
+		Automatic: c.Restarts > 0, Coming: c.Restarting, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
+	}
+	const bySignal = 128
+	switch {
+	case err != nil || now.Up || c.ExitCode < 0: // podman does not know
+	case c.ExitCode > bySignal && c.ExitCode <= bySignal+64:
+		now.Exit = Exit{Known: true, Signal: c.ExitCode - bySignal}
+	default:
+		now.Exit = Exit{Known: true, Code: c.ExitCode}
+	}
+	if c.OutOfMemory && !now.Up {
+		now.Failure = "oom-kill"
+	}
+	return now, err
+}
+
+// restartsWithin is how long after its end a manager may still restart a container.
+const restartsWithin = 10 * time.Second
+
+// ShuttingDown reports whether systemd is taking this host down.
+func ShuttingDown(ctx context.Context) bool {
+	if !Booted() {
+		return false
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	state, err := c.SystemStateContext(ctx)
+	return err == nil && state.Value.Value() == "stopping"
+}
+
+// ContainerIn returns the id of the container that runs in a unit's cgroup, "" if none does.
+func ContainerIn(group string) string {
+	all, _ := filepath.Glob(filepath.Join(globEscaper.Replace(group), "*"))
+	for _, dir := range all {
+		if id := container.IDIn(filepath.Base(dir)); id != "" && cgroup.Group(dir).Populated() {
+			return id
+		}
+	}
+	return ""
+}
+
+var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
+
+// Restart has the manager stop the service by its own commands and start it again. It returns once the order is given.
+func (s Service) Restart(ctx context.Context, grace time.Duration) (err error) {
+	if name := s.unit(); name == "" {
+		err = container.RestorerFor(s.Manager).Restart(ctx, s.Name, grace)
+	} else {
+		err = withUnit(ctx, name, func(c *dbus.Conn, _ unit) error {
+			_ = c.ResetFailedUnitContext(ctx, name) // an operator's restarts do not count towards the start limit
+			_, err := c.RestartUnitContext(ctx, name, "replace", nil)
+			return err
+		})
+	}
+	return errs.Wrap(err, "restart %s", s)
+}
+
+// Enable makes this host's boots start a unit, as `systemctl add-wants multi-user.target` does, unless they do so
+// already. `systemctl disable` undoes it.
+func (s Service) Enable(ctx context.Context) error {
+	if s.Manager != systemdName { // a container's policy or its unit's file say so
+		return nil
+	}
+	err := withUnit(ctx, s.Name, func(c *dbus.Conn, u unit) error {
+		if u.file == "" || u.boots(ctx, c) {
+			return nil
+		}
+		return errors.Join(writeLink(u.file, filepath.Join(units, "multi-user.target.wants", u.name)), c.ReloadContext(ctx))
+	})
+	return errs.Wrap(err, "have boots start %s", s)
+}
+
+// Blocked returns since when drover keeps a unit of this host from being started, whatever workload has caused that, and
+// the directories that systemd makes for it. since is zero if it can be started.
+func (s Service) Blocked(ctx context.Context) (since time.Time, dirs []string, err error) {
+	name := s.unit()
+	if name == "" {
+		return since, nil, nil
+	}
+	if since = writtenAt(dropIn(name)); since.IsZero() && !exists(pinToken(name)) {
+		since = writtenAt(pinDropIn(name))
+	}
+	if !since.IsZero() {
+		err = withUnit(ctx, name, func(_ *dbus.Conn, u unit) error { dirs = u.dirs; return nil })
+	}
+	return since, dirs, err
+}
+
+// withUnit calls f with what systemd says of a unit.
+func withUnit(ctx context.Context, name string, f func(*dbus.Conn, unit) error) error {
+	c, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	u, err := look(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	return f(c, u)
+}

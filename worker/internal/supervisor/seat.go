@@ -1,0 +1,189 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/wait"
+)
+
+// A hardened service is restored into a sandbox that systemd has made for its seat: a process that does nothing, and is the
+// unit's main one until the tree takes its place. To the rest of this package a unit with only a seat does not run.
+
+// seated is the drop-in that makes a disarmed unit start its seat. The program comes as standard input, because the sandbox
+// may hide it or forbid executing it. If the seat dies the sandbox goes, and so must a tree in it.
+const seated = `# drover keeps this service's sandbox ready for a tree that is arriving. It removes this file when that has ended.
+[Unit]
+Description=%%n, kept ready by drover for a tree that is arriving
+ConditionPathExists=
+AssertPathExists=
+StartLimitIntervalSec=0
+[Service]
+Type=exec
+NotifyAccess=main
+ExecCondition=
+ExecStartPre=
+ExecStart=
+ExecStart=` + seatCommand + ` %%n
+ExecStartPost=
+ExecReload=
+StandardInput=file:%s
+StandardOutput=null
+StandardError=null
+TTYReset=no
+TTYVHangup=no
+TTYVTDisallocate=no
+PAMName=
+SystemCallFilter=
+KillMode=control-group
+KillSignal=SIGKILL
+`
+
+// seatCommand runs the program of package pid1, for a command that cannot exist.
+const seatCommand = "/proc/self/fd/0 2147483647"
+
+// seatDropIn returns the path of seated. It sorts after dropIn, and does not outlast a boot.
+func seatDropIn(unit string) string {
+	return filepath.Join("/run/systemd/system", unit+".d", "zzz-drover-seat.conf")
+}
+
+// isSeat reports whether a process is the seat of a unit.
+func isSeat(pid int, unit string) bool {
+	line, _ := proc.Head(pid, "cmdline") // it may have ended
+	return strings.ReplaceAll(string(line), "\x00", " ") == seatCommand+" "+unit+" "
+}
+
+// Seat starts the seat of a disarmed unit, unless it has one, and returns its pid. program is the file of package pid1.
+func (s Service) Seat(ctx context.Context, program string) (pid int, err error) {
+	defer func() { err = errs.Wrap(err, "have systemd make the sandbox of %s", s.Name) }()
+	c, err := connect(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	u, err := look(ctx, c, s.Name)
+	if err != nil || u.seat != 0 {
+		return u.seat, err
+	}
+	text := fmt.Sprintf(seated, strings.ReplaceAll(program, "%", "%%"))
+	if u.hasOpenFile {
+		text += "OpenFile=\n"
+	}
+	if err := writeDropIn(seatDropIn(s.Name), text); err != nil {
+		return 0, err
+	}
+	if err := reload(ctx, c); err != nil {
+		return 0, err
+	}
+	how, err := startUnit(ctx, c, s.Name, "ignore-dependencies") // they may be sockets that the tree has
+	if err == nil {
+		u, err = look(ctx, c, s.Name)
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case u.seat == 0:
+		return 0, errs.New(errs.Failed, "its start ended as %q", how).WithNext("see `journalctl -u %s` on that host", s.Name)
+	case u.watchdog == 0:
+		return u.seat, nil
+	}
+	if err := writeDropIn(seatDropIn(s.Name), text+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
+		return 0, err
+	}
+	return u.seat, setWatchdog(ctx, c, s.Name, u.seat, never)
+}
+
+// OpenSeat returns a pidfd of the service's seat, which has that pid.
+func (s Service) OpenSeat(pid int) (*os.File, error) {
+	fd, err := unix.PidfdOpen(pid, 0)
+	if err == nil && isSeat(pid, s.Name) {
+		return os.NewFile(uintptr(fd), "seat"), nil
+	}
+	if err == nil {
+		unix.Close(fd)
+	}
+	return nil, errs.New(errs.Failed, "%s has been stopped while it was kept ready for the tree", s).WithNext("try again")
+}
+
+// Unseat undoes Seat. Unless systemd has taken a tree over, that stops the unit.
+func (s Service) Unseat(ctx context.Context) error {
+	if s.Manager != systemdName || writtenAt(seatDropIn(s.Name)).IsZero() {
+		return nil
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return errs.Wrap(unseat(ctx, c, s.Name), "end the process that has kept the sandbox of %s", s.Name)
+}
+
+func unseat(ctx context.Context, c *dbus.Conn, name string) error {
+	path := seatDropIn(name)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return errs.Except(err, fs.ErrNotExist)
+	}
+	u, err := look(ctx, c, name)
+	switch watchdog := watchdogIn(text); {
+	case err != nil:
+	case u.main == 0:
+		err = systemd{}.Stop(ctx, name)
+	case watchdog != 0:
+		err = setWatchdog(ctx, c, name, u.main, watchdog)
+	}
+	all, unlisted := proc.All()
+	if err = errors.Join(err, unlisted); err != nil {
+		return err
+	}
+	for _, pid := range all {
+		if isSeat(pid, name) {
+			_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
+		}
+	}
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	_ = os.Remove(filepath.Dir(path)) // unless others have a drop-in there
+	return reload(ctx, c)
+}
+
+// takeSeat makes root the main process of a unit in the place of its seat.
+func takeSeat(ctx context.Context, c *dbus.Conn, u unit, root int) error {
+	if err := notify(u.name, u.seat, fmt.Sprintf("MAINPID=%d", root)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
+	defer cancel()
+	for u.main != root { // systemd says nothing when it has taken a message
+		var err error
+		if u, err = look(ctx, c, u.name); err != nil {
+			return err
+		}
+		if u.main != root && (u.seat == 0 || !wait.Sleep(ctx, 5*time.Millisecond)) {
+			return errs.New(errs.Failed, "its main process is %d", max(u.main, u.seat)).WithNext("see `systemctl status %s`", u.name)
+		}
+	}
+	err := unseat(ctx, c, u.name)
+	if err == nil {
+		u, err = look(ctx, c, u.name)
+	}
+	if err == nil {
+		err = u.reload.keepWorking(u.name, root)
+	}
+	if err == nil {
+		_, err = c.StartUnitContext(ctx, u.name, "replace", nil) // it runs: only what it wants is started
+	}
+	return err
+}

@@ -1,0 +1,156 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/worker/internal/container"
+)
+
+// A manager kills a program that does not stop in time. A cold move must not, because the program may have data that it
+// could not save. So the stop is taken apart: BeginStop, a wait by the caller, and FinishStop once the program has ended.
+
+// Ordinary reports whether an exit is known to be how a program stops on that signal: with code 0, by the signal, or
+// with 128 plus its number, as a shell or a JVM does.
+func (e Exit) Ordinary(sent unix.Signal) bool {
+	const bySignal = 128
+	return e.Known && (e.Code == 0 && e.Signal == 0 || sent != unix.SIGKILL && (e.Signal == int(sent) || e.Code == bySignal+int(sent)))
+}
+
+func (e Exit) String() string {
+	switch {
+	case !e.Known:
+		return "exit status unknown"
+	case e.Signal != 0:
+		return "signal " + cmp.Or(strings.TrimPrefix(unix.SignalName(unix.Signal(e.Signal)), "SIG"), strconv.Itoa(e.Signal))
+	}
+	return fmt.Sprint("exit code ", e.Code)
+}
+
+// Stopping is what a manager says of a service that is to stop.
+type Stopping struct {
+	Signal unix.Signal   // that asks its program to stop
+	Limit  time.Duration // its own time for the stop, 0 if it has none
+	// Busy says that the manager is stopping it, and gives up by itself. GaveUp says that it has done so, or has finished.
+	Busy, GaveUp bool
+
+	bySignal  bool   // the manager would do nothing but send Signal to the main process
+	waitsAll  bool   // the manager waits for all of its processes
+	result    string // systemd's Result=, "" for success
+	exit      Exit   // of its main process
+	failedCmd string // a command of its stop that has failed
+}
+
+// Stopping asks the service's manager.
+func (s Service) Stopping(ctx context.Context) (Stopping, error) {
+	if s.Manager != systemdName {
+		c, err := container.For(s.Manager).Inspect(ctx, s.Name)
+		return Stopping{Signal: c.StopSignal.Signal(), Limit: c.StopTimeout}, errs.Wrap(err, "ask for %s", s)
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return Stopping{}, err
+	}
+	defer c.Close()
+	general, err := c.GetUnitPropertiesContext(ctx, s.Name)
+	if err != nil {
+		return Stopping{}, errs.Wrap(err, "ask for %s", s)
+	}
+	service, err := c.GetUnitTypePropertiesContext(ctx, s.Name, "Service")
+	return stoppingOf(general, service), errs.Wrap(err, "ask for %s", s)
+}
+
+// stoppingOf reads a Stopping from a unit's properties (org.freedesktop.systemd1(5)).
+func stoppingOf(general, service map[string]any) (st Stopping) {
+	signal, _ := service["KillSignal"].(int32)
+	st.Signal, st.exit, st.waitsAll = cmp.Or(unix.Signal(signal), unix.SIGTERM), exitOf(service), service["KillMode"] == "control-group"
+	if limit, _ := service["TimeoutStopUSec"].(uint64); limit < math.MaxInt64/1000 {
+		st.Limit = time.Duration(limit) * time.Microsecond
+	}
+	state := general["ActiveState"]
+	st.Busy, st.GaveUp = state == "deactivating" && st.Limit != 0, state == "inactive" || state == "failed"
+	if result, _ := service["Result"].(string); result != "success" {
+		st.result = result
+	}
+	stops, _ := service["ExecStop"].([][]any)
+	after, _ := service["ExecStopPost"].([][]any)
+	for _, command := range slices.Concat(after, stops) { // path, arguments, ignores errors, four times, pid, code, status
+		if len(command) == 10 && command[2] == false && command[9] != int32(0) {
+			st.failedCmd, _ = command[0].(string)
+		}
+	}
+	main, _ := service["MainPID"].(uint32)
+	watchdog, _ := service["WatchdogUSec"].(uint64)
+	st.bySignal = len(stops) == 0 && main != 0 && service["SendSIGHUP"] == false && service["KillMode"] != "none" &&
+		(watchdog == 0 || watchdog == math.MaxUint64)
+	return st
+}
+
+// unclean says why a unit's stop was not clean, or returns "". left says that processes of it remain.
+func (st Stopping) unclean(left bool) string {
+	switch {
+	case st.failedCmd != "":
+		return "its stop command " + st.failedCmd + " has failed"
+	case st.result == "timeout", left && st.waitsAll:
+		return "its stop has timed out"
+	case st.result == "": // systemd has applied SuccessExitStatus=
+		return ""
+	case st.result != "exit-code" && st.result != "signal" && st.result != "core-dump":
+		return st.result
+	case st.exit.Ordinary(st.Signal):
+		return ""
+	}
+	return st.exit.String()
+}
+
+// BeginStop asks a service that was disarmed by DisarmCold to stop, in such a way that nothing kills it. st is its
+// Stopping. processes is how many it has, and signalRoot signals the first.
+func (s Service) BeginStop(ctx context.Context, st Stopping, processes int, signalRoot func(unix.Signal) error) error {
+	if s.Manager != systemdName {
+		return signalRoot(st.Signal)
+	}
+	c, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if st.bySignal && (processes == 1 || !st.waitsAll) { // the unit then stays active if its program refuses
+		err = c.KillUnitWithTarget(ctx, s.Name, dbus.Main, int32(st.Signal))
+	} else {
+		_, err = c.StopUnitContext(ctx, s.Name, "replace", nil)
+	}
+	return errs.Wrap(err, "stop %s", s)
+}
+
+// FinishStop lets the manager complete the stop of a service whose first process has ended, and says why that was not
+// clean, or returns "". exit is what else is known of that process, and left reports whether others remain.
+func (s Service) FinishStop(ctx context.Context, exit Exit, left func() bool) (unclean string, err error) {
+	if err := s.Stop(ctx); err != nil {
+		return "", err
+	}
+	st, err := s.Stopping(ctx)
+	if err != nil || s.Manager == systemdName {
+		return st.unclean(left()), err
+	}
+	if !exit.Known {
+		now, err := s.Now(ctx)
+		if exit = now.Exit; err != nil || now.Up {
+			return "", errors.Join(err, errs.New(errs.Unavailable, "%s has not noticed that its program has ended", s))
+		}
+	}
+	if exit.Ordinary(st.Signal) {
+		return "", nil
+	}
+	return exit.String(), nil
+}

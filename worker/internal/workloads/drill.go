@@ -1,0 +1,157 @@
+package workloads
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/network/address"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/tree/probe"
+)
+
+// A drill runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
+// for a real workload. If the worker dies, the next one removes the drill's remains.
+
+func (h *Host) drillState(id string) string { return filepath.Join(h.cfg.StateDir, "drills", id) }
+func (h *Host) drillRun(id string) string   { return filepath.Join(h.cfg.RunDir, "drills", id) }
+
+// Drill restores a workload from a restore point in isolation, probes it, and removes it again.
+func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (report workerapi.DrillReport, err error) {
+	for _, p := range req.Probes {
+		if err := p.Check(); err != nil {
+			return report, err
+		}
+	}
+	report = workerapi.DrillReport{Workload: name, Began: time.Now().UTC()}
+	var random [4]byte
+	rand.Read(random[:]) // never fails
+	id := "drill-" + hex.EncodeToString(random[:])
+	own, err := h.openDrill(ctx, id)
+	if err != nil {
+		return report, errs.New(errs.KindOf(err), "begin a drill of workload %s: %w", name, err)
+	}
+	defer func() {
+		if left := h.endDrill(context.WithoutCancel(ctx), own, id); left != nil {
+			err = errors.Join(err, errs.New(errs.KindOf(left), "remove what a drill of workload %s has made: %w", name, left).
+				WithNext("restart the worker of this host: it tries again"))
+		}
+	}()
+	own.here.DrillLog = h.here.FailedLog(name)
+	var saved *container.Saved
+	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
+		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
+			return err
+		}
+		report.Point = m.Made
+		report.Age = report.Began.Sub(m.Made)
+		m.Unmounted = m.Spec.Found()
+		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
+			m.Spec.Address, m.Spec.Gateway = saved.Address(), ""
+		}
+		return h.isolateSpec(m, id)
+	})
+	if failed == nil {
+		report.Restored = time.Since(report.Began)
+		copied := own.prober(st)
+		if saved != nil {
+			copied.Inner = saved.InnerPort
+		}
+		report.Probes, failed = copied.Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
+	}
+	if ctx.Err() != nil {
+		return report, ctx.Err()
+	}
+	if failed != nil {
+		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
+		return report, nil
+	}
+	report.Answered = time.Since(report.Began)
+	return report, nil
+}
+
+// isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
+func (h *Host) isolateSpec(m *snapshot.Manifest, id string) error {
+	if shared := m.Spec.Shared(); len(shared) > 0 {
+		return errs.New(errs.Refused, "volume %s of workload %s is shared: a drill would write to the files that the workload uses", shared[0], m.Spec.Name)
+	}
+	m.Isolate(filepath.Join(h.drillState(id), "volumes"))
+	m.Spec.Name = id
+	return address.Isolate(&m.Spec)
+}
+
+// openDrill makes the Host of a drill.
+func (h *Host) openDrill(ctx context.Context, id string) (*Host, error) {
+	cfg := h.cfg
+	cfg.StateDir, cfg.RunDir, cfg.OnExit, cfg.parent = h.drillState(id), h.drillRun(id), nil, h.here
+	cfg.Log = h.log.With("drill", id)
+	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
+		return nil, err
+	}
+	return Open(ctx, cfg)
+}
+
+// endDrill removes a drill with all that it has made.
+func (h *Host) endDrill(ctx context.Context, own *Host, id string) error {
+	err := own.Remove(ctx, id, true)
+	if errs.KindOf(err) == errs.NotFound {
+		err = nil
+	}
+	own.Close()
+	if err != nil { // keep the records, which a retry needs
+		return err
+	}
+	err = errors.Join(os.RemoveAll(h.drillRun(id)), os.RemoveAll(h.drillState(id)))
+	_ = os.Remove(filepath.Dir(h.drillRun(id))) // unless there are others
+	_ = os.Remove(filepath.Dir(h.drillState(id)))
+	return err
+}
+
+// sweepDrills removes the drills that a dead worker left behind.
+func (h *Host) sweepDrills(ctx context.Context) {
+	left, _ := os.ReadDir(filepath.Join(h.cfg.StateDir, "drills")) // mostly there is none
+	for _, d := range left {
+		own, err := h.openDrill(ctx, d.Name())
+		if err == nil {
+			err = h.endDrill(ctx, own, d.Name())
+		}
+		if err != nil {
+			h.log.Error("cannot remove a drill's leftovers; the next worker retries", "drill", d.Name(), "error", err)
+		}
+	}
+}
+
+// Probe runs probes against a local workload, from inside its namespaces.
+func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (report workerapi.ProbeReport, err error) {
+	for _, p := range req.Probes {
+		if err := p.Check(); err != nil {
+			return report, err
+		}
+	}
+	st, err := h.Get(ctx, name)
+	if err != nil {
+		return report, err
+	}
+	all, failed := h.prober(st).Ask(ctx, req, time.Now())
+	if ctx.Err() != nil {
+		return report, ctx.Err()
+	}
+	report.Probes = all
+	if failed != nil {
+		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
+	}
+	return report, nil
+}
+
+func (h *Host) prober(st workload.Status) probe.Tree {
+	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.status(h.entry(st.Name)) }}
+}

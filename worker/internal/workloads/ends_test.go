@@ -1,0 +1,140 @@
+package workloads
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"drover/internal/model/workload"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
+)
+
+// systemd stops a container's scope and the worker at the same time. Were the end taken for the container's own, no boot
+// would start it.
+func TestAWorkerThatIsEndingStillSeesThatItsHostShutsDown(t *testing.T) {
+	was := shuttingDown
+	t.Cleanup(func() { shuttingDown = was })
+	shuttingDown = func(ctx context.Context) bool { return ctx.Err() == nil }
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	h, r := &Host{here: &resources.Host{RunDir: t.TempDir()}}, records.Record{Spec: workload.Spec{Name: "box"}, State: workload.Running}
+	if h.ended(ctx, &r, keeper.State{}); r.End.Cause != workload.HostDown || r.State != workload.Lost {
+		t.Errorf("it is %s: %+v", r.State, r.End)
+	}
+}
+
+func TestAContainerWhoseRestartAPowerCutHasInterruptedWentDownWithItsHost(t *testing.T) {
+	for _, c := range []struct {
+		end           workload.End
+		boots, starts bool
+		state         workload.State
+	}{
+		{workload.End{Cause: workload.Restarted, Restarting: true}, true, true, workload.Lost},
+		{workload.End{Cause: workload.Crashed, Restarting: true}, true, true, workload.Lost},
+		{workload.End{Cause: workload.Restarted, Restarting: true}, false, false, workload.Lost},
+		{workload.End{Cause: workload.StoppedBy}, true, false, workload.Exited},
+	} {
+		r := records.Record{State: workload.Exited, Boot: "before"}
+		r.End, r.Service.Manager, r.Service.Name = &c.end, "podman", "box"
+		if r = afterBoot(r, "now", c.boots); r.State != c.state || r.End.Restarting != c.starts || r.StartDue != c.starts {
+			t.Errorf("%+v: it is %s, %+v, due: %t", c, r.State, r.End, r.StartDue)
+		}
+	}
+}
+
+func TestACommandHasFinishedOnlyIfItsStatusIsKnown(t *testing.T) {
+	was := shuttingDown
+	t.Cleanup(func() { shuttingDown = was })
+	shuttingDown = func(context.Context) bool { return false }
+	for _, c := range []struct {
+		what     string
+		between  records.Between
+		exit     keeper.State
+		want     workload.Cause
+		restarts bool
+	}{
+		{"it exits with 0", records.Between{}, keeper.State{Known: true}, workload.Finished, false},
+		{"it dies with its keeper", records.Between{}, keeper.State{}, workload.Crashed, true},
+		{"drover stops it", records.Between{Stopping: records.ByOrder}, keeper.State{}, workload.StoppedBy, false},
+		{"it stops after its cold move was given up", records.Between{StopPending: true}, keeper.State{Known: true}, workload.Restarted, true},
+		{"drover stops that one", records.Between{StopPending: true, Stopping: records.ByOrder}, keeper.State{Known: true}, workload.StoppedBy, false},
+	} {
+		r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.OnFailure}, State: workload.Running, Between: c.between}
+		h := &Host{here: &resources.Host{RunDir: t.TempDir()}}
+		if h.ended(t.Context(), &r, c.exit); r.End.Cause != c.want || r.End.Restarting != c.restarts || r.Armed("") != c.restarts {
+			t.Errorf("%s: %+v", c.what, r.End)
+		}
+	}
+}
+
+func TestAServiceWasStoppedOnlyIfItsStopWasClean(t *testing.T) {
+	type (
+		exit = supervisor.Exit
+		now  = supervisor.Now
+	)
+	zero, killed := exit{Known: true}, exit{Known: true, Signal: 9}
+	for _, c := range []struct {
+		what string
+		exit exit
+		now  now
+		want workload.Cause
+	}{
+		{"it exits with 0", zero, now{}, workload.Finished},
+		{"only its manager knows that", exit{}, now{State: supervisor.State{Exit: zero}}, workload.Finished},
+		{"nobody knows how it ended", exit{}, now{}, workload.Crashed},
+		{"it is stopped", zero, now{Ordered: true}, workload.StoppedBy},
+		{"a JVM is stopped", exit{Known: true, Code: 143}, now{Ordered: true, Failure: "exit-code"}, workload.StoppedBy},
+		{"it fails in its stop", exit{Known: true, Code: 1}, now{Ordered: true, Failure: "exit-code"}, workload.Crashed},
+		{"its stop command fails", zero, now{Failure: "exit-code"}, workload.Crashed},
+		{"its stop times out", zero, now{Ordered: true, Failure: "timeout"}, workload.Crashed},
+		{"docker kills it in a stop", killed, now{Ordered: true}, workload.Crashed},
+		{"somebody restarts it, on a kernel that keeps no status", exit{}, now{Up: true, Main: 7}, workload.Restarted},
+		{"its manager restarts it there", exit{}, now{Up: true, Main: 7, Automatic: true}, workload.Crashed},
+	} {
+		r := records.Record{ExitKnown: c.exit.Known, ExitCode: c.exit.Code, Signal: c.exit.Signal, Exited: time.Unix(1e9, 0)}
+		if end := serviceEnd(r, c.now, ownEnd(r.Exited, c.exit)); end.Cause != c.want {
+			t.Errorf("%s: it %s", c.what, &end)
+		}
+	}
+}
+
+func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	store, err := records.OpenStore(t.TempDir())
+	must(err)
+	h := newHost(Config{Log: slog.New(slog.DiscardHandler), RunDir: t.TempDir()}, store, "")
+	defer h.Close()
+	r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.Always}, State: workload.Running, Boot: h.boot}
+	must(store.Put(r))
+	home, aside := store.Home("db"), filepath.Join(store.Dir(), "aside")
+	must(os.Rename(home, aside))
+	must(os.WriteFile(home, nil, 0o600)) // nothing can be saved below a file
+
+	e := h.entry("db")
+	r.State, r.Stopping, r.End = workload.Exited, records.ByOrder, &workload.End{Cause: workload.StoppedBy}
+	must(e.with(t.Context(), func() error { h.keep(e, r); return nil }))
+	st, err := h.Stop(t.Context(), "db", 0, 0)
+	if ceded := h.Cede(t.Context(), "db"); err == nil || ceded == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
+		t.Errorf("unsaved, the stop says %v, the cession %v, and the status %+v", err, ceded, st)
+	}
+
+	must(os.Remove(home))
+	must(os.Rename(aside, home))
+	must(h.Cede(t.Context(), "db"))
+	next, err := records.OpenStore(store.Dir())
+	must(err)
+	if st = h.status(e); st.Restartable || st.Trouble != "" || next.Get("db").MayStart(h.boot) {
+		t.Errorf("saved, its status is %+v, and the next worker reads %+v", st, next.Get("db"))
+	}
+}

@@ -1,0 +1,224 @@
+package workloads
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/host/drift"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
+)
+
+// Other programs remove and change what keeps a service from starting: `systemctl revert`, a configuration manager, a
+// restored /etc. The guard compares that with the records every second, and repairs it.
+
+const (
+	// reportAfter is how long a problem lasts before it is reported. systemd does not answer while it restarts, and it
+	// notices the end of a tree late.
+	reportAfter = 2 * drift.Every
+	// turnWithin is how long the guard waits for a workload's turn. Whoever has it may be changing the same files.
+	turnWithin = drift.Every / 4
+)
+
+// guard checks the services of all records. One goroutine uses it.
+type guard struct {
+	h  *Host
+	of map[string]*guarded // by workload
+}
+
+// guarded is what the guard remembers of one workload.
+type guarded struct {
+	unit    supervisor.Guard
+	problem error
+	since   time.Time // of the problem
+}
+
+// guardServices runs the guard until ctx is done.
+func (h *Host) guardServices(ctx context.Context) {
+	g := &guard{h: h, of: map[string]*guarded{}}
+	h.cfg.Drift.Watch(ctx, "services", g.check)
+}
+
+// updateDropIns brings the drop-ins of earlier releases up to date. Call it before any service is changed.
+func (h *Host) updateDropIns(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	if err := supervisor.UpdateDropIns(ctx); err != nil { // the guard goes on with those that a record knows
+		h.log.Warn("cannot bring the drop-ins of an earlier release up to date", "error", err)
+	}
+}
+
+// restraint is what must keep a record's service from starting.
+type restraint struct {
+	supervisor.Restraint
+	barred bool // a container without a unit
+}
+
+// restraintOf returns the restraint of r's service in that boot.
+func restraintOf(r records.Record, boot string) restraint {
+	s := r.Service
+	if s.Name == "" || s.Returns {
+		return restraint{}
+	}
+	stopped := r.HasEnded() && s.Disarmed && s.Ends
+	unconfirmed := r.HasEnded() && s.Pinned && !s.Disarmed && r.Boot != boot
+	return restraint{
+		Restraint: supervisor.Restraint{
+			Service: s.Service, Disarmed: s.Disarmed, Cold: s.Cold, Idle: r.State == records.Gone || stopped || unconfirmed,
+			Pinned: s.Pinned && !s.Disarmed && r.Listed(), // a tree that arrives gets its pin when it is rearmed
+		},
+		barred: !s.IsUnit() && (stopped && r.Stopping != records.ByCheckpoint || unconfirmed || s.Disarmed && r.IsSource()),
+	}
+}
+
+// check repairs what it can, and returns the problems that remain.
+func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
+	all := g.h.store.All()
+	for _, r := range all {
+		for _, note := range awayNotes(r) {
+			if err := container.StillRetired(note); err != nil {
+				problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", err))
+			}
+		}
+		if want := restraintOf(r, g.h.boot); !want.Disarmed && !want.Pinned || g.handOn(ctx, r, all) {
+			delete(g.of, r.Spec.Name)
+			continue
+		}
+		w := cmp.Or(g.of[r.Spec.Name], &guarded{})
+		g.of[r.Spec.Name] = w
+		if g.checkOne(ctx, w, r); w.problem != nil && time.Since(w.since) >= reportAfter {
+			problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", w.problem))
+		}
+	}
+	if len(g.of) > 0 && supervisor.Booted() {
+		if err := supervisor.ExpireTokensAtBoot(); err != nil {
+			problems = append(problems, drift.Unrepaired("what keeps services from starting after a soft reboot", container.Errno(err)))
+		}
+	}
+	return problems
+}
+
+// awayNotes returns the container.AwayNotes of a workload that has no tree here.
+func awayNotes(r records.Record) []string {
+	if r.State != records.Gone && !r.HasEnded() || r.Service.Returns {
+		return nil
+	}
+	return r.AllAwayNotes()
+}
+
+// successor returns the record of another workload that has the unit which r's has left here.
+func successor(r records.Record, all []records.Record) (records.Record, bool) {
+	i := slices.IndexFunc(all, func(o records.Record) bool {
+		return r.State == records.Gone && o.State != records.Gone && o.Service.UnitName() == r.Service.UnitName()
+	})
+	if i < 0 {
+		return records.Record{}, false
+	}
+	return all[i], true
+}
+
+// handOn reports whether r's unit has a successor. Once that is armed, r forgets the unit for good.
+func (g *guard) handOn(ctx context.Context, r records.Record, all []records.Record) bool {
+	next, has := successor(r, all)
+	if has && next.Listed() && !next.Service.Disarmed {
+		g.inTurn(ctx, r.Spec.Name, func(e *entry, r records.Record) {
+			if r.State == records.Gone {
+				r.Service = records.Service{}
+				g.h.keep(e, r)
+			}
+		})
+	}
+	return has
+}
+
+// inTurn calls f with a workload's present record during its turn, unless somebody else keeps that.
+func (g *guard) inTurn(ctx context.Context, name string, f func(*entry, records.Record)) {
+	ctx, cancel := context.WithTimeout(ctx, turnWithin)
+	defer cancel()
+	e := g.h.entry(name)
+	if done, err := e.take(ctx); err == nil {
+		defer done()
+		f(e, g.h.record(e))
+	}
+}
+
+// checkOne checks r's service without its turn, and takes that only for a repair.
+func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
+	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	want, c := restraintOf(r, g.h.boot), drivers.For(r.Spec).Guarded(r)
+	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.barred && c.LacksBar()) && !(want.Pinned && c.LacksPin())) {
+		w.problem = nil
+		return
+	}
+	g.inTurn(ctx, r.Spec.Name, func(_ *entry, r records.Record) {
+		err := g.repair(ctx, w, r)
+		if w.problem == nil {
+			w.since = time.Now()
+		}
+		w.problem = err
+	})
+}
+
+// repair puts the restraint of r's service back. The caller holds the workload's turn.
+func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err error) {
+	want, changed, runs := restraintOf(r, g.h.boot), false, false
+	if _, has := successor(r, g.h.store.All()); has {
+		return nil
+	}
+	if c := drivers.For(r.Spec).Guarded(r); c != nil {
+		changed, runs, err = repairContainer(ctx, *c, want)
+	} else if !w.unit.Holds(ctx, want.Restraint) {
+		changed, runs, err = w.unit.Repair(ctx, want.Restraint)
+	}
+	if changed && err == nil {
+		g.h.log.Warn("what keeps a service from starting was removed or changed, and is repaired", "workload", r.Spec.Name, "service", r.Service.String())
+	}
+	if err != nil || !runs {
+		return err
+	}
+	if r.HasEnded() {
+		g.h.stayDown(ctx, r)
+	}
+	return startedMeanwhile(r)
+}
+
+// repairContainer is supervisor.Guard.Repair for a container without a unit.
+func repairContainer(ctx context.Context, c container.Container, want restraint) (changed, runs bool, err error) {
+	if want.barred && c.LacksBar() {
+		changed, err = true, container.For(want.Manager).Bar(c)
+	}
+	if err == nil && want.Pinned && c.LacksPin() {
+		changed, err = true, container.WritePin(c)
+	}
+	if err != nil {
+		return changed, false, errs.New(errs.Failed, "the files for container %.12s cannot be written: %w", c.ID, container.Errno(err)).
+			WithNext("let the worker write below /etc and in the directories of %s", want.Manager)
+	}
+	if want.Idle {
+		runs, err = want.Runs(ctx)
+	}
+	return changed, runs, err
+}
+
+// startedMeanwhile returns the problem that r's service runs. One whose workload has left is not stopped: somebody may
+// have put it back into use on purpose.
+func startedMeanwhile(r records.Record) error {
+	unit := r.Service.UnitName()
+	stop := "systemctl stop " + workload.ShellWord(unit)
+	if unit == "" {
+		stop = r.Service.Manager + " stop " + r.Service.Name
+	}
+	if r.State == records.Gone {
+		stop += "; or, if it runs nowhere else and is to stay, drover rearm " + workload.ShellWord(unit) + " --host HOST --old-data"
+	}
+	return errs.New(errs.Conflict, "%s was started here while nothing prevented that, and may be a second copy", r.Service).WithNext("%s", stop)
+}

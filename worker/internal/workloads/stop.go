@@ -1,0 +1,262 @@
+package workloads
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
+// stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
+// (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
+// The workload stays listed as exited, and nothing on this host starts it again. Stop fails if it cannot promise that,
+// although the tree has ended.
+func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
+	if signal < 0 || signal > 64 {
+		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
+	}
+	e, err := h.known(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	if err = h.end(ctx, e, unix.Signal(signal), grace, forGood); err == nil && e.unsaved.Load() {
+		err = e.with(ctx, func() error { return h.staysDown(e) })
+	}
+	return h.status(e), err
+}
+
+// forGood is a prepare for end that cancels a restart.
+func forGood(r *records.Record) error {
+	if r.Alive() {
+		r.Again, r.NextSpec = false, nil
+	}
+	return nil
+}
+
+// end ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
+func (h *Host) end(ctx context.Context, e *entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error) error {
+	r, exit, err := h.signal(ctx, e, cmp.Or(sig, unix.SIGTERM), prepare)
+	if err != nil || exit == nil {
+		return err
+	}
+	if grace = cmp.Or(grace, 10*time.Second); r.State != workload.Running {
+		grace = 0
+	}
+	ctx = context.WithoutCancel(ctx) // it gets no restore points and no restart until it has ended
+	if !closedWithin(ctx, exit, grace) {
+		if err := h.kill(ctx, e, r); err != nil {
+			return err
+		}
+	}
+	if !closedWithin(ctx, exit, resources.EndTime) {
+		return errs.New(errs.Timeout, "workload %s has not ended after SIGKILL", e.name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
+	}
+	return nil
+}
+
+// sameTree returns a prepare for end that refuses once the tree of was has ended.
+func sameTree(was records.Record) func(*records.Record) error {
+	return func(r *records.Record) error {
+		if !r.Alive() || r.Pid != was.Pid || r.Birth != was.Birth {
+			return errs.New(errs.Conflict, "that tree of workload %s has ended", r.Spec.Name)
+		}
+		return nil
+	}
+}
+
+// signal sends the first signal; exit is nil if the tree has ended already.
+func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal, prepare func(*records.Record) error) (r records.Record, exit <-chan struct{}, err error) {
+	done, err := e.take(ctx)
+	if err != nil {
+		return r, nil, err
+	}
+	defer done()
+	r = h.record(e)
+	if err := r.MayChange("stop"); err != nil {
+		return r, nil, err
+	}
+	if err := prepare(&r); err != nil {
+		return r, nil, err
+	}
+	if r.HasEnded() {
+		return r, nil, h.stopEnded(ctx, r)
+	}
+	if !r.Alive() {
+		return r, nil, nil
+	}
+	r.Stopping = records.ByOrder
+	if h.keep(e, r); r.Service.Name != "" {
+		if err := h.disarm(ctx, &r, true); err != nil {
+			r.Stopping = ""
+			r.Service.MarkReturn()
+			h.keep(e, r)
+			h.giveBack(e)
+			return r, nil, err
+		}
+		h.bar(r)
+	}
+	e.output.setStopping(r.OutputHeld && r.State == workload.Running)
+	if err := signalRoot(r, sig); err != nil {
+		return r, nil, err
+	}
+	return r, e.exit, nil
+}
+
+// stopEnded cancels the restart of a workload whose tree has ended. A crash then counts as dealt with.
+func (h *Host) stopEnded(ctx context.Context, r records.Record) error {
+	if r.State == workload.Exited && (r.End.Failed() || r.End.Restarts()) {
+		r.End, r.Last, r.Stopping = &workload.End{Cause: workload.StoppedBy, At: time.Now().UTC()}, r.End, ""
+	}
+	return h.retire(ctx, &r, records.ByOrder)
+}
+
+// kill ends what is left of a tree.
+func (h *Host) kill(ctx context.Context, e *entry, was records.Record) error {
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := h.record(e)
+	if r.Pid != was.Pid || r.Birth != was.Birth {
+		return nil // ended, or another tree by now
+	}
+	if err := r.MayChange("stop"); err != nil {
+		return err
+	}
+	for _, t := range drivers.For(r.Spec).Trees(r) {
+		err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
+	}
+	return err
+}
+
+// closedWithin reports whether c was closed in time.
+func closedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+	case <-t.C:
+	}
+	return false
+}
+
+// Remove removes an exited workload and its output; force stops it first. Volumes stay. Its service is rearmed here,
+// and on no host that it has left. An unknown name is errs.NotFound.
+func (h *Host) Remove(ctx context.Context, name string, force bool) error {
+	e, err := h.known(name)
+	if err != nil {
+		h.dropFailedLog(name) // a restore that has failed leaves nothing else
+		return err
+	}
+	if force && (h.record(e).Alive() || !e.unsaved.Load()) { // on a full disk, removing its output makes room for its record
+		if err := h.end(ctx, e, unix.SIGKILL, time.Millisecond, forGood); err != nil {
+			return err
+		}
+	}
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := h.record(e)
+	if err := r.MayChange("remove"); err != nil {
+		return err
+	}
+	if r.Alive() {
+		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).WithNext("stop it with `drover stop %s`, or remove it with --force", name)
+	}
+	r.Service.MarkReturn()
+	if err := h.here.DropRootsAside(name); err != nil {
+		return err
+	}
+	if err := h.forget(ctx, e, r, resources.DropOutput); err != nil {
+		return err
+	}
+	h.dropFailedLog(name)
+	if err := h.giveBackLocked(ctx, e); err != nil {
+		h.giveBack(e)
+	}
+	return nil
+}
+
+func (h *Host) dropFailedLog(name string) {
+	if filepath.Base(name) == name {
+		_ = os.Remove(h.here.FailedLog(name))               // most have none
+		_ = os.Remove(filepath.Dir(h.here.FailedLog(name))) // unless others have one
+	}
+}
+
+// Continue resumes a stopped tree. epoch is the one at which the cluster's record names this host as the owner. A tree
+// that a migration left fenced continues only at a newer epoch.
+func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	e, err := h.known(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	done, err := e.take(ctx)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer done()
+	r := h.record(e)
+	if err := mayContinue(r, epoch); err != nil {
+		return h.status(e), err
+	}
+	group := cgroup.Group(r.Place.Cgroup)
+	if r.State == workload.Fenced && !r.Spec.HasOwnNetwork() { // it has given its address up
+		if err := h.here.Address(r.Spec).Attach(ctx, true); err != nil {
+			return h.status(e), err
+		}
+	}
+	if err := h.here.Keeper(name).Continue(ctx, r.Tree(), r.KeepStopped); err != nil {
+		return h.status(e), errs.New(errs.KindOf(err), "continue workload %s: %w", name, err)
+	}
+	if err := h.here.Address(r.Spec).Publish(ctx); err != nil {
+		return h.status(e), err
+	}
+	if err := group.Thaw(ctx); err != nil {
+		return h.status(e), err
+	}
+	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
+	r.StopPending = false // somebody has found that it serves
+	r.Service.MarkReturn()
+	if err := h.store.Put(r); err != nil {
+		return h.status(e), err
+	}
+	h.giveBack(e)
+	return h.status(e), nil
+}
+
+func mayContinue(r records.Record, epoch migration.Epoch) error {
+	name := r.Spec.Name
+	if err := r.MayChange("continue"); err != nil {
+		return err
+	}
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	switch {
+	case !r.Alive():
+		return errs.New(errs.Conflict, "workload %s has %s: there is nothing to continue", name, r.State).WithNext("see `drover show %s`", name)
+	case r.State == workload.Fenced && epoch == r.Epoch:
+		return errs.New(errs.Refused, "workload %s has moved to another host: continuing it here would make two of it", name).
+			WithNext("drover help continue says how it can be given back to this host")
+	}
+	return nil
+}

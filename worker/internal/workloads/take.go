@@ -1,0 +1,199 @@
+package workloads
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"drover/engine"
+	"drover/engine/track"
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree"
+)
+
+// Tracking makes a tracker of a tree's memory, which may keep images in dir.
+type Tracking func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
+
+// taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
+// points.Guard.Pause.
+type taker struct {
+	*snapshot.Points
+	h *Host
+	e *entry
+	// nextSearch is when the tree's directories are searched for again.
+	nextSearch time.Time
+}
+
+// Has reports whether the host lists a workload, in whatever state.
+func (h *Host) Has(name string) bool { return h.store.Get(name).Listed() }
+
+// PointsOf returns a Taker for a workload's restore points.
+func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+	e, err := h.known(name)
+	if err != nil {
+		return nil, errors.Join(err, points.ErrOver)
+	}
+	r := h.record(e)
+	if err := r.MayChange("take a point of"); err != nil {
+		return nil, err
+	}
+	switch r.State {
+	case workload.Running:
+	case workload.Stopped:
+		return nil, errs.New(errs.Conflict, "workload %s is stopped: points are taken when it runs", name)
+	default:
+		return nil, errs.New(errs.Conflict, "workload %s is %s: %w", name, r.State, points.ErrOver)
+	}
+	if err := h.cfg.Fit(); err != nil {
+		return nil, err
+	}
+	// No tracker can attach while the filler is still working on the tree.
+	_ = snapshot.FillerOf(h.here, name).Filled(ctx) // it fails if there is no filler
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := h.Pin(ctx, name); err != nil {
+		return nil, err
+	}
+	if err := e.with(ctx, func() (err error) { r, err = h.refresh(ctx, e); return err }); err != nil {
+		return nil, err
+	}
+	if r, err = h.withFound(ctx, r); err != nil {
+		return nil, err
+	}
+	l, err := h.sourceOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	t, rounds := &taker{h: h, e: e}, h.roundsDir(name)
+	var tracker track.Tracker
+	if err = os.MkdirAll(rounds, 0o700); err == nil {
+		tracker, err = tracking(ctx, "", l, rounds)
+	}
+	if err != nil {
+		err = errs.New(errs.KindOf(err), "track the memory of workload %s: %w", name, err)
+	} else {
+		t.Points, err = snapshot.NewPoints(h.subject(ctx, r), tracker, func(ctx context.Context) (context.Context, func()) { return h.whileThawed(ctx, e) })
+	}
+	if err != nil {
+		_ = os.RemoveAll(rounds)
+		return nil, err
+	}
+	return t, nil
+}
+
+// roundsDir returns the directory in which the tracker of a workload's restore points may keep images.
+func (h *Host) roundsDir(name string) string { return h.here.Images(".point-" + name + "-rounds") }
+
+// Close implements points.Taker.
+func (t *taker) Close() {
+	t.Points.Close()
+	_ = os.RemoveAll(t.h.roundsDir(t.e.name))
+}
+
+// Take implements points.Taker. Other trees do not wait for a repeated freeze, so the point then does not share their
+// instant.
+func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
+	if err := t.h.execs.Disconnect(ctx, t.e.name); err != nil {
+		return taken, err
+	}
+	if err := t.Begin(ctx, out, with.Ready); err != nil {
+		return taken, err
+	}
+	done, err := t.e.lockTree(ctx, allReaders)
+	if err != nil {
+		return taken, err
+	}
+	var m snapshot.Manifest
+	err = t.Retry(ctx, func() (err error) { taken, err = t.freeze(ctx, with, &m); return err })
+	if done(); err == nil {
+		err = t.Send(ctx, &m, out)
+		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
+	}
+	if err == nil {
+		err = t.hasAllFound(ctx)
+	}
+	return taken, err
+}
+
+// freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets m.
+func (t *taker) freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
+	e := t.e
+	done, err := e.take(ctx)
+	if err != nil {
+		return taken, err
+	}
+	defer done()
+	r, err := t.same(ctx)
+	if err != nil {
+		return taken, err
+	}
+	dir, err := t.NewDir()
+	if err != nil {
+		return taken, err
+	}
+	defer dir.Close()
+	options, err := t.h.dumpOptions(ctx, r)
+	if err != nil {
+		with.Fail(err)
+		return taken, err
+	}
+	defer t.h.execs.Pause(ctx, e.name)()
+	resume, err := t.pauseInput(&taken)
+	if err != nil {
+		return taken, err
+	}
+	defer func() { err = resume(err) }()
+	var hold engine.Hold
+	hold, *m, err = t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = at; with.Still() })
+	if err == nil {
+		taken.Time = with.Instant(ctx, taken.Time)
+	}
+	var stats engine.Stats
+	if err == nil {
+		stats, err = snapshot.Commit(ctx, hold)
+	}
+	if err == nil {
+		err = t.h.here.Keeper(e.name).Forget(ctx)
+	}
+	if err != nil {
+		with.Fail(err) // other trees may be paused, waiting for this one
+		return taken, errors.Join(err, t.h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(bool) {}))
+	}
+	taken.Pause = stats.Frozen
+	return taken, nil
+}
+
+// same returns the current record. It fails unless the taker's original tree is still running.
+func (t *taker) same(ctx context.Context) (records.Record, error) {
+	r, err := t.h.mayDump(ctx, t.e)
+	if err == nil {
+		err = r.MayChange("take a point of")
+	}
+	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
+		err = errs.New(errs.Conflict, "workload %s is %s, or has another tree by now", r.Spec.Name, r.State)
+	}
+	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output needs a point for each last word
+		err = errs.New(errs.Conflict, "workload %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
+	}
+	if err == nil {
+		err = r.AddFound(t.Record.Spec.Found())
+	}
+	return r, err
+}
+
+// isStopping reports whether drover or the service manager has begun to end r's tree.
+func isStopping(ctx context.Context, r records.Record) bool {
+	if r.Stopping != "" || r.Service.Name == "" || r.Service.Disarmed {
+		return r.Stopping != ""
+	}
+	now, err := r.Service.Now(ctx)
+	return err == nil && (now.Ordered || now.Settling)
+}

@@ -1,0 +1,69 @@
+package workloads
+
+import (
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/host/unmanaged"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/supervisor"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// managersWithin is how long Unmanaged waits for systemd and the container managers. Without them it lists more, under plainer names.
+const managersWithin = 5 * time.Second
+
+// Unmanaged implements workerapi.Discoverer.
+func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error) {
+	host := unmanaged.Host{Systemd: supervisor.Booted(), Managed: map[string]bool{}}
+	ours := []string{string(cgroup.For(h.here.Mount, ""))}
+	note := func() {
+		for _, r := range h.store.All() {
+			if r.State == records.Gone {
+				continue
+			}
+			host.Managed[r.Service.Name], host.Managed[r.Service.Unit] = true, true // also between two trees
+			if r.Place.Cgroup != "" && (r.Alive() || r.State == records.Reserved) {
+				ours = append(ours, r.Place.Cgroup)
+			}
+		}
+	}
+	managed := func(group string) bool {
+		return slices.ContainsFunc(ours, func(top string) bool { return mounts.Below(top, filepath.Join(h.here.Mount, group)) })
+	}
+	note()
+	if host.Processes, err = unmanaged.Processes(managed); err != nil {
+		return nil, err
+	}
+	note() // a workload may have arrived meanwhile
+	host.Processes = slices.DeleteFunc(host.Processes, func(p unmanaged.Process) bool { return managed(p.Cgroup) })
+
+	ctx, cancel := context.WithTimeout(ctx, managersWithin)
+	defer cancel()
+	if host.Systemd {
+		if host.Jobs, err = supervisor.Jobs(ctx); err != nil {
+			h.log.Warn("cannot tell systemd's jobs from its services", "error", err)
+		}
+	}
+	host.Containers = map[string]string{}
+	for manager, group := range map[string]string{workload.Podman: "/libpod-", workload.Docker: "/docker"} {
+		if !slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool {
+			return strings.Contains(p.Cgroup, group) && container.IDIn(p.Cgroup) != "" && p.Monitors == ""
+		}) {
+			continue
+		}
+		names, err := container.RestorerFor(manager).Names(ctx)
+		if maps.Copy(host.Containers, names); err != nil {
+			h.log.Warn("cannot name the containers of a manager", "manager", manager, "error", err)
+		}
+	}
+	return host.Services(), nil
+}

@@ -1,0 +1,29 @@
+// Code generated from the API of release ef5b2146. DO NOT EDIT.
+
+// Package sessiontest forwards to worker/internal/session/sessiontest.
+//
+// Deprecated: drover no longer uses this path.
+package sessiontest
+
+import "drover/worker/internal/session/sessiontest"
+
+const (
+	Dead    = sessiontest.Dead
+	Frozen  = sessiontest.Frozen
+	Running = sessiontest.Running
+	Stopped = sessiontest.Stopped
+)
+
+type (
+	Copy  = sessiontest.Copy
+	Host  = sessiontest.Host
+	State = sessiontest.State
+	World = sessiontest.World
+)
+
+var (
+	ErrMounted = sessiontest.ErrMounted
+	Fence      = sessiontest.Fence
+	NewWorld   = sessiontest.NewWorld
+	Tracker    = sessiontest.Tracker
+)
