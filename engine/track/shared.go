@@ -207,7 +207,7 @@ func hashWith(ctx context.Context, f *os.File, inode uint64, pass *pass, hashers
 			all.Go(func() {
 				for i := next.Add(1) - 1; i < int64(len(blocks)) && ctx.Err() == nil; i = next.Add(1) - 1 {
 					found := make([]sum, 0, hashBlock/image.PageSize)
-					if view.Look(int64(blocks[i].Start), int64(blocks[i].End), func(b []byte) {
+					if view.View(int64(blocks[i].Start), int64(blocks[i].End), func(b []byte) {
 						for page := range slices.Chunk(b, image.PageSize) {
 							found = append(found, pass.sum(pass.space, page))
 						}

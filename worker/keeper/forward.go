@@ -26,7 +26,7 @@ type (
 var (
 	Birth         = keeper.Birth
 	EndFiller     = keeper.EndFiller
-	EndStrays     = keeper.EndStrays
+	EndStrays     = keeper.KillOrphanedCRIU
 	Gone          = keeper.Gone
 	IDs           = keeper.IDs
 	KillTree      = keeper.KillTree

@@ -18,7 +18,7 @@ const (
 type (
 	CPU    = pace.CPU
 	Nice   = pace.Nice
-	Stance = pace.Stance
+	Stance = pace.Priority
 )
 
 var (

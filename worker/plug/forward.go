@@ -9,7 +9,7 @@ import "drover/worker/internal/network/heldoutput"
 
 type (
 	Mark = heldoutput.Mark
-	Plug = heldoutput.Plug
+	Plug = heldoutput.Buffer
 )
 
 var (

@@ -7,7 +7,7 @@ package quarantine
 
 import "drover/worker/internal/network/quarantine"
 
-const Patience = quarantine.Patience
+const Patience = quarantine.ConfirmTimeout
 
 type (
 	Host   = quarantine.Host

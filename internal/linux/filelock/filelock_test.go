@@ -64,8 +64,8 @@ func TestALeasedFileIsReadThroughItsHolder(t *testing.T) {
 		f.ReadAt(got, 0)
 		flags, _ := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
 		f.Close()
-		if !f.Borrowed || string(got) != "content" || !isWhole(holder) || flags&unix.O_NONBLOCK == 0 {
-			t.Errorf("%s: borrowed %v, read %q, lease whole %v, flags %o", name, f.Borrowed, got, isWhole(holder), flags)
+		if !f.Shared || string(got) != "content" || !isWhole(holder) || flags&unix.O_NONBLOCK == 0 {
+			t.Errorf("%s: borrowed %v, read %q, lease whole %v, flags %o", name, f.Shared, got, isWhole(holder), flags)
 		}
 	}
 }

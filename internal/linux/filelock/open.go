@@ -41,9 +41,9 @@ func SparingFrozen(pids func() []int) *Opener { return &Opener{pids: pids, froze
 // File is a file that is open for reading.
 type File struct {
 	*os.File
-	// Borrowed says that it is the lease holder's own open file. Read it only with ReadAt, because the holder shares its
+	// Shared says that it is the lease holder's own open file. Read it only with ReadAt, because the holder shares its
 	// offset. Do not map it, and close it soon: the lease lasts as long as the file is open.
-	Borrowed bool
+	Shared bool
 }
 
 // Open opens the file at a path, which may be a link in /proc.

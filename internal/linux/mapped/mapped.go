@@ -60,9 +60,9 @@ func (m *File) Cover(f *os.File, size int64) (err error) {
 	return err
 }
 
-// Look calls use with the bytes in [from, to), which other processes may be changing. It returns false if the range is
+// View calls use with the bytes in [from, to), which other processes may be changing. It returns false if the range is
 // not mapped, the file was truncated or the disk failed. It is safe for concurrent use.
-func (m *File) Look(from, to int64, use func([]byte)) (ok bool) {
+func (m *File) View(from, to int64, use func([]byte)) (ok bool) {
 	if to > int64(len(m.data)) {
 		return false
 	}

@@ -18,7 +18,7 @@ func TestAFileIsReadAsItIsNow(t *testing.T) {
 	defer m.Close()
 	shows := func(from int64, want string) {
 		t.Helper()
-		if got := ""; !m.Look(from, from+int64(len(want)), func(b []byte) { got = string(b) }) || got != want {
+		if got := ""; !m.View(from, from+int64(len(want)), func(b []byte) { got = string(b) }) || got != want {
 			t.Errorf("at %d there is %q, want %q", from, got, want)
 		}
 	}
@@ -38,13 +38,13 @@ func TestAFileIsReadAsItIsNow(t *testing.T) {
 	write(100<<20, "far")
 	shows(100<<20, "far")
 	shows(0, "two")
-	if m.Look(100<<20, 100<<20+4, func([]byte) {}) {
+	if m.View(100<<20, 100<<20+4, func([]byte) {}) {
 		t.Error("what is not covered was read")
 	}
 	if err := f.Truncate(10); err != nil {
 		t.Fatal(err)
 	}
-	if m.Look(100<<20, 100<<20+3, func(b []byte) { bytes.Clone(b) }) {
+	if m.View(100<<20, 100<<20+3, func(b []byte) { bytes.Clone(b) }) {
 		t.Error("what was cut off was read")
 	}
 	shows(0, "two")

@@ -31,7 +31,7 @@ func (a *Agent) openRouter() {
 var _ workerapi.Router = services{}
 
 func (s services) Passing(_ context.Context, q workerapi.PassingQuery) ([]routes.Passing, error) {
-	return s.a.router.Passing(q.List, q.Forget)
+	return s.a.router.Transit(q.List, q.Forget)
 }
 
 func (s services) Reset(_ context.Context, name string, connections []routes.Connection) error {

@@ -15,10 +15,10 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// EndStrays kills CRIU processes that have outlived their tree and keeper. If its keeper is killed during a release,
+// KillOrphanedCRIU kills CRIU processes that have outlived their tree and keeper. If its keeper is killed during a release,
 // CRIU waits forever for dead tasks. A stray is recognised by having one of the image directories open; "" entries are
 // ignored. A CRIU that belongs to a living keeper is spared, even in the same directory.
-func EndStrays(images ...string) (failed error) {
+func KillOrphanedCRIU(images ...string) (failed error) {
 	pids, err := keepersPids()
 	if err != nil {
 		return errs.New(errs.Unavailable, "look for stray processes that use %s: %w", images, err)
@@ -38,7 +38,7 @@ func KillTree(ctx context.Context, tree cgroup.Group, images ...string) error {
 	if ended, err := killBriefly(ctx, tree); ended || err != nil {
 		return err
 	}
-	return errors.Join(EndStrays(images...), tree.Kill(ctx))
+	return errors.Join(KillOrphanedCRIU(images...), tree.Kill(ctx))
 }
 
 // killBriefly kills a tree and waits at most a second for it to exit. The tree runs no more user code either way.

@@ -59,8 +59,8 @@ func (c *Changes) Close() {
 	}
 }
 
-// Seen reports whether something may have changed since the last call. The first call says so.
-func (c *Changes) Seen() bool {
+// Occurred reports whether something may have changed since the last call. The first call says so.
+func (c *Changes) Occurred() bool {
 	if c.events < 0 || c.tables == nil {
 		return true
 	}

@@ -94,8 +94,8 @@ func TurnAway(nsPath string) error {
 		&expr.Immediate{Register: 1, Data: binaryutil.NativeEndian.PutUint32(criuMark)}, &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1}))
 }
 
-// ClearDoor removes the rules of Silence, LetIn and TurnAway, if there are any.
-func ClearDoor(nsPath string) error {
+// ClearPodFilter removes the rules of Silence, LetIn and TurnAway, if there are any.
+func ClearPodFilter(nsPath string) error {
 	if nsPath == "" {
 		return nil
 	}

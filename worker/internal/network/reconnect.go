@@ -9,9 +9,9 @@ import (
 	"drover/internal/errs"
 )
 
-// Unplugged reports whether a workload's namespace has lost its link and its address, as when the host's link is made
+// Disconnected reports whether a workload's namespace has lost its link and its address, as when the host's link is made
 // anew.
-func Unplugged(nsPath string, addr netip.Addr) (gone bool, err error) {
+func Disconnected(nsPath string, addr netip.Addr) (gone bool, err error) {
 	err = within(nsPath, func() error {
 		there, err := linkExists(eth0)
 		if err == nil && !there {

@@ -161,7 +161,7 @@ func (t *target) receiveFiles(ctx context.Context) error {
 	in := &incoming{ctx: ctx, reservation: t.reservation, migration: t.req.Migration, epoch: t.req.Epoch, shared: sharedmem.New(0), begun: make(chan struct{})}
 	defer in.shared.Close()
 	var last atomic.Bool
-	in.take = func(s pace.Stance) { last.Store(s == pace.Hurrying); t.setPriority(s) }
+	in.take = func(s pace.Priority) { last.Store(s == pace.Hurrying); t.setPriority(s) }
 	in.updated = func() error { // so that Settle has only the last pass to flush
 		if last.Load() || t.req.DryRun {
 			return nil

@@ -31,12 +31,12 @@ type incoming struct {
 	lean        *leanRoom
 	fill        *memory // indexes pages for the filler; nil puts all into images
 	shared      *sharedmem.Memory
-	begun       chan struct{}     // closed after shared.Begin
-	spaces      uint32            // opened so far
-	take        func(pace.Stance) // sets the target's priority
-	updated     func() error      // is called after each pass of files; it may be nil
-	told        time.Time         // when the source last sent its priority
-	since       time.Time         // upper bound on when the tree was frozen
+	begun       chan struct{}       // closed after shared.Begin
+	spaces      uint32              // opened so far
+	take        func(pace.Priority) // sets the target's priority
+	updated     func() error        // is called after each pass of files; it may be nil
+	told        time.Time           // when the source last sent its priority
+	since       time.Time           // upper bound on when the tree was frozen
 }
 
 var (

@@ -44,9 +44,9 @@ const (
 // sourceStatus is sent whenever the source changes its priority, and at the end of the stream. Older targets use only
 // the final one.
 type sourceStatus struct {
-	FrozenFor time.Duration `json:"frozen_for_ns"`        // time since the freeze
-	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last priority message to the freeze
-	Priority  *pace.Stance  `json:"stance,omitempty"`
+	FrozenFor time.Duration  `json:"frozen_for_ns"`        // time since the freeze
+	RanFor    time.Duration  `json:"ran_for_ns,omitempty"` // from the last priority message to the freeze
+	Priority  *pace.Priority `json:"stance,omitempty"`
 }
 
 // outgoing turns the output of the engine and the tracker into a page stream.

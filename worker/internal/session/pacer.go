@@ -18,7 +18,7 @@ type pacer struct {
 	pressAt time.Time // from then on it presses instead of yielding
 
 	mu       sync.Mutex
-	priority pace.Stance
+	priority pace.Priority
 	nice     *pace.Nice
 	group    string
 	yield    *pace.CPU
@@ -40,14 +40,14 @@ var workloadsGroup = sync.OnceValue(func() string {
 })
 
 // take changes the priority, and reports whether it is a new one. group is the tree's cgroup.
-func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
+func (p *pacer) take(nice *pace.Nice, s pace.Priority, group string) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.nice, p.group = nice, group
 	return p.takeLocked(s)
 }
 
-func (p *pacer) takeLocked(s pace.Stance) (changed bool) {
+func (p *pacer) takeLocked(s pace.Priority) (changed bool) {
 	if s == pace.Yielding && time.Now().After(p.pressAt) {
 		s = pace.Pressing
 	}

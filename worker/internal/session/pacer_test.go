@@ -13,7 +13,7 @@ func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, group := pacer{pressAt: halfDeadline(workerapi.MoveOptions{})}, t.TempDir()
 		defer p.end()
-		want := func(s pace.Stance, when string) {
+		want := func(s pace.Priority, when string) {
 			t.Helper()
 			if p.wait(); p.priority != s {
 				t.Errorf("%s the stance is %d, want %d", when, p.priority, s)

@@ -35,7 +35,7 @@ type source struct {
 	dir    string // this migration's images, on tmpfs
 
 	pacer     pacer
-	priority  pace.Stance
+	priority  pace.Priority
 	told      time.Time // when the priority was last sent
 	tracker   track.Tracker
 	rounds    []cutover.Round   // the latest finished rounds
@@ -167,7 +167,7 @@ func (s *source) work(ctx context.Context) error {
 }
 
 // yielding returns the priority for ordinary rounds, in which the hosts' other programs come first.
-func (s *source) yielding() pace.Stance {
+func (s *source) yielding() pace.Priority {
 	if s.req.Options.Policy == migration.MustMove {
 		return pace.Pressing
 	}
@@ -175,7 +175,7 @@ func (s *source) yielding() pace.Stance {
 }
 
 // setPriority sets the priority on both hosts.
-func (s *source) setPriority(to pace.Stance) error {
+func (s *source) setPriority(to pace.Priority) error {
 	if s.priority = to; !s.pacer.take(s.host.cfg.Nice, to, s.tree.Tree().Cgroup) {
 		return nil
 	}

@@ -113,7 +113,9 @@ type channel struct {
 }
 
 // setPriority applies the priority that the source sent.
-func (t *target) setPriority(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.reservation.Cgroup()) }
+func (t *target) setPriority(s pace.Priority) {
+	t.pacer.take(t.host.cfg.Nice, s, t.reservation.Cgroup())
+}
 
 // decided signals that a verdict has been carried out.
 func (t *target) decided() {

@@ -62,7 +62,7 @@ func TestEveryKindOfCheckpointOfEveryReleaseOpensWhole(t *testing.T) {
 			t.Errorf("a cache of %d bytes, %+v, the segments %+v and the connections %+v: %v", len(cache), confinement, segments, cut, err)
 		}
 		const doors = "routed/drover-doors.img"
-		kept.SameAsJSON(t, kept.JSON[routed.Doors](t, dir, doors), filepath.Join(dir, doors))
+		kept.SameAsJSON(t, kept.JSON[routed.Gateways](t, dir, doors), filepath.Join(dir, doors))
 	})
 }
 

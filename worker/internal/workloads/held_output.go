@@ -12,9 +12,9 @@ import (
 // heldOutput is the state of a workload whose packets wait for restore points (docs/failover.md#held-output).
 type heldOutput struct {
 	mu       sync.Mutex
-	wanted   bool             // by the last order
-	stopping bool             // an operator ends the tree: its last packets go out without a point
-	queue    *heldoutput.Plug // nil before this worker's first point with connections
+	wanted   bool               // by the last order
+	stopping bool               // an operator ends the tree: its last packets go out without a point
+	queue    *heldoutput.Buffer // nil before this worker's first point with connections
 }
 
 // close ends the holding by this process. With flush the packets that wait are sent, else discarded.
@@ -56,7 +56,7 @@ func (o *heldOutput) setStopping(stopping bool) (was bool) {
 	return was
 }
 
-func (o *heldOutput) open(netns string) (_ *heldoutput.Plug, err error) {
+func (o *heldOutput) open(netns string) (_ *heldoutput.Buffer, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.queue == nil {

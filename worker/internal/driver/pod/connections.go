@@ -112,5 +112,5 @@ func (Driver) TakeBack(r records.Record) error {
 			}
 		}
 	}
-	return network.ClearDoor(c.NetNS())
+	return network.ClearPodFilter(c.NetNS())
 }

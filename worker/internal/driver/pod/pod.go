@@ -113,7 +113,7 @@ func (a arrival) Engine(k engine.Engine) engine.Engine { return restorer{a.Arriv
 // Sync implements Arrival.
 func (a arrival) Sync(ctx context.Context) (err error) {
 	if a.r.Spec.Relays() {
-		err = network.ClearDoor(a.r.Place.Container.NetNS())
+		err = network.ClearPodFilter(a.r.Place.Container.NetNS())
 	}
 	err = errors.Join(err, a.Arrival.Sync(ctx))
 	for _, dir := range podDirs(a.r) {

@@ -226,7 +226,7 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	v.source.kept -= n.content.size()
 	n.content.cut(e.stat.Size)
 	v.out.room = v.source.most - v.source.kept - n.content.size()
-	v.out.again, v.out.borrowed = v.look.When == Running && (n.young || n.written || v.always), opened.Borrowed
+	v.out.again, v.out.borrowed = v.look.When == Running && (n.young || n.written || v.always), opened.Shared
 	begun := time.Now()
 	holes, err := v.out.file(ctx, in, e.stat.Size, v.toRead(f, e.stat.Size, n), &n.content)
 	if n.watch != nil {

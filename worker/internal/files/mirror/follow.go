@@ -237,7 +237,7 @@ func (v *volume) settled(e *entry) bool {
 func statAfterWrites(f filelock.File, st *unix.Stat_t) error {
 	fd := int(f.Fd())
 	offset := st.Size
-	if f.Borrowed {
+	if f.Shared {
 		offset = beyondAll
 	}
 	_, _ = unix.Seek(fd, offset, unix.SEEK_DATA)    // takes the file's lock on ext4 and btrfs

@@ -33,7 +33,7 @@ type doorman struct {
 func (d doorman) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	if addr, ok := d.rec.Spec.Routed(); ok && d.h.Router != nil {
 		AlsoAtFreeze(&req, func() error {
-			doors, err := d.h.Router.DoorsOf(addr, d.rec.Role == migration.Source)
+			doors, err := d.h.Router.GatewaysOf(addr, d.rec.Role == migration.Source)
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func relay(r *routed.Router, images *os.File, p external.Policy) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	var doors routed.Doors
+	var doors routed.Gateways
 	if err := readImage(images, doorsImage, &doors); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func relay(r *routed.Router, images *os.File, p external.Policy) error {
 	if err != nil {
 		return err
 	}
-	doors.Tails = append(doors.Tails, tails...)
+	doors.Translated = append(doors.Translated, tails...)
 	return writeImage(images, doorsImage, doors)
 }
 
@@ -68,17 +68,17 @@ func (d doorman) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 		return d.Engine.Restore(ctx, req)
 	}
 	OnceReady(&req, func() error {
-		var doors routed.Doors
+		var doors routed.Gateways
 		if err := readImage(req.Images, doorsImage, &doors); err != nil {
 			return err
 		}
 		var open []routes.Connection
 		switch {
 		case !d.rec.Spec.HasOwnNetwork(): // only relayed connections have a door, which the resets of closed ones need too
-			for _, t := range doors.Tails {
+			for _, t := range doors.Translated {
 				open = append(open, t.Connection)
 			}
-		case !req.Options.ClosedTCP && (doors.Host != 0 || len(doors.Tails) > 0):
+		case !req.Options.ClosedTCP && (doors.Host != 0 || len(doors.Translated) > 0):
 			all, err := image.Connections(files.Through(req.Images))
 			if err != nil {
 				return err
@@ -105,7 +105,7 @@ func (d doorman) makeRoom(g cgroup.Group) {
 	pids, err := g.Pids()
 	var back func([]int) error
 	if err == nil {
-		back, err = sockets.MakeRoom(pids)
+		back, err = sockets.GrowUDPBuffers(pids)
 	}
 	if err != nil {
 		d.h.Log.Warn("datagrams that have waited for a workload may be lost", "workload", d.rec.Spec.Name, "error", err)

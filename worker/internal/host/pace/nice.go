@@ -16,15 +16,15 @@ import (
 // MostNice is the lowest priority there is: setpriority(2).
 const MostNice = 19
 
-// Stance is the priority of a piece of work. The most urgent active one applies to the whole process.
-type Stance int
+// Priority is the priority of a piece of work. The most urgent active one applies to the whole process.
+type Priority int
 
 // The priorities, the least urgent first.
 const (
-	Yielding Stance = iota // copying, while the host's programs come first
-	Pressing               // likewise, with a larger share
-	Closing                // the short rounds before a freeze
-	Hurrying               // a tree is paused
+	Yielding Priority = iota // copying, while the host's programs come first
+	Pressing                 // likewise, with a larger share
+	Closing                  // the short rounds before a freeze
+	Hurrying                 // a tree is paused
 	priorities
 )
 
@@ -88,7 +88,7 @@ func mayRaise() bool {
 }
 
 // Take activates a priority until end is called. end is idempotent.
-func (n *Nice) Take(s Stance) (end func()) {
+func (n *Nice) Take(s Priority) (end func()) {
 	if n == nil {
 		return func() {}
 	}
@@ -96,7 +96,7 @@ func (n *Nice) Take(s Stance) (end func()) {
 	return sync.OnceFunc(func() { n.count(s, -1) })
 }
 
-func (n *Nice) count(s Stance, more int) {
+func (n *Nice) count(s Priority, more int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.taken[s] += more

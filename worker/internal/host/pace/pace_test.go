@@ -149,7 +149,7 @@ func TestWithoutANiceValueTheMostUrgentStanceCounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for s, want := range []int{min(started+yieldingNice, MostNice), started, started, started} {
-		t.Cleanup(n.Take(Stance(s)))
+		t.Cleanup(n.Take(Priority(s)))
 		if got := niceOf(0); got != want {
 			t.Errorf("stance %d: the nice value is %d, want %d", s, got, want)
 		}

@@ -15,7 +15,7 @@ type allowance struct {
 	tolerance float64 // the part of the time that copying may make a workload wait
 }
 
-var yields = map[Stance]allowance{
+var yields = map[Priority]allowance{
 	Yielding: {least: 0.07, tolerance: 0.03},
 	Pressing: {least: 0.3, tolerance: 0.15},
 }
@@ -40,7 +40,7 @@ const (
 // Yield returns a CPU whose share shrinks while copying makes one of these cgroups wait, and grows again while it does
 // not or CPUs are idle. All moves on a host count towards it. It never waits for a priority that does not yield, or
 // without pressure information (psi=0).
-func Yield(s Stance, groups ...string) *CPU {
+func Yield(s Priority, groups ...string) *CPU {
 	m, ok := yields[s]
 	if !ok {
 		return nil

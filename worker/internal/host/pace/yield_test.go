@@ -12,13 +12,13 @@ import (
 type tree func(copying float64) (ran, waited float64)
 
 // govern copies beside a tree on two CPUs, none of which is idle.
-func govern(s Stance, usual float64, t tree) (share, waited float64) {
+func govern(s Priority, usual float64, t tree) (share, waited float64) {
 	return governBeside(2, s, usual, t)
 }
 
 // governBeside copies for ten seconds, while other programs want that many CPUs. It returns the mean share and the
 // tree's mean wait.
-func governBeside(others float64, s Stance, usual float64, t tree) (share, waited float64) {
+func governBeside(others float64, s Priority, usual float64, t tree) (share, waited float64) {
 	const looks = 200
 	now := demand{lately: usual}
 	g := newGovernor(yields[s], 2, []demand{now})
@@ -40,7 +40,7 @@ func TestCopyingTakesWhatABusyWorkloadLeaves(t *testing.T) {
 	saturating := func(copying float64) (float64, float64) { return 2 - copying, copying / 2 }
 	for _, c := range []struct {
 		why         string
-		priority    Stance
+		priority    Priority
 		usual       float64
 		tree        tree
 		least, most float64 // the mean share

@@ -75,7 +75,7 @@ type subject struct {
 // Check repairs these addresses, and returns the problems that remain. It reads the host's network only if that has
 // changed, and enters only the namespaces that are fenced or damaged. It holds up a move only in order to repair.
 func (c *Checker) Check(ctx context.Context, all []Address) (problems []reason.Reason) {
-	changed := c.changes.Seen() || c.again
+	changed := c.changes.Occurred() || c.again
 	subjects := c.subjects(all)
 	var host *network.State
 	var fences map[netip.Addr]bool

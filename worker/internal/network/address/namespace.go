@@ -61,7 +61,7 @@ func (a macvlan) damage(host *network.State, s State) *damage {
 	if s != Published || host.RoutesHome(a.Addr()) {
 		return nil
 	}
-	switch gone, err := network.Unplugged(a.path, a.Addr()); {
+	switch gone, err := network.Disconnected(a.path, a.Addr()); {
 	case err != nil:
 	case gone:
 		return &damage{what: "the link", reveals: true, repair: func(ctx context.Context) error {

@@ -17,8 +17,8 @@ import (
 // maxBytes bounds the segments that wait. Further ones are dropped, and TCP sends them again.
 const maxBytes = 64 << 20
 
-// Plug holds the output of one network namespace. Its methods may be called from several goroutines.
-type Plug struct {
+// Buffer holds the output of one network namespace. Its methods may be called from several goroutines.
+type Buffer struct {
 	queues  *queues
 	out     *sender
 	waiting chan struct{}
@@ -41,11 +41,11 @@ type Mark struct {
 }
 
 // Open begins to hold the output of the network namespace that is bound to a path.
-func Open(netns string) (*Plug, error) {
+func Open(netns string) (*Buffer, error) {
 	if netns == "" {
 		return nil, errs.New(errs.Invalid, "the output of the host's own network cannot be held")
 	}
-	p := &Plug{waiting: make(chan struct{}, 1), ended: make(chan struct{})}
+	p := &Buffer{waiting: make(chan struct{}, 1), ended: make(chan struct{})}
 	err := network.Within(netns, func() (err error) {
 		if p.queues, err = openQueues(); err != nil {
 			return err
@@ -76,11 +76,11 @@ func Open(netns string) (*Plug, error) {
 }
 
 // Waiting returns a channel that has a token if output has come since the last Pause.
-func (p *Plug) Waiting() <-chan struct{} { return p.waiting }
+func (p *Buffer) Waiting() <-chan struct{} { return p.waiting }
 
 // Pause delays incoming TCP segments until Resume, so that a dump finds the sockets at rest. It returns the output
 // that a dump covers which begins now.
-func (p *Plug) Pause() Mark {
+func (p *Buffer) Pause() Mark {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.paused = true
@@ -94,7 +94,7 @@ func (p *Plug) Pause() Mark {
 }
 
 // Resume delivers the incoming segments that Pause has delayed.
-func (p *Plug) Resume() {
+func (p *Buffer) Resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readLocked(queueLength)
@@ -103,14 +103,14 @@ func (p *Plug) Resume() {
 }
 
 // Release sends the output up to a mark. After Close it does nothing.
-func (p *Plug) Release(to Mark) {
+func (p *Buffer) Release(to Mark) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.releaseLocked(to)
 }
 
 // Flush sends all output that waits.
-func (p *Plug) Flush() {
+func (p *Buffer) Flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readLocked(queueLength)
@@ -118,7 +118,7 @@ func (p *Plug) Flush() {
 }
 
 // Close discards the output that waits. Later output is lost until the next Open or Remove.
-func (p *Plug) Close() {
+func (p *Buffer) Close() {
 	p.queues.close()
 	<-p.ended
 	p.mu.Lock()
@@ -127,7 +127,7 @@ func (p *Plug) Close() {
 	p.out.close()
 }
 
-func (p *Plug) releaseLocked(to Mark) {
+func (p *Buffer) releaseLocked(to Mark) {
 	for ; p.released.segments < to.segments && len(p.segments) > 0; p.released.segments++ {
 		p.out.send(p.segments[0])
 		p.bytes -= len(p.segments[0].packet)
@@ -143,7 +143,7 @@ func (p *Plug) releaseLocked(to Mark) {
 //
 // A TCP segment is copied and the kernel drops its own: TCP sends no more while two or three segments of a connection
 // are still queued in the host (TCP small queues). Other packets stay in the kernel, which may have to fragment them.
-func (p *Plug) readLocked(n int) (more bool) {
+func (p *Buffer) readLocked(n int) (more bool) {
 	last := map[uint16]uint32{}
 	for ; n > 0; n-- {
 		q, err := p.queues.next()
@@ -172,7 +172,7 @@ func (p *Plug) readLocked(n int) (more bool) {
 	return n == 0
 }
 
-func (p *Plug) keepLocked(s segment) {
+func (p *Buffer) keepLocked(s segment) {
 	// Each dump makes every connection send a window probe. If that asked for a point, points would never cease.
 	if !p.acks.repeats(s.packet) || !p.paused {
 		p.notify()
@@ -183,7 +183,7 @@ func (p *Plug) keepLocked(s segment) {
 	}
 }
 
-func (p *Plug) notify() {
+func (p *Buffer) notify() {
 	select {
 	case p.waiting <- struct{}{}:
 	default:

@@ -18,8 +18,8 @@ const (
 	// unheardFor is how long the coordinators must be silent before links are checked. A recovery needs 5 seconds.
 	unheardFor = 2 * time.Second
 	lookEvery  = 250 * time.Millisecond
-	// Patience is how long workloads stay blocked on a link that lives again, if no coordinator answers.
-	Patience = 15 * time.Second
+	// ConfirmTimeout is how long workloads stay blocked on a link that lives again, if no coordinator answers.
+	ConfirmTimeout = 15 * time.Second
 )
 
 // Host is what a Warden acts on.
@@ -109,7 +109,7 @@ func (w *Warden) dead(link string, names []string) {
 		w.links[link] = &blocked{since: time.Now()}
 		w.setLocked(link, names)
 	}
-	w.links[link].until = time.Now().Add(Patience)
+	w.links[link].until = time.Now().Add(ConfirmTimeout)
 }
 
 // Answered records a coordinator's answer to a request made at asked. It unblocks all workloads except strangers, which
@@ -122,7 +122,7 @@ func (w *Warden) Answered(asked time.Time, strangers []string) {
 		if asked.Before(m.since) { // the answer may predate the outage
 			continue
 		}
-		m.until = time.Now().Add(Patience)
+		m.until = time.Now().Add(ConfirmTimeout)
 		w.setLocked(link, slices.DeleteFunc(slices.Clone(m.names), func(name string) bool { return !slices.Contains(strangers, name) }))
 		if len(m.names) == 0 {
 			delete(w.links, link)

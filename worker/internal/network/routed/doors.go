@@ -18,18 +18,18 @@ import (
 	"drover/worker/internal/network/tcpdiag"
 )
 
-// Doors says through which hosts, by their numbers, a workload talks to the world outside the cluster's networks. They
+// Gateways says through which hosts, by their numbers, a workload talks to the world outside the cluster's networks. They
 // go with its images, so that its connections go on from another host.
-type Doors struct {
+type Gateways struct {
 	// Host translates its outgoing connections, except those in Tails. It is 0 if nobody will.
-	Host  int    `json:"host,omitempty"`
-	Tails []Tail `json:"tails,omitempty"`
+	Host       int              `json:"host,omitempty"`
+	Translated []TranslatedConn `json:"tails,omitempty"`
 	// Entry is where the network delivers its announced address, or 0.
 	Entry int `json:"entry,omitempty"`
 }
 
-// Tail is a connection whose peer sees the address of the host where it began.
-type Tail struct {
+// TranslatedConn is a connection whose peer sees the address of the host where it began.
+type TranslatedConn struct {
 	routes.Connection
 	Host int `json:"host"`
 }
@@ -51,9 +51,9 @@ func connectionOf(key []byte) routes.Connection {
 	return routes.Connection{Local: endOf(key[:len(key)/2]), Peer: endOf(key[len(key)/2:])}
 }
 
-// DoorsOf returns the doors of a frozen workload. moves says that this host is there for it afterwards; it may not be
+// GatewaysOf returns the doors of a frozen workload. moves says that this host is there for it afterwards; it may not be
 // when a restore point is restored.
-func (r *Router) DoorsOf(addr netip.Addr, moves bool) (d Doors, err error) {
+func (r *Router) GatewaysOf(addr netip.Addr, moves bool) (d Gateways, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n, _ := r.view.NetworkOf(addr); moves && n.Announce == routes.Private {
@@ -64,13 +64,13 @@ func (r *Router) DoorsOf(addr netip.Addr, moves bool) (d Doors, err error) {
 	elsewhere, err := elementsOf(tails(addr))
 	for _, e := range elsewhere {
 		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
-			d.Tails = append(d.Tails, Tail{connectionOf(e.Key), routes.NumberOf(addrOf(e.Val))})
+			d.Translated = append(d.Translated, TranslatedConn{connectionOf(e.Key), routes.NumberOf(addrOf(e.Val))})
 		}
 	}
 	here, unknown := elementsOf(relayed(addr)) // it has come back to where they began
 	for _, e := range here {
 		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
-			d.Tails = append(d.Tails, Tail{connectionOf(e.Key), r.tunnel.number})
+			d.Translated = append(d.Translated, TranslatedConn{connectionOf(e.Key), r.tunnel.number})
 		}
 	}
 	return d, errs.WrapAs(errs.Failed, cmp.Or(err, unknown), "list the connections of %s through other hosts", addr)
@@ -94,29 +94,29 @@ func entryOf(addr netip.Addr) int {
 }
 
 // Arrive gives a workload that is being restored its doors. open are its connections.
-func (r *Router) Arrive(addr netip.Addr, d Doors, open []routes.Connection) error {
+func (r *Router) Arrive(addr netip.Addr, d Gateways, open []routes.Connection) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	earlier := map[routes.Connection]int{}
-	for _, t := range d.Tails {
+	for _, t := range d.Translated {
 		earlier[t.Connection] = t.Host
 	}
-	here := Doors{Entry: d.Entry}
+	here := Gateways{Entry: d.Entry}
 	for _, c := range open {
 		_, inside := r.view.NetworkOf(c.Peer.Addr())
 		if host, older := earlier[c]; older {
-			here.Tails = append(here.Tails, Tail{c, host})
+			here.Translated = append(here.Translated, TranslatedConn{c, host})
 		} else if c.Local.Addr() == addr && !inside && !routes.HostRange(addr).Contains(c.Peer.Addr()) {
-			here.Tails = append(here.Tails, Tail{c, d.Host})
+			here.Translated = append(here.Translated, TranslatedConn{c, d.Host})
 		}
 	}
 	return errs.WrapAs(errs.Failed, r.setDoorsLocked(addr, here), "lead the connections of %s through the hosts where they began", addr)
 }
 
-func (r *Router) setDoorsLocked(addr netip.Addr, d Doors) error {
+func (r *Router) setDoorsLocked(addr netip.Addr, d Gateways) error {
 	elsewhere := func(host int) bool { return host != 0 && host != r.tunnel.number }
 	key, want := addr.AsSlice(), map[string][]byte{}
-	for _, t := range d.Tails {
+	for _, t := range d.Translated {
 		if elsewhere(t.Host) {
 			want[keyOf(t.Connection)] = routes.HostAddress(t.Host, addr).AsSlice()
 		}

@@ -266,11 +266,11 @@ func TestAnUnchangedNetworkIsNotReadAgain(t *testing.T) {
 			return netlink.NeighDel(&netlink.Neigh{LinkIndex: r.tunnel.index, IP: routes.HostAddress(2, at).AsSlice()})
 		},
 	} {
-		for changes.Seen() { // it ends, so looking changes nothing
+		for changes.Occurred() { // it ends, so looking changes nothing
 			r.repair(t.Context(), true)
 		}
 		must(t, remove())
-		if missing, _ := r.missing(); missing == "" || !changes.Seen() {
+		if missing, _ := r.missing(); missing == "" || !changes.Occurred() {
 			t.Errorf("the removal of %q is not seen", missing)
 		}
 		r.repair(t.Context(), true)
@@ -297,11 +297,11 @@ func BenchmarkCheck(b *testing.B) {
 	}
 	changes := network.WatchChanges()
 	defer changes.Close()
-	r.repair(b.Context(), changes.Seen())
+	r.repair(b.Context(), changes.Occurred())
 	for name, changed := range map[string]bool{"quiet": false, "after a change": true} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				r.repair(b.Context(), changes.Seen() || changed)
+				r.repair(b.Context(), changes.Occurred() || changed)
 			}
 		})
 	}

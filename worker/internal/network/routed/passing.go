@@ -82,9 +82,9 @@ func (c census) count(f *netlink.ConntrackFlow) bool {
 	return passes
 }
 
-// Passing returns what goes through this host for workloads that are elsewhere, by name. list names each connection, and
+// Transit returns what goes through this host for workloads that are elsewhere, by name. list names each connection, and
 // forget stops translating them.
-func (r *Router) Passing(list, forget bool) ([]routes.Passing, error) {
+func (r *Router) Transit(list, forget bool) ([]routes.Passing, error) {
 	r.mu.Lock()
 	c, families := census{map[netip.Addr]*routes.Passing{}, list}, familiesOf(r.view.Networks)
 	for name, route := range r.view.Routes {

@@ -221,7 +221,7 @@ func (r *Router) Run(ctx context.Context) {
 			r.unsure = true
 		case <-time.After(drift.Every):
 		}
-		r.repair(ctx, changes.Seen())
+		r.repair(ctx, changes.Occurred())
 	}
 }
 

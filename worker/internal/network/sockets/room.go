@@ -11,9 +11,9 @@ import (
 // room is the receive buffer that MakeRoom gives. It is a limit, and takes no memory by itself.
 const room = 64 << 20
 
-// MakeRoom enlarges the receive buffers of the processes' UDP sockets. back gives each its size again, unless the program
+// GrowUDPBuffers enlarges the receive buffers of the processes' UDP sockets. back gives each its size again, unless the program
 // has set another meanwhile. It is nil if there are none.
-func MakeRoom(pids []int) (back func(pids []int) error, err error) {
+func GrowUDPBuffers(pids []int) (back func(pids []int) error, err error) {
 	var mu sync.Mutex
 	sizes := map[uint64]int{} // by cookie
 	visit := func(pids []int, f func(fd int, cookie uint64, size int) error) error {

@@ -99,7 +99,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	if p.Cgroup != "" && !p.Foreign {
 		all = errors.Join(all, group.Remove(ctx))
 	}
-	all = errors.Join(all, keeper.EndStrays(h.Images(s.Name), dumped))
+	all = errors.Join(all, keeper.KillOrphanedCRIU(h.Images(s.Name), dumped))
 	keeper.SweepTemp(h.Images(s.Name), h.Log)
 	if own != nil { // before the fence goes: its dead sockets still send
 		all = errors.Join(all, own(ctx))
