@@ -8,7 +8,7 @@ package container
 import "drover/worker/internal/container"
 
 const (
-	MendUnit    = container.MendUnit
+	MendUnit    = container.FixUnit
 	QuadletDir  = container.QuadletDir
 	StagedLayer = container.StagedLayer
 	StagedLog   = container.StagedLog
@@ -20,7 +20,7 @@ type (
 	Container = container.Container
 	Manager   = container.Manager
 	Records   = container.Records
-	Remark    = container.Remark
+	Remark    = container.Finding
 	Report    = container.Report
 	Streams   = container.Streams
 	UnitFile  = container.UnitFile

@@ -25,7 +25,7 @@ type (
 	Depth      = mirror.Depth
 	File       = mirror.File
 	Found      = mirror.Found
-	Look       = mirror.Look
+	Look       = mirror.PassOptions
 	Source     = mirror.Source
 	Steps      = mirror.Steps
 	Volume     = mirror.Volume

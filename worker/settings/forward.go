@@ -7,7 +7,7 @@ package settings
 
 import "drover/worker/internal/tree/settings"
 
-const MendControllers = settings.MendControllers
+const MendControllers = settings.FixControllers
 
 type (
 	Limits   = settings.Limits

@@ -22,7 +22,7 @@ var (
 	Booted           = supervisor.Booted
 	ExamineContainer = supervisor.ExamineContainer
 	JournalGreeting  = supervisor.JournalGreeting
-	JudgeContainer   = supervisor.JudgeContainer
+	JudgeContainer   = supervisor.CheckContainer
 	Of               = supervisor.Of
 	Systemd          = supervisor.Systemd
 	Unit             = supervisor.Unit

@@ -1,18 +1,18 @@
 // Code generated from the API of release 3783d0c. DO NOT EDIT.
 
-// Package standin forwards to worker/internal/container/standin.
+// Package standin forwards to worker/internal/container/criushim.
 //
 // Deprecated: drover no longer uses this path.
 package standin
 
-import "drover/worker/internal/container/standin"
+import "drover/worker/internal/container/criushim"
 
-const Name = standin.Name
+const Name = criushim.Name
 
 type (
-	Dir     = standin.Dir
-	Request = standin.Request
-	Terms   = standin.Terms
+	Dir     = criushim.Dir
+	Request = criushim.Request
+	Terms   = criushim.Terms
 )
 
-var Main = standin.Main
+var Main = criushim.Main

@@ -1,18 +1,18 @@
 package agent
 
 import (
-	"drover/worker/internal/container/seat"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/placeholder"
 )
 
 // StandInName is the name under which a container's runtime starts the worker's program, taking it for CRIU.
-const StandInName = standin.Name
+const StandInName = criushim.Name
 
 // StandIn answers one request of such a runtime. args are those after the program's name. It returns the exit code.
-func StandIn(args []string) int { return standin.Main(args) }
+func StandIn(args []string) int { return criushim.Main(args) }
 
 // SeatName is the name under which containerd's shim starts the worker's program, taking it for runc.
-const SeatName = seat.Name
+const SeatName = placeholder.Name
 
 // Seat answers one call of such a shim, like StandIn.
-func Seat(args []string) int { return seat.Main(args) }
+func Seat(args []string) int { return placeholder.Main(args) }

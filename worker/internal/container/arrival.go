@@ -20,7 +20,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/workload"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/network"
@@ -115,7 +115,7 @@ func (a *Arrival) open(conn *net.UnixConn, runtime, manager int, s Streams) (_ *
 	if a.Inherit[engine.Launcher], err = conn.File(); err != nil {
 		return nil, err
 	}
-	return a, json.NewEncoder(conn).Encode(standin.Terms{Manager: manager})
+	return a, json.NewEncoder(conn).Encode(criushim.Terms{Manager: manager})
 }
 
 // Close disconnects from the runtime. Its restore fails unless an engine has taken it over.

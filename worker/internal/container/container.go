@@ -21,7 +21,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 )
 
 // Manager runs containers on this host. Every method except Import is idempotent, also across a crash.
@@ -30,16 +30,16 @@ type Manager interface {
 	Inspect(ctx context.Context, name string) (Container, error)
 	// Examine returns what a running container needs from a target, and what prevents any move.
 	Examine(ctx context.Context, id string, spec workload.Spec) (Report, error)
-	// Judge returns what prevents an incoming container from running here. It changes nothing.
-	Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error)
+	// CheckTarget returns what prevents an incoming container from running here. It changes nothing.
+	CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]Finding, error)
 	// Plan returns the record for an incoming container, without creating anything. It refuses one that is already
 	// here.
 	Plan(ctx context.Context, inv workerapi.Inventory) (Container, error)
 
 	// Disarm stops the container from being restarted after an exit or a boot.
 	Disarm(ctx context.Context, id string) error
-	// Bar also prevents manual starts. Import bars the container that it creates.
-	Bar(c Container) error
+	// BlockStarts also prevents manual starts. Import bars the container that it creates.
+	BlockStarts(c Container) error
 	// Rearm undoes Disarm and Bar, including a Disarm on the container's previous host. It returns the restart policy:
 	// "always", "on-failure" or "no". A missing container is not an error.
 	Rearm(ctx context.Context, id string) (restart string, err error)
@@ -52,12 +52,12 @@ type Manager interface {
 	LoadImage(ctx context.Context, id string, from io.Reader) error
 
 	// Export returns the records of a disarmed container. It does not touch the tree.
-	Export(ctx context.Context, c Container, dir standin.Dir) (Records, error)
+	Export(ctx context.Context, c Container, dir criushim.Dir) (Records, error)
 	// Import creates a disarmed container from records, and returns once its runtime waits for the tree. Remove undoes
 	// it, even after an error.
-	Import(ctx context.Context, c Container, r Records, dir standin.Dir) (*Arrival, error)
+	Import(ctx context.Context, c Container, r Records, dir criushim.Dir) (*Arrival, error)
 	// Remove removes a container whose tree is dead, and the named volumes that were made for it.
-	Remove(ctx context.Context, c Container, dir standin.Dir) error
+	Remove(ctx context.Context, c Container, dir criushim.Dir) error
 }
 
 // For returns the manager named by a valid workload.Spec.
@@ -68,8 +68,8 @@ type Runner interface {
 	Manager
 	// Names returns the names of all containers, by id.
 	Names(ctx context.Context) (map[string]string, error)
-	// StartBarred lifts a container's bar and starts it. It stays disarmed.
-	StartBarred(ctx context.Context, id string) error
+	// StartDisarmed lifts a container's bar and starts it. It stays disarmed.
+	StartDisarmed(ctx context.Context, id string) error
 	// Stop ends a container, if it is there.
 	Stop(ctx context.Context, id string) error
 	// Restart ends a container and starts it again. A grace of 0 is the container's own.
@@ -82,12 +82,12 @@ type Restorer interface {
 	// Settle returns when the manager can be asked about an imported container whose tree was released.
 	Settle(ctx context.Context, c Container) error
 	// Save is Export for a container that is armed, and stays so.
-	Save(ctx context.Context, c Container, dir standin.Dir) (Records, error)
+	Save(ctx context.Context, c Container, dir criushim.Dir) (Records, error)
 	// Create is Import without a tree: the container has its staged files, and has not been started.
-	Create(ctx context.Context, c Container, r Records, dir standin.Dir) (Container, error)
+	Create(ctx context.Context, c Container, r Records, dir criushim.Dir) (Container, error)
 	// Displace removes a container that has ended, if there is one. It keeps its writable layer and its log in a new
 	// directory of store, and returns that.
-	Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error)
+	Displace(ctx context.Context, id, store string, dir criushim.Dir) (aside string, err error)
 	// Layers returns the directories of an image's layers, the top one first. It may make them below spare.
 	Layers(ctx context.Context, image, spare string) ([]string, error)
 }
@@ -179,16 +179,16 @@ type Report struct {
 	Volumes []string // the directories of its named volumes, sorted
 	Binds   []Bind   // what it has mounted of its host's files
 	Monitor int      // the process that has the other ends of its standard streams
-	Remarks []Remark
+	Remarks []Finding
 
 	Neighbours []Neighbour
-	Mates      []Mate
+	Mates      []Peer
 	// Renumbered says that it gets another address on a target, so its connections with other workloads cannot move.
 	Renumbered bool
 }
 
-// Mate is another running container that belongs on one host with a container.
-type Mate struct {
+// Peer is another running container that belongs on one host with a container.
+type Peer struct {
 	ID, Name string
 	Why      string // what both do
 	Needed   bool   // neither may move without the other
@@ -203,21 +203,21 @@ type Bind struct {
 	Carried      bool
 }
 
-// Remark is a finding for the doctor. Without a Mend it only informs.
-type Remark struct {
+// Finding is a finding for the doctor. Without a Mend it only informs.
+type Finding struct {
 	Refuses      bool
 	Detail, Mend string
 	Live         bool // it refuses only what needs a dump
 }
 
-type remarks []Remark
+type remarks []Finding
 
 func (r *remarks) refuse(fix, format string, args ...any) {
-	*r = append(*r, Remark{Refuses: true, Detail: fmt.Sprintf(format, args...), Mend: fix})
+	*r = append(*r, Finding{Refuses: true, Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
 func (r *remarks) note(fix, format string, args ...any) {
-	*r = append(*r, Remark{Detail: fmt.Sprintf(format, args...), Mend: fix})
+	*r = append(*r, Finding{Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
 // onlyLive returns the remarks as ones that do not refuse a cold move.
@@ -229,12 +229,12 @@ func (r remarks) onlyLive() remarks {
 }
 
 // ColdRefusal is Refusal for what needs no dump.
-func ColdRefusal(all []Remark) error {
-	return Refusal(slices.DeleteFunc(slices.Clone(all), func(r Remark) bool { return r.Live }))
+func ColdRefusal(all []Finding) error {
+	return Refusal(slices.DeleteFunc(slices.Clone(all), func(r Finding) bool { return r.Live }))
 }
 
 // Refusal returns the first remark that refuses as an error, nil if none does.
-func Refusal(all []Remark) error {
+func Refusal(all []Finding) error {
 	for _, r := range all {
 		if r.Refuses {
 			return errs.New(errs.Refused, "%s", r.Detail).WithNext("%s", r.Mend)

@@ -284,8 +284,8 @@ func (docker) Start(ctx context.Context, id string) error {
 	return err
 }
 
-// StartBarred implements Runner.
-func (d docker) StartBarred(ctx context.Context, id string) error {
+// StartDisarmed implements Runner.
+func (d docker) StartDisarmed(ctx context.Context, id string) error {
 	c, err := d.Inspect(ctx, id)
 	if err == nil {
 		err = d.unbar(c)
@@ -318,7 +318,7 @@ func (d docker) end(ctx context.Context, id, verb string, grace time.Duration) e
 	if grace > 0 {
 		verb += fmt.Sprint("?t=", int(grace.Round(time.Second).Seconds()))
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dockerapi.Patience+max(grace, time.Duration(i.Config.StopTimeout)*time.Second))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dockerapi.Timeout+max(grace, time.Duration(i.Config.StopTimeout)*time.Second))
 	defer cancel()
 	return dockerapi.Call(ctx, http.MethodPost, containerAt(id, verb), nil, nil)
 }

@@ -18,8 +18,8 @@ const (
 	asideSuffix   = ".drover"
 )
 
-// Bar implements Manager.
-func (docker) Bar(c Container) error { return barWith(c.barPath()) }
+// BlockStarts implements Manager.
+func (docker) BlockStarts(c Container) error { return barWith(c.barPath()) }
 
 // barWith puts a directory in the place of a file.
 func barWith(bar string) error {

@@ -129,7 +129,7 @@ func (e *dockerLook) project(context.Context) error {
 	name := e.is.Config.Labels[projectLabel]
 	for _, other := range e.others {
 		if name != "" && other.Labels[projectLabel] == name && other.runs() {
-			e.report.Mates = append(e.report.Mates, Mate{other.ID, other.name(), "belong to the compose project " + name, false})
+			e.report.Mates = append(e.report.Mates, Peer{other.ID, other.name(), "belong to the compose project " + name, false})
 		}
 	}
 	for _, path := range e.is.hostFiles() {

@@ -19,9 +19,9 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
+	"drover/worker/internal/container/criushim"
 	"drover/worker/internal/container/dockerapi"
-	"drover/worker/internal/container/seat"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -52,13 +52,13 @@ func (r Records) docker() (d dockerRecords, err error) {
 }
 
 // Export implements Manager.
-func (d docker) Export(ctx context.Context, c Container, _ standin.Dir) (Records, error) {
+func (d docker) Export(ctx context.Context, c Container, _ criushim.Dir) (Records, error) {
 	r, policy, err := d.export(ctx, c)
 	return r, cmp.Or(err, stillDisarmed(policy))
 }
 
 // Save implements Restorer.
-func (d docker) Save(ctx context.Context, c Container, _ standin.Dir) (Records, error) {
+func (d docker) Save(ctx context.Context, c Container, _ criushim.Dir) (Records, error) {
 	r, policy, err := d.export(ctx, c)
 	r.Restart = cmp.Or(policy, r.Restart)
 	return r, err
@@ -137,9 +137,9 @@ func (d docker) nameImage(ctx context.Context, id, name string) (string, error) 
 func (r dockerRecords) order(c Container, image string, links map[string]object) object {
 	config, host := maps.Clone(r.raw.Config), maps.Clone(r.raw.HostConfig)
 	notes := maps.Collect(maps.All(r.is.HostConfig.Annotations))
-	notes[originNote], notes[plannedNote], notes[seat.Annotation] = r.is.origin(), c.Planned, c.Staged("")
+	notes[originNote], notes[plannedNote], notes[placeholder.Annotation] = r.is.origin(), c.Planned, c.Staged("")
 	host.set("Annotations", notes)
-	host.set("Runtime", seat.Runtime)
+	host.set("Runtime", placeholder.Runtime)
 	host.set("RestartPolicy", dockerPolicy{Name: "no"})
 	if mode := r.is.HostConfig.NetworkMode; len(r.Networks) > 0 && links[mode] == nil { // "default", an id, or one that it has left
 		host.set("NetworkMode", r.Networks[0].Name)
@@ -218,7 +218,7 @@ func (d docker) create(ctx context.Context, c Container, r Records, from dockerR
 }
 
 // Import implements Manager.
-func (d docker) Import(ctx context.Context, c Container, r Records, _ standin.Dir) (*Arrival, error) {
+func (d docker) Import(ctx context.Context, c Container, r Records, _ criushim.Dir) (*Arrival, error) {
 	return d.seat(ctx, c, r, false)
 }
 
@@ -228,7 +228,7 @@ func (d docker) seat(ctx context.Context, planned Container, r Records, afresh b
 	if err != nil {
 		return nil, err
 	}
-	dir := seat.Dir(planned.Staged(""))
+	dir := placeholder.Dir(planned.Staged(""))
 	if err := dir.Prepare(); err != nil {
 		return nil, err
 	}
@@ -247,7 +247,7 @@ func (d docker) seat(ctx context.Context, planned Container, r Records, afresh b
 	if err != nil {
 		return nil, errs.New(errs.Failed, "put the container's log in place: %w", err)
 	}
-	conn, req, err := standin.Dir(dir).Await(ctx, func() error { return d.Start(ctx, id) })
+	conn, req, err := criushim.Dir(dir).Await(ctx, func() error { return d.Start(ctx, id) })
 	if err != nil {
 		return nil, errs.Wrap(err, "prepare container %s for its tree", planned.Name)
 	}
@@ -266,7 +266,7 @@ func (d docker) seat(ctx context.Context, planned Container, r Records, afresh b
 	var failed [3]error
 	a.cfg, failed[0] = c.config()
 	a.c.Cgroup, failed[1] = cgroup.Of(strconv.Itoa(c.Pid))
-	a.Root, failed[2] = a.cfg.Root.Path, d.Bar(c)
+	a.Root, failed[2] = a.cfg.Root.Path, d.BlockStarts(c)
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err
 	}
@@ -285,7 +285,7 @@ func renumbered(was, is dockerContainer) map[netip.Addr]netip.Addr {
 }
 
 // Create implements Restorer by a seat that gets no tree.
-func (d docker) Create(ctx context.Context, planned Container, r Records, _ standin.Dir) (Container, error) {
+func (d docker) Create(ctx context.Context, planned Container, r Records, _ criushim.Dir) (Container, error) {
 	a, err := d.seat(ctx, planned, r, true)
 	if err != nil {
 		return planned, err
@@ -295,7 +295,7 @@ func (d docker) Create(ctx context.Context, planned Container, r Records, _ stan
 	if a.Close(); err != nil {
 		return c, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, dockerapi.Patience)
+	ctx, cancel := context.WithTimeout(ctx, dockerapi.Timeout)
 	defer cancel()
 	var end struct{} // it comes when the container has ended
 	if err := dockerapi.Call(ctx, http.MethodPost, containerAt(c.ID, "/wait"), nil, &end); err != nil {
@@ -307,12 +307,12 @@ func (d docker) Create(ctx context.Context, planned Container, r Records, _ stan
 
 // Settle implements Restorer.
 func (docker) Settle(ctx context.Context, c Container) error {
-	return seat.Dir(c.Staged("")).Settle(ctx)
+	return placeholder.Dir(c.Staged("")).Settle(ctx)
 }
 
 // Remove implements Manager. It also removes the networks and the files that came with the container, unless another uses
 // them.
-func (d docker) Remove(ctx context.Context, c Container, _ standin.Dir) error {
+func (d docker) Remove(ctx context.Context, c Container, _ criushim.Dir) error {
 	if c.IsPlanned() {
 		i, err := d.inspect(ctx, c.Name)
 		if err != nil && !isMissing(err) {
@@ -353,7 +353,7 @@ func (docker) remove(ctx context.Context, id string) error {
 
 // Displace implements Restorer. containerd's image store does not tell where a writable layer is, so the whole root is kept
 // as an archive.
-func (d docker) Displace(ctx context.Context, id, store string, _ standin.Dir) (aside string, err error) {
+func (d docker) Displace(ctx context.Context, id, store string, _ criushim.Dir) (aside string, err error) {
 	c, err := d.Inspect(ctx, id)
 	if isMissing(err) {
 		return "", nil

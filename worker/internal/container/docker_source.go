@@ -16,7 +16,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container/dockerapi"
-	"drover/worker/internal/container/seat"
+	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -66,7 +66,7 @@ func (i dockerContainer) remarks() (found remarks) {
 	}{
 		{i.Config.Labels["com.docker.swarm.task.id"] != "", false, "is a task of a swarm, which would start another", "let the swarm move it"},
 		{i.State.Paused, false, "is paused", "docker unpause " + i.name()},
-		{!slices.Contains([]string{"runc", "io.containerd.runc.v2", seat.Runtime}, h.Runtime), false, "is run by " + h.Runtime, "start it with --runtime runc"},
+		{!slices.Contains([]string{"runc", "io.containerd.runc.v2", placeholder.Runtime}, h.Runtime), false, "is run by " + h.Runtime, "start it with --runtime runc"},
 		{len(h.Links) > 0 && slices.Contains(i.bridges(), defaultBridge), false, "has a --link", "put both containers into a network of their own"},
 		{len(h.VolumesFrom) > 0, false, "has --volumes-from", "name the volumes with --volume"},
 		{joins(h.NetworkMode) || joins(h.PidMode) || joins(h.IpcMode), false, "is in a namespace of another container", "start it with namespaces of its own"},
@@ -80,7 +80,7 @@ func (i dockerContainer) remarks() (found remarks) {
 			rule.fix += ", or move it with --mode cold"
 		}
 		if rule.applies {
-			found = append(found, Remark{Refuses: true, Live: rule.live, Detail: "container " + i.name() + " " + rule.what, Mend: rule.fix})
+			found = append(found, Finding{Refuses: true, Live: rule.live, Detail: "container " + i.name() + " " + rule.what, Mend: rule.fix})
 		}
 	}
 	if log := h.LogConfig.Type; log == "local" || log == "journald" {
@@ -152,7 +152,7 @@ func (e *dockerLook) volumes(ctx context.Context) error {
 		e.addVolume(m.Name, v.Mountpoint, v.Driver == "local" && len(v.Options) == 0)
 		for _, other := range e.others {
 			if other.runs() && other.hasVolume(m.Name) {
-				e.report.Mates = append(e.report.Mates, Mate{other.ID, other.name(), "have the volume " + m.Name, true})
+				e.report.Mates = append(e.report.Mates, Peer{other.ID, other.name(), "have the volume " + m.Name, true})
 			}
 		}
 	}

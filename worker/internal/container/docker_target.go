@@ -22,7 +22,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container/dockerapi"
-	"drover/worker/internal/container/seat"
+	"drover/worker/internal/container/placeholder"
 )
 
 // dockerInfo is what drover reads of `docker info`.
@@ -71,7 +71,7 @@ func (i dockerInfo) store() (dir string, err error) {
 	if dir = i.DockerRootDir; i.Driver == containerdStore {
 		dir = cmp.Or(containerdRoot("/run/docker/containerd/containerd.sock"), containerdRoot(containerdSocket))
 	}
-	if !seat.Fits(dir) {
+	if !placeholder.Fits(dir) {
 		return "", errs.New(errs.Refused, "drover cannot receive files in %q, where docker has its layers", dir).
 			WithNext("give docker and containerd directories whose paths have only letters, digits and simple signs")
 	}
@@ -105,8 +105,8 @@ func containerdRoot(socket string) string {
 	return ""
 }
 
-// Judge implements Manager.
-func (d docker) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error) {
+// CheckTarget implements Manager.
+func (d docker) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]Finding, error) {
 	var info dockerInfo
 	var store string
 	c := inv.Container

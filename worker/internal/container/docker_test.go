@@ -89,7 +89,7 @@ func TestABarKeepsTheFileThatTheContainerHasMounted(t *testing.T) {
 	for _, barred := range []bool{true, true, false, false} {
 		change := docker{}.unbar
 		if barred {
-			change = docker{}.Bar
+			change = docker{}.BlockStarts
 		}
 		if err := change(c); err != nil {
 			t.Fatal(err)

@@ -118,9 +118,9 @@ func judgeReach(name, driver, link string, unmanaged bool) (found remarks) {
 }
 
 // asRefusal turns an error that has advice into a remark.
-func asRefusal(err error) ([]Remark, error) {
+func asRefusal(err error) ([]Finding, error) {
 	if next := errs.NextOf(err); next != "" {
-		return []Remark{{Refuses: true, Detail: err.Error(), Mend: next}}, nil
+		return []Finding{{Refuses: true, Detail: err.Error(), Mend: next}}, nil
 	}
 	return nil, err
 }

@@ -18,8 +18,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
-	"drover/worker/internal/container/seat"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -52,7 +52,7 @@ func (p Pod) Namespace(kind string) string {
 
 // task is a container or a sandbox that containerd has created.
 type task struct {
-	seat.Bundle
+	placeholder.Bundle
 	id  string
 	pid int // 0 unless its first process lives
 }
@@ -61,7 +61,7 @@ type task struct {
 func tasks(is func(task) bool) (all []task) {
 	entries, _ := os.ReadDir(kubeBundles) // a host without pods has none
 	for _, e := range entries {
-		b, err := seat.ReadBundle(filepath.Join(kubeBundles, e.Name()))
+		b, err := placeholder.ReadBundle(filepath.Join(kubeBundles, e.Name()))
 		if t := (task{Bundle: b, id: e.Name()}); err == nil && is(t) { // else it is being made or removed
 			t.pid = firstOf(t.id)
 			all = append(all, t)
@@ -114,7 +114,7 @@ func (t task) container() Container {
 		Home: string(t.Dir()), Layer: upperOf(t.pid), Restart: "no", ExitCode: -1,
 	}
 	c.Pod = &Pod{UID: t.Says("sandbox-uid"), Dir: podDirOf(c.Home), Sandbox: t.Says("sandbox-id"), Pid: firstOf(t.Says("sandbox-id"))}
-	if sandbox, err := seat.ReadBundle(filepath.Join(kubeBundles, c.Pod.Sandbox)); err == nil {
+	if sandbox, err := placeholder.ReadBundle(filepath.Join(kubeBundles, c.Pod.Sandbox)); err == nil {
 		c.Pod.Logs, c.Pod.Dirs = filepath.Join(sandbox.Says("sandbox-log-directory"), c.Name), []string{sandbox.Source("/dev/shm")}
 	}
 	empty := filepath.Join(c.Pod.Dir, "volumes", emptyDirs)
@@ -149,8 +149,8 @@ func (c Container) BarNote() string { return filepath.Join(podBar(c.Home), c.Nam
 
 func podBar(home string) string { return filepath.Join(podDirOf(home), "etc-hosts") }
 
-// Bar implements Manager.
-func (kube) Bar(c Container) error {
+// BlockStarts implements Manager.
+func (kube) BlockStarts(c Container) error {
 	podBars.Lock()
 	defer podBars.Unlock()
 	if err := barWith(podBar(c.Home)); err != nil || exists(c.BarNote()) {
@@ -163,10 +163,10 @@ func (kube) Bar(c Container) error {
 func (kube) Rearm(_ context.Context, home string) (string, error) {
 	podBars.Lock()
 	defer podBars.Unlock()
-	if !filepath.IsAbs(home) || !exists(podDirOf(home)) || exists(filepath.Join(home, seat.Gone)) {
+	if !filepath.IsAbs(home) || !exists(podDirOf(home)) || exists(filepath.Join(home, placeholder.Gone)) {
 		return "no", nil
 	}
-	if d := seat.Dir(home); d.IsSeat() {
+	if d := placeholder.Dir(home); d.IsSeat() {
 		if err := d.Admit(); err != nil {
 			return "", err
 		}
@@ -185,11 +185,11 @@ func (kube) Rearm(_ context.Context, home string) (string, error) {
 }
 
 // Remove implements Manager. Only Kubernetes removes a pod. Until then the container is never started again.
-func (kube) Remove(_ context.Context, c Container, _ standin.Dir) error {
+func (kube) Remove(_ context.Context, c Container, _ criushim.Dir) error {
 	if !exists(podDirOf(c.Home)) {
 		return nil
 	}
-	return errors.Join(os.MkdirAll(c.Home, 0o700), durable.Write(filepath.Join(c.Home, seat.Gone), nil), durable.Sync(c.Home))
+	return errors.Join(os.MkdirAll(c.Home, 0o700), durable.Write(filepath.Join(c.Home, placeholder.Gone), nil), durable.Sync(c.Home))
 }
 
 // Disarm implements Manager. The kubelet has no policy to change: Bar does it all.
@@ -220,20 +220,20 @@ func (kube) Names(context.Context) (map[string]string, error) { return map[strin
 
 var errOnlyMoves = errs.New(errs.Refused, "drover only moves the containers of a pod live, and Kubernetes does all else").WithNext("use kubectl")
 
-func (kube) StartBarred(context.Context, string) error                { return errOnlyMoves }
+func (kube) StartDisarmed(context.Context, string) error              { return errOnlyMoves }
 func (kube) Restart(context.Context, string, time.Duration) error     { return errOnlyMoves }
 func (kube) SaveImage(context.Context, string, io.Writer) error       { return errOnlyMoves }
 func (kube) LoadImage(context.Context, string, io.Reader) error       { return errOnlyMoves }
 func (kube) Layers(context.Context, string, string) ([]string, error) { return nil, errOnlyMoves }
 
-func (kube) Save(context.Context, Container, standin.Dir) (Records, error) {
+func (kube) Save(context.Context, Container, criushim.Dir) (Records, error) {
 	return Records{}, errOnlyMoves
 }
 
-func (kube) Create(_ context.Context, c Container, _ Records, _ standin.Dir) (Container, error) {
+func (kube) Create(_ context.Context, c Container, _ Records, _ criushim.Dir) (Container, error) {
 	return c, errOnlyMoves
 }
 
-func (kube) Displace(context.Context, string, string, standin.Dir) (string, error) {
+func (kube) Displace(context.Context, string, string, criushim.Dir) (string, error) {
 	return "", errOnlyMoves
 }

@@ -16,8 +16,8 @@ import (
 	"drover/internal/linux/sysv"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/container/seat"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
@@ -104,7 +104,7 @@ func (e *look) podMates() {
 	mates := e.c.PodMates()
 	for _, m := range mates {
 		if m.ID != e.c.ID && e.spec.Pod.Next != "" {
-			e.report.Mates = append(e.report.Mates, Mate{m.ID, m.Name, "are in one pod", true})
+			e.report.Mates = append(e.report.Mates, Peer{m.ID, m.Name, "are in one pod", true})
 		}
 	}
 	if users := SystemVUsers(mates); len(users) > 1 {
@@ -129,10 +129,10 @@ func SystemVUsers(mates []Container) (names []string) {
 	return names
 }
 
-// Judge implements Manager.
-func (k kube) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error) {
+// CheckTarget implements Manager.
+func (k kube) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]Finding, error) {
 	if inv.Container == nil || inv.Cold || !inject.Supported {
-		return []Remark{{Refuses: true, Detail: "a pod moves only live, and only on x86-64", Mend: "let Kubernetes evict it"}}, nil
+		return []Finding{{Refuses: true, Detail: "a pod moves only live, and only on x86-64", Mend: "let Kubernetes evict it"}}, nil
 	}
 	found := judgeHost(inv.Container)
 	if !exists(workload.PodRuntime) {
@@ -173,7 +173,7 @@ func seatOf(uid, name string) (task, error) {
 }
 
 // Export implements Manager.
-func (kube) Export(_ context.Context, c Container, _ standin.Dir) (r Records, err error) {
+func (kube) Export(_ context.Context, c Container, _ criushim.Dir) (r Records, err error) {
 	addresses, err := network.Addresses(c.NetNS())
 	if err != nil {
 		return r, err
@@ -187,7 +187,7 @@ func (kube) Export(_ context.Context, c Container, _ standin.Dir) (r Records, er
 }
 
 // Import implements Manager.
-func (kube) Import(ctx context.Context, planned Container, r Records, _ standin.Dir) (*Arrival, error) {
+func (kube) Import(ctx context.Context, planned Container, r Records, _ criushim.Dir) (*Arrival, error) {
 	t, err := seatOf(planned.Pod.UID, planned.Name)
 	if err == nil && planned.NetNS() == "" {
 		err = errs.New(errs.Refused, "the replacement pod has no network of its own")
@@ -225,4 +225,6 @@ func (kube) Import(ctx context.Context, planned Container, r Records, _ standin.
 }
 
 // Settle implements Restorer.
-func (kube) Settle(ctx context.Context, c Container) error { return seat.Dir(c.Home).Settle(ctx) }
+func (kube) Settle(ctx context.Context, c Container) error {
+	return placeholder.Dir(c.Home).Settle(ctx)
+}

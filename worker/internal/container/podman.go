@@ -17,7 +17,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/wait"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 	"drover/worker/internal/host/pace"
 )
 
@@ -29,7 +29,7 @@ const podmanTime = time.Minute
 
 // command prepares a command of podman. With a dir it finds the stand-in. It gets none of systemd's variables, by which
 // it would leave a container's monitor in the worker's service.
-func (podman) command(ctx context.Context, dir standin.Dir, args ...string) *exec.Cmd {
+func (podman) command(ctx context.Context, dir criushim.Dir, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "podman", args...)
 	cmd.Env = []string{"PATH=" + strings.TrimPrefix(string(dir)+":"+os.Getenv("PATH"), ":"), "HOME=" + cmp.Or(os.Getenv("HOME"), "/root")}
 	for _, e := range os.Environ() {

@@ -15,8 +15,8 @@ import (
 // name, with a non-empty directory. That survives a reboot, and is removed with the container.
 const barName = "winsz"
 
-// Bar implements Manager.
-func (podman) Bar(c Container) error {
+// BlockStarts implements Manager.
+func (podman) BlockStarts(c Container) error {
 	dir := filepath.Join(c.Bundle, barName)
 	if !isDir(c.barPath()) {
 		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {

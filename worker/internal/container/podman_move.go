@@ -21,7 +21,7 @@ import (
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 )
 
 // recordFiles are the files of podman's checkpoint archive that describe the container.
@@ -58,14 +58,14 @@ func (p podman) Plan(ctx context.Context, inv workerapi.Inventory) (c Container,
 func volumeName(dir string) string { return filepath.Base(filepath.Dir(dir)) }
 
 // Export implements Manager.
-func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (Records, error) {
+func (p podman) Export(ctx context.Context, c Container, dir criushim.Dir) (Records, error) {
 	r, policy, err := p.export(ctx, c, dir)
 	return r, cmp.Or(err, stillDisarmed(policy))
 }
 
 // export gets a container's records by a checkpoint that the stand-in leaves empty. policy is the restart policy that
 // they have, or "" if the container is disarmed or has none.
-func (p podman) export(ctx context.Context, c Container, dir standin.Dir) (r Records, policy string, err error) {
+func (p podman) export(ctx context.Context, c Container, dir criushim.Dir) (r Records, policy string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, podmanTime)
 	defer cancel()
 	archive := filepath.Join(c.Bundle, "drover-export.tar") // on the disk: podman puts the log and /dev/shm into it
@@ -194,7 +194,7 @@ func (p podman) labelVolumes(ctx context.Context, c Container, r Records) error 
 }
 
 // Import implements Manager.
-func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.Dir) (*Arrival, error) {
+func (p podman) Import(ctx context.Context, c Container, r Records, dir criushim.Dir) (*Arrival, error) {
 	archive := filepath.Join(string(dir), "records.tar")
 	defer os.Remove(archive)
 	if err := p.nameImage(ctx, c, r); err != nil {
@@ -221,7 +221,7 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	defer conn.Close()
 	cfg, err := c.config()
 	if err == nil {
-		err = errors.Join(p.Bar(c), noteForRearm(c, r), c.keepSecrets(cfg, r))
+		err = errors.Join(p.BlockStarts(c), noteForRearm(c, r), c.keepSecrets(cfg, r))
 	}
 	if err != nil {
 		return nil, err
@@ -251,7 +251,7 @@ func noteForRearm(c Container, r Records) error {
 }
 
 // startIn starts a command that holds the lock of dir, and calls ended with the reason of its end.
-func startIn(ctx context.Context, dir standin.Dir, cmd *exec.Cmd, ended func(error)) error {
+func startIn(ctx context.Context, dir criushim.Dir, cmd *exec.Cmd, ended func(error)) error {
 	lock, err := lockDir(ctx, string(dir))
 	if err != nil {
 		return err
@@ -275,7 +275,7 @@ func startIn(ctx context.Context, dir standin.Dir, cmd *exec.Cmd, ended func(err
 }
 
 // awaitRestore waits until a restore that has failed has ended, and unmounts what its runtime has left.
-func awaitRestore(ctx context.Context, c Container, dir standin.Dir) error {
+func awaitRestore(ctx context.Context, c Container, dir criushim.Dir) error {
 	lock, err := lockDir(ctx, string(dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -294,7 +294,7 @@ func deleteInRuntime(ctx context.Context, c Container) {
 }
 
 // Remove implements Manager.
-func (p podman) Remove(ctx context.Context, c Container, dir standin.Dir) error {
+func (p podman) Remove(ctx context.Context, c Container, dir criushim.Dir) error {
 	if err := awaitRestore(ctx, c, dir); err != nil { // one that goes on may not have made the container yet
 		return err
 	}

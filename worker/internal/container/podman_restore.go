@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"drover/internal/errs"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 )
 
 // Save implements Restorer.
-func (p podman) Save(ctx context.Context, c Container, dir standin.Dir) (Records, error) {
+func (p podman) Save(ctx context.Context, c Container, dir criushim.Dir) (Records, error) {
 	r, policy, err := p.export(ctx, c, dir)
 	if err != nil || policy == "" {
 		return r, err
@@ -29,7 +29,7 @@ func (p podman) Save(ctx context.Context, c Container, dir standin.Dir) (Records
 }
 
 // Displace implements Restorer.
-func (p podman) Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error) {
+func (p podman) Displace(ctx context.Context, id, store string, dir criushim.Dir) (aside string, err error) {
 	c, err := p.Inspect(ctx, id)
 	if isMissing(err) {
 		return "", nil
@@ -51,7 +51,7 @@ func (p podman) Displace(ctx context.Context, id, store string, dir standin.Dir)
 }
 
 // Create implements Restorer by a restore that gets no tree.
-func (p podman) Create(ctx context.Context, c Container, r Records, dir standin.Dir) (Container, error) {
+func (p podman) Create(ctx context.Context, c Container, r Records, dir criushim.Dir) (Container, error) {
 	a, err := p.Import(ctx, c, r, dir)
 	if err != nil {
 		return c, err

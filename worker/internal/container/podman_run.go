@@ -55,8 +55,8 @@ func (p podman) Start(ctx context.Context, id string) error {
 	return p.toItsEnd(ctx, podmanTime, "container", "start", id)
 }
 
-// StartBarred implements Runner.
-func (p podman) StartBarred(ctx context.Context, id string) error {
+// StartDisarmed implements Runner.
+func (p podman) StartDisarmed(ctx context.Context, id string) error {
 	c, err := p.Inspect(ctx, id)
 	if err == nil {
 		err = p.unbar(ctx, c)

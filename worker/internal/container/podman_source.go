@@ -55,8 +55,8 @@ func (p podman) Examine(ctx context.Context, id string, spec workload.Spec) (_ R
 	return e.report, nil
 }
 
-// MendUnit is the next step for a container whose unit cannot move with it.
-const MendUnit = "start it by Quadlet, or with `podman run --detach --restart always`"
+// FixUnit is the next step for a container whose unit cannot move with it.
+const FixUnit = "start it by Quadlet, or with `podman run --detach --restart always`"
 
 // remarks judges the options that the container was made with.
 func (i podmanContainer) remarks() (found remarks) {
@@ -123,9 +123,9 @@ func (e *examination) unit() {
 	switch labels := e.is.Config.Labels; {
 	case e.report.Needs.Unit.Name != "":
 	case labels["PODMAN_SYSTEMD_UNIT"] != "" && labels["io.podman.compose.project"] == "":
-		e.refuse(MendUnit, "container %s runs outside systemd's %s, which would start a second one here", e.is.Name, labels["PODMAN_SYSTEMD_UNIT"])
+		e.refuse(FixUnit, "container %s runs outside systemd's %s, which would start a second one here", e.is.Name, labels["PODMAN_SYSTEMD_UNIT"])
 	case filepath.Base(around) == "runtime" || strings.Contains(around, ".service/"):
-		e.refuse(MendUnit+", without --cgroups", "the conmon of container %s is in the cgroup of who started it, %s", e.is.Name, around)
+		e.refuse(FixUnit+", without --cgroups", "the conmon of container %s is in the cgroup of who started it, %s", e.is.Name, around)
 	}
 }
 

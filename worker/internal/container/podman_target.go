@@ -131,8 +131,8 @@ func (n podmanNetwork) differences(inv workerapi.Inventory, info podmanInfo) (fo
 	return found
 }
 
-// Judge implements Manager.
-func (p podman) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error) {
+// CheckTarget implements Manager.
+func (p podman) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]Finding, error) {
 	var found remarks
 	var info podmanInfo
 	c := inv.Container

@@ -138,7 +138,7 @@ func judgeContainer(ctx context.Context, inv workerapi.Inventory, host string) (
 	return f.list, err
 }
 
-func (f *findings) remarks(all []container.Remark) {
+func (f *findings) remarks(all []container.Finding) {
 	for _, r := range all {
 		switch {
 		case r.Refuses:

@@ -17,13 +17,13 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/loose"
+	"drover/worker/internal/files/shmfiles"
 )
 
 // hostMemory is the shared memory that a tree has among its host's.
 type hostMemory struct {
 	segments []sysv.Held
-	files    []loose.File
+	files    []shmfiles.File
 	others   []string // semaphore sets and message queues that it seems to use
 	users    bool     // it has a user namespace of its own
 	filtered bool     // it has a seccomp filter that CRIU cannot work around here
@@ -31,7 +31,7 @@ type hostMemory struct {
 
 // has reports whether a file is among its files, by any name.
 func (m hostMemory) has(st unix.Stat_t) bool {
-	return slices.ContainsFunc(m.files, func(f loose.File) bool { return f.ID == loose.ID{Device: st.Dev, Inode: st.Ino} })
+	return slices.ContainsFunc(m.files, func(f shmfiles.File) bool { return f.ID == shmfiles.ID{Device: st.Dev, Inode: st.Ino} })
 }
 
 // lookAtHostMemory finds that of an adopted tree.
@@ -103,8 +103,8 @@ func (l *inspection) sharers(w workload.Status) error {
 			f.no("shm", fix, "its %s is also attached by %s, which would stay behind", group[0].what, who(group))
 		}
 	}
-	written := slices.DeleteFunc(slices.Clone(m.files), func(file loose.File) bool { return loose.IsCounters(file.Path) })
-	users, err := loose.Users(written, stranger)
+	written := slices.DeleteFunc(slices.Clone(m.files), func(file shmfiles.File) bool { return shmfiles.IsCounters(file.Path) })
+	users, err := shmfiles.Users(written, stranger)
 	for _, file := range written {
 		if pid := users[file.ID]; pid != 0 {
 			f.no("shm", fix, "its %s is also used by process %s, which would stay behind", file.Path, owner{pid, commOf(pid), ""})
@@ -119,7 +119,7 @@ func (l *inspection) closedMemory() error {
 	if t := l.spec.Traits(); t.Sandboxed || t.Imported {
 		return nil
 	}
-	closed, err := loose.Closed(l.spec, l.pids(), l.seen.memory.files)
+	closed, err := shmfiles.Closed(l.spec, l.pids(), l.seen.memory.files)
 	var paths []string
 	for _, file := range closed {
 		paths = append(paths, file.Path)
@@ -157,22 +157,22 @@ func judgeRoomForMemory(inv workerapi.Inventory, host, runDir string) []workerap
 	}
 	var need int64
 	for _, file := range inv.Options.HostFiles {
-		dir, counters := path.Dir(file.Path), loose.IsCounters(file.Path)
+		dir, counters := path.Dir(file.Path), shmfiles.IsCounters(file.Path)
 		var st unix.Stat_t
 		isUser := func(p workerapi.Process) bool { return p.UID == int(st.Uid) }
-		if _, err := os.Lstat(file.Path); err == nil && !left.Has(file.Path) && (!counters || loose.InUse(file.Path)) {
-			f.no("shm", loose.Aside(file.Path), "the tree has %s, and so has this host", file.Path)
+		if _, err := os.Lstat(file.Path); err == nil && !left.Has(file.Path) && (!counters || shmfiles.InUse(file.Path)) {
+			f.no("shm", shmfiles.Aside(file.Path), "the tree has %s, and so has this host", file.Path)
 		} else if counters && unix.Lstat(dir, &st) == nil && (st.Mode&unix.S_IFMT != unix.S_IFDIR || !slices.ContainsFunc(inv.Processes, isUser)) {
-			f.no("shm", loose.Aside(dir), "%s is not a directory of the tree's user here", dir)
+			f.no("shm", shmfiles.Aside(dir), "%s is not a directory of the tree's user here", dir)
 		}
 		if !counters {
 			need += file.Bytes
 		}
 	}
 	var fs unix.Statfs_t
-	if need > 0 && unix.Statfs(loose.Memory, &fs) == nil && fs.Blocks > 0 && need > int64(fs.Bavail)*fs.Bsize {
+	if need > 0 && unix.Statfs(shmfiles.Memory, &fs) == nil && fs.Blocks > 0 && need > int64(fs.Bavail)*fs.Bsize {
 		f.no("shm", "free some there, or choose another target", "its files need %s in %s, and %s are free",
-			files.Megabytes(need), loose.Memory, files.Megabytes(int64(fs.Bavail)*fs.Bsize))
+			files.Megabytes(need), shmfiles.Memory, files.Megabytes(int64(fs.Bavail)*fs.Bsize))
 	}
 	return f.list
 }

@@ -191,7 +191,7 @@ func (l *inspection) lookAtSandbox(t engine.Tree) {
 			living = append(living, p.pid)
 		}
 	}
-	if s := sandbox.Of(t.Pid); l.seen.service && s.Seated(living) {
+	if s := sandbox.Of(t.Pid); l.seen.service && s.FitsPlaceholder(living) {
 		l.sandbox, l.seen.seated = s, true
 	}
 }

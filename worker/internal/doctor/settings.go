@@ -115,7 +115,7 @@ func judgeLimits(f *findings, inv workerapi.Inventory, r resources) {
 		}
 		switch {
 		case controller != "" && !slices.Contains(r.controllers, controller):
-			say(checkSettings, settings.MendControllers, "%s=%s would be lost: cgroup v2 has no %s controller here", file, value, controller)
+			say(checkSettings, settings.FixControllers, "%s=%s would be lost: cgroup v2 has no %s controller here", file, value, controller)
 		case isSet && !have.Covers(settings.List(value)):
 			say(checkSettings, "set it anew after the move", "%s=%s would be lost: this host has %s", file, value, cmp.Or(have, "none"))
 		default:

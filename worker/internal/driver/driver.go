@@ -92,7 +92,7 @@ type Source interface {
 // Target is what a Driver does for a restore.
 type Target interface {
 	// Judge returns what the tree's manager on this host says of taking it. It changes nothing.
-	Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Remark, error)
+	Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error)
 	// Expect plans the place and the service of a tree that comes with a migration. It changes nothing but r.
 	Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// Install gives this host what it lacks of a checkpoint's setup, before ExpectService. It replaces nothing. r gets notes

@@ -93,7 +93,7 @@ func (g PidGiver) makeNamespace(ctx context.Context) (*pidns.Namespace, string, 
 	offer, err := r.Service.Offer(ctx)
 	p := pidns.Plan{
 		Workload: r.Spec.Name, Binary: h.Binary, Cgroup: string(cgroup.For(h.Mount, keeper.Group)), Home: h.Store.Home(r.Spec.Name),
-		Counter: r.Place.PidCounter, Notifies: offer.Cgroup != "" && !h.Drill, Seat: r.Place.Seat,
+		Counter: r.Place.PidCounter, Notifies: offer.Cgroup != "" && !h.Drill, Placeholder: r.Place.Placeholder,
 	}
 	if err == nil && h.Drill {
 		p.Like, err = h.Keeper(r.Spec.Name).Pid(ctx)

@@ -91,7 +91,7 @@ func (Plain) Install(context.Context, *resources.Host, *records.Record, *resourc
 }
 
 // Judge implements Target.
-func (Plain) Judge(context.Context, workerapi.Inventory) ([]container.Remark, error) {
+func (Plain) Judge(context.Context, workerapi.Inventory) ([]container.Finding, error) {
 	return nil, nil
 }
 

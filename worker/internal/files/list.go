@@ -30,9 +30,9 @@ const (
 	// Tmp and VarTmp are the directories of sandbox.Private.
 	Tmp    = Root + 5
 	VarTmp = Root + 6
-	// Loose and LooseTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package loose).
-	Loose    = Root + 20
-	LooseTmp = Root + 21
+	// HostShm and LooseTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package loose).
+	HostShm = Root + 20
+	HostTmp = Root + 21
 	// FirstOfPod is a pod's /dev/shm. Its emptyDirs follow.
 	FirstOfPod = Root + 100
 )
@@ -104,7 +104,7 @@ func (l List) Distinct() List {
 }
 
 // In leaves the files that other members of a company send to them. c may be nil.
-func (l List) In(c *volumes.Company) List {
+func (l List) In(c *volumes.Common) List {
 	for i, d := range l {
 		if d.Volume != nil && c.Shares(d.Host) {
 			l[i].inner, l[i].again = slices.Concat(d.inner, c.Inside(d.Host)), d.again || c.Borrows(d.Host)

@@ -73,7 +73,7 @@ func (s *Sender) External() (all []string) {
 
 // Pass writes to out what has changed in the directories and the tmpfs mounts. pids lists the tree's processes. The
 // longest file of the result has the path at which the tree sees it.
-func (s *Sender) Pass(ctx context.Context, list List, pids func() []int, look mirror.Look, out io.Writer) (found mirror.Found, err error) {
+func (s *Sender) Pass(ctx context.Context, list List, pids func() []int, look mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	memory := s.mounts()
 	look.Writers = mirror.FindWriters(look.When, memory.watched(), pids)
 	if layer, has := list.Find(Layer); has {
@@ -113,7 +113,7 @@ func (s *Sender) Ask(ctx context.Context, list List, lend func(need int64) int64
 func CopyOnce(ctx context.Context, from []mirror.Volume, apply func(in io.Reader) error) error {
 	source := mirror.NewSource()
 	defer source.Close()
-	look := mirror.Look{
+	look := mirror.PassOptions{
 		When: mirror.Still, Last: true, Writers: mirror.FindWriters(mirror.Still, nil, func() []int { return nil }),
 		Lend: func(int64) int64 { return 0 }, // there is no second pass
 	}

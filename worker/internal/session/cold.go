@@ -100,7 +100,7 @@ func (s *source) fileRound(ctx context.Context) error {
 	stage.Store(int32(readingFiles))
 	reported := s.reporting(n, &stage)
 	var cost transfer.RoundReport
-	files, err := s.carry(ctx, mirror.Look{})
+	files, err := s.carry(ctx, mirror.PassOptions{})
 	if err == nil {
 		stage.Store(int32(draining))
 		cost, err = s.out.EndRound(ctx)
@@ -152,7 +152,7 @@ func (s *source) stopProgram(ctx context.Context) error {
 
 // sendLastFiles sends what the program has changed since the last round. Nothing writes any more.
 func (s *source) sendLastFiles(ctx context.Context) error {
-	_, err := s.carry(ctx, mirror.Look{When: mirror.Still, Last: true, Since: time.Now()})
+	_, err := s.carry(ctx, mirror.PassOptions{When: mirror.Still, Last: true, Since: time.Now()})
 	return errs.Wrap(err, "carry files")
 }
 

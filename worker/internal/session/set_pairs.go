@@ -27,7 +27,7 @@ func (s *source) meetAndLook(ctx context.Context, p meeting.Point) (*pairs.Sight
 	} else if !s.req.Inventory.OwnNetNS {
 		own.Pids = proc.Tree(t.Pid, t.Cgroup)
 	}
-	sight, err := meeting.Pool(ctx, s.set, p, own, pairs.Look)
+	sight, err := meeting.Pool(ctx, s.set, p, own, pairs.Inspect)
 	if err == nil {
 		s.order.Learn(sight)
 	}
@@ -106,5 +106,5 @@ func (t *target) meetStaged(ctx context.Context) (release func(), err error) {
 	if all.err != nil {
 		return release, all.err
 	}
-	return all.Lend(images, own.Ends)
+	return all.Pass(images, own.Ends)
 }

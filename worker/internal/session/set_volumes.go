@@ -14,7 +14,7 @@ import (
 const matesTime, matesPause = time.Minute, 5 * time.Millisecond
 
 // findCompany returns the members with which the tree has volumes in common, or nil.
-func (s *session) findCompany(ctx context.Context) (*volumes.Company, error) {
+func (s *session) findCompany(ctx context.Context) (*volumes.Common, error) {
 	own := volumes.MemberOf(s.req.Spec, s.req.Migration)
 	if len(own.Dirs) == 0 {
 		return nil, nil //nolint:nilnil // it has nothing in common
@@ -33,7 +33,7 @@ func (s *session) findCompany(ctx context.Context) (*volumes.Company, error) {
 			return nil, errs.New(errs.Timeout, "migration %s of its set has not begun on %s: %w", id, s.host.cfg.Host, ctx.Err()).WithNext("migrate again")
 		}
 	}
-	return volumes.NewCompany(own, others), nil
+	return volumes.NewCommon(own, others), nil
 }
 
 var errNoCompany = errs.New(errs.Refused, "this host cannot move a volume that workloads have in common")

@@ -57,7 +57,7 @@ func (s *source) carryEarly(ctx context.Context, frozen time.Time) error {
 	if _, ok := s.mirrored(); !ok {
 		return nil
 	}
-	if _, err := s.carry(ctx, mirror.Look{When: mirror.Still, Since: frozen}); err != nil {
+	if _, err := s.carry(ctx, mirror.PassOptions{When: mirror.Still, Since: frozen}); err != nil {
 		return errs.Wrap(err, "carry files")
 	}
 	s.still = mirror.Again

@@ -59,7 +59,7 @@ func (s *source) lendDigests(need int64) int64 {
 }
 
 // carry sends what has changed in the tree's files.
-func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, error) {
+func (s *source) carry(ctx context.Context, look mirror.PassOptions) (cutover.Files, error) {
 	if s.asked != nil {
 		if err := wait.On(ctx, s.asked); err != nil {
 			return cutover.Files{}, err

@@ -61,7 +61,7 @@ func (s *source) round(ctx context.Context) error {
 	var files cutover.Files
 	if err == nil {
 		stage.Store(int32(readingFiles))
-		files, err = s.carry(ctx, mirror.Look{})
+		files, err = s.carry(ctx, mirror.PassOptions{})
 	}
 	if err == nil {
 		err = s.out.drop(stats.Gone)
@@ -303,7 +303,7 @@ func (s *source) sendRest(ctx context.Context) error {
 	if s.inCompany {
 		still = s.allStill
 	}
-	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: still}); err != nil {
+	if _, err := s.carry(ctx, mirror.PassOptions{When: s.still, Last: true, Since: still}); err != nil {
 		return errs.Wrap(err, "carry files")
 	}
 	path := filepath.Join(s.dir, "dump")

@@ -83,7 +83,7 @@ func (c *capture) rounds(ctx context.Context, out io.Writer, least int) error {
 		}
 		mounted, err := c.meetMounts()
 		if err == nil && (mounted || !c.noEvents || before > longRound) {
-			err = c.sendFiles(ctx, mirror.Look{}, to)
+			err = c.sendFiles(ctx, mirror.PassOptions{}, to)
 		}
 		if err != nil {
 			return err
@@ -114,7 +114,7 @@ func (c *capture) meetMounts() (changed bool, err error) {
 func (c *capture) list() files.List { return c.Driver.Files(c.Host, c.Record) }
 
 // sendFiles sends what has changed in the tree's files: to the copies of a checkpoint, or else to out.
-func (c *capture) sendFiles(ctx context.Context, look mirror.Look, out io.Writer) error {
+func (c *capture) sendFiles(ctx context.Context, look mirror.PassOptions, out io.Writer) error {
 	list, name := c.list(), c.Record.Spec.Name
 	send := func(out io.Writer) error {
 		found, err := c.sender.Pass(ctx, list, c.Record.Pids, look, out)
@@ -163,7 +163,7 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 // dump writes the images, and returns while the tree is held. What has changed since the last round is copied meanwhile.
 // frozen is called when the tree stands still.
 func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest, frozen func(at time.Time)) (engine.Hold, error) {
-	last := mirror.Look{When: mirror.Still, Last: true}
+	last := mirror.PassOptions{When: mirror.Still, Last: true}
 	req.AtFreeze = func(context.Context) error { // finish copying even if the dump fails: see Retry
 		last.Since = time.Now()
 		frozen(last.Since)
@@ -172,7 +172,7 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 		}
 		err := c.tracked.changed(ctx, c.held)
 		if err == nil {
-			err = c.sendFiles(ctx, mirror.Look{When: mirror.Still, Since: last.Since}, c.held)
+			err = c.sendFiles(ctx, mirror.PassOptions{When: mirror.Still, Since: last.Since}, c.held)
 		}
 		c.torn, last.When = err != nil, mirror.Again
 		return err

@@ -15,7 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/loose"
+	"drover/worker/internal/files/shmfiles"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/snapshot/points"
@@ -149,8 +149,8 @@ func (p *Points) keepsNames(r records.Record, m Manifest) error {
 	for _, t := range p.sender.Tmpfs() {
 		copied = append(copied, t.Inside)
 	}
-	if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.Loose }) {
-		copied = append(copied, loose.Memory)
+	if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.HostShm }) {
+		copied = append(copied, shmfiles.Memory)
 	}
 	for _, path := range named {
 		if !slices.ContainsFunc(copied, func(dir string) bool { return mounts.Below(dir, path) }) {

@@ -122,5 +122,5 @@ func (d *Dir) fill(ctx context.Context, m Manifest, into files.List) error {
 func (c fileCopy) ofManager() bool { return c.ofContainer() || c.ofSandbox() || c.isLoose() }
 
 func (c fileCopy) ofContainer() bool { return c.Volume == files.Layer || c.Volume == files.Log }
-func (c fileCopy) isLoose() bool     { return c.Volume == files.Loose || c.Volume == files.LooseTmp }
+func (c fileCopy) isLoose() bool     { return c.Volume == files.HostShm || c.Volume == files.HostTmp }
 func (c fileCopy) ofSandbox() bool   { return c.Volume == files.Tmp || c.Volume == files.VarTmp }

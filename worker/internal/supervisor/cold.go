@@ -78,7 +78,7 @@ func (s Service) DisarmCold(ctx context.Context) error {
 // service is up.
 func (s Service) StartDisarmed(ctx context.Context) error {
 	if s.Manager != systemdName {
-		return errs.Wrap(container.RestorerFor(s.Manager).StartBarred(ctx, s.Name), "start %s", s)
+		return errs.Wrap(container.RestorerFor(s.Manager).StartDisarmed(ctx, s.Name), "start %s", s)
 	}
 	if s.HasPin() { // of an earlier stay, and perhaps of an earlier boot
 		if err := s.Pin(ctx); err != nil {

@@ -17,7 +17,7 @@ import (
 // prevents that, so such a container is refused.
 
 // makerOf refuses a container that a service of this host, other than its own unit, would create anew.
-func makerOf(ctx context.Context, manager, name, own string) ([]container.Remark, error) {
+func makerOf(ctx context.Context, manager, name, own string) ([]container.Finding, error) {
 	if !Booted() || manager == workload.Kube {
 		return nil, nil
 	}
@@ -39,7 +39,7 @@ func makerOf(ctx context.Context, manager, name, own string) ([]container.Remark
 			return nil, err
 		}
 		if u.main != 0 && u.restart != "no" || len(u.triggers) > 0 || u.boots(ctx, c) {
-			return []container.Remark{remark(true, "disable and stop that unit, and run the container with --detach --restart always",
+			return []container.Finding{remark(true, "disable and stop that unit, and run the container with --detach --restart always",
 				"unit %s creates a container %s at each start, which would be a second copy after a move or a recovery", s.Name, name)}, nil
 		}
 	}

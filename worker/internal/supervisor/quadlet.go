@@ -108,8 +108,8 @@ func withQuadlet(ctx context.Context, name string, f func(*dbus.Conn, quadlet) e
 	return f(c, q)
 }
 
-func remark(refuses bool, fix, format string, args ...any) container.Remark {
-	return container.Remark{Refuses: refuses, Mend: fix, Detail: fmt.Sprintf(format, args...)}
+func remark(refuses bool, fix, format string, args ...any) container.Finding {
+	return container.Finding{Refuses: refuses, Mend: fix, Detail: fmt.Sprintf(format, args...)}
 }
 
 // ExamineContainer returns what container.Manager.Examine finds, and adds what systemd says of the container's unit.
@@ -132,14 +132,14 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 }
 
 // remarks judges the unit of a container with that monitor on its source.
-func (q quadlet) remarks(monitor int) (all []container.Remark) {
+func (q quadlet) remarks(monitor int) (all []container.Finding) {
 	add := func(applies, refuses bool, fix, what string, names ...string) {
 		if applies {
 			all = append(all, remark(refuses, fix, "the container's unit %s %s%s", q.name, what, strings.Join(names, ", ")))
 		}
 	}
 	const without = "restart it without that"
-	add(q.main != monitor, true, container.MendUnit, "has another main process than its conmon, and may start a second one here")
+	add(q.main != monitor, true, container.FixUnit, "has another main process than its conmon, and may start a second one here")
 	add(len(q.bound) > 0, true, without, "ends with another unit (BindsTo=): ", q.bound...)
 	add(len(q.sandbox) > 0, true, "restart it with "+strings.Join(q.sandbox, ", "), "gives podman a file system of its own")
 	add(len(q.others) > 0, false, "see that the target has them, for its next start", "requires services that stay here: ", q.others...)
@@ -149,8 +149,8 @@ func (q quadlet) remarks(monitor int) (all []container.Remark) {
 	return all
 }
 
-// JudgeContainer checks whether this host's systemd can take over an incoming container's unit.
-func JudgeContainer(ctx context.Context, in *workerapi.Container) (all []container.Remark, err error) {
+// CheckContainer checks whether this host's systemd can take over an incoming container's unit.
+func CheckContainer(ctx context.Context, in *workerapi.Container) (all []container.Finding, err error) {
 	if in.Unit.Name != "" && !Booted() {
 		return append(all, remark(true, "choose a target with systemd", "the container belongs to %s, and no systemd runs here", in.Unit.Name)), nil
 	}
@@ -162,7 +162,7 @@ func JudgeContainer(ctx context.Context, in *workerapi.Container) (all []contain
 }
 
 // judge does that for this host's unit of the name.
-func (q quadlet) judge(in *workerapi.Container) container.Remark {
+func (q quadlet) judge(in *workerapi.Container) container.Finding {
 	const install = "install the unit here, as it is on the source, and leave it stopped"
 	switch name := in.Unit.Name; {
 	case q.masked:

@@ -12,11 +12,11 @@ import (
 type InCompany interface {
 	// Accompany makes it send only its part of those volumes, and leave them to the last member that goes. Call it
 	// before any file is sent.
-	Accompany(ctx context.Context, c *volumes.Company) error
+	Accompany(ctx context.Context, c *volumes.Common) error
 }
 
 // CompanyHost is a Host that can receive such trees.
 type CompanyHost interface {
 	// ReserveInCompany is Host.Reserve. It waits for the same call of each mate.
-	ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Company) (Reservation, error)
+	ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (Reservation, error)
 }

@@ -17,7 +17,7 @@ import (
 type Mirrored interface {
 	// Mirror writes to out the changes that bring the target's copy of the files up to date, and flushes shared volumes
 	// like Carry. After an error the state of the copy is undefined.
-	Mirror(ctx context.Context, look mirror.Look, out io.Writer) (mirror.Found, error)
+	Mirror(ctx context.Context, look mirror.PassOptions, out io.Writer) (mirror.Found, error)
 	// Tmpfs finds the tree's own tmpfs mounts and reports whether the set changed since the last call. From then on
 	// Mirror sends their files too, and Options excludes them from the dump.
 	Tmpfs() (changed bool, err error)

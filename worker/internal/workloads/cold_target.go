@@ -36,12 +36,12 @@ func expectCold(r *records.Record, inv workerapi.Inventory) error {
 	if r.Spec.Traits().Restarts && !r.Service.Arrives {
 		return errs.New(errs.Refused, "no service manager of this host knows how to start it").WithNext("install the service here")
 	}
-	r.Cold = &records.Cold{Barred: inv.Listeners, Probed: inv.Listeners}
+	r.Cold = &records.Cold{Blocked: inv.Listeners, Probed: inv.Listeners}
 	if inv.OwnNetNS {
 		r.Cold.Probed = inv.OwnListeners
 	}
 	if r.Spec.HasOwnNetwork() {
-		r.Cold.Barred = inv.OwnListeners
+		r.Cold.Blocked = inv.OwnListeners
 	}
 	r.Service.Cold, r.Service.Enables = r.Service.Arrives, r.Service.Boots
 	return nil
@@ -51,7 +51,7 @@ func expectCold(r *records.Record, inv workerapi.Inventory) error {
 func (h *Host) barrier(r records.Record) inflight.Barrier {
 	a := h.here.Address(r.Spec)
 	b := inflight.Barrier{Workload: r.Spec.Name, NetNS: a.NetNS(), Address: a.Addr()}
-	for _, l := range r.Cold.Barred {
+	for _, l := range r.Cold.Blocked {
 		addr, _ := netip.ParseAddr(l.Address) // none is any
 		at := netip.AddrPortFrom(addr, uint16(l.Port))
 		if l.IsUDP() {

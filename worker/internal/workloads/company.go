@@ -16,14 +16,14 @@ var (
 )
 
 // Accompany implements tree.InCompany.
-func (l *sourceTree) Accompany(ctx context.Context, c *volumes.Company) error {
+func (l *sourceTree) Accompany(ctx context.Context, c *volumes.Common) error {
 	return l.e.with(ctx, func() error {
 		r := l.h.record(l.e)
 		if r.Migration != l.id || r.Role != migration.Source {
 			return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", l.id, l.e.name)
 		}
-		r.Place.Company = c
-		if err := resources.CheckCompany(r.Place); err != nil {
+		r.Place.CommonVolumes = c
+		if err := resources.CheckCommonVolumes(r.Place); err != nil {
 			return err
 		}
 		return l.h.store.Put(r)
@@ -31,8 +31,8 @@ func (l *sourceTree) Accompany(ctx context.Context, c *volumes.Company) error {
 }
 
 // company returns that of this migration, or nil.
-func (l *sourceTree) company() *volumes.Company {
-	if c := l.h.record(l.e).Place.Company; c != nil && c.Own.Migration == l.id {
+func (l *sourceTree) company() *volumes.Common {
+	if c := l.h.record(l.e).Place.CommonVolumes; c != nil && c.Own.Migration == l.id {
 		return c
 	}
 	return nil
@@ -42,7 +42,7 @@ func (l *sourceTree) company() *volumes.Company {
 func (l *sourceTree) writers() []int {
 	pids := l.rec.Pids()
 	if c := l.company(); c != nil {
-		for _, m := range c.Mates {
+		for _, m := range c.Others {
 			pids = append(pids, l.h.store.Get(m.Name).Pids()...)
 		}
 	}

@@ -44,7 +44,7 @@ func (h *Host) Execs() *execs.Set { return &h.execs }
 // tree is to go on.
 func (h *Host) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
 	if final != migration.Running {
-		return h.execs.Bar(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves workload %s %s", name, final))
+		return h.execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves workload %s %s", name, final))
 	}
 	if err := h.execs.Disconnect(ctx, name); err != nil {
 		return nil, err

@@ -194,7 +194,7 @@ func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err e
 // repairContainer is supervisor.Guard.Repair for a container without a unit.
 func repairContainer(ctx context.Context, c container.Container, want restraint) (changed, runs bool, err error) {
 	if want.barred && c.LacksBar() {
-		changed, err = true, container.For(want.Manager).Bar(c)
+		changed, err = true, container.For(want.Manager).BlockStarts(c)
 	}
 	if err == nil && want.Pinned && c.LacksPin() {
 		changed, err = true, container.WritePin(c)

@@ -21,7 +21,7 @@ import (
 )
 
 // mirrored has the target's copy follow the source.
-func mirrored(t *testing.T, l *sourceTree, s *reservation, look mirror.Look) mirror.Found {
+func mirrored(t *testing.T, l *sourceTree, s *reservation, look mirror.PassOptions) mirror.Found {
 	t.Helper()
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
@@ -59,7 +59,7 @@ func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 	write(t, from+"/table", strings.Repeat("row", 1<<20))
 	write(t, from+"/deep/inner/one", "1")
 	write(t, l.h.store.Output("w")+"/stdout", "said")
-	if found := mirrored(t, l, s, mirror.Look{}); found.Longest.Path != "/data/table" || found.Sent < 3<<20 {
+	if found := mirrored(t, l, s, mirror.PassOptions{}); found.Longest.Path != "/data/table" || found.Sent < 3<<20 {
 		t.Errorf("found %+v", found)
 	}
 	if err := errors.Join(os.Rename(from+"/deep/inner/one", from+"/deep/inner/two"), os.Link(from+"/deep/inner/two", from+"/deep/inner/three"), os.Chmod(from, 0o751)); err != nil {
@@ -73,10 +73,10 @@ func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	if found := mirrored(t, l, s, mirror.Look{When: mirror.Still}); found.Sent > 8192 {
+	if found := mirrored(t, l, s, mirror.PassOptions{When: mirror.Still}); found.Sent > 8192 {
 		t.Errorf("%d bytes were sent for 4", found.Sent)
 	}
-	mirrored(t, l, s, mirror.Look{When: mirror.Again, Last: true})
+	mirrored(t, l, s, mirror.PassOptions{When: mirror.Again, Last: true})
 
 	for path, want := range map[string]string{
 		to + "/table": strings.Repeat("row", 1<<20) + "last", to + "/deep/inner/two": "1", to + "/deep/inner/three": "1", s.h.store.Output("w") + "/stdout": "said",

@@ -120,7 +120,7 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 // container does so only if it ran or was about to. A workload whose restart the boot has cut short went down with its host.
 func afterBoot(r records.Record, boot string, boots bool) records.Record {
 	end, wanted := *r.End, r.End.Restarts()
-	end.Restarting = r.Standing(boot).StartsAfterBoot(boots && (r.State == workload.Lost || wanted || r.Service.IsUnit()))
+	end.Restarting = r.RestartState(boot).StartsAfterBoot(boots && (r.State == workload.Lost || wanted || r.Service.IsUnit()))
 	cutShort := wanted && end.Cause == workload.Restarted && !r.Service.Ends && r.Stopping != records.ByCession
 	if r.State != workload.Lost && (end.Restarting || cutShort) {
 		r.State, end = workload.Lost, workload.End{Cause: workload.HostDown, At: time.Now().UTC(), Restarting: end.Restarting}

@@ -44,7 +44,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 }
 
 // ReserveInCompany implements tree.CompanyHost.
-func (h *Host) ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Company) (tree.Reservation, error) {
+func (h *Host) ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (h *Host) ReserveInCompany(ctx context.Context, inv workerapi.Inventory, ep
 }
 
 func (h *Host) reserve(
-	ctx context.Context, e *entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Company,
+	ctx context.Context, e *entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
 ) (*reservation, error) {
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	r := records.Record{
@@ -106,7 +106,7 @@ func (h *Host) reserve(
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
-	resources.PlanCompany(&r.Place, c)
+	resources.PlanCommonVolumes(&r.Place, c)
 	if !inv.Cold {
 		h.planPids(&r, inv.HostPids())
 	} else if err := expectCold(&r, inv); err != nil {
@@ -126,7 +126,7 @@ func (h *Host) reserve(
 			return nil, err
 		}
 	}
-	if err := h.here.ReceiveInCompany(ctx, &r, func() error { return h.store.Put(r) }); err != nil {
+	if err := h.here.ReceiveCommonVolumes(ctx, &r, func() error { return h.store.Put(r) }); err != nil {
 		return nil, err
 	}
 	if err := h.store.Put(r); err != nil { // record drover's directories before filling them

@@ -84,7 +84,7 @@ func (l *sourceTree) list() (files.List, error) {
 }
 
 // Mirror implements tree.Mirrored.
-func (l *sourceTree) Mirror(ctx context.Context, look mirror.Look, out io.Writer) (found mirror.Found, err error) {
+func (l *sourceTree) Mirror(ctx context.Context, look mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	list, err := l.list()
 	if err == nil {
 		found, err = l.outgoing().sender.Pass(ctx, list, l.writers, look, out)

@@ -22,8 +22,8 @@ import (
 
 const socket, pidFile = "/run/docker.sock", "/run/docker.pid"
 
-// Patience bounds a call that moves no image.
-const Patience = time.Minute
+// Timeout bounds a call that moves no image.
+const Timeout = time.Minute
 
 var client = &http.Client{Transport: &http.Transport{
 	DisableKeepAlives: true,
@@ -106,7 +106,7 @@ func Call(ctx context.Context, method, path string, in, out any) error {
 
 // Get returns what dockerd says at a path.
 func Get[T any](ctx context.Context, path string) (v T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	err = Call(ctx, http.MethodGet, path, nil, &v)
 	return v, err
@@ -114,7 +114,7 @@ func Get[T any](ctx context.Context, path string) (v T, err error) {
 
 // Change makes a call that outlasts ctx, because dockerd may carry out one that was given up at any later time.
 func Change(ctx context.Context, method, path string, in, out any) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 	defer cancel()
 	return Call(ctx, method, path, in, out)
 }

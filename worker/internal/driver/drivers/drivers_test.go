@@ -12,7 +12,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
-	"drover/worker/internal/container/seat"
+	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/driver/drivertest"
 	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/internal/keeper"
@@ -22,8 +22,8 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "keeper" {
 		os.Exit(keeper.Main(os.Args[2:]))
 	}
-	if path.Base(os.Args[0]) == seat.Name {
-		os.Exit(seat.Main(os.Args[1:]))
+	if path.Base(os.Args[0]) == placeholder.Name {
+		os.Exit(placeholder.Main(os.Args[1:]))
 	}
 	os.Exit(m.Run())
 }

@@ -62,7 +62,7 @@ func TestThePodDriverKeepsTheContract(t *testing.T) {
 		do     func(container.Container) error
 		on     container.Container
 		barred bool
-	}{{kube.Bar, source, true}, {kube.Bar, mate, true}, {rearm, source, true}, {rearm, source, true}, {rearm, mate, false}, {kube.Bar, source, true}} {
+	}{{kube.BlockStarts, source, true}, {kube.BlockStarts, mate, true}, {rearm, source, true}, {rearm, source, true}, {rearm, mate, false}, {kube.BlockStarts, source, true}} {
 		if err := step.do(step.on); err != nil || (os.WriteFile(hosts, nil, 0o644) != nil) != step.barred {
 			t.Fatalf("step %d: %v", i, err)
 		}

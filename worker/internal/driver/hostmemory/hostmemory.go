@@ -20,7 +20,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/loose"
+	"drover/worker/internal/files/shmfiles"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
@@ -33,9 +33,9 @@ import (
 type Driver struct{ driver.Driver }
 
 // FilesOf returns the loose files of a tree, whose first process is root. One with mounts of its own making has none.
-func FilesOf(spec workload.Spec, root int, pids []int) []loose.File {
-	all := loose.Of(spec, pids)
-	if len(all) > 0 && proc.Namespace(root, "mnt") != proc.Namespace(proc.ThisThread, "mnt") && !pidns.Has(root) && !sandbox.Of(root).Seated(pids) {
+func FilesOf(spec workload.Spec, root int, pids []int) []shmfiles.File {
+	all := shmfiles.Of(spec, pids)
+	if len(all) > 0 && proc.Namespace(root, "mnt") != proc.Namespace(proc.ThisThread, "mnt") && !pidns.Has(root) && !sandbox.Of(root).FitsPlaceholder(pids) {
 		return nil
 	}
 	return all
@@ -46,9 +46,9 @@ func (d Driver) Files(h *resources.Host, r records.Record) files.List {
 	list := d.Driver.Files(h, r)
 	switch {
 	case r.State != records.Reserved:
-		return append(list, loose.Dirs(FilesOf(r.Spec, r.Pid, r.Pids()))...)
+		return append(list, shmfiles.Dirs(FilesOf(r.Spec, r.Pid, r.Pids()))...)
 	case len(r.Options.HostFiles) > 0:
-		return append(list, loose.Staging{Workload: r.Spec.Name}.Dirs()...)
+		return append(list, shmfiles.Staging{Workload: r.Spec.Name}.Dirs()...)
 	}
 	return list
 }
@@ -61,7 +61,7 @@ func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record,
 	case err != nil || r.Spec.Traits().Apart:
 		return err
 	case fate == resources.MoveAway || r.State == workload.Starting || r.Stopping == records.ByCheckpoint || r.Stopping == records.ByCession:
-		return errors.Join(loose.Staging{Workload: name}.Clear(), sweep(h, name, r.Pid))
+		return errors.Join(shmfiles.Staging{Workload: name}.Clear(), sweep(h, name, r.Pid))
 	case fate == resources.DropOutput:
 		return ledger{}.save(h, name)
 	}
@@ -73,7 +73,7 @@ func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Recor
 	if r.Spec.Traits().Apart {
 		return d.Driver.Prepare(ctx, h, r)
 	}
-	if err := errors.Join(loose.Staging{Workload: r.Spec.Name}.Clear(), sweep(h, r.Spec.Name, 0)); err != nil {
+	if err := errors.Join(shmfiles.Staging{Workload: r.Spec.Name}.Clear(), sweep(h, r.Spec.Name, 0)); err != nil {
 		return nil, err
 	}
 	why, err := Left{}.Displaces(r.Options.Segments)
@@ -174,7 +174,7 @@ type arrival struct {
 }
 
 // staging returns where the tree's files arrive, and the pid of its keeper.
-func (a arrival) staging(ctx context.Context) (s loose.Staging, pid int, err error) {
+func (a arrival) staging(ctx context.Context) (s shmfiles.Staging, pid int, err error) {
 	s.Workload = a.r.Spec.Name
 	if pid, err = a.h.Keeper(s.Workload).Pid(ctx); a.r.Spec.Traits().Apart {
 		s.Root = proc.Path(pid, "root")
@@ -242,7 +242,7 @@ func (r restorer) save(l ledger) error {
 }
 
 // planned returns what a restore of the images by the process maker is going to make.
-func planned(s loose.Staging, maker int, images *os.File) (l ledger, err error) {
+func planned(s shmfiles.Staging, maker int, images *os.File) (l ledger, err error) {
 	if l.Segments, err = sysv.Load(files.Through(images)); err != nil {
 		return l, err
 	}

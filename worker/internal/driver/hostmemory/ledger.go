@@ -12,18 +12,18 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/sysv"
-	"drover/worker/internal/files/loose"
+	"drover/worker/internal/files/shmfiles"
 	"drover/worker/internal/state/resources"
 )
 
 // ledger lists what a workload's last dump or restore on this host has had of the host's memory. Nothing else is ever
 // removed. Like that memory, it ends with a reboot.
 type ledger struct {
-	Root     int            `json:"root,omitempty"` // of the tree; a later one may not want what this one has left
-	Birth    uint64         `json:"birth,omitempty"`
-	Segments []sysv.Segment `json:"segments,omitempty"`
-	Files    []loose.File   `json:"files,omitempty"`
-	Dirs     []string       `json:"dirs,omitempty"` // that a restore has made for those
+	Root     int             `json:"root,omitempty"` // of the tree; a later one may not want what this one has left
+	Birth    uint64          `json:"birth,omitempty"`
+	Segments []sysv.Segment  `json:"segments,omitempty"`
+	Files    []shmfiles.File `json:"files,omitempty"`
+	Dirs     []string        `json:"dirs,omitempty"` // that a restore has made for those
 }
 
 func ledgerPath(h *resources.Host, name string) string {
@@ -71,7 +71,7 @@ func (l ledger) lives() bool {
 // Left is what an earlier tree of a workload has left on this host. It gives way when the workload comes back.
 type Left struct {
 	Segments []sysv.Segment
-	Files    []loose.File
+	Files    []shmfiles.File
 }
 
 // LeftBy returns what an arrival of the workload would remove. runDir is the worker's.
@@ -81,16 +81,16 @@ func LeftBy(runDir, name string) (left Left, err error) {
 		return left, err
 	}
 	segments, err1 := l.existing()
-	users, err2 := loose.Users(l.Files, func(int) bool { return true })
+	users, err2 := shmfiles.Users(l.Files, func(int) bool { return true })
 	left.Segments = slices.DeleteFunc(segments, func(s sysv.Segment) bool { return s.Attached > 0 })
-	left.Files = slices.DeleteFunc(l.Files, func(f loose.File) bool { return users[f.ID] != 0 })
+	left.Files = slices.DeleteFunc(l.Files, func(f shmfiles.File) bool { return users[f.ID] != 0 })
 	return left, errors.Join(err1, err2)
 }
 
 // Has reports whether the file at a path is among them.
 func (l Left) Has(path string) bool {
-	f, there := loose.At(path)
-	return there && slices.ContainsFunc(l.Files, func(own loose.File) bool { return own.ID == f.ID })
+	f, there := shmfiles.At(path)
+	return there && slices.ContainsFunc(l.Files, func(own shmfiles.File) bool { return own.ID == f.ID })
 }
 
 // sweep removes what the ledger of a workload without a tree lists, unless another program has begun to use it.
@@ -109,7 +109,7 @@ func sweep(h *resources.Host, name string, killed int) error {
 			err = errors.Join(err, sysv.Remove(s.ID))
 		}
 	}
-	if err = errors.Join(err, loose.Remove(l.Files)); err != nil {
+	if err = errors.Join(err, shmfiles.Remove(l.Files)); err != nil {
 		return errs.New(errs.Failed, "remove the shared memory of workload %s: %w", name, err)
 	}
 	for _, dir := range l.Dirs {

@@ -20,7 +20,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/files"
@@ -57,8 +57,8 @@ func containerService(s workload.Spec, c *workerapi.Container) supervisor.Servic
 	return supervisor.Service{Manager: manager, Name: c.ID, Unit: c.Unit.Name}
 }
 
-func standIn(h *resources.Host, name string) standin.Dir {
-	return standin.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
+func standIn(h *resources.Host, name string) criushim.Dir {
+	return criushim.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
 }
 
 // makeStandIn makes the directory of r's stand-in, if its manager is the one that needs it.
@@ -170,7 +170,7 @@ func (Driver) Refresh(ctx context.Context, r *records.Record) error {
 
 // Bar implements Source.
 func (Driver) Bar(r records.Record) error {
-	return errs.WrapAs(errs.Failed, managerOf(r.Spec).Bar(*r.Place.Container), "keep container %.12s from being started", r.Place.Container.ID)
+	return errs.WrapAs(errs.Failed, managerOf(r.Spec).BlockStarts(*r.Place.Container), "keep container %.12s from being started", r.Place.Container.ID)
 }
 
 // Files implements Owner. It adds the writable layer and the log.

@@ -44,7 +44,7 @@ func (d Driver) Install(ctx context.Context, h *resources.Host, r *records.Recor
 	if from.Container == nil {
 		return errs.New(errs.Invalid, "it does not have the container's records")
 	}
-	var found []container.Remark
+	var found []container.Finding
 	refusal := func(needs workerapi.Container) (err error) {
 		found, err = d.Judge(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
 		return cmp.Or(err, container.Refusal(found))
@@ -95,7 +95,7 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 	if err != nil {
 		return err
 	}
-	found, err := supervisor.JudgeContainer(ctx, inv.Container)
+	found, err := supervisor.CheckContainer(ctx, inv.Container)
 	if err := cmp.Or(err, container.Refusal(found)); err != nil {
 		return err
 	}

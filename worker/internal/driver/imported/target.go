@@ -35,12 +35,12 @@ import (
 const mostRecords = 16 << 20
 
 // Judge implements Target.
-func (Driver) Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Remark, error) {
-	all, err := managerOf(inv.Spec).Judge(ctx, inv)
+func (Driver) Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
+	all, err := managerOf(inv.Spec).CheckTarget(ctx, inv)
 	if err != nil || inv.Container == nil {
 		return all, err
 	}
-	more, err := supervisor.JudgeContainer(ctx, inv.Container)
+	more, err := supervisor.CheckContainer(ctx, inv.Container)
 	return append(all, more...), err
 }
 

@@ -15,7 +15,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/container/seat"
+	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/imported"
 	"drover/worker/internal/files"
@@ -73,7 +73,7 @@ func (d Driver) Bar(r records.Record) error {
 	if err := d.Driver.Bar(r); err != nil || r.Role != migration.Source {
 		return err
 	}
-	s := seat.Sitting{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: r.Place.Container.BarNote(), Probes: r.Spec.Pod.Probes}
+	s := placeholder.Sitting{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: r.Place.Container.BarNote(), Probes: r.Spec.Pod.Probes}
 	return errs.WrapAs(errs.Failed, s.Sit(), "have the probes of workload %s answered", r.Spec.Name)
 }
 
@@ -87,7 +87,7 @@ func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record
 	if err := d.Driver.Expect(ctx, h, r, inv); err != nil {
 		return err
 	}
-	r.Place.Cgroup, r.Place.HasSeat, r.Service.New = filepath.Join(h.Mount, r.Place.Container.Cgroup), true, false
+	r.Place.Cgroup, r.Place.HasPlaceholder, r.Service.New = filepath.Join(h.Mount, r.Place.Container.Cgroup), true, false
 	return byHome(r, nil)
 }
 

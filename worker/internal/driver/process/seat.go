@@ -42,10 +42,10 @@ func makeSeat(ctx context.Context, h *resources.Host, r *records.Record) (err er
 		return err
 	}
 	defer os.Remove(program)
-	if r.Place.Seat, err = r.Service.Seat(ctx, program); err != nil {
+	if r.Place.Placeholder, err = r.Service.Seat(ctx, program); err != nil {
 		return err
 	}
-	return cgroup.For(h.Mount, keeper.Group).Move(r.Place.Seat)
+	return cgroup.For(h.Mount, keeper.Group).Move(r.Place.Placeholder)
 }
 
 // seater is an engine that restores into the sandbox of a record's seat.
@@ -56,7 +56,7 @@ type seater struct {
 
 // Restore implements engine.Engine.
 func (s seater) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	seat, err := s.r.Service.OpenSeat(s.r.Place.Seat)
+	seat, err := s.r.Service.OpenSeat(s.r.Place.Placeholder)
 	if err != nil {
 		return nil, err
 	}

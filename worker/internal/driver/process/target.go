@@ -18,7 +18,7 @@ import (
 func (Driver) Files(h *resources.Host, r records.Record) files.List {
 	list, pid := files.Volumes(r.Place), r.Pid
 	if r.State == records.Reserved || r.State == workload.Starting {
-		pid = r.Place.Seat
+		pid = r.Place.Placeholder
 	}
 	if r.State == records.Reserved && r.Place.Wanted != nil {
 		list = append(list, files.OutputDir(h.Store.Output(r.Spec.Name)))
@@ -59,7 +59,7 @@ func (a arrival) Recreate(ctx context.Context, _ *records.Record, _ *resources.U
 	if !a.Record.Options.Seated {
 		return nil
 	}
-	return from.Fill(ctx, privateDirs(a.Record.Place.Seat))
+	return from.Fill(ctx, privateDirs(a.Record.Place.Placeholder))
 }
 
 func (a arrival) Engine(k engine.Engine) engine.Engine {

@@ -57,7 +57,7 @@ func (p *pair) rest() {
 // freeze makes the passes of a freeze, compares, and returns how many names they have looked at.
 func (p *pair) freeze(what string) int {
 	p.Helper()
-	names := p.look(Look{When: Still}).Names + p.pass(Again).Names
+	names := p.look(PassOptions{When: Still}).Names + p.pass(Again).Names
 	p.equal(what)
 	return names
 }
@@ -228,7 +228,7 @@ func TestAPassThatFailsLosesNoEvent(t *testing.T) {
 	defer v.Dir.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := p.source.Pass(ctx, []Volume{v}, Look{Writers: &Writers{}}, io.Discard); err == nil {
+	if _, err := p.source.Pass(ctx, []Volume{v}, PassOptions{Writers: &Writers{}}, io.Discard); err == nil {
 		t.Fatal("the pass was not broken off")
 	}
 	p.freeze("after a pass that has sent nothing")

@@ -38,7 +38,7 @@ func TestTheCopyOfALayerShowsTheSameFiles(t *testing.T) {
 		from, err := open("from")
 		var wire bytes.Buffer
 		if err == nil {
-			_, err = p.source.Pass(t.Context(), []Volume{from}, Look{Last: i == 1, Writers: &Writers{}}, &wire)
+			_, err = p.source.Pass(t.Context(), []Volume{from}, PassOptions{Last: i == 1, Writers: &Writers{}}, &wire)
 			from.Dir.Close()
 		}
 		if err == nil {

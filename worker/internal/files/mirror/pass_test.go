@@ -118,7 +118,7 @@ func TestACopyIsNobodyElsesUntilAllIsThere(t *testing.T) {
 	if err := errors.Join(os.Chmod(p.to, 0o777), os.Chown(p.to, 33, 33)); err != nil {
 		t.Fatal(err)
 	}
-	for i, l := range []Look{{}, {}, {When: Still}, {When: Again, Last: true}, {}, {When: Still, Last: true}, {When: Still}} {
+	for i, l := range []PassOptions{{}, {}, {When: Still}, {When: Again, Last: true}, {}, {When: Still, Last: true}, {When: Still}} {
 		p.look(l)
 		info, err := os.Stat(p.to)
 		if err != nil {
@@ -148,7 +148,7 @@ func TestADirectoryIsClosedBeforeNewFilesComeIntoIt(t *testing.T) {
 			}
 			defer v.Dir.Close()
 			var b bytes.Buffer
-			if _, err := p.source.Pass(t.Context(), []Volume{v}, Look{Writers: FindWriters(Running, nil, func() []int { return nil })}, &b); err != nil {
+			if _, err := p.source.Pass(t.Context(), []Volume{v}, PassOptions{Writers: FindWriters(Running, nil, func() []int { return nil })}, &b); err != nil {
 				t.Fatal(err)
 			}
 			before, _, found := bytes.Cut(b.Bytes(), []byte("secret\n"))
@@ -184,7 +184,7 @@ func TestDigestsTakeNoMoreMemoryThanTheyMay(t *testing.T) {
 	} {
 		p.sh(step.script)
 		taken := func() int64 { return int64(p.source.kept * len(digest{})) }
-		found := p.look(Look{When: Still, Last: true, Lend: func(int64) int64 { return most - taken() }})
+		found := p.look(PassOptions{When: Still, Last: true, Lend: func(int64) int64 { return most - taken() }})
 		if taken() > most || taken() < most/2 {
 			t.Errorf("%s: digests take %d bytes", step.script, taken())
 		}
@@ -310,7 +310,7 @@ func TestAPassThatIsBrokenOffSaysWhichFileItWasAt(t *testing.T) {
 		_, _ = io.CopyN(io.Discard, r, 1<<20)
 		r.Close()
 	}()
-	found, err := p.source.Pass(t.Context(), []Volume{v}, Look{Writers: FindWriters(Running, nil, func() []int { return nil })}, w)
+	found, err := p.source.Pass(t.Context(), []Volume{v}, PassOptions{Writers: FindWriters(Running, nil, func() []int { return nil })}, w)
 	if err == nil || found.Longest.Path != "big" {
 		t.Errorf("%+v, %v", found, err)
 	}

@@ -108,8 +108,8 @@ type Volume struct {
 	At        string
 }
 
-// Look holds the options of a pass.
-type Look struct {
+// PassOptions holds the options of a pass.
+type PassOptions struct {
 	When When
 	Last bool // the final pass, which gives the copy's root its real permissions
 	// Since is when the processes were frozen, if they were. They may have resumed since, for example after a failed
@@ -122,7 +122,7 @@ type Look struct {
 
 // Pass writes to out the changes that bring the copies up to date. After an error their state is undefined, and Found
 // shows how far it got.
-func (s *Source) Pass(ctx context.Context, all []Volume, l Look, out io.Writer) (Found, error) {
+func (s *Source) Pass(ctx context.Context, all []Volume, l PassOptions, out io.Writer) (Found, error) {
 	if l.When == Again && s.writers != nil {
 		l.Writers.inherit(s.writers)
 	}
@@ -138,7 +138,7 @@ func (s *Source) Pass(ctx context.Context, all []Volume, l Look, out io.Writer) 
 	}, err
 }
 
-func (s *Source) pass(ctx context.Context, all []Volume, l Look, c *comparer) error {
+func (s *Source) pass(ctx context.Context, all []Volume, l PassOptions, c *comparer) error {
 	for _, v := range all {
 		if err := s.volume(v.Number).pass(ctx, v, l, c); err != nil {
 			return err
@@ -190,7 +190,7 @@ type volume struct {
 	dir     *os.File
 	key     *atrest.Key
 	out     *comparer
-	look    Look
+	look    PassOptions
 	layer   bool             // it is a Layer
 	always  bool             // timestamps are unreliable here
 	places  map[string]place // names for content that is kept under a number
@@ -264,7 +264,7 @@ func (v *volume) young(e *entry) bool {
 
 // pass updates the copy. It first links renamed files to temporary names, then removes what is gone, and then creates
 // and changes the rest.
-func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (err error) {
+func (v *volume) pass(ctx context.Context, what Volume, l PassOptions, out *comparer) (err error) {
 	v.key, v.layer = what.Key, what.About == Layer
 	v.number, v.dir, v.out, v.look, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]place{}, map[string]bool{}, nil
 	v.passes++

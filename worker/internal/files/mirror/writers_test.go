@@ -84,7 +84,7 @@ func TestWhatWasWrittenSinceAFreezeThatFailedIsReadAgain(t *testing.T) {
 	defer func() { _ = unix.Munmap(m) }()
 	m[0] = 1
 	time.Sleep(settledAfter + coarsest) //nolint:forbidigo // the age of a file
-	p.look(Look{When: Still, Since: frozen})
+	p.look(PassOptions{When: Still, Since: frozen})
 	m[0] = 2 // leaves no time, as the end of a direct write does not
 	p.pass(Still)
 	p.equal("after the next freeze")

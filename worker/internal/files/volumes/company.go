@@ -30,28 +30,28 @@ func MemberOf(s workload.Spec, id migration.ID) Member {
 	return m
 }
 
-// Company is what a member of a set knows of those with which it has volumes in common. Their volumes are treated as
+// Common is what a member of a set knows of those with which it has volumes in common. Their volumes are treated as
 // those of one workload: the outermost sets aside what the target has, and each file is sent by the innermost. Of
 // several members with the same directory, the first by name does both.
 //
 // Paths are compared as text, so that both hosts come to the same result. A nil Company has nothing in common.
-type Company struct {
-	Set   migration.ID `json:"set"` // the least of the set's migrations
-	Own   Member       `json:"own"`
-	Mates []Member     `json:"mates"`
+type Common struct {
+	Set    migration.ID `json:"set"` // the least of the set's migrations
+	Own    Member       `json:"own"`
+	Others []Member     `json:"mates"`
 	// Ready says that the target has made the outermost of its directories, and all in them.
 	Ready bool `json:"ready,omitempty"`
 }
 
-// NewCompany returns own's company among the other members of its set, or nil.
-func NewCompany(own Member, others []Member) *Company {
-	c := &Company{Set: own.Migration, Own: own}
+// NewCommon returns own's company among the other members of its set, or nil.
+func NewCommon(own Member, others []Member) *Common {
+	c := &Common{Set: own.Migration, Own: own}
 	for _, m := range others {
 		if c.Set = min(c.Set, m.Migration); slices.ContainsFunc(own.Dirs, m.meets) {
-			c.Mates = append(c.Mates, m)
+			c.Others = append(c.Others, m)
 		}
 	}
-	if len(c.Mates) == 0 {
+	if len(c.Others) == 0 {
 		return nil
 	}
 	return c
@@ -64,34 +64,34 @@ func (m Member) meets(dir string) bool {
 	return slices.ContainsFunc(m.Dirs, func(own string) bool { return Nested(own, dir) })
 }
 
-func (c *Company) any(is func(mate, dir string) bool) bool {
-	return c != nil && slices.ContainsFunc(c.Mates, func(m Member) bool {
+func (c *Common) any(is func(mate, dir string) bool) bool {
+	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool {
 		return slices.ContainsFunc(m.Dirs, func(dir string) bool { return is(m.Name, dir) })
 	})
 }
 
 // Shares reports whether a mate has a directory, one in it or one around it.
-func (c *Company) Shares(dir string) bool {
+func (c *Common) Shares(dir string) bool {
 	return c.any(func(_, theirs string) bool { return Nested(theirs, filepath.Clean(dir)) })
 }
 
 // Borrows reports whether a mate sends the files of a directory.
-func (c *Company) Borrows(dir string) bool {
+func (c *Common) Borrows(dir string) bool {
 	return c.any(func(mate, theirs string) bool { return theirs == filepath.Clean(dir) && mate < c.Own.Name })
 }
 
 // Awaits reports whether a mate makes a directory on the target.
-func (c *Company) Awaits(dir string) bool {
+func (c *Common) Awaits(dir string) bool {
 	dir = filepath.Clean(dir)
 	return c.Borrows(dir) || c.any(func(_, theirs string) bool { return theirs != dir && mounts.Below(theirs, dir) })
 }
 
 // Inside returns the directories of all members that lie in dir, relative to it.
-func (c *Company) Inside(dir string) (paths []string) {
+func (c *Common) Inside(dir string) (paths []string) {
 	if c == nil {
 		return nil
 	}
-	for _, m := range append([]Member{c.Own}, c.Mates...) {
+	for _, m := range append([]Member{c.Own}, c.Others...) {
 		for _, inner := range m.Dirs {
 			if path, err := filepath.Rel(dir, inner); err == nil && path != "." && filepath.IsLocal(path) {
 				paths = append(paths, path)
@@ -102,6 +102,6 @@ func (c *Company) Inside(dir string) (paths []string) {
 }
 
 // Has reports whether a workload is a mate, and still in that move.
-func (c *Company) Has(name string, id migration.ID) bool {
-	return c != nil && slices.ContainsFunc(c.Mates, func(m Member) bool { return m.Name == name && m.Migration == id })
+func (c *Common) Has(name string, id migration.ID) bool {
+	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool { return m.Name == name && m.Migration == id })
 }

@@ -9,12 +9,12 @@ func TestOneMemberMakesEachDirectoryAndOneSendsIt(t *testing.T) {
 	a := Member{"a", "3", []string{"/both", "/site/uploads", "/own"}}
 	b := Member{"b", "2", []string{"/both", "/site"}}
 	c := Member{"c", "1", []string{"/sites"}}
-	ofA, ofB := NewCompany(a, []Member{b, c}), NewCompany(b, []Member{a, c})
-	if ofC := NewCompany(c, []Member{a, b}); ofC != nil || ofA.Set != "1" || ofB.Set != "1" || !ofA.Has("b", "2") || ofA.Has("c", "1") || ofA.Has("b", "9") {
+	ofA, ofB := NewCommon(a, []Member{b, c}), NewCommon(b, []Member{a, c})
+	if ofC := NewCommon(c, []Member{a, b}); ofC != nil || ofA.Set != "1" || ofB.Set != "1" || !ofA.Has("b", "2") || ofA.Has("c", "1") || ofA.Has("b", "9") {
 		t.Fatalf("the companies are %v, %v and %v", ofA, ofB, ofC)
 	}
 	for _, want := range []struct {
-		c                       *Company
+		c                       *Common
 		dir                     string
 		shares, borrows, awaits bool
 		inside                  []string

@@ -336,7 +336,7 @@ func (l sourceTree) Carry(_ context.Context, f func(tree.CarriedFile, io.Reader)
 }
 
 // Mirror implements tree.Mirrored. It writes look.When as a number, followed by a dot in the last pass.
-func (l sourceTree) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror.Found, error) {
+func (l sourceTree) Mirror(_ context.Context, look mirror.PassOptions, out io.Writer) (mirror.Found, error) {
 	begun := time.Now()
 	if err := l.step("carry"); err != nil {
 		return mirror.Found{}, err

@@ -115,7 +115,7 @@ func (s *sending) sendDir(ctx context.Context, dir string) error {
 	}
 	files := mirror.NewSource()
 	defer files.Close()
-	look := mirror.Look{
+	look := mirror.PassOptions{
 		When: mirror.Still, Last: true, Writers: mirror.FindWriters(mirror.Still, nil, func() []int { return nil }),
 		Lend: func(int64) int64 { return 0 }, // there is no second pass
 	}

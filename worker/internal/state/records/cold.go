@@ -19,10 +19,10 @@ type Cold struct {
 	// that signal.
 	Deaf bool `json:"deaf,omitempty"`
 
-	// Barred are the ports that the target's barrier closes, and Probed those that the program is to listen on. They differ
+	// Blocked are the ports that the target's barrier closes, and Probed those that the program is to listen on. They differ
 	// for a container.
-	Barred []workerapi.Listener `json:"barred,omitempty"`
-	Probed []workerapi.Listener `json:"probed,omitempty"`
+	Blocked []workerapi.Listener `json:"barred,omitempty"`
+	Probed  []workerapi.Listener `json:"probed,omitempty"`
 	// Starts is when the target began to start the program. Discarded says that its files may be gone in part.
 	Starts    time.Time `json:"starts,omitzero"`
 	Discarded bool      `json:"discarded,omitempty"`

@@ -55,7 +55,7 @@ func (r *Record) GiveUp() {
 func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
 
 // Armed reports whether this host, in that boot, may start the ended workload again without a new epoch.
-func (r Record) Armed(boot string) bool { return r.Standing(boot).Armed() }
+func (r Record) Armed(boot string) bool { return r.RestartState(boot).Armed() }
 
 // MayStart reports whether a worker that reads r in that boot may start the workload without a new epoch, once its tree
 // has ended.
@@ -69,8 +69,8 @@ func (r Record) MayStart(boot string) bool {
 	return r.Armed(boot)
 }
 
-// Standing returns what decides about the workload's next tree in that boot.
-func (r Record) Standing(boot string) workload.Standing {
+// RestartState returns what decides about the workload's next tree in that boot.
+func (r Record) RestartState(boot string) workload.Standing {
 	s := r.Service
 	return workload.Standing{
 		State: r.State, End: r.End, Policy: r.Spec.Restart, SameBoot: r.Boot == boot, Stopping: r.Stopping != "", Source: r.Role == migration.Source,

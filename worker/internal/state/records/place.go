@@ -17,11 +17,11 @@ type Place struct {
 	Cgroup string `json:"cgroup,omitempty"` // absolute
 	// Foreign says that the cgroup is an adopted tree's own, which drover did not make and does not remove.
 	Foreign bool `json:"foreign,omitempty"`
-	// HasSeat says that the process in it only waits to give way to the arriving tree.
-	HasSeat bool             `json:"-"`
-	Volumes []volumes.Volume `json:"volumes,omitempty"`
-	// Company is set if the tree has volumes in common with others that move with it. It counts only in that migration.
-	Company *volumes.Company `json:"company,omitempty"`
+	// HasPlaceholder says that the process in it only waits to give way to the arriving tree.
+	HasPlaceholder bool             `json:"-"`
+	Volumes        []volumes.Volume `json:"volumes,omitempty"`
+	// CommonVolumes is set if the tree has volumes in common with others that move with it. It counts only in that migration.
+	CommonVolumes *volumes.Common `json:"company,omitempty"`
 	// Made are directories that drover made in the host's file system, outermost first; they go with the tree if they
 	// are empty.
 	Made []string `json:"made,omitempty"`
@@ -37,8 +37,8 @@ type Place struct {
 	Stubs   []string `json:"stubs,omitempty"`
 	// Container is set if the tree is a container.
 	Container *container.Container `json:"container,omitempty"`
-	// Seat is the pid of the process for which the service's manager has made the sandbox of an arriving tree, or 0.
-	Seat int `json:"seat,omitempty"`
+	// Placeholder is the pid of the process for which the service's manager has made the sandbox of an arriving tree, or 0.
+	Placeholder int `json:"seat,omitempty"`
 	// PidCounter is not 0 if an arriving tree is to get a pid namespace; see pidns.Counter.
 	PidCounter int `json:"pid_counter,omitempty"`
 	// Lock is the nftables table with which a dump locked a stopped tree's connections, or "".

@@ -23,9 +23,9 @@ import (
 // A member waits at most companyTime for its mates to make their directories, and looks every companyPause.
 const companyTime, companyPause = time.Minute, 5 * time.Millisecond
 
-// PlanCompany adapts the planned volumes of an incoming tree to its company, which may be nil.
-func PlanCompany(p *records.Place, c *volumes.Company) {
-	p.Company = c
+// PlanCommonVolumes adapts the planned volumes of an incoming tree to its company, which may be nil.
+func PlanCommonVolumes(p *records.Place, c *volumes.Common) {
+	p.CommonVolumes = c
 	for i, v := range p.Volumes {
 		if !v.Shared && c.Awaits(v.Host) {
 			p.Volumes[i] = volumes.Volume{Volume: v.Volume, Brought: true, Inner: true, On: v.On}
@@ -33,10 +33,10 @@ func PlanCompany(p *records.Place, c *volumes.Company) {
 	}
 }
 
-// CheckCompany refuses volumes in common that comparing their paths would get wrong.
-func CheckCompany(p records.Place) error {
+// CheckCommonVolumes refuses volumes in common that comparing their paths would get wrong.
+func CheckCommonVolumes(p records.Place) error {
 	for _, v := range p.Volumes {
-		if !v.Shared && p.Company.Shares(v.Host) && (v.File || mounts.Resolve(v.Host) != filepath.Clean(v.Host)) {
+		if !v.Shared && p.CommonVolumes.Shares(v.Host) && (v.File || mounts.Resolve(v.Host) != filepath.Clean(v.Host)) {
 			return errs.New(errs.Refused, "volume %s is also another member's, and is a single file or lies behind a symbolic link here", v.Host).
 				WithNext("name a directory, by its real path")
 		}
@@ -44,14 +44,14 @@ func CheckCompany(p records.Place) error {
 	return nil
 }
 
-// ReceiveInCompany is ReceiveVolumes for a tree that may have a company. It returns when the mates have made their
+// ReceiveCommonVolumes is ReceiveVolumes for a tree that may have a company. It returns when the mates have made their
 // directories too.
-func (h *Host) ReceiveInCompany(ctx context.Context, r *records.Record, save func() error) error {
-	c := r.Place.Company
+func (h *Host) ReceiveCommonVolumes(ctx context.Context, r *records.Record, save func() error) error {
+	c := r.Place.CommonVolumes
 	if c == nil {
 		return h.ReceiveVolumes(r, save)
 	}
-	if err := errors.Join(CheckCompany(r.Place), h.mayArrive(*c)); err != nil {
+	if err := errors.Join(CheckCommonVolumes(r.Place), h.mayArrive(*c)); err != nil {
 		return err
 	}
 	for _, v := range volumes.OuterFirst(r.Place.Volumes) {
@@ -75,24 +75,24 @@ func (h *Host) ReceiveInCompany(ctx context.Context, r *records.Record, save fun
 			return err
 		}
 	}
-	r.Place.Company = readied(*c, true)
+	r.Place.CommonVolumes = readied(*c, true)
 	if err := save(); err != nil {
 		return err
 	}
 	return h.awaitMates(ctx, c)
 }
 
-func readied(c volumes.Company, ready bool) *volumes.Company {
+func readied(c volumes.Common, ready bool) *volumes.Common {
 	c.Ready = ready
 	return &c
 }
 
-func (h *Host) awaitMates(ctx context.Context, c *volumes.Company) error {
+func (h *Host) awaitMates(ctx context.Context, c *volumes.Common) error {
 	ctx, cancel := context.WithTimeout(ctx, companyTime)
 	defer cancel()
-	for _, m := range c.Mates {
+	for _, m := range c.Others {
 		if !wait.Until(ctx, companyPause, func() bool {
-			theirs := h.Store.Get(m.Name).Place.Company
+			theirs := h.Store.Get(m.Name).Place.CommonVolumes
 			return theirs != nil && theirs.Own.Migration == m.Migration && theirs.Ready
 		}) {
 			return errs.New(errs.Timeout, "%s has not made the volumes that it has in common with %s: %w", m.Name, c.Own.Name, ctx.Err())
@@ -137,7 +137,7 @@ func (h *Host) changeDepartures(f func([]departure) ([]departure, error)) error 
 }
 
 // mayArrive refuses a member that has been here and left in the same move. It would set its mates' files aside.
-func (h *Host) mayArrive(c volumes.Company) error {
+func (h *Host) mayArrive(c volumes.Common) error {
 	return h.changeDepartures(func(all []departure) ([]departure, error) {
 		if slices.ContainsFunc(all, func(d departure) bool { return d.Migration == c.Own.Migration }) {
 			return nil, errs.New(errs.Conflict, "its arrival with its set was undone already").WithNext("migrate again")
@@ -148,11 +148,11 @@ func (h *Host) mayArrive(c volumes.Company) error {
 
 // leaveCompany is leaveVolumes for a tree that may have moved in a company. Idempotent.
 func (h *Host) leaveCompany(s workload.Spec, p records.Place) error {
-	c := p.Company
+	c := p.CommonVolumes
 	if c == nil || c.Own.Migration != h.Store.Get(s.Name).Migration {
 		return h.leaveVolumes(s, p)
 	}
-	h.Store.Change(s.Name, func(r *records.Record) { r.Place.Company = readied(*c, false) }) // first: a mate that is not seen below must not go on
+	h.Store.Change(s.Name, func(r *records.Record) { r.Place.CommonVolumes = readied(*c, false) }) // first: a mate that is not seen below must not go on
 	own, d := records.Place{Made: p.Made}, departure{c.Set, s.Name, c.Own.Migration, records.Place{Made: p.Made}}
 	for _, v := range p.Volumes {
 		if !v.Shared && c.Shares(v.Host) {

@@ -29,13 +29,13 @@ func arriveTogether(t *testing.T, h *Host, dirs map[string]string) {
 		arrivals.Go(func() {
 			var err error
 			r.Place.Volumes, err = planVolumes(r.Spec, true, records.Place{})
-			PlanCompany(&r.Place, volumes.NewCompany(members[i], slices.Delete(slices.Clone(members), i, i+1)))
+			PlanCommonVolumes(&r.Place, volumes.NewCommon(members[i], slices.Delete(slices.Clone(members), i, i+1)))
 			save := func() error {
 				saved := r
 				saved.Place.Volumes = slices.Clone(r.Place.Volumes)
 				return h.Store.Put(saved)
 			}
-			if err = errors.Join(err, save(), h.ReceiveInCompany(t.Context(), &r, save)); err != nil {
+			if err = errors.Join(err, save(), h.ReceiveCommonVolumes(t.Context(), &r, save)); err != nil {
 				t.Error(err)
 			}
 		})

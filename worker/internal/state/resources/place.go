@@ -51,7 +51,7 @@ func (h *Host) Plan(s workload.Spec, incoming bool, before records.Place) (recor
 // MayUse refuses a cgroup that already has processes. They could belong to another worker's workload of the same name,
 // and a clean-up here would kill them.
 func MayUse(p records.Place) error {
-	if p.HasSeat || !cgroup.Group(p.Cgroup).Populated() {
+	if p.HasPlaceholder || !cgroup.Group(p.Cgroup).Populated() {
 		return nil
 	}
 	return errs.New(errs.Conflict, "cgroup %s has processes that are not of a workload of this worker", p.Cgroup).

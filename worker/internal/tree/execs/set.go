@@ -90,9 +90,9 @@ func (s *Set) List(name string) (all []Open) {
 	return all
 }
 
-// Bar ends a workload's commands, and refuses new ones until lift is called. Their clients are told why. When it
+// Block ends a workload's commands, and refuses new ones until lift is called. Their clients are told why. When it
 // returns without an error, none of their processes is left.
-func (s *Set) Bar(ctx context.Context, name string, why error) (lift func(), err error) {
+func (s *Set) Block(ctx context.Context, name string, why error) (lift func(), err error) {
 	b := &bar{name, why}
 	s.mu.Lock()
 	s.barred = append(s.barred, b)

@@ -77,9 +77,9 @@ func Connect(trees []Arrived) (made Sockets, err error) {
 	return made, nil
 }
 
-// Lend offers a tree's ends to the restore from its images, which must have this process as its engine.Lender. The
+// Pass offers a tree's ends to the restore from its images, which must have this process as its engine.Lender. The
 // caller runs release once that restore is held or has failed.
-func (s Sockets) Lend(images string, ends []End) (release func(), err error) {
+func (s Sockets) Pass(images string, ends []End) (release func(), err error) {
 	loans := map[string]int{}
 	var own []*os.File
 	for _, e := range ends {

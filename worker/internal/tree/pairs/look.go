@@ -48,8 +48,8 @@ type waiting struct {
 	client   string // "" if it has closed its end
 }
 
-// Look lists the unix sockets of a set.
-func Look(trees []Tree) *Sight {
+// Inspect lists the unix sockets of a set.
+func Inspect(trees []Tree) *Sight {
 	s := &Sight{holders: map[uint32]holder{}, shared: map[uint32]string{}}
 	for _, t := range trees {
 		s.netns = t.NetNS

@@ -60,7 +60,7 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 		listener.Close()
 		must(t, errors.Join(unix.Shutdown(fd, unix.SHUT_WR), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 5000)))
 		look := func(server, client *os.File) (a, b End) {
-			sight := Look([]Tree{treeWith(t, "server", server), treeWith(t, "client", client)})
+			sight := Inspect([]Tree{treeWith(t, "server", server), treeWith(t, "client", client)})
 			served, err1 := sight.Ends("server")
 			called, err2 := sight.Ends("client")
 			if len(served) != 1 || len(called) != 1 {
@@ -92,7 +92,7 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 func TestAClientFreezesBeforeTheServerThatHasNotAcceptedIt(t *testing.T) {
 	app, web := calling(t, filepath.Join(t.TempDir(), "app"))
 	db, query := calling(t, filepath.Join(t.TempDir(), "db"))
-	sight := Look([]Tree{treeWith(t, "web", web), treeWith(t, "app", app, query), treeWith(t, "db", db)})
+	sight := Inspect([]Tree{treeWith(t, "web", web), treeWith(t, "app", app, query), treeWith(t, "db", db)})
 	if _, err := sight.Ends("app"); !errors.Is(err, engine.ErrMoment) {
 		t.Errorf("with a connection in its backlog: %v", err)
 	}

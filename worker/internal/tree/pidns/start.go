@@ -53,8 +53,8 @@ type Plan struct {
 	Home     string // a directory of the workload's, for what is mounted in the namespace
 	Counter  int
 	Notifies bool // the tree is a service that may talk to systemd
-	// Seat is the process whose mount namespace the tree gets. If it is 0, it gets a copy of that of Like, or of this one.
-	Seat, Like int
+	// Placeholder is the process whose mount namespace the tree gets. If it is 0, it gets a copy of that of Like, or of this one.
+	Placeholder, Like int
 }
 
 // Namespace is a new pid namespace that waits for its tree.
@@ -76,7 +76,7 @@ func Start(p Plan) (_ *Namespace, err error) {
 	defer func() { err = errs.Wrap(err, "make a pid namespace for the tree") }()
 	var given []*os.File
 	defer func() { osfile.CloseAll(given) }()
-	for i, path := range []string{"/", proc.Path(cmp.Or(p.Seat, os.Getpid()), "ns/user"), cmp.Or(p.Binary, "/proc/self/exe"), p.Cgroup} {
+	for i, path := range []string{"/", proc.Path(cmp.Or(p.Placeholder, os.Getpid()), "ns/user"), cmp.Or(p.Binary, "/proc/self/exe"), p.Cgroup} {
 		f, err := os.OpenFile(path, map[bool]int{true: os.O_RDONLY, false: unix.O_PATH}[rootFD+i == usersFD], 0)
 		if err != nil {
 			return nil, err
@@ -94,11 +94,11 @@ func Start(p Plan) (_ *Namespace, err error) {
 	defer socket.Close()
 	pidfd := -1
 	cmd := &exec.Cmd{
-		Path: "/proc/self/fd/" + strconv.Itoa(programFD), Args: append(slices.Clone(command), p.Workload, strconv.Itoa(p.Counter), strconv.FormatBool(p.Seat == 0)),
+		Path: "/proc/self/fd/" + strconv.Itoa(programFD), Args: append(slices.Clone(command), p.Workload, strconv.Itoa(p.Counter), strconv.FormatBool(p.Placeholder == 0)),
 		Env: []string{"GOMAXPROCS=1"}, Dir: "/", ExtraFiles: append(given[:3:3], socket),
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, UseCgroupFD: true, CgroupFD: int(given[3].Fd()), Cloneflags: unix.CLONE_NEWPID, PidFD: &pidfd},
 	}
-	if p.Seat == 0 {
+	if p.Placeholder == 0 {
 		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWNS
 	}
 	orders, err1 := cmd.StdinPipe()
@@ -106,7 +106,7 @@ func Start(p Plan) (_ *Namespace, err error) {
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	if err := mounts.Inside(cmp.Or(p.Seat, p.Like, os.Getpid()), func() error { return pace.Normally(cmd.Start) }); err != nil {
+	if err := mounts.Inside(cmp.Or(p.Placeholder, p.Like, os.Getpid()), func() error { return pace.Normally(cmd.Start) }); err != nil {
 		return nil, err
 	}
 	n := &Namespace{Init: os.NewFile(uintptr(pidfd), "init"), pid: cmd.Process.Pid, home: p.Home, orders: orders, said: bufio.NewReader(said)}

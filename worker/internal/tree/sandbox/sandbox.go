@@ -39,8 +39,8 @@ func Of(pid int) Sandbox {
 	return Sandbox{pid, table}
 }
 
-// Seated reports whether a tree with these processes can be restored into a sandbox that another host's systemd makes.
-func (s Sandbox) Seated(pids []int) bool {
+// FitsPlaceholder reports whether a tree with these processes can be restored into a sandbox that another host's systemd makes.
+func (s Sandbox) FitsPlaceholder(pids []int) bool {
 	shares := func(kind string) bool { return proc.Namespace(s.pid, kind) == proc.Namespace(proc.ThisThread, kind) }
 	return s.pid != 0 && inject.Supported && shares("net") && (shares("pid") || pidns.Has(s.pid)) && s.isHosts("/") &&
 		proc.InNamespace(pids, "mnt", proc.Namespace(s.pid, "mnt")) && !slices.ContainsFunc(s.table, s.losesFiles)

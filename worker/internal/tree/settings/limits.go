@@ -128,13 +128,13 @@ func endless(value string) bool {
 // Set writes the limits into a cgroup of drover's. It fails if this host cannot give one of them.
 func (l Limits) Set(g cgroup.Group) error {
 	if failed := l.set(g); len(failed) > 0 {
-		return errs.New(errs.Refused, "%w", failed[0]).WithNext("leave out the limit, or %s", MendControllers)
+		return errs.New(errs.Refused, "%w", failed[0]).WithNext("leave out the limit, or %s", FixControllers)
 	}
 	return nil
 }
 
-// MendControllers says how a host gets the controllers that it lacks.
-const MendControllers = "use a host that has the controller in cgroup v2 (boot with systemd.unified_cgroup_hierarchy=1)"
+// FixControllers says how a host gets the controllers that it lacks.
+const FixControllers = "use a host that has the controller in cgroup v2 (boot with systemd.unified_cgroup_hierarchy=1)"
 
 // set writes every limit that it can, and returns why the others failed.
 func (l Limits) set(g cgroup.Group) (failed []error) {

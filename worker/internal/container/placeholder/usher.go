@@ -1,4 +1,4 @@
-package seat
+package placeholder
 
 import (
 	"context"
@@ -22,7 +22,7 @@ import (
 	"drover/engine/criu"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/worker/internal/container/standin"
+	"drover/worker/internal/container/criushim"
 )
 
 // The usher is a subreaper, so the shim does not see the seat die. When it exits, its children fall to the shim: the
@@ -64,7 +64,7 @@ func (d Dir) usherCalling(ctx context.Context, c call) error {
 	var conn *net.UnixConn
 	p, err := d.makeSeat(c)
 	if err == nil {
-		conn, err = standin.Dir(d).Call(standin.Request{Runtime: p.Usher})
+		conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Usher})
 	}
 	if err = tellReady(err); err == nil {
 		return d.replaceSeat(ctx, p, conn)
@@ -116,9 +116,9 @@ func (d Dir) replaceSeat(ctx context.Context, p place, conn *net.UnixConn) error
 		taken = false
 	})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	terms, err := standin.ReadTerms(conn)
+	terms, err := criushim.ReadTerms(conn)
 	if stop(); err == nil {
-		ctx, cancel := standin.WhileAlive(ctx, map[string]int{"shim": terms.Manager})
+		ctx, cancel := criushim.WhileAlive(ctx, map[string]int{"shim": terms.Manager})
 		defer cancel()
 		_, err = criu.LaunchAt(ctx, conn, criu.Placeholder{Pid: p.Pid, End: kill, Reap: free})
 	}

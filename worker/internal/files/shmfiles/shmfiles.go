@@ -1,7 +1,7 @@
-// Package loose handles the files that a tree keeps among other programs' in two directories of its host: shared memory in
+// Package shmfiles handles the files that a tree keeps among other programs' in two directories of its host: shared memory in
 // /dev/shm, and a JVM's counters in /tmp. Of finds them. They are copied like a volume into a Staging, which then gives
 // them their names.
-package loose
+package shmfiles
 
 import (
 	"maps"
@@ -236,7 +236,7 @@ func Dirs(all []File) (list files.List) {
 		}
 		if len(sent) > 1 {
 			skip := func(name string) bool { return !sent[name] }
-			list = append(list, files.Dir{Number: files.Loose + i, Inside: place, Host: place, Skip: skip, Picked: true})
+			list = append(list, files.Dir{Number: files.HostShm + i, Inside: place, Host: place, Skip: skip, Picked: true})
 		}
 	}
 	return list

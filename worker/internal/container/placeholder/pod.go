@@ -1,4 +1,4 @@
-package seat
+package placeholder
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
+	"drover/worker/internal/container/criushim"
 	"drover/worker/internal/container/probes"
-	"drover/worker/internal/container/standin"
 )
 
 // The kubelet creates a replacement pod before a worker knows of its move, so the wrapper makes each container's Dir itself,
@@ -167,15 +167,15 @@ func (d Dir) call() error {
 	return unix.Kill(p.Usher, unix.SIGUSR1)
 }
 
-// Meet calls the usher of a pod's container, and returns its connection, as standin.Dir.Await does.
-func (d Dir) Meet(ctx context.Context) (*net.UnixConn, standin.Request, error) {
+// Meet calls the usher of a pod's container, and returns its connection, as criushim.Dir.Await does.
+func (d Dir) Meet(ctx context.Context) (*net.UnixConn, criushim.Request, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		_ = d.Await(ctx) // the cause is not read if ctx has ended before
 		cancel(errNoTree)
 	}()
-	return standin.Dir(d).Await(ctx, d.call)
+	return criushim.Dir(d).Await(ctx, d.call)
 }
 
 // Admit lets the containers of a replacement pod start as usual from now on.
@@ -194,12 +194,12 @@ func (d Dir) usherPod(ctx context.Context, c call, r role) error {
 	}
 	var conn *net.UnixConn
 	if err = tellReady(err); err == nil {
-		waiting, cancel := standin.WhileAlive(ctx, map[string]int{"shim": r.Shim, "seat": p.Pid})
+		waiting, cancel := criushim.WhileAlive(ctx, map[string]int{"shim": r.Shim, "seat": p.Pid})
 		defer cancel()
 		err = errs.WrapAs(errs.Aborted, wait.On(waiting, called), "wait for a tree")
 	}
 	if err == nil && !r.Skip {
-		if conn, err = standin.Dir(d).Call(standin.Request{Runtime: p.Usher}); err == nil {
+		if conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Usher}); err == nil {
 			return d.replaceSeat(ctx, p, conn)
 		}
 	}

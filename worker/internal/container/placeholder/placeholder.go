@@ -1,4 +1,4 @@
-// Package seat lets containerd's shim manage a restored tree.
+// Package placeholder lets containerd's shim manage a restored tree.
 //
 // The shim learns a container's pid when `runc create` returns, and waits for that pid ever after. So runc creates the
 // container as usual. Its first process, the seat, is never started, and CRIU restores the tree at the seat's pid.
@@ -8,7 +8,7 @@
 //
 // This file is the worker's side, wrapper.go takes the place of runc, and usher.go is the parent of the seat and of CRIU.
 // pod.go has what differs for a pod, and sitter.go answers the probes of a pod that is leaving.
-package seat
+package placeholder
 
 import (
 	"bytes"

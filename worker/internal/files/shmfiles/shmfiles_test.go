@@ -1,4 +1,4 @@
-package loose
+package shmfiles
 
 import (
 	"encoding/binary"
@@ -90,7 +90,7 @@ func TestANameThatOnePassHasLeftOutComesWithTheNext(t *testing.T) {
 		list := Dirs(all)
 		list[0].Host = from
 		err := files.Pipe(func(out io.Writer) error {
-			_, err := sender.Pass(t.Context(), list, func() []int { return nil }, mirror.Look{When: when, Last: when == mirror.Again}, out)
+			_, err := sender.Pass(t.Context(), list, func() []int { return nil }, mirror.PassOptions{When: when, Last: when == mirror.Again}, out)
 			return err
 		}, func(in io.Reader) error {
 			return mirror.Apply(t.Context(), in, func(mirror.Copy) (mirror.Volume, error) { return files.Dir{Host: to}.OpenCopy() })

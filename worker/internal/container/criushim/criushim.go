@@ -1,11 +1,11 @@
-// Package standin is the program that a container's runtime finds first in its PATH under the name criu: drover itself.
+// Package criushim is the program that a container's runtime finds first in its PATH under the name criu: drover itself.
 //
 // Asked for a dump, it reports success and touches nothing, so that the container's manager exports its records. Asked
 // for a restore, it waits for drover, starts the CRIU that the keeper drives, and names the tree to the runtime once
 // the verdict has released it. Without drover it fails. Only questions about versions and features reach the real CRIU.
 //
 // Main is the program; Dir is the worker's side.
-package standin
+package criushim
 
 import (
 	"context"

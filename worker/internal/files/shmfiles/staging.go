@@ -1,4 +1,4 @@
-package loose
+package shmfiles
 
 import (
 	"errors"
@@ -50,7 +50,7 @@ func (s Staging) Dirs() (list files.List) {
 			}
 			return os.Open(s.at(place))
 		}
-		list = append(list, files.Dir{Number: files.Loose + i, Inside: place, Host: s.at(place), Opener: open})
+		list = append(list, files.Dir{Number: files.HostShm + i, Inside: place, Host: s.at(place), Opener: open})
 	}
 	return list
 }
