@@ -216,7 +216,7 @@ func (b *bed) idle(host string) {
 	b.until("the second copy has followed", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return !k.copier
+		return !k.follower.running
 	})
 }
 

@@ -38,20 +38,36 @@ var (
 	errNoKey = errors.New("the key of the changes is not known yet")
 )
 
-// follow updates a workload's second copy in the background.
-func (s *Store) follow(k *kept) {
+// follower keeps a workload's second copy up to date with the log, and repairs either copy from the other.
+type follower struct {
+	s *Store
+	k *kept
+
+	// guarded by kept.copying
+	measuredAt time.Time     // when the size of a side was last measured, which is slow
+	copyTime   time.Duration // how long the last full copy of a side took
+	replayTime time.Duration // how long replaying the changes since the base took
+
+	// guarded by Store.mu
+	running bool // the background task exists
+	pending bool // the task must make another pass
+}
+
+// wake updates a workload's second copy in the background.
+func (f *follower) wake() {
+	s, k := f.s, f.k
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k.again = true; k.copier || s.ctx.Err() != nil {
+	if f.pending = true; f.running || s.ctx.Err() != nil {
 		return
 	}
-	k.copier = true
+	f.running = true
 	s.tasks.Go(func() {
-		for s.mustFollow(k) {
+		for f.hasWork() {
 			k.copying.Lock()
-			err := s.bringNewest(k)
-			s.timeLast(k)
-			s.packLast(k)
+			err := f.bringNewest()
+			k.last.setDeadlines()
+			k.last.packOne()
 			k.copying.Unlock()
 			if err != nil && !errors.Is(err, errInUse) && !errors.Is(err, errNoKey) { // for these two it is called again
 				s.warn("the second copy of a workload's restore points could not be brought up to date; it is tried again with the next point", "dir", k.dir, "error", err)
@@ -60,28 +76,29 @@ func (s *Store) follow(k *kept) {
 	})
 }
 
-func (s *Store) mustFollow(k *kept) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k.copier = k.again && s.ctx.Err() == nil
-	k.again = false
-	return k.copier
+func (f *follower) hasWork() bool {
+	f.s.mu.Lock()
+	defer f.s.mu.Unlock()
+	f.running = f.pending && f.s.ctx.Err() == nil
+	f.pending = false
+	return f.running
 }
 
 // bringNewest brings the second copy to the newest point that is not apart, and keeps older points by the rule.
 // k.copying is held.
-func (s *Store) bringNewest(k *kept) error {
+func (f *follower) bringNewest() error {
+	s, k := f.s, f.k
 	s.mu.Lock()
 	base, n, key, damaged := k.sides[k.base].point, k.shared(), k.key, k.damagedLocked()
 	s.mu.Unlock()
 	if base == nil || damaged || base.Apart && n == 0 { // the second copy has the last point that is not
 		return nil
 	}
-	for at := max(0, s.reached(k)); at <= n; at++ { // one after the other: the rule may want each
-		if err := s.bring(k, at, key); err != nil {
+	for at := max(0, f.reached()); at <= n; at++ { // one after the other: the rule may want each
+		if err := f.bring(at, key); err != nil {
 			return err
 		}
-		s.keepOlder(k, at)
+		k.history.applyRule(at)
 	}
 	s.mu.Lock()
 	enough := k.logged() >= k.fullLog()
@@ -89,18 +106,18 @@ func (s *Store) bringNewest(k *kept) error {
 	if !enough {
 		return nil
 	}
-	return s.fold(k, key)
+	return f.fold(key)
 }
 
 // reached returns how many of the changes the second copy has, -1 if it has to be made anew.
-func (s *Store) reached(k *kept) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return k.reached()
+func (f *follower) reached() int {
+	f.s.mu.Lock()
+	defer f.s.mu.Unlock()
+	return f.k.reachedLocked()
 }
 
-// reached is Store.reached with Store.mu held.
-func (k *kept) reached() int {
+// reachedLocked is follower.reached for a caller that holds Store.mu.
+func (k *kept) reachedLocked() int {
 	has := k.copy().point
 	if has == nil {
 		return -1
@@ -115,11 +132,11 @@ func (k *kept) reached() int {
 }
 
 // bring updates the second copy to the base plus the first n changes. The caller holds k.copying.
-func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
-	err := s.advance(k, n, key)
+func (f *follower) bring(n int, key *atrest.Key) error {
+	err := f.advance(n, key)
 	if errors.Is(err, errCopy) {
-		s.warn("the second copy of a workload's restore points is made anew", "dir", k.dir, "error", err)
-		err = s.advance(k, n, key)
+		f.s.warn("the second copy of a workload's restore points is made anew", "dir", f.k.dir, "error", err)
+		err = f.advance(n, key)
 	}
 	return err
 }
@@ -128,10 +145,11 @@ func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 var errCopy = errors.New("the changes do not fit the second copy")
 
 // advance is one attempt of bring.
-func (s *Store) advance(k *kept, n int, key *atrest.Key) error {
+func (f *follower) advance(n int, key *atrest.Key) error {
+	s, k := f.s, f.k
 	s.mu.Lock()
 	from, base, to := k.sides[k.base].dir, *k.sides[k.base].point, k.copy()
-	has, todo := k.reached(), slices.Clone(k.log[:n])
+	has, todo := k.reachedLocked(), slices.Clone(k.log[:n])
 	s.mu.Unlock()
 	if has == n {
 		return nil
@@ -143,10 +161,10 @@ func (s *Store) advance(k *kept, n int, key *atrest.Key) error {
 		return errInUse
 	}
 	defer to.use.Unlock()
-	if err := errors.Join(s.setAside(k, to), s.keepLast(k, to)); err != nil {
+	if err := errors.Join(k.setAside(to), k.last.preserve(to)); err != nil {
 		return err
 	}
-	s.has(to, nil)
+	s.setPoint(to, nil)
 	anew := has < 0 || has > n
 	if anew {
 		to.seal = nil
@@ -154,30 +172,31 @@ func (s *Store) advance(k *kept, n int, key *atrest.Key) error {
 		if err := copyPoint(s.ctx, from, to.dir, base.Bytes); err != nil {
 			return err
 		}
-		has, k.copied, k.replayed = 0, time.Since(begun), 0
-		s.has(to, &base)
+		has, f.copyTime, f.replayTime = 0, time.Since(begun), 0
+		s.setPoint(to, &base)
 	} else if err := breakPoint(to.dir); err != nil {
 		return err
 	}
-	defer func(begun time.Time) { k.replayed += time.Since(begun) }(time.Now())
+	defer func(begun time.Time) { f.replayTime += time.Since(begun) }(time.Now())
 	for i, c := range todo[has:] {
-		s.has(to, nil)
+		s.setPoint(to, nil)
 		before := base
 		if has+i > 0 {
 			before = todo[has+i-1].Point
 		}
 		if err := c.replay(s.ctx, to, before, key); err != nil {
-			return s.blame(k, has+i, anew, key, err)
+			return f.diagnose(has+i, anew, key, err)
 		}
-		s.has(to, &c.Point)
-		s.measure(k, to.dir)
+		s.setPoint(to, &c.Point)
+		f.measure(to.dir)
 	}
 	return nil
 }
 
-// blame finds out why the change at index i of the log could not be replayed, on a copy that was just made anew or not.
+// diagnose finds out why the change at index i of the log could not be replayed, on a copy that was just made anew or not.
 // It notes damage, and returns the error for bring.
-func (s *Store) blame(k *kept, i int, anew bool, key *atrest.Key, err error) error {
+func (f *follower) diagnose(i int, anew bool, key *atrest.Key, err error) error {
+	s, k := f.s, f.k
 	if s.ctx.Err() != nil || errors.Is(err, errNoKey) || errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return err
 	}
@@ -185,7 +204,7 @@ func (s *Store) blame(k *kept, i int, anew bool, key *atrest.Key, err error) err
 	c, base := k.log[i], *k.sides[k.base].point
 	s.mu.Unlock()
 	if failed := c.check(key, s.ctx.Err); damageIn(failed) != "" {
-		s.cut(k, i, damageIn(failed))
+		k.truncateLog(i, damageIn(failed))
 		return failed
 	}
 	if !anew {
@@ -196,17 +215,17 @@ func (s *Store) blame(k *kept, i int, anew bool, key *atrest.Key, err error) err
 		failed = check(s.ctx, base.Dir, key, mirror.Blocks)
 	}
 	if what := damageIn(failed); what != "" {
-		s.condemn(k, newestName, what)
+		k.notebook.markDamaged(newestName, what)
 		return errors.Join(failed, errBase)
 	}
 	if s.ctx.Err() == nil {
-		s.cut(k, i, "its changes cannot be applied: "+err.Error())
+		k.truncateLog(i, "its changes cannot be applied: "+err.Error())
 	}
 	return err
 }
 
-// has notes which point a side has, nil for none.
-func (s *Store) has(side *side, p *workerapi.Point) {
+// setPoint records which point a side holds, nil for none.
+func (s *Store) setPoint(side *side, p *workerapi.Point) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if side.point = nil; p != nil {
@@ -216,27 +235,27 @@ func (s *Store) has(side *side, p *workerapi.Point) {
 }
 
 // measure looks now and then how much a copy takes.
-func (s *Store) measure(k *kept, dir string) {
-	if time.Since(k.looked) < sizeEvery {
+func (f *follower) measure(dir string) {
+	if time.Since(f.measuredAt) < sizeEvery {
 		return
 	}
 	bytes := sized(dir)
-	k.looked = time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k.bytes = bytes
+	f.measuredAt = time.Now()
+	f.s.mu.Lock()
+	defer f.s.mu.Unlock()
+	f.k.bytes = bytes
 }
 
-// cut ends the log after n changes, because the next one cannot be used. The files stay until another point has come.
-func (s *Store) cut(k *kept, n int, why string) {
-	s.mu.Lock()
+// truncateLog ends the log after n changes, because the next one cannot be used. The files stay until another point has come.
+func (k *kept) truncateLog(n int, why string) {
+	k.s.mu.Lock()
 	if k.latest = *k.newest(); k.lost == nil {
 		k.lost = new(k.latest)
 	}
 	k.lost.Damage, k.log = why, k.log[:n:n]
-	s.mu.Unlock()
-	s.log.Error("the newest restore points are damaged", "dir", k.dir, "error", why)
-	s.find(k, newestName, func(f *finding) { f.Again = true })
+	k.s.mu.Unlock()
+	k.s.log.Error("the newest restore points are damaged", "dir", k.dir, "error", why)
+	k.notebook.update(newestName, func(f *finding) { f.Again = true })
 }
 
 func (s *Store) removeChanges(all []changes) {
@@ -249,7 +268,8 @@ func (s *Store) removeChanges(all []changes) {
 
 // rebase puts the second copy on the disk, if it is newer than the base, and makes it the base. It returns the changes
 // that the old one lacks, which are the caller's to remove. k.copying is held.
-func (s *Store) rebase(k *kept) ([]changes, error) {
+func (f *follower) rebase() ([]changes, error) {
+	s, k := f.s, f.k
 	s.mu.Lock()
 	to, n, p := k.copy(), 0, workerapi.Point{}
 	for i, c := range k.log {
@@ -273,37 +293,38 @@ func (s *Store) rebase(k *kept) ([]changes, error) {
 
 // settle makes the newest point that is not apart a complete side on disk. key decrypts the changes if the store does
 // not have their key. The caller holds k.copying.
-func (s *Store) settle(k *kept, key *atrest.Key) error {
-	s.mu.Lock()
-	n := k.shared()
-	if k.key != nil {
-		key = k.key
+func (f *follower) settle(key *atrest.Key) error {
+	f.s.mu.Lock()
+	n := f.k.shared()
+	if f.k.key != nil {
+		key = f.k.key
 	}
-	s.mu.Unlock()
+	f.s.mu.Unlock()
 	if n == 0 {
 		return nil
 	}
-	if err := s.bring(k, n, key); err != nil {
+	if err := f.bring(n, key); err != nil {
 		return err
 	}
-	done, err := s.rebase(k)
-	s.removeChanges(done)
+	done, err := f.rebase()
+	f.s.removeChanges(done)
 	return err
 }
 
 // fold makes the second copy the base, and updates the old base by replaying or copying, whichever is faster. A
 // recovery waits for it. The caller holds k.copying.
-func (s *Store) fold(k *kept, key *atrest.Key) error {
-	done, err := s.rebase(k)
+func (f *follower) fold(key *atrest.Key) error {
+	s := f.s
+	done, err := f.rebase()
 	if err != nil {
 		return err
 	}
 	defer s.removeChanges(done)
-	if len(done) > 0 && k.copied < k.replayed {
-		return s.bring(k, 0, key)
+	if len(done) > 0 && f.copyTime < f.replayTime {
+		return f.bring(0, key)
 	}
-	k.replayed = 0
-	to := k.copy()
+	f.replayTime = 0
+	to := f.k.copy()
 	if len(done) == 0 || !to.use.TryLock() { // it is copied anew when nobody restores from it any more
 		return nil
 	}
@@ -311,7 +332,7 @@ func (s *Store) fold(k *kept, key *atrest.Key) error {
 	s.mu.Lock()
 	before := *to.point
 	s.mu.Unlock()
-	s.has(to, nil)
+	s.setPoint(to, nil)
 	if err := breakPoint(to.dir); err != nil {
 		return err
 	}
@@ -321,7 +342,7 @@ func (s *Store) fold(k *kept, key *atrest.Key) error {
 		}
 		before = c.Point
 	}
-	s.has(to, &done[len(done)-1].Point)
+	s.setPoint(to, &done[len(done)-1].Point)
 	return nil
 }
 

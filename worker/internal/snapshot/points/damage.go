@@ -23,8 +23,8 @@ import (
 const unreadablePrefix = "unreadable-"
 
 // keepUnreadable lists a directory whose description cannot be read. p is as much as is known.
-func (s *Store) keepUnreadable(k *kept, p workerapi.Point, why error) {
-	s.log.Error("a restore point cannot be read, and is kept as it is", "dir", p.Dir, "error", why)
+func (k *kept) keepUnreadable(p workerapi.Point, why error) {
+	k.s.log.Error("a restore point cannot be read, and is kept as it is", "dir", p.Dir, "error", why)
 	if name := filepath.Base(k.dir); p.Workload != name {
 		p = workerapi.Point{Workload: name, Dir: p.Dir}
 	}
@@ -49,9 +49,9 @@ func (k *kept) rankUnreadable() {
 
 // setAside renames a side that is about to be overwritten, if it could not be read. The changes that may follow it go
 // with it. The caller holds k.copying.
-func (s *Store) setAside(k *kept, side *side) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (k *kept) setAside(side *side) error {
+	k.s.mu.Lock()
+	defer k.s.mu.Unlock()
 	i := slices.IndexFunc(k.unreadable, func(p workerapi.Point) bool { return p.Dir == side.dir })
 	if i < 0 {
 		return nil
@@ -65,7 +65,7 @@ func (s *Store) setAside(k *kept, side *side) error {
 	}
 	k.unreadable[i].Dir, k.unreadable[i].Damage = aside, "cannot read "+aside+", which was "+filepath.Base(side.dir)
 	if k.lost != nil {
-		for _, path := range k.straysLocked() {
+		for _, path := range k.orphansLocked() {
 			if err := os.Rename(path, filepath.Join(aside, filepath.Base(path))); err != nil {
 				return err
 			}
@@ -76,7 +76,7 @@ func (s *Store) setAside(k *kept, side *side) error {
 
 // listedLocked returns all points with those that cannot be read, the newest first.
 func (k *kept) listedLocked() []workerapi.Point {
-	all := k.timedLocked(k.points())
+	all := k.last.timedLocked(k.points())
 	bad := slices.Clone(k.unreadable)
 	if k.lost != nil && !slices.ContainsFunc(all, func(p workerapi.Point) bool { return compare(p, *k.lost) >= 0 }) {
 		bad = append(bad, *k.lost)
@@ -100,11 +100,11 @@ func (k *kept) unusableLocked(dir string) error {
 // damagedLocked reports whether the sides are known to be damaged.
 func (k *kept) damagedLocked() bool { return k.findings[newestName].Damage != "" }
 
-// condemn notes that a point cannot be restored.
-func (s *Store) condemn(k *kept, name, what string) {
-	s.find(k, name, func(f *finding) {
+// markDamaged notes that a point cannot be restored.
+func (b *notebook) markDamaged(name, what string) {
+	b.update(name, func(f *finding) {
 		if f.Damage != what {
-			s.log.Error("a restore point is damaged", "dir", k.dir, "point", name, "error", what)
+			b.s.log.Error("a restore point is damaged", "dir", b.k.dir, "point", name, "error", what)
 		}
 		f.Damage = what
 	})
@@ -112,11 +112,12 @@ func (s *Store) condemn(k *kept, name, what string) {
 
 // repair makes the newest point independent of a side, or for the base also of the log, and reports whether it could.
 // The caller holds k.copying.
-func (s *Store) repair(k *kept, bad *side, key *atrest.Key, what string) (repaired bool) {
+func (f *follower) repair(bad *side, key *atrest.Key, what string) (repaired bool) {
+	s, k := f.s, f.k
 	s.mu.Lock()
 	second, reached, shared := k.copy(), -1, k.shared()
 	if k.sides[k.base].point != nil {
-		reached = k.reached()
+		reached = k.reachedLocked()
 	}
 	s.mu.Unlock()
 	var err error
@@ -124,12 +125,12 @@ func (s *Store) repair(k *kept, bad *side, key *atrest.Key, what string) (repair
 	case reached < 0:
 		return false
 	case bad == second:
-		s.has(second, nil)
-		if err = s.bring(k, shared, key); err != nil && !errors.Is(err, errBase) {
+		s.setPoint(second, nil)
+		if err = f.bring(shared, key); err != nil && !errors.Is(err, errBase) {
 			return true // the base is left, with what is intact of the log; the copy is made when that is possible
 		}
 	default:
-		err = s.promote(k, reached)
+		err = f.promote(reached)
 	}
 	if err != nil {
 		return false
@@ -139,7 +140,8 @@ func (s *Store) repair(k *kept, bad *side, key *atrest.Key, what string) (repair
 }
 
 // promote makes the second copy, which has n changes, the base, and gives up the old one. The caller holds k.copying.
-func (s *Store) promote(k *kept, n int) error {
+func (f *follower) promote(n int) error {
+	s, k := f.s, f.k
 	s.mu.Lock()
 	old, p := &k.sides[k.base], *k.copy().point
 	apart := n > 0 && k.log[n-1].Apart
@@ -151,7 +153,7 @@ func (s *Store) promote(k *kept, n int) error {
 	case apart:
 		return errApart
 	case n > 0:
-		done, err := s.rebase(k)
+		done, err := f.rebase()
 		if err != nil {
 			return err
 		}
@@ -160,16 +162,16 @@ func (s *Store) promote(k *kept, n int) error {
 		if err := s.write(p.Dir, p); err != nil {
 			return err
 		}
-		s.has(k.copy(), &p)
+		s.setPoint(k.copy(), &p)
 		s.mu.Lock()
 		k.base = 1 - k.base
 		s.mu.Unlock()
 	}
-	s.has(old, nil)
+	s.setPoint(old, nil)
 	if err := breakPoint(old.dir); err != nil {
 		s.warn("a damaged copy of a restore point is still marked complete", "dir", old.dir, "error", err)
 	}
-	s.follow(k)
+	f.wake()
 	return nil
 }
 
@@ -203,7 +205,7 @@ func (s *Store) With(dir string, secret atrest.Secret, f func(at string) error) 
 func (s *Store) met(dir, at string, secret atrest.Secret, what string, repair bool) string {
 	k := s.keeperOf(dir)
 	if k != nil && isOlder(dir) {
-		s.condemn(k, filepath.Base(dir), what)
+		k.notebook.markDamaged(filepath.Base(dir), what)
 	}
 	if k == nil || isOlder(dir) || at == "" {
 		return ""
@@ -220,8 +222,8 @@ func (s *Store) met(dir, at string, secret atrest.Secret, what string, repair bo
 	if was == nil { // a whole point is replacing it
 		return ""
 	}
-	if key, _ := atrest.NewKey(secret); !repair || !s.repair(k, bad, key, what) {
-		s.condemn(k, newestName, what)
+	if key, _ := atrest.NewKey(secret); !repair || !k.follower.repair(bad, key, what) {
+		k.notebook.markDamaged(newestName, what)
 		return ""
 	}
 	s.mu.Lock()
@@ -247,9 +249,9 @@ func (s *Store) keeperOf(dir string) *kept {
 func isOlder(dir string) bool { return strings.HasPrefix(filepath.Base(dir), olderPrefix) }
 
 // pointIn returns the point that a side or an older point's directory has.
-func (s *Store) pointIn(k *kept, dir string) (p workerapi.Point, listed bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (k *kept) pointIn(dir string) (p workerapi.Point, listed bool) {
+	k.s.mu.Lock()
+	defer k.s.mu.Unlock()
 	for i := range k.sides {
 		if side := &k.sides[i]; side.dir == dir && side.point != nil {
 			return *side.point, true
@@ -270,7 +272,7 @@ func (s *Store) holdsListed(dir, at string, secret atrest.Secret) error {
 	if !isOlder(dir) {
 		dir = at
 	}
-	p, listed := s.pointIn(k, dir)
+	p, listed := k.pointIn(dir)
 	if !listed { // nothing would say whether it must have a seal
 		return errs.New(errs.Conflict, "the restore point in %s is just being replaced", dir).WithNext("try again")
 	}
@@ -287,7 +289,7 @@ func (s *Store) Suspect(dir, why string) {
 	if isOlder(dir) {
 		name = filepath.Base(dir)
 	}
-	s.condemn(k, name, why)
+	k.notebook.markDamaged(name, why)
 	r := reading{s: s, k: k, name: name, share: 1, shared: time.Now()}
 	if err := r.run(s.ctx); err != nil {
 		s.warn("a restore point could not be verified", "dir", k.dir, "point", name, "error", err)

@@ -16,5 +16,8 @@
 // An encrypted point has a seal, which authenticates all of it (seal.go). The store reads its points again and again
 // (verify.go), and repairs or reports what is damaged (damage.go).
 //
+// A Store has one value of type kept for each workload. Its parts each have one job: follower (copies.go), history
+// (older.go, packed.go), lastPoints (epochs.go), uploader (upload.go) and notebook (notes.go).
+//
 // Start with guard.go and store.go; wire.go defines the protocol between them.
 package points

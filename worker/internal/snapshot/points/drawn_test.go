@@ -218,7 +218,7 @@ func TestEveryDrawnDamageIsFoundAndNoneIsRestored(t *testing.T) {
 		sh(t, b.volume, `echo later | dd of=d/large bs=4096 seek=140 conv=notrunc status=none; echo later | dd of=two conv=notrunc status=none`)
 	})
 	b.next()
-	b.between(func() { k.copying.Lock(); b.store("beta").fold(k, k.key); k.copying.Unlock() }) // the base is no longer the first point
+	b.between(func() { k.copying.Lock(); k.follower.fold(k.key); k.copying.Unlock() }) // the base is no longer the first point
 	b.between(func() { sh(t, b.volume, `mv hard d/moved; echo more >>sparse`) })
 	b.next()
 	b.next()

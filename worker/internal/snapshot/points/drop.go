@@ -39,7 +39,7 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	}
 	k.copying.Lock()
 	defer k.copying.Unlock()
-	ended, err := s.endHistory(ctx, k)
+	ended, err := k.history.shutDown(ctx)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	}
 	s.mu.Lock()
 	older := k.older
-	k.sides[0].point, k.sides[1].point, k.older, k.log, k.until, k.brief = nil, nil, nil, nil, nil, nil
+	k.sides[0].point, k.sides[1].point, k.older, k.log, k.last.until, k.last.evictable = nil, nil, nil, nil, nil, nil
 	k.sides[0].seal, k.sides[1].seal, k.condition, k.wholes = nil, nil, condition{}, k.wholes+1
 	s.mu.Unlock()
 	for _, p := range older {

@@ -31,6 +31,16 @@ const (
 	wholeEnds = 2
 )
 
+// lastPoints decides how long the last point of each earlier tree or epoch stays. Store.mu guards the maps, whose keys
+// come from stayOf.
+type lastPoints struct {
+	s *Store
+	k *kept
+
+	until     map[string]time.Time // when the retention rule begins to apply to the point
+	evictable map[string]bool      // the point may be removed earlier if disk space is short
+}
+
 // stayOf names the time that a point's tree has spent in the point's epoch.
 func stayOf(p workerapi.Point) string {
 	if p.Started.IsZero() {
@@ -44,9 +54,10 @@ func sameStay(p, later workerapi.Point) bool {
 	return p.Epoch == later.Epoch && retention.SameTree(p.Time, p.Started, later.Started)
 }
 
-// keepLast turns a side that is about to be overwritten into an older point, if it is from before the base's tree or
+// preserve turns a side that is about to be overwritten into an older point, if it is from before the base's tree or
 // epoch. That copies nothing. The caller holds k.copying and the side's use lock, or is loading the store.
-func (s *Store) keepLast(k *kept, side *side) error {
+func (l *lastPoints) preserve(side *side) error {
+	s, k := l.s, l.k
 	s.mu.Lock()
 	has, base := side.point, k.sides[k.base].point
 	ends := has != nil && base != nil && compare(*has, *base) < 0 && !sameStay(*has, *base) &&
@@ -71,24 +82,24 @@ func (s *Store) keepLast(k *kept, side *side) error {
 	return durable.Sync(k.dir)
 }
 
-// loadLast reads until when the last points stay. If that cannot be read, their time begins again.
-func (s *Store) loadLast(k *kept) {
-	text, err := os.ReadFile(filepath.Join(k.dir, lastFile))
+// load reads until when the last points stay. If that cannot be read, their time begins again.
+func (l *lastPoints) load() {
+	text, err := os.ReadFile(filepath.Join(l.k.dir, lastFile))
 	if err == nil {
-		err = json.Unmarshal(text, &k.until)
+		err = json.Unmarshal(text, &l.until)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	if err = errors.Join(err, s.keepLast(k, k.copy())); err != nil {
-		s.log.Warn("the last restore points of earlier trees are not in order", "dir", k.dir, "error", err)
+	if err = errors.Join(err, l.preserve(l.k.copy())); err != nil {
+		l.s.log.Warn("the last restore points of earlier trees are not in order", "dir", l.k.dir, "error", err)
 	}
 }
 
-// timeLast sets until when each last point stays that has no such time yet. The caller holds k.copying.
-func (s *Store) timeLast(k *kept) {
-	s.mu.Lock()
-	until, now, all := map[string]time.Time{}, time.Now().UTC(), k.points()
+// setDeadlines sets until when each last point stays that has no such time yet. The caller holds k.copying.
+func (l *lastPoints) setDeadlines() {
+	l.s.mu.Lock()
+	until, now, all := map[string]time.Time{}, time.Now().UTC(), l.k.points()
 	var within []workerapi.Point // the last points of trees that have ended within their epochs, while they stay
 	for i := 1; i < len(all); i++ {
 		p, newest := all[i], all[0]
@@ -96,25 +107,25 @@ func (s *Store) timeLast(k *kept) {
 			continue
 		}
 		moved := p.Line != 0 && p.Line == newest.Line && retention.SameTree(p.Time, p.Started, newest.Started)
-		until[stayOf(p)] = cmp.Or(k.until[stayOf(p)], now.Add(retention.Grace(moved)))
+		until[stayOf(p)] = cmp.Or(l.until[stayOf(p)], now.Add(retention.Grace(moved)))
 		if p.Epoch == all[i-1].Epoch && now.Before(until[stayOf(p)]) {
 			within = append(within, p)
 		}
 	}
-	k.brief = map[string]bool{}
+	l.evictable = map[string]bool{}
 	for rank, p := range byWorth(within) {
-		if k.brief[stayOf(p)] = rank >= firmEnds; rank >= mostEnds {
+		if l.evictable[stayOf(p)] = rank >= firmEnds; rank >= mostEnds {
 			until[stayOf(p)] = now
 		}
 	}
-	same := maps.EqualFunc(until, k.until, time.Time.Equal)
-	k.until = until
-	s.mu.Unlock()
+	same := maps.EqualFunc(until, l.until, time.Time.Equal)
+	l.until = until
+	l.s.mu.Unlock()
 	if same {
 		return
 	}
-	if err := writeJSON(filepath.Join(k.dir, lastFile), until); err != nil {
-		s.warn("cannot note until when the last restore points of earlier trees stay", "dir", k.dir, "error", err)
+	if err := writeJSON(filepath.Join(l.k.dir, lastFile), until); err != nil {
+		l.s.warn("cannot note until when the last restore points of earlier trees stay", "dir", l.k.dir, "error", err)
 	}
 }
 
@@ -127,67 +138,68 @@ func byWorth(ends []workerapi.Point) []workerapi.Point {
 	return ends
 }
 
-// packLast packs a last point if there are many. A waiting restore interrupts it. The caller holds k.copying.
-func (s *Store) packLast(k *kept) {
-	ctx, stop := context.WithCancel(s.ctx)
+// packOne packs a last point if there are many. A waiting restore interrupts it. The caller holds k.copying.
+func (l *lastPoints) packOne() {
+	k := l.k
+	ctx, stop := context.WithCancel(l.s.ctx)
 	defer stop()
-	s.mu.Lock()
-	due, ring := len(k.until) > wholeEnds && k.waiting == 0 && k.history.fed, k.key
+	l.s.mu.Lock()
+	due, ring := len(l.until) > wholeEnds && k.waiting == 0 && k.history.fed, k.key
 	if due {
 		k.stop = stop
 	}
-	s.mu.Unlock()
+	l.s.mu.Unlock()
 	if !due {
 		return
 	}
 	if done := k.history.tryWrite(); done != nil {
 		defer done()
-		s.packWhole(ctx, k, ring)
+		k.history.packWhole(ctx, ring)
 	}
 }
 
 // sparedLocked reports whether an older point must stay, whatever the rule or the room. Those are the newest point of
 // all, and the last one of a tree or an epoch until its time is over.
-func (k *kept) sparedLocked(p workerapi.Point) bool {
+func (l *lastPoints) sparedLocked(p workerapi.Point) bool {
 	var next *workerapi.Point
 	consider := func(q *workerapi.Point) {
 		if q != nil && compare(*q, p) > 0 && (next == nil || compare(*q, *next) < 0) {
 			next = q
 		}
 	}
-	newest := k.newest()
+	newest := l.k.newest()
 	consider(newest)
-	for i := range k.older {
-		consider(&k.older[i])
+	for i := range l.k.older {
+		consider(&l.k.older[i])
 	}
 	if next == nil {
 		return newest == nil || compare(p, *newest) > 0
 	}
-	until := k.until[stayOf(p)]
+	until := l.until[stayOf(p)]
 	return !sameStay(p, *next) && (until.IsZero() || time.Now().Before(until))
 }
 
-// yieldsLocked reports whether an older point is the last of a tree, and may go all the same when room is short.
-func (s *Store) yieldsLocked(k *kept, p workerapi.Point) bool {
-	return k.brief[stayOf(p)] && s.used[p.Dir] == 0 && p.Dir != k.history.far.staged.Dir && k.sparedLocked(p)
+// evictableLocked reports whether an older point is the last of a tree, and may go all the same when room is short.
+func (l *lastPoints) evictableLocked(p workerapi.Point) bool {
+	return l.evictable[stayOf(p)] && l.k.history.pins[p.Dir] == 0 && p.Dir != l.k.uploader.staged.Dir && l.sparedLocked(p)
 }
 
-// yield ends the time of a last point that may go when room is short.
-func (s *Store) yield(k *kept, p workerapi.Point) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.yieldsLocked(k, p) {
-		k.until = maps.Clone(k.until) // timeLast may be writing it
-		k.until[stayOf(p)] = time.Now().UTC()
-		delete(k.brief, stayOf(p))
+// expire ends the time of a last point that may go when room is short.
+func (l *lastPoints) expire(p workerapi.Point) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	if l.evictableLocked(p) {
+		l.until = maps.Clone(l.until) // setDeadlines may be writing it
+		l.until[stayOf(p)] = time.Now().UTC()
+		delete(l.evictable, stayOf(p))
 	}
 }
 
 // timedLocked sets Until in the last points of earlier trees and epochs.
-func (k *kept) timedLocked(all []workerapi.Point) []workerapi.Point {
+func (l *lastPoints) timedLocked(all []workerapi.Point) []workerapi.Point {
 	for i, p := range all {
 		if all[i].Until = (time.Time{}); i > 0 && !sameStay(p, all[i-1]) {
-			all[i].Until = k.until[stayOf(p)]
+			all[i].Until = l.until[stayOf(p)]
 		}
 	}
 	return all

@@ -66,7 +66,7 @@ func TestOutputIsReleasedOnlyWhenAllHostsHaveItsPoint(t *testing.T) {
 
 	b.unprotect()
 	s := b.store("beta")
-	s.cut(s.of("db"), 0, "damaged")
+	s.of("db").truncateLog(0, "damaged")
 	for _, p := range s.Points("db") {
 		if p.Resume != "" {
 			t.Errorf("later points are lost, and %+v may be resumed", p)

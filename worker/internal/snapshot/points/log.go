@@ -73,10 +73,10 @@ func (k *kept) fullLog() int64 { return max(leastLog, k.bytes/logPart) }
 
 // loadLog finds the changes that follow the base. It removes the others, unless some of them are newer: then one in
 // between cannot be read, and all stay.
-func (s *Store) loadLog(k *kept) {
+func (k *kept) loadLog() {
 	var all []changes
 	sealed := k.newest() != nil && k.newest().Sealed
-	for _, path := range k.straysLocked() {
+	for _, path := range k.orphansLocked() {
 		path, described := strings.CutSuffix(path, logState)
 		_, missing := os.Lstat(path + logState)
 		if !described && (missing == nil || !sealed) { // earlier releases wrote the description last
@@ -113,11 +113,11 @@ func (s *Store) loadLog(k *kept) {
 	if n, newest := len(all), k.newest(); n > 0 && (newest == nil || all[n-1].Compare(*newest) > 0) {
 		k.lost = &all[n-1].Point
 		k.lost.Damage = cmp.Or(k.lost.Damage, "an earlier part of it is missing or cannot be read")
-		s.log.Error("the newest restore points are damaged", "dir", k.dir, "error", k.lost.Damage)
+		k.s.log.Error("the newest restore points are damaged", "dir", k.dir, "error", k.lost.Damage)
 		return
 	}
-	for _, path := range k.straysLocked() {
-		s.remove(path)
+	for _, path := range k.orphansLocked() {
+		k.s.remove(path)
 	}
 }
 
@@ -132,8 +132,8 @@ func unreadableChanges(k *kept, path string, why error) (c changes) {
 	return c
 }
 
-// straysLocked lists the files of the log that belong to none of its changes.
-func (k *kept) straysLocked() []string {
+// orphansLocked lists the files of the log that belong to none of its changes.
+func (k *kept) orphansLocked() []string {
 	files, _ := filepath.Glob(filepath.Join(k.dir, logPrefix+"*"))
 	logged := map[string]bool{}
 	for _, c := range k.log {
@@ -174,7 +174,7 @@ func (c changes) remove() error {
 
 // appendChanges takes in the changes that follow the newest point, and returns when they are on the disk. The caller
 // has the turn.
-func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p workerapi.Point, err error) {
+func (k *kept) appendChanges(o offer, key *atrest.Key, in *frames) (p workerapi.Point, err error) {
 	path := filepath.Join(k.dir, logNew)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
@@ -197,10 +197,10 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	if err := f.Sync(); err != nil {
 		return p, err
 	}
-	s.mu.Lock()
+	k.s.mu.Lock()
 	c.Point = o.point(end.Time, k.bytes)
 	c.Hold, c.Number, c.Contents, c.Started = end.Hold, end.Number, end.Contents, end.Started
-	s.mu.Unlock()
+	k.s.mu.Unlock()
 	if c.Sealed = key != nil; c.Sealed {
 		c.Signature = key.Sign(c.signed(sum))
 	}
@@ -211,8 +211,8 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	if err != nil {
 		return p, errors.Join(err, errs.Except(os.Remove(c.Dir+logState), fs.ErrNotExist))
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	k.s.mu.Lock()
+	defer k.s.mu.Unlock()
 	if !k.follows(o, key) { // the ones before have been given up meanwhile
 		return p, errors.Join(errs.New(errs.Failed, "the point before could not be kept"), c.remove())
 	}

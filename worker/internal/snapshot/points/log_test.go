@@ -27,8 +27,8 @@ func TestTheNewestPointIsOnTheDisk(t *testing.T) {
 		s := b.quiet("beta")
 		if k := s.of("db"); copied >= 0 {
 			k.copying.Lock()
-			k.copied = copied
-			if err := s.fold(k, k.key); err != nil {
+			k.follower.copyTime = copied
+			if err := k.follower.fold(k.key); err != nil {
 				t.Error(err)
 			}
 			k.copying.Unlock()
@@ -124,7 +124,7 @@ func TestChangesToAPointThatWasGivenUpAreNotKept(t *testing.T) {
 	s := b.quiet("beta")
 	k := s.of("db")
 	before := k.log[len(k.log)-1].Point
-	s.cut(k, len(k.log)-1, "damaged")
+	k.truncateLog(len(k.log)-1, "damaged")
 	var sent bytes.Buffer
 	out := &frames{rw: &sent, sum: sha256.New()}
 	_, err := out.Write([]byte("changes"))
@@ -134,7 +134,7 @@ func TestChangesToAPointThatWasGivenUpAreNotKept(t *testing.T) {
 	}
 	in := &frames{rw: told{in: bytes.NewReader(sent.Bytes())}, sum: sha256.New()}
 	o := offer{Workload: "db", Epoch: before.Epoch, Source: "alpha", Base: before.Time}
-	if p, err := s.appendChanges(k, o, nil, in); err == nil || !strings.Contains(err.Error(), "the point before") {
+	if p, err := k.appendChanges(o, nil, in); err == nil || !strings.Contains(err.Error(), "the point before") {
 		t.Errorf("%+v was kept: %v", p, err)
 	}
 	if files, _ := filepath.Glob(filepath.Join(k.dir, logPrefix+"*")); len(files) != 2*len(k.log)+2 { // with those that were given up

@@ -44,13 +44,13 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	k := s.of(name)
 	k.copying.Lock()
 	key, _ := KeyFor(k.sides[k.base].dir, cfg.Key) // only changes that are still to be replayed need it
-	err := s.settle(k, key)
+	err := k.follower.settle(key)
 	k.copying.Unlock()
 	if err != nil {
 		return errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
 	}
 	all := slices.DeleteFunc(s.Points(name), func(p workerapi.Point) bool { return cfg.Copy && !cfg.Only.IsZero() && !p.Time.Equal(cfg.Only) })
-	moved, err := s.movePacked(ctx, k, all, cfg)
+	moved, err := k.history.movePacked(ctx, all, cfg)
 	if err != nil {
 		return errs.Wrap(err, "move the older restore points of %s from %s to %s", name, cfg.Host, cfg.To.Host)
 	}
@@ -137,7 +137,7 @@ func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error 
 	s.mu.Lock()
 	has := slices.ContainsFunc(k.points(), func(q workerapi.Point) bool { return compare(p, q) == 0 && q.Damage == "" })
 	p.Dir = k.olderDir(p)
-	if has = has || s.used[p.Dir] > 0; !has && slices.ContainsFunc(k.older, func(q workerapi.Point) bool { return q.Dir == p.Dir }) {
+	if has = has || k.history.pins[p.Dir] > 0; !has && slices.ContainsFunc(k.older, func(q workerapi.Point) bool { return q.Dir == p.Dir }) {
 		k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == p.Dir }) // it replaces a damaged copy
 	}
 	s.mu.Unlock()
@@ -166,7 +166,7 @@ func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error 
 	k.older = append(k.older, p)
 	k.unreadable = slices.DeleteFunc(k.unreadable, func(q workerapi.Point) bool { return q.Dir == p.Dir })
 	s.mu.Unlock()
-	s.doubt(k, p.Dir)
+	s.verifier.doubt(k, p.Dir)
 	return say(conn, answer{})
 }
 

@@ -24,13 +24,13 @@ type object struct {
 
 // movePacked sends the packed ones of all points, and returns their directories. It sends none to a host of an earlier
 // release, which takes them only unpacked.
-func (s *Store) movePacked(ctx context.Context, k *kept, all []workerapi.Point, cfg MoveConfig) (map[string]bool, error) {
+func (h *history) movePacked(ctx context.Context, all []workerapi.Point, cfg MoveConfig) (map[string]bool, error) {
 	packed := slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool { _, is := packedIn(p.Dir); return !is })
 	i := slices.IndexFunc(packed, func(p workerapi.Point) bool { return !p.Time.IsZero() })
 	if i < 0 || !cfg.Only.IsZero() { // a single point goes whole
 		return map[string]bool{}, nil
 	}
-	done, err := k.history.write(ctx)
+	done, err := h.write(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *Store) movePacked(ctx context.Context, k *kept, all []workerapi.Point, 
 	if err = errors.Join(err, a.err()); err != nil || !a.Packed {
 		return moved, err
 	}
-	if err := k.history.repo.Export(ctx, to.sendObject); err != nil {
+	if err := h.repo.Export(ctx, to.sendObject); err != nil {
 		return nil, err
 	}
 	for _, p := range packed {
@@ -100,10 +100,10 @@ func (s *Store) receivePacked(ctx context.Context, o offer, conn net.Conn) (err 
 			err = say(conn, answer{Have: !came})
 		}
 	}
-	if err := errors.Join(err, s.listPacked(s.ctx, k)); err != nil {
+	if err := errors.Join(err, k.history.listPacked(s.ctx)); err != nil {
 		return err
 	}
-	s.doubt(k, "")
+	s.verifier.doubt(k, "")
 	return say(conn, answer{})
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"drover/internal/model/retention"
@@ -53,8 +54,18 @@ type condition struct {
 	tried      map[string]time.Time // when a reading has failed
 }
 
-// loadNotes reads the notes. Without them nothing is removed until a point brings the rule, and all is read soon.
-func (s *Store) loadNotes(k *kept) {
+// notebook keeps a workload's findings and retention rule in notesFile, so that they survive a restart.
+type notebook struct {
+	s *Store
+	k *kept
+
+	writing sync.Mutex // held while the file is written; taken before Store.mu
+	written string     // the file's content at the last write
+}
+
+// load reads the notes. Without them nothing is removed until a point brings the rule, and all is read soon.
+func (b *notebook) load() {
+	k := b.k
 	var n notes
 	text, err := readChecked(filepath.Join(k.dir, notesFile))
 	if err == nil {
@@ -64,7 +75,7 @@ func (s *Store) loadNotes(k *kept) {
 		n, err = notes{}, errors.New("they are of a later release")
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("the notes on a workload's restore points cannot be read", "dir", k.dir, "error", err)
+		b.s.log.Warn("the notes on a workload's restore points cannot be read", "dir", k.dir, "error", err)
 	}
 	if base := k.sides[k.base].point; n.Keep != nil && base != nil {
 		k.keep, k.asked = &n.Keep.Rule, *base
@@ -89,21 +100,22 @@ func (k *kept) findLocked(name string, f finding) {
 	}
 }
 
-// find changes a finding, and stores the notes.
-func (s *Store) find(k *kept, name string, change func(*finding)) {
-	s.mu.Lock()
-	f := k.findings[name]
+// update changes a finding, and stores the notes.
+func (b *notebook) update(name string, change func(*finding)) {
+	b.s.mu.Lock()
+	f := b.k.findings[name]
 	change(&f)
-	k.findLocked(name, f)
-	s.mu.Unlock()
-	s.saveNotes(k)
+	b.k.findLocked(name, f)
+	b.s.mu.Unlock()
+	b.save()
 }
 
-// saveNotes stores the notes if they have changed. It drops the findings of points that are gone.
-func (s *Store) saveNotes(k *kept) {
-	k.noting.Lock()
-	defer k.noting.Unlock()
-	s.mu.Lock()
+// save stores the notes if they have changed. It drops the findings of points that are gone.
+func (b *notebook) save() {
+	k := b.k
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	b.s.mu.Lock()
 	names := k.namesLocked()
 	maps.DeleteFunc(k.findings, func(name string, _ finding) bool { return !slices.Contains(names, name) })
 	n := notes{Format: notesFormat, Findings: k.findings}
@@ -111,17 +123,17 @@ func (s *Store) saveNotes(k *kept) {
 		n.Keep = &storedRule{*k.keep}
 	}
 	text, err := json.Marshal(n)
-	s.mu.Unlock()
-	if len(names) == 0 || string(text) == k.noted {
+	b.s.mu.Unlock()
+	if len(names) == 0 || string(text) == b.written {
 		return
 	}
 	if err == nil {
 		err = writeChecked(filepath.Join(k.dir, notesFile), text)
 	}
 	if err == nil {
-		k.noted = string(text)
+		b.written = string(text)
 	} else if !errors.Is(err, fs.ErrNotExist) { // they have just been dropped
-		s.warn("cannot store the notes on a workload's restore points", "dir", k.dir, "error", err)
+		b.s.warn("cannot store the notes on a workload's restore points", "dir", k.dir, "error", err)
 	}
 }
 

@@ -147,7 +147,7 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 	p := found.Point
 	defer func() {
 		if err == nil {
-			s.noteFetched(k, from.Target, found)
+			k.history.noteFetched(from.Target, found)
 		}
 	}()
 	s.mu.Lock()
@@ -165,19 +165,19 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 	})
 	if err != nil {
 		if errs.KindOf(err) != errs.Unavailable || errors.Is(err, repository.ErrDamaged) {
-			s.prune(s.ctx, k, repository.Pruning{})
+			k.history.prune(s.ctx, repository.Pruning{})
 		}
 		return errs.Wrap(asDamage(err), "fetch the restore point of %s from %s", name, from.Target)
 	}
 	s.mu.Lock()
 	k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == k.olderDir(p) }) // a damaged copy
 	s.mu.Unlock()
-	return s.listPacked(s.ctx, k)
+	return k.history.listPacked(s.ctx)
 }
 
 // noteFetched notes that a point is at a target. The host that has copied it there may be lost.
-func (s *Store) noteFetched(k *kept, target string, p workerapi.OffsitePoint) {
-	s.noteHistory(k, func(n *historyNotes) {
+func (h *history) noteFetched(target string, p workerapi.OffsitePoint) {
+	h.note(func(n *historyNotes) {
 		known := workerapi.Point{Epoch: n.Offsite.Epoch, Time: n.Offsite.Newest}
 		if cmp.Or(n.Offsite.Target, target) == target && known.Compare(workerapi.Point{Epoch: p.Epoch, Time: p.Time}) < 0 {
 			n.Offsite.Target, n.Offsite.Epoch, n.Offsite.Newest, n.Offsite.NoRecoveryKey = target, p.Epoch, p.Time, len(p.Wrapped) == 0

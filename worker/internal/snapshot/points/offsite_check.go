@@ -62,8 +62,8 @@ func (n *historyNotes) found(all []repository.Snapshot, own workerapi.Point, rin
 }
 
 // noteTarget changes the notes, unless they are about another target by now.
-func (s *Store) noteTarget(k *kept, target string, change func(*historyNotes)) {
-	s.noteHistory(k, func(n *historyNotes) {
+func (h *history) noteTarget(target string, change func(*historyNotes)) {
+	h.note(func(n *historyNotes) {
 		if n.Offsite.Target == target {
 			change(n)
 		}
@@ -82,13 +82,13 @@ func (s *Store) VerifyOffsite(ctx context.Context, name string, at workerapi.Poi
 	k := s.all[name]
 	var own workerapi.Point
 	if k != nil {
-		if own = k.history.far.staged; own.Dir == "" && len(k.points()) > 0 {
+		if own = k.uploader.staged; own.Dir == "" && len(k.points()) > 0 {
 			own = k.points()[0]
 		}
 	}
 	s.mu.Unlock()
 	if own.Dir != "" && ctx.Err() == nil {
-		s.noteTarget(k, at.Target, func(n *historyNotes) {
+		k.history.noteTarget(at.Target, func(n *historyNotes) {
 			if err != nil {
 				failed := errs.Bounded(errs.Wrap(err, checkFailed))
 				n.Offsite.Error, n.Offsite.Next, n.Offsite.Unchecked = failed.Error(), errs.NextOf(failed), true
@@ -101,7 +101,7 @@ func (s *Store) VerifyOffsite(ctx context.Context, name string, at workerapi.Poi
 			}
 		})
 		s.mu.Lock()
-		if u := &k.history.far; u.staged.Dir != "" && u.order.Target == at.Target {
+		if u := &k.uploader; u.staged.Dir != "" && u.order.Target == at.Target {
 			u.resend = true
 			u.again()
 		}

@@ -83,8 +83,8 @@ func (b *farBed) round(rest time.Duration) {
 	k := s.of("db")
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k.history.far.rest = rest
-	k.history.far.again()
+	k.uploader.rest = rest
+	k.uploader.again()
 }
 
 func (b *farBed) restartBeta() {

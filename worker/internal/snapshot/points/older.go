@@ -21,8 +21,11 @@ import (
 
 // An older point is a directory beside the sides. It is either whole, like a side, or packed (packed.go).
 
-// history is what a store has of a workload's older points besides their list.
+// history saves a workload's older points in a deduplicating repository, opens them for restores, and removes them by
+// the retention rule. kept.older lists them.
 type history struct {
+	s    *Store
+	k    *kept
 	repo *repository.Repository
 	// writing is the lock for changing repo, taken after copying. Whoever holds copying only tries it, unless it ends the
 	// workload's points.
@@ -32,7 +35,7 @@ type history struct {
 	// guarded by Store.mu
 	fed   bool // a point has arrived since the store was opened
 	notes historyNotes
-	far   uploader
+	pins  map[string]int // how many users keep an older point from being removed, by its directory
 }
 
 // historyNotes is the content of historyFile.
@@ -49,9 +52,9 @@ const (
 	localWaste = 0.1
 )
 
-func newHistory(store, name string) history {
-	repo := repository.Open(objects.Dir{Top: store, Below: filepath.Join(name, repositoryDir)})
-	return history{repo: repo, writing: make(chan struct{}, 1), whole: map[string]bool{}}
+func newHistory(s *Store, k *kept, name string) history {
+	repo := repository.Open(objects.Dir{Top: s.dir, Below: filepath.Join(name, repositoryDir)})
+	return history{s: s, k: k, repo: repo, pins: map[string]int{}, writing: make(chan struct{}, 1), whole: map[string]bool{}}
 }
 
 // write waits until the repository may be changed.
@@ -74,46 +77,48 @@ func (h *history) tryWrite() (done func()) {
 	}
 }
 
-// loadHistory reads the notes, which only inform, and lists the packed points.
-func (s *Store) loadHistory(k *kept) {
-	text, err := os.ReadFile(filepath.Join(k.dir, historyFile))
+// load reads the notes, which only inform, and lists the packed points.
+func (h *history) load() {
+	text, err := os.ReadFile(filepath.Join(h.k.dir, historyFile))
 	if err == nil {
-		err = json.Unmarshal(text, &k.history.notes)
+		err = json.Unmarshal(text, &h.notes)
 	}
-	left, _ := filepath.Glob(filepath.Join(k.dir, unpackedPrefix+"*"))
+	left, _ := filepath.Glob(filepath.Join(h.k.dir, unpackedPrefix+"*"))
 	for _, dir := range left {
-		s.remove(dir)
+		h.s.remove(dir)
 	}
-	if err := errors.Join(errs.Except(err, fs.ErrNotExist), s.listPacked(s.ctx, k)); err != nil {
-		s.log.Warn("the older restore points of a workload are not in order", "dir", k.dir, "error", err)
+	if err := errors.Join(errs.Except(err, fs.ErrNotExist), h.listPacked(h.s.ctx)); err != nil {
+		h.s.log.Warn("the older restore points of a workload are not in order", "dir", h.k.dir, "error", err)
 	}
 }
 
-// noteHistory changes the notes, and stores them.
-func (s *Store) noteHistory(k *kept, change func(*historyNotes)) {
+// note changes the notes, and stores them.
+func (h *history) note(change func(*historyNotes)) {
+	s := h.s
 	s.noting.Lock()
 	defer s.noting.Unlock()
 	s.mu.Lock()
-	before := k.history.notes
-	change(&k.history.notes)
-	notes := k.history.notes
+	before := h.notes
+	change(&h.notes)
+	notes := h.notes
 	s.mu.Unlock()
 	if notes == before {
 		return
 	}
 	notes.Offsite.Sending = workerapi.Copied{}
-	if err := writeJSON(filepath.Join(k.dir, historyFile), notes); err != nil {
-		s.warn("cannot note what has become of a workload's older restore points", "dir", k.dir, "error", err)
+	if err := writeJSON(filepath.Join(h.k.dir, historyFile), notes); err != nil {
+		s.warn("cannot note what has become of a workload's older restore points", "dir", h.k.dir, "error", err)
 	}
 }
 
-// keepOlder applies the retention rule: it saves the point after n changes, which the second copy holds, if the rule
+// applyRule applies the retention rule: it saves the point after n changes, which the second copy holds, if the rule
 // wants it or it is to go off-site, and removes those no longer wanted. A waiting restore interrupts it. The caller
 // holds k.copying.
-func (s *Store) keepOlder(k *kept, n int) {
+func (h *history) applyRule(n int) {
+	s, k := h.s, h.k
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
-	done := k.history.tryWrite()
+	done := h.tryWrite()
 	if done == nil { // the next point is saved instead
 		return
 	}
@@ -129,32 +134,32 @@ func (s *Store) keepOlder(k *kept, n int) {
 		return
 	}
 	k.asked, k.stop = p, stop
-	keep, ring, times, goesFar := *k.keep, k.key, timesOf(k.older, false), k.history.far.wants(p)
-	fed := k.history.fed
+	keep, ring, times, goesFar := *k.keep, k.key, timesOf(k.older, false), k.uploader.wants(p)
+	fed := h.fed
 	s.mu.Unlock()
 	saves := keep.Wants(times, p.Time) || goesFar
 	if saves {
-		saved, err := s.saveOlder(ctx, k, p, ring)
+		saved, err := h.save(ctx, p, ring)
 		if err != nil && ctx.Err() == nil {
 			s.warn("a restore point is not kept beside the newest", "workload", p.Workload, "time", p.Time, "error", err)
 		}
 		if damageIn(err) != "" {
-			s.find(k, newestName, s.hasten)
+			k.notebook.update(newestName, s.verifier.hasten)
 		}
 		if goesFar && ctx.Err() == nil {
-			s.stage(k, saved, err)
+			k.uploader.stage(saved, err)
 		}
 	}
 	if !fed { // the workload may be lost, and then its history must not run out
 		return
 	}
-	unwanted := s.unwanted(k, keep)
-	removed := s.removeOlder(k, func(old workerapi.Point) bool { return unwanted[old.Dir] })
+	unwanted := h.unwanted(keep)
+	removed := h.remove(func(old workerapi.Point) bool { return unwanted[old.Dir] })
 	if saves {
-		s.packWhole(ctx, k, ring)
+		h.packWhole(ctx, ring)
 	}
 	if saves || removed > 0 {
-		s.prune(ctx, k, repository.Pruning{Key: ring, Waste: localWaste})
+		h.prune(ctx, repository.Pruning{Key: ring, Waste: localWaste})
 	}
 	s.reclaim(ctx, k)
 }
@@ -170,11 +175,11 @@ func timesOf(all []workerapi.Point, damaged bool) (times []time.Time) {
 }
 
 // unwanted returns the directories of the older points that a rule does not keep.
-func (s *Store) unwanted(k *kept, keep retention.Rule) map[string]bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (h *history) unwanted(keep retention.Rule) map[string]bool {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
 	dirs := map[string]bool{}
-	for _, p := range expired(k.older, keep, time.Now()) {
+	for _, p := range expired(h.k.older, keep, time.Now()) {
 		dirs[p.Dir] = true
 	}
 	return dirs
@@ -199,8 +204,9 @@ func expired(all []workerapi.Point, keep retention.Rule, now time.Time) []worker
 	return slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool { return p.Time.IsZero() || wanted[p.Time.UnixNano()] })
 }
 
-// saveOlder makes an older point of the one in p.Dir. It is packed, unless it has no key or ring lacks that.
-func (s *Store) saveOlder(ctx context.Context, k *kept, p workerapi.Point, ring *atrest.Key) (workerapi.Point, error) {
+// save makes an older point of the one in p.Dir. It is packed, unless it has no key or ring lacks that.
+func (h *history) save(ctx context.Context, p workerapi.Point, ring *atrest.Key) (workerapi.Point, error) {
+	s, k := h.s, h.k
 	from := p.Dir
 	p.Dir = k.olderDir(p)
 	s.mu.Lock()
@@ -210,11 +216,11 @@ func (s *Store) saveOlder(ctx context.Context, k *kept, p workerapi.Point, ring 
 		return p, nil
 	}
 	if key := ring.For(keyOf(from)); key != nil {
-		if err := s.pack(ctx, k, p, from, key); err != nil {
-			s.prune(s.ctx, k, repository.Pruning{})
+		if err := h.pack(ctx, p, from, key); err != nil {
+			h.prune(s.ctx, repository.Pruning{})
 			return p, err
 		}
-		return p, s.listPacked(s.ctx, k)
+		return p, h.listPacked(s.ctx)
 	}
 	err := copyPoint(ctx, from, p.Dir, p.Bytes)
 	if err == nil {
@@ -230,13 +236,14 @@ func (s *Store) saveOlder(ctx context.Context, k *kept, p workerapi.Point, ring 
 	return p, nil
 }
 
-// removeOlder removes the older points of a workload that are unwanted, not in use and not spared, and returns their
+// remove removes the older points of a workload that are unwanted, not in use and not spared, and returns their
 // number. The caller may change the repository, and prunes it afterwards.
-func (s *Store) removeOlder(k *kept, unwanted func(workerapi.Point) bool) int {
+func (h *history) remove(unwanted func(workerapi.Point) bool) int {
+	s := h.s
 	s.mu.Lock()
 	var gone []workerapi.Point
-	k.older = slices.DeleteFunc(slices.Clone(k.older), func(p workerapi.Point) bool {
-		if !unwanted(p) || !s.mayGoLocked(k, p) {
+	h.k.older = slices.DeleteFunc(slices.Clone(h.k.older), func(p workerapi.Point) bool {
+		if !unwanted(p) || !h.removableLocked(p) {
 			return false
 		}
 		gone = append(gone, p)
@@ -248,30 +255,31 @@ func (s *Store) removeOlder(k *kept, unwanted func(workerapi.Point) bool) int {
 		if s.remove(p.Dir); !packed {
 			continue
 		}
-		if err := k.history.repo.Remove(context.WithoutCancel(s.ctx), snapshot); err != nil {
+		if err := h.repo.Remove(context.WithoutCancel(s.ctx), snapshot); err != nil {
 			s.warn("cannot remove an older restore point", "dir", p.Dir, "error", err)
 		}
 	}
 	return len(gone)
 }
 
-func (s *Store) mayGoLocked(k *kept, p workerapi.Point) bool {
-	return s.used[p.Dir] == 0 && !k.sparedLocked(p) && p.Dir != k.history.far.staged.Dir
+func (h *history) removableLocked(p workerapi.Point) bool {
+	return h.pins[p.Dir] == 0 && !h.k.last.sparedLocked(p) && p.Dir != h.k.uploader.staged.Dir
 }
 
-// useOlder keeps an older point from being removed until release is called.
-func (s *Store) useOlder(k *kept, dir string) (release func(), err error) {
+// pin keeps an older point from being removed until release is called.
+func (h *history) pin(dir string) (release func(), err error) {
+	s := h.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.ContainsFunc(k.older, func(p workerapi.Point) bool { return p.Dir == dir }) {
+	if !slices.ContainsFunc(h.k.older, func(p workerapi.Point) bool { return p.Dir == dir }) {
 		return nil, errs.New(errs.Conflict, "the restore point in %s has been removed", dir).WithNext("choose another one: drover points")
 	}
-	s.used[dir]++
+	h.pins[dir]++
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.used[dir]--; s.used[dir] == 0 {
-			delete(s.used, dir)
+		if h.pins[dir]--; h.pins[dir] == 0 {
+			delete(h.pins, dir)
 		}
 	}, nil
 }

@@ -57,16 +57,16 @@ func packedIn(dir string) (s repository.Snapshot, packed bool) {
 }
 
 // snapshotOf returns the snapshot of a packed point.
-func (k *kept) snapshotOf(ctx context.Context, dir string) (repository.Snapshot, error) {
+func (h *history) snapshotOf(ctx context.Context, dir string) (repository.Snapshot, error) {
 	want, _ := packedIn(dir)
-	all, err := k.history.repo.Snapshots(ctx)
+	all, err := h.repo.Snapshots(ctx)
 	if err != nil {
 		return want, err
 	}
 	if i := slices.IndexFunc(all, func(s repository.Snapshot) bool { return s.Key == want.Key && s.Name == want.Name }); i >= 0 {
 		return all[i], nil
 	}
-	return want, fmt.Errorf("%s %w: it has no point %s", k.history.repo, repository.ErrDamaged, want.Name)
+	return want, fmt.Errorf("%s %w: it has no point %s", h.repo, repository.ErrDamaged, want.Name)
 }
 
 // asDamage turns a repository's damage into the error by which coordinators know it.
@@ -83,7 +83,7 @@ func contentOf(dir string, key *atrest.Key) repository.Dir {
 }
 
 // pack stores the whole point in a directory as a snapshot. The caller may change the repository.
-func (s *Store) pack(ctx context.Context, k *kept, p workerapi.Point, from string, key *atrest.Key) error {
+func (h *history) pack(ctx context.Context, p workerapi.Point, from string, key *atrest.Key) error {
 	if err := cmp.Or(checkIdentity(from, p, key.Secret()), CheckLayout(ctx, from, key)); err != nil { // packing would hide it
 		return err
 	}
@@ -92,7 +92,7 @@ func (s *Store) pack(ctx context.Context, k *kept, p workerapi.Point, from strin
 	if err != nil {
 		return err
 	}
-	return k.history.repo.Save(ctx, key, snapshotName(p), text, sparing{contentOf(from, key), k.dir})
+	return h.repo.Save(ctx, key, snapshotName(p), text, sparing{contentOf(from, key), h.k.dir})
 }
 
 // sparing is a source that fails before its copy fills the disk, which the newest points need.
@@ -123,8 +123,9 @@ func (s *sparingSink) Data(at int64, data []byte) error {
 
 // listPacked gives each snapshot of the repository its directory and its place among the older points, with its share
 // of the disk. The caller may change the repository.
-func (s *Store) listPacked(ctx context.Context, k *kept) error {
-	all, err := k.history.repo.Snapshots(ctx)
+func (h *history) listPacked(ctx context.Context) error {
+	s, k := h.s, h.k
+	all, err := h.repo.Snapshots(ctx)
 	if err != nil {
 		return err
 	}
@@ -142,7 +143,7 @@ func (s *Store) listPacked(ctx context.Context, k *kept) error {
 		}
 		l.Dir, l.Bytes = k.olderDir(l.Point), one.Stored
 		if !listed[l.Dir] {
-			err = errors.Join(err, s.addPacked(k, one, l))
+			err = errors.Join(err, h.addPacked(one, l))
 		}
 		if _, packed := packedIn(l.Dir); packed {
 			shares[l.Dir] = one.Stored
@@ -158,81 +159,82 @@ func (s *Store) listPacked(ctx context.Context, k *kept) error {
 	return err
 }
 
-func (s *Store) addPacked(k *kept, of repository.Snapshot, l label) error {
-	if l.Workload != filepath.Base(k.dir) {
-		return errs.New(errs.Invalid, "%s has a restore point of %q", k.history.repo, l.Workload)
+func (h *history) addPacked(of repository.Snapshot, l label) error {
+	if l.Workload != filepath.Base(h.k.dir) {
+		return errs.New(errs.Invalid, "%s has a restore point of %q", h.repo, l.Workload)
 	}
 	err := errors.Join(beginPoint(l.Dir), noteWrapped(l.Dir, l.Wrapped),
 		os.WriteFile(filepath.Join(l.Dir, keyFile), []byte(of.Key), 0o600),
 		os.WriteFile(filepath.Join(l.Dir, packedFile), []byte(of.Key+"/"+of.Name), 0o600))
 	if err == nil {
-		err = s.write(l.Dir, l.Point)
+		err = h.s.write(l.Dir, l.Point)
 	}
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k.older = append(k.older, l.Point)
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	h.k.older = append(h.k.older, l.Point)
 	return nil
 }
 
 // packWhole packs one older point that is whole, such as the last of an epoch. It leaves alone those of releases without
 // repositories, which have no number. The caller may change the repository.
-func (s *Store) packWhole(ctx context.Context, k *kept, ring *atrest.Key) {
-	s.mu.Lock()
-	older := slices.DeleteFunc(slices.Clone(k.older), func(p workerapi.Point) bool { return p.Number == 0 || p.Damage != "" || s.used[p.Dir] > 0 })
-	s.mu.Unlock()
+func (h *history) packWhole(ctx context.Context, ring *atrest.Key) {
+	h.s.mu.Lock()
+	older := slices.DeleteFunc(slices.Clone(h.k.older), func(p workerapi.Point) bool { return p.Number == 0 || p.Damage != "" || h.pins[p.Dir] > 0 })
+	h.s.mu.Unlock()
 	for _, p := range older {
-		if _, packed := packedIn(p.Dir); packed || k.history.whole[p.Dir] || ring.For(keyOf(p.Dir)) == nil {
+		if _, packed := packedIn(p.Dir); packed || h.whole[p.Dir] || ring.For(keyOf(p.Dir)) == nil {
 			continue
 		}
-		err := s.pack(ctx, k, p, p.Dir, ring.For(keyOf(p.Dir)))
+		err := h.pack(ctx, p, p.Dir, ring.For(keyOf(p.Dir)))
 		if err == nil {
-			err = s.replaceWhole(k, p)
+			err = h.replaceWhole(p)
 		}
 		if err != nil && ctx.Err() == nil {
-			k.history.whole[p.Dir] = true
-			s.warn("an older restore point stays a whole copy", "dir", p.Dir, "error", err)
+			h.whole[p.Dir] = true
+			h.s.warn("an older restore point stays a whole copy", "dir", p.Dir, "error", err)
 		}
 		return
 	}
 }
 
 // replaceWhole removes the whole copy of a point that has been packed, unless somebody has begun to use it.
-func (s *Store) replaceWhole(k *kept, p workerapi.Point) error {
-	aside := filepath.Join(k.dir, unpackedPrefix+filepath.Base(p.Dir))
+func (h *history) replaceWhole(p workerapi.Point) error {
+	s := h.s
+	aside := filepath.Join(h.k.dir, unpackedPrefix+filepath.Base(p.Dir))
 	defer s.remove(aside)
 	s.mu.Lock()
-	if s.used[p.Dir] == 0 && os.Rename(p.Dir, aside) == nil {
-		k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == p.Dir })
+	if h.pins[p.Dir] == 0 && os.Rename(p.Dir, aside) == nil {
+		h.k.older = slices.DeleteFunc(slices.Clone(h.k.older), func(q workerapi.Point) bool { return q.Dir == p.Dir })
 	}
 	s.mu.Unlock()
-	return s.listPacked(s.ctx, k)
+	return h.listPacked(s.ctx)
 }
 
 // prune frees what removed points have used. The caller may change the repository.
-func (s *Store) prune(ctx context.Context, k *kept, how repository.Pruning) {
-	if err := errors.Join(k.history.repo.Prune(ctx, how), s.listPacked(s.ctx, k)); err != nil && ctx.Err() == nil {
-		s.warn("the room of removed restore points is not free yet", "dir", k.dir, "error", err)
+func (h *history) prune(ctx context.Context, how repository.Pruning) {
+	if err := errors.Join(h.repo.Prune(ctx, how), h.listPacked(h.s.ctx)); err != nil && ctx.Err() == nil {
+		h.s.warn("the room of removed restore points is not free yet", "dir", h.k.dir, "error", err)
 	}
 }
 
-// openOlder is Use for an older point. It unpacks one that is packed.
-func (s *Store) openOlder(k *kept, dir string, secret atrest.Secret) (at string, release func(), err error) {
-	done, err := s.useOlder(k, dir)
+// open is Use for an older point. It unpacks one that is packed.
+func (h *history) open(dir string, secret atrest.Secret) (at string, release func(), err error) {
+	done, err := h.pin(dir)
 	if _, packed := packedIn(dir); err != nil || !packed {
 		return dir, done, err
 	}
-	if at, err = os.MkdirTemp(k.dir, unpackedPrefix); err != nil {
+	if at, err = os.MkdirTemp(h.k.dir, unpackedPrefix); err != nil {
 		done()
 		return "", nil, errs.Wrap(err, "unpack the restore point in %s", dir)
 	}
 	release = func() {
-		s.remove(at)
+		h.s.remove(at)
 		done()
 	}
-	if err := s.unpack(context.WithoutCancel(s.ctx), k, dir, at, secret); err != nil {
+	if err := h.unpack(context.WithoutCancel(h.s.ctx), dir, at, secret); err != nil {
 		release()
 		return "", nil, errs.Wrap(asDamage(err), "unpack the restore point in %s", dir)
 	}
@@ -240,16 +242,16 @@ func (s *Store) openOlder(k *kept, dir string, secret atrest.Secret) (at string,
 }
 
 // unpack writes the packed point of a directory into an empty one, as a whole point that is not flushed.
-func (s *Store) unpack(ctx context.Context, k *kept, dir, to string, secret atrest.Secret) error {
+func (h *history) unpack(ctx context.Context, dir, to string, secret atrest.Secret) error {
 	key, err := KeyFor(dir, secret)
 	if err != nil {
 		return err
 	}
-	snapshot, err := k.snapshotOf(ctx, dir)
+	snapshot, err := h.snapshotOf(ctx, dir)
 	if err != nil {
 		return err
 	}
-	from, err := k.history.repo.Read(ctx, key, snapshot)
+	from, err := h.repo.Read(ctx, key, snapshot)
 	if err != nil {
 		return err
 	}
@@ -287,7 +289,7 @@ func (s *Store) Content(ctx context.Context, name string, of workerapi.PointRef)
 	k, dir := s.of(name), of.Dir
 	_, packed := packedIn(dir)
 	if packed {
-		release, err = s.useOlder(k, dir)
+		release, err = k.history.pin(dir)
 	} else {
 		release, err = s.With(dir, of.Key, func(at string) error {
 			dir = at
@@ -317,7 +319,7 @@ func (k *kept) content(ctx context.Context, dir string, secret atrest.Secret) (r
 	if _, packed := packedIn(dir); !packed {
 		return contentOf(dir, key), nil
 	}
-	snapshot, err := k.snapshotOf(ctx, dir)
+	snapshot, err := k.history.snapshotOf(ctx, dir)
 	if err != nil {
 		return nil, err
 	}

@@ -79,48 +79,48 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	case newest != nil && newest.Epoch > o.Epoch:
 		return errs.New(errs.Conflict, "there are points of %s, it is at %s", newest.Epoch, o.Epoch)
 	case o.Base.IsZero():
-		p, err = s.receiveWhole(ctx, k, o, key, conn, in)
+		p, err = k.receiveWhole(ctx, o, key, conn, in)
 	case !follows:
 		return errors.Join(errAll, say(conn, answer{All: true}))
 	default:
-		if err = say(conn, s.ready(k)); err == nil {
-			p, err = s.appendChanges(k, o, key, in)
+		if err = say(conn, k.ready()); err == nil {
+			p, err = k.appendChanges(o, key, in)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	s.noteOffer(k, o, p, key)
-	defer s.follow(k)
-	s.arrived(k)
-	if err := s.rewrap(k, o.Wrapped, key); err != nil {
+	k.uploader.noteOffer(o, p, key)
+	defer k.follower.wake()
+	k.arrived()
+	if err := k.rewrap(o.Wrapped, key); err != nil {
 		s.warn("the key of a restore point could not be stored for the recovery key", "dir", k.dir, "error", err)
 	}
 	if err := say(conn, answer{}); err != nil || !p.Apart {
 		return err
 	}
-	return s.awaitVerdict(k, p, conn)
+	return k.awaitVerdict(p, conn)
 }
 
 // arrived removes the changes that a new point has superseded, and stores its rule. The caller has the turn.
-func (s *Store) arrived(k *kept) {
-	s.mu.Lock()
-	var strays []string
+func (k *kept) arrived() {
+	k.s.mu.Lock()
+	var orphans []string
 	if k.lost != nil {
-		k.lost, strays = nil, k.straysLocked()
+		k.lost, orphans = nil, k.orphansLocked()
 	}
-	s.mu.Unlock()
-	for _, path := range strays {
-		s.remove(path)
+	k.s.mu.Unlock()
+	for _, path := range orphans {
+		k.s.remove(path)
 	}
-	s.saveNotes(k)
+	k.notebook.save()
 }
 
 // ready returns the answer that accepts an offer.
-func (s *Store) ready(k *kept) answer {
+func (k *kept) ready() answer {
 	a := answer{S2: true, Whole: true}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	k.s.mu.Lock()
+	defer k.s.mu.Unlock()
 	if newest := k.newest(); newest != nil {
 		a.Number = newest.Number
 	}
@@ -147,56 +147,56 @@ func (o offer) point(at time.Time, size int64) workerapi.Point {
 
 // awaitVerdict waits for confirmation that the point shares its instant with the other workloads' points. If the source
 // dies first, that stays unknown, and the previous point is kept too.
-func (s *Store) awaitVerdict(k *kept, p workerapi.Point, conn net.Conn) error {
+func (k *kept) awaitVerdict(p workerapi.Point, conn net.Conn) error {
 	var v verdict
 	if err := hear(conn, &v); err != nil || !v.Shared {
 		return nil //nolint:nilerr // the source has what it needs
 	}
-	s.mu.Lock()
+	k.s.mu.Lock()
 	if i := slices.IndexFunc(k.log, func(c changes) bool { return compare(c.Point, p) == 0 }); i >= 0 {
 		k.log[i].Apart = false
 		now := k.log[i]
-		s.mu.Unlock()
+		k.s.mu.Unlock()
 		return now.write()
 	}
 	base := k.sides[k.base].point
 	if base == nil || compare(*base, p) != 0 { // it was given up meanwhile
-		s.mu.Unlock()
+		k.s.mu.Unlock()
 		return nil
 	}
 	p = *base
 	p.Apart = false
 	k.sides[k.base].point = &p
-	s.mu.Unlock()
-	return s.write(p.Dir, p)
+	k.s.mu.Unlock()
+	return k.s.write(p.Dir, p)
 }
 
 // receiveWhole takes in a point that does not follow another one, and returns when it is on the disk. The caller has
 // the turn.
-func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.Key, conn net.Conn, in *frames) (p workerapi.Point, err error) {
-	s.mu.Lock()
+func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn net.Conn, in *frames) (p workerapi.Point, err error) {
+	k.s.mu.Lock()
 	first := k.newest() == nil
-	s.mu.Unlock()
+	k.s.mu.Unlock()
 	if first {
-		if err := s.checkRoom(0); err != nil {
+		if err := k.s.checkRoom(0); err != nil {
 			return p, err
 		}
 	}
-	to, err := s.spare(k, key)
+	to, err := k.spare(key)
 	if err != nil {
 		return p, err
 	}
 	defer to.use.Unlock()
 	defer func() {
 		if err != nil {
-			s.remove(to.dir)         // what has come of it takes room
+			k.s.remove(to.dir)       // what has come of it takes room
 			_ = syscall.Rmdir(k.dir) // if it is empty: nobody orders that dropped
 		}
 	}()
 	if err := errors.Join(beginPoint(to.dir), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
 		return p, err
 	}
-	if err := say(conn, s.ready(k)); err != nil {
+	if err := say(conn, k.ready()); err != nil {
 		return p, err
 	}
 	var sealing *seal
@@ -213,19 +213,19 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	p = o.point(end.Time, sized(to.dir))
 	p.Dir, p.Hold, p.Number, p.Contents, p.Started = to.dir, end.Hold, end.Number, end.Contents, end.Started
 	if first {
-		if err := s.checkRoom(p.Bytes); err != nil {
+		if err := k.s.checkRoom(p.Bytes); err != nil {
 			return p, err
 		}
 	}
 	if err := sealing.commit(to.dir, p); err != nil {
 		return p, err
 	}
-	if err := s.write(to.dir, p); err != nil {
+	if err := k.s.write(to.dir, p); err != nil {
 		return p, err
 	}
 	k.copying.Lock() // nobody is counting on the log or the base
 	defer k.copying.Unlock()
-	s.mu.Lock()
+	k.s.mu.Lock()
 	gone := k.log
 	k.log, k.key, k.keep, k.bytes = nil, key, &o.Keep, p.Bytes
 	k.wholes, k.locked, to.seal = k.wholes+1, false, nil
@@ -233,40 +233,40 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	if to.point = new(p); to == k.copy() {
 		k.base = 1 - k.base
 	}
-	s.mu.Unlock()
-	s.removeChanges(gone)
+	k.s.mu.Unlock()
+	k.s.removeChanges(gone)
 	return p, nil
 }
 
 // spare returns the side that a whole point may replace, locked: the other one has the newest point, or the last one
 // that is not apart.
-func (s *Store) spare(k *kept, key *atrest.Key) (*side, error) {
+func (k *kept) spare(key *atrest.Key) (*side, error) {
 	k.copying.Lock()
 	defer k.copying.Unlock()
-	s.mu.Lock()
+	k.s.mu.Lock()
 	base, second, n, damaged := k.sides[k.base].point, k.copy().point, k.shared(), k.damagedLocked()
-	s.mu.Unlock()
+	k.s.mu.Unlock()
 	switch {
 	case base == nil, damaged:
 	case n > 0:
-		if err := s.settle(k, key); err != nil {
-			s.warn("the newest restore point stays in parts until the next is whole", "dir", k.dir, "error", err)
+		if err := k.follower.settle(key); err != nil {
+			k.s.warn("the newest restore point stays in parts until the next is whole", "dir", k.dir, "error", err)
 		}
 	case base.Apart && second != nil && !second.Apart:
-		s.mu.Lock()
+		k.s.mu.Lock()
 		gone := k.log
 		k.base, k.log = 1-k.base, nil
-		s.mu.Unlock()
-		s.removeChanges(gone)
+		k.s.mu.Unlock()
+		k.s.removeChanges(gone)
 	}
 	to := k.copy()
 	if !to.use.TryLock() {
 		return nil, errs.New(errs.Conflict, "the workload is just being restored from a point")
 	}
-	if err := errors.Join(s.setAside(k, to), s.keepLast(k, to)); err != nil {
+	if err := errors.Join(k.setAside(to), k.last.preserve(to)); err != nil {
 		to.use.Unlock()
 		return nil, err
 	}
-	s.has(to, nil)
+	k.s.setPoint(to, nil)
 	return to, nil
 }

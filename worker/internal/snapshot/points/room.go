@@ -66,7 +66,7 @@ func (s *Store) checkRoom(size int64) error {
 func megabytes(n int64) string { return fmt.Sprintf("%d MB", (n+1e6-1)/1e6) }
 
 // reclaim removes older points until the others have room, the oldest first, and counts them for the leader. It spares
-// the points that removeOlder spares, and all of a workload that sends none: it may be lost. The caller may change the
+// the points that history.remove spares, and all of a workload that sends none: it may be lost. The caller may change the
 // repository of own, which may be nil.
 func (s *Store) reclaim(ctx context.Context, own *kept) {
 	busy := map[*kept]bool{}
@@ -80,23 +80,23 @@ func (s *Store) reclaim(ctx context.Context, own *kept) {
 			done = k.history.tryWrite()
 		}
 		if busy[k] = done == nil; !busy[k] {
-			s.evict(ctx, k, oldest)
+			k.history.evict(ctx, oldest)
 			done()
 		}
 	}
 }
 
-func (s *Store) evict(ctx context.Context, k *kept, p workerapi.Point) {
-	s.yield(k, p)
-	if s.removeOlder(k, func(q workerapi.Point) bool { return q.Dir == p.Dir }) == 0 {
+func (h *history) evict(ctx context.Context, p workerapi.Point) {
+	h.k.last.expire(p)
+	if h.remove(func(q workerapi.Point) bool { return q.Dir == p.Dir }) == 0 {
 		return
 	}
-	s.log.Warn("a restore point was removed to make room", "workload", p.Workload, "time", p.Time)
-	s.mu.Lock()
-	key := k.key
-	s.mu.Unlock()
-	s.prune(ctx, k, repository.Pruning{Key: key, Waste: localWaste / 5, Now: true})
-	s.noteHistory(k, func(n *historyNotes) {
+	h.s.log.Warn("a restore point was removed to make room", "workload", p.Workload, "time", p.Time)
+	h.s.mu.Lock()
+	key := h.k.key
+	h.s.mu.Unlock()
+	h.prune(ctx, repository.Pruning{Key: key, Waste: localWaste / 5, Now: true})
+	h.note(func(n *historyNotes) {
 		if time.Since(n.Evicted.Last) > 24*time.Hour {
 			n.Evicted.Count = 0
 		}
@@ -115,7 +115,7 @@ func (s *Store) oldest(but map[*kept]bool) (k *kept, oldest workerapi.Point) {
 		newest := one.points()
 		for _, p := range one.older {
 			if (k == nil || p.Time.Before(oldest.Time)) && !p.Time.IsZero() && compare(p, newest[0]) != 0 &&
-				(s.mayGoLocked(one, p) || s.yieldsLocked(one, p)) {
+				(one.history.removableLocked(p) || one.last.evictableLocked(p)) {
 				k, oldest = one, p
 			}
 		}

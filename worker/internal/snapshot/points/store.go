@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -36,55 +35,63 @@ type Store struct {
 	ctx   context.Context // ends with Close
 	end   context.CancelFunc
 	tasks sync.WaitGroup
-	// write is writePoint.
-	write  func(dir string, p workerapi.Point) error
-	period time.Duration // see KeepVerifying
+	// write marks a point complete on the disk. It is writePoint, except in tests.
+	write    func(dir string, p workerapi.Point) error
+	verifier verifier
 
 	noting sync.Mutex // for the notes of histories; taken before mu
 
-	mu   sync.Mutex
-	all  map[string]*kept // by workload
-	used map[string]int   // how many use an older point, by its directory
+	mu  sync.Mutex
+	all map[string]*kept // by workload
 }
 
-// kept are the points of one workload: a base, which is on the disk, the changes that have come since, and a second
-// copy that follows them.
+// kept holds the points of one workload. The newest point is a base, which is a complete copy on the disk, plus a log of
+// the changes that have arrived since. Everything else is the job of one of its parts.
 type kept struct {
-	dir     string
-	history history
+	s   *Store
+	dir string
+
+	follower follower   // applies the log to a second copy
+	history  history    // saves, packs and removes older points
+	last     lastPoints // protects the last point of each earlier tree from removal
+	uploader uploader   // copies points off-site
+	notebook notebook   // stores the results of verification
+
 	// turn is the lock for receiving or removing points.
 	turn chan struct{}
 	// copying is the lock for changing the sides or shortening the log, taken after turn. Blocking on a side's use lock
 	// requires both.
 	copying sync.Mutex
-	looked  time.Time // when a side was last measured, which is slow; guarded by copying
-	// copied is how long the last copy of a side took, replayed how long the changes since the base did; likewise.
-	copied, replayed time.Duration
-	noting           sync.Mutex // for writing the notes; taken before Store.mu
-	noted            string     // what was written last
 
 	// guarded by Store.mu
 	condition
 	sides  [2]side
-	wholes int       // counts the points that have come whole
-	base   int       // which side has a point on the disk, unless its point is nil
+	wholes int       // counts the points that have arrived as complete copies, rather than as changes
+	base   int       // the index of the side that is the base; its point is nil until one has arrived
 	log    []changes // from the base on, the oldest first
 	older  []workerapi.Point
-	keep   *retention.Rule // which points stay besides the newest; nil if that is not known
-	asked  workerapi.Point // the last one for which keep was asked
-	latest workerapi.Point // the end of the log when it was loaded or cut: a newest point before it has lost changes
-	bytes  int64           // that a side takes
-	key    *atrest.Key     // of the sides and the log, once an offer has brought it
-	copier bool            // a task brings the second copy up to date
-	again  bool            // it has to look again
+	keep   *retention.Rule // which points stay besides the newest; nil if unknown
+	asked  workerapi.Point // the last point to which keep was applied
+	latest workerapi.Point // the end of the log when it was loaded or truncated: a newest point before it has lost changes
+	bytes  int64           // the disk usage of one side
+	key    *atrest.Key     // decrypts the sides and the log; nil until an offer or Unlock brings it
 	// waiting counts the restores that wait for copying. No older point is saved meanwhile, and stop cancels one in
 	// progress.
 	waiting int
 	stop    context.CancelFunc
+}
 
-	// until and brief are by stayOf, and guarded by Store.mu. brief marks the last points that go when room is short.
-	until map[string]time.Time
-	brief map[string]bool
+// newKept returns the empty state of a workload's points. It does not touch the disk.
+func newKept(s *Store, name string) *kept {
+	dir := filepath.Join(s.dir, name)
+	k := &kept{s: s, dir: dir, turn: make(chan struct{}, 1)}
+	k.sides[0].dir, k.sides[1].dir = filepath.Join(dir, "a"), filepath.Join(dir, "b")
+	k.follower = follower{s: s, k: k}
+	k.history = newHistory(s, k, name)
+	k.last = lastPoints{s: s, k: k}
+	k.uploader = uploader{s: s, k: k}
+	k.notebook = notebook{s: s, k: k}
+	return k
 }
 
 // side is one of the two copies of a workload.
@@ -102,7 +109,8 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, errs.New(errs.Failed, "make the directory of restore points: %w", err)
 	}
-	s := &Store{dir: dir, log: log, all: map[string]*kept{}, used: map[string]int{}, write: writePoint}
+	s := &Store{dir: dir, log: log, all: map[string]*kept{}, write: writePoint}
+	s.verifier = verifier{s: s}
 	s.ctx, s.end = context.WithCancel(context.Background())
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -111,7 +119,7 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	for _, n := range names {
 		if n.IsDir() && workload.ValidName("workload", n.Name()) == nil {
 			k := s.of(n.Name())
-			s.load(k)
+			k.load()
 			_ = unix.Rmdir(k.dir) // it is empty if a crash has cut the first point short, and nobody would drop it
 		} else if strings.HasPrefix(n.Name(), droppedPrefix) {
 			s.remove(filepath.Join(dir, n.Name()))
@@ -131,7 +139,7 @@ func (s *Store) Close() {
 	s.mu.Unlock()
 	for _, k := range all {
 		k.copying.Lock()
-		done, err := s.rebase(k)
+		done, err := k.follower.rebase()
 		if err != nil {
 			s.log.Warn("a restore point stays in parts on the disk", "dir", k.dir, "error", err)
 		}
@@ -146,19 +154,17 @@ func (s *Store) of(name string) *kept {
 	defer s.mu.Unlock()
 	k := s.all[name]
 	if k == nil {
-		dir := filepath.Join(s.dir, name)
-		k = &kept{dir: dir, turn: make(chan struct{}, 1), history: newHistory(s.dir, name)}
-		k.sides[0].dir, k.sides[1].dir = filepath.Join(dir, "a"), filepath.Join(dir, "b")
+		k = newKept(s, name)
 		s.all[name] = k
 	}
 	return k
 }
 
 // load finds out what is whole of a workload's points.
-func (s *Store) load(k *kept) {
+func (k *kept) load() {
 	for i := range k.sides {
 		side, other := &k.sides[i], k.sides[1-i].dir
-		if p, ok := s.loadPoint(k, side.dir, func() bool { return spareSide(side.dir, other) }); ok {
+		if p, ok := k.loadPoint(side.dir, func() bool { return spareSide(side.dir, other) }); ok {
 			side.point = &p
 		}
 	}
@@ -167,22 +173,22 @@ func (s *Store) load(k *kept) {
 	}
 	older, _ := filepath.Glob(filepath.Join(k.dir, olderPrefix+"*"))
 	for _, dir := range older {
-		if p, ok := s.loadPoint(k, dir, func() bool { return unfinished(dir) }); ok {
+		if p, ok := k.loadPoint(dir, func() bool { return unfinished(dir) }); ok {
 			k.older = append(k.older, p)
 		}
 	}
 	aside, _ := filepath.Glob(filepath.Join(k.dir, unreadablePrefix+"*"))
 	for _, dir := range aside {
-		s.keepUnreadable(k, workerapi.Point{Dir: dir}, errors.New("it was set aside"))
+		k.keepUnreadable(workerapi.Point{Dir: dir}, errors.New("it was set aside"))
 	}
-	s.loadLog(k)
-	s.loadHistory(k)
+	k.loadLog()
+	k.history.load()
 	k.unreadable = slices.DeleteFunc(k.unreadable, func(p workerapi.Point) bool { // that of a packed point is made again
 		return slices.ContainsFunc(k.older, func(q workerapi.Point) bool { return q.Dir == p.Dir })
 	})
 	k.rankUnreadable()
-	s.loadLast(k)
-	s.loadNotes(k)
+	k.last.load()
+	k.notebook.load()
 }
 
 // Formats of points. docs/compatibility.md lists them.
@@ -267,7 +273,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		for _, p := range all {
 			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)
 		}
-		s.judgeLocked(k, &sum, newest, all)
+		s.verifier.summarizeLocked(k, &sum, newest, all)
 		out = append(out, sum)
 	}
 	slices.SortFunc(out, func(a, b workerapi.KeptPoints) int { return strings.Compare(a.Workload, b.Workload) })
@@ -295,13 +301,13 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 		return "", nil, err
 	}
 	if isOlder(dir) {
-		return s.openOlder(k, dir, secret)
+		return k.history.open(dir, secret)
 	}
 	s.mu.Lock()
 	side, ready := k.holds(dir)
 	if ready && side.use.TryRLock() {
 		s.mu.Unlock()
-		return side.dir, s.releases(k, side), nil
+		return side.dir, k.releaseFunc(side), nil
 	}
 	if k.waiting++; k.stop != nil {
 		k.stop()
@@ -315,14 +321,14 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 	s.mu.Unlock()
 	if n > 0 {
 		key, err := KeyFor(base, secret)
-		if p, _ := s.pointIn(k, base); key == nil {
+		if p, _ := k.pointIn(base); key == nil {
 			if damage := checkIdentity(base, p, secret); damageIn(damage) != "" {
-				s.condemn(k, newestName, damageIn(damage))
+				k.notebook.markDamaged(newestName, damageIn(damage))
 				err = damage
 			}
 		}
 		if err == nil {
-			err = s.bring(k, n, key)
+			err = k.follower.bring(n, key)
 		}
 		if errors.Is(err, errInUse) {
 			err = gone
@@ -336,7 +342,7 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 	if side, ready = k.holds(dir); !ready || !side.use.TryRLock() {
 		return "", nil, gone
 	}
-	return side.dir, s.releases(k, side), nil
+	return side.dir, k.releaseFunc(side), nil
 }
 
 // leads returns the number of changes up to the point that Points lists at dir, or 0 if that is a side's own point. The
@@ -357,14 +363,14 @@ func (k *kept) holds(dir string) (*side, bool) {
 		return &k.sides[k.base], k.sides[k.base].point != nil
 	}
 	n := k.leads(dir)
-	return k.copy(), k.copy().point != nil && (n == 0 || k.reached() == n)
+	return k.copy(), k.copy().point != nil && (n == 0 || k.reachedLocked() == n)
 }
 
-// releases returns what ends the use of a side.
-func (s *Store) releases(k *kept, side *side) func() {
+// releaseFunc returns what ends the use of a side.
+func (k *kept) releaseFunc(side *side) func() {
 	return func() {
 		side.use.RUnlock()
-		s.follow(k)
+		k.follower.wake()
 	}
 }
 

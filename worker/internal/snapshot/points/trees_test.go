@@ -90,8 +90,8 @@ func TestACrashLoopGivesUpItsBriefestTreesWhenRoomIsShort(t *testing.T) {
 		k.older = append(k.older, p)
 	}
 	k.history.fed = true
-	s.timeLast(k)
-	if n := s.removeOlder(k, func(workerapi.Point) bool { return true }); n != 0 {
+	k.last.setDeadlines()
+	if n := k.history.remove(func(workerapi.Point) bool { return true }); n != 0 {
 		t.Fatalf("the rule has removed %d last points", n)
 	}
 	s.Limit = 1

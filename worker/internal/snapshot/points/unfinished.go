@@ -78,17 +78,17 @@ func (s *Store) remove(dir string) {
 
 // loadPoint returns the complete point in a directory. One without a description is removed if remains says so.
 // Whatever else cannot be read is kept and listed.
-func (s *Store) loadPoint(k *kept, dir string, remains func() bool) (p workerapi.Point, complete bool) {
+func (k *kept) loadPoint(dir string, remains func() bool) (p workerapi.Point, complete bool) {
 	p, err := readPoint(dir)
 	switch {
 	case err == nil:
 		_ = unmark(dir) // a crash has left it; the description counts
 	case !errors.Is(err, fs.ErrNotExist):
-		s.keepUnreadable(k, p, err)
+		k.keepUnreadable(p, err)
 	case remains():
-		s.remove(dir)
+		k.s.remove(dir)
 	default:
-		s.keepUnreadable(k, p, errors.New("its description is missing"))
+		k.keepUnreadable(p, errors.New("its description is missing"))
 	}
 	return p, err == nil
 }

@@ -18,6 +18,9 @@ import (
 
 // uploader is the state of a workload's off-site copy. Store.mu guards it.
 type uploader struct {
+	s *Store
+	k *kept
+
 	order   *workerapi.Offsite // nil if there is none
 	ring    *atrest.Key
 	staged  workerapi.Point     // the last one; it stays, so that the next costs only its changes
@@ -37,22 +40,21 @@ func (u *uploader) wants(p workerapi.Point) bool {
 }
 
 // noteOffer takes over the off-site order of a point that has arrived.
-func (s *Store) noteOffer(k *kept, o offer, p workerapi.Point, ring *atrest.Key) {
+func (u *uploader) noteOffer(o offer, p workerapi.Point, ring *atrest.Key) {
 	if o.Offsite != nil && o.Offsite.Check() != nil {
 		o.Offsite = nil
 	}
-	s.mu.Lock()
-	u := &k.history.far
-	k.history.fed = true
-	if u.ring.ID() != ring.ID() || !bytes.Equal(u.wrapped, o.Wrapped) && o.Offsite != nil && k.history.notes.Offsite.NoRecoveryKey {
+	u.s.mu.Lock()
+	u.k.history.fed = true
+	if u.ring.ID() != ring.ID() || !bytes.Equal(u.wrapped, o.Wrapped) && o.Offsite != nil && u.k.history.notes.Offsite.NoRecoveryKey {
 		u.staged, u.first = workerapi.Point{}, p // it goes at once
 	}
 	if u.ring, u.wrapped = ring, o.Wrapped; !u.order.Same(o.Offsite) {
-		s.orderLocked(k, o.Offsite)
+		u.orderLocked(o.Offsite)
 		u.first = p
 	}
-	s.mu.Unlock()
-	s.noteHistory(k, func(n *historyNotes) {
+	u.s.mu.Unlock()
+	u.k.history.note(func(n *historyNotes) {
 		if o.Offsite == nil {
 			n.Offsite, n.ReadFrom = workerapi.OffsiteStatus{}, time.Time{}
 		} else if n.Offsite.Target != o.Offsite.Target {
@@ -62,57 +64,57 @@ func (s *Store) noteOffer(k *kept, o offer, p workerapi.Point, ring *atrest.Key)
 }
 
 // orderLocked replaces the task that copies a workload's points by one for another order, or by none for nil.
-func (s *Store) orderLocked(k *kept, order *workerapi.Offsite) {
-	u := &k.history.far
+func (u *uploader) orderLocked(order *workerapi.Offsite) {
 	if u.stop != nil {
 		u.stop()
 	}
-	u.order, u.staged, u.stop, k.asked = order, workerapi.Point{}, nil, workerapi.Point{}
-	if order == nil || s.ctx.Err() != nil {
+	u.order, u.staged, u.stop, u.k.asked = order, workerapi.Point{}, nil, workerapi.Point{}
+	if order == nil || u.s.ctx.Err() != nil {
 		return
 	}
-	ctx, stop := context.WithCancel(s.ctx)
+	ctx, stop := context.WithCancel(u.s.ctx)
 	before, ended, wake := u.ended, make(chan struct{}), make(chan struct{}, 1)
 	u.stop, u.ended, u.wake = stop, ended, wake
-	s.tasks.Go(func() {
+	u.s.tasks.Go(func() {
 		defer close(ended)
 		if before != nil {
 			<-before
 		}
-		s.uploadAll(ctx, k, *order, wake)
+		u.uploadAll(ctx, *order, wake)
 	})
 }
 
-// endHistory stops all work on a workload's older points, which are about to be removed. Off-site points stay.
-func (s *Store) endHistory(ctx context.Context, k *kept) (done func(), err error) {
+// shutDown stops all work on a workload's older points, which are about to be removed. Off-site points stay.
+func (h *history) shutDown(ctx context.Context) (done func(), err error) {
+	s := h.s
 	s.mu.Lock()
-	s.orderLocked(k, nil)
-	ended := k.history.far.ended
+	h.k.uploader.orderLocked(nil)
+	ended := h.k.uploader.ended
 	s.mu.Unlock()
 	if ended != nil {
 		<-ended
 	}
-	if done, err = k.history.write(ctx); err != nil {
+	if done, err = h.write(ctx); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k.history.fed, k.history.notes = false, historyNotes{}
+	h.fed, h.notes = false, historyNotes{}
 	return done, nil
 }
 
 // stage hands a point that has been saved to the uploader, or notes why it could not be saved.
-func (s *Store) stage(k *kept, p workerapi.Point, failed error) {
+func (u *uploader) stage(p workerapi.Point, failed error) {
 	if _, packed := packedIn(p.Dir); failed == nil && !packed {
 		failed = errs.New(errs.Refused, "its restore points are not encrypted").WithNext("upgrade all coordinators")
 	}
 	if failed != nil {
-		s.noteFailure(k, errs.Wrap(failed, "prepare the copy"))
+		u.noteFailure(errs.Wrap(failed, "prepare the copy"))
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if u := &k.history.far; u.order != nil {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	if u.order != nil {
 		u.staged = p
 		u.again()
 	}
@@ -126,11 +128,11 @@ func (u *uploader) again() {
 	}
 }
 
-func (s *Store) noteFailure(k *kept, err error) {
+func (u *uploader) noteFailure(err error) {
 	err = errs.Bounded(err)
-	s.noteHistory(k, func(n *historyNotes) {
+	u.k.history.note(func(n *historyNotes) {
 		if n.Offsite.Error == "" {
-			s.warn("a restore point is not copied off-site, or not checked there; it is tried again", "dir", k.dir, "target", n.Offsite.Target, "error", err)
+			u.s.warn("a restore point is not copied off-site, or not checked there; it is tried again", "dir", u.k.dir, "target", n.Offsite.Target, "error", err)
 		}
 		n.Offsite.Error, n.Offsite.Next, n.Offsite.Sending = err.Error(), errs.NextOf(err), workerapi.Copied{}
 	})
@@ -144,10 +146,10 @@ func (s *Store) writerName(key string, branch time.Time) string {
 	return fmt.Sprintf("%s-%s-%d", s.Host, key, branch.UnixNano())
 }
 
-func (s *Store) unstage(k *kept, p workerapi.Point) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k.history.far.staged.Dir == p.Dir {
-		k.history.far.staged = workerapi.Point{}
+func (u *uploader) unstage(p workerapi.Point) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	if u.staged.Dir == p.Dir {
+		u.staged = workerapi.Point{}
 	}
 }

@@ -45,18 +45,18 @@ type uploading struct {
 }
 
 // uploadAll makes a round whenever there is a new staged point, or none has come for a while, until ctx is done.
-func (s *Store) uploadAll(ctx context.Context, k *kept, order workerapi.Offsite, wake <-chan struct{}) {
-	u := &uploading{s: s, k: k, order: order, store: &objects.Probed{Probe: path.Join(probesDir, s.Host+".copy")}}
-	u.far = repository.Open(u.store)
-	u.far.CacheIndexes = true
-	for u.await(ctx, wake) {
+func (u *uploader) uploadAll(ctx context.Context, order workerapi.Offsite, wake <-chan struct{}) {
+	task := &uploading{s: u.s, k: u.k, order: order, store: &objects.Probed{Probe: path.Join(probesDir, u.s.Host+".copy")}}
+	task.far = repository.Open(task.store)
+	task.far.CacheIndexes = true
+	for task.await(ctx, wake) {
 		for pause := time.Duration(0); ; {
-			err := u.round(ctx)
+			err := task.round(ctx)
 			if err == nil || ctx.Err() != nil {
 				break
 			}
 			if !errors.Is(err, repository.ErrLocked) || pause == lastUploadRetry {
-				s.noteFailure(k, err)
+				u.noteFailure(err)
 			}
 			pause = wait.Backoff(pause, firstUploadRetry, lastUploadRetry)
 			wait.Sleep(ctx, min(pause, order.Every)/2+rand.N(min(pause, order.Every)/2)) // hosts that have met part
@@ -67,7 +67,7 @@ func (s *Store) uploadAll(ctx context.Context, k *kept, order workerapi.Offsite,
 // await waits until a round is due, and reports whether the task goes on.
 func (u *uploading) await(ctx context.Context, wake <-chan struct{}) bool {
 	u.s.mu.Lock()
-	rest := cmp.Or(u.k.history.far.rest, checkEvery)
+	rest := cmp.Or(u.k.uploader.rest, checkEvery)
 	u.s.mu.Unlock()
 	select {
 	case <-wake:
@@ -77,7 +77,7 @@ func (u *uploading) await(ctx context.Context, wake <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-func (u *uploading) note(change func(*historyNotes)) { u.s.noteTarget(u.k, u.order.Target, change) }
+func (u *uploading) note(change func(*historyNotes)) { u.k.history.noteTarget(u.order.Target, change) }
 
 // staged is the point that a round is about.
 type staged struct {
@@ -91,17 +91,17 @@ type staged struct {
 func (u *uploading) round(ctx context.Context) (err error) {
 	s, k := u.s, u.k
 	s.mu.Lock()
-	p := staged{Point: k.history.far.staged, ring: k.history.far.ring}
-	if k.history.far.resend {
-		k.history.far.resend, u.settled, u.resendAt = false, "", time.Time{}
+	p := staged{Point: k.uploader.staged, ring: k.uploader.ring}
+	if k.uploader.resend {
+		k.uploader.resend, u.settled, u.resendAt = false, "", time.Time{}
 	}
 	s.mu.Unlock()
-	release, gone := s.useOlder(k, p.Dir)
+	release, gone := k.history.pin(p.Dir)
 	if gone != nil {
 		return nil // the next one is about to be staged
 	}
 	defer release()
-	if p.snapshot, err = k.snapshotOf(ctx, p.Dir); err != nil {
+	if p.snapshot, err = k.history.snapshotOf(ctx, p.Dir); err != nil {
 		return err
 	}
 	l, err := labelOf(p.snapshot)
@@ -164,7 +164,7 @@ func (u *uploading) locked(ctx context.Context, p staged) error {
 func (u *uploading) again() {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	u.k.history.far.again()
+	u.k.uploader.again()
 }
 
 func (u *uploading) askSettings(ctx context.Context) {
@@ -230,7 +230,7 @@ func (u *uploading) send(ctx context.Context, all []repository.Snapshot, p stage
 		u.k.history.notes.Offsite.Sending = workerapi.Copied{Done: done, Total: p.snapshot.Size}
 	})
 	if errors.Is(err, repository.ErrDamaged) { // its packs are marked, so the next point is stored anew
-		u.s.unstage(u.k, p.Point)
+		u.k.uploader.unstage(p.Point)
 	}
 	if err == nil {
 		err = u.probe(ctx, p, 0)

@@ -108,14 +108,14 @@ func (r *reading) run(ctx context.Context) (err error) {
 	}
 	if err != nil && what == "" && !errors.Is(err, errPlain) {
 		if ctx.Err() == nil && !errors.Is(err, errReplaced) && !errors.Is(err, errNoKey) {
-			s.find(k, r.name, func(f *finding) {
+			k.notebook.update(r.name, func(f *finding) {
 				f.Unread = errs.Bounded(err).Error()
-				s.hasten(f)
+				s.verifier.hasten(f)
 			})
 		}
 		return errs.Except(err, errReplaced)
 	}
-	s.find(k, r.name, func(f *finding) {
+	k.notebook.update(r.name, func(f *finding) {
 		if r.name == newestName && r.wholes != k.wholes {
 			return
 		}
@@ -205,12 +205,12 @@ func uncache(path string) {
 
 // older reads an older point.
 func (r *reading) older(ctx context.Context, dir string) error {
-	release, err := r.s.useOlder(r.k, dir)
+	release, err := r.k.history.pin(dir)
 	if err != nil {
 		return errReplaced
 	}
 	defer release()
-	p, listed := r.s.pointIn(r.k, dir)
+	p, listed := r.k.pointIn(dir)
 	if !listed {
 		return errReplaced
 	}
@@ -227,7 +227,7 @@ func (r *reading) older(ctx context.Context, dir string) error {
 
 // packed reads the packs of a packed point, unless they have just been read for another one.
 func (r *reading) packed(ctx context.Context, dir string) error {
-	snapshot, err := r.k.snapshotOf(ctx, dir)
+	snapshot, err := r.k.history.snapshotOf(ctx, dir)
 	if err != nil {
 		return asDamage(err)
 	}
@@ -367,7 +367,7 @@ func (r *reading) sides(check func(*side, workerapi.Point) error) error {
 	base, second := &k.sides[k.base], k.copy()
 	bad, err, other := base, on(base), on(second)
 	switch {
-	case err == nil && other != nil && s.reached(k) < 0: // an earlier point, which is about to be overwritten
+	case err == nil && other != nil && k.follower.reached() < 0: // an earlier point, which is about to be overwritten
 		return nil
 	case err == nil:
 		bad, err = second, other
@@ -375,7 +375,7 @@ func (r *reading) sides(check func(*side, workerapi.Point) error) error {
 		return err
 	}
 	what := damageIn(err)
-	if what == "" || !s.repair(k, bad, r.ring, what) {
+	if what == "" || !k.follower.repair(bad, r.ring, what) {
 		return err
 	}
 	if err := on(bad); err != nil {
@@ -401,7 +401,7 @@ func (r *reading) changes(ctx context.Context, c changes) error {
 	return r.step(ctx, func() error {
 		s.mu.Lock()
 		i := slices.IndexFunc(k.log, func(now changes) bool { return now.Dir == c.Dir })
-		reached := k.reached()
+		reached := k.reachedLocked()
 		if i >= 0 {
 			c = k.log[i]
 		}
@@ -418,10 +418,10 @@ func (r *reading) changes(ctx context.Context, c changes) error {
 			}
 			r.repaired = append(r.repaired, c.Dir+logState+" was missing or damaged")
 			return c.write()
-		case reached > i && s.repair(k, &k.sides[k.base], key, what):
+		case reached > i && k.follower.repair(&k.sides[k.base], key, what):
 			r.repaired = append(r.repaired, what)
 		default:
-			s.cut(k, i, what)
+			k.truncateLog(i, what)
 		}
 		return nil
 	})

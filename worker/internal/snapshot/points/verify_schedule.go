@@ -18,10 +18,16 @@ import (
 // A point is read when half of the period has passed since its last reading began, and is overdue after all of it. So
 // damage is reported within one period: as damage, or as a point that is overdue.
 
+// verifier schedules the background verification of all points in a store.
+type verifier struct {
+	s      *Store
+	period time.Duration // each point is read once within it; 0 until KeepVerifying is called
+}
+
 // KeepVerifying makes the store read each point within a period, in at most that share of the time. Call it once,
 // before other methods.
 func (s *Store) KeepVerifying(period time.Duration, share float64) {
-	s.period = period
+	s.verifier.period = period
 	for _, k := range s.all { // a point that was stored without a finding is read at once
 		for _, name := range k.namesLocked() {
 			if _, known := k.findings[name]; !known {
@@ -33,7 +39,7 @@ func (s *Store) KeepVerifying(period time.Duration, share float64) {
 	for _, newest := range []bool{true, false} {
 		s.tasks.Go(func() {
 			for wait.Sleep(s.ctx, min(period/20, time.Second)) {
-				s.readDue(newest, share)
+				s.verifier.readDue(newest, share)
 			}
 		})
 	}
@@ -43,44 +49,44 @@ func (s *Store) KeepVerifying(period time.Duration, share float64) {
 const readAgain = time.Minute
 
 // readDue reads the newest or the older points that are due, one after the other.
-func (s *Store) readDue(newest bool, share float64) {
-	for s.ctx.Err() == nil {
-		k, name := s.mostDue(newest)
+func (v *verifier) readDue(newest bool, share float64) {
+	for v.s.ctx.Err() == nil {
+		k, name := v.mostDue(newest)
 		if k == nil {
 			return
 		}
-		r := reading{s: s, k: k, name: name, share: share, shared: time.Now().Add(-s.period / 10)}
-		if err := r.run(s.ctx); err != nil && !errors.Is(err, errNoKey) {
-			s.warn("a restore point could not be verified", "dir", k.dir, "point", name, "error", err)
+		r := reading{s: v.s, k: k, name: name, share: share, shared: time.Now().Add(-v.period / 10)}
+		if err := r.run(v.s.ctx); err != nil && !errors.Is(err, errNoKey) {
+			v.s.warn("a restore point could not be verified", "dir", k.dir, "point", name, "error", err)
 		}
-		s.mu.Lock()
+		v.s.mu.Lock()
 		if k.tried == nil {
 			k.tried = map[string]time.Time{}
 		}
-		if delete(k.tried, name); s.dueLocked(k, name) {
+		if delete(k.tried, name); v.dueLocked(k, name) {
 			k.tried[name] = time.Now()
 		}
-		s.mu.Unlock()
+		v.s.mu.Unlock()
 	}
 }
 
 // mostDue returns the point that has waited longest for its reading; k is nil if none is due.
-func (s *Store) mostDue(newest bool) (k *kept, name string) {
+func (v *verifier) mostDue(newest bool) (k *kept, name string) {
 	var changed []*kept
 	defer func() {
 		for _, k := range changed {
-			s.saveNotes(k)
+			k.notebook.save()
 		}
 	}()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, one := range s.all {
+	v.s.mu.Lock()
+	defer v.s.mu.Unlock()
+	for _, one := range v.s.all {
 		for _, point := range one.namesLocked() {
 			if _, known := one.findings[point]; !known { // it has just been written
 				one.findLocked(point, finding{Since: time.Now()})
 				changed = append(changed, one)
 			}
-			if (point == newestName) != newest || !s.dueLocked(one, point) || time.Since(one.tried[point]) < min(readAgain, s.period/4) {
+			if (point == newestName) != newest || !v.dueLocked(one, point) || time.Since(one.tried[point]) < min(readAgain, v.period/4) {
 				continue
 			}
 			if k == nil || one.findings[point].Since.Before(k.findings[name].Since) {
@@ -91,18 +97,20 @@ func (s *Store) mostDue(newest bool) (k *kept, name string) {
 	return k, name
 }
 
-func (s *Store) dueLocked(k *kept, name string) bool {
+func (v *verifier) dueLocked(k *kept, name string) bool {
 	f, known := k.findings[name]
 	age := time.Since(f.Since)
-	return known && (age >= s.period/2 || age < 0) // the clock may have been set back
+	return known && (age >= v.period/2 || age < 0) // the clock may have been set back
 }
 
 // hasten makes a point due.
-func (s *Store) hasten(f *finding) { f.Since = wallclock.Earlier(f.Since, time.Now().Add(-s.period/2)) }
+func (v *verifier) hasten(f *finding) {
+	f.Since = wallclock.Earlier(f.Since, time.Now().Add(-v.period/2))
+}
 
 // doubt makes the damaged points of a workload due, and also the one in dir: another host has just sent data.
-func (s *Store) doubt(k *kept, dir string) {
-	s.mu.Lock()
+func (v *verifier) doubt(k *kept, dir string) {
+	v.s.mu.Lock()
 	for _, name := range k.namesLocked() {
 		f := k.findings[name]
 		if name == filepath.Base(dir) {
@@ -110,11 +118,11 @@ func (s *Store) doubt(k *kept, dir string) {
 		} else if f.Damage == "" || name == newestName {
 			continue
 		}
-		s.hasten(&f)
+		v.hasten(&f)
 		k.findLocked(name, f)
 	}
-	s.mu.Unlock()
-	s.saveNotes(k)
+	v.s.mu.Unlock()
+	k.notebook.save()
 }
 
 // Unlock gives the store a workload's key, with which it can verify the points. The key stays in memory only.
@@ -130,7 +138,7 @@ func (s *Store) Unlock(name string, secret atrest.Secret) error {
 	}
 	key, err := atrest.NewKey(secret)
 	if err == nil && k.key == nil && key != nil {
-		defer s.follow(k) // the second copy has waited for it
+		defer k.follower.wake() // the second copy has waited for it
 	}
 	if err == nil {
 		k.key, k.locked, k.tried = key, false, nil
@@ -147,8 +155,8 @@ func (s *Store) Unlock(name string, secret atrest.Secret) error {
 	return errs.Wrap(err, "verify the restore points of %s", name)
 }
 
-// judgeLocked adds the state of a workload's points, all of them, to their summary.
-func (s *Store) judgeLocked(k *kept, sum *workerapi.KeptPoints, newest workerapi.Point, all []workerapi.Point) {
+// summarizeLocked adds the state of a workload's points, all of them, to their summary.
+func (v *verifier) summarizeLocked(k *kept, sum *workerapi.KeptPoints, newest workerapi.Point, all []workerapi.Point) {
 	sum.Verified, sum.Damage, sum.NeedsKey = newest.Verified, newest.Damage, k.key == nil || k.locked
 	for _, p := range all {
 		if p.Damage != "" {
@@ -156,7 +164,7 @@ func (s *Store) judgeLocked(k *kept, sum *workerapi.KeptPoints, newest workerapi
 		}
 	}
 	for _, name := range k.namesLocked() {
-		if f, known := k.findings[name]; f.Unread != "" || known && s.period > 0 && time.Since(f.Since) > s.period {
+		if f, known := k.findings[name]; f.Unread != "" || known && v.period > 0 && time.Since(f.Since) > v.period {
 			sum.Overdue, sum.Unread = true, cmp.Or(sum.Unread, f.Unread)
 		}
 	}

@@ -54,7 +54,7 @@ func noteWrapped(dir string, wrapped recoverykey.Wrapped) error {
 
 // rewrap gives the sides an offer's wrapped key, if theirs is another or is damaged. So a new recovery key needs no whole
 // point. It waits for no copy in progress: a side that misses it gets it with the next point. The caller has the turn.
-func (s *Store) rewrap(k *kept, wrapped recoverykey.Wrapped, key *atrest.Key) error {
+func (k *kept) rewrap(wrapped recoverykey.Wrapped, key *atrest.Key) error {
 	for i := range k.sides {
 		dir := k.sides[i].dir
 		if len(wrapped) == 0 || bytes.Equal(WrappedKey(dir), wrapped) || key.For(keyOf(dir)) == nil {
