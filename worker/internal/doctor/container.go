@@ -132,7 +132,7 @@ func (l *inspection) asOnHost() {
 
 // judgeContainer reports whether this host's manager can take the tree, if it is a container.
 func judgeContainer(ctx context.Context, inv workerapi.Inventory, host string) ([]workerapi.Finding, error) {
-	all, err := drivers.For(inv.Spec).Judge(ctx, inv)
+	all, err := drivers.For(inv.Spec).Target.Check(ctx, inv)
 	f := &findings{host: host}
 	f.remarks(all)
 	return f.list, err

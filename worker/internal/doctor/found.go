@@ -22,7 +22,7 @@ import (
 
 // lookAndFind inspects a workload's tree together with its discovered volumes. here lists this host's workloads.
 func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
-	if report, err := drivers.For(w.Spec).Examine(ctx, w); err != nil {
+	if report, err := drivers.For(w.Spec).Inspector.Examine(ctx, w); err != nil {
 		return nil, err
 	} else if report != nil {
 		return lookAtContainer(ctx, w, report, facts)

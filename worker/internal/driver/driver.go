@@ -19,19 +19,20 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Driver does all that depends on the kind of a workload. It has no state: that is in the record. Every method is
-// idempotent, also across a crash, unless it says otherwise. Those that get a *record may change it, and the caller
-// saves it.
-type Driver interface {
-	// Drives reports whether a valid spec is of its kind.
-	Drives(s workload.Spec) bool
-	Owner
-	Source
-	Target
+// Driver does all that depends on the kind of a workload.
+type Driver struct {
+	Name      string
+	Drives    func(s workload.Spec) bool
+	Lifecycle Lifecycle
+	Inspector Inspector
+	Guard     Guard
+	Source    Source
+	Target    Target
+	Storer    Storer
 }
 
-// Owner is what a Driver does on the host that has the workload.
-type Owner interface {
+// Lifecycle is a part of a Driver.
+type Lifecycle interface {
 	// Attach starts or adopts the tree, and puts it under a keeper. r then has its place and its root, and is running.
 	// u gets what undoes that, also after an error. It is not idempotent.
 	Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error
@@ -42,6 +43,12 @@ type Owner interface {
 	CheckAgain(ctx context.Context, h *resources.Host, r *records.Record) error
 	// Locate returns the running tree that Attach would adopt. It changes nothing.
 	Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error)
+	// Remove kills the tree, and removes what Attach or Prepare have made.
+	Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error
+}
+
+// Inspector is a part of a Driver.
+type Inspector interface {
 	// Trees returns the process trees that make up the workload, the main one first.
 	Trees(r records.Record) []engine.Tree
 	// Files lists the directories that go with the workload. For a reserved record, it lists where they are received.
@@ -52,27 +59,29 @@ type Owner interface {
 	NetNS(h *resources.Host, r records.Record) string
 	// Environment returns the variables that the tree was started with, as far as they are known outside its memory.
 	Environment(r records.Record) ([]string, error)
-	// Remove kills the tree, and removes what Attach or Prepare have made.
-	Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error
+	// Examine returns what the tree's manager tells the doctor of it, or nil unless it has the trait Imported.
+	Examine(ctx context.Context, w workload.Status) (*container.Report, error)
+}
+
+// Guard is a part of a Driver.
+type Guard interface {
 	// Retire sets aside the files from which this host would create a workload anew that has moved away.
 	Retire(ctx context.Context, r records.Record) error
-	// Cede does so for a workload that is still listed here, but may run elsewhere, until its service is rearmed.
-	Cede(r records.Record) error
+	// Relinquish does so for a workload that is still listed here, but may run elsewhere, until its service is rearmed.
+	Relinquish(r records.Record) error
 	// Guarded returns the container whose own files keep r's service from starting, nil if drop-ins do or nothing does.
 	Guarded(r records.Record) *container.Container
 	// Renew makes an ended workload's record name the service that somebody has created in place of its own, if any.
 	// It changes nothing but r.
 	Renew(ctx context.Context, h *resources.Host, r *records.Record)
+	// BlockStarts prevents starts by hand, if disarming its service does not, until the service is rearmed.
+	BlockStarts(r records.Record) error
 }
 
-// Source is what a Driver does for a dump.
+// Source is a part of a Driver.
 type Source interface {
-	// Examine returns what the tree's manager tells the doctor of it, or nil unless it has the trait Imported.
-	Examine(ctx context.Context, w workload.Status) (*container.Report, error)
 	// Refresh brings what r says of the tree up to date, before a move.
 	Refresh(ctx context.Context, r *records.Record) error
-	// Bar prevents starts by hand, if disarming its service does not, until the service is rearmed.
-	Bar(r records.Record) error
 	// Send sends what the target's manager needs at that stage to its Arrival, and reports whether there was anything.
 	Send(ctx context.Context, h *resources.Host, r records.Record, stage Stage, conn io.ReadWriter) (sent bool, err error)
 	// External lists the mounts, namespaces and files that a dump leaves out, because the driver makes them on the target.
@@ -83,21 +92,14 @@ type Source interface {
 	// what its dump has changed outside the tree, before the tree runs again.
 	Committed(r records.Record) error
 	TakeBack(r records.Record) error
-	// Setup returns what a checkpoint or restore point keeps for the tree's manager. The tree runs, and is not touched.
-	Setup(ctx context.Context, h *resources.Host, r records.Record) (Setup, error)
-	// SaveImage writes the image of a tree with the trait Imported.
-	SaveImage(ctx context.Context, r records.Record, to io.Writer) error
 }
 
-// Target is what a Driver does for a restore.
+// Target is a part of a Driver.
 type Target interface {
-	// Judge returns what the tree's manager on this host says of taking it. It changes nothing.
-	Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error)
+	// Check returns what the tree's manager on this host says of taking it. It changes nothing.
+	Check(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error)
 	// Expect plans the place and the service of a tree that comes with a migration. It changes nothing but r.
 	Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
-	// Install gives this host what it lacks of a checkpoint's setup, before ExpectService. It replaces nothing. r gets notes
-	// for the user, and u what undoes it.
-	Install(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, from Stored) error
 	// ExpectService is the part of Expect that also applies to a checkpoint or restore point. Of inv it reads Unit, Boots,
 	// Container and Protected.
 	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
@@ -108,6 +110,17 @@ type Target interface {
 	Launch(ctx context.Context, h *resources.Host, r *records.Record) error
 	// Arrive returns what restores one tree into that place.
 	Arrive(h *resources.Host, r records.Record) Arrival
+}
+
+// Storer is a part of a Driver.
+type Storer interface {
+	// Setup returns what a checkpoint or restore point keeps for the tree's manager. The tree runs, and is not touched.
+	Setup(ctx context.Context, h *resources.Host, r records.Record) (Setup, error)
+	// SaveImage writes the image of a tree with the trait Imported.
+	SaveImage(ctx context.Context, r records.Record, to io.Writer) error
+	// Install gives this host what it lacks of a checkpoint's setup, before ExpectService. It replaces nothing. r gets notes
+	// for the user, and u what undoes it.
+	Install(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, from Stored) error
 }
 
 // Arrival is the restore of one tree.

@@ -19,94 +19,114 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// Plain has what most drivers do alike: one tree without a container manager, and its volumes. A driver embeds it,
-// adds Drives, Attach, Again and Expect, and replaces what differs.
-type Plain struct{}
+// PlainLifecycle is the default Lifecycle, for one tree without a container manager. A driver adds Attach and Again.
+type PlainLifecycle struct{}
 
-// CheckAgain implements Owner.
-func (Plain) CheckAgain(context.Context, *resources.Host, *records.Record) error { return nil }
+// PlainInspector is the default Inspector, for one tree without a container manager.
+type PlainInspector struct{}
 
-// Locate implements Owner.
-func (Plain) Locate(_ context.Context, _ *resources.Host, s workload.Spec) (engine.Tree, error) {
+// PlainGuard is the default Guard, for one tree without a container manager.
+type PlainGuard struct{}
+
+// PlainSource is the default Source, for one tree without a container manager.
+type PlainSource struct{}
+
+// PlainTarget is the default Target, for one tree without a container manager. A driver adds Expect.
+type PlainTarget struct{}
+
+// PlainStorer is the default Storer, for one tree without a container manager.
+type PlainStorer struct{}
+
+// CheckAgain implements Lifecycle.
+func (PlainLifecycle) CheckAgain(context.Context, *resources.Host, *records.Record) error { return nil }
+
+// Locate implements Lifecycle.
+func (PlainLifecycle) Locate(_ context.Context, _ *resources.Host, s workload.Spec) (engine.Tree, error) {
 	return engine.Tree{}, errs.New(errs.Invalid, "workload %s is not adopted, so there is no tree before it starts", s.Name)
 }
 
-// Trees implements Owner.
-func (Plain) Trees(r records.Record) []engine.Tree { return []engine.Tree{r.Tree()} }
+// Trees implements Inspector.
+func (PlainInspector) Trees(r records.Record) []engine.Tree { return []engine.Tree{r.Tree()} }
 
-// Files implements Owner.
-func (Plain) Files(_ *resources.Host, r records.Record) files.List { return files.Volumes(r.Place) }
+// Files implements Inspector.
+func (PlainInspector) Files(_ *resources.Host, r records.Record) files.List {
+	return files.Volumes(r.Place)
+}
 
-// Tmpfs implements Owner.
-func (Plain) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.Opened, error) {
+// Tmpfs implements Inspector.
+func (PlainInspector) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.Opened, error) {
 	return tmpfs.Own(r.Pid, r.Pids())
 }
 
-// Environment implements Owner.
-func (Plain) Environment(records.Record) ([]string, error) { return nil, nil }
+// Environment implements Inspector.
+func (PlainInspector) Environment(records.Record) ([]string, error) { return nil, nil }
 
-// NetNS implements Owner.
-func (Plain) NetNS(h *resources.Host, r records.Record) string { return h.Address(r.Spec).NetNS() }
+// NetNS implements Inspector.
+func (PlainInspector) NetNS(h *resources.Host, r records.Record) string {
+	return h.Address(r.Spec).NetNS()
+}
 
-// Remove implements Owner.
-func (Plain) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+// Remove implements Lifecycle.
+func (PlainLifecycle) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
 	return h.TearDown(ctx, r.Spec, r.Place, fate, nil)
 }
 
-// Examine implements Source.
-func (Plain) Examine(context.Context, workload.Status) (*container.Report, error) {
+// Examine implements Inspector.
+func (PlainInspector) Examine(context.Context, workload.Status) (*container.Report, error) {
 	return nil, nil
 }
 
 // Refresh implements Source.
-func (Plain) Refresh(context.Context, *records.Record) error { return nil }
+func (PlainSource) Refresh(context.Context, *records.Record) error { return nil }
 
-// Bar implements Source.
-func (Plain) Bar(records.Record) error { return nil }
+// BlockStarts implements Guard.
+func (PlainGuard) BlockStarts(records.Record) error { return nil }
 
 // Send implements Source.
-func (Plain) Send(context.Context, *resources.Host, records.Record, Stage, io.ReadWriter) (bool, error) {
+func (PlainSource) Send(context.Context, *resources.Host, records.Record, Stage, io.ReadWriter) (bool, error) {
 	return false, nil
 }
 
 // External implements Source.
-func (Plain) External(context.Context, *resources.Host, records.Record) ([]string, error) {
+func (PlainSource) External(context.Context, *resources.Host, records.Record) ([]string, error) {
 	return nil, nil
 }
 
 // Dumper implements Source.
-func (Plain) Dumper(_ *resources.Host, _ records.Record, e engine.Engine) engine.Engine { return e }
+func (PlainSource) Dumper(_ *resources.Host, _ records.Record, e engine.Engine) engine.Engine {
+	return e
+}
 
-// Setup implements Source.
-func (Plain) Setup(context.Context, *resources.Host, records.Record) (Setup, error) {
+// Setup implements Storer.
+func (PlainStorer) Setup(context.Context, *resources.Host, records.Record) (Setup, error) {
 	return Setup{}, nil
 }
 
-// SaveImage implements Source.
-func (Plain) SaveImage(context.Context, records.Record, io.Writer) error { return nil }
+// SaveImage implements Storer.
+func (PlainStorer) SaveImage(context.Context, records.Record, io.Writer) error { return nil }
 
-// Install implements Target.
-func (Plain) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {
+// Install implements Storer.
+func (PlainStorer) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {
 	return nil
 }
 
-// Judge implements Target.
-func (Plain) Judge(context.Context, workerapi.Inventory) ([]container.Finding, error) {
+// Check implements Target.
+func (PlainTarget) Check(context.Context, workerapi.Inventory) ([]container.Finding, error) {
 	return nil, nil
 }
 
 // ExpectService implements Target.
-func (Plain) ExpectService(context.Context, *resources.Host, *records.Record, workerapi.Inventory) error {
+func (PlainTarget) ExpectService(context.Context, *resources.Host, *records.Record, workerapi.Inventory) error {
 	return nil
 }
 
 // Prepare implements Target.
-func (Plain) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+func (PlainTarget) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
 	return h.Make(ctx, r.Spec, &r.Place, true, cgroup.Group(r.Place.Cgroup).Make)
 }
 
 // Launch implements Target for a service.
-func (Plain) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
+func (PlainTarget) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
 	if err := h.Address(r.Spec).Publish(ctx); err != nil {
 		return err
 	}
@@ -114,7 +134,7 @@ func (Plain) Launch(ctx context.Context, h *resources.Host, r *records.Record) e
 }
 
 // Arrive implements Target.
-func (Plain) Arrive(h *resources.Host, r records.Record) Arrival { return PlainArrival{h, r} }
+func (PlainTarget) Arrive(h *resources.Host, r records.Record) Arrival { return PlainArrival{h, r} }
 
 // PlainArrival is the Arrival of Plain.
 type PlainArrival struct {
@@ -156,20 +176,20 @@ func (a PlainArrival) StagedTmpfs() (external []string) {
 	return external
 }
 
-// Retire implements Driver.
-func (Plain) Retire(context.Context, records.Record) error { return nil }
+// Retire implements Guard.
+func (PlainGuard) Retire(context.Context, records.Record) error { return nil }
 
-// Cede implements Owner.
-func (Plain) Cede(records.Record) error { return nil }
+// Relinquish implements Guard.
+func (PlainGuard) Relinquish(records.Record) error { return nil }
 
-// Guarded implements Owner.
-func (Plain) Guarded(records.Record) *container.Container { return nil }
+// Guarded implements Guard.
+func (PlainGuard) Guarded(records.Record) *container.Container { return nil }
 
-// Renew implements Owner.
-func (Plain) Renew(context.Context, *resources.Host, *records.Record) {}
+// Renew implements Guard.
+func (PlainGuard) Renew(context.Context, *resources.Host, *records.Record) {}
 
 // Committed implements Source.
-func (Plain) Committed(records.Record) error { return nil }
+func (PlainSource) Committed(records.Record) error { return nil }
 
 // TakeBack implements Source.
-func (Plain) TakeBack(records.Record) error { return nil }
+func (PlainSource) TakeBack(records.Record) error { return nil }

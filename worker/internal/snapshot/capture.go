@@ -104,14 +104,14 @@ func (c *capture) meetMounts() (changed bool, err error) {
 	if c.copies != nil || !c.Record.Spec.Traits().OwnTmpfs {
 		return false, nil
 	}
-	here, err := c.Driver.Tmpfs(c.Record, engine.Options{})
+	here, err := c.Driver.Inspector.Tmpfs(c.Record, engine.Options{})
 	if err != nil {
 		return false, err
 	}
 	return c.sender.Meet(here), nil
 }
 
-func (c *capture) list() files.List { return c.Driver.Files(c.Host, c.Record) }
+func (c *capture) list() files.List { return c.Driver.Inspector.Files(c.Host, c.Record) }
 
 // sendFiles sends what has changed in the tree's files: to the copies of a checkpoint, or else to out.
 func (c *capture) sendFiles(ctx context.Context, look mirror.PassOptions, out io.Writer) error {

@@ -46,7 +46,7 @@ func (c *capture) askManager(ctx context.Context) (err error) {
 	case c.whole.omitted || begun.Before(c.whole.askAgain):
 		return nil
 	}
-	if c.whole.setup, err = c.Driver.Setup(ctx, c.Host, c.Record); err != nil {
+	if c.whole.setup, err = c.Driver.Storer.Setup(ctx, c.Host, c.Record); err != nil {
 		return errs.Wrap(err, "save how its manager runs it")
 	}
 	if c.Configuration != nil {

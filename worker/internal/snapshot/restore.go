@@ -51,12 +51,12 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if point != nil {
 		defer point.close()
 	}
-	u.Add(func(ctx context.Context) error { return x.Driver.Remove(ctx, h, *r, resources.KeepFiles) })
-	k, err := x.Driver.Prepare(ctx, h, r)
+	u.Add(func(ctx context.Context) error { return x.Driver.Lifecycle.Remove(ctx, h, *r, resources.KeepFiles) })
+	k, err := x.Driver.Target.Prepare(ctx, h, r)
 	if err != nil {
 		return err
 	}
-	arrival := x.Driver.Arrive(h, *r)
+	arrival := x.Driver.Target.Arrive(h, *r)
 	if err := arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest)); err != nil {
 		return err
 	}
@@ -127,12 +127,12 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 		return err
 	}
 	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
-	return x.Driver.Arrive(x.Host, *r).Recreate(ctx, r, u, x.From.Stored(x.Manifest))
+	return x.Driver.Target.Arrive(x.Host, *r).Recreate(ctx, r, u, x.From.Stored(x.Manifest))
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.
 func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, arrival driver.Arrival, req engine.RestoreRequest) (engine.Hold, error) {
-	req.Options, req.Inherit = arrival.Options(), map[string]*os.File{} // a driver's engine may add to it
+	req.Options, req.Inherit = arrival.Options(), map[string]*os.File{} // a hook may add to it
 	if x.Host.Drill && r.Spec.Traits().Sandboxed {
 		layers, err := x.Host.Cover(ctx, k, r.Spec)
 		if err := errors.Join(err, x.mountFound(r.Spec, req.Images)); err != nil {
@@ -151,11 +151,11 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.C
 	if len(x.Manifest.Copies) == 0 { // the volumes stay as they are, so they are not checked
 		unchecked := *r
 		unchecked.Place.Volumes = nil
-		arrival = x.Driver.Arrive(x.Host, unchecked)
+		arrival = x.Driver.Target.Arrive(x.Host, unchecked)
 	}
-	with := treestate.NewRestorer(x.Host, *r, arrival.Engine(k))
-	hold, err := with.Restore(ctx, req)
-	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), with.Missed)
+	var missed []string
+	hold, err := driver.RestoreEngine(x.Host, *r, arrival, k, &missed).Restore(ctx, req)
+	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), missed)
 	return hold, err
 }
 

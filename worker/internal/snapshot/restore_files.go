@@ -109,7 +109,7 @@ func (x Restoration) hasCopied(ctx context.Context, r records.Record, c fileCopy
 	if c.SHA256 == "" { // a restore point: comparing would be slower than copying
 		return false
 	}
-	d, _ := x.Driver.Files(x.Host, r).Find(c.Volume)
+	d, _ := x.Driver.Inspector.Files(x.Host, r).Find(c.Volume)
 	now, err := d.Open()
 	if err != nil {
 		return false

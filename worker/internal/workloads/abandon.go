@@ -27,7 +27,7 @@ func (h *Host) abandon(ctx context.Context, e *entry, r records.Record) error {
 	if err := h.here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(drivers.For(r.Spec).Cede(r), h.disarm(ctx, &r, false)); err != nil {
+	if err := errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), h.disarm(ctx, &r, false)); err != nil {
 		return err
 	}
 	h.log.Error("a migration's source was abandoned: its workload has moved on", "workload", e.name, "migration", r.Migration)

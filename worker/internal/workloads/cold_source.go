@@ -53,7 +53,7 @@ func (h *Host) MayMoveCold(ctx context.Context, w workload.Status) error {
 	case !r.Spec.Traits().Sandboxed:
 		return errs.New(errs.Refused, "no service manager of this host knows how to start workload %s", w.Name).WithNext("move it live")
 	}
-	return errs.Wrap(drivers.For(r.Spec).CheckAgain(ctx, h.here, &next), "it could not start again here after a rollback")
+	return errs.Wrap(drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, h.here, &next), "it could not start again here after a rollback")
 }
 
 // LendCold implements tree.ColdHost.
@@ -76,7 +76,7 @@ func (l *sourceTree) files() files.List {
 		r.Pid = 0 // whose private directories end with it
 		r.Place.Volumes = slices.DeleteFunc(slices.Clone(r.Place.Volumes), func(v volumes.Volume) bool { return workerapi.Volatile(v.Volume) })
 	}
-	return l.driver.Files(l.h.here, r)
+	return l.driver.Inspector.Files(l.h.here, r)
 }
 
 // withStaying returns the discovered volumes of a move together with those that this host has and the move leaves behind.

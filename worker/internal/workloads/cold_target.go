@@ -102,7 +102,7 @@ func (s *reservation) Start(ctx context.Context) error {
 			return noStart(err)
 		}
 		started := r
-		err = drivers.For(r.Spec).Launch(ctx, s.h.here, &started)
+		err = drivers.For(r.Spec).Target.Launch(ctx, s.h.here, &started)
 		r.Place = started.Place
 		if s.h.keep(s.e, r); err != nil {
 			return noStart(err)
@@ -222,7 +222,7 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 		if err := s.h.here.EndKeeper(ctx, s.e.name); err != nil { // it may watch a tree already, for a worker that has died
 			return err
 		}
-		return drivers.For(r.Spec).Again(ctx, s.h.here, r, new(resources.Undo)) // Discard undoes it
+		return drivers.For(r.Spec).Lifecycle.Again(ctx, s.h.here, r, new(resources.Undo)) // Discard undoes it
 	}
 	st, err := s.client.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {

@@ -42,7 +42,7 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	if r.Alive() {
 		return errs.New(errs.Conflict, "workload %s is %s on this host again", name, r.State)
 	}
-	if err := drivers.For(r.Spec).Cede(r); err != nil {
+	if err := drivers.For(r.Spec).Guard.Relinquish(r); err != nil {
 		return err
 	}
 	r.Epoch = epoch

@@ -30,7 +30,7 @@ func (h *Host) dumpOptions(ctx context.Context, r records.Record) (engine.Option
 		opts = treestate.WithSafe(looked)
 	}
 	opts.NoRing = r.Spec.Traits().Sandboxed && r.Spec.NoIOUring && h.mayHideFilter(ctx, r)
-	external, err := drivers.For(r.Spec).External(ctx, h.here, r)
+	external, err := drivers.For(r.Spec).Source.External(ctx, h.here, r)
 	opts.External = treestate.Merge(opts.External, external)
 	return opts, err
 }
@@ -42,7 +42,7 @@ func (h *Host) refresh(ctx context.Context, e *entry) (records.Record, error) {
 	if !r.Spec.Traits().Imported || r.State != workload.Running {
 		return r, nil
 	}
-	if err := drivers.For(r.Spec).Refresh(ctx, &r); err != nil {
+	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return r, err
 	}
 	return r, h.store.Put(r)
@@ -54,7 +54,7 @@ func (h *Host) dumper(k *keeper.Client, r records.Record) engine.Engine {
 	if h.cfg.Frozen != nil {
 		check = func(t engine.Tree) error { return h.cfg.Frozen(r.Spec, t, r.Role == migration.Source) }
 	}
-	return drivers.For(r.Spec).Dumper(h.here, r, treestate.Dumper(h.here, r, k, check))
+	return drivers.For(r.Spec).DumpEngine(h.here, r, k, check)
 }
 
 // subject returns r's tree for a checkpoint or for restore points.
@@ -98,7 +98,7 @@ func (h *Host) unlockDead(ctx context.Context, k *keeper.Client, r records.Recor
 // shut holds back new connections to r's tree; stays sets inflight.Tree.Stays. If that fails, the tree is dumped
 // without a gate, which most trees do not need.
 func (h *Host) shut(r records.Record, stays bool, b inflight.Bridged) *inflight.Gate {
-	netns := drivers.For(r.Spec).NetNS(h.here, r)
+	netns := drivers.For(r.Spec).Inspector.NetNS(h.here, r)
 	stays = stays && (netns == "" || r.Spec.HasOwnNetwork()) // the address in a manager's namespace moves with the tree
 	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays, Bridged: b})
 	if err != nil {

@@ -44,7 +44,7 @@ func (h *Host) startAfresh(ctx context.Context, x snapshot.Restoration, r *recor
 		return err
 	}
 	if r.Spec.Traits().Sandboxed {
-		return x.Driver.Again(ctx, h.here, r, u)
+		return x.Driver.Lifecycle.Again(ctx, h.here, r, u)
 	}
 	r.State, r.Exited, r.StartDue, r.Place.Cgroup = workload.Exited, time.Now().UTC(), true, ""
 	r.End = &workload.End{Cause: workload.HostDown, At: r.Exited, Restarting: true}

@@ -154,7 +154,7 @@ func (g *guard) inTurn(ctx context.Context, name string, f func(*entry, records.
 func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
-	want, c := restraintOf(r, g.h.boot), drivers.For(r.Spec).Guarded(r)
+	want, c := restraintOf(r, g.h.boot), drivers.For(r.Spec).Guard.Guarded(r)
 	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.barred && c.LacksBar()) && !(want.Pinned && c.LacksPin())) {
 		w.problem = nil
 		return
@@ -174,7 +174,7 @@ func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err e
 	if _, has := successor(r, g.h.store.All()); has {
 		return nil
 	}
-	if c := drivers.For(r.Spec).Guarded(r); c != nil {
+	if c := drivers.For(r.Spec).Guard.Guarded(r); c != nil {
 		changed, runs, err = repairContainer(ctx, *c, want)
 	} else if !w.unit.Holds(ctx, want.Restraint) {
 		changed, runs, err = w.unit.Repair(ctx, want.Restraint)

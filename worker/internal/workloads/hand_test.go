@@ -287,11 +287,11 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	if err := (snapshot.Restoration{Host: h.here, Driver: d, From: dir, Manifest: m}).BringFiles(ctx, &r, &resources.Undo{}); err != nil || !s.Keep {
 		return err
 	}
-	k, err := d.Prepare(ctx, h.here, &r)
+	k, err := d.Target.Prepare(ctx, h.here, &r)
 	if err != nil {
 		return err
 	}
-	_, err = k.Restore(ctx, engine.RestoreRequest{Images: dir.File, Options: d.Arrive(h.here, r).Options(), Cgroup: r.Place.Cgroup})
+	_, err = k.Restore(ctx, engine.RestoreRequest{Images: dir.File, Options: d.Target.Arrive(h.here, r).Options(), Cgroup: r.Place.Cgroup})
 	return err
 }
 

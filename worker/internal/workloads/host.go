@@ -273,7 +273,7 @@ func (h *Host) record(e *entry) records.Record { return h.store.Get(e.name) }
 
 // remove kills r's tree and removes what it has on this host.
 func (h *Host) remove(ctx context.Context, r records.Record, fate resources.Fate) error {
-	return drivers.For(r.Spec).Remove(ctx, h.here, r, fate)
+	return drivers.For(r.Spec).Lifecycle.Remove(ctx, h.here, r, fate)
 }
 
 // SetAside lists, sorted by path, the directories that hold the content which volumes replaced.

@@ -48,7 +48,7 @@ func nested(t *testing.T, from, to string, l *sourceTree, s *reservation) {
 		}
 		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: inner, Inside: "/inner"}})
 	}
-	s.List = l.driver.Files(s.h.here, s.rec)
+	s.List = l.driver.Inspector.Files(s.h.here, s.rec)
 }
 
 func TestChangesOfFilesArriveWhereTheyBelong(t *testing.T) {
@@ -139,6 +139,6 @@ func pair(t *testing.T) (from, to string, l *sourceTree, s *reservation) {
 	}
 	l = &sourceTree{h: h, e: &entry{name: "w"}, id: "m", driver: drivers.For(spec), rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
 	s = &reservation{h: g, e: &entry{name: "w"}, rec: records.Record{Spec: spec, Place: records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
-	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Files(g.here, s.rec)}
+	s.Receiver = &files.Receiver{Workload: "w", List: l.driver.Inspector.Files(g.here, s.rec)}
 	return from, to, l, s
 }

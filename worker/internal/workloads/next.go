@@ -229,7 +229,7 @@ func (h *Host) attachNext(ctx context.Context, e *entry, old records.Record) err
 		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
 	}
 	r.Place.Foreign = old.Place.Foreign
-	if err := drivers.For(r.Spec).Again(ctx, h.here, &r, &u); err != nil {
+	if err := drivers.For(r.Spec).Lifecycle.Again(ctx, h.here, &r, &u); err != nil {
 		return err
 	}
 	u.Keep()
@@ -246,7 +246,7 @@ func (h *Host) startCommand(ctx context.Context, e *entry, old records.Record) {
 	r.Restoring = &records.Restoring{Before: old} // a worker that dies now must not forget the workload
 	err := h.replaceTree(ctx, e, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
 		defer func() { r.Restoring = nil }()
-		return drivers.For(r.Spec).Again(ctx, h.here, r, u)
+		return drivers.For(r.Spec).Lifecycle.Again(ctx, h.here, r, u)
 	})
 	if err == nil {
 		h.log.Info("workload started again", "workload", e.name, "pid", h.record(e).Pid)
@@ -357,7 +357,7 @@ func (h *Host) endForRestart(ctx context.Context, e *entry, next *workload.Spec,
 		if err := mayRestart(*r); err != nil {
 			return err
 		}
-		if err := drivers.For(r.Spec).CheckAgain(ctx, h.here, &following); err != nil {
+		if err := drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, h.here, &following); err != nil {
 			return err
 		}
 		return h.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now

@@ -53,7 +53,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	}
 	h.log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
-	return errors.Join(drivers.For(r.Spec).Cede(r), h.disarm(ctx, &r, false)) // else a watchdog would end the tree, and start another
+	return errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), h.disarm(ctx, &r, false)) // else a watchdog would end the tree, and start another
 }
 
 // Cede keeps this host from starting a workload that has ended here and is about to be restored on another host. It
@@ -78,7 +78,7 @@ func (h *Host) Cede(ctx context.Context, name string) error {
 		return nil
 	}
 	now := r
-	drivers.For(r.Spec).Renew(ctx, h.here, &now)
+	drivers.For(r.Spec).Guard.Renew(ctx, h.here, &now)
 	if err := notRunning(ctx, now); err != nil {
 		return err
 	}
@@ -89,13 +89,13 @@ func (h *Host) Cede(ctx context.Context, name string) error {
 // the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the workload's turn.
 func (h *Host) retire(ctx context.Context, r *records.Record, why string) error {
 	d, was := drivers.For(r.Spec), r.Service
-	if d.Renew(ctx, h.here, r); was.Pinned && was.Name != r.Service.Name {
+	if d.Guard.Renew(ctx, h.here, r); was.Pinned && was.Name != r.Service.Name {
 		if err := errors.Join(r.Service.Pin(ctx), was.Unpin(ctx)); err != nil {
 			return err
 		}
 	}
 	if why == records.ByCession {
-		if err := d.Cede(*r); err != nil {
+		if err := d.Guard.Relinquish(*r); err != nil {
 			return err
 		}
 	}

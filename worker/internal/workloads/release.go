@@ -20,7 +20,7 @@ import (
 
 // Locate returns the status that the running tree of spec would have if it were adopted. It changes nothing.
 func (h *Host) Locate(ctx context.Context, spec workload.Spec) (workload.Status, error) {
-	t, err := drivers.For(spec).Locate(ctx, h.here, spec)
+	t, err := drivers.For(spec).Lifecycle.Locate(ctx, h.here, spec)
 	return workload.Status{Name: spec.Name, Spec: spec, State: workload.Running, Pid: t.Pid, Cgroup: t.Cgroup}, err
 }
 

@@ -100,7 +100,7 @@ func (h *Host) reserve(
 	}
 	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles)
 	d := drivers.For(r.Spec)
-	if err := d.Expect(ctx, h.here, &r, inv); err != nil {
+	if err := d.Target.Expect(ctx, h.here, &r, inv); err != nil {
 		return nil, err
 	}
 	if err := resources.MayUse(r.Place); err != nil {
@@ -132,7 +132,7 @@ func (h *Host) reserve(
 	if err := h.store.Put(r); err != nil { // record drover's directories before filling them
 		return nil, err
 	}
-	if _, err := d.Prepare(ctx, h.here, &r); err != nil {
+	if _, err := d.Target.Prepare(ctx, h.here, &r); err != nil {
 		return nil, err
 	}
 	if err := h.here.AwaitPrograms(&r, inv.Mounts); err != nil {
@@ -165,8 +165,8 @@ func (h *Host) putBack(e *entry, old records.Record, s records.Service) error {
 
 func (h *Host) reservationOf(ctx context.Context, e *entry, r records.Record) (*reservation, error) {
 	d := drivers.For(r.Spec)
-	s := &reservation{h: h, e: e, id: r.Migration, rec: r, client: h.here.Keeper(e.name), arrival: d.Arrive(h.here, r)}
-	if s.Receiver = (&files.Receiver{Workload: e.name, List: d.Files(h.here, r)}); r.Spec.Traits().OwnTmpfs {
+	s := &reservation{h: h, e: e, id: r.Migration, rec: r, client: h.here.Keeper(e.name), arrival: d.Target.Arrive(h.here, r)}
+	if s.Receiver = (&files.Receiver{Workload: e.name, List: d.Inspector.Files(h.here, r)}); r.Spec.Traits().OwnTmpfs {
 		s.Staging = h.here.Staging(e.name)
 	}
 	if _, err := h.here.Spawn(ctx, r.Spec, r.Place); err != nil {
@@ -185,10 +185,10 @@ func (s *reservation) Hold() engine.Hold       { return s.hold }
 func (s *reservation) Images() string          { return s.h.here.Images(s.e.name) }
 
 // NetNS implements tree.Networked.
-func (s *reservation) NetNS() string { return drivers.For(s.rec.Spec).NetNS(s.h.here, s.rec) }
+func (s *reservation) NetNS() string { return drivers.For(s.rec.Spec).Inspector.NetNS(s.h.here, s.rec) }
 
 func (s *reservation) Engine() engine.Engine {
-	return treestate.NewRestorer(s.h.here, s.rec, s.arrival.Engine(s.client))
+	return driver.RestoreEngine(s.h.here, s.rec, s.arrival, s.client, nil)
 }
 
 func (s *reservation) Inherit() map[string]string {

@@ -76,14 +76,14 @@ func (h *Host) restoreAs(
 	}
 	var installed resources.Undo
 	defer installed.Run(ctx, h.log)
-	if err := drivers.For(r.Spec).Install(ctx, h.here, &r, &installed, images.Stored(m)); err != nil {
+	if err := drivers.For(r.Spec).Storer.Install(ctx, h.here, &r, &installed, images.Stored(m)); err != nil {
 		return workload.Status{}, errs.Wrap(err, "restore workload %s from %s", name, dir)
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if c := m.Setup.Container; c != nil {
 		service.Container = &c.Needs
 	}
-	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &r, service); err != nil {
+	if err := drivers.For(r.Spec).Target.ExpectService(ctx, h.here, &r, service); err != nil {
 		return workload.Status{}, err
 	}
 	if err := mayStartAfresh(r); err != nil && m.FilesOnly {

@@ -40,7 +40,7 @@ func (h *Host) bar(r records.Record) {
 	if r.Service.IsUnit() { // its drop-in does that
 		return
 	}
-	if err := drivers.For(r.Spec).Bar(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := drivers.For(r.Spec).Guard.BlockStarts(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		h.log.Warn("a stopped service can still be started by hand", "workload", r.Spec.Name, "error", err)
 	}
 }
@@ -221,7 +221,7 @@ func (h *Host) claimUnit(ctx context.Context, e *entry) error {
 		return nil
 	}
 	as := r
-	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &as, workerapi.Inventory{}); err != nil {
+	if err := drivers.For(r.Spec).Target.ExpectService(ctx, h.here, &as, workerapi.Inventory{}); err != nil {
 		return err
 	}
 	r.Service.Service = as.Service.Service
@@ -254,7 +254,7 @@ func (l *sourceTree) Disarm(ctx context.Context) error {
 	if err := l.h.disarm(ctx, &r, false); err != nil {
 		return err
 	}
-	return l.driver.Bar(r)
+	return l.driver.Guard.BlockStarts(r)
 }
 
 // Reclaimed implements tree.Reclaimer.

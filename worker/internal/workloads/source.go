@@ -85,7 +85,7 @@ func (h *Host) lend(ctx context.Context, name string, epoch migration.Epoch, id 
 	if r.State == workload.Running {
 		r.KeepStopped = resources.StoppedIn(r.Pids())
 	}
-	if err := drivers.For(r.Spec).Refresh(ctx, &r); err != nil {
+	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {
 		return nil, err
 	}
 	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
@@ -119,7 +119,7 @@ func (h *Host) sourceOf(ctx context.Context, e *entry, r records.Record) (*sourc
 	return l, nil
 }
 
-func (l *sourceTree) Tree() engine.Tree { return l.driver.Trees(l.rec)[0] }
+func (l *sourceTree) Tree() engine.Tree { return l.driver.Inspector.Trees(l.rec)[0] }
 func (l *sourceTree) Hold() engine.Hold { return l.hold }
 
 func (l *sourceTree) Engine() engine.Engine { return l.h.dumper(l.client, l.rec) }
@@ -360,10 +360,10 @@ func (l *sourceTree) Shut() tree.Gate {
 func (l *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate { return l.h.shut(l.rec, false, b) }
 
 // Committed implements tree.Told.
-func (l *sourceTree) Committed() error { return l.driver.Committed(l.rec) }
+func (l *sourceTree) Committed() error { return l.driver.Source.Committed(l.rec) }
 
 // TakeBack implements tree.Told.
-func (l *sourceTree) TakeBack() error { return l.driver.TakeBack(l.rec) }
+func (l *sourceTree) TakeBack() error { return l.driver.Source.TakeBack(l.rec) }
 
 // Paused implements tree.Pausable.
 func (l *sourceTree) Paused() bool { return l.rec.Before == workload.Stopped }
@@ -373,7 +373,7 @@ func (h *Host) retireFiles(ctx context.Context, r records.Record) {
 	if r.Role != migration.Source {
 		return
 	}
-	if err := drivers.For(r.Spec).Retire(ctx, r); err != nil {
+	if err := drivers.For(r.Spec).Guard.Retire(ctx, r); err != nil {
 		h.log.Error("the files of a unit or a compose project stay, although its container has left", "workload", r.Spec.Name,
 			"unit", r.Service.Unit, "error", err, "next", "remove them before `drover rm WORKLOAD`, or a boot starts it here")
 	}

@@ -97,7 +97,7 @@ func (l *sourceTree) Tmpfs() (changed bool, err error) {
 	if !l.rec.Spec.Traits().OwnTmpfs || l.rec.Cold != nil {
 		return false, nil
 	}
-	here, err := l.driver.Tmpfs(l.rec, l.opts)
+	here, err := l.driver.Inspector.Tmpfs(l.rec, l.opts)
 	if err != nil {
 		return false, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", l.e.name, err)
 	}
@@ -181,11 +181,11 @@ func (l *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 
 // SendImage implements tree.SourceContainer.
 func (l *sourceTree) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
-	return l.driver.Send(ctx, l.h.here, l.rec, driver.Image, conn)
+	return l.driver.Source.Send(ctx, l.h.here, l.rec, driver.Image, conn)
 }
 
 // SendRecords implements tree.SourceContainer.
 func (l *sourceTree) SendRecords(ctx context.Context, conn io.ReadWriter) error {
-	_, err := l.driver.Send(ctx, l.h.here, l.rec, driver.Records, conn)
+	_, err := l.driver.Source.Send(ctx, l.h.here, l.rec, driver.Records, conn)
 	return err
 }

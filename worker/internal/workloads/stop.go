@@ -137,7 +137,7 @@ func (h *Host) kill(ctx context.Context, e *entry, was records.Record) error {
 	if err := r.MayChange("stop"); err != nil {
 		return err
 	}
-	for _, t := range drivers.For(r.Spec).Trees(r) {
+	for _, t := range drivers.For(r.Spec).Inspector.Trees(r) {
 		err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
 	}
 	return err

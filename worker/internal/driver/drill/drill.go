@@ -15,33 +15,46 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Driver drives the trees with the trait Apart. They are only ever restored and removed.
-type Driver struct{ driver.Plain }
+// Driver returns the driver of the trees with the trait Apart. They are only ever restored and removed.
+func Driver() driver.Driver {
+	return driver.Driver{
+		Name:      "drill",
+		Drives:    func(s workload.Spec) bool { return s.Traits().Apart },
+		Lifecycle: lifecycle{},
+		Inspector: driver.PlainInspector{},
+		Guard:     driver.PlainGuard{},
+		Source:    driver.PlainSource{},
+		Target:    target{},
+		Storer:    driver.PlainStorer{},
+	}
+}
 
-// Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool { return s.Traits().Apart }
+type (
+	lifecycle struct{ driver.PlainLifecycle }
+	target    struct{ driver.PlainTarget }
+)
 
 func onlyRestored(r *records.Record) error {
 	return errs.New(errs.Invalid, "%s is a drill's copy, which can only be restored", r.Spec.Name)
 }
 
-// Attach implements Owner.
-func (Driver) Attach(_ context.Context, _ *resources.Host, r *records.Record, _ *resources.Undo) error {
+// Attach implements driver.Lifecycle.
+func (lifecycle) Attach(_ context.Context, _ *resources.Host, r *records.Record, _ *resources.Undo) error {
 	return onlyRestored(r)
 }
 
-// Again implements Owner.
-func (Driver) Again(_ context.Context, _ *resources.Host, r *records.Record, _ *resources.Undo) error {
+// Again implements driver.Lifecycle.
+func (lifecycle) Again(_ context.Context, _ *resources.Host, r *records.Record, _ *resources.Undo) error {
 	return onlyRestored(r)
 }
 
-// Expect implements Target.
-func (Driver) Expect(_ context.Context, _ *resources.Host, r *records.Record, _ workerapi.Inventory) error {
+// Expect implements driver.Target.
+func (target) Expect(_ context.Context, _ *resources.Host, r *records.Record, _ workerapi.Inventory) error {
 	return onlyRestored(r)
 }
 
-// Arrive implements Target.
-func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+// Arrive implements driver.Target.
+func (target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return &arrival{PlainArrival: driver.PlainArrival{Host: h, Record: r}}
 }
 

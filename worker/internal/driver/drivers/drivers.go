@@ -4,9 +4,9 @@ package drivers
 import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/containers"
 	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/driver/hostmemory"
-	"drover/worker/internal/driver/imported"
 	"drover/worker/internal/driver/pod"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/driver/run"
@@ -15,12 +15,12 @@ import (
 
 // all has one driver for each kind of workload. The first that drives a spec gets it.
 var all = []driver.Driver{
-	run.Driver{},
-	hostmemory.Driver{Driver: drill.Driver{}},
-	pod.Driver{},
-	imported.Driver{},
-	hostmemory.Driver{Driver: unit.Driver{}},
-	hostmemory.Driver{Driver: process.Driver{}},
+	run.Driver(),
+	hostmemory.Decorate(drill.Driver()),
+	pod.Driver(),
+	containers.Driver(),
+	hostmemory.Decorate(unit.Driver()),
+	hostmemory.Decorate(process.Driver()),
 }
 
 // For returns a workload's driver. Of one that is gone only the name is known, and any driver can remove its

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path"
-	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"drover/testenv/host/hosttest"
 	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/driver/drivertest"
-	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/internal/keeper"
 )
 
@@ -41,7 +39,7 @@ var samples = map[string]func(sh func(string) string) workload.Spec{
 		sh("systemd-run --quiet --service-type exec --unit sample sleep inf")
 		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Unit: "sample"}}
 	},
-	"imported": func(sh func(string) string) workload.Spec {
+	"containers": func(sh func(string) string) workload.Spec {
 		sh("podman run -d --name sample small sleep inf")
 		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Container: "podman:sample"}, FindVolumes: true}
 	},
@@ -88,10 +86,7 @@ func TestEveryDriverKeepsTheContract(t *testing.T) {
 		return
 	}
 	for _, d := range all {
-		name := path.Base(reflect.TypeOf(d).PkgPath())
-		if outer, is := d.(hostmemory.Driver); is {
-			name = path.Base(reflect.TypeOf(outer.Driver).PkgPath())
-		}
+		name := d.Name
 		if name == "drill" || name == "pod" { // the tests of drills cover the one, and the other has its own
 			continue
 		}
@@ -101,8 +96,8 @@ func TestEveryDriverKeepsTheContract(t *testing.T) {
 			}
 			sh := shell(t)
 			s, dir := samples[name](sh), sh("mkdir /srv/"+name+"; echo /srv/"+name)
-			if s.Name, s.Volumes = name, []workload.Volume{{Host: dir, Inside: dir}}; For(s) != d {
-				t.Errorf("its workload goes to %T", For(s))
+			if s.Name, s.Volumes = name, []workload.Volume{{Host: dir, Inside: dir}}; For(s).Name != name {
+				t.Errorf("its workload goes to %s", For(s).Name)
 			}
 			drivertest.Run(t, d, s)
 		})

@@ -27,29 +27,29 @@ func Run(t *testing.T, d driver.Driver, s workload.Spec) {
 		t.Fatalf("it does not drive %+v: %v", s, err)
 	}
 	c := contract{T: t, d: d, h: newHost(t)}
-	located, err := d.Locate(t.Context(), c.h, s)
+	located, err := d.Lifecycle.Locate(t.Context(), c.h, s)
 	r := c.attach(s)
-	if err == nil && located != d.Trees(r)[0] || err != nil && s.Traits().Supervised {
-		t.Errorf("it located %+v (%v), and attached %+v", located, err, d.Trees(r))
+	if err == nil && located != d.Inspector.Trees(r)[0] || err != nil && s.Traits().Supervised {
+		t.Errorf("it located %+v (%v), and attached %+v", located, err, d.Inspector.Trees(r))
 	}
 	c.listsFiles(r)
 	inv := c.describes(r)
 	c.removes(r)
 
 	r = records.Record{Spec: s, State: records.Reserved}
-	c.must("Expect", d.Expect(t.Context(), c.h, &r, inv))
+	c.must("Expect", d.Target.Expect(t.Context(), c.h, &r, inv))
 	if files.Exists(string(c.h.KeeperDir(s.Name))) || r.Place.Cgroup == "" || len(r.Place.Volumes) != len(s.Volumes) {
 		t.Errorf("Expect has started a keeper, or planned only %+v", r.Place)
 	}
 	c.must("receive its volume", c.h.ReceiveVolumes(&r, func() error { return nil }))
 	for range 2 {
-		k, err := d.Prepare(t.Context(), c.h, &r)
+		k, err := d.Target.Prepare(t.Context(), c.h, &r)
 		c.must("Prepare", err)
 		_, err = k.Pid(t.Context())
 		c.must("ask its keeper", err)
 	}
 	c.listsFiles(r)
-	if o := d.Arrive(c.h, r).Options(); (o.Root != "") != s.Traits().Sandboxed {
+	if o := d.Target.Arrive(c.h, r).Options(); (o.Root != "") != s.Traits().Sandboxed {
 		t.Errorf("it restores into the root %q", o.Root)
 	}
 	c.removes(r)
@@ -81,7 +81,7 @@ func (c contract) must(what string, err error) {
 // attach returns the record as a restarted worker reads it: a driver may keep nothing else.
 func (c contract) attach(s workload.Spec) records.Record {
 	r := records.Record{Spec: s, State: workload.Starting}
-	c.must("Attach", c.d.Attach(c.Context(), c.h, &r, &resources.Undo{}))
+	c.must("Attach", c.d.Lifecycle.Attach(c.Context(), c.h, &r, &resources.Undo{}))
 	c.must("save", c.h.Store.Put(r))
 	stored, err := records.OpenStore(c.h.Store.Dir())
 	c.must("read the records", err)
@@ -90,7 +90,7 @@ func (c contract) attach(s workload.Spec) records.Record {
 	if r.State != workload.Running || err != nil || watched.Pid != r.Pid || !resources.SameProcess(r.Pid, r.Birth) {
 		c.Fatalf("it is %s with pid %d, and its keeper has %+v: %v", r.State, r.Pid, watched, err)
 	}
-	trees := c.d.Trees(r)
+	trees := c.d.Inspector.Trees(r)
 	if len(trees) == 0 || trees[0].Pid != r.Pid {
 		c.Fatalf("its trees are %+v", trees)
 	}
@@ -103,7 +103,7 @@ func (c contract) attach(s workload.Spec) records.Record {
 }
 
 func (c contract) listsFiles(r records.Record) {
-	list := c.d.Files(c.h, r)
+	list := c.d.Inspector.Files(c.h, r)
 	all, err := list.Open()
 	files.CloseAll(all)
 	c.must("open its files", err)
@@ -116,11 +116,11 @@ func (c contract) listsFiles(r records.Record) {
 // describes checks what a dump asks, and returns what a target needs to know.
 func (c contract) describes(r records.Record) workerapi.Inventory {
 	ctx, traits, inv := c.Context(), r.Spec.Traits(), workerapi.Inventory{Workload: r.Spec.Name, Spec: r.Spec}
-	c.must("Refresh", errors.Join(c.d.Refresh(ctx, &r), c.d.Refresh(ctx, &r)))
-	external, err := c.d.External(ctx, c.h, r)
+	c.must("Refresh", errors.Join(c.d.Source.Refresh(ctx, &r), c.d.Source.Refresh(ctx, &r)))
+	external, err := c.d.Source.External(ctx, c.h, r)
 	c.must("External", err)
 	if traits.OwnTmpfs {
-		mounts, err := c.d.Tmpfs(r, engine.Options{External: external})
+		mounts, err := c.d.Inspector.Tmpfs(r, engine.Options{External: external})
 		if err != nil || len(mounts) == 0 {
 			c.Errorf("it has no tmpfs: %v", err)
 		}
@@ -128,7 +128,7 @@ func (c contract) describes(r records.Record) workerapi.Inventory {
 			m.Dir.Close()
 		}
 	}
-	report, err := c.d.Examine(ctx, workload.Status{Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+	report, err := c.d.Inspector.Examine(ctx, workload.Status{Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
 	if c.must("Examine", err); (report != nil) != traits.Imported {
 		c.Fatalf("its manager reports %+v", report)
 	}
@@ -143,7 +143,7 @@ func (c contract) describes(r records.Record) workerapi.Inventory {
 
 func (c contract) removes(r records.Record) {
 	for range 2 {
-		c.must("Remove", c.d.Remove(c.Context(), c.h, r, resources.MoveAway))
+		c.must("Remove", c.d.Lifecycle.Remove(c.Context(), c.h, r, resources.MoveAway))
 	}
 	if r.Pid != 0 && !resources.GonePid(r.Pid) || files.Exists(string(c.h.KeeperDir(r.Spec.Name))) || files.Exists(c.h.Store.Output(r.Spec.Name)) {
 		c.Error("its tree, its keeper or its output is left")

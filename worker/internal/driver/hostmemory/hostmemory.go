@@ -29,8 +29,21 @@ import (
 	"drover/worker/internal/tree/sandbox"
 )
 
-// Driver decorates the driver of trees that live in their host's namespaces, or in a drill's likeness of them.
-type Driver struct{ driver.Driver }
+// Decorate adds shared memory to d, whose trees live in their host's namespaces or in a drill's copy of them.
+func Decorate(d driver.Driver) driver.Driver {
+	d.Lifecycle = lifecycle{d.Lifecycle}
+	d.Inspector = inspector{d.Inspector}
+	d.Source = source{d.Source}
+	d.Target = target{d.Target}
+	return d
+}
+
+type (
+	lifecycle struct{ driver.Lifecycle }
+	inspector struct{ driver.Inspector }
+	source    struct{ driver.Source }
+	target    struct{ driver.Target }
+)
 
 // FilesOf returns the loose files of a tree, whose first process is root. One with mounts of its own making has none.
 func FilesOf(spec workload.Spec, root int, pids []int) []shmfiles.File {
@@ -41,9 +54,9 @@ func FilesOf(spec workload.Spec, root int, pids []int) []shmfiles.File {
 	return all
 }
 
-// Files implements Owner.
-func (d Driver) Files(h *resources.Host, r records.Record) files.List {
-	list := d.Driver.Files(h, r)
+// Files implements driver.Inspector.
+func (d inspector) Files(h *resources.Host, r records.Record) files.List {
+	list := d.Inspector.Files(h, r)
 	switch {
 	case r.State != records.Reserved:
 		return append(list, shmfiles.Dirs(FilesOf(r.Spec, r.Pid, r.Pids()))...)
@@ -53,10 +66,10 @@ func (d Driver) Files(h *resources.Host, r records.Record) files.List {
 	return list
 }
 
-// Remove implements Owner. The memory goes only if the tree goes on elsewhere or in a checkpoint, or has never run: a
+// Remove implements driver.Lifecycle. The memory goes only if the tree goes on elsewhere or in a checkpoint, or has never run: a
 // program may keep it for its next start.
-func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
-	err := d.Driver.Remove(ctx, h, r, fate)
+func (d lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+	err := d.Lifecycle.Remove(ctx, h, r, fate)
 	switch name := r.Spec.Name; {
 	case err != nil || r.Spec.Traits().Apart:
 		return err
@@ -68,10 +81,10 @@ func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record,
 	return nil
 }
 
-// Prepare implements Target. It removes what an earlier tree of the workload has left, which would be in the way.
-func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+// Prepare implements driver.Target. It removes what an earlier tree of the workload has left, which would be in the way.
+func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
 	if r.Spec.Traits().Apart {
-		return d.Driver.Prepare(ctx, h, r)
+		return d.Target.Prepare(ctx, h, r)
 	}
 	if err := errors.Join(shmfiles.Staging{Workload: r.Spec.Name}.Clear(), sweep(h, r.Spec.Name, 0)); err != nil {
 		return nil, err
@@ -84,7 +97,7 @@ func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Recor
 		r.Notes = append(r.Notes, why)
 		h.Log.Warn("a tree gets an IPC namespace of its own", "workload", r.Spec.Name, "why", why)
 	}
-	return d.Driver.Prepare(ctx, h, r)
+	return d.Target.Prepare(ctx, h, r)
 }
 
 // Displaces says why a tree's segments cannot be among this host's once l is gone, and what follows from that. It returns
@@ -107,9 +120,9 @@ func (l Left) Displaces(segments []engine.Segment) (string, error) {
 // pathsImage lists the paths of a dumped tree's loose files, each ended by a zero byte. CRIU ignores it.
 const pathsImage = "drover-loose-files.img"
 
-// Dumper implements Source.
-func (d Driver) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
-	return dumper{d.Driver.Dumper(h, r, e), h, r}
+// Dumper implements driver.Source.
+func (d source) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
+	return dumper{d.Source.Dumper(h, r, e), h, r}
 }
 
 // dumper is an engine whose dumps list the tree's loose files, and keep its ledger.
@@ -162,9 +175,9 @@ func (d dumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, 
 	return hold, nil
 }
 
-// Arrive implements Target.
-func (d Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
-	return arrival{d.Driver.Arrive(h, r), h, r}
+// Arrive implements driver.Target.
+func (d target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return arrival{d.Target.Arrive(h, r), h, r}
 }
 
 type arrival struct {

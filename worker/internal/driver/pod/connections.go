@@ -89,16 +89,16 @@ func sparePort(n int) (port uint16, has bool) {
 	return uint16(lastLow - (n - high)), n-high < low
 }
 
-// Committed implements Source. The old IP refuses new connections, so that clients try again and find the new one.
-func (Driver) Committed(r records.Record) error {
+// Committed implements driver.Source. The old IP refuses new connections, so that clients try again and find the new one.
+func (source) Committed(r records.Record) error {
 	if netns := r.Place.Container.NetNS(); netns != "" {
 		return network.TurnAway(netns)
 	}
 	return nil
 }
 
-// TakeBack implements Source for the whole pod, whose network the first container that runs again unlocks.
-func (Driver) TakeBack(r records.Record) error {
+// TakeBack implements driver.Source for the whole pod, whose network the first container that runs again unlocks.
+func (source) TakeBack(r records.Record) error {
 	relaying.Lock()
 	defer relaying.Unlock()
 	c := r.Place.Container

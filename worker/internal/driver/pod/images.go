@@ -61,7 +61,7 @@ func (d dumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, 
 		err = relay(d.r, images)
 	}
 	if err != nil {
-		return nil, errors.Join(errs.Wrap(err, "save the rest of its pod"), Driver{}.TakeBack(d.r), hold.Abort(context.WithoutCancel(ctx)))
+		return nil, errors.Join(errs.Wrap(err, "save the rest of its pod"), source{}.TakeBack(d.r), hold.Abort(context.WithoutCancel(ctx)))
 	}
 	return hold, nil
 }

@@ -1,7 +1,7 @@
 // Package pod is the driver of the containers of Kubernetes' pods. Each is a workload for one move, and those of a pod are a
 // set. They move as docker's do, into a replacement pod that the kubelet has created with seats; see package seat.
 //
-// This file has what differs from package imported. images.go carries what a pod has besides its containers, and
+// This file has what differs from package containers. images.go carries what a pod has besides its containers, and
 // connections.go resets or relays its connections.
 package pod
 
@@ -17,7 +17,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/driver/imported"
+	"drover/worker/internal/driver/containers"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network"
@@ -25,11 +25,26 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Driver drives the containers of pods.
-type Driver struct{ imported.Driver }
+// Driver returns the driver of the containers of pods. It decorates the driver of package containers.
+func Driver() driver.Driver {
+	d := containers.Driver()
+	d.Name = "pod"
+	d.Drives = func(s workload.Spec) bool { return s.Pod != nil }
+	d.Lifecycle = lifecycle{d.Lifecycle}
+	d.Inspector = inspector{d.Inspector}
+	d.Guard = guard{d.Guard}
+	d.Source = source{d.Source}
+	d.Target = target{d.Target}
+	return d
+}
 
-// Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool { return s.Pod != nil }
+type (
+	lifecycle struct{ driver.Lifecycle }
+	inspector struct{ driver.Inspector }
+	guard     struct{ driver.Guard }
+	source    struct{ driver.Source }
+	target    struct{ driver.Target }
+)
 
 // byHome names r's service by its directory, which outlasts the container and a boot.
 func byHome(r *records.Record, err error) error {
@@ -39,22 +54,22 @@ func byHome(r *records.Record, err error) error {
 	return err
 }
 
-// Attach implements Owner.
-func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
-	return byHome(r, d.Driver.Attach(ctx, h, r, u))
+// Attach implements driver.Lifecycle.
+func (d lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	return byHome(r, d.Lifecycle.Attach(ctx, h, r, u))
 }
 
-// Again implements Owner.
-func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
-	return byHome(r, d.Driver.Again(ctx, h, r, u))
+// Again implements driver.Lifecycle.
+func (d lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	return byHome(r, d.Lifecycle.Again(ctx, h, r, u))
 }
 
-// Renew implements Owner. A pod's bar holds for every container of that name.
-func (Driver) Renew(context.Context, *resources.Host, *records.Record) {}
+// Renew implements driver.Guard. A pod's bar holds for every container of that name.
+func (guard) Renew(context.Context, *resources.Host, *records.Record) {}
 
-// Files implements Owner. The first container adds the pod's directories, which the target receives in place.
-func (d Driver) Files(h *resources.Host, r records.Record) files.List {
-	list := d.Driver.Files(h, r)
+// Files implements driver.Inspector. The first container adds the pod's directories, which the target receives in place.
+func (d inspector) Files(h *resources.Host, r records.Record) files.List {
+	list := d.Inspector.Files(h, r)
 	for i, dir := range podDirs(r) {
 		list = append(list, files.Dir{Number: files.FirstOfPod + i, Inside: filepath.Base(dir), Host: dir})
 	}
@@ -68,32 +83,32 @@ func podDirs(r records.Record) []string {
 	return r.Place.Container.Pod.Dirs
 }
 
-// Bar implements Source. In a move it also has the container's probes answered.
-func (d Driver) Bar(r records.Record) error {
-	if err := d.Driver.Bar(r); err != nil || r.Role != migration.Source {
+// BlockStarts implements driver.Guard. In a move it also has the container's probes answered.
+func (d guard) BlockStarts(r records.Record) error {
+	if err := d.Guard.BlockStarts(r); err != nil || r.Role != migration.Source {
 		return err
 	}
 	s := placeholder.Sitting{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: r.Place.Container.BarNote(), Probes: r.Spec.Pod.Probes}
 	return errs.WrapAs(errs.Failed, s.Sit(), "have the probes of workload %s answered", r.Spec.Name)
 }
 
-// Dumper implements Source.
-func (d Driver) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
-	return dumper{d.Driver.Dumper(h, r, e), r}
+// Dumper implements driver.Source.
+func (d source) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
+	return dumper{d.Source.Dumper(h, r, e), r}
 }
 
-// Expect implements Target. The container exists, and no rollback may let it start.
-func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
-	if err := d.Driver.Expect(ctx, h, r, inv); err != nil {
+// Expect implements driver.Target. The container exists, and no rollback may let it start.
+func (d target) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
+	if err := d.Target.Expect(ctx, h, r, inv); err != nil {
 		return err
 	}
 	r.Place.Cgroup, r.Place.HasPlaceholder, r.Service.New = filepath.Join(h.Mount, r.Place.Container.Cgroup), true, false
 	return byHome(r, nil)
 }
 
-// Arrive implements Target.
-func (d Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
-	return arrival{d.Driver.Arrive(h, r), r}
+// Arrive implements driver.Target.
+func (d target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return arrival{d.Target.Arrive(h, r), r}
 }
 
 type arrival struct {

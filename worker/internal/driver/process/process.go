@@ -23,19 +23,34 @@ import (
 	"drover/worker/internal/tree/settings"
 )
 
-// Driver drives the trees that are adopted by their pid or their cgroup.
-type Driver struct{ driver.Plain }
+// Driver returns the driver of the trees that are adopted by their pid or their cgroup.
+func Driver() driver.Driver {
+	return driver.Driver{
+		Name:      "process",
+		Drives:    func(s workload.Spec) bool { return s.Find.Pid != 0 || s.Find.Cgroup != "" },
+		Lifecycle: lifecycle{},
+		Inspector: inspector{},
+		Guard:     driver.PlainGuard{},
+		Source:    driver.PlainSource{},
+		Target:    target{},
+		Storer:    storer{},
+	}
+}
 
-// Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool { return s.Find.Pid != 0 || s.Find.Cgroup != "" }
+type (
+	lifecycle struct{ driver.PlainLifecycle }
+	inspector struct{ driver.PlainInspector }
+	target    struct{ driver.PlainTarget }
+	storer    struct{ driver.PlainStorer }
+)
 
-// Attach implements Owner.
-func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+// Attach implements driver.Lifecycle.
+func (lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	return Adopt(ctx, h, r, u, r.Spec.Find)
 }
 
-// Again implements Owner. The tree stays in its unit's cgroup, unless the one before it has shared that with others.
-func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+// Again implements driver.Lifecycle. The tree stays in its unit's cgroup, unless the one before it has shared that with others.
+func (lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	now, err := r.Service.Now(ctx)
 	if err != nil {
 		return err
@@ -69,8 +84,8 @@ func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u
 	return Watch(ctx, h, r, u, root)
 }
 
-// Locate implements Owner.
-func (Driver) Locate(_ context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
+// Locate implements driver.Lifecycle.
+func (lifecycle) Locate(_ context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
 	return Locate(h, s.Find)
 }
 
@@ -96,8 +111,8 @@ func Locate(h *resources.Host, f workload.Find) (t engine.Tree, err error) {
 	return t, err
 }
 
-// Expect implements Target.
-func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+// Expect implements driver.Target.
+func (d target) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
 	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
 		return err
 	}
@@ -107,14 +122,14 @@ func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record
 	return d.ExpectService(ctx, h, r, inv)
 }
 
-// Setup implements Source.
-func (Driver) Setup(ctx context.Context, _ *resources.Host, r records.Record) (s driver.Setup, err error) {
+// Setup implements driver.Storer.
+func (storer) Setup(ctx context.Context, _ *resources.Host, r records.Record) (s driver.Setup, err error) {
 	s.UnitFiles, err = r.Service.OwnFiles(ctx)
 	return s, err
 }
 
-// Install implements Target.
-func (Driver) Install(ctx context.Context, _ *resources.Host, r *records.Record, u *resources.Undo, from driver.Stored) error {
+// Install implements driver.Storer.
+func (storer) Install(ctx context.Context, _ *resources.Host, r *records.Record, u *resources.Undo, from driver.Stored) error {
 	written, err := supervisor.Systemd(from.Unit).InstallOwnFiles(ctx, from.UnitFiles)
 	u.Add(func(ctx context.Context) error { return supervisor.RemoveOwnFiles(ctx, written) })
 	if len(written) > 0 {
@@ -123,10 +138,10 @@ func (Driver) Install(ctx context.Context, _ *resources.Host, r *records.Record,
 	return err
 }
 
-// ExpectService implements Target. A tree that was a service is restored into the service's cgroup, so that the service's
+// ExpectService implements driver.Target. A tree that was a service is restored into the service's cgroup, so that the service's
 // limits cover all its memory. Meanwhile the manager does not know the tree and cannot start the service. Afterwards it
 // takes the tree over.
-func (Driver) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
+func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
 	s := r.Service
 	if named := supervisor.Systemd(cmp.Or(inv.Unit, s.Name, r.Spec.Find.Unit)); named != s.Service {
 		s = records.Service{Service: named}

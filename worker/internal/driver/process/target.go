@@ -14,8 +14,8 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Files implements Owner.
-func (Driver) Files(h *resources.Host, r records.Record) files.List {
+// Files implements driver.Inspector.
+func (inspector) Files(h *resources.Host, r records.Record) files.List {
 	list, pid := files.Volumes(r.Place), r.Pid
 	if r.State == records.Reserved || r.State == workload.Starting {
 		pid = r.Place.Placeholder
@@ -26,8 +26,8 @@ func (Driver) Files(h *resources.Host, r records.Record) files.List {
 	return append(list, privateDirs(pid)...)
 }
 
-// Prepare implements Target.
-func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+// Prepare implements driver.Target.
+func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
 	if r.Options.Seated && r.Service.Name == "" {
 		return nil, errs.New(errs.Refused, "the tree has a sandbox, and this host lacks the unit that makes it").WithNext("install the service here")
 	}
@@ -36,20 +36,20 @@ func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Recor
 			return nil, err
 		}
 	}
-	k, err := d.Plain.Prepare(ctx, h, r)
+	k, err := d.PlainTarget.Prepare(ctx, h, r)
 	if err != nil || !r.Options.Seated {
 		return k, err
 	}
 	return k, makeSeat(ctx, h, r)
 }
 
-// Remove implements Owner.
-func (Driver) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+// Remove implements driver.Lifecycle.
+func (lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
 	return h.TearDown(ctx, r.Spec, r.Place, fate, r.Service.Unseat)
 }
 
-// Arrive implements Target.
-func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+// Arrive implements driver.Target.
+func (target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return arrival{driver.PlainArrival{Host: h, Record: r}}
 }
 

@@ -6,8 +6,8 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// Environment implements Owner.
-func (Driver) Environment(r records.Record) ([]string, error) {
+// Environment implements driver.Inspector.
+func (inspector) Environment(r records.Record) ([]string, error) {
 	var image, user []string
 	if known := r.Spec.Resolved; known != nil {
 		if user = known.Env; known.Image != nil {

@@ -25,14 +25,29 @@ import (
 	"drover/worker/internal/tree/settings"
 )
 
-// Driver drives the workloads of `drover run`.
-type Driver struct{ driver.Plain }
+// Driver returns the driver of the workloads of `drover run`.
+func Driver() driver.Driver {
+	return driver.Driver{
+		Name:      "run",
+		Drives:    func(s workload.Spec) bool { return s.Kind == workload.Run },
+		Lifecycle: lifecycle{},
+		Inspector: inspector{},
+		Guard:     driver.PlainGuard{},
+		Source:    source{},
+		Target:    target{},
+		Storer:    driver.PlainStorer{},
+	}
+}
 
-// Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool { return s.Kind == workload.Run }
+type (
+	lifecycle struct{ driver.PlainLifecycle }
+	inspector struct{ driver.PlainInspector }
+	source    struct{ driver.PlainSource }
+	target    struct{ driver.PlainTarget }
+)
 
-// Attach implements Owner. It starts the command.
-func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) (err error) {
+// Attach implements driver.Lifecycle. It starts the command.
+func (d lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) (err error) {
 	if err := h.AddressFree(ctx, r.Spec); err != nil {
 		return err
 	}
@@ -64,8 +79,8 @@ func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record
 	return start(ctx, h, r)
 }
 
-// Again implements Owner. The command is this host's, unless the workload has its own root.
-func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+// Again implements driver.Lifecycle. The command is this host's, unless the workload has its own root.
+func (d lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	if err := d.CheckAgain(ctx, h, r); err != nil {
 		return err
 	}
@@ -77,8 +92,8 @@ func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record,
 	return start(ctx, h, r)
 }
 
-// CheckAgain implements Owner.
-func (Driver) CheckAgain(ctx context.Context, h *resources.Host, r *records.Record) error {
+// CheckAgain implements driver.Lifecycle.
+func (lifecycle) CheckAgain(ctx context.Context, h *resources.Host, r *records.Record) error {
 	if err := cmp.Or(resources.HasData(*r), knowImage(ctx, h, r)); err != nil {
 		return err
 	}
@@ -160,8 +175,8 @@ func makePlace(ctx context.Context, h *resources.Host, s workload.Spec, p *recor
 	})
 }
 
-// Files implements Owner.
-func (Driver) Files(h *resources.Host, r records.Record) files.List {
+// Files implements driver.Inspector.
+func (inspector) Files(h *resources.Host, r records.Record) files.List {
 	list := append(files.List{files.OutputDir(h.Store.Output(r.Spec.Name))}, files.Volumes(r.Place)...)
 	if r.Place.Root != "" {
 		list = append(list, files.RootDir(r.Place.Root))
@@ -169,8 +184,8 @@ func (Driver) Files(h *resources.Host, r records.Record) files.List {
 	return list
 }
 
-// External implements Source.
-func (Driver) External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error) {
+// External implements driver.Source.
+func (source) External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error) {
 	external := []string{"mnt[" + keeper.OutputInside + "]:" + treestate.OutputKey}
 	for i, v := range r.Place.Mounted() {
 		external = append(external, "mnt["+v.Inside+"]:"+treestate.VolumeKey(i))

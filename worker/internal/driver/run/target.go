@@ -16,8 +16,8 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Expect implements Target. It asks for the programs or the root that this host lacks.
-func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+// Expect implements driver.Target. It asks for the programs or the root that this host lacks.
+func (target) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
 	var wanted *workerapi.Wanted
 	if h.Wants != nil {
 		if wanted, err = h.Wants(ctx, inv); err != nil {
@@ -32,22 +32,22 @@ func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, 
 	return err
 }
 
-// Prepare implements Target.
-func (Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+// Prepare implements driver.Target.
+func (target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
 	return makePlace(ctx, h, r.Spec, &r.Place, true)
 }
 
-// Launch implements Target.
-func (d Driver) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
+// Launch implements driver.Target.
+func (target) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
 	r.Place.Wanted = nil // its root is here by now
-	if err := d.CheckAgain(ctx, h, r); err != nil {
+	if err := (lifecycle{}).CheckAgain(ctx, h, r); err != nil {
 		return err
 	}
 	return start(ctx, h, r)
 }
 
-// Arrive implements Target.
-func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+// Arrive implements driver.Target.
+func (target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return arrival{driver.PlainArrival{Host: h, Record: r}}
 }
 

@@ -6,21 +6,29 @@ import (
 
 	"drover/engine"
 	"drover/internal/model/workload"
+	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
 )
 
-// Driver drives the trees that are adopted by the name of their unit. Once found, they are like any that a service
-// manager has started.
-type Driver struct{ process.Driver }
+// Driver returns the driver of the trees that are adopted by the name of their systemd unit. It differs from package
+// process only in how it finds the tree.
+func Driver() driver.Driver {
+	d := process.Driver()
+	d.Name = "unit"
+	d.Drives = func(s workload.Spec) bool { return s.Find.Unit != "" }
+	d.Lifecycle = lifecycle{d.Lifecycle}
+	return d
+}
 
-// Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool { return s.Find.Unit != "" }
+type (
+	lifecycle struct{ driver.Lifecycle }
+)
 
-// Attach implements Owner.
-func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+// Attach implements driver.Lifecycle.
+func (lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	path, err := supervisor.Unit(ctx, r.Spec.Find.Unit)
 	if err != nil {
 		return err
@@ -28,8 +36,8 @@ func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, 
 	return process.Adopt(ctx, h, r, u, workload.Find{Cgroup: path})
 }
 
-// Locate implements Owner.
-func (Driver) Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
+// Locate implements driver.Lifecycle.
+func (lifecycle) Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
 	path, err := supervisor.Unit(ctx, s.Find.Unit)
 	if err != nil {
 		return engine.Tree{}, err

@@ -37,7 +37,7 @@ type Restorer struct {
 	h   *resources.Host
 	rec records.Record
 	// Missed lists the settings that Restore could not apply.
-	Missed []string
+	Missed *[]string
 }
 
 // NewRestorer returns the engine for all restores of a tree.
@@ -53,10 +53,10 @@ func (r *Restorer) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 	if err != nil {
 		return nil, err
 	}
-	if r.Missed, err = found.Apply(cgroup.Group(req.Cgroup), hold.Pid()); err != nil {
+	if *r.Missed, err = found.Apply(cgroup.Group(req.Cgroup), hold.Pid()); err != nil {
 		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
 	}
-	for _, what := range r.Missed {
+	for _, what := range *r.Missed {
 		r.h.Log.Warn("a rebuilt tree lacks a setting that it had", "workload", r.rec.Spec.Name, "setting", what)
 	}
 	return hold, nil

@@ -1,4 +1,4 @@
-package imported
+package containers
 
 import (
 	"cmp"
@@ -34,8 +34,8 @@ import (
 // mostRecords bounds a container's records, in bytes.
 const mostRecords = 16 << 20
 
-// Judge implements Target.
-func (Driver) Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
+// Check implements driver.Target.
+func (target) Check(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
 	all, err := managerOf(inv.Spec).CheckTarget(ctx, inv)
 	if err != nil || inv.Container == nil {
 		return all, err
@@ -44,21 +44,21 @@ func (Driver) Judge(ctx context.Context, inv workerapi.Inventory) ([]container.F
 	return append(all, more...), err
 }
 
-// Expect implements Target.
-func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+// Expect implements driver.Target.
+func (target) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
 	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
 		return err
 	}
 	return expectContainer(ctx, h, r, inv)
 }
 
-// Prepare implements Target. The container's runtime makes the cgroup later.
-func (Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+// Prepare implements driver.Target. The container's runtime makes the cgroup later.
+func (target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
 	return h.Make(ctx, r.Spec, &r.Place, true, r.Place.Container.MakeStaging)
 }
 
-// Arrive implements Target.
-func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+// Arrive implements driver.Target.
+func (target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return &arrival{driver.PlainArrival{Host: h, Record: r}, newImporter()}
 }
 
@@ -317,7 +317,7 @@ func (s *arrival) Sync(ctx context.Context) error {
 	c := s.Record.Place.Container
 	err := managerOf(r.Spec).Settle(ctx, *c)
 	if err == nil {
-		err = Driver{}.Refresh(ctx, &r)
+		err = source{}.Refresh(ctx, &r)
 	}
 	if err == nil && r.Place.Container != nil {
 		if err = r.Place.Container.ShareShm(); !s.Host.InCgroup(r.Pid, r.Place.Cgroup) {

@@ -1,6 +1,6 @@
-// Package imported is the driver of docker's and podman's containers. This file adopts and dumps one, send.go sends its
+// Package containers is the driver of docker's and podman's containers. This file adopts and dumps one, send.go sends its
 // image and its records, and target.go restores it. restore.go does both for checkpoints and restore points.
-package imported
+package containers
 
 import (
 	"cmp"
@@ -35,11 +35,28 @@ import (
 	"drover/worker/internal/tree/external"
 )
 
-// Driver drives the containers of all managers.
-type Driver struct{ driver.Plain }
+// Driver returns the driver of docker's and podman's containers.
+func Driver() driver.Driver {
+	return driver.Driver{
+		Name:      "containers",
+		Drives:    func(s workload.Spec) bool { return s.IsContainer() },
+		Lifecycle: lifecycle{},
+		Inspector: inspector{},
+		Guard:     guard{},
+		Source:    source{},
+		Target:    target{},
+		Storer:    storer{},
+	}
+}
 
-// Drives implements Driver.
-func (Driver) Drives(s workload.Spec) bool { return s.IsContainer() }
+type (
+	lifecycle struct{ driver.PlainLifecycle }
+	inspector struct{ driver.PlainInspector }
+	guard     struct{ driver.PlainGuard }
+	source    struct{ driver.PlainSource }
+	target    struct{ driver.PlainTarget }
+	storer    struct{ driver.PlainStorer }
+)
 
 // flowsImage lies among the images, and lists the connections to the container's published ports.
 const flowsImage = "drover-flows.img"
@@ -69,8 +86,8 @@ func makeStandIn(h *resources.Host, r records.Record) error {
 	return standIn(h, r.Spec.Name).Make(h.CRIU)
 }
 
-// Attach implements Owner. It refuses a container that could not even move cold.
-func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+// Attach implements driver.Lifecycle. It refuses a container that could not even move cold.
+func (lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	_, name := r.Spec.Container()
 	c, report, err := find(ctx, h, r.Spec, name)
 	if err := cmp.Or(err, container.ColdRefusal(report.Remarks)); err != nil {
@@ -82,8 +99,8 @@ func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, 
 	return watch(ctx, h, r, u, c, report)
 }
 
-// Again implements Owner. A unit makes a new container at each start, and a user may make one of the same name.
-func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+// Again implements driver.Lifecycle. A unit makes a new container at each start, and a user may make one of the same name.
+func (lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	was, name := *h.Store.Get(r.Spec.Name).Place.Container, r.Service.Name
 	if was.Unit.Name != "" {
 		name = cmp.Or(supervisor.ContainerIn(filepath.Join(h.Mount, was.Unit.Cgroup)), name)
@@ -110,8 +127,8 @@ func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u
 	return watch(ctx, h, r, u, c, report)
 }
 
-// Locate implements Owner.
-func (Driver) Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
+// Locate implements driver.Lifecycle.
+func (lifecycle) Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
 	_, name := s.Container()
 	c, report, err := find(ctx, h, s, name)
 	return engine.Tree{Pid: c.Pid, Cgroup: filepath.Join(h.Mount, report.Needs.Cgroup)}, err
@@ -144,14 +161,14 @@ func watch(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 	return process.Watch(ctx, h, r, u, c.Pid)
 }
 
-// Examine implements Source.
-func (Driver) Examine(ctx context.Context, w workload.Status) (*container.Report, error) {
+// Examine implements driver.Inspector.
+func (inspector) Examine(ctx context.Context, w workload.Status) (*container.Report, error) {
 	report, err := supervisor.ExamineContainer(ctx, container.IDIn(w.Cgroup), w.Spec)
 	return &report, err
 }
 
-// Refresh implements Source. It fails if the manager has another process for that container.
-func (Driver) Refresh(ctx context.Context, r *records.Record) error {
+// Refresh implements driver.Source. It fails if the manager has another process for that container.
+func (source) Refresh(ctx context.Context, r *records.Record) error {
 	was := r.Place.Container
 	if was == nil {
 		return nil
@@ -168,13 +185,13 @@ func (Driver) Refresh(ctx context.Context, r *records.Record) error {
 	return nil
 }
 
-// Bar implements Source.
-func (Driver) Bar(r records.Record) error {
+// BlockStarts implements driver.Guard.
+func (guard) BlockStarts(r records.Record) error {
 	return errs.WrapAs(errs.Failed, managerOf(r.Spec).BlockStarts(*r.Place.Container), "keep container %.12s from being started", r.Place.Container.ID)
 }
 
-// Files implements Owner. It adds the writable layer and the log.
-func (Driver) Files(_ *resources.Host, r records.Record) files.List {
+// Files implements driver.Inspector. It adds the writable layer and the log.
+func (inspector) Files(_ *resources.Host, r records.Record) files.List {
 	c, list := r.Place.Container, files.Volumes(r.Place)
 	if r.State == records.Reserved {
 		return append(list, staged(*c)...)
@@ -191,11 +208,11 @@ func layerDir(host string) files.Dir {
 	return files.Dir{Number: files.Layer, Inside: "/", Host: host, About: mirror.Layer}
 }
 
-// NetNS implements Owner.
-func (Driver) NetNS(_ *resources.Host, r records.Record) string { return r.Place.Container.NetNS() }
+// NetNS implements driver.Inspector.
+func (inspector) NetNS(_ *resources.Host, r records.Record) string { return r.Place.Container.NetNS() }
 
-// Tmpfs implements Owner. It includes /dev/shm, but not mounts that only mask a directory.
-func (Driver) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, error) {
+// Tmpfs implements driver.Inspector. It includes /dev/shm, but not mounts that only mask a directory.
+func (inspector) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, error) {
 	all, err := tmpfs.Own(r.Pid, r.Pids(), r.Place.Container.Shm)
 	return slices.DeleteFunc(all, func(o tmpfs.Opened) bool {
 		hides := slices.ContainsFunc(dump.External, func(e string) bool { return strings.HasPrefix(e, "mnt["+o.Inside+"]:") })
@@ -206,8 +223,8 @@ func (Driver) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, erro
 	}), err
 }
 
-// External implements Source.
-func (Driver) External(_ context.Context, _ *resources.Host, r records.Record) ([]string, error) {
+// External implements driver.Source.
+func (source) External(_ context.Context, _ *resources.Host, r records.Record) ([]string, error) {
 	all, err := r.Place.Container.External()
 	if resources.GonePid(r.Pid) {
 		return all, nil
@@ -215,8 +232,8 @@ func (Driver) External(_ context.Context, _ *resources.Host, r records.Record) (
 	return all, err
 }
 
-// Dumper implements Source.
-func (Driver) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
+// Dumper implements driver.Source.
+func (source) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
 	return containerDumper{e, h.Address(r.Spec).Addr(), r.Place.Container, r.Role == migration.Source}
 }
 
@@ -276,16 +293,16 @@ func noSessions(t engine.Tree) error {
 	return err
 }
 
-// Remove implements Owner.
-func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+// Remove implements driver.Lifecycle.
+func (d lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
 	if r.Place.Container == nil { // its adoption has not got that far
-		return d.Plain.Remove(ctx, h, r, fate)
+		return d.PlainLifecycle.Remove(ctx, h, r, fate)
 	}
 	return h.TearDown(ctx, r.Spec, r.Place, fate, func(ctx context.Context) error { return tearDownContainer(ctx, h, r.Spec, r.Place, fate) })
 }
 
-// Retire implements driver.Driver for the container's Quadlet and compose files.
-func (Driver) Retire(ctx context.Context, r records.Record) error {
+// Retire implements driver.Guard for the container's Quadlet and compose files.
+func (guard) Retire(ctx context.Context, r records.Record) error {
 	err := r.Service.RetireUnit(ctx)
 	if c := r.Place.Container; c != nil {
 		err = errors.Join(err, c.Depart(ctx))
@@ -293,25 +310,25 @@ func (Driver) Retire(ctx context.Context, r records.Record) error {
 	return err
 }
 
-// Guarded implements Owner. A pod's container is barred only while it moves, in a directory that is the kubelet's.
-func (Driver) Guarded(r records.Record) *container.Container {
+// Guarded implements driver.Guard. A pod's container is barred only while it moves, in a directory that is the kubelet's.
+func (guard) Guarded(r records.Record) *container.Container {
 	if c := r.Place.Container; c != nil && c.Pod == nil && !r.Service.IsUnit() && c.ID == r.Service.Name {
 		return c
 	}
 	return nil
 }
 
-// Cede implements Owner for the container's compose files. A unit has its drop-in.
-func (Driver) Cede(r records.Record) error {
+// Relinquish implements driver.Guard for the container's compose files. A unit has its drop-in.
+func (guard) Relinquish(r records.Record) error {
 	if r.Place.Container == nil {
 		return nil
 	}
 	return r.Place.Container.RetireDefinitions()
 }
 
-// Renew implements Owner for a container of the same name, as Again does. The caller's next call notices a manager that
+// Renew implements driver.Guard for a container of the same name, as Again does. The caller's next call notices a manager that
 // does not answer.
-func (Driver) Renew(ctx context.Context, h *resources.Host, r *records.Record) {
+func (guard) Renew(ctx context.Context, h *resources.Host, r *records.Record) {
 	was := r.Place.Container
 	if was == nil || r.Service.Unit != "" {
 		return

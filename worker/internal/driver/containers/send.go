@@ -1,4 +1,4 @@
-package imported
+package containers
 
 import (
 	"bufio"
@@ -14,8 +14,8 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Send implements Source.
-func (Driver) Send(ctx context.Context, h *resources.Host, r records.Record, stage driver.Stage, conn io.ReadWriter) (sent bool, err error) {
+// Send implements driver.Source.
+func (source) Send(ctx context.Context, h *resources.Host, r records.Record, stage driver.Stage, conn io.ReadWriter) (sent bool, err error) {
 	if stage == driver.Image {
 		return sendImage(ctx, r, conn)
 	}

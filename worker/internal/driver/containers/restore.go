@@ -1,4 +1,4 @@
-package imported
+package containers
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 	"drover/worker/internal/supervisor"
 )
 
-// Setup implements Source.
-func (Driver) Setup(ctx context.Context, h *resources.Host, r records.Record) (driver.Setup, error) {
+// Setup implements driver.Storer.
+func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (driver.Setup, error) {
 	c, dir := *r.Place.Container, standIn(h, r.Spec.Name)
 	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec.WithFound(nil))
 	if err := cmp.Or(err, container.Refusal(report.Remarks), makeStandIn(h, r)); err != nil {
@@ -34,19 +34,19 @@ func (Driver) Setup(ctx context.Context, h *resources.Host, r records.Record) (d
 	return driver.Setup{Container: saved}, err
 }
 
-// SaveImage implements Source.
-func (Driver) SaveImage(ctx context.Context, r records.Record, to io.Writer) error {
+// SaveImage implements driver.Storer.
+func (storer) SaveImage(ctx context.Context, r records.Record, to io.Writer) error {
 	return managerOf(r.Spec).SaveImage(ctx, r.Place.Container.Image, to)
 }
 
-// Install implements Target. It refuses what the doctor would, and loads the image, which then stays.
-func (d Driver) Install(ctx context.Context, h *resources.Host, r *records.Record, _ *resources.Undo, from driver.Stored) error {
+// Install implements driver.Storer. It refuses what the doctor would, and loads the image, which then stays.
+func (storer) Install(ctx context.Context, h *resources.Host, r *records.Record, _ *resources.Undo, from driver.Stored) error {
 	if from.Container == nil {
 		return errs.New(errs.Invalid, "it does not have the container's records")
 	}
 	var found []container.Finding
 	refusal := func(needs workerapi.Container) (err error) {
-		found, err = d.Judge(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
+		found, err = target{}.Check(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
 		return cmp.Or(err, container.Refusal(found))
 	}
 	afresh := from.Container.Needs // without what only the processes depend on
@@ -80,8 +80,8 @@ func givingWay(h *resources.Host, r records.Record, needs workerapi.Container) *
 	return &needs
 }
 
-// ExpectService implements Target.
-func (Driver) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
+// ExpectService implements driver.Target.
+func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
 	if inv.Container == nil {
 		return nil
 	}
