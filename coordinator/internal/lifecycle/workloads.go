@@ -48,7 +48,8 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}
-	if manager, _ := req.Spec.Container(); (manager == workload.Docker || manager == workload.Kube) && l.node.Format() < workload.DockerFormat {
+	if l.node.Format() < req.Spec.Traits().RecordFormat {
+		manager, _ := req.Spec.Container()
 		return api.Workload{}, errs.New(errs.Unavailable, "containers of %s need a newer release than a coordinator of this cluster runs", manager).
 			WithNext("upgrade the coordinators that drover status names")
 	}

@@ -230,7 +230,7 @@ func (pr *Protector) examinePointHost(
 	ctx context.Context, w record.Workload, host string,
 ) (none protect.Refusal, err error) {
 	for _, each := range []string{w.Owner, host} {
-		if w.Spec.Traits().Imported && pr.fleet.Report(each).Facts.Format < wholeFormat {
+		if w.Spec.Traits().FromImage && pr.fleet.Report(each).Facts.Format < wholeFormat {
 			return protect.Refusal{Why: "the release of " + each + " has no restore points of containers", Mend: "upgrade drover on " + each}, nil
 		}
 	}

@@ -69,7 +69,7 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	case w.Ended():
 		return api.Workload{}, errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, w.Life).
 			WithNext("drover show %s", name)
-	case w.Spec.Pod != nil:
+	case w.Spec.Traits().Transient:
 		return api.Workload{}, errs.New(errs.Refused, "%s is a container of a pod, and a workload only while that moves", name).WithNext("see docs/kubernetes.md")
 	}
 	pr.protections.again(name) // what its host has refused may be fixed

@@ -3,44 +3,103 @@ package workload
 // Traits are what a workload's driver does and allows. They follow from the spec and are not stored. Code outside the
 // drivers asks for a trait, never for the kind.
 type Traits struct {
-	// Sandboxed says that drover starts the tree, and makes its root, mounts and namespaces on every host. Otherwise
-	// the tree was there first, and sees the files of its host or of its manager.
+	// Sandboxed says that drover starts the process tree, and makes its root, mounts and namespaces on every host.
+	// Otherwise the tree was adopted, and sees the files of its host or of its container manager.
 	Sandboxed bool
-	// OwnOutput says that drover keeps its stdout and stderr, which move with it.
+	// OwnOutput says that drover keeps the tree's stdout and stderr in files, which move with the tree.
 	OwnOutput bool
-	// OwnTmpfs says that its tmpfs mounts are not the host's, so their files move with it.
+	// OwnTmpfs says that the tree's tmpfs mounts are not the host's, so their files move with the tree.
 	OwnTmpfs bool
-	// Imported says that a container manager builds its place on the target, from an image and records.
-	Imported bool
-	// GivenNetwork says that its manager sets up all of its network namespace, differently on each host.
+	// OwnSharedMemory says that whoever starts the tree provides its /dev/shm and its IPC namespace, so drover does not
+	// search the host's for objects of the tree.
+	OwnSharedMemory bool
+	// OwnRoot says that the tree's root directory is not the host's, so the tree does not read the host's /etc.
+	OwnRoot bool
+	// FromImage says that the tree's root is a container image plus a writable layer. Moves and restore points carry
+	// these two, and no single programs or libraries.
+	FromImage bool
+	// NamedVolumes says that the tree's manager lists its data directories, which cannot change while it runs. For other
+	// trees drover finds them from the open files.
+	NamedVolumes bool
+	// SetDirectory is a made-up path that stands for the directories which the manager gives to all members of the
+	// workload's set, such as a pod's emptyDir volumes. It is empty if there are none.
+	SetDirectory string
+
+	// Bridged says that if the tree has a network namespace, its manager connects that to the host, typically by a bridge
+	// with NAT. The workload's address and its published ports are in the host's namespace.
+	Bridged bool
+	// GivenNetwork says that the manager sets up all of the tree's network namespace, differently on each host.
 	GivenNetwork bool
-	// SetNetwork says that all members of its set are in that namespace.
+	// SetNetwork says that all members of the workload's set share one network namespace.
 	SetNetwork bool
-	// Restarts says that something other than drover may start the program again, and that its processes may outlive
-	// its root. Supervised says that the user has named what does so.
+	// CarriesNetworks says that checkpoints define the manager's networks, which a restore creates if they are missing.
+	CarriesNetworks bool
+
+	// Recreated says that a manager creates the tree's cgroup, mounts and namespaces from its own records: on the target
+	// of a move or a restore, and whenever its user replaces the container. So drover has to carry those records, and to
+	// ask the manager where the tree is.
+	Recreated bool
+	// LocksTarget says that the manager on a move's target holds host-wide locks while it waits for the tree.
+	LocksTarget bool
+	// SlowManager says that asking the manager for the tree's state is costly, so it should be polled less often.
+	SlowManager bool
+	// MayBeService says that the tree was adopted from among the host's own processes, so a service manager may own it.
+	MayBeService bool
+	// Restarts says that something other than drover may start the program again, and that the tree's processes may
+	// survive its root. Supervised says that the user has named the unit or container that does so.
 	Restarts, Supervised bool
-	// StaysStopped says that it can be left stopped.
+	// StaysStopped says that a move or a checkpoint can leave the tree stopped.
 	StaysStopped bool
-	// Apart says that it is a drill's copy of a tree that drover has not started. It has a network and mounts of its own,
-	// and no manager.
+	// Transient says that the workload exists only for one move, and is removed afterwards.
+	Transient bool
+	// Apart says that the tree is a drill's copy of an adopted tree. It has a network and mounts of its own, and no manager.
 	Apart bool
+	// RecordFormat is the oldest format of the cluster's record whose coordinators can handle the workload, or 0 for any.
+	RecordFormat int
+
+	// Container says that a container manager runs the tree. It is for wording advice. To decide what to do, use the trait
+	// that names the reason: a test in internal/layout limits the uses of this one.
+	Container bool
+	// Imported is the released name of Container.
+	Imported bool
 }
 
 // Nowhere is the Spec.Link of a drill's copy, whose packets reach nobody. No real link can have this name.
 const Nowhere = "/nowhere"
 
-// Traits returns those of the workload's driver.
+// Traits returns the traits of the workload.
 func (s Spec) Traits() Traits {
+	t := s.driverTraits()
+	t.OwnRoot, t.Transient = t.FromImage || s.Rootfs != "", s.Pod != nil
+	switch manager, _ := s.Container(); manager {
+	case Docker:
+		t.RecordFormat, t.CarriesNetworks = DockerFormat, true
+	case Kube:
+		t.RecordFormat = DockerFormat
+	}
+	if uid, _ := s.PodContainer(); uid != "" {
+		t.SetDirectory = "/pod/" + uid
+	}
+	return t
+}
+
+// driverTraits returns the traits that depend on which driver runs the workload.
+func (s Spec) driverTraits() Traits {
 	switch {
 	case s.Kind == Run:
-		return Traits{Sandboxed: true, OwnOutput: true, OwnTmpfs: true, StaysStopped: true}
+		return Traits{Sandboxed: true, OwnOutput: true, OwnTmpfs: true, OwnSharedMemory: true, StaysStopped: true}
 	case s.Link == Nowhere:
 		return Traits{Apart: true}
 	case s.IsContainer():
 		manager, _ := s.Container()
-		return Traits{OwnTmpfs: true, Imported: true, GivenNetwork: manager != Podman, SetNetwork: manager == Kube, Restarts: true, Supervised: true}
+		return Traits{
+			OwnTmpfs: true, OwnSharedMemory: true, FromImage: true, NamedVolumes: true,
+			Bridged: true, GivenNetwork: manager != Podman, SetNetwork: manager == Kube,
+			Recreated: true, LocksTarget: true, SlowManager: true, Restarts: true, Supervised: true,
+			Container: true, Imported: true,
+		}
 	}
-	return Traits{Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}
+	return Traits{MayBeService: s.Kind == Adopt, Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}
 }
 
 // HasOwnNetwork reports whether drover makes a network namespace for the workload.

@@ -13,7 +13,7 @@ import (
 // onBridges returns the containers that have networks of their own.
 func onBridges(here []workload.Status) (all []peers.Workload) {
 	for _, w := range here {
-		if w.Spec.Traits().Imported && proc.Namespace(w.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
+		if w.Spec.Traits().Bridged && proc.Namespace(w.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
 			address, _ := prefixOf(w.Spec)
 			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Address: address.Addr(), NetNS: proc.Path(w.Pid, "ns/net")})
 		}
@@ -29,7 +29,7 @@ func (l *inspection) networkTies(all ties, name string, here []workload.Status) 
 	}
 	workloads := map[string]string{}
 	for _, w := range here {
-		if w.Spec.Traits().Imported {
+		if w.Spec.Traits().Bridged {
 			workloads[container.IDIn(w.Cgroup)] = w.Name
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // Configuration outlines what a tree would read of this host's /etc, for a checkpoint or a restore point. unit is its
 // service, or "". The result is nil if it takes no configuration from its host.
 func Configuration(ctx context.Context, spec workload.Spec, t engine.Tree, unit string) (*workerapi.Configuration, error) {
-	if spec.Traits().Imported || spec.Rootfs != "" {
+	if spec.Traits().OwnRoot {
 		return nil, nil //nolint:nilnil // see above
 	}
 	l, err := lookAt(ctx, t, spec, 0, workerapi.HostFacts{})

@@ -36,7 +36,7 @@ func (m hostMemory) has(st unix.Stat_t) bool {
 
 // lookAtHostMemory finds that of an adopted tree.
 func (l *inspection) lookAtHostMemory(root int) (err error) {
-	if t := l.spec.Traits(); t.Sandboxed || t.Imported {
+	if l.spec.Traits().OwnSharedMemory {
 		return nil
 	}
 	m, pids := &l.seen.memory, l.pids()
@@ -87,7 +87,7 @@ func judgeHostMemory(f *findings, o *engine.Options, inv workerapi.Inventory, s 
 	case m.filtered:
 		f.no("shm", ownIPC, has+"a seccomp filter: that needs x86-64")
 	}
-	if t := inv.Spec.Traits(); inv.OwnIPCNS && !t.Sandboxed && !t.Imported && len(s.shm) > 0 && s.shm[0].comm == "postgres" {
+	if inv.OwnIPCNS && !inv.Spec.Traits().OwnSharedMemory && len(s.shm) > 0 && s.shm[0].comm == "postgres" {
 		f.warn("shm", "start it only through its unit, or restart it without `unshare --ipc`",
 			"PostgreSQL has an IPC namespace of its own: a server that is started by hand does not notice its leftover backends")
 	}
@@ -116,7 +116,7 @@ func (l *inspection) sharers(w workload.Status) error {
 
 // closedMemory warns of files in the host's /dev/shm that may be the tree's, and would stay.
 func (l *inspection) closedMemory() error {
-	if t := l.spec.Traits(); t.Sandboxed || t.Imported {
+	if l.spec.Traits().OwnSharedMemory {
 		return nil
 	}
 	closed, err := shmfiles.Closed(l.spec, l.pids(), l.seen.memory.files)

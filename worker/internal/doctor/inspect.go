@@ -181,7 +181,7 @@ func (l *inspection) namespaces(root int) {
 
 // lookAtSandbox notes whether an adopted tree is a service, and has a sandbox that another host can make for it.
 func (l *inspection) lookAtSandbox(t engine.Tree) {
-	if traits := l.spec.Traits(); !traits.Restarts || traits.Imported {
+	if !l.spec.Traits().MayBeService {
 		return
 	}
 	l.seen.service = strings.HasSuffix(t.Cgroup, ".service")
@@ -202,7 +202,7 @@ func (l *inspection) hasOwnMounts() bool { return l.inv.OwnMountNS && !l.seen.se
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
 func (l *inspection) address() {
 	ns := ""
-	if l.inv.OwnNetNS && !l.spec.Traits().Imported { // a container's address is in the host's network
+	if l.inv.OwnNetNS && !l.spec.Traits().Bridged { // a container's address is in the host's network
 		ns = proc.Path(l.procs[0].pid, "ns/net")
 	}
 	if a, ok := prefixOf(l.spec); ok && network.HasCarrier(ns, a.Addr()) { // else the target must not wait for an answer

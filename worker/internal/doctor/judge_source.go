@@ -146,7 +146,7 @@ func judgeTerminals(f *findings, o *engine.Options, inv workerapi.Inventory, s s
 	switch {
 	case len(s.terminals) > 0:
 		fix := "start it without one: setsid PROGRAM </dev/null >LOG 2>&1"
-		if inv.Spec.Traits().Imported {
+		if inv.Spec.Traits().Container {
 			fix = "start it without --tty"
 		}
 		f.no("terminal", fix, "process %s uses terminal %s, which shows on this host", s.terminals[0], s.terminals[0].what)

@@ -14,7 +14,7 @@ import (
 
 // manager checks what would restart an adopted tree when it ends here.
 func (l *inspection) manager(ctx context.Context, w workload.Status) error {
-	if t := w.Spec.Traits(); !t.Restarts || t.Imported {
+	if !w.Spec.Traits().MayBeService {
 		return nil
 	}
 	watch, err := supervisor.Of(ctx, w.Pid)

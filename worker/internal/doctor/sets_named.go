@@ -32,7 +32,7 @@ func endpointsOf(w workload.Status) []string {
 			}
 		}
 	}
-	if p.Names = append(discover.NamesOf(programs), w.Spec.Find.Unit); w.Spec.Rootfs != "" || w.Spec.Traits().Imported {
+	if p.Names = append(discover.NamesOf(programs), w.Spec.Find.Unit); w.Spec.Traits().OwnRoot {
 		p = configuration.Program{} // it does not read the host's files
 	}
 	return configuration.Host{Moves: func(string) bool { return false }}.Endpoints(p, words)

@@ -23,7 +23,7 @@ func (l *inspection) tails() {
 			continue
 		}
 		say := f.warn
-		if i == 0 || l.spec.Traits().Imported {
+		if i == 0 || l.spec.Traits().Container {
 			say = f.no
 		}
 		say("processes", "start it as `tail ---disable-inotify`, with three dashes",

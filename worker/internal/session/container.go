@@ -45,7 +45,7 @@ func (s *source) sendRecords(ctx context.Context) error {
 // container.
 func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.SourceContainer, io.ReadWriter) error) error {
 	c, ok := s.tree.(tree.SourceContainer)
-	if !ok || !s.req.Spec.Traits().Imported {
+	if !ok || !s.req.Spec.Traits().Recreated {
 		return nil
 	}
 	conn, err := s.host.cfg.Dial(ctx, link.ChannelFiles, s.req.Target, transferOf(s.req), s.req.Permit)
@@ -63,7 +63,7 @@ func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.
 func (t *target) answerContainer(ctx context.Context, about byte, conn io.ReadWriter) error {
 	c, ok := t.reservation.(tree.ContainerReservation)
 	switch {
-	case !ok || !t.req.Spec.Traits().Imported || t.req.DryRun:
+	case !ok || !t.req.Spec.Traits().Recreated || t.req.DryRun:
 		return errs.New(errs.Invalid, "migration %s moves no container", t.req.Migration)
 	case about == askImage:
 		return c.TakeImage(ctx, conn)

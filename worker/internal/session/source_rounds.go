@@ -25,7 +25,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		return err
 	}
 	s.ask(ctx)
-	asked, recordsDue := false, s.req.Spec.Traits().Imported
+	asked, recordsDue := false, s.req.Spec.Traits().Recreated
 	for state := (cutover.State{}); ; {
 		priority := s.yielding()
 		if !asked && state.Closes(s.limits, s.rounds) {

@@ -184,7 +184,7 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 	if treestate.AddsToNetwork(req.Images) {
 		m.Format = max(m.Format, networkFormat)
 	}
-	if manager, _ := m.Spec.Container(); m.Spec.Network != "" || manager == workload.Docker {
+	if m.Spec.Network != "" || m.Spec.Traits().CarriesNetworks {
 		m.Format = routedFormat
 	}
 	if m.Options.IPCState || files.Exists(filepath.Join(files.Through(req.Images), image.MessageQueues)) {

@@ -47,7 +47,7 @@ func (c *Checkpoint) Close() {
 // and the total size.
 func (c *Checkpoint) Seal(ctx context.Context, m Manifest) (digest string, size int64, err error) {
 	part := files.Programs
-	if m.Spec.Traits().Imported {
+	if m.Spec.Traits().FromImage {
 		part = files.Image
 	}
 	if err := c.copies.root.MkdirAll(points.CopyPath(part), 0o700); err != nil {

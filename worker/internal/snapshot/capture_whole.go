@@ -41,7 +41,7 @@ const (
 func (c *capture) askManager(ctx context.Context) (err error) {
 	begun := time.Now()
 	switch {
-	case c.whole.omitted && c.Record.Spec.Traits().Imported:
+	case c.whole.omitted && c.Record.Spec.Traits().FromImage:
 		return errs.New(errs.Refused, "a host that is to store its points could not restore a container").WithNext("upgrade drover there")
 	case c.whole.omitted || begun.Before(c.whole.askAgain):
 		return nil
@@ -58,7 +58,7 @@ func (c *capture) askManager(ctx context.Context) (err error) {
 
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
-	if !c.whole.omitted && !r.Spec.Traits().Imported {
+	if !c.whole.omitted && !r.Spec.Traits().FromImage {
 		c.whole.programs.OwnRoot, c.whole.programs.Seated = r.Place.Root != "", options.FromInside()
 		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
@@ -72,7 +72,7 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 		return nil
 	}
 	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true}
-	if m.Spec.Traits().Imported {
+	if m.Spec.Traits().FromImage {
 		err := c.sendImage(ctx, out)
 		m.Format, m.Image = max(m.Format, wholeFormat), c.whole.image
 		return err

@@ -103,7 +103,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		return err
 	}
 	r.Runs(s.Pid, s.Birth, final == migration.Stopped)
-	if err := Reach(ctx, h, *r); err != nil || !r.Spec.Traits().Imported {
+	if err := Reach(ctx, h, *r); err != nil || !r.Spec.Traits().Recreated {
 		return err
 	}
 	starting := *r // until its manager has it

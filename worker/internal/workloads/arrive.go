@@ -121,7 +121,7 @@ func (h *Host) changeKeeper(ctx context.Context, e *entry, r records.Record) err
 // caller holds e's turn.
 func (h *Host) renewKeeper(ctx context.Context, e *entry) error {
 	r := h.record(e)
-	if r.State != workload.Running || !r.Place.Foreign || r.Service.Name == "" || r.Spec.Traits().Imported {
+	if r.State != workload.Running || !r.Place.Foreign || r.Service.Name == "" || r.Spec.Traits().Recreated {
 		return nil
 	}
 	pid, unknown := h.here.Keeper(e.name).Pid(ctx) // the dump starts one that is missing

@@ -39,7 +39,7 @@ func (h *Host) dumpOptions(ctx context.Context, r records.Record) (engine.Option
 // turn.
 func (h *Host) refresh(ctx context.Context, e *entry) (records.Record, error) {
 	r := h.record(e)
-	if !r.Spec.Traits().Imported || r.State != workload.Running {
+	if !r.Spec.Traits().Recreated || r.State != workload.Running {
 		return r, nil
 	}
 	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {

@@ -17,7 +17,7 @@ import (
 
 // withFound returns r with its tree's currently discovered directories. Do not store the result.
 func (h *Host) withFound(ctx context.Context, r records.Record) (records.Record, error) {
-	if r.Spec.Traits().Imported {
+	if r.Spec.Traits().NamedVolumes {
 		return withNamedVolumes(ctx, r)
 	}
 	if h.cfg.Find == nil || !r.Spec.FindVolumes {
@@ -61,7 +61,7 @@ const (
 // includes them.
 func (t *taker) hasAllFound(ctx context.Context) error {
 	begun, had := time.Now(), t.Record
-	if begun.Before(t.nextSearch) || had.Spec.Traits().Imported { // a running container gets no more volumes
+	if begun.Before(t.nextSearch) || had.Spec.Traits().NamedVolumes { // a running container gets no more volumes
 		return nil
 	}
 	now, err := t.h.withFound(ctx, had)

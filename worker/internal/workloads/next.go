@@ -60,7 +60,7 @@ type waiter struct {
 
 // pause returns the time until the next look. podman is asked by a program, which takes a tenth of a second.
 func (w *waiter) pause() time.Duration {
-	if w.fails != "" || w.h.record(w.e).Spec.Traits().Imported {
+	if w.fails != "" || w.h.record(w.e).Spec.Traits().SlowManager {
 		return 5 * lookEvery
 	}
 	return lookEvery
@@ -154,7 +154,7 @@ func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error
 			return nil // the manager's answer is out of date by now
 		}
 	}
-	if w.now.Up || r.Spec.Traits().Imported && !r.End.Restarts() { // a container may have been made anew
+	if w.now.Up || r.Spec.Traits().Recreated && !r.End.Restarts() { // a container may have been made anew
 		if err := h.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
 			return err
 		}

@@ -125,7 +125,7 @@ func (l *sourceTree) Carry(ctx context.Context, f func(tree.CarriedFile, io.Read
 // Supply implements tree.Supplier.
 func (l *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := l.rec.Spec.Traits(); {
-	case t.Imported, w.Root && !t.Sandboxed:
+	case t.FromImage, w.Root && !t.Sandboxed:
 		return errs.New(errs.Invalid, "workload %s is adopted: that cannot come along with it", l.e.name)
 	case !t.OwnOutput:
 		if err := os.MkdirAll(l.h.store.Output(l.e.name), 0o700); err != nil {

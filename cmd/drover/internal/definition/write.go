@@ -12,7 +12,7 @@ import (
 // the variables of their environments under env_keep.
 func Write(w io.Writer, workloads []api.Workload, groups []api.WorkloadGroup, values bool) {
 	// Kubernetes defines the containers of pods.
-	workloads = slices.DeleteFunc(slices.Clone(workloads), func(l api.Workload) bool { return l.Spec.Pod != nil })
+	workloads = slices.DeleteFunc(slices.Clone(workloads), func(l api.Workload) bool { return l.Spec.Traits().Transient })
 	used := map[string]bool{}
 	for _, l := range workloads {
 		used[l.Group] = true

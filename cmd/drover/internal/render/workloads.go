@@ -92,7 +92,7 @@ func (v Workload) WriteText(w io.Writer) {
 	Fact(w, "state", StateOf(l))
 	Because(w, l.Reasons)
 	restartFacts(w, l)
-	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil && spec.Pod == nil {
+	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil && !spec.Traits().Transient {
 		Fact(w, "start anew", StartLine(spec, l.Owner))
 	}
 	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && (s.End == nil || s.End.Cause == workload.Finished) && s.Exited.Sub(s.Started) < 2*time.Second {

@@ -129,7 +129,7 @@ func (c contract) describes(r records.Record) workerapi.Inventory {
 		}
 	}
 	report, err := c.d.Inspector.Examine(ctx, workload.Status{Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
-	if c.must("Examine", err); (report != nil) != traits.Imported {
+	if c.must("Examine", err); (report != nil) != traits.Container {
 		c.Fatalf("its manager reports %+v", report)
 	}
 	if report != nil {

@@ -19,8 +19,8 @@ type Member struct {
 // MemberOf describes a workload in a migration.
 func MemberOf(s workload.Spec, id migration.ID) Member {
 	m := Member{Name: s.Name, Migration: id}
-	if uid, _ := s.PodContainer(); uid != "" { // it stands for the pod's directories, which the driver lists
-		m.Dirs = []string{"/pod/" + uid}
+	if dir := s.Traits().SetDirectory; dir != "" {
+		m.Dirs = []string{dir}
 	}
 	for _, v := range s.Volumes {
 		if !v.Shared {

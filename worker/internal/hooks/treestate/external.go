@@ -30,7 +30,7 @@ func (c cutter) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, 
 		Spec: spec, Options: req.Options, Leaves: c.rec.Role == migration.Source, Address: c.h.Address(spec).Addr(),
 		OwnNetwork: proc.Namespace(req.Tree.Pid, "net") != proc.Namespace(proc.ThisThread, "net"),
 	}
-	if spec.Traits().Imported && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections && !spec.Relays() {
+	if spec.Traits().Bridged && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections && !spec.Relays() {
 		AlsoAtFreeze(&req, func() (err error) {
 			var flows []network.Flow
 			if policy.Address.IsValid() {

@@ -66,7 +66,7 @@ func AtPort(at netip.AddrPort) (Service, bool) {
 // OfCache returns the service whose cache a workload sees at a path.
 func OfCache(spec workload.Spec, path string) (Service, bool) {
 	return find(func(s Service) bool {
-		return slices.ContainsFunc(s.Caches, func(c string) bool { return strings.HasPrefix(path, c) }) && spec.Rootfs == "" && !spec.Traits().Imported
+		return slices.ContainsFunc(s.Caches, func(c string) bool { return strings.HasPrefix(path, c) }) && !spec.Traits().OwnRoot
 	})
 }
 
