@@ -8,10 +8,5 @@ package session
 import "drover/worker/internal/session"
 
 type (
-	Config   = session.Config
 	Registry = session.Registry
-)
-
-var (
-	New = session.New
 )

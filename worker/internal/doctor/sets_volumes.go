@@ -13,7 +13,7 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// sharersOf returns the other workloads with which a directory could move in a set; see volumes.Company.
+// sharersOf returns the other workloads with which a directory could move in a set; see volumes.Common.
 func sharersOf(name, dir string, here []workload.Status, m mounts.Table) (all []workload.Status) {
 	plain := func(dir string) bool { return mounts.Resolve(dir) == filepath.Clean(dir) && !volumes.IsFile(dir) }
 	for _, w := range here {

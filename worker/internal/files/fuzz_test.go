@@ -11,7 +11,6 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/records"
-	"drover/worker/internal/tree"
 )
 
 // FuzzReceive: whatever a source says of a file, or of two in turn, nothing outside its volume is made, changed or removed.
@@ -34,7 +33,7 @@ func FuzzReceive(f *testing.F) {
 			t.Fatal(err)
 		}
 		s := &Receiver{Workload: "w", List: Volumes(records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: inside}}}})}
-		for _, file := range []tree.CarriedFile{
+		for _, file := range []CarriedFile{
 			{Path: path1, Mode: mode1, Link: link, Deleted: deleted1, Size: int64(len(data))}, {Path: path2, Mode: mode2, Deleted: deleted2, Size: int64(len(data))},
 		} {
 			_ = s.Receive(t.Context(), file, bytes.NewReader(data)) // refused or not: what counts is what it did

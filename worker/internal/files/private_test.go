@@ -10,7 +10,6 @@ import (
 
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/records"
-	"drover/worker/internal/tree"
 )
 
 // openToOthers lists the files below a directory that users who own nothing there can read.
@@ -51,7 +50,7 @@ func TestADirectoryThatWasClosedIsCarriedBeforeWhatIsInIt(t *testing.T) {
 	if err := errors.Join(os.Chmod(from+"/dir", 0o700), os.Chtimes(from+"/dir", mtime, mtime)); err != nil {
 		t.Fatal(err)
 	}
-	err := l.Carry(t.Context(), func(f tree.CarriedFile, r io.Reader) error {
+	err := l.Carry(t.Context(), func(f CarriedFile, r io.Reader) error {
 		err := s.Receive(t.Context(), f, r)
 		if open := openToOthers(t, to); len(open) > 0 {
 			t.Errorf("once %s has come others can read %v", f.Path, open)
@@ -92,7 +91,7 @@ func TestNobodyElseReadsPrivateFilesWhileTheyCome(t *testing.T) {
 		if err := errors.Join(os.Chmod(from+"/private", 0o700), os.Chmod(filepath.Join(from, pass, "private"), 0o700)); err != nil {
 			t.Fatal(err)
 		}
-		err := l.Carry(t.Context(), func(f tree.CarriedFile, r io.Reader) error {
+		err := l.Carry(t.Context(), func(f CarriedFile, r io.Reader) error {
 			if err := s.Receive(t.Context(), f, r); err != nil {
 				return err
 			}

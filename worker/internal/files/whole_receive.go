@@ -17,14 +17,13 @@ import (
 
 	"drover/internal/errs"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/tree"
 )
 
 // maxPath bounds a carried path, as the kernel's PATH_MAX does.
 const maxPath = 4095
 
 // Receive writes one file of a WholeSender atomically. os.Root keeps paths and links inside the volume.
-func (r *Receiver) Receive(ctx context.Context, f tree.CarriedFile, data io.Reader) error {
+func (r *Receiver) Receive(ctx context.Context, f CarriedFile, data io.Reader) error {
 	if !filepath.IsLocal(f.Path) || len(f.Path) > maxPath || filepath.Clean(f.Path) != f.Path {
 		return errs.New(errs.Invalid, "carried file %q is not a path below its volume", f.Path)
 	}
@@ -48,7 +47,7 @@ func (r *Receiver) Receive(ctx context.Context, f tree.CarriedFile, data io.Read
 	return errs.WrapAs(errs.Failed, err, "write carried file %s of workload %s", f.Path, r.Workload)
 }
 
-func receive(root *os.Root, f tree.CarriedFile, data io.Reader) error {
+func receive(root *os.Root, f CarriedFile, data io.Reader) error {
 	if f.Deleted {
 		if f.Path == "." {
 			return errs.New(errs.Invalid, "a volume's own directory cannot be deleted")
@@ -79,7 +78,7 @@ func receive(root *os.Root, f tree.CarriedFile, data io.Reader) error {
 	return setAttributes(root, f.Path, f)
 }
 
-func receiveDir(root *os.Root, f tree.CarriedFile) error {
+func receiveDir(root *os.Root, f CarriedFile) error {
 	info, err := root.Lstat(f.Path)
 	if err == nil && info.IsDir() {
 		return nil
@@ -96,7 +95,7 @@ func replaceBy(root *os.Root, path string, make func() error) error {
 }
 
 // receiveFile writes a regular file beside its place and renames it there.
-func receiveFile(root *os.Root, f tree.CarriedFile, data io.Reader) error {
+func receiveFile(root *os.Root, f CarriedFile, data io.Reader) error {
 	tmp := filepath.Join(filepath.Dir(f.Path), ".drover-receiving")
 	if err := root.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -160,7 +159,7 @@ var zeroBlock [4 << 10]byte
 
 // setAttributes gives path the owner, mode and time of f. The owner comes first, because changing it clears set-id
 // bits.
-func setAttributes(root *os.Root, path string, f tree.CarriedFile) error {
+func setAttributes(root *os.Root, path string, f CarriedFile) error {
 	if err := root.Lchown(path, f.UID, f.GID); err != nil {
 		return err
 	}

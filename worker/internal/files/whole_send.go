@@ -16,7 +16,6 @@ import (
 	"drover/internal/linux/filelock"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/tree"
 )
 
 type fileKey struct {
@@ -45,7 +44,7 @@ type WholeSender struct {
 
 // Pass calls f for each file of the output and the volumes that has changed since the last pass. It remembers only the
 // files that f accepted, so the next pass makes up for a failed one. Sockets are skipped, because CRIU recreates them.
-func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids func() []int, f func(tree.CarriedFile, io.Reader) error) error {
+func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids func() []int, f func(CarriedFile, io.Reader) error) error {
 	if s.seen == nil {
 		s.seen = map[fileKey]signature{}
 	}
@@ -69,7 +68,7 @@ func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids fun
 type carrier struct {
 	seen   map[fileKey]signature
 	mapped map[uint64]bool // inodes mapped writable and shared; their timestamps are unreliable
-	send   func(tree.CarriedFile, io.Reader) error
+	send   func(CarriedFile, io.Reader) error
 	now    func() time.Time
 	opener *filelock.Opener
 }
@@ -91,7 +90,7 @@ func (c carrier) volume(ctx context.Context, index int, root *os.Root) error {
 	slices.Sort(missing)
 	slices.Reverse(missing) // children before their directory
 	for _, p := range missing {
-		if err := c.send(tree.CarriedFile{Volume: index, Path: p, Deleted: true}, strings.NewReader("")); err != nil {
+		if err := c.send(CarriedFile{Volume: index, Path: p, Deleted: true}, strings.NewReader("")); err != nil {
 			return err
 		}
 		delete(c.seen, fileKey{index, p})
@@ -175,7 +174,7 @@ func (c carrier) entry(root *os.Root, index int, path string, there map[string]b
 	if old, known := c.seen[key]; known && old == now && now.settled && !c.mapped[st.Ino] {
 		return nil
 	}
-	file := tree.CarriedFile{
+	file := CarriedFile{
 		Volume: index, Path: path, Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: now.mtime,
 	}
 	var content io.Reader = strings.NewReader("")

@@ -18,14 +18,13 @@ import (
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/records"
-	"drover/worker/internal/tree"
 )
 
 // carried carries from one to the other and says what came.
 func carried(t *testing.T, l *wholeSource, s *Receiver) string {
 	t.Helper()
 	var names []string
-	err := l.Carry(t.Context(), func(f tree.CarriedFile, r io.Reader) error {
+	err := l.Carry(t.Context(), func(f CarriedFile, r io.Reader) error {
 		if f.Volume == 0 {
 			names = append(names, f.Path)
 		}
@@ -80,7 +79,7 @@ func TestASetGroupIDBitIsKeptOrRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	file := tree.CarriedFile{Path: "tool", Mode: unix.S_IFREG | unix.S_ISGID | 0o750, GID: 4}
+	file := CarriedFile{Path: "tool", Mode: unix.S_IFREG | unix.S_ISGID | 0o750, GID: 4}
 	if err := receive(root, file, strings.NewReader("")); err != nil {
 		t.Error(err)
 	}
@@ -142,7 +141,7 @@ func TestAFailedCarryIsMadeUpFor(t *testing.T) {
 	from, to, l, s := pair(t)
 	write(t, from+"/file", "one")
 	broken := errors.New("link broke")
-	if err := l.Carry(t.Context(), func(tree.CarriedFile, io.Reader) error { return broken }); !errors.Is(err, broken) {
+	if err := l.Carry(t.Context(), func(CarriedFile, io.Reader) error { return broken }); !errors.Is(err, broken) {
 		t.Fatalf("got %v", err)
 	}
 	carried(t, l, s)
@@ -159,7 +158,7 @@ func TestNothingIsReceivedOutsideItsVolume(t *testing.T) {
 	}
 	write(t, outside+"/kept", "mine")
 	reg := uint32(unix.S_IFREG | 0o644)
-	for _, f := range []tree.CarriedFile{
+	for _, f := range []CarriedFile{
 		{Path: "../outside/x", Mode: reg, Size: 1},
 		{Path: "/etc/x", Mode: reg, Size: 1},
 		{Path: "a/../../outside/x", Mode: reg, Size: 1},
@@ -205,7 +204,7 @@ func TestAMappedFileIsCarriedEvenIfItsTimesStandStill(t *testing.T) {
 	}
 	c := carrier{seen: l.seen, now: later, mapped: map[uint64]bool{st.Ino: true}}
 	var names []string
-	c.send = func(f tree.CarriedFile, _ io.Reader) error { names = append(names, f.Path); return nil }
+	c.send = func(f CarriedFile, _ io.Reader) error { names = append(names, f.Path); return nil }
 	root, err := os.OpenRoot(from)
 	if err != nil {
 		t.Fatal(err)
@@ -245,7 +244,7 @@ func TestAHoleStaysAHole(t *testing.T) {
 func TestAFileThatGrowsWhileItIsCarriedIsCutWhereItWas(t *testing.T) {
 	from, _, l, _ := pair(t)
 	write(t, from+"/log", "one")
-	err := l.Carry(t.Context(), func(f tree.CarriedFile, r io.Reader) error {
+	err := l.Carry(t.Context(), func(f CarriedFile, r io.Reader) error {
 		if f.Path == "log" {
 			write(t, from+"/log", strings.Repeat("one and more", 1<<20))
 		}
@@ -265,7 +264,7 @@ type wholeSource struct {
 	list List
 }
 
-func (s *wholeSource) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) error) error {
+func (s *wholeSource) Carry(ctx context.Context, f func(CarriedFile, io.Reader) error) error {
 	return s.Pass(ctx, "w", s.list, func() []int { return nil }, f)
 }
 

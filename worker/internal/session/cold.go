@@ -20,26 +20,21 @@ import (
 
 // This file has what the two sides do in a cold move in place of tracking, dumping and restoring.
 
-var errNotCold = errs.New(errs.Refused, "this worker cannot move workloads cold")
-
 // cold reports whether the session is one of a cold move.
 func (s *session) cold() bool { return s.req.Options.IsCold() }
 
 // borrow returns the tree for the session's kind of move.
 func (s *source) borrow(ctx context.Context) (tree.SourceTree, error) {
 	if !s.cold() {
-		return s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
+		return s.host.cfg.Trees.Acquire(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
 	}
-	if trees, ok := s.host.cfg.Trees.(tree.ColdHost); ok {
-		return trees.LendCold(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
-	}
-	return nil, errNotCold
+	return s.host.cfg.Trees.AcquireCold(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration)
 }
 
 // giveBack ends the loan of the tree, which then runs here.
 func (s *source) giveBack(ctx context.Context, epoch migration.Epoch) error {
-	if stopped, ok := s.tree.(tree.ColdSource); ok && s.cold() {
-		return stopped.Resume(ctx, epoch)
+	if s.cold() {
+		return s.tree.Program().Resume(ctx, epoch)
 	}
 	return s.tree.Return(ctx, epoch)
 }
@@ -137,15 +132,11 @@ func (s *source) forecastCold(ctx context.Context) error {
 
 // stopProgram ends the tree. The downtime counts from the order, because a program that shuts down refuses its clients.
 func (s *source) stopProgram(ctx context.Context) error {
-	program, ok := s.tree.(tree.ColdSource)
-	if !ok {
-		return errNotCold
-	}
 	s.host.bandwidth.leave(s.req.Migration)
 	s.setLimit(0)
 	begun := time.Now()
 	s.setFrozen(begun)
-	err := program.Stop(ctx, s.req.Options.FreezeDeadline)
+	err := s.tree.Program().Stop(ctx, s.req.Options.FreezeDeadline)
 	s.log.Info("the program was stopped", "took", time.Since(begun), "error", err)
 	return errs.Wrap(err, "stop %s", s.req.Spec.Name)
 }
@@ -166,7 +157,7 @@ func (t *target) receiveFiles(ctx context.Context) error {
 		if last.Load() || t.req.DryRun {
 			return nil
 		}
-		return t.reservation.Sync(ctx)
+		return t.reservation.Files().Sync(ctx)
 	}
 	t.stream, t.in = transfer.NewReceiver(in), in
 	_, err := t.run(ctx, rules.Receiving)
@@ -183,9 +174,9 @@ func (t *target) receiveFiles(ctx context.Context) error {
 
 // doCold executes one of the ops that only a cold move's target has.
 func (t *target) doCold(ctx context.Context, op rules.Op) error {
-	place, ok := t.reservation.(tree.ColdReservation)
-	if !ok {
-		return errNotCold
+	place := t.reservation.Program()
+	if place == nil {
+		return tree.ErrNotCold
 	}
 	defer func(begun time.Time) { t.log.Info(op.String(), "took", time.Since(begun)) }(time.Now())
 	switch op {

@@ -44,8 +44,8 @@ func (s *source) sendRecords(ctx context.Context) error {
 // aboutContainer opens a file channel to the target and runs talk on it. It does nothing unless the tree is a
 // container.
 func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.SourceContainer, io.ReadWriter) error) error {
-	c, ok := s.tree.(tree.SourceContainer)
-	if !ok || !s.req.Spec.Traits().Recreated {
+	c := s.tree.Container()
+	if c == nil || !s.req.Spec.Traits().Recreated {
 		return nil
 	}
 	conn, err := s.host.cfg.Dial(ctx, link.ChannelFiles, s.req.Target, transferOf(s.req), s.req.Permit)
@@ -61,9 +61,9 @@ func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.
 
 // answerContainer serves a request made by aboutContainer.
 func (t *target) answerContainer(ctx context.Context, about byte, conn io.ReadWriter) error {
-	c, ok := t.reservation.(tree.ContainerReservation)
+	c := t.reservation.Container()
 	switch {
-	case !ok || !t.req.Spec.Traits().Recreated || t.req.DryRun:
+	case c == nil || !t.req.Spec.Traits().Recreated || t.req.DryRun:
 		return errs.New(errs.Invalid, "migration %s moves no container", t.req.Migration)
 	case about == askImage:
 		return c.TakeImage(ctx, conn)

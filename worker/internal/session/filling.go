@@ -30,7 +30,7 @@ type memory struct {
 // beginFill starts the filler ahead of the freeze. It returns nil if this host cannot use one; memory then goes through
 // CRIU's images.
 func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory, error) {
-	switch err := t.reservation.Fills(ctx); {
+	switch err := t.reservation.Filler().Fills(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
 		t.log.Info("cannot use a filler; restoring memory from CRIU's image files", "reason", err)
 		return nil, nil
@@ -49,7 +49,7 @@ func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory,
 	if files.Pages = pages; spilled != nil {
 		files.Spilled, files.Seals = spilled.Files()
 	}
-	if m.letGo, err = t.reservation.Fill(ctx, files, m.eager); err != nil {
+	if m.letGo, err = t.reservation.Filler().Fill(ctx, files, m.eager); err != nil {
 		m.file.Close()
 		return nil, errs.New(errs.KindOf(err), "prepare to fill in the memory: %w", err)
 	}
@@ -148,7 +148,7 @@ func (t *target) awaitFill(ctx context.Context, m *memory) (filled bool, err err
 // lookFilling reads the filler's progress and saves it for the session's state. After an error the previous value
 // stays.
 func (t *target) lookFilling() (tree.Filling, error) {
-	f, err := t.reservation.Filling()
+	f, err := t.reservation.Filler().Filling()
 	if err != nil {
 		return f, err
 	}

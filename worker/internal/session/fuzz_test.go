@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"drover/worker/internal/files"
 	"drover/worker/internal/session/sharedmem"
 	"drover/worker/internal/tree"
 )
@@ -14,11 +15,15 @@ import (
 // place is a reservation that only receives files.
 type place struct {
 	tree.Reservation
+	tree.TargetFiles
 	images string
 }
 
-func (p place) Images() string { return p.images }
-func (place) Receive(_ context.Context, _ tree.CarriedFile, data io.Reader) error {
+func (p place) Images() string            { return p.images }
+func (p place) Files() tree.TargetFiles   { return p }
+func (place) Features() tree.FileFeatures { return tree.FileFeatures{} }
+
+func (place) Receive(_ context.Context, _ files.CarriedFile, data io.Reader) error {
 	_, err := io.Copy(io.Discard, data)
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/transfer"
+	"drover/worker/internal/files"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/session/sharedmem"
 	"drover/worker/internal/tree"
@@ -48,10 +49,10 @@ var (
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
 	features := uint8(takesShared | namesShared | transfer.InPlace)
-	if _, ok := in.reservation.(tree.Copy); ok {
+	if in.reservation.Files().Features().Changes {
 		features |= takesChanges | takesTmpfs | tellsFiles
 	}
-	if wantedBy(in.reservation) != nil {
+	if in.reservation.Files().Wanted() != nil {
 		features |= wantsFiles
 	}
 	return transfer.Limits{
@@ -81,10 +82,7 @@ func (in *incoming) beginShared(pieces []sharedmem.Piece) error {
 
 // inMemory returns how much memory the tree's files take, in bytes.
 func (in *incoming) inMemory() int64 {
-	if files, ok := in.reservation.(tree.Copy); ok {
-		return files.InMemory()
-	}
-	return 0
+	return in.reservation.Files().InMemory()
 }
 
 // Open creates the images of a space.
@@ -157,15 +155,15 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 	case kindImage:
 		return in.imageFile(string(meta))
 	case kindCarried:
-		var f tree.CarriedFile
+		var f files.CarriedFile
 		if err := json.Unmarshal(meta, &f); err != nil {
 			return nil, errs.New(errs.Invalid, "a carried file's description does not parse: %w", err)
 		}
-		return receiving(func(r io.Reader) error { return in.reservation.Receive(in.ctx, f, r) }), nil
+		return receiving(func(r io.Reader) error { return in.reservation.Files().Receive(in.ctx, f, r) }), nil
 	case kindChanges:
-		if files, ok := in.reservation.(tree.Copy); ok {
+		if dest := in.reservation.Files(); dest.Features().Changes {
 			return receiving(func(r io.Reader) error {
-				if err := files.Update(in.ctx, r); err != nil || in.updated == nil {
+				if err := dest.Update(in.ctx, r); err != nil || in.updated == nil {
 					return err
 				}
 				return in.updated()

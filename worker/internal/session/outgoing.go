@@ -17,15 +17,15 @@ import (
 	"drover/internal/errs"
 	"drover/transfer"
 	"drover/transfer/link"
+	"drover/worker/internal/files"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/session/sharedmem"
-	"drover/worker/internal/tree"
 )
 
 // Kinds of files in a page stream.
 const (
 	kindImage   = "image"   // one of CRIU's images; the metadata is its name
-	kindCarried = "carried" // a file of the tree; the metadata is a tree.CarriedFile
+	kindCarried = "carried" // a file of the tree; the metadata is a files.CarriedFile
 	kindChanges = "changes" // what has changed in the tree's files: tree.Mirrored
 	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.Piece
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
@@ -71,7 +71,7 @@ func (s *source) newOutgoing(ctx, lifetime context.Context) (*outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &outgoing{limiter: transfer.NewLimiter(s.req.Options.Bandwidth), whole: s.tree.Options().ShadowStack}
+	o := &outgoing{limiter: transfer.NewLimiter(s.req.Options.Bandwidth), whole: s.tree.Process().Options().ShadowStack}
 	lifetime, o.cut = context.WithCancel(lifetime)
 	defer context.AfterFunc(ctx, o.cut)()
 	o.Sender, err = transfer.NewSender(lifetime, conn, transfer.SenderConfig{
@@ -139,7 +139,7 @@ func (o *outgoing) announceShared(shared []track.Piece) error {
 
 // carry sends one of the tree's files. No size is declared, because the tree may be writing to it; the final pass
 // resends it if it changed.
-func (o *outgoing) carry(f tree.CarriedFile, data io.Reader) error {
+func (o *outgoing) carry(f files.CarriedFile, data io.Reader) error {
 	meta, err := json.Marshal(f)
 	if err != nil {
 		return err

@@ -158,9 +158,9 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree tree.Sou
 	var found rules.Found
 	switch {
 	case p.Req.Role == migration.Source && sourceTree != nil:
-		found = rules.Found{Tree: true, Hold: sourceTree.Hold() != nil}
+		found = rules.Found{Tree: true, Hold: sourceTree.Process().Hold() != nil}
 	case p.Req.Role == migration.Target && reservation != nil:
-		found = rules.Found{Tree: true, Hold: reservation.Hold() != nil}
+		found = rules.Found{Tree: true, Hold: reservation.Process().Hold() != nil}
 	}
 	up := rules.TakeUp(p, found)
 	s.update(func(st *rules.Session) {
@@ -197,7 +197,7 @@ func (s *session) why(w rules.Why) *errs.Error {
 
 func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p *rules.Past, program rules.Program) {
 	src := newSource(s)
-	s.side, src.tree, src.hold = src, sourceTree, sourceTree.Hold()
+	s.side, src.tree, src.hold = src, sourceTree, sourceTree.Process().Hold()
 	if now := s.snapshot(); now.Holds && now.FrozenAt.IsZero() {
 		src.setFrozen(time.Now())
 	}
@@ -218,7 +218,7 @@ func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p
 // resume removes any throttle and runs the source's recovery program.
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
 	if p.Throttled != nil { // so only throttle pulses froze it; it is returned below
-		if err := s.tree.Unthrottle(p.Throttled.Before); err != nil {
+		if err := s.tree.Process().Unthrottle(p.Throttled.Before); err != nil {
 			return errs.Wrap(err, "remove the tree's throttle")
 		}
 		p.Throttled = nil
@@ -265,7 +265,7 @@ func retry(ctx context.Context, after time.Duration, f func() (over bool)) {
 
 func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation, p *rules.Past, program rules.Program) {
 	t := newTarget(s)
-	s.side, t.reservation, t.hold = t, reservation, reservation.Hold()
+	s.side, t.reservation, t.hold = t, reservation, reservation.Process().Hold()
 	if p.Held != nil {
 		t.pid = p.Held.Pid
 		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
@@ -298,10 +298,8 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	case rules.Discard, rules.Leave:
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)
 	case rules.Return:
-		if r, ok := g.host.cfg.Trees.(tree.Reclaimer); ok {
-			if err := r.Reclaimed(ctx, g.req.Migration, g.currentRuling().Epoch); err != nil {
-				return err
-			}
+		if err := g.host.cfg.Trees.Reclaimed(ctx, g.req.Migration, g.currentRuling().Epoch); err != nil {
+			return err
 		}
 		return g.host.cfg.Trees.Resign(ctx, g.req.Migration)
 	}

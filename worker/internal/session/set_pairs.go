@@ -11,7 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/meeting"
-	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/pairs"
 )
 
@@ -86,8 +85,8 @@ func (t *target) meetStaged(ctx context.Context) (release func(), err error) {
 	if err != nil {
 		return release, err
 	}
-	if in, has := t.reservation.(tree.Networked); has && t.req.Spec.Traits().SetNetwork {
-		own.NetNS = in.NetNS()
+	if t.req.Spec.Traits().SetNetwork {
+		own.NetNS = t.reservation.Process().NetNS()
 	}
 	type connected struct {
 		pairs.Sockets

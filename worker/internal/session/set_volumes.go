@@ -36,18 +36,13 @@ func (s *session) findCompany(ctx context.Context) (*volumes.Common, error) {
 	return volumes.NewCommon(own, others), nil
 }
 
-var errNoCompany = errs.New(errs.Refused, "this host cannot move a volume that workloads have in common")
-
 // joinCompany divides the volumes that the tree has in common among the members.
 func (s *source) joinCompany(ctx context.Context) error {
 	c, err := s.findCompany(ctx)
 	if s.inCompany = c != nil; !s.inCompany {
 		return err
 	}
-	if t, can := s.tree.(tree.InCompany); can {
-		return t.Accompany(ctx, c)
-	}
-	return errNoCompany
+	return s.tree.Files().ShareVolumes(ctx, c)
 }
 
 // meetDumped waits until no member's dump changes the tree's files any more. CRIU makes links to deleted files.
@@ -66,11 +61,6 @@ func (t *target) makeReservation(ctx context.Context) (tree.Reservation, error) 
 	if err != nil {
 		return nil, err
 	}
-	if t.inCompany = c != nil; !t.inCompany {
-		return t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration)
-	}
-	if host, can := t.host.cfg.Trees.(tree.CompanyHost); can {
-		return host.ReserveInCompany(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration, c)
-	}
-	return nil, errNoCompany
+	t.inCompany = c != nil
+	return t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration, c)
 }

@@ -88,16 +88,13 @@ func (s *source) lend(ctx context.Context) (err error) {
 	if s.tree, err = s.borrow(ctx); err != nil {
 		return errs.Wrap(err, "acquire the tree for the migration")
 	}
-	if l, ok := s.tree.(tree.Extensible); ok {
-		return l.AddFound(ctx, s.req.Spec.Found())
-	}
-	return nil
+	return s.tree.Files().AddFound(ctx, s.req.Spec.Found())
 }
 
 // connect creates the tracker and opens the stream to the target.
 func (s *source) connect(ctx context.Context) (err error) {
 	arrivesStopped := s.req.Inventory.Paused && s.req.Options.FinalState == migration.Stopped
-	if l, ok := s.tree.(tree.Pausable); ok && l.Paused() && !arrivesStopped && !s.req.DryRun {
+	if s.tree.Paused() && !arrivesStopped && !s.req.DryRun {
 		return errs.New(errs.Conflict, "%s is stopped, and was not when its move was admitted", s.req.Spec.Name).
 			WithNext("try again, or first: drover continue %s", s.req.Spec.Name)
 	}
@@ -231,9 +228,9 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 			err = s.hold.Abort(ctx)
 		}
 	case rules.Unfence:
-		err = s.tree.Unfence(ctx)
+		err = s.tree.Network().Unfence(ctx)
 	case rules.Thaw:
-		if err = s.tree.Thaw(ctx); err == nil {
+		if err = s.tree.Process().Thaw(ctx); err == nil {
 			s.update(func(*rules.Session) { s.thawedAt = time.Now() })
 		}
 	case rules.Return:
@@ -247,11 +244,11 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 			_, err = s.hold.Commit(ctx)
 		}
 	case rules.Kill:
-		err = s.tree.Engine().Kill(ctx, s.tree.Tree())
+		err = s.tree.Process().Engine().Kill(ctx, s.tree.Tree())
 	case rules.Freeze:
-		err = s.tree.Freeze(ctx)
+		err = s.tree.Process().Freeze(ctx)
 	case rules.Fence:
-		err = s.tree.Fence(ctx)
+		err = s.tree.Network().Fence(ctx)
 	case rules.Leave:
 		s.ending.Wait()
 		if err = s.tree.Leave(ctx, s.final); err == nil && s.final == migration.Dead {

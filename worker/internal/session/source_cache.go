@@ -78,7 +78,7 @@ func (c *caching) read(ctx context.Context, dir string, sourceTree tree.SourceTr
 	if all == 0 { // CRIU streamed the memory, so no pagemap is here
 		return nil, nil
 	}
-	memory, err := sourceTree.Memory()
+	memory, err := sourceTree.Process().Memory()
 	if err != nil {
 		return nil, errs.Wrap(err, "open the tree's memory")
 	}

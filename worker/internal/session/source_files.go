@@ -18,9 +18,9 @@ import (
 
 // mirrored returns the tree as a Mirrored if the target accepts partial file changes. Older targets get changed files
 // whole.
-func (s *source) mirrored() (tree.Mirrored, bool) {
-	m, ok := s.tree.(tree.Mirrored)
-	return m, ok && s.out.Features()&takesChanges != 0
+func (s *source) mirrored() (tree.SourceFiles, bool) {
+	m := s.tree.Files()
+	return m, m.Features().Changes && s.out.Features()&takesChanges != 0
 }
 
 // leastDigests is the memory that a file pass may always use for digests. It covers 2 GiB of files.
@@ -28,9 +28,8 @@ const leastDigests = 8 << 20
 
 // ask starts asking which of the tree's files the target already has. It runs while the memory is being sent.
 func (s *source) ask(ctx context.Context) {
-	_, ok := s.mirrored()
-	asker, can := s.tree.(tree.Asker)
-	if !ok || !can || s.req.DryRun || s.out.Features()&tellsFiles == 0 {
+	asker, ok := s.mirrored()
+	if !ok || !asker.Features().Reuse || s.req.DryRun || s.out.Features()&tellsFiles == 0 {
 		return
 	}
 	s.asked = make(chan struct{})
@@ -67,7 +66,7 @@ func (s *source) carry(ctx context.Context, look mirror.PassOptions) (cutover.Fi
 	}
 	m, ok := s.mirrored()
 	if !ok {
-		return cutover.Files{}, s.tree.Carry(ctx, s.out.carry)
+		return cutover.Files{}, s.tree.Files().Carry(ctx, s.out.carry)
 	}
 	if look.When == mirror.Running {
 		if _, err := s.tmpfs(m); err != nil {
@@ -102,7 +101,7 @@ func (s *source) carry(ctx context.Context, look mirror.PassOptions) (cutover.Fi
 }
 
 // tmpfs calls m.Tmpfs if the target accepts tmpfs files.
-func (s *source) tmpfs(m tree.Mirrored) (changed bool, err error) {
+func (s *source) tmpfs(m tree.SourceFiles) (changed bool, err error) {
 	if s.out.Features()&takesTmpfs == 0 {
 		return false, nil
 	}

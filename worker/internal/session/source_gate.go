@@ -16,16 +16,14 @@ const gateTries = 5
 
 // shutGate holds back the tree's new connections until openGate is called.
 func (s *source) shutGate() {
-	if d, ok := s.tree.(tree.Diverting); ok {
-		var err error
-		s.diversion, err = d.Divert(s.req.Target.Host)
-		s.warnUndiverted(err)
-	}
+	var err error
+	s.diversion, err = s.tree.Network().Divert(s.req.Target.Host)
+	s.warnUndiverted(err)
 	s.divert(tree.Diversion.Requests) // first, or the gate would drop some
-	if member, ok := s.tree.(tree.SetMember); ok && s.set != nil {
-		s.gate = member.ShutInSet(s.bridged())
-	} else if gated, ok := s.tree.(tree.Gated); ok {
-		s.gate = gated.Shut()
+	if s.set != nil {
+		s.gate = s.tree.Network().ShutInSet(s.bridged())
+	} else {
+		s.gate = s.tree.Network().Shut()
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *source) costs() cutover.Costs {
 
 // dumpLazy makes the final dump without memory. sendMemory later reads that from the frozen tree.
 func (s *source) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
-	return s.tree.Engine().Dump(ctx, engine.DumpRequest{
+	return s.tree.Process().Engine().Dump(ctx, engine.DumpRequest{
 		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
 		BeforeFreeze: s.beforeFreeze,
 		AtFreeze:     func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
@@ -53,7 +53,7 @@ func (s *source) sendMemory(ctx context.Context) error {
 	if err != nil {
 		return errs.New(errs.Failed, "read images: %w", err)
 	}
-	memory, err := s.tree.Memory()
+	memory, err := s.tree.Process().Memory()
 	if err != nil {
 		return errs.Wrap(err, "open the tree's memory")
 	}

@@ -217,7 +217,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		}
 		served <- err
 	}()
-	hold, err := s.tree.Engine().Dump(ctx, engine.DumpRequest{
+	hold, err := s.tree.Process().Engine().Dump(ctx, engine.DumpRequest{
 		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final,
 		Images: dir, Pages: theirs,
 		AtFreeze: func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
@@ -253,7 +253,7 @@ func (s *source) atFreeze(ctx, frozen context.Context) error {
 	if s.lazy() && !s.inCompany {
 		s.early = s.sendEarly(ctx)
 	}
-	if err := s.tree.Fence(frozen); err != nil {
+	if err := s.tree.Network().Fence(frozen); err != nil {
 		return err
 	}
 	if err := s.meetFrozen(frozen); err != nil {

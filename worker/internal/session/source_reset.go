@@ -7,13 +7,12 @@ import (
 	"drover/engine"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/network"
-	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/external"
 )
 
 // dumpOptions returns the options of the final dump.
 func (s *source) dumpOptions() engine.Options {
-	o := s.tree.Options()
+	o := s.tree.Process().Options()
 	o.ResetConnections = s.req.Options.ResetConnections
 	o.InSet, o.SetEnds = s.set != nil, s.setEnds()
 	o.SetAddresses, o.SetPeers = s.setAddresses()
@@ -36,8 +35,8 @@ func (s *source) resetConnections() {
 			s.log.Warn("a peer is not told yet that its connection has ended", "error", err)
 		}
 	}
-	if t, is := s.tree.(tree.Told); is {
-		if err := t.Committed(); err != nil {
+	if s.tree != nil {
+		if err := s.tree.Network().Committed(); err != nil {
 			s.log.Warn("new clients of the old address wait in vain", "error", err)
 		}
 	}
@@ -45,8 +44,8 @@ func (s *source) resetConnections() {
 
 // takeBack undoes what the tree's driver has done about its connections. The tree runs again even if that fails.
 func (s *source) takeBack() {
-	if t, is := s.tree.(tree.Told); is {
-		if err := t.TakeBack(); err != nil {
+	if s.tree != nil {
+		if err := s.tree.Network().TakeBack(); err != nil {
 			s.log.Error("clients may not reach a tree that runs again", "error", err)
 		}
 	}

@@ -132,7 +132,7 @@ func (s *source) mayThrottle() (err error) {
 	if s.limits.Throttle == 0 {
 		return nil
 	}
-	s.throttle, err = s.tree.Throttle()
+	s.throttle, err = s.tree.Process().Throttle()
 	return errs.Wrap(err, "prepare to throttle %s", s.req.Spec.Name)
 }
 

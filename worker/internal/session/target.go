@@ -146,8 +146,7 @@ func (t *target) servePages(ctx context.Context, conn net.Conn) error {
 
 // tellFiles tells the source which files are here already, until the copy is complete or given up.
 func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
-	teller, ok := t.reservation.(tree.Teller)
-	if !ok || t.state().Step != workerapi.StepOpen {
+	if t.reservation == nil || !t.reservation.Files().Features().Reuse || t.state().Step != workerapi.StepOpen {
 		return errs.New(errs.Conflict, "migration %s takes no files", t.req.Migration)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -160,7 +159,7 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 		}
 		conn.Close()
 	}()
-	return t.answerFiles(ctx, teller, conn)
+	return t.answerFiles(ctx, conn)
 }
 
 // work receives the copy, rebuilds the tree from it and holds it.
@@ -313,7 +312,7 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 		return errs.New(errs.Failed, "open images: %w", err)
 	}
 	defer dir.Close()
-	inherit, closeAll, err := openInherited(t.reservation.Inherit())
+	inherit, closeAll, err := openInherited(t.reservation.Process().Inherit())
 	if err != nil {
 		return err
 	}
@@ -328,8 +327,8 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 		return err
 	}
 	defer lent()
-	t.hold, err = t.reservation.Engine().Restore(ctx, engine.RestoreRequest{
-		Images: dir, Options: t.reservation.Options(), FinalState: t.final, Cgroup: t.reservation.Cgroup(), Inherit: given,
+	t.hold, err = t.reservation.Process().Engine().Restore(ctx, engine.RestoreRequest{
+		Images: dir, Options: t.reservation.Process().Options(), FinalState: t.final, Cgroup: t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
 			if err := wait.On(ctx, complete); err != nil {
 				return false, err

@@ -48,7 +48,7 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 		t.decided()
 		return t.discard(ctx)
 	case rules.Kill:
-		return t.reservation.Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
+		return t.reservation.Process().Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
 	case rules.DropImages: // the tree no longer needs them
 		return errors.Join(t.reservation.Keep(ctx), removeImages(t.reservation.Images()))
 	case rules.Deny:
@@ -170,7 +170,7 @@ func (t *target) recordExit(code *int, signal int) {
 	t.log.Warn("released tree ended in probation", "signal", signal, "code", *cmp.Or(code, new(-1)))
 	var unfilled error
 	if t.fills && signal == int(unix.SIGKILL) {
-		_, unfilled = t.reservation.Filling()
+		_, unfilled = t.reservation.Filler().Filling()
 	}
 	t.event("the tree's root has ended", func(st *rules.Session) {
 		if st.Passed(code, signal); unfilled != nil && errs.KindOf(unfilled) == errs.Failed {
@@ -191,7 +191,7 @@ func (t *target) refreshLocked(st *workerapi.SessionState) {
 // the source and its files are kept. If the flush fails, the tree is killed so that the source can be reclaimed.
 func (t *target) syncFiles(ctx context.Context) {
 	begun := time.Now()
-	err := t.reservation.Sync(ctx)
+	err := t.reservation.Files().Sync(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return // the next worker does it again

@@ -11,7 +11,6 @@ import (
 	"drover/internal/errs"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/tree"
 )
 
 const (
@@ -21,18 +20,10 @@ const (
 	mostWanted = 16 << 20
 )
 
-// wantedBy returns what the target needs from the source, or nil.
-func wantedBy(reservation tree.Reservation) *workerapi.Wanted {
-	if w, ok := reservation.(tree.Wanting); ok {
-		return w.Wanted()
-	}
-	return nil
-}
-
 // supply adds the programs and the root that the target lacks to the rounds.
 func (s *source) supply(ctx context.Context) error {
-	supplier, ok := s.tree.(tree.Supplier)
-	if !ok || s.out.Features()&wantsFiles == 0 {
+	supplier := s.tree.Files()
+	if !supplier.Features().Supply || s.out.Features()&wantsFiles == 0 {
 		return nil
 	}
 	w, err := s.wanted(ctx)
@@ -70,14 +61,14 @@ func (s *source) wanted(ctx context.Context) (w workerapi.Wanted, err error) {
 }
 
 // answerFiles serves one request on a file channel, selected by its first byte.
-func (t *target) answerFiles(ctx context.Context, teller tree.Teller, conn io.ReadWriter) error {
+func (t *target) answerFiles(ctx context.Context, conn io.ReadWriter) error {
 	in := bufio.NewReader(conn)
 	if first, err := in.Peek(1); err == nil && first[0] == askWanted {
-		return json.NewEncoder(conn).Encode(wantedBy(t.reservation))
+		return json.NewEncoder(conn).Encode(t.reservation.Files().Wanted())
 	}
 	if first, err := in.Peek(1); err == nil && (first[0] == askImage || first[0] == askRecords) {
 		about, _ := in.ReadByte() // cannot fail after Peek
 		return t.answerContainer(ctx, about, readWriter{in, conn})
 	}
-	return teller.Tell(ctx, readWriter{in, conn})
+	return t.reservation.Files().Tell(ctx, readWriter{in, conn})
 }

@@ -22,11 +22,6 @@ import (
 
 // The source of a cold move stays Migrating after its tree has ended, so nothing starts another until the verdict.
 
-var (
-	_ tree.ColdHost   = (*Host)(nil)
-	_ tree.ColdSource = (*sourceTree)(nil)
-)
-
 const (
 	// coldLook is how often a cold move looks at a program that stops or starts. There is no event to wait for.
 	coldLook = 10 * time.Millisecond
@@ -56,13 +51,13 @@ func (h *Host) MayMoveCold(ctx context.Context, w workload.Status) error {
 	return errs.Wrap(drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, h.here, &next), "it could not start again here after a rollback")
 }
 
-// LendCold implements tree.ColdHost.
-func (h *Host) LendCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
-	return h.lend(ctx, name, epoch, id, &records.Cold{})
+// AcquireCold implements tree.Host.
+func (h *Host) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.acquire(ctx, name, epoch, id, &records.Cold{})
 }
 
-// mayLend checks that this host can do its part in a move of r's tree. cold is nil for a live one.
-func (h *Host) mayLend(ctx context.Context, r records.Record, cold *records.Cold) error {
+// mayAcquire checks that this host can do its part in a move of r's tree. cold is nil for a live one.
+func (h *Host) mayAcquire(ctx context.Context, r records.Record, cold *records.Cold) error {
 	if cold == nil {
 		return h.cfg.Fit()
 	}
@@ -102,7 +97,7 @@ func (l *sourceTree) change(ctx context.Context, f func(*records.Record) error) 
 	return r, err
 }
 
-// Stop implements tree.ColdSource.
+// Stop implements tree.SourceProgram.
 func (l *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 	if s := l.rec.Service; s.Name != "" && l.h.record(l.e).Cold.NotBegun() { // others may have come to depend on it during the rounds
 		if err := s.StopsAlone(ctx); err != nil {
@@ -139,7 +134,7 @@ func (l *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 	return err
 }
 
-// Resume implements tree.ColdSource.
+// Resume implements tree.SourceProgram.
 func (l *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
 	r := l.h.record(l.e)
 	if r.Migration != l.id || r.Role != migration.Source || r.Cold.NotBegun() {

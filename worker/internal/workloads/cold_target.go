@@ -20,7 +20,6 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
-	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/probe"
 	"drover/worker/session/rules"
@@ -28,8 +27,6 @@ import (
 
 // The target of a cold move stays Reserved while the program starts, so a boot removes all of it. From Accept on it is
 // like one that has arrived live.
-
-var _ tree.ColdReservation = (*reservation)(nil)
 
 // expectCold prepares r for the cold move of a workload with that inventory.
 func expectCold(r *records.Record, inv workerapi.Inventory) error {
@@ -77,7 +74,7 @@ func (s *reservation) own() (records.Record, error) {
 	return r, nil
 }
 
-// Settle implements tree.ColdReservation.
+// Settle implements tree.TargetProgram.
 func (s *reservation) Settle(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -87,7 +84,7 @@ func (s *reservation) Settle(ctx context.Context) error {
 	return s.Sync(ctx)
 }
 
-// Start implements tree.ColdReservation.
+// Start implements tree.TargetProgram.
 func (s *reservation) Start(ctx context.Context) error {
 	return s.e.with(ctx, func() error {
 		r, err := s.own()
@@ -111,7 +108,7 @@ func (s *reservation) Start(ctx context.Context) error {
 	})
 }
 
-// Probe implements tree.ColdReservation.
+// Probe implements tree.TargetProgram.
 func (s *reservation) Probe(ctx context.Context, limit time.Duration) error {
 	err := s.probe(ctx, limit)
 	if !errors.Is(err, rules.ErrNoStart) || !s.h.here.Barriers.HasFallen(s.e.name) {
@@ -235,7 +232,7 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 	return s.h.here.Address(r.Spec).Publish(ctx)
 }
 
-// Serve implements tree.ColdReservation.
+// Serve implements tree.TargetProgram.
 func (s *reservation) Serve(context.Context) error {
 	if s.rec.Cold == nil { // the migration has been confirmed
 		return nil

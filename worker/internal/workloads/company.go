@@ -7,16 +7,10 @@ import (
 	"drover/internal/model/migration"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/resources"
-	"drover/worker/internal/tree"
 )
 
-var (
-	_ tree.InCompany   = (*sourceTree)(nil)
-	_ tree.CompanyHost = (*Host)(nil)
-)
-
-// Accompany implements tree.InCompany.
-func (l *sourceTree) Accompany(ctx context.Context, c *volumes.Common) error {
+// ShareVolumes implements tree.SourceFiles.
+func (l *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) error {
 	return l.e.with(ctx, func() error {
 		r := l.h.record(l.e)
 		if r.Migration != l.id || r.Role != migration.Source {

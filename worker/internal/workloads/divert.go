@@ -2,7 +2,7 @@ package workloads
 
 import "drover/worker/internal/tree"
 
-// Divert implements tree.Diverting.
+// Divert implements tree.SourceNetwork.
 func (l *sourceTree) Divert(target string) (tree.Diversion, error) {
 	addr, ok := l.rec.Spec.Routed()
 	if !ok || l.h.here.Router == nil {

@@ -22,6 +22,7 @@ import (
 	"drover/testenv/host/hosttest"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -80,7 +81,7 @@ const (
 )
 
 type movedFile struct {
-	File tree.CarriedFile
+	File files.CarriedFile
 	Data []byte
 }
 
@@ -182,11 +183,11 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		err = h.decideSource(ctx, s)
 	case "recover":
 		var l tree.SourceTree
-		if l, _, err = h.Find(ctx, s.Migration); err == nil && l.Hold() != nil {
+		if l, _, err = h.Find(ctx, s.Migration); err == nil && l.Process().Hold() != nil {
 			err = errors.New("a keeper that never held has a hold")
 		}
 		if err == nil {
-			err = errors.Join(l.Thaw(ctx), l.Unfence(ctx), l.Return(ctx, s.Epoch))
+			err = errors.Join(l.Process().Thaw(ctx), l.Network().Unfence(ctx), l.Return(ctx, s.Epoch))
 		}
 	case "receive":
 		o.Pid, err = h.holdTarget(ctx, s)
@@ -320,13 +321,13 @@ func (h *Host) mend(ctx context.Context, s step) (workload.Status, error) {
 
 // holdSource takes a source as far as its hold: files carried twice, as a round and the freeze do.
 func (h *Host) holdSource(ctx context.Context, s step) error {
-	l, err := h.Lend(ctx, s.Name, s.Epoch, s.Migration)
+	l, err := h.Acquire(ctx, s.Name, s.Epoch, s.Migration)
 	if err != nil {
 		return err
 	}
 	var moved []movedFile
 	carry := func() error {
-		return l.Carry(ctx, func(f tree.CarriedFile, r io.Reader) error {
+		return l.Files().Carry(ctx, func(f files.CarriedFile, r io.Reader) error {
 			b, err := io.ReadAll(r)
 			moved = append(moved, movedFile{f, b})
 			return err
@@ -343,8 +344,8 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 		return err
 	}
 	asked := false
-	_, err = l.Engine().Dump(ctx, engine.DumpRequest{
-		Tree: l.Tree(), Options: l.Options(), Images: dir, FinalState: s.Final,
+	_, err = l.Process().Engine().Dump(ctx, engine.DumpRequest{
+		Tree: l.Tree(), Options: l.Process().Options(), Images: dir, FinalState: s.Final,
 		AtFreeze: func(context.Context) error { asked = true; return nil },
 	})
 	if err == nil && !asked {
@@ -353,7 +354,7 @@ func (h *Host) holdSource(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.Freeze(ctx), l.Fence(ctx), carry()); err != nil {
+	if err := errors.Join(l.Process().Freeze(ctx), l.Network().Fence(ctx), carry()); err != nil {
 		return err
 	}
 	var b bytes.Buffer
@@ -368,23 +369,23 @@ func (h *Host) decideSource(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if l.Hold() == nil {
+	if l.Process().Hold() == nil {
 		return errors.New("the keeper has no hold")
 	}
 	if s.Do == "abort" {
-		if err := errors.Join(l.Hold().Abort(ctx), l.Thaw(ctx), l.Unfence(ctx)); err != nil {
+		if err := errors.Join(l.Process().Hold().Abort(ctx), l.Process().Thaw(ctx), l.Network().Unfence(ctx)); err != nil {
 			return err
 		}
 		return l.Return(ctx, s.Epoch)
 	}
-	if _, err := l.Hold().Commit(ctx); err != nil {
+	if _, err := l.Process().Hold().Commit(ctx); err != nil {
 		return err
 	}
 	return l.Leave(ctx, s.Final)
 }
 
 func (h *Host) holdTarget(ctx context.Context, s step) (int, error) {
-	shell, err := h.Reserve(ctx, workerapi.Inventory{Spec: s.Spec}, s.Epoch, s.Migration)
+	shell, err := h.Reserve(ctx, workerapi.Inventory{Spec: s.Spec}, s.Epoch, s.Migration, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -397,23 +398,23 @@ func (h *Host) holdTarget(ctx context.Context, s step) (int, error) {
 		return 0, err
 	}
 	for _, m := range moved {
-		if err := shell.Receive(ctx, m.File, bytes.NewReader(m.Data)); err != nil {
+		if err := shell.Files().Receive(ctx, m.File, bytes.NewReader(m.Data)); err != nil {
 			return 0, err
 		}
 	}
 	if err := os.CopyFS(shell.Images(), os.DirFS(movedImages)); err != nil {
 		return 0, err
 	}
-	req := engine.RestoreRequest{Options: shell.Options(), Cgroup: shell.Cgroup(), FinalState: s.Final, Inherit: map[string]*os.File{}}
+	req := engine.RestoreRequest{Options: shell.Process().Options(), Cgroup: shell.Cgroup(), FinalState: s.Final, Inherit: map[string]*os.File{}}
 	if req.Images, err = os.Open(shell.Images()); err != nil {
 		return 0, err
 	}
-	for key, path := range shell.Inherit() {
+	for key, path := range shell.Process().Inherit() {
 		if req.Inherit[key], err = os.Open(path); err != nil {
 			return 0, err
 		}
 	}
-	hold, err := shell.Engine().Restore(ctx, req)
+	hold, err := shell.Process().Engine().Restore(ctx, req)
 	if err != nil {
 		return 0, err
 	}
@@ -425,7 +426,7 @@ func (h *Host) acceptTarget(ctx context.Context, s step) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	hold := shell.Hold()
+	hold := shell.Process().Hold()
 	if hold == nil {
 		return 0, errors.New("the keeper has no hold")
 	}

@@ -39,12 +39,7 @@ type reservation struct {
 }
 
 // Reserve implements tree.Host. It first removes an exited workload of the same name.
-func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
-	return h.ReserveInCompany(ctx, inv, epoch, id, nil)
-}
-
-// ReserveInCompany implements tree.CompanyHost.
-func (h *Host) ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (tree.Reservation, error) {
+func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
 		return nil, err
 	}
@@ -179,12 +174,18 @@ func (h *Host) reservationOf(ctx context.Context, e *entry, r records.Record) (*
 	return s, nil
 }
 
+func (s *reservation) Process() tree.TargetProcess     { return s }
+func (s *reservation) Filler() tree.Filler             { return s }
+func (s *reservation) Files() tree.TargetFiles         { return s }
+func (s *reservation) Container() tree.TargetContainer { return s }
+func (s *reservation) Program() tree.TargetProgram     { return s }
+
 func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
 func (s *reservation) Options() engine.Options { return s.arrival.Options() }
 func (s *reservation) Hold() engine.Hold       { return s.hold }
 func (s *reservation) Images() string          { return s.h.here.Images(s.e.name) }
 
-// NetNS implements tree.Networked.
+// NetNS implements tree.TargetProcess.
 func (s *reservation) NetNS() string { return drivers.For(s.rec.Spec).Inspector.NetNS(s.h.here, s.rec) }
 
 func (s *reservation) Engine() engine.Engine {
@@ -319,17 +320,17 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	return h.forget(ctx, e, r, resources.MoveAway)
 }
 
-// Fills implements tree.Reservation.
+// Fills implements tree.Filler.
 func (s *reservation) Fills(ctx context.Context) error {
 	return snapshot.FillerOf(s.h.here, s.e.name).Possible(ctx)
 }
 
-// Fill implements tree.Reservation.
+// Fill implements tree.Filler.
 func (s *reservation) Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error) {
 	return snapshot.FillerOf(s.h.here, s.e.name).Start(ctx, s.Cgroup(), memory, eager)
 }
 
-// Filling implements tree.Reservation.
+// Filling implements tree.Filler.
 func (s *reservation) Filling() (tree.Filling, error) {
 	return snapshot.FillerOf(s.h.here, s.e.name).Filling()
 }

@@ -13,24 +13,22 @@ import (
 	"drover/worker/internal/tree"
 )
 
-var (
-	_ tree.Copy                 = (*reservation)(nil)
-	_ tree.Teller               = (*reservation)(nil)
-	_ tree.Wanting              = (*reservation)(nil)
-	_ tree.ContainerReservation = (*reservation)(nil)
-)
+// Features implements tree.TargetFiles.
+func (*reservation) Features() tree.FileFeatures {
+	return tree.FileFeatures{Changes: true, Reuse: true}
+}
 
-// Wanted implements tree.Wanting.
+// Wanted implements tree.TargetFiles.
 func (s *reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
 
-// Update implements tree.Copy.
+// Update implements tree.TargetFiles.
 func (s *reservation) Update(ctx context.Context, in io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Receiver.Update(ctx, in)
 }
 
-// Tell implements tree.Teller. It also offers what was set aside for a volume, which may hold similar files from an
+// Tell implements tree.TargetFiles. It also offers what was set aside for a volume, which may hold similar files from an
 // earlier move or from a package.
 func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	s.writing.Lock()
@@ -60,7 +58,7 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	return err
 }
 
-// Sync implements tree.Reservation.
+// Sync implements tree.TargetFiles.
 func (s *reservation) Sync(ctx context.Context) error {
 	if err := s.arrival.Sync(ctx); err != nil {
 		return err
@@ -68,12 +66,12 @@ func (s *reservation) Sync(ctx context.Context) error {
 	return s.List.Sync(ctx)
 }
 
-// TakeImage implements tree.ContainerReservation.
+// TakeImage implements tree.TargetContainer.
 func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
 	return s.arrival.Receive(ctx, driver.Image, conn, &s.writing)
 }
 
-// TakeRecords implements tree.ContainerReservation.
+// TakeRecords implements tree.TargetContainer.
 func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
 	return s.arrival.Receive(ctx, driver.Records, conn, &s.writing)
 }

@@ -257,7 +257,7 @@ func (l *sourceTree) Disarm(ctx context.Context) error {
 	return l.driver.Guard.BlockStarts(r)
 }
 
-// Reclaimed implements tree.Reclaimer.
+// Reclaimed implements tree.Host.
 func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	e := h.moved(id)
 	if e == nil {

@@ -41,13 +41,13 @@ type sourceTree struct {
 	hold   engine.Hold
 }
 
-// Lend implements tree.Host. It is idempotent for the same migration.
-func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
-	return h.lend(ctx, name, epoch, id, nil)
+// Acquire implements tree.Host. It is idempotent for the same migration.
+func (h *Host) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.acquire(ctx, name, epoch, id, nil)
 }
 
-// lend is Lend, for a cold move unless cold is nil.
-func (h *Host) lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold) (tree.SourceTree, error) {
+// acquire is Acquire, for a cold move unless cold is nil.
+func (h *Host) acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (h *Host) lend(ctx context.Context, name string, epoch migration.Epoch, id 
 	if r.State != workload.Running && r.State != workload.Stopped {
 		return nil, errs.New(errs.Conflict, "workload %s is %s: there is no tree to move", name, r.State).WithNext("see `drover show %s`", name)
 	}
-	if err := h.mayLend(ctx, r, cold); err != nil {
+	if err := h.mayAcquire(ctx, r, cold); err != nil {
 		return nil, errs.New(errs.KindOf(err), "move workload %s: %w", name, err)
 	}
 	if err := h.releaseOutput(e); err != nil { // no points are taken during a migration
@@ -119,6 +119,12 @@ func (h *Host) sourceOf(ctx context.Context, e *entry, r records.Record) (*sourc
 	return l, nil
 }
 
+func (l *sourceTree) Process() tree.SourceProcess     { return l }
+func (l *sourceTree) Files() tree.SourceFiles         { return l }
+func (l *sourceTree) Network() tree.SourceNetwork     { return l }
+func (l *sourceTree) Container() tree.SourceContainer { return l }
+func (l *sourceTree) Program() tree.SourceProgram     { return l }
+
 func (l *sourceTree) Tree() engine.Tree { return l.driver.Inspector.Trees(l.rec)[0] }
 func (l *sourceTree) Hold() engine.Hold { return l.hold }
 
@@ -153,7 +159,7 @@ func (l *sourceTree) Thaw(ctx context.Context) error {
 	return l.showState(ctx, workload.Migrating)
 }
 
-// Throttle implements tree.SourceTree.
+// Throttle implements tree.SourceProcess.
 func (l *sourceTree) Throttle() (tree.Throttle, error) {
 	if !inject.Supported {
 		return cgroup.NewThrottle(l.group())
@@ -161,7 +167,7 @@ func (l *sourceTree) Throttle() (tree.Throttle, error) {
 	return cgroup.NewResumingThrottle(l.group(), resume.New(keeper.StartInjector, l.h.log))
 }
 
-// Unthrottle implements tree.SourceTree.
+// Unthrottle implements tree.SourceProcess.
 func (l *sourceTree) Unthrottle(before string) error { return l.group().Unthrottle(before) }
 
 // showState changes a source tree's state in memory only. That avoids an fsync in the blackout; a restarted worker
@@ -177,7 +183,7 @@ func (l *sourceTree) showState(_ context.Context, s workload.State) error {
 
 func (l *sourceTree) Fence(ctx context.Context) error { return l.h.here.Address(l.rec.Spec).Fence(ctx) }
 
-// Unfence implements tree.SourceTree. An abandoned tree stays fenced, because its address is another host's by now.
+// Unfence implements tree.SourceNetwork. An abandoned tree stays fenced, because its address is another host's by now.
 func (l *sourceTree) Unfence(ctx context.Context) error {
 	if l.h.record(l.e).IsAbandoned() {
 		return nil
@@ -348,24 +354,24 @@ func (h *Host) foundOf(ctx context.Context, e *entry, r records.Record) (tree.So
 	return nil, s, err
 }
 
-// Memory implements tree.SourceTree.
+// Memory implements tree.SourceProcess.
 func (l *sourceTree) Memory() (tree.Memory, error) { return track.OpenStill(l.Tree()) }
 
-// Shut implements tree.Gated.
+// Shut implements tree.SourceNetwork.
 func (l *sourceTree) Shut() tree.Gate {
 	return l.h.shut(l.rec, l.rec.Spec.Address == "", inflight.Bridged{})
 }
 
-// ShutInSet implements tree.SetMember.
+// ShutInSet implements tree.SourceNetwork.
 func (l *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate { return l.h.shut(l.rec, false, b) }
 
-// Committed implements tree.Told.
+// Committed implements tree.SourceNetwork.
 func (l *sourceTree) Committed() error { return l.driver.Source.Committed(l.rec) }
 
-// TakeBack implements tree.Told.
+// TakeBack implements tree.SourceNetwork.
 func (l *sourceTree) TakeBack() error { return l.driver.Source.TakeBack(l.rec) }
 
-// Paused implements tree.Pausable.
+// Paused implements tree.SourceTree.
 func (l *sourceTree) Paused() bool { return l.rec.Before == workload.Stopped }
 
 // retireFiles calls Driver.Retire on the source of a move. A failure is only logged.

@@ -19,15 +19,6 @@ import (
 	"drover/worker/internal/tree"
 )
 
-var (
-	_ tree.Mirrored        = (*sourceTree)(nil)
-	_ tree.Asker           = (*sourceTree)(nil)
-	_ tree.Gated           = (*sourceTree)(nil)
-	_ tree.SourceContainer = (*sourceTree)(nil)
-	_ tree.Supplier        = (*sourceTree)(nil)
-	_ tree.Extensible      = (*sourceTree)(nil)
-)
-
 // outgoing is what a migration has sent of a tree's files. It outlives the sourceTree that began it.
 type outgoing struct {
 	id     migration.ID
@@ -83,7 +74,12 @@ func (l *sourceTree) list() (files.List, error) {
 	return list, cmp.Or(files.SyncShared(l.rec.Place), wanted.Check())
 }
 
-// Mirror implements tree.Mirrored.
+// Features implements tree.SourceFiles.
+func (*sourceTree) Features() tree.FileFeatures {
+	return tree.FileFeatures{Changes: true, Reuse: true, Supply: true}
+}
+
+// Mirror implements tree.SourceFiles.
 func (l *sourceTree) Mirror(ctx context.Context, look mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	list, err := l.list()
 	if err == nil {
@@ -92,7 +88,7 @@ func (l *sourceTree) Mirror(ctx context.Context, look mirror.PassOptions, out io
 	return found, errs.Wrap(err, "carry the files of workload %s", l.e.name)
 }
 
-// Tmpfs implements tree.Mirrored.
+// Tmpfs implements tree.SourceFiles.
 func (l *sourceTree) Tmpfs() (changed bool, err error) {
 	if !l.rec.Spec.Traits().OwnTmpfs || l.rec.Cold != nil {
 		return false, nil
@@ -104,7 +100,7 @@ func (l *sourceTree) Tmpfs() (changed bool, err error) {
 	return l.outgoing().sender.Meet(here), nil
 }
 
-// Ask implements tree.Asker.
+// Ask implements tree.SourceFiles.
 func (l *sourceTree) Ask(ctx context.Context, lend func(need int64) int64, conn io.ReadWriter) (int64, error) {
 	list, err := l.list()
 	if err != nil {
@@ -113,8 +109,8 @@ func (l *sourceTree) Ask(ctx context.Context, lend func(need int64) int64, conn 
 	return l.outgoing().sender.Ask(ctx, list, lend, conn)
 }
 
-// Carry implements tree.SourceTree.
-func (l *sourceTree) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) error) error {
+// Carry implements tree.SourceFiles.
+func (l *sourceTree) Carry(ctx context.Context, f func(files.CarriedFile, io.Reader) error) error {
 	list, err := l.list()
 	if err != nil {
 		return errs.New(errs.KindOf(err), "carry the files of workload %s: %w", l.e.name, err)
@@ -122,7 +118,7 @@ func (l *sourceTree) Carry(ctx context.Context, f func(tree.CarriedFile, io.Read
 	return l.outgoing().whole.Pass(ctx, l.e.name, list, l.writers, f)
 }
 
-// Supply implements tree.Supplier.
+// Supply implements tree.SourceFiles.
 func (l *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := l.rec.Spec.Traits(); {
 	case t.FromImage, w.Root && !t.Sandboxed:
@@ -155,7 +151,7 @@ func (l *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 // A directory that the doctor discovered is a volume on the source for one migration, and on the target permanently. It
 // is not mounted: the tree sees it at its host path.
 
-// AddFound implements tree.Extensible.
+// AddFound implements tree.SourceFiles.
 func (l *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 	if dirs = l.withStaying(dirs); slices.Equal(l.rec.Spec.Found(), dirs) {
 		return nil

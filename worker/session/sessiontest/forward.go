@@ -16,14 +16,10 @@ const (
 
 type (
 	Copy  = sessiontest.Copy
-	Host  = sessiontest.Host
 	State = sessiontest.State
-	World = sessiontest.World
 )
 
 var (
 	ErrMounted = sessiontest.ErrMounted
 	Fence      = sessiontest.Fence
-	NewWorld   = sessiontest.NewWorld
-	Tracker    = sessiontest.Tracker
 )

@@ -17,7 +17,9 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/tree"
 )
 
@@ -32,7 +34,7 @@ type Host struct {
 	places map[string]*place
 }
 
-// place is a workload's slot on a host: a local tree, lent or not, or a reservation.
+// place is a workload's slot on a host: a local tree, acquired or not, or a reservation.
 type place struct {
 	host *Host
 	name string
@@ -159,8 +161,8 @@ func (p *place) keep(h *hold) *hold {
 	return h
 }
 
-// Lend implements tree.Host.
-func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+// Acquire implements tree.Host.
+func (h *Host) Acquire(_ context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	p := h.place(name)
 	if err := p.step("lend"); err != nil {
 		return nil, err
@@ -178,7 +180,10 @@ func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id mi
 }
 
 // Reserve implements tree.Host.
-func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
+func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, common *volumes.Common) (tree.Reservation, error) {
+	if common != nil {
+		return nil, tree.ErrNoCommonVolumes
+	}
 	p := h.place(inv.Spec.Name)
 	if err := p.step("reserve"); err != nil {
 		return nil, err
@@ -189,7 +194,7 @@ func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migrati
 		return nil, errs.New(errs.Conflict, "%s has no place for %s", h.name, p.name)
 	}
 	p.migration, p.role, p.epoch, p.held, p.tree, p.accepted, p.filler = id, migration.Target, epoch, nil, nil, false, nil
-	return p.reservation(), os.MkdirAll(reservation{p}.Images(), 0o700)
+	return reservation{p}, os.MkdirAll(reservation{p}.Images(), 0o700)
 }
 
 // Find implements tree.Host. Its step is named "find WORKLOAD".
@@ -204,7 +209,7 @@ func (h *Host) Find(_ context.Context, id migration.ID) (tree.SourceTree, tree.R
 	if role == migration.Source {
 		return sourceTree{p}, nil, nil
 	}
-	return nil, p.reservation(), nil
+	return nil, reservation{p}, nil
 }
 
 // Parts implements tree.Host.
@@ -286,7 +291,7 @@ func (l sourceTree) Thaw(context.Context) error {
 	return nil
 }
 
-// Throttle implements tree.SourceTree. It slows nothing down; a test that acts as the program reads Throttled.
+// Throttle implements tree.SourceProcess. It slows nothing down; a test that acts as the program reads Throttled.
 func (l sourceTree) Throttle() (tree.Throttle, error) { return throttle(l), l.step("may-throttle") }
 
 func (l sourceTree) Unthrottle(before string) error { return l.step("unthrottle-" + before) }
@@ -327,15 +332,15 @@ func (l sourceTree) Unfence(context.Context) error {
 	return nil
 }
 
-func (l sourceTree) Carry(_ context.Context, f func(tree.CarriedFile, io.Reader) error) error {
+func (l sourceTree) Carry(_ context.Context, f func(files.CarriedFile, io.Reader) error) error {
 	if err := l.step("carry"); err != nil {
 		return err
 	}
 	data := "written by " + l.name
-	return f(tree.CarriedFile{Volume: -1, Path: "stdout", Size: int64(len(data))}, strings.NewReader(data))
+	return f(files.CarriedFile{Volume: -1, Path: "stdout", Size: int64(len(data))}, strings.NewReader(data))
 }
 
-// Mirror implements tree.Mirrored. It writes look.When as a number, followed by a dot in the last pass.
+// Mirror implements tree.SourceFiles. It writes look.When as a number, followed by a dot in the last pass.
 func (l sourceTree) Mirror(_ context.Context, look mirror.PassOptions, out io.Writer) (mirror.Found, error) {
 	begun := time.Now()
 	if err := l.step("carry"); err != nil {
@@ -352,7 +357,7 @@ func (l sourceTree) Mirror(_ context.Context, look mirror.PassOptions, out io.Wr
 // ErrMounted simulates the tree mounting a tmpfs, if the step "tmpfs" fails with it.
 var ErrMounted = errors.New("mounted")
 
-// Tmpfs implements tree.Mirrored.
+// Tmpfs implements tree.SourceFiles.
 func (l sourceTree) Tmpfs() (changed bool, err error) {
 	if err = l.step("tmpfs"); errors.Is(err, ErrMounted) {
 		return true, nil
@@ -382,30 +387,20 @@ func (l sourceTree) Leave(_ context.Context, final migration.FinalState) error {
 
 type reservation struct{ *place }
 
-// copier is a reservation that accepts file changes.
-type copier struct{ reservation }
-
-func (p *place) reservation() tree.Reservation {
-	if p.host.whole {
-		return reservation{p}
-	}
-	return copier{reservation{p}}
-}
-
-// Update implements tree.Copy.
-func (c copier) Update(_ context.Context, in io.Reader) error {
-	if err := c.step("receive"); err != nil {
+// Update implements tree.TargetFiles.
+func (s reservation) Update(_ context.Context, in io.Reader) error {
+	if err := s.step("receive"); err != nil {
 		return err
 	}
 	b, err := io.ReadAll(in)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.files["stdout"] += string(b)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.files["stdout"] += string(b)
 	return err
 }
 
-// InMemory implements tree.Copy.
-func (c copier) InMemory() int64 { return 0 }
+// InMemory implements tree.TargetFiles.
+func (s reservation) InMemory() int64 { return 0 }
 
 func (s reservation) Cgroup() string             { return "/" + s.name }
 func (s reservation) Engine() engine.Engine      { return model{s.place} }
@@ -414,7 +409,7 @@ func (s reservation) Hold() engine.Hold          { return s.hold() }
 func (s reservation) Inherit() map[string]string { return nil }
 func (s reservation) Images() string             { return filepath.Join(s.host.dir, "images-"+s.name) }
 
-func (s reservation) Receive(_ context.Context, f tree.CarriedFile, data io.Reader) error {
+func (s reservation) Receive(_ context.Context, f files.CarriedFile, data io.Reader) error {
 	if err := s.step("receive"); err != nil {
 		return err
 	}

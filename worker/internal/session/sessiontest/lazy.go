@@ -43,7 +43,7 @@ func leaveOut(dir string, memory map[image.Space]map[uint64][]byte, sharedToo bo
 	return nil
 }
 
-// Memory implements tree.SourceTree.
+// Memory implements tree.SourceProcess.
 func (l sourceTree) Memory() (tree.Memory, error) {
 	if err := l.step("memory"); err != nil {
 		return nil, err
@@ -71,10 +71,10 @@ func (s still) Read(sp image.Space, addr uint64, buf []byte) error {
 	return nil
 }
 
-// Fills implements tree.Reservation.
+// Fills implements tree.Filler.
 func (s reservation) Fills(context.Context) error { return s.step("fills") }
 
-// Fill implements tree.Reservation. The model's restore does the filling.
+// Fill implements tree.Filler. The model's restore does the filling.
 func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(), error) {
 	if err := s.step("fill"); err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (f *filler) end() {
 	}
 }
 
-// Filling implements tree.Reservation.
+// Filling implements tree.Filler.
 func (s reservation) Filling() (tree.Filling, error) {
 	s.mu.Lock()
 	f := s.filler
