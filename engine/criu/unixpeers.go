@@ -6,12 +6,10 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/vishvananda/netlink"
-
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/unixdiag"
+	"drover/internal/linux/socktab"
 )
 
 // looseEnds returns the unix connections of a frozen tree that the options let CRIU dump without their other end, in the
@@ -53,14 +51,14 @@ func looseEnds(t engine.Tree, o engine.Options) (external []string, err error) {
 }
 
 // unixSocketsOf lists the unix sockets in the network namespace of a process.
-func unixSocketsOf(pid int) (all map[uint32]unixdiag.Socket, err error) {
+func unixSocketsOf(pid int) (all map[uint32]socktab.Unix, err error) {
 	ns, err := os.Open(proc.Path(pid, "ns/net"))
 	if err != nil {
 		return nil, err
 	}
 	defer ns.Close()
-	err = inNetwork(ns, func() (err error) { all, err = unixdiag.List(); return err })
-	return all, errs.Except(err, netlink.ErrDumpInterrupted) // others' sockets came or went
+	err = inNetwork(ns, func() (err error) { all, err = socktab.ListUnix(); return err })
+	return all, err
 }
 
 // inNetwork calls f in a network namespace.

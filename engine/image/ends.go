@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"drover/internal/linux/unixdiag"
+	"drover/internal/linux/socktab"
 )
 
 const (
@@ -40,7 +40,7 @@ type End struct {
 	Local    netip.AddrPort `json:"local,omitzero"`
 	Peer     netip.AddrPort `json:"peer,omitzero"`
 	Accepted bool           `json:"accepted,omitempty"`
-	// Path is the address through which a unix connection was made, as unixdiag.Name has it. A socket pair has none.
+	// Path is the address through which a unix connection was made, as socktab.UnixName has it. A socket pair has none.
 	Path string `json:"path,omitempty"`
 	// Inside says that the tree has the other end of a TCP connection too.
 	Inside bool `json:"-"`
@@ -80,9 +80,9 @@ func Ends(dir string) (all []End, err error) {
 				all = append(all, e)
 			}
 		case s.number(6)&unixExtern != 0:
-			outside[e.Inode] = unixdiag.Name(s.text(11))
+			outside[e.Inode] = socktab.UnixName(s.text(11))
 		case s.number(3) != unix.SOCK_DGRAM:
-			e.Transport, e.Path = UnixStream, unixdiag.Name(s.text(11))
+			e.Transport, e.Path = UnixStream, socktab.UnixName(s.text(11))
 			local, peers[e.ID] = append(local, e), uint32(s.number(8))
 		}
 		return nil

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network/peers"
-	"drover/worker/internal/network/tcpdiag"
 )
 
 // judgeClientsLeft warns of the ports whose clients cannot follow the tree, unless those are known to be workloads.
@@ -66,7 +66,7 @@ func (l *inspection) withClients(ports, tied []int) string {
 	for _, c := range l.seen.connections {
 		add(c.local, c.remote)
 	}
-	closed, _ := tcpdiag.List(1 << unix.BPF_TCP_TIME_WAIT) // the warning stands without them
+	closed, _ := socktab.ListTCP(1 << unix.BPF_TCP_TIME_WAIT) // the warning stands without them
 	for _, c := range closed {
 		add(c.Local, c.Remote)
 	}

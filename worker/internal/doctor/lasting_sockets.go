@@ -1,7 +1,7 @@
 package doctor
 
 import (
-	"fmt"
+	"bytes"
 	"os"
 	"slices"
 	"strings"
@@ -10,7 +10,7 @@ import (
 
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/unixdiag"
+	"drover/internal/linux/socktab"
 )
 
 const acceptFix = "see why the program does not accept its connections, and try again when it has"
@@ -85,13 +85,11 @@ func isCorked(fd int) bool {
 // unaccepted returns the two ends of each connection to a port that has no descriptor yet, from a file like
 // /proc/net/tcp.
 func unaccepted(table string, port uint16) map[string]bool {
-	const established, closeWait = "01", "08"
 	b, _ := os.ReadFile(table) // a process that has ended has none
-	all, local := map[string]bool{}, fmt.Sprintf(":%04X", port)
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line) // sl local remote st queues timer retransmits uid timeout inode
-		if len(f) > 9 && strings.HasSuffix(f[1], local) && (f[3] == established || f[3] == closeWait) && f[9] == "0" {
-			all[f[1]+" "+f[2]] = true
+	all := map[string]bool{}
+	for s := range socktab.ParseInet(bytes.NewReader(b)) {
+		if s.Local.Port() == port && (s.State == socktab.Established || s.State == socktab.CloseWait) && s.Inode == 0 {
+			all[s.Local.String()+" "+s.Remote.String()] = true
 		}
 	}
 	return all
@@ -99,7 +97,7 @@ func unaccepted(table string, port uint16) map[string]bool {
 
 // suspectUnix looks for hindrances in the queues of unix listeners. CRIU dumps a connection that waits there only if
 // the tree has both ends, and the client has neither sent anything nor closed it.
-func (l *inspection) suspectUnix(all map[uint32]unixdiag.Socket) {
+func (l *inspection) suspectUnix(all map[uint32]socktab.Unix) {
 	for inode, listener := range all {
 		server, ours := l.sockets[socketName(inode)]
 		for _, client := range listener.Waiting {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/host/mounts"
@@ -153,22 +154,20 @@ func (p *place) lookAtUnixSockets(inv workerapi.Inventory) {
 	if len(inv.Sockets) == 0 || !inv.Spec.SeesMounts() {
 		return
 	}
-	b, err := os.ReadFile("/proc/thread-self/net/unix")
+	bound, err := socktab.BoundUnix(proc.ThisThread)
 	if err != nil {
 		return
 	}
 	var left map[string]bool // of that workload
-	for line := range strings.Lines(string(b)) {
-		fields := strings.Fields(line) // Num RefCount Protocol Flags Type St Inode Path
-		if len(fields) != 8 || !slices.Contains(inv.Sockets, fields[7]) || slices.Contains(p.sockets, fields[7]) {
+	for _, s := range bound {
+		if !slices.Contains(inv.Sockets, s.Name) || slices.Contains(p.sockets, s.Name) {
 			continue
 		}
-		const listens = "00010000"
 		if left == nil {
 			left = p.socketsOf(inv.Workload)
 		}
-		if fields[3] == listens && !left["socket:["+fields[6]+"]"] {
-			p.sockets = append(p.sockets, fields[7])
+		if s.Listening && !left[socketName(s.Inode)] {
+			p.sockets = append(p.sockets, s.Name)
 		}
 	}
 }

@@ -1,14 +1,12 @@
 package doctor
 
 import (
-	"encoding/hex"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 
+	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 )
 
@@ -24,35 +22,12 @@ func listeningPorts(dir string) (all []workerapi.Listener) {
 
 // parsePorts reads /proc/net/tcp and its like: sockets that listen, and for UDP all that are bound.
 func parsePorts(proto, text string) (all []workerapi.Listener) {
-	const tcpListen, udpUnconnected = "0A", "07"
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line) // sl local remote state …
-		if len(f) < 4 || f[3] != tcpListen && (f[3] != udpUnconnected || !strings.HasPrefix(proto, "udp")) {
-			continue
+	for s := range socktab.ParseInet(strings.NewReader(text)) {
+		if s.State == socktab.Listening || s.State == socktab.Unconnected && strings.HasPrefix(proto, "udp") {
+			all = append(all, workerapi.Listener{Proto: proto, Address: s.Local.Addr().String(), Port: int(s.Local.Port())})
 		}
-		host, port, ok := strings.Cut(f[1], ":")
-		n, err := strconv.ParseUint(port, 16, 16)
-		addr, isAddr := parseAddress(host)
-		if !ok || err != nil || !isAddr {
-			continue
-		}
-		all = append(all, workerapi.Listener{Proto: proto, Address: addr.String(), Port: int(n)})
 	}
 	return all
-}
-
-// parseAddress reads an address as the kernel prints it: 32-bit words in this host's byte order, which is little-endian
-// wherever CRIU runs but on s390.
-func parseAddress(s string) (netip.Addr, bool) {
-	b, err := hex.DecodeString(s)
-	if err != nil || len(b)%4 != 0 {
-		return netip.Addr{}, false
-	}
-	for word := range slices.Chunk(b, 4) {
-		slices.Reverse(word)
-	}
-	addr, ok := netip.AddrFromSlice(b)
-	return addr.Unmap(), ok
 }
 
 // clash reports whether two listeners conflict: the same transport and port, and the same or a wildcard address. An

@@ -13,14 +13,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/unixdiag"
+	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network"
 )
@@ -205,20 +204,20 @@ func (l *inspection) findPeers() error {
 	}
 	l.suspectUnix(all)
 	switch {
-	case err == nil, errors.Is(err, netlink.ErrDumpInterrupted), errs.KindOf(err) == errs.NotFound:
+	case err == nil, errs.KindOf(err) == errs.NotFound:
 		return nil // sockets came or went while they were listed: those of the tree that matter stay
 	}
 	return errs.New(errs.Failed, "list unix sockets: %w", err)
 }
 
 // unixSockets lists the unix sockets of the tree's network namespace.
-func (l *inspection) unixSockets() (all map[uint32]unixdiag.Socket, err error) {
+func (l *inspection) unixSockets() (all map[uint32]socktab.Unix, err error) {
 	ns := ""
 	if l.inv.OwnNetNS {
 		ns = proc.Path(l.procs[0].pid, "ns/net")
 	}
 	err = network.Within(ns, func() error {
-		all, err = unixdiag.List()
+		all, err = socktab.ListUnix()
 		return err
 	})
 	return all, err

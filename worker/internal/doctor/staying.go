@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/unixdiag"
+	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/tree/external"
 )
@@ -30,7 +30,7 @@ func provides(s external.Service) bool {
 		at := workerapi.Listener{Proto: "tcp", Address: "127.0.0.1", Port: int(s.Port)}
 		return slices.ContainsFunc(listeningPorts("/proc/thread-self/net"), func(have workerapi.Listener) bool { return clash(at, have) })
 	}
-	all, _ := unixdiag.List() // without a list, nothing is known to listen
+	all, _ := socktab.ListUnix() // without a list, nothing is known to listen
 	for _, socket := range all {
 		if slices.Contains(s.Sockets, socket.Name) && socket.Peer == 0 {
 			return true
@@ -49,7 +49,7 @@ func (l *inspection) isHostCache(path string, st unix.Stat_t, how opening) bool 
 }
 
 // isToService reports whether a unix socket of the tree with that peer outside it will be connected anew.
-func (l *inspection) isToService(peer unixdiag.Socket) bool {
+func (l *inspection) isToService(peer socktab.Unix) bool {
 	service, is := external.AtPath(peer.Name)
 	if is {
 		l.usesService(service)

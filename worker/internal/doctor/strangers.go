@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/discover"
 	"drover/worker/internal/host/mounts"
@@ -78,19 +79,18 @@ func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) (
 // socketsIn returns the paths of the unix sockets in these directories, by "socket:[inode]", that the network namespace
 // of a process has; nil if the process has ended.
 func socketsIn(pid int, dirs []string) map[string]string {
-	b, err := os.ReadFile(proc.Path(pid, "net/unix"))
+	bound, err := socktab.BoundUnix(pid)
 	if err != nil {
 		return nil
 	}
 	found := map[string]string{}
-	for line := range strings.Lines(string(b)) {
-		fields := strings.Fields(line) // Num RefCount Protocol Flags Type St Inode Path
-		if len(fields) < 8 || !strings.HasPrefix(fields[7], "/") {
+	for _, s := range bound {
+		if !strings.HasPrefix(s.Name, "/") {
 			continue
 		}
-		path := mounts.Resolve(fields[7])
+		path := mounts.Resolve(s.Name)
 		if slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, path) }) {
-			found["socket:["+fields[6]+"]"] = path
+			found[socketName(s.Inode)] = path
 		}
 	}
 	return found

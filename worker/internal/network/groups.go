@@ -1,26 +1,27 @@
 package network
 
 import (
-	"bytes"
 	"errors"
 	"net"
-	"os"
+	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
 )
 
-// allSystems is 224.0.0.1 in /proc/net/igmp. Every link is in that group, and never reports it.
-const allSystems = "\t010000E0"
+// needsReport is false for the group 224.0.0.1. Every link is in that group, and never reports it.
+func needsReport(g socktab.Group) bool { return g.Address != netip.AddrFrom4([4]byte{224, 0, 0, 1}) }
 
 // ReportGroups makes a workload's namespace tell the switches of its IPv4 multicast groups, within 100 ms. The reports
 // that it sent when it joined them were dropped by the fence, and a switch that snoops may not ask for two minutes.
 func ReportGroups(nsPath string) error {
 	err := within(nsPath, func() error {
-		groups, _ := os.ReadFile("/proc/thread-self/net/igmp") // a kernel without multicast has none
-		if bytes.Count(groups, []byte("\n\t")) == bytes.Count(groups, []byte(allSystems)) {
+		if !slices.ContainsFunc(socktab.MulticastGroups(proc.ThisThread, unix.AF_INET), needsReport) {
 			return nil
 		}
 		return withLink(eth0, func(_ *netlink.Handle, link netlink.Link) error {

@@ -1,18 +1,15 @@
 package unmanaged
 
 import (
-	"bufio"
-	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
 	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
 )
 
 // Port is where a socket listens.
@@ -49,35 +46,15 @@ func listeners(pid int) map[uint64]Port {
 	return all
 }
 
-// readTable adds the listeners of /proc/net/tcp or its like. A client's UDP socket looks like a server's, but for its
-// port, which is between first and last.
+// readTable adds the listeners in /proc/net/tcp, tcp6, udp or udp6 to all. A client's UDP socket differs from a server's only
+// in that its port is ephemeral: between first and last.
 func readTable(table io.Reader, udp bool, first, last uint16, all map[uint64]Port) {
-	const tcpListen, udpUnconnected = "0A", "07"
-	lines := bufio.NewScanner(table)
-	for lines.Scan(); lines.Scan(); { // after the heading
-		f := strings.Fields(lines.Text()) // sl local remote state queues timer retransmits uid timeout inode
-		if len(f) < 10 || !udp && f[3] != tcpListen {
+	for s := range socktab.ParseInet(table) {
+		if !udp && s.State != socktab.Listening {
 			return // the kernel lists listeners first, and a million connections may follow
 		}
-		at := parseEnd(f[1])
-		if inode, _ := strconv.ParseUint(f[9], 10, 64); inode != 0 && at.Port() != 0 &&
-			(!udp || f[3] == udpUnconnected && (at.Port() < first || at.Port() > last)) {
-			all[inode] = Port{at, udp}
+		if port := s.Local.Port(); s.Inode != 0 && port != 0 && (!udp || s.State == socktab.Unconnected && (port < first || port > last)) {
+			all[s.Inode] = Port{s.Local, udp}
 		}
 	}
-}
-
-// parseEnd reads an address as the kernel prints it: 32-bit words in this host's byte order, and the port.
-func parseEnd(s string) netip.AddrPort {
-	words, port, _ := strings.Cut(s, ":")
-	b, _ := hex.DecodeString(words)
-	n, err := strconv.ParseUint(port, 16, 16)
-	if err != nil || len(b) != 4 && len(b) != 16 {
-		return netip.AddrPort{}
-	}
-	for word := range slices.Chunk(b, 4) {
-		binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
-	}
-	addr, _ := netip.AddrFromSlice(b)
-	return netip.AddrPortFrom(addr.Unmap(), uint16(n))
 }

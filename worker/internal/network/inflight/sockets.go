@@ -3,7 +3,7 @@ package inflight
 import (
 	"golang.org/x/sys/unix"
 
-	"drover/worker/internal/network/tcpdiag"
+	"drover/internal/linux/socktab"
 )
 
 // States of TCP (include/net/tcp_states.h). In closingStates the peer has not acknowledged the end of the data.
@@ -18,7 +18,7 @@ const mostRetries = 3
 
 // socket is a TCP socket that may be in flight.
 type socket struct {
-	tcpdiag.Socket
+	socktab.TCP
 	near bool // its peer may have been locked before it was closed; see Bridged
 }
 
@@ -44,11 +44,11 @@ func (s socket) isOf(listener socket) bool {
 	return listener.Takes(s.Local) || s.Remote.Addr().IsLoopback() && listener.Takes(s.Remote)
 }
 
-// list is tcpdiag.List.
+// list is socktab.ListTCP.
 func list(states uint32) (all []socket, err error) {
-	found, err := tcpdiag.List(states)
+	found, err := socktab.ListTCP(states)
 	for _, s := range found {
-		all = append(all, socket{Socket: s})
+		all = append(all, socket{TCP: s})
 	}
 	return all, err
 }

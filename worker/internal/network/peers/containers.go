@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/socktab"
 	"drover/worker/internal/network"
-	"drover/worker/internal/network/tcpdiag"
 )
 
 // bridges is what is known of the containers behind this host's bridges.
@@ -60,21 +60,21 @@ func (b *bridges) lookInto(w Workload) error {
 			}
 		}
 	}
-	var sockets []tcpdiag.Socket
-	if err := network.Within(w.NetNS, func() (err error) { sockets, err = tcpdiag.List(anyState); return err }); err != nil {
+	var sockets []socktab.TCP
+	if err := network.Within(w.NetNS, func() (err error) { sockets, err = socktab.ListTCP(anyState); return err }); err != nil {
 		return err
 	}
 	tracked, err := network.FlowsOf(own)
 	for _, f := range tracked {
 		b.add(f)
 	}
-	listeners := slices.DeleteFunc(slices.Clone(sockets), func(s tcpdiag.Socket) bool { return s.State != unix.BPF_TCP_LISTEN })
+	listeners := slices.DeleteFunc(slices.Clone(sockets), func(s socktab.TCP) bool { return s.State != unix.BPF_TCP_LISTEN })
 	for _, s := range sockets {
 		if _, known := b.flows[Ends{s.Local, s.Remote}]; known || !s.Remote.Addr().IsGlobalUnicast() {
 			continue
 		}
 		client, server := s.Local, s.Remote
-		if slices.ContainsFunc(listeners, func(l tcpdiag.Socket) bool { return l.Takes(s.Local) }) {
+		if slices.ContainsFunc(listeners, func(l socktab.TCP) bool { return l.Takes(s.Local) }) {
 			client, server = server, client
 		}
 		b.add(network.Flow{Client: client, Public: server, Inner: server})

@@ -3,16 +3,14 @@ package peers
 import (
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/proc"
-	"drover/worker/internal/network/tcpdiag"
+	"drover/internal/linux/socktab"
 )
 
 // namesLast is how long the result of a workload's Names is used. A drain asks about every workload of the host.
@@ -51,7 +49,7 @@ func (f *Finder) namedTies(here []Workload, found *Found) (ties []Tie, err error
 	if !slices.ContainsFunc(here, func(w Workload) bool { return len(f.namesOf(w)) > 0 }) {
 		return nil, nil
 	}
-	sockets, err := tcpdiag.List(1 << unix.BPF_TCP_LISTEN)
+	sockets, err := socktab.ListTCP(1 << unix.BPF_TCP_LISTEN)
 	if err != nil {
 		return nil, err
 	}
@@ -102,15 +100,10 @@ func unixListeners(here []Workload, o owners) map[file]string {
 		pids[w.Name] = w.Pid
 	}
 	all := map[file]string{}
-	table, _ := os.ReadFile(proc.Path(proc.ThisThread, "net/unix")) // without it the other ties still count
-	for line := range strings.Lines(string(table)) {
-		fields := strings.Fields(line) // Num RefCount Protocol Flags Type St Inode Path
-		if len(fields) != 8 || !strings.HasPrefix(fields[7], "/") {
-			continue
-		}
-		inode, _ := strconv.ParseUint(fields[6], 10, 32)
-		if owner := o.bySocket[uint32(inode)]; owner != "" {
-			all[fileAt(pids[owner], fields[7])] = owner
+	bound, _ := socktab.BoundUnix(proc.ThisThread) // without it the other ties still count
+	for _, s := range bound {
+		if owner := o.bySocket[s.Inode]; owner != "" && strings.HasPrefix(s.Name, "/") {
+			all[fileAt(pids[owner], s.Name)] = owner
 		}
 	}
 	delete(all, file{})

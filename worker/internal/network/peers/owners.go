@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/proc"
-	"drover/worker/internal/network/tcpdiag"
+	"drover/internal/linux/socktab"
 )
 
 // owners says which workload has a socket. A socket remembers the cgroup in which it was made, which tells of those that
@@ -36,7 +36,7 @@ func ownersOf(all []Workload) owners {
 	return o
 }
 
-func (o owners) of(s tcpdiag.Socket) string {
+func (o owners) of(s socktab.TCP) string {
 	if name, ok := o.bySocket[s.Inode]; ok {
 		return name
 	}
@@ -44,7 +44,7 @@ func (o owners) of(s tcpdiag.Socket) string {
 }
 
 // listeners returns those of the sockets on which a workload listens.
-func (o owners) listeners(all []tcpdiag.Socket) (found []listener) {
+func (o owners) listeners(all []socktab.TCP) (found []listener) {
 	for _, s := range all {
 		if owner := o.bySocket[s.Inode]; s.State == unix.BPF_TCP_LISTEN && owner != "" {
 			found = append(found, listener{s, owner})

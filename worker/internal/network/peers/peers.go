@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/socktab"
 	"drover/internal/model/migration"
 	"drover/internal/wait"
-	"drover/worker/internal/network/tcpdiag"
 )
 
 const (
@@ -65,7 +65,7 @@ type Found struct {
 }
 
 type listener struct {
-	tcpdiag.Socket
+	socktab.TCP
 	owner string
 }
 
@@ -136,7 +136,7 @@ func (f *Finder) recall(here []Workload, fresh []Tie) (all []Tie) {
 
 // watch looks at the sockets until it knows who uses the workloads' ports, and returns the ties that it has seen.
 func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err error) {
-	all, err := tcpdiag.List(anyState)
+	all, err := socktab.ListTCP(anyState)
 	if err != nil || len(f.flows) == 0 && !slices.ContainsFunc(all, f.matters) {
 		return nil, err
 	}
@@ -170,19 +170,19 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 		if !wait.Sleep(ctx, lookEvery) {
 			return ties, ctx.Err()
 		}
-		if all, err = tcpdiag.List(ofClients); err != nil {
+		if all, err = socktab.ListTCP(ofClients); err != nil {
 			return ties, err
 		}
 	}
 }
 
 // matters reports whether a socket could show a tie.
-func (f *Found) matters(s tcpdiag.Socket) bool {
+func (f *Found) matters(s socktab.TCP) bool {
 	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != "" || f.doors[s.Remote] != ""
 }
 
 // note returns the tie that a socket shows, if any. It takes a listener whose client it has found out of unknown.
-func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort]bool) (Tie, bool) {
+func (f *Found) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bool) (Tie, bool) {
 	if s.Inode == 0 || !f.matters(s) {
 		return Tie{}, false
 	}
@@ -201,7 +201,7 @@ func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort
 
 func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
 	if container := f.doors[at]; container != "" {
-		return listener{tcpdiag.Socket{Local: at}, container}, true
+		return listener{socktab.TCP{Local: at}, container}, true
 	}
 	if i := slices.IndexFunc(f.listeners, func(l listener) bool { return l.Takes(at) }); i >= 0 {
 		return f.listeners[i], true

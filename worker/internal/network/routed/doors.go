@@ -8,14 +8,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 
-	"github.com/google/nftables"
-
 	"drover/internal/errs"
+	"drover/internal/linux/socktab"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
-	"drover/worker/internal/network/tcpdiag"
 )
 
 // Gateways says through which hosts, by their numbers, a workload talks to the world outside the cluster's networks. They
@@ -169,8 +168,8 @@ func (r *Router) keepOpen(set *nftables.Set, addr netip.Addr, have map[string][]
 	if r.at(addr, "look at", released) != nil {
 		return
 	}
-	var sockets []tcpdiag.Socket
-	if network.Within(netns, func() (err error) { sockets, err = tcpdiag.List(tcpdiag.Connected); return err }) != nil {
+	var sockets []socktab.TCP
+	if network.Within(netns, func() (err error) { sockets, err = socktab.ListTCP(socktab.Connected); return err }) != nil {
 		return // it is being removed
 	}
 	open := map[string][]byte{}

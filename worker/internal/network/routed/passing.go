@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/socktab"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
-	"drover/worker/internal/network/tcpdiag"
 )
 
 // flowFilter selects entries of the connection tracker.
@@ -127,11 +127,11 @@ func (r *Router) Reset(workload string, connections []routes.Connection) error {
 		named[c] = netns != "" || c.Local.Addr() == addr // the host's other connections are not the workload's
 	}
 	err := network.Within(netns, func() error {
-		all, err := tcpdiag.List(tcpdiag.Connected)
+		all, err := socktab.ListTCP(socktab.Connected)
 		if err != nil {
 			return err
 		}
-		return tcpdiag.Destroy(slices.DeleteFunc(all, func(s tcpdiag.Socket) bool { return !named[routes.Connection{Local: s.Local, Peer: s.Remote}] }))
+		return socktab.DestroyTCP(slices.DeleteFunc(all, func(s socktab.TCP) bool { return !named[routes.Connection{Local: s.Local, Peer: s.Remote}] }))
 	})
 	if errs.KindOf(err) == errs.NotFound { // its connections have ended with it
 		return nil

@@ -2,15 +2,12 @@ package sockets
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
-	"fmt"
 	"net/netip"
-	"os"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/socktab"
 )
 
 // group is a socket's membership in a multicast group.
@@ -39,32 +36,8 @@ type candidate struct {
 
 // candidates lists the groups of a process's network namespace. The kernel does not say whose they are.
 func candidates(pid int) (all []candidate) {
-	read := func(name string) string {
-		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, name)) // a kernel without multicast has none
-		return string(b)
-	}
-	var on candidate
-	for line := range strings.Lines(read("igmp")) {
-		words := strings.Fields(line)
-		if len(words) < 2 {
-			continue
-		}
-		if line[0] != '\t' { // a link, whose groups follow
-			on.index, _ = strconv.Atoi(words[0])
-			on.Link, _, _ = strings.Cut(words[1], ":")
-		} else if n, err := strconv.ParseUint(words[0], 16, 32); err == nil {
-			on.Address = netip.AddrFrom4([4]byte(binary.NativeEndian.AppendUint32(nil, uint32(n))))
-			all = append(all, on)
-		}
-	}
-	for line := range strings.Lines(read("igmp6")) {
-		if words := strings.Fields(line); len(words) > 2 {
-			b, _ := hex.DecodeString(words[2])
-			on.index, _ = strconv.Atoi(words[0])
-			on.Link = words[1]
-			on.Address, _ = netip.AddrFromSlice(b)
-			all = append(all, on)
-		}
+	for _, g := range append(socktab.MulticastGroups(pid, unix.AF_INET), socktab.MulticastGroups(pid, unix.AF_INET6)...) {
+		all = append(all, candidate{group{Address: g.Address, Link: g.Link}, g.LinkIndex})
 	}
 	return all
 }

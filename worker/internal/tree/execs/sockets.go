@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
 	"drover/internal/wait"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
@@ -42,15 +41,18 @@ func (s *session) connected() bool {
 	if len(own) == 0 {
 		return false
 	}
-	var all []*netlink.UnixDiagInfoResp
+	var all map[uint32]socktab.Unix
 	_ = network.Within(proc.Path(s.tree.Pid, "ns/net"), func() (err error) { // after a failure the dump finds out
-		all, err = netlink.UnixSocketDiagInfo()
+		all, err = socktab.ListUnix()
 		return err
 	})
 	trees := socketsOf(cgroup.Group(s.tree.Cgroup))
-	return slices.ContainsFunc(all, func(u *netlink.UnixDiagInfoResp) bool {
-		return u.Peer != nil && trees[uint64(u.DiagMsg.INode)] && own[uint64(*u.Peer)]
-	})
+	for inode, socket := range all {
+		if trees[uint64(inode)] && own[uint64(socket.Peer)] {
+			return true
+		}
+	}
+	return false
 }
 
 // socketsOf returns the inodes of the sockets that a cgroup's processes have.

@@ -7,14 +7,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
-	"drover/internal/linux/unixdiag"
+	"drover/internal/linux/socktab"
 	"drover/worker/internal/network"
 )
 
@@ -34,7 +33,7 @@ type holder struct {
 // Sight is what Look has seen of a set's unix sockets.
 type Sight struct {
 	netns   string
-	sockets map[uint32]unixdiag.Socket // of that network
+	sockets map[uint32]socktab.Unix // of that network
 	holders map[uint32]holder
 	shared  map[uint32]string // a second tree that has the socket
 	waiting []waiting
@@ -81,12 +80,12 @@ func Inspect(trees []Tree) *Sight {
 	return s
 }
 
-func list(netns string) (all map[uint32]unixdiag.Socket, _ error) {
+func list(netns string) (all map[uint32]socktab.Unix, _ error) {
 	err := network.Within(netns, func() (err error) {
-		all, err = unixdiag.List()
+		all, err = socktab.ListUnix()
 		return err
 	})
-	return all, errs.WrapAs(errs.Failed, errs.Except(err, netlink.ErrDumpInterrupted), "list unix sockets") // others' came or went
+	return all, errs.WrapAs(errs.Failed, err, "list unix sockets")
 }
 
 // Ends describes a frozen tree's connections with the other trees, which are frozen too. The error wraps
@@ -126,7 +125,7 @@ func (s *Sight) Ends(tree string) (all []End, err error) {
 }
 
 // complete adds what only the socket itself tells.
-func (e *End) complete(h holder, socket unixdiag.Socket) error {
+func (e *End) complete(h holder, socket socktab.Unix) error {
 	fd, err := osfile.DuplicateFrom(h.pid, h.fd)
 	if err != nil {
 		return fmt.Errorf("look at descriptor %d of process %d: %w", h.fd, h.pid, err)

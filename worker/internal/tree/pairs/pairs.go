@@ -29,12 +29,12 @@ type End struct {
 	Inode uint32 `json:"inode"`
 	Peer  uint32 `json:"peer"`
 	Kind  int    `json:"kind"`           // SOCK_STREAM or SOCK_SEQPACKET
-	Name  []byte `json:"name,omitempty"` // see unixdiag.Name
+	Name  []byte `json:"name,omitempty"` // see socktab.UnixName
 	// Accepted says that the name is that of a listener.
 	Accepted    bool     `json:"accepted,omitempty"`
 	PeerUser    User     `json:"peer_user"`
 	NonBlocking bool     `json:"non_blocking,omitempty"`
-	Shutdown    uint8    `json:"shutdown,omitempty"` // see unixdiag.Socket
+	Shutdown    uint8    `json:"shutdown,omitempty"` // see socktab.Unix
 	Options     []Option `json:"options,omitempty"`
 }
 

@@ -1,5 +1,4 @@
-// Package tcpdiag lists and resets TCP sockets through sock_diag(7). Start with List.
-package tcpdiag
+package socktab
 
 import (
 	"encoding/binary"
@@ -7,12 +6,13 @@ import (
 	"net/netip"
 	"unsafe"
 
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/rawnl"
 )
 
-// Socket is a TCP socket as the kernel shows it.
-type Socket struct {
+// TCP is a TCP socket as the kernel shows it.
+type TCP struct {
 	State, Retries uint8
 	Local, Remote  netip.AddrPort
 	Cookie         uint64
@@ -24,7 +24,7 @@ type Socket struct {
 }
 
 // Takes reports whether s, a listener, would get a connection to that address.
-func (s Socket) Takes(at netip.AddrPort) bool {
+func (s TCP) Takes(at netip.AddrPort) bool {
 	return at == s.Local || at.Port() == s.Local.Port() && s.Local.Addr().IsUnspecified()
 }
 
@@ -37,13 +37,13 @@ const (
 	cgroupID    = 21
 )
 
-// Connected are all states but LISTEN, for List.
+// Connected is the mask of all states but LISTEN, for ListTCP.
 const Connected = 1<<13 - 1 - 1<<10
 
-// Destroy resets sockets of the calling thread's network that List has returned. One that has gone is no error. The
+// DestroyTCP resets sockets of the calling thread's network that ListTCP has returned. One that has gone is no error. The
 // kernel needs CONFIG_INET_DIAG_DESTROY.
-func Destroy(all []Socket) error {
-	c, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+func DestroyTCP(all []TCP) error {
+	c, err := rawnl.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func Destroy(all []Socket) error {
 		copy(request[12:], s.Local.Addr().AsSlice())
 		copy(request[28:], s.Remote.Addr().AsSlice())
 		binary.NativeEndian.PutUint64(request[48:], s.Cookie) // without it, the kernel would fall back on the listener
-		_, err := c.Execute(netlink.Message{Header: netlink.Header{Type: unix.SOCK_DESTROY, Flags: netlink.Request | netlink.Acknowledge}, Data: request})
+		err := c.Do(unix.SOCK_DESTROY, 0, request)
 		if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ESTALE) {
 			return err
 		}
@@ -66,10 +66,10 @@ func Destroy(all []Socket) error {
 	return nil
 }
 
-// List returns the TCP sockets of the calling thread's network that are in one of these states, a bit for each. The
-// libraries ask for all states, and a server may have a million established connections.
-func List(states uint32) (all []Socket, err error) {
-	c, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+// ListTCP returns the TCP sockets of the calling thread's network namespace that are in one of the given states.
+// states is a mask with the bit 1<<state for each.
+func ListTCP(states uint32) (all []TCP, err error) {
+	c, err := rawnl.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +78,12 @@ func List(states uint32) (all []Socket, err error) {
 		request := make([]byte, requestSize)
 		copy(request, []byte{family, unix.IPPROTO_TCP, 1 << (tcpInfo - 1)})
 		binary.NativeEndian.PutUint32(request[4:], states)
-		answers, err := c.Execute(netlink.Message{
-			Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump}, Data: request,
-		})
+		answers, err := c.DumpOnce(unix.SOCK_DIAG_BY_FAMILY, request)
 		if err != nil {
 			return nil, err
 		}
 		for _, a := range answers {
-			s, err := parse(a.Data)
+			s, err := parseTCP(a)
 			if err != nil {
 				return nil, err
 			}
@@ -95,10 +93,10 @@ func List(states uint32) (all []Socket, err error) {
 	return all, nil
 }
 
-// parse reads an inet_diag_msg and its attributes.
-func parse(b []byte) (Socket, error) {
+// parseTCP reads an inet_diag_msg and its attributes.
+func parseTCP(b []byte) (TCP, error) {
 	if len(b) < messageSize {
-		return Socket{}, errors.New("the kernel's description of a socket is too short")
+		return TCP{}, errors.New("the kernel's description of a socket is too short")
 	}
 	end := func(portAt, addrAt int) netip.AddrPort {
 		addr := netip.AddrFrom16([16]byte(b[addrAt:])).Unmap()
@@ -108,18 +106,17 @@ func parse(b []byte) (Socket, error) {
 		return netip.AddrPortFrom(addr, binary.BigEndian.Uint16(b[portAt:]))
 	}
 	word := binary.NativeEndian.Uint32
-	s := Socket{
+	s := TCP{
 		State: b[1], Retries: b[3], Local: end(4, 8), Remote: end(6, 24),
 		Cookie: binary.NativeEndian.Uint64(b[44:]), Waiting: word(b[56:]), Inode: word(b[68:]),
 	}
 	const lostAt, unsentAt = unsafe.Offsetof(unix.TCPInfo{}.Lost), unsafe.Offsetof(unix.TCPInfo{}.Notsent_bytes)
-	attributes, err := netlink.UnmarshalAttributes(b[messageSize:])
-	for _, a := range attributes {
-		if a.Type == tcpInfo && len(a.Data) >= int(unsentAt)+4 {
-			s.Lost, s.Unsent = word(a.Data[lostAt:]), word(a.Data[unsentAt:])
-		} else if a.Type == cgroupID && len(a.Data) == 8 {
-			s.Cgroup = binary.NativeEndian.Uint64(a.Data)
+	for a := range rawnl.Each(b[messageSize:]) {
+		if a.Type == tcpInfo && len(a.Value) >= int(unsentAt)+4 {
+			s.Lost, s.Unsent = word(a.Value[lostAt:]), word(a.Value[unsentAt:])
+		} else if a.Type == cgroupID && len(a.Value) == 8 {
+			s.Cgroup = binary.NativeEndian.Uint64(a.Value)
 		}
 	}
-	return s, err
+	return s, nil
 }

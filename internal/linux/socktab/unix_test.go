@@ -1,4 +1,4 @@
-package unixdiag
+package socktab
 
 import (
 	"testing"
@@ -27,7 +27,7 @@ func TestUnixSocketsOfAnyTypeAreFoundWithTheirPeers(t *testing.T) {
 			pairs = append(pairs, pair)
 		}
 	}
-	peers, err := List()
+	peers, err := ListUnix()
 	if err != nil {
 		t.Fatal(err)
 	}
