@@ -50,7 +50,7 @@ func (PlainInspector) Trees(r records.Record) []engine.Tree { return []engine.Tr
 
 // Files implements Inspector.
 func (PlainInspector) Files(_ *resources.Host, r records.Record) files.List {
-	return files.Volumes(r.Place)
+	return files.Volumes(r.Place.Volumes)
 }
 
 // Tmpfs implements Inspector.

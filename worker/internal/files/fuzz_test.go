@@ -10,7 +10,6 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/state/records"
 )
 
 // FuzzReceive: whatever a source says of a file, or of two in turn, nothing outside its volume is made, changed or removed.
@@ -32,7 +31,7 @@ func FuzzReceive(f *testing.F) {
 		if err := os.WriteFile(secret, []byte("mine"), 0o640); err != nil {
 			t.Fatal(err)
 		}
-		s := &Receiver{Workload: "w", List: Volumes(records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: inside}}}})}
+		s := &Receiver{Workload: "w", List: Volumes([]volumes.Volume{{Volume: workload.Volume{Host: inside}}})}
 		for _, file := range []CarriedFile{
 			{Path: path1, Mode: mode1, Link: link, Deleted: deleted1, Size: int64(len(data))}, {Path: path2, Mode: mode2, Deleted: deleted2, Size: int64(len(data))},
 		} {

@@ -69,12 +69,12 @@ func RootDir(host string) Dir {
 	return Dir{Number: Root, Inside: "/", Host: host, About: mirror.Root}
 }
 
-// Volumes lists those of a place's volumes that are not shared.
-func Volumes(p records.Place) (all List) {
-	for i, v := range p.Volumes {
+// Volumes lists the directories of those volumes that are not shared.
+func Volumes(of []volumes.Volume) (all List) {
+	for i, v := range of {
 		if !v.Shared {
 			d := OfVolume(i, v)
-			d.inner, d.again = within(p, i)
+			d.inner, d.again = within(of, i)
 			all = append(all, d)
 		}
 	}
@@ -192,8 +192,7 @@ func CloseAll(all []mirror.Volume) {
 
 // within returns the paths of other volumes nested in volume i, which are copied separately. again is true if an
 // earlier volume is the same directory.
-func within(p records.Place, i int) (inner []string, again bool) {
-	all := p.Volumes
+func within(all []volumes.Volume, i int) (inner []string, again bool) {
 	at := mounts.Resolve(all[i].Host)
 	for j, other := range all {
 		switch dir := mounts.Resolve(other.Host); {

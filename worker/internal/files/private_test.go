@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/state/records"
 )
 
 // openToOthers lists the files below a directory that users who own nothing there can read.
@@ -80,7 +79,7 @@ func TestNobodyElseReadsPrivateFilesWhileTheyCome(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.List[1] = Volumes(records.Place{Volumes: []volumes.Volume{v}})[0]
+	s.List[1] = Volumes([]volumes.Volume{v})[0]
 	for _, pass := range []string{"first", "second"} { // in the second the volume itself is open to others
 		for _, dir := range []string{"private/" + pass, pass + "/private", pass + "/public"} {
 			if err := os.MkdirAll(filepath.Join(from, dir), 0o755); err != nil {

@@ -17,7 +17,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/state/records"
 )
 
 // carried carries from one to the other and says what came.
@@ -277,7 +276,7 @@ func pair(t *testing.T) (from, to string, l *wholeSource, s *Receiver) {
 		if err := os.Mkdir(private, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		p := records.Place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: private}}, {Volume: workload.Volume{Host: t.TempDir(), Shared: true}}}}
+		p := []volumes.Volume{{Volume: workload.Volume{Host: private}}, {Volume: workload.Volume{Host: t.TempDir(), Shared: true}}}
 		return append(List{OutputDir(t.TempDir())}, Volumes(p)...)
 	}
 	return from, to, &wholeSource{list: list(from)}, &Receiver{Workload: "w", List: list(to)}

@@ -206,7 +206,7 @@ func TakeFilesBack(h *resources.Host, r records.Record) (all error) {
 		all = errors.Join(all, f.PutBack())
 	}
 	h.RemoveMade(r.Spec.Name, r.Place)
-	return errors.Join(all, h.ForgetAsides())
+	return errors.Join(all, h.Asides.Prune())
 }
 
 // asideNotes tells the user what the restore set aside, and where.

@@ -174,7 +174,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.here.Go(h.guardServices)
 	}
 	h.here.Go(h.tendOutput)
-	h.here.Go(h.here.ExpireRoots)
+	h.here.Go(h.here.Roots.Expire)
 	return h, nil
 }
 
@@ -183,6 +183,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.here = &resources.Host{
 		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober, Router: cfg.Router,
+		Asides: resources.NewAsides(stored.Dir()), Roots: resources.NewRootCache(stored.Dir(), cfg.Log),
 		Hidden: []string{cfg.StateDir, cfg.RunDir}, Peers: &resources.Peers{}, Wants: cfg.Wants, Vacant: cfg.Vacant, LeavesNetwork: h.endHeldOutput,
 		Go: func(work func(context.Context)) { h.tasks.Go(func() { work(h.ctx) }) },
 	}
@@ -203,7 +204,7 @@ func (h *Host) upgrade(ctx context.Context, r records.Record) error {
 		return nil
 	}
 	h.serviceOf(ctx, &r)
-	if err := h.here.AdoptEarlier(&r); err != nil {
+	if err := h.here.Asides.AdoptEarlier(&r); err != nil {
 		h.log.Error("a volume that an earlier release has left could not be put in its place", "workload", r.Spec.Name, "error", err)
 		h.store.Change(r.Spec.Name, func(is *records.Record) { *is = r }) // the next worker tries again
 		return nil
@@ -277,4 +278,4 @@ func (h *Host) remove(ctx context.Context, r records.Record, fate resources.Fate
 }
 
 // SetAside lists, sorted by path, the directories that hold the content which volumes replaced.
-func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.SetAside() }
+func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.Asides.List() }

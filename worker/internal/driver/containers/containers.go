@@ -192,7 +192,7 @@ func (guard) BlockStarts(r records.Record) error {
 
 // Files implements driver.Inspector. It adds the writable layer and the log.
 func (inspector) Files(_ *resources.Host, r records.Record) files.List {
-	c, list := r.Place.Container, files.Volumes(r.Place)
+	c, list := r.Place.Container, files.Volumes(r.Place.Volumes)
 	if r.State == records.Reserved {
 		return append(list, staged(*c)...)
 	}

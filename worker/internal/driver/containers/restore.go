@@ -127,7 +127,7 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 		aside, err := m.Displace(ctx, id, c.Store, dir)
 		if aside != "" {
 			r.Notes = append(r.Notes, "the writable layer and the log of this host's container are in "+aside)
-			err = errors.Join(err, h.ListAside(r.Spec.Name, c.Store, aside))
+			err = errors.Join(err, h.Asides.Add(r.Spec.Name, c.Store, aside))
 		}
 		if err != nil {
 			return err

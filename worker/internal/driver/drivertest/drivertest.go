@@ -68,7 +68,10 @@ func newHost(t *testing.T) *resources.Host {
 	if err := errors.Join(err, unmounted, os.MkdirAll(run+"/keepers", 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	return &resources.Host{Store: stored, RunDir: run, Mount: mount, Log: slog.Default(), Hidden: []string{run}, Peers: &resources.Peers{}}
+	return &resources.Host{
+		Store: stored, Asides: resources.NewAsides(stored.Dir()), Roots: resources.NewRootCache(stored.Dir(), slog.Default()),
+		RunDir: run, Mount: mount, Log: slog.Default(), Hidden: []string{run}, Peers: &resources.Peers{},
+	}
 }
 
 func (c contract) must(what string, err error) {

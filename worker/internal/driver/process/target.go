@@ -16,7 +16,7 @@ import (
 
 // Files implements driver.Inspector.
 func (inspector) Files(h *resources.Host, r records.Record) files.List {
-	list, pid := files.Volumes(r.Place), r.Pid
+	list, pid := files.Volumes(r.Place.Volumes), r.Pid
 	if r.State == records.Reserved || r.State == workload.Starting {
 		pid = r.Place.Placeholder
 	}

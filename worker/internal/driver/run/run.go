@@ -177,7 +177,7 @@ func makePlace(ctx context.Context, h *resources.Host, s workload.Spec, p *recor
 
 // Files implements driver.Inspector.
 func (inspector) Files(h *resources.Host, r records.Record) files.List {
-	list := append(files.List{files.OutputDir(h.Store.Output(r.Spec.Name))}, files.Volumes(r.Place)...)
+	list := append(files.List{files.OutputDir(h.Store.Output(r.Spec.Name))}, files.Volumes(r.Place.Volumes)...)
 	if r.Place.Root != "" {
 		list = append(list, files.RootDir(r.Place.Root))
 	}

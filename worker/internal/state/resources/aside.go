@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"drover/internal/durable"
@@ -19,21 +20,29 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// asideList returns the path of the list of directories that were set aside for incoming volumes. The list outlives the
-// workloads. An entry is added before its directory is created and dropped after it is removed, so that none is ever
-// unlisted.
-func (h *Host) asideList() string { return filepath.Join(h.Store.Dir(), "set-aside.json") }
+// Asides is the stored list of directories that drover has set aside: it has renamed them, because the volume of an
+// incoming workload needed their path. They hold the user's data, so the list is kept after the workloads are gone. An
+// entry is added before its directory is created and dropped after it is removed, so that none is ever unlisted.
+type Asides struct {
+	file string
+	mu   sync.Mutex // guards the file
+}
 
-// SetAside lists, sorted by path, the directories that hold the content which volumes replaced.
-func (h *Host) SetAside() ([]workerapi.SetAside, error) {
-	h.asides.Lock()
-	defer h.asides.Unlock()
-	all, err := h.loadAsides()
+// NewAsides returns the list that is kept in a worker's state directory.
+func NewAsides(stateDir string) *Asides {
+	return &Asides{file: filepath.Join(stateDir, "set-aside.json")}
+}
+
+// List returns, sorted by path, the directories that hold the content which volumes replaced.
+func (l *Asides) List() ([]workerapi.SetAside, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all, err := l.load()
 	return slices.DeleteFunc(all, func(a workerapi.SetAside) bool { return !files.Exists(a.Path) }), err
 }
 
-func (h *Host) loadAsides() (all []workerapi.SetAside, err error) {
-	b, err := os.ReadFile(h.asideList())
+func (l *Asides) load() (all []workerapi.SetAside, err error) {
+	b, err := os.ReadFile(l.file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -41,14 +50,14 @@ func (h *Host) loadAsides() (all []workerapi.SetAside, err error) {
 		err = json.Unmarshal(b, &all)
 	}
 	if err != nil {
-		return nil, errs.New(errs.Failed, "read what is set aside on this host: %w", err).WithNext("look at %s; it lists directories that drover has renamed", h.asideList())
+		return nil, errs.New(errs.Failed, "read what is set aside on this host: %w", err).WithNext("look at %s; it lists directories that drover has renamed", l.file)
 	}
 	return all, nil
 }
 
-// noteAside lists what is about to be set aside for a volume.
-func (h *Host) noteAside(name string, v volumes.Volume) error {
-	return h.changeAsides(func(all []workerapi.SetAside) []workerapi.SetAside {
+// note lists what is about to be set aside for a volume.
+func (l *Asides) note(name string, v volumes.Volume) error {
+	return l.change(func(all []workerapi.SetAside) []workerapi.SetAside {
 		if slices.ContainsFunc(all, func(a workerapi.SetAside) bool { return a.Path == v.SetAside }) {
 			return all
 		}
@@ -56,14 +65,14 @@ func (h *Host) noteAside(name string, v volumes.Volume) error {
 	})
 }
 
-// ListAside lists a directory into which a driver has put a workload's files from of.
-func (h *Host) ListAside(name, of, dir string) error {
-	return h.noteAside(name, volumes.Volume{Volume: workload.Volume{Host: of}, SetAside: dir})
+// Add lists dir, into which a driver has moved files of the named workload from the directory of.
+func (l *Asides) Add(name, of, dir string) error {
+	return l.note(name, volumes.Volume{Volume: workload.Volume{Host: of}, SetAside: dir})
 }
 
-// dropAside removes what has been set aside of one of drover's own directories.
-func (h *Host) dropAside(dir string) error {
-	all, err := h.SetAside()
+// remove removes what has been set aside of one of drover's own directories.
+func (l *Asides) remove(dir string) error {
+	all, err := l.List()
 	for _, a := range all {
 		if a.Volume == dir {
 			err = errors.Join(err, volumes.RemoveAll(a.Path))
@@ -72,17 +81,17 @@ func (h *Host) dropAside(dir string) error {
 	return err
 }
 
-// ForgetAsides drops the entries whose directories no longer exist.
-func (h *Host) ForgetAsides() error {
-	return h.changeAsides(func(all []workerapi.SetAside) []workerapi.SetAside {
+// Prune drops the entries whose directories no longer exist.
+func (l *Asides) Prune() error {
+	return l.change(func(all []workerapi.SetAside) []workerapi.SetAside {
 		return slices.DeleteFunc(slices.Clone(all), func(a workerapi.SetAside) bool { return !files.Exists(a.Path) })
 	})
 }
 
-func (h *Host) changeAsides(f func([]workerapi.SetAside) []workerapi.SetAside) error {
-	h.asides.Lock()
-	defer h.asides.Unlock()
-	was, err := h.loadAsides()
+func (l *Asides) change(f func([]workerapi.SetAside) []workerapi.SetAside) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	was, err := l.load()
 	if err != nil {
 		return err
 	}
@@ -91,38 +100,30 @@ func (h *Host) changeAsides(f func([]workerapi.SetAside) []workerapi.SetAside) e
 		return nil
 	}
 	if len(is) == 0 {
-		return os.Remove(h.asideList())
+		return os.Remove(l.file)
 	}
 	slices.SortFunc(is, func(a, b workerapi.SetAside) int { return strings.Compare(a.Path, b.Path) })
 	b, err := json.MarshalIndent(is, "", " ")
 	if err != nil {
 		return err
 	}
-	return durable.Replace(h.asideList(), b)
+	return durable.Replace(l.file, b)
 }
 
 // earlierAside is the suffix that the first release gave to directories it set aside.
 const earlierAside = ".drover-replaced"
 
 // AdoptEarlier converts the volumes in a record of the first release to the current format.
-func (h *Host) AdoptEarlier(r *records.Record) (all error) {
+func (l *Asides) AdoptEarlier(r *records.Record) (all error) {
 	for i := range r.Place.Volumes {
 		v := &r.Place.Volumes[i]
 		all = errors.Join(all, v.Adopt())
 		if v.SetAside != "" {
-			all = errors.Join(all, h.noteAside(r.Spec.Name, *v))
+			all = errors.Join(all, l.note(r.Spec.Name, *v))
 		}
 		if old := v.Host + earlierAside; files.Exists(old) {
-			all = errors.Join(all, h.noteAside(r.Spec.Name, volumes.Volume{Volume: v.Volume, SetAside: old}))
+			all = errors.Join(all, l.note(r.Spec.Name, volumes.Volume{Volume: v.Volume, SetAside: old}))
 		}
 	}
 	return all
-}
-
-// ClearOutput removes the output of an earlier tree of that name.
-func (h *Host) ClearOutput(name string) error {
-	if err := errors.Join(h.dropAside(h.Store.Output(name)), os.RemoveAll(h.Store.Output(name)), h.ForgetAsides()); err != nil {
-		return errs.New(errs.Failed, "clear the output of workload %s: %w", name, err)
-	}
-	return nil
 }

@@ -70,7 +70,7 @@ func TestTheLastMemberToLeaveCleansUpForAll(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if aside, _ := h.SetAside(); !files.Exists(own) || files.Exists(brought) || len(aside) > 0 || files.Exists(h.departureList()) {
+		if aside, _ := h.Asides.List(); !files.Exists(own) || files.Exists(brought) || len(aside) > 0 || files.Exists(h.departureList()) {
 			t.Errorf("in the order %v, the host is not as it was; set aside are %v", order, aside)
 		}
 	}

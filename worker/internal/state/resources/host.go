@@ -27,6 +27,8 @@ import (
 // Host creates and removes what trees have on one host. Its fields are set before the first call.
 type Host struct {
 	Store  *records.Store
+	Asides *Asides
+	Roots  *RootCache
 	RunDir string // keepers, images and network namespaces; lost in a reboot
 	Mount  string // of cgroup v2
 	CRIU   string // path of criu, "" looks in PATH
@@ -57,9 +59,7 @@ type Host struct {
 	Barriers  inflight.Barriers
 
 	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
-	asides     sync.Mutex // guards the list of what was set aside
 	departures sync.Mutex // guards the list of members that have left their company
-	roots      sync.Mutex // is held while the root cache is changed
 }
 
 // NetNSDir returns the directory of the workloads' network namespaces.

@@ -12,7 +12,7 @@ import (
 func TestWhatEveryReleaseHasSetAsideIsStillListed(t *testing.T) {
 	kept.Each(t, "target", func(t *testing.T, dir string) {
 		h := hostIn(t, filepath.Join(dir, "var/lib"))
-		all, err := h.loadAsides()
+		all, err := h.Asides.load()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -21,7 +21,7 @@ func TestWhatEveryReleaseHasSetAsideIsStillListed(t *testing.T) {
 		if stored[0].Format == 0 && len(all) == 0 { // the first release has no list
 			return
 		}
-		kept.SameAsFile(t, all, h.asideList())
+		kept.SameAsFile(t, all, h.Asides.file)
 		if at < 0 || len(all) != 1 || all[0].Volume != "/srv/diary" || all[0].Path != stored[at].Place.Volumes[0].SetAside {
 			t.Errorf("the list is %+v, and the records are %+v", all, stored)
 		}

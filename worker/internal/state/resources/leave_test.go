@@ -105,6 +105,7 @@ func hostIn(t *testing.T, dir string) *Host {
 		t.Fatal(err)
 	}
 	h := &Host{Store: stored, RunDir: filepath.Join(dir, "run"), Log: slog.New(slog.DiscardHandler), Peers: &Peers{}}
+	h.Asides, h.Roots = NewAsides(stored.Dir()), NewRootCache(stored.Dir(), h.Log)
 	h.Peers.Join(stored)
 	return h
 }
@@ -119,7 +120,7 @@ func TestTheRootOfAnOutlivedTreeStaysUntilItsOwnerRemovesIt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	listed, err := h.SetAside()
+	listed, err := h.Asides.List()
 	if err != nil || len(listed) != 2 || files.Exists(r.Place.Root) {
 		t.Fatalf("listed are %+v, %v; want two roots, and none in use", listed, err)
 	}

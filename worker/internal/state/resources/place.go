@@ -110,10 +110,10 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 		all = errors.Join(all, h.leaveCompany(s, p))
 	}
 	if fate == DropOutput {
-		all = errors.Join(all, h.dropAside(h.Store.Output(s.Name)))
+		all = errors.Join(all, h.Asides.remove(h.Store.Output(s.Name)))
 	}
 	if fate != KeepFiles {
-		all = errors.Join(all, os.RemoveAll(h.Store.Output(s.Name)), h.DropRoot(s.Name), h.ForgetAsides())
+		all = errors.Join(all, os.RemoveAll(h.Store.Output(s.Name)), h.DropRoot(s.Name), h.Asides.Prune())
 		all = errors.Join(all, h.removeMountPoints(s, p))
 		h.RemoveMade(s.Name, p)
 	}
@@ -165,4 +165,12 @@ func (h *Host) Claim(r *records.Record) error {
 	}
 	r.Place = p
 	return h.Store.Put(*r)
+}
+
+// ClearOutput removes the output of an earlier tree of that name.
+func (h *Host) ClearOutput(name string) error {
+	if err := errors.Join(h.Asides.remove(h.Store.Output(name)), os.RemoveAll(h.Store.Output(name)), h.Asides.Prune()); err != nil {
+		return errs.New(errs.Failed, "clear the output of workload %s: %w", name, err)
+	}
+	return nil
 }

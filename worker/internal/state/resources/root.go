@@ -2,16 +2,11 @@ package resources
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
-	"time"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/wait"
 	"drover/worker/internal/container/oci"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
@@ -23,8 +18,6 @@ import (
 // with that --rootfs finds most of its files.
 
 const (
-	// cacheRootsFor is how long a root stays in the cache.
-	cacheRootsFor = 7 * 24 * time.Hour
 
 	// Limits of an image, and what it must leave free of the disk.
 	mostImageBytes = 64 << 30
@@ -34,12 +27,6 @@ const (
 	// unpacking ends the name of a root that is only unpacked to be read.
 	unpacking = ".image"
 )
-
-func (h *Host) rootCache() string { return filepath.Join(h.Store.Dir(), "roots") }
-
-func (h *Host) cachedRoot(spec workload.Spec) string {
-	return filepath.Join(h.rootCache(), fmt.Sprintf("%x", sha256.Sum256([]byte(spec.Rootfs))))
-}
 
 // PrepareRoot makes what the tree's mounts need in its root, or the empty directory that the root comes into.
 func (h *Host) PrepareRoot(s workload.Spec, p *records.Place) error {
@@ -84,7 +71,7 @@ func (h *Host) ReadImage(ctx context.Context, r *records.Record, from oci.Source
 // SimilarRoot opens a local directory that probably resembles an incoming root, or returns nil. Only blocks with
 // identical content are reused.
 func (h *Host) SimilarRoot(s workload.Spec) *os.File {
-	dirs := []string{h.cachedRoot(s)}
+	dirs := []string{h.Roots.pathByRootfs(s)}
 	for _, r := range h.Store.Others(s.Name) {
 		if r.Spec.Rootfs == s.Rootfs && r.Place.Root != "" && r.State != records.Reserved {
 			dirs = append(dirs, r.Place.Root)
@@ -100,7 +87,7 @@ func (h *Host) SimilarRoot(s workload.Spec) *os.File {
 
 // CacheRoot puts the root of a tree that has moved away into the cache, in the place of an earlier one.
 func (h *Host) CacheRoot(r records.Record) {
-	if err := h.moveRoot(r, h.cachedRoot(r.Spec)); err != nil {
+	if err := h.Roots.put(r.Place.Root, h.Roots.pathByRootfs(r.Spec)); err != nil {
 		h.Log.Warn("a root is not cached: it is sent whole if it comes again", "workload", r.Spec.Name, "error", err)
 	}
 }
@@ -111,41 +98,10 @@ func (h *Host) RetireRoot(r records.Record) error {
 	if _, image := oci.Find(r.Spec.Rootfs); image && !r.Place.AwaitsRoot() && r.Last == nil || r.Started.IsZero() || h.Drill {
 		return nil
 	}
-	if err := h.moveRoot(r, filepath.Join(h.rootCache(), r.Spec.Name)); err != nil {
+	if err := h.Roots.put(r.Place.Root, h.Roots.pathByName(r.Spec.Name)); err != nil {
 		return errs.New(errs.Failed, "keep the root of workload %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
 	}
 	return nil
-}
-
-// moveRoot renames r's own root to the cache path to, replacing any earlier one.
-func (h *Host) moveRoot(r records.Record, to string) error {
-	if files, _ := os.ReadDir(r.Place.Root); len(files) == 0 { // it has none, or this was done before
-		return nil
-	}
-	h.roots.Lock()
-	defer h.roots.Unlock()
-	now := time.Now() // set first: a root with an old time would expire at once
-	return errors.Join(os.MkdirAll(h.rootCache(), 0o700), volumes.RemoveAll(to),
-		os.Chtimes(r.Place.Root, now, now), os.Rename(r.Place.Root, to))
-}
-
-// ExpireRoots removes old roots from the cache, until ctx ends.
-func (h *Host) ExpireRoots(ctx context.Context) {
-	for {
-		h.roots.Lock()
-		entries, _ := os.ReadDir(h.rootCache())
-		for _, e := range entries {
-			if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > cacheRootsFor {
-				if err := volumes.RemoveAll(filepath.Join(h.rootCache(), e.Name())); err != nil {
-					h.Log.Warn("an old root stays in the cache", "error", err)
-				}
-			}
-		}
-		h.roots.Unlock()
-		if !wait.Sleep(ctx, time.Hour) {
-			return
-		}
-	}
 }
 
 // DropRoot removes a workload's own root. Those that are set aside stay.
@@ -170,7 +126,7 @@ func (h *Host) SetRootAside(r records.Record) error {
 }
 
 // DropRootsAside removes the roots of a workload that are set aside.
-func (h *Host) DropRootsAside(name string) error { return h.dropAside(h.Store.Root(name)) }
+func (h *Host) DropRootsAside(name string) error { return h.Asides.remove(h.Store.Root(name)) }
 
 // makeRoot creates the mount points that a workload's root lacks: /proc, /dev and an empty /etc/hosts.
 func makeRoot(s workload.Spec) error {

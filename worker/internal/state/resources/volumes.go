@@ -115,7 +115,7 @@ func errVolumeTaken(dir, other string) error {
 // ReceiveVolume makes the directory that one volume is received in.
 func (h *Host) ReceiveVolume(workload string, p *records.Place, v *volumes.Volume, save func() error) error {
 	if v.SetAside != "" {
-		if err := h.noteAside(workload, *v); err != nil {
+		if err := h.Asides.note(workload, *v); err != nil {
 			return err
 		}
 	}
@@ -127,13 +127,13 @@ func (h *Host) ReceiveVolume(workload string, p *records.Place, v *volumes.Volum
 		if err = v.StayWithin(); err != nil {
 			return err
 		}
-		if err = errors.Join(h.noteAside(workload, *v), save()); err != nil {
+		if err = errors.Join(h.Asides.note(workload, *v), save()); err != nil {
 			return err
 		}
 		err = v.Receive()
 	}
-	if v.SetAside != "" { // another workload's ForgetAsides may have dropped the entry before the rename
-		err = errors.Join(err, h.noteAside(workload, *v))
+	if v.SetAside != "" { // another workload's Asides.Prune may have dropped the entry before the rename
+		err = errors.Join(err, h.Asides.note(workload, *v))
 	}
 	return err
 }
