@@ -14,7 +14,6 @@ import (
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/keeper"
-	"drover/worker/internal/state/records"
 )
 
 // Numbers of a tree's directories. Its volumes have their indexes in its spec.
@@ -168,9 +167,9 @@ func (l List) Sync(ctx context.Context) error {
 	return nil
 }
 
-// SyncShared flushes a place's shared volumes, so that every host sees what was written to them.
-func SyncShared(p records.Place) error {
-	for _, v := range p.Volumes {
+// SyncShared flushes the volumes that are shared, so that every host sees what was written to them.
+func SyncShared(all []volumes.Volume) error {
+	for _, v := range all {
 		if v.Shared {
 			if err := v.Sync(); err != nil {
 				return err

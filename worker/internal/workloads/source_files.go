@@ -71,7 +71,7 @@ func (l *sourceTree) list() (files.List, error) {
 		d.Opener = func() (*os.File, error) { return files.Duplicate(root) }
 		list = append(list, d)
 	}
-	return list, cmp.Or(files.SyncShared(l.rec.Place), wanted.Check())
+	return list, cmp.Or(files.SyncShared(l.rec.Place.Volumes), wanted.Check())
 }
 
 // Features implements tree.SourceFiles.
