@@ -1,7 +1,11 @@
 package mutations
 
 const (
-	standing      = "internal/model/workload/standing.go"
+	restartState  = "internal/model/restart/state.go"
+	restartBoot   = "internal/model/restart/boot.go"
+	restartEnds   = "internal/model/restart/ends.go"
+	restartOrders = "internal/model/restart/orders.go"
+	restartStarts = "internal/model/restart/starts.go"
 	serviceRecord = "coordinator/record/services.go"
 	// serviceSim stands for the simulator's schedules of a service.
 	serviceSim      = "services"
@@ -14,14 +18,18 @@ const coldSim = "cold"
 func init() { breakages = append(breakages, serviceBreakages...) }
 
 var serviceBreakages = []breakage{
-	{"service: a unit that is not pinned counts as disarmed after a boot", []edit{{standing, "case s.Pinned && (", "case ("}}, serviceSim},
-	{"service: a pinned unit does not ask after a boot", []edit{{standing, "case s.Pinned && (", "case false && ("}}, serviceSim},
-	{"service: a unit that is about to be rearmed counts as disarmed", []edit{{standing, " || s.Returns || ", " || "}}, serviceSim},
-	{"service: a unit that a verdict may rearm counts as disarmed", []edit{{standing, "undecided && !s.Ends", "undecided && false"}}, "./internal/model/workload"},
-	{"service: a command that was ceded is restarted", []edit{{standing, "!s.Stopping && s.End != nil", "s.End != nil"}}, serviceSim},
-	{"service: a command starts after a boot without asking", []edit{{standing, "s.State == Exited && s.SameBoot && (", "("}}, serviceSim},
-	{"service: a boot during a restart leaves a command down", []edit{{standing, "case s.Stopping && !s.Again:", "case s.Stopping:"}}, serviceSim},
-	{"service: a boot starts what was stopped", []edit{{standing, "case s.Stopping && !s.Again:", "case false:"}}, "./internal/model/workload"},
+	{"service: a unit that is not pinned counts as disarmed after a boot", []edit{{restartState, "case s.PinExpired():", "case s.Rebooted || s.Tree == workload.Lost:"}}, serviceSim},
+	{"service: a pinned unit does not ask after a boot", []edit{{restartState, "case s.PinExpired():", "case false:"}}, serviceSim},
+	{"service: a unit that is about to be rearmed counts as disarmed", []edit{{restartState, " || s.RearmDue || ", " || "}}, serviceSim},
+	{"service: a unit that a verdict may rearm counts as disarmed", []edit{{restartState, "awaitsVerdict && !s.StaysDown", "awaitsVerdict && false"}}, "./internal/model/restart"},
+	{"service: a command that was relinquished is restarted", []edit{{restartState, `s.StopReason == "" && s.End != nil`, "s.End != nil"}}, serviceSim},
+	{"service: a command starts after a boot without asking", []edit{{restartState, "s.Tree == workload.Exited && !s.Rebooted && (", "("}}, serviceSim},
+	{"service: a boot during a restart leaves a command down", []edit{{restartState, `case s.StopReason != "" && !s.RestartOrdered:`, `case s.StopReason != "":`}}, serviceSim},
+	{"service: a boot starts what was stopped", []edit{{restartState, `case s.StopReason != "" && !s.RestartOrdered:`, "case false:"}}, "./internal/model/restart"},
+	{"service: a fenced tree that dies is restarted", []edit{{restartEnds, "s.Tree == workload.Fenced && ", "false && "}}, serviceSim},
+	{"service: a boot rearms what may run elsewhere", []edit{{restartBoot, "if !mayRunElsewhere && ", "if mayRunElsewhere || "}}, serviceSim},
+	{"service: a unit that was given up is not disarmed", []edit{{restartOrders, "return s, DisarmAndStop", "return s, Save"}}, serviceSim},
+	{"service: a start that a disarmed unit has missed is forgotten", []edit{{restartStarts, "s.Disarmed && missedStart", "false && missedStart"}}, serviceSim},
 	{"service: a crash is not restarted", []edit{{"internal/model/workload/restart.go", "c == Crashed || ", ""}}, serviceSim},
 	{"service: a tree that lacked its memory is restarted", []edit{{"internal/model/workload/restart.go", "c == Crashed || ", "c == Crashed || c == Killed || "}}, "./internal/model/workload"},
 	{"service: a silent owner's armed end is a proof", []edit{{recovery, " && !w.MayRestart()", ""}}, serviceSim},

@@ -27,7 +27,6 @@ func drawn(workload, events string) string {
 }
 
 const (
-	ends        = "worker/internal/workloads/ends.go"
 	wholePoints = "worker/internal/snapshot/capture_whole.go"
 	supervisors = "worker/internal/supervisor/"
 )
@@ -38,7 +37,7 @@ var oldFaults = []breakage{
 		drawn("web", "migrate|stray-start|reboot")},
 	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "ConditionPathExists=%s", "# %s"}},
 		drawn("db", "dead-host|label.workload")},
-	{"a shutdown counts as the workload's own end", []edit{{ends, "case shuttingDown(ctx):", "case false:"}},
+	{"a shutdown counts as the workload's own end", []edit{{restartEnds, "case e.ShuttingDown.value:", "case false:"}},
 		drawn("box", "reboot|label.workload")},
 	{"a service lacks its address after a boot", []edit{
 		{"worker/internal/workloads/next.go", "h.takeAddress(ctx, r.Spec)", "error(nil)"},

@@ -6,6 +6,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
@@ -52,7 +53,7 @@ func (h *host) do(t *task, op rules.Op) error {
 		}
 	case rules.DropImages:
 		if h.w.services && s.Role == migration.Target && h.mine(s) && !s.Nothing {
-			h.keepTree()
+			h.apply(restart.MovedIn{})
 		}
 	case rules.AwaitWork, rules.NoteDead, rules.StopCopying, rules.Connect, rules.SendRest:
 	case rules.Deny:
@@ -216,7 +217,8 @@ func (h *host) giveBack(s *session, t *tree) error {
 	epoch := max(s.ruling.Epoch, s.req.Epoch)
 	if h.armed = !h.masked && (h.armed || t.service || s.Nothing); s.Nothing { // workloads' Resign
 		if h.w.services {
-			h.resign(epoch)
+			p.epoch = max(p.epoch, epoch)
+			h.apply(restart.RolledBack{})
 		}
 		return nil
 	}
@@ -225,8 +227,8 @@ func (h *host) giveBack(s *session, t *tree) error {
 	}
 	p.state, p.id, p.role, p.epoch, p.hold = running, "", "", epoch, nil
 	t.fenced, t.frozen = false, false
-	if h.service.markReturn(); h.w.services && !t.alive {
-		h.ended()
+	if h.service.RequestRearm(); h.w.services && !t.alive {
+		h.ended(true)
 	}
 	h.bury()
 	return nil
@@ -270,7 +272,7 @@ func (h *host) leave(s *session, t *tree) {
 func (h *host) vacate(epoch migration.Epoch) {
 	h.place = place{state: gone, epoch: epoch}
 	h.disk.gives()
-	h.service.departs()
+	h.service.CancelMoveIn()
 }
 
 func (h *host) actTarget(s *session, op rules.Op) error {
@@ -335,14 +337,14 @@ func (h *host) reserve(s *session) error {
 		return errs.New(errs.Conflict, "out of date")
 	case p.state == running || p.state == migrating || p.state == reserved || p.state == fenced:
 		return errs.New(errs.Conflict, "there is a tree here")
-	case h.w.services && p.state == exited && !h.retire():
+	case h.w.services && p.state == exited && !h.retire(restart.Relinquished):
 		return errBroken
 	case !h.expect():
 		return errs.New(errs.Conflict, "its unit runs here")
 	}
 	h.disk.receives()
 	*p = place{state: reserved, epoch: s.req.Epoch, id: s.Migration, role: s.Role, boot: h.boot, keeper: true}
-	p.probation, p.cold = h.w.policy != "", s.Cold
+	p.restart.InProbation, p.cold = h.w.policy != "", s.Cold
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -61,7 +62,7 @@ func (h *host) actCold(s *session, op rules.Op) (differs bool, err error) {
 		}
 		if op == rules.Accept && p.state == reserved {
 			p.state, p.epoch, p.tree, p.keeper = running, rules.Brings(migration.Commit, s.req.Epoch), t, true
-			p.last = &workload.End{Cause: workload.Restarted, At: h.stamp()}
+			p.restart.Last = &workload.End{Cause: workload.Restarted, At: h.stamp()}
 		}
 		return true, nil
 	case rules.Serve:
@@ -109,13 +110,7 @@ func (h *host) resume(s *session) error {
 	}
 	h.shutDownTree()
 	p.state, p.id, p.role, p.epoch, p.coldPart = exited, "", "", epoch, coldPart{}
-	p.end = &workload.End{Cause: workload.Restarted, At: h.stamp(), Restarting: true}
-	if h.w.isUnit {
-		h.service.markReturn()
-		p.startDue = true
-	} else {
-		p.stopping, p.again = true, true
-	}
+	h.apply(restart.ColdRolledBack{Now: h.stamp()})
 	return nil
 }
 

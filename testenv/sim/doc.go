@@ -10,8 +10,8 @@
 // Some schedules protect the workload. They also run protect.Next, ProofOf, SendsPoints, ChoosePoint and
 // NoNewer, and life.Outlived. The stored points (points.go) and the people who declare hosts off (recoveries.go) are modelled.
 //
-// Further schedules make the workload a service (services.go). They add life.MayStart and workload.Standing, and model
-// systemd (manager.go) and what the worker does between two trees (follow.go). In some of them most moves are
+// Further schedules make the workload a service (services.go). They add life.MayStart and restart.Next, and model
+// systemd (manager.go) and the worker that carries out what restart.Next decides (follow.go). In some of them most moves are
 // cold (cold.go).
 //
 // All choices go through choices.draw, where 0 means no fault. shrink.go minimizes a failing tape by zeroing and

@@ -5,55 +5,50 @@ import (
 	"time"
 
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 )
 
-// This file is what worker/internal/workloads does between one tree of a service and the next. A function has the name that it
-// has there, and one that returns a bool reports whether the worker has lived to its end.
-
-// between is records.Between.
-type between struct {
-	end, last *workload.End
-	stopping  bool
-	again     bool
-	probation bool
-	startDue  bool
-	asks      bool
-	settled   int
-
-	rests bool // the observer's: somebody has ended it on purpose, or its policy has
-}
-
-// service is records.Service. It stays when the workload leaves.
-type service struct{ disarmed, returns, ends, arrives, isNew, pinned bool }
-
-func (s *service) markReturn() { s.returns, s.ends = s.disarmed || s.pinned, false }
-
-func (s *service) departs() {
-	if s.arrives && s.isNew {
-		s.markReturn()
-	}
-	s.arrives, s.isNew = false, false
-}
+// This file is the simulated worker between one tree of a service and the next. Like the real one, it gathers facts, has
+// restart.Next decide, and acts on the result, here on the model of systemd in manager.go. Unless its comment says
+// otherwise, a function that returns a bool reports whether the worker has lived to its end.
 
 func (p *place) listed() bool { return p.state != "" && p.state != gone && p.state != reserved }
 
-// standing is Record.Standing.
-func (h *host) standing() workload.Standing {
-	p, s := &h.place, h.service
-	return workload.Standing{
-		State: p.shown(), End: p.end, Policy: h.w.policy, SameBoot: p.boot == h.boot, Stopping: p.stopping, Again: p.again, Source: p.role == migration.Source,
-		Service: h.w.isUnit, Pinned: s.pinned, Disarmed: s.disarmed, Returns: s.returns, Ends: s.ends, Arrives: s.arrives,
+// restartState completes the stored restart state with what the simulator keeps elsewhere.
+func (h *host) restartState() restart.State {
+	p := &h.place
+	s := p.restart
+	s.Tree, s.Policy, s.MovingOut = p.shown(), h.w.policy, p.role == migration.Source
+	s.Rebooted, s.BootHandled = p.boot != h.boot, p.handledBoot == h.boot
+	s.Manager, s.Managed, s.IsUnit, s.Service = "systemd", h.w.isUnit, h.w.isUnit, h.service
+	return s
+}
+
+// apply passes an event to restart.Next, keeps the new state, and returns what to do.
+func (h *host) apply(e restart.Event) restart.Action {
+	p := &h.place
+	s, do := restart.Next(h.restartState(), e)
+	p.restart, h.service, p.handledBoot = s, s.Service, 0
+	if s.HasEnded() {
+		p.state, p.lost = exited, s.Tree == workload.Lost
 	}
+	if !s.Rebooted {
+		p.boot = h.boot
+	}
+	if s.BootHandled {
+		p.handledBoot = h.boot
+	}
+	return do
 }
 
 // describe adds what a service's status has beyond its state.
 func (h *host) describe(st *workload.Status) {
 	p := &h.place
-	if st.Spec, st.Last = h.w.state.Workloads[name].Spec, p.last; p.state == exited {
-		end := *p.end
-		end.Armed = h.standing().Armed()
-		st.End, st.Restartable, st.AsksToStart = &end, end.Armed, p.asks
+	if st.Spec, st.Last = h.w.state.Workloads[name].Spec, p.restart.Last; p.state == exited {
+		end := *p.restart.End
+		end.Armed = h.restartState().Armed()
+		st.End, st.Restartable, st.AsksToStart = &end, end.Armed, p.restart.AsksToStart
 	}
 }
 
@@ -61,12 +56,6 @@ func (h *host) describe(st *workload.Status) {
 func (h *host) stamp() time.Time {
 	h.w.ids++
 	return h.clock().Add(time.Duration(h.w.ids))
-}
-
-// setRestarting changes a copy of the end, because statuses share it.
-func (p *place) setRestarting(to bool) {
-	end := *p.end
-	end.Restarting, p.end = to, &end
 }
 
 // survives lets the worker die between two steps.
@@ -86,95 +75,98 @@ func (h *host) chore() func() {
 	switch {
 	case (p.state == running || p.state == fenced) && !p.tree.alive:
 		return h.recordExit
-	case p.again && p.tree != nil && p.tree.alive && p.state == running:
+	case p.restart.RestartOrdered && p.tree != nil && p.tree.alive && p.state == running:
 		return func() { p.tree.alive, p.tree.signal = false, int(syscall.SIGKILL) }
-	case h.service.returns:
+	case h.service.RearmDue:
 		return h.rearm
-	case p.state != exited || !h.standing().Armed():
-	case !h.w.isUnit:
-		if !p.probation {
-			return h.startCommand
+	case p.state != exited:
+		return nil
+	}
+	s := h.restartState()
+	// The schedule decides when a chore runs, so the delay before a restart counts as over. Package leasesim has the leases.
+	switch _, do := restart.Next(s, restart.Tick{Now: s.End.At.Add(s.Delay), Leased: restart.Is(false)}); do {
+	case restart.StartCommand:
+		return h.startCommand
+	case restart.PollManager:
+		if _, do := restart.Next(s, restart.ManagerPolled{Now: h.clock(), Manager: *u.status()}); do != restart.Nothing {
+			return h.pollManager
 		}
-	case h.service.disarmed:
-	case u.busy() && u.tree != nil:
-		return h.attachNext
-	case p.startDue:
-		return func() { p.startDue = false; h.startUnit() }
-	case p.end.Restarting != u.scheduled && !h.shutsDown:
-		return func() { p.setRestarting(u.scheduled) }
 	}
 	return nil
 }
 
-func (h *host) recordExit() {
-	p, s := &h.place, &h.service
-	if p.state == fenced {
-		h.w.cover.turn(fencedDied)
-		p.stopping, p.again, p.rests, s.ends = true, false, true, true
-	}
-	if s.ends {
-		h.unit.stop() // the manager may have started another before it was disarmed
-	}
-	if h.ended(); !s.ends && !s.arrives {
-		s.markReturn()
+// pollManager follows the tree that systemd has started, has systemd start one, or notes whether one is coming.
+func (h *host) pollManager() {
+	event := restart.ManagerPolled{Now: h.clock(), Manager: *h.unit.status()}
+	switch h.apply(event) {
+	case restart.AttachTree:
+		h.attachNext()
+	case restart.StartService:
+		h.startUnit()
+		event.Start = restart.Is[*restart.StartFailed](nil) // systemd reports no error if a drop-in's condition skips the start
+		h.apply(event)
 	}
 }
 
-func (h *host) ended() {
+// recordExit notes the end of the tree that the worker follows.
+func (h *host) recordExit() {
+	if p := &h.place; p.state == fenced {
+		h.w.cover.turn(fencedDied)
+		p.rests = true
+	}
+	if h.ended(false); h.service.StaysDown && h.service.Disarmed {
+		h.unit.stop() // the manager may have started another tree before it was disarmed
+	}
+}
+
+// ended has restart.Next find out why the tree has ended. inRollback is restart.TreeEnded.InRollback.
+func (h *host) ended(inRollback bool) {
 	w, p, t := h.w, &h.place, h.place.tree
-	code := 0
+	event := restart.TreeEnded{
+		At: h.stamp(), Exit: restart.Exit{Known: true, Signal: t.signal}, Migrated: p.id != "", InRollback: inRollback,
+		ShuttingDown: restart.Is(h.shutsDown), Enabled: restart.Is(true), Manager: restart.Is(h.unit.status()), StoppedWith: restart.Is(""),
+	}
 	if t.code != nil {
-		code = *t.code
+		event.Exit.Code = *t.code
 	}
-	end := workload.OwnEnd(h.stamp(), code, t.signal)
-	p.state, p.end = exited, &end
-	switch {
-	case p.again:
-		end = workload.End{Cause: workload.Restarted, At: end.At}
-	case p.stopping:
-		end = workload.End{Cause: workload.StoppedBy, At: end.At}
-	case h.shutsDown:
+	if !t.filled {
+		event.FillFailure = "its filler has died"
+	}
+	if h.apply(event) == restart.ExpirePin {
+		h.unit.token, event.PinExpired = false, restart.Is(true)
+		h.apply(event)
+	}
+	end := *p.restart.End
+	if end.Cause == workload.HostDown {
 		w.cover.turn(wentDown)
-		end = workload.End{Cause: workload.HostDown, At: end.At, Restarting: true}
-		p.lost, h.unit.token = true, false
-	case t.signal == int(syscall.SIGTERM):
-		end = workload.End{Cause: workload.StoppedBy, At: end.At, By: "systemd"}
-	case t.signal == int(syscall.SIGKILL) && !t.filled:
-		end.Cause = workload.Killed
-	}
-	if !p.lost {
-		end.Restarting = h.unit.busy() || !w.isUnit && h.standing().Armed()
 	}
 	if end.Cause == workload.StoppedBy || !w.isUnit && (end.Cause == workload.Killed || end.Cause == workload.Finished && w.policy != workload.Always) {
 		p.rests = true
 	}
-	if p.probation && end.Restarting {
+	if p.restart.InProbation && end.Restarting {
 		w.cover.turn(endedInProbation)
 	}
-	w.say(h.name, "notes that the tree %s, armed: %t", &end, h.standing().Armed())
+	w.say(h.name, "notes that the tree %s, armed: %t", &end, h.restartState().Armed())
 }
 
 // rearm is giveBackLocked.
 func (h *host) rearm() {
 	p, s, u := &h.place, &h.service, &h.unit
-	if s.pinned = s.pinned && p.listed(); s.pinned && (p.boot != h.boot || p.lost) {
-		s.returns = false // no token may be written, so it stays disarmed
+	if s.Pinned = s.Pinned && p.listed(); h.restartState().PinExpired() {
+		s.RearmDue = false // no token may be written, so it stays disarmed
 		return
 	}
 	if u.notice(); p.state == running && p.tree.alive {
 		u.tree = p.tree
 	}
-	if s.pinned {
+	if s.Pinned {
 		u.pinned, u.token = true, true
 	}
 	if !h.survives("rearms the unit") {
 		return
 	}
-	u.enabled, u.disarmed, u.pinned = u.enabled || p.listed(), false, s.pinned
-	if s.disarmed && p.state == exited && (u.refused || !p.lost && p.end.Cause != workload.StoppedBy) {
-		p.startDue = true
-	}
-	*s = service{pinned: s.pinned}
+	u.enabled, u.disarmed, u.pinned = u.enabled || p.listed(), false, s.Pinned
+	h.apply(restart.Rearmed{Policy: unitPolicy, StartRefused: u.refused})
 	h.w.say(h.name, "rearms the unit")
 	h.w.checkCopies()
 }
@@ -184,7 +176,7 @@ func (h *host) disarm(ends bool) bool {
 		return true
 	}
 	s := &h.service
-	if s.disarmed, s.returns, s.ends = true, false, ends; !h.survives("disarms the unit") {
+	if s.Disarmed, s.RearmDue, s.StaysDown = true, false, ends; !h.survives("disarms the unit") {
 		return false
 	}
 	h.disarmUnit()
@@ -193,20 +185,20 @@ func (h *host) disarm(ends bool) bool {
 
 // pin keeps boots from starting the unit. It comes before each restore point.
 func (h *host) pin() bool {
-	if !h.w.isUnit || h.service.pinned && h.unit.pinned {
+	if !h.w.isUnit || h.service.Pinned && h.unit.pinned {
 		return true
 	}
 	if h.unit.pinned, h.unit.token = true, true; !h.survives("notes the pin") {
 		return false
 	}
-	h.service.pinned = true
+	h.service.Pinned = true
 	return true
 }
 
 // next is Record.Next.
 func (h *host) next(t *tree) {
 	p := &h.place
-	*p = place{state: running, epoch: p.epoch, boot: h.boot, keeper: true, tree: t, between: between{last: p.end}}
+	*p = place{state: running, epoch: p.epoch, boot: h.boot, keeper: true, tree: t, restart: restart.State{Last: p.restart.End}}
 }
 
 func (h *host) attachNext() {
@@ -222,65 +214,45 @@ func (h *host) startCommand() {
 	h.w.checkCopies()
 }
 
-// reconcileService is the part of reconcile that is about services. It comes before the tree is marked as lost.
+// reconcileService is what a worker that starts does about a service.
 func (h *host) reconcileService() {
-	p, s := &h.place, &h.service
-	if !s.disarmed && !s.returns && p.listed() {
-		s.pinned = h.unit.pinned
+	p, u := &h.place, &h.unit
+	if !p.listed() {
+		return
 	}
-	if s.disarmed && !s.returns {
-		if h.disarmUnit(); p.state == exited {
-			h.unit.stop()
-		}
+	switch h.apply(restart.ServiceInspected{HasPin: u.pinned, HasDropIn: u.disarmed}) {
+	case restart.Disarm:
+		h.disarmUnit()
+	case restart.DisarmAndStop:
+		h.disarmUnit()
+		u.stop()
 	}
 	switch {
-	case !p.listed() || p.state == exited:
+	case p.state == exited:
 	case p.boot != h.boot:
-		if p.state != fenced && p.role != migration.Source && !s.ends && !s.arrives {
-			s.markReturn()
-		}
-		if p.again {
-			p.stopping, p.again = false, false
-		}
-		if s.returns = s.returns && !s.pinned; p.state == fenced {
-			p.stopping, p.again, p.rests = true, false, true
-		}
-		p.end = &workload.End{Cause: workload.HostDown, At: h.stamp()}
-	case p.state == running && p.tree.alive && (s.disarmed && !s.arrives || p.stopping):
-		p.stopping, p.again = false, false
-		s.markReturn()
+		p.rests = p.rests || p.state == fenced
+		h.apply(restart.LostInReboot{Now: h.stamp()})
+	default:
+		h.apply(restart.WorkerRestarted{TreeLives: p.tree != nil && p.tree.alive}) // chore does FinishRestart
+	}
+	if h.restartState().AwaitsBootDecision() {
+		h.apply(restart.HostBooted{Now: h.stamp(), Enabled: true})
 	}
 }
 
-func (h *host) settleBoot() {
-	p := &h.place
-	if p.state != exited || p.boot == h.boot || p.settled == h.boot {
-		return
-	}
-	p.settled = h.boot
-	starts := h.standing().StartsAfterBoot(true)
-	if p.setRestarting(starts); !starts {
-		return
-	}
-	if !p.lost {
-		p.lost, p.end = true, &workload.End{Cause: workload.HostDown, At: h.stamp(), Restarting: true}
-	}
-	p.startDue = h.standing().Armed()
-	p.asks = !p.startDue
-}
-
-func (h *host) retire() bool {
-	p, s := &h.place, &h.service
-	if p.stopping && !p.again && (!h.w.isUnit || s.disarmed && s.ends) {
+// retire keeps the host from starting a workload whose tree has ended. reason is for restart.State.StopReason.
+func (h *host) retire(reason string) bool {
+	do := h.apply(restart.Retired{Reason: reason})
+	if do == restart.Nothing {
 		return true
 	}
-	p.setRestarting(false)
-	p.between = between{end: p.end, last: p.last, stopping: true, settled: p.settled, rests: true}
-	if !h.disarm(false) {
-		return false
+	if h.place.rests = true; do == restart.DisarmAndStop {
+		if !h.disarm(false) {
+			return false
+		}
+		h.unit.stop()
+		h.service.StaysDown = true
 	}
-	h.unit.stop()
-	s.ends = true
 	h.w.say(h.name, "gives the workload up")
 	return true
 }
@@ -293,19 +265,19 @@ func (h *host) cede() bool {
 		return false
 	case p.state != exited:
 		return true
-	case h.standing().Armed():
+	case h.restartState().Armed():
 		h.w.cover.turn(ceded)
 	}
-	return h.retire()
+	return h.retire(restart.Relinquished)
 }
 
 // outlived is what Outlived does beyond fencing the tree that the worker follows.
 func (h *host) outlived() bool {
 	if h.place.state == exited {
-		if h.standing().Armed() {
+		if h.restartState().Armed() {
 			h.w.cover.turn(formerDisarmed)
 		}
-		return h.retire()
+		return h.retire(restart.Relinquished)
 	}
 	if h.unit.notice(); h.unit.tree != nil { // it is in the same cgroup
 		h.unit.tree.frozen = true
@@ -317,9 +289,10 @@ func (h *host) outlived() bool {
 func (h *host) stop() {
 	switch p := &h.place; p.state {
 	case exited:
-		h.retire()
+		h.apply(restart.StopOrdered{Now: h.stamp()})
+		h.retire(restart.ByOrder)
 	case running, fenced:
-		if p.stopping, p.again, p.rests = true, false, true; h.disarm(true) && p.tree.alive {
+		if p.restart.StopReason, p.restart.RestartOrdered, p.rests = restart.ByOrder, false, true; h.disarm(true) && p.tree.alive {
 			p.tree.alive, p.tree.signal = false, int(syscall.SIGTERM)
 		}
 	}
@@ -330,10 +303,10 @@ func (h *host) restart() {
 	switch p := &h.place; {
 	case p.state != running:
 	case !h.w.isUnit:
-		if p.stopping, p.again = true, true; h.w.draw(2) == 0 && p.tree.alive {
+		if p.restart.StopReason, p.restart.RestartOrdered = restart.ByOrder, true; h.w.draw(2) == 0 && p.tree.alive {
 			p.tree.alive, p.tree.signal = false, int(syscall.SIGTERM)
 		}
-	case !h.service.disarmed && !h.shutsDown:
+	case !h.service.Disarmed && !h.shutsDown:
 		h.unit.stop()
 		h.startUnit()
 	}
@@ -341,7 +314,7 @@ func (h *host) restart() {
 
 // startAgain is StartAgain. It reports whether the host has taken the order.
 func (h *host) startAgain(epoch migration.Epoch) bool {
-	p, s := &h.place, &h.service
+	p := &h.place
 	if epoch < p.epoch || p.state != running && p.state != exited {
 		return false
 	}
@@ -349,14 +322,10 @@ func (h *host) startAgain(epoch migration.Epoch) bool {
 		p.epoch = epoch
 		return true
 	}
-	p.epoch, p.id, p.role, p.between = epoch, "", "", between{end: p.end, last: p.last}
-	if !h.w.isUnit {
+	p.epoch, p.id, p.role, p.rests = epoch, "", "", false
+	if h.apply(restart.StartOrdered{}) == restart.StartCommand {
 		h.startCommand()
-		return true
 	}
-	p.setRestarting(true)
-	p.lost, p.boot, p.startDue, s.arrives, s.isNew = false, h.boot, true, false, false
-	s.markReturn()
 	return true
 }
 
@@ -369,36 +338,20 @@ func (h *host) expect() bool {
 		return false
 	}
 	protected := h.w.state.Workloads[name].Protection != nil
-	h.service = service{disarmed: true, arrives: true, isNew: !h.service.disarmed && !h.unit.disarmed, pinned: protected}
+	h.service = restart.Service{Disarmed: true, MovingIn: true, WasArmed: !h.service.Disarmed && !h.unit.disarmed, Pinned: protected}
 	h.disarmUnit()
 	return true
 }
 
 // prepareRestore is what Restore does before it touches the files. It reports whether it goes on.
 func (h *host) prepareRestore() bool {
-	return !h.unit.busy() && (h.place.state != exited || h.retire())
+	return !h.unit.busy() && (h.place.state != exited || h.retire(restart.Relinquished))
 }
 
 // restored has the unit take over the tree that was restored.
 func (h *host) restored() {
 	h.expect()
-	h.service.arrives, h.service.isNew = false, false
-	h.service.markReturn()
+	h.service.MovingIn, h.service.WasArmed = false, false
+	h.service.RequestRearm()
 	h.writes()
-}
-
-// keepTree is the reservation's Keep.
-func (h *host) keepTree() {
-	s := &h.service
-	if s.arrives && !s.ends {
-		s.markReturn()
-	}
-	s.arrives, s.isNew, h.place.probation = false, false, false
-}
-
-// resign is Resign.
-func (h *host) resign(epoch migration.Epoch) {
-	if h.place.epoch = max(h.place.epoch, epoch); !h.service.pinned && !h.place.stopping {
-		h.service.markReturn()
-	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	workerapi "drover/worker/api"
 	"drover/worker/journal"
 	"drover/worker/session/rules"
@@ -25,18 +26,22 @@ const (
 
 // place is what is on a host of the workload: its record on the disk, its keeper, its tree.
 type place struct {
-	state   presence
-	epoch   migration.Epoch
-	id      migration.ID // whose it is
-	role    migration.Role
-	boot    int
-	lost    bool // its tree has ended with the host
-	tree    *tree
-	keeper  bool // lives
-	mute    bool // but is stopped: a worker that starts cannot ask it
-	hold    *hold
-	between // of a service
+	state  presence
+	epoch  migration.Epoch
+	id     migration.ID // whose it is
+	role   migration.Role
+	boot   int
+	lost   bool // its tree has ended with the host
+	tree   *tree
+	keeper bool // lives
+	mute   bool // but is stopped: a worker that starts cannot ask it
+	hold   *hold
 	coldPart
+
+	// For the schedules of a service:
+	restart     restart.State // see restartState
+	handledBoot int           // the last boot in which restart.HostBooted was applied
+	rests       bool          // for the checks: somebody has ended it on purpose, or its policy has
 }
 
 // tree is one copy: processes in a cgroup.
@@ -90,7 +95,7 @@ type host struct {
 
 	// In the schedules of a service, these replace armed and masked.
 	unit        unit
-	service     service
+	service     restart.Service
 	shutsDown   bool
 	declaredOff bool // somebody has done so, rightly or not
 
@@ -248,7 +253,6 @@ func (h *host) reconcile() {
 	p := &h.place
 	if h.w.services {
 		h.reconcileService()
-		defer h.settleBoot()
 	}
 	switch {
 	case p.state == gone || p.state == "" || p.state == exited:

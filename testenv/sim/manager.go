@@ -3,6 +3,7 @@ package sim
 import (
 	"syscall"
 
+	"drover/internal/model/restart"
 	"drover/internal/model/safety"
 )
 
@@ -34,6 +35,15 @@ func (u *unit) free() bool { return u.enabled && !u.disarmed && (!u.pinned || u.
 func (u *unit) busy() bool {
 	u.notice()
 	return u.tree != nil || u.scheduled
+}
+
+// unitPolicy is the unit's Restart=.
+const unitPolicy = "always"
+
+// status returns what systemd says of the unit.
+func (u *unit) status() *restart.ManagerStatus {
+	u.notice()
+	return &restart.ManagerStatus{Policy: unitPolicy, Up: u.tree != nil, HasProcess: u.tree != nil, Starting: u.scheduled}
 }
 
 // disarmUnit is supervisor's Disarm, which also cancels a restart.

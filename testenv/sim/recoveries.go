@@ -7,6 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
+	"drover/internal/model/restart"
 	"drover/internal/model/safety"
 	workerapi "drover/worker/api"
 )
@@ -84,7 +85,7 @@ func (w *world) burn(h *host) {
 	w.cover.try(hostBurnt)
 	w.say(h.name, "will not come back")
 	h.burnt, h.journal, h.torn, h.store, h.disk, h.place, h.wrongly = true, nil, nil, store{}, disk{}, place{}, false
-	h.unit, h.service = unit{}, service{}
+	h.unit, h.service = unit{}, restart.Service{}
 }
 
 // operatorRecovers is drover recover, of a workload that is lost or may be.

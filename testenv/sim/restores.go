@@ -4,6 +4,7 @@ import (
 	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 )
 
@@ -70,11 +71,11 @@ func (h *host) ordered(s *start) {
 	}
 	h.bury()
 	switch alive := p.state != gone && p.state != "" && p.state != exited; {
-	case s.withdraws && w.services && p.state == running && p.last != nil && p.epoch+1 == s.epoch: // its supervisor was faster
+	case s.withdraws && w.services && p.state == running && p.restart.Last != nil && p.epoch+1 == s.epoch: // its supervisor was faster
 		w.cover.turn(startWithdrawn)
 		p.epoch = s.epoch
 	case s.withdraws:
-		if w.services && h.standing().Armed() && p.epoch+1 < s.epoch && !h.retire() { // it was not the last owner
+		if w.services && h.restartState().Armed() && p.epoch+1 < s.epoch && !h.retire(restart.Relinquished) { // it was not the last owner
 			break
 		}
 		if (p.epoch < s.epoch || p.epoch == s.epoch && p.state == gone) && (!alive || p.state == fenced) {
@@ -83,7 +84,7 @@ func (h *host) ordered(s *start) {
 	case s.again:
 		s.failed = !h.startAgain(s.epoch)
 	case s.continues && p.state == fenced && s.epoch > p.epoch:
-		h.service.markReturn()
+		h.service.RequestRearm()
 		h.writes()
 		p.state, p.epoch, p.tree.frozen, p.tree.fenced, p.tree.stopped = running, s.epoch, false, false, false
 		w.cover.try(treeContinued)

@@ -262,7 +262,7 @@ func (w *world) checkStarts(wrongly []string) {
 // able lists the hosts that can start the service without an order, now or at their next boot.
 func (w *world) able() (hosts []string) {
 	for _, h := range w.hosts {
-		if h.unit.notice(); h.unit.free() || h.unit.scheduled && !h.shutsDown || !w.isUnit && h.up && h.standing().Armed() && !h.place.probation {
+		if h.unit.notice(); h.unit.free() || h.unit.scheduled && !h.shutsDown || !w.isUnit && h.up && h.restartState().Armed() && !h.place.restart.InProbation {
 			hosts = append(hosts, h.name)
 		}
 	}
@@ -296,7 +296,7 @@ func (w *world) serves() error {
 	return safety.Serves(safety.Service{
 		Owner: h.name, Runs: t != nil && t.runs(), Followed: t == h.place.tree && h.place.state == running,
 		Recorded:   wl.Life == record.Started && wl.Epoch == h.place.epoch && wl.End == nil,
-		Supervised: w.isUnit && h.unit.free() && h.unit.tree == t || !w.isUnit && !h.place.probation && !h.place.stopping,
+		Supervised: w.isUnit && h.unit.free() && h.unit.tree == t || !w.isUnit && !h.place.restart.InProbation && h.place.restart.StopReason == "",
 	})
 }
 
@@ -309,8 +309,8 @@ func (w *world) removeService() {
 	}
 	h.stop()
 	h.recordExit()
-	h.service.markReturn()
-	if h.place = (place{state: gone, epoch: h.place.epoch}); h.service.returns {
+	h.service.RequestRearm()
+	if h.place = (place{state: gone, epoch: h.place.epoch}); h.service.RearmDue {
 		h.rearm()
 	}
 	after := w.state.Clone()

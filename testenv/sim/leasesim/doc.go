@@ -6,5 +6,5 @@
 // its seed. After every step at most one copy is heard, and at most one runs; in the end exactly one does.
 //
 // Some schedules make the workload a unit or a command with a restart policy. They add life.MayStart, protect.ProofOf and
-// workload.Standing, and check that only the owner can start a tree that no lease would stop.
+// restart.State, and check that only the owner can start a tree that no lease would stop.
 package leasesim

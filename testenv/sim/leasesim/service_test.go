@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/safety"
 	"drover/internal/model/workload"
 )
@@ -37,17 +38,21 @@ type service struct {
 func (w *world) isService() bool { return w.spec.Kind != "" }
 func (w *world) isUnit() bool    { return w.spec.Traits().Restarts }
 
-func (h *host) standing() workload.Standing {
-	return workload.Standing{
-		State: h.tree.State, End: h.tree.End, Policy: h.w.spec.Restart, SameBoot: !h.booted, Stopping: h.retired,
-		Service: h.w.isUnit(), Pinned: true, Disarmed: h.retired, Ends: h.retired,
+func (h *host) restartState() restart.State {
+	s := restart.State{
+		Tree: h.tree.State, End: h.tree.End, Policy: h.w.spec.Restart, Rebooted: h.booted,
+		Managed: h.w.isUnit(), Service: restart.Service{Pinned: true, Disarmed: h.retired, StaysDown: h.retired},
 	}
+	if h.retired {
+		s.StopReason = restart.Relinquished
+	}
+	return s
 }
 
 // setEnd puts an end into the status.
 func (h *host) setEnd(end workload.End) {
 	h.tree.End = &end
-	end.Armed = h.standing().Armed()
+	end.Armed = h.restartState().Armed()
 	h.tree.Restartable = end.Armed
 }
 
@@ -57,7 +62,7 @@ func (h *host) rebooted() {
 		return
 	}
 	h.service = service{booted: true, retired: h.retired}
-	h.tree.AsksToStart = h.standing().StartsAfterBoot(true)
+	h.tree.AsksToStart = h.restartState().StartsAfterBoot(true)
 	h.setEnd(workload.End{Cause: workload.HostDown, At: h.stamp(), Restarting: h.tree.AsksToStart})
 }
 
@@ -97,7 +102,7 @@ func (h *host) supervise() {
 		if !w.isUnit() && h.held.ID != 0 {
 			w.note(h.name, "command waits for the release")
 		}
-	case !h.standing().Armed():
+	case !h.restartState().Armed():
 	case h.next:
 		h.start(h.tree.Epoch)
 	case !w.isUnit() && h.held.ID == 0:

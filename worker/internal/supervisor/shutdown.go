@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/dbus"
@@ -20,23 +17,6 @@ import (
 
 // A manager kills a program that does not stop in time. A cold move must not, because the program may have data that it
 // could not save. So the stop is taken apart: BeginStop, a wait by the caller, and FinishStop once the program has ended.
-
-// Ordinary reports whether an exit is known to be how a program stops on that signal: with code 0, by the signal, or
-// with 128 plus its number, as a shell or a JVM does.
-func (e Exit) Ordinary(sent unix.Signal) bool {
-	const bySignal = 128
-	return e.Known && (e.Code == 0 && e.Signal == 0 || sent != unix.SIGKILL && (e.Signal == int(sent) || e.Code == bySignal+int(sent)))
-}
-
-func (e Exit) String() string {
-	switch {
-	case !e.Known:
-		return "exit status unknown"
-	case e.Signal != 0:
-		return "signal " + cmp.Or(strings.TrimPrefix(unix.SignalName(unix.Signal(e.Signal)), "SIG"), strconv.Itoa(e.Signal))
-	}
-	return fmt.Sprint("exit code ", e.Code)
-}
 
 // Stopping is what a manager says of a service that is to stop.
 type Stopping struct {

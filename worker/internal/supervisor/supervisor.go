@@ -7,13 +7,11 @@ package supervisor
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"drover/internal/errs"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 )
@@ -85,28 +83,11 @@ type State struct {
 }
 
 // Exit is how a process has ended.
-type Exit struct {
-	Known  bool
-	Code   int
-	Signal int
-}
+type Exit = restart.Exit
 
 // Restarts reports whether the manager would have restarted the service after exit e, had it not been disarmed. SIGTERM
 // counts as a deliberate stop, as by `systemctl stop`.
-func (s State) Restarts(e Exit) bool {
-	clean := e.Known && e.Code == 0 && slices.Contains([]int{0, int(unix.SIGHUP), int(unix.SIGINT), int(unix.SIGTERM), int(unix.SIGPIPE)}, e.Signal)
-	switch s.Restart {
-	case "always":
-		return e.Signal != int(unix.SIGTERM)
-	case "on-success":
-		return clean && e.Signal != int(unix.SIGTERM)
-	case "on-failure":
-		return !clean
-	case "on-abnormal", "on-abort":
-		return !clean && e.Signal != 0
-	}
-	return false
-}
+func (s State) Restarts(e Exit) bool { return restart.ManagerPolicy(s.Restart).Restarts(e) }
 
 // manager returns the service's Manager.
 func (s Service) manager() (Manager, error) {

@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -49,11 +50,8 @@ func (s *reservation) Keep(ctx context.Context) error {
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
 		return nil
 	}
-	if r.Service.Arrives && !r.Service.Ends {
-		r.Service.MarkReturn()
-	}
-	r.Service.Arrives, r.Service.New, r.Probation, r.Cold = false, false, false, nil
-	r.Service.Cold = false
+	r.Apply(s.h.boot, restart.MovedIn{})
+	r.Cold, r.Service.Cold = nil, false
 	if err := s.h.store.Put(r); err != nil {
 		return err
 	}

@@ -9,12 +9,12 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
-	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
@@ -170,23 +170,8 @@ func (l *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch mi
 	abandoned := r.IsAbandoned()
 	r.Epoch = epoch
 	r.DropAdded()
-	r.Ended(keeper.State{})
-	r.End = &workload.End{Cause: workload.Restarted, At: r.Exited, Restarting: true}
-	if r.StopPending = false; unclean != "" {
-		r.End.Cause, r.End.Detail = workload.Crashed, "in the stop for a cold move: "+unclean
-	}
-	switch {
-	case abandoned:
-		r.GiveUp()
-		r.End = &workload.End{Cause: workload.StoppedBy, At: r.Exited}
-	case r.Service.Name == "":
-		r.Stopping, r.Again, r.Delay = records.ByOrder, true, 0
-	default:
-		r.Service.MarkReturn()
-		if r.StartDue = true; r.Spec.Address != "" {
-			r.AddressKept = l.h.boot
-		}
-	}
+	r.Exited = time.Now().UTC()
+	r.Apply(l.h.boot, restart.ColdRolledBack{Now: r.Exited, StopFailure: unclean, Abandoned: abandoned})
 	return l.h.clearAfter(ctx, *r)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
@@ -160,7 +161,7 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 		case err != nil || st.Pid == 0:
 			return 0, false, noStart(errs.New(errs.Failed, "its keeper or its worker has died meanwhile"))
 		case st.Exited:
-			end := ownEnd(st.At, supervisor.Exit{Known: st.Known, Code: st.Code, Signal: st.Signal})
+			end := restart.OwnEnd(st.At, supervisor.Exit{Known: st.Known, Code: st.Code, Signal: st.Signal})
 			return 0, false, noStart(fmt.Errorf("it %s%s", &end, s.lastWords(ctx)))
 		}
 		return st.Pid, true, nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
@@ -24,7 +25,7 @@ func TestAWorkerThatIsEndingStillSeesThatItsHostShutsDown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	h, r := &Host{here: &resources.Host{RunDir: t.TempDir()}}, records.Record{Spec: workload.Spec{Name: "box"}, State: workload.Running}
-	if h.ended(ctx, &r, keeper.State{}); r.End.Cause != workload.HostDown || r.State != workload.Lost {
+	if h.ended(ctx, &r, keeper.State{}, false); r.End.Cause != workload.HostDown || r.State != workload.Lost {
 		t.Errorf("it is %s: %+v", r.State, r.End)
 	}
 }
@@ -42,7 +43,7 @@ func TestAContainerWhoseRestartAPowerCutHasInterruptedWentDownWithItsHost(t *tes
 	} {
 		r := records.Record{State: workload.Exited, Boot: "before"}
 		r.End, r.Service.Manager, r.Service.Name = &c.end, "podman", "box"
-		if r = afterBoot(r, "now", c.boots); r.State != c.state || r.End.Restarting != c.starts || r.StartDue != c.starts {
+		if r.Apply("now", restart.HostBooted{Enabled: c.boots}); r.State != c.state || r.End.Restarting != c.starts || r.StartDue != c.starts {
 			t.Errorf("%+v: it is %s, %+v, due: %t", c, r.State, r.End, r.StartDue)
 		}
 	}
@@ -67,7 +68,7 @@ func TestACommandHasFinishedOnlyIfItsStatusIsKnown(t *testing.T) {
 	} {
 		r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.OnFailure}, State: workload.Running, Between: c.between}
 		h := &Host{here: &resources.Host{RunDir: t.TempDir()}}
-		if h.ended(t.Context(), &r, c.exit); r.End.Cause != c.want || r.End.Restarting != c.restarts || r.Armed("") != c.restarts {
+		if h.ended(t.Context(), &r, c.exit, false); r.End.Cause != c.want || r.End.Restarting != c.restarts || r.Armed("") != c.restarts {
 			t.Errorf("%s: %+v", c.what, r.End)
 		}
 	}
@@ -97,9 +98,11 @@ func TestAServiceWasStoppedOnlyIfItsStopWasClean(t *testing.T) {
 		{"somebody restarts it, on a kernel that keeps no status", exit{}, now{Up: true, Main: 7}, workload.Restarted},
 		{"its manager restarts it there", exit{}, now{Up: true, Main: 7, Automatic: true}, workload.Crashed},
 	} {
-		r := records.Record{ExitKnown: c.exit.Known, ExitCode: c.exit.Code, Signal: c.exit.Signal, Exited: time.Unix(1e9, 0)}
-		if end := serviceEnd(r, c.now, ownEnd(r.Exited, c.exit)); end.Cause != c.want {
-			t.Errorf("%s: it %s", c.what, &end)
+		s, _ := restart.Next(restart.State{Managed: true}, restart.TreeEnded{
+			At: time.Unix(1e9, 0), Exit: c.exit, ShuttingDown: restart.Is(false), Manager: restart.Is(managerStatus(c.now)), StoppedWith: restart.Is(""),
+		})
+		if s.End.Cause != c.want {
+			t.Errorf("%s: it %s", c.what, s.End)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/worker/internal/files"
@@ -97,14 +98,8 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 		done()
 		return
 	}
-	if r.State == workload.Fenced { // its workload lives elsewhere
-		r.GiveUp()
-	}
-	h.ended(h.ctx, &r, s)
+	h.ended(h.ctx, &r, s, false)
 	r.Uncleared = true
-	if !r.Service.Ends && !r.Service.Arrives { // for Arrives, the migration's end decides
-		r.Service.MarkReturn()
-	}
 	h.keep(e, r)
 	e.filling.Store(false)
 	h.stayDown(h.ctx, r)
@@ -160,20 +155,8 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	case r.Boot != h.boot && r.State == records.Reserved:
 		return h.forget(ctx, e, r, resources.MoveAway)
 	case r.Boot != h.boot:
-		if r.State != workload.Fenced && r.Role != migration.Source && !r.Service.Ends && !r.Service.Arrives { // else it may run elsewhere
-			r.Service.MarkReturn()
-		}
-		if r.Service.Pinned { // it may be recovered elsewhere
-			r.Service.Returns = false
-		}
-		if r.Again {
-			r.Stopping, r.Again, r.NextSpec = "", false, nil
-		}
-		if r.State == workload.Fenced || r.IsAbandoned() {
-			r.GiveUp()
-		}
-		r.State, r.Pid = workload.Lost, 0 // its migration may still call Vacate
-		r.End = &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
+		r.Apply(h.boot, restart.LostInReboot{Now: time.Now().UTC(), Abandoned: r.IsAbandoned()})
+		r.Pid = 0 // the rest stays, because its migration may still call Vacate
 		h.log.Error("a workload was lost when its host went down", "workload", e.name)
 		h.keep(e, r)
 		return nil
@@ -182,20 +165,26 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	case r.State == records.Reserved: // the recovered session asks its keeper
 		return nil
 	}
-	switch {
-	case (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped():
-		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
-	case r.State == workload.Running && r.Again: // the last worker died in the middle of a restart
-		h.tasks.Go(func() { _ = h.end(h.ctx, e, 0, 0, sameTree(r)) }) // it may have ended meanwhile
-	case r.State == workload.Running && !resources.GonePid(r.Pid) && (r.Service.Disarmed && !r.Service.Arrives || r.Stopping != ""):
-		r.Stopping = "" // the last worker died before ending it
-		r.Service.MarkReturn()
-		if err := h.store.Put(r); err != nil {
-			return err
-		}
+	if err := h.finishInterrupted(ctx, e, r); err != nil {
+		return err
 	}
 	h.follow(e)
 	return h.claimUnit(ctx, e)
+}
+
+// finishInterrupted deals with a checkpoint, restart or stop of r's tree during which the last worker died.
+func (h *Host) finishInterrupted(ctx context.Context, e *entry, r records.Record) error {
+	if (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped() {
+		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
+		return nil
+	}
+	switch r.Apply(h.boot, restart.WorkerRestarted{TreeLives: !resources.GonePid(r.Pid)}) {
+	case restart.FinishRestart:
+		h.tasks.Go(func() { _ = h.end(h.ctx, e, 0, 0, sameTree(r)) }) // it may have ended meanwhile
+	case restart.Save:
+		return h.store.Put(r)
+	}
+	return nil
 }
 
 // reconcileStarting resolves a start that a crash interrupted. A tree that was already started or restored is kept.

@@ -7,10 +7,10 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
@@ -25,8 +25,6 @@ const (
 	// a start, and otherwise every askEvery.
 	lookEvery = 100 * time.Millisecond
 	askEvery  = 10 * time.Second
-	// failsWithin is how long a start that has missed its address may take to fail.
-	failsWithin = time.Second
 )
 
 // awaitNext waits in the background for the next tree of e, if it has ended. Call it after each change that may arm it.
@@ -73,12 +71,18 @@ func (w *waiter) look(ctx context.Context) (again bool) {
 		if again, err = true, h.settleBoot(ctx, e); err != nil {
 			return err
 		}
-		r := h.record(e)
-		switch again = r.Armed(h.boot); {
-		case !again:
-		case r.Service.Name != "":
+		r, tick := h.record(e), restart.Tick{Now: time.Now()}
+		do := r.Apply(h.boot, tick)
+		if do == restart.AskLease {
+			tick.Leased = restart.Is(h.cfg.Leased(e.name))
+			do = r.Apply(h.boot, tick)
+		}
+		switch do {
+		case restart.Nothing:
+			again = false
+		case restart.PollManager:
 			return w.lookAtService(ctx, r)
-		case !r.Probation && time.Since(r.End.At).Abs() >= r.Delay && !h.cfg.Leased(e.name): // a lease ends when the record knows of the exit
+		case restart.StartCommand:
 			h.startCommand(ctx, e, r)
 		}
 		return nil
@@ -99,7 +103,7 @@ func (w *waiter) look(ctx context.Context) (again bool) {
 // and one that drover itself starts, asks for the record's confirmation. The caller holds e's turn.
 func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 	r := h.record(e)
-	if !r.HasEnded() || r.Boot == h.boot || r.Settled == h.boot {
+	if !r.RestartState(h.boot).AwaitsBootDecision() {
 		return nil
 	}
 	boots := false
@@ -112,30 +116,15 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 		}
 		boots = now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
-	h.keep(e, afterBoot(r, h.boot, boots))
+	r.Apply(h.boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
+	h.keep(e, r)
 	return nil
-}
-
-// afterBoot returns an ended workload's record for a new boot. boots says that its service starts with the host; a
-// container does so only if it ran or was about to. A workload whose restart the boot has cut short went down with its host.
-func afterBoot(r records.Record, boot string, boots bool) records.Record {
-	end, wanted := *r.End, r.End.Restarts()
-	end.Restarting = r.RestartState(boot).StartsAfterBoot(boots && (r.State == workload.Lost || wanted || r.Service.IsUnit()))
-	cutShort := wanted && end.Cause == workload.Restarted && !r.Service.Ends && r.Stopping != records.ByCession
-	if r.State != workload.Lost && (end.Restarting || cutShort) {
-		r.State, end = workload.Lost, workload.End{Cause: workload.HostDown, At: time.Now().UTC(), Restarting: end.Restarting}
-	}
-	if end.Restarting { // systemd has tried already, unless the unit is pinned, but perhaps before the workload had its address
-		r.StartDue, r.Asks = r.Armed(boot), !r.Armed(boot)
-	}
-	r.End, r.Settled = &end, boot
-	return r
 }
 
 // lookAtService follows the tree that a service's manager has started, or notes whether one is coming.
 func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error) {
 	h, e := w.h, w.e
-	if r.Service.Disarmed || r.Service.Returns || !w.signOfStart(r) {
+	if !w.signOfStart(r) {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, askWithin)
@@ -144,47 +133,37 @@ func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error
 		return err
 	}
 	w.asked = time.Now()
-	if r.Spec.Address != "" && r.AddressKept != h.boot && (r.StartDue || w.now.Up || w.now.Coming) {
-		if err := h.takeAddress(ctx, r.Spec); err != nil {
-			return err
+	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.Traits().Recreated}
+	for {
+		switch r.Apply(h.boot, event) {
+		case restart.TakeAddress:
+			if err := h.takeAddress(ctx, r.Spec); err != nil {
+				return err
+			}
+			r.AddressKept = h.boot
+			if h.keep(e, r); r.StartDue {
+				w.addressed = time.Now()
+				return nil // the manager's answer is out of date by now
+			}
+		case restart.AttachTree:
+			if err := h.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+				return err
+			}
+			event.NoTree, event.Now = true, time.Now()
+		case restart.StartService:
+			w.addressed = time.Time{}
+			var failed *restart.StartFailed
+			if err := r.Service.Start(ctx); err != nil {
+				failed = &restart.StartFailed{At: time.Now().UTC(), Why: err.Error()}
+			}
+			event.Start = restart.Is(failed)
+		case restart.Save:
+			h.keep(e, r)
+			return nil
+		default:
+			return nil
 		}
-		r.AddressKept = h.boot
-		if h.keep(e, r); r.StartDue {
-			w.addressed = time.Now()
-			return nil // the manager's answer is out of date by now
-		}
 	}
-	if w.now.Up || r.Spec.Traits().Recreated && !r.End.Restarts() { // a container may have been made anew
-		if err := h.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
-			return err
-		}
-		w.now.Up = false // it has no process, or has just ended again
-	}
-	// A start that a boot has tried without the address is no crash, and is made up for if the manager gives up.
-	early := w.now.Failure != "" && w.now.Began.Before(w.addressed.Add(failsWithin))
-	end, due := *r.End, r.StartDue || early && !w.now.Coming && time.Since(w.addressed) < askEvery
-	if due && !w.now.Coming {
-		w.addressed = time.Time{}
-		if err := r.Service.Start(ctx); err != nil {
-			end = workload.End{Cause: workload.Crashed, At: time.Now().UTC(), Detail: err.Error()}
-		} else {
-			w.now.Coming = true
-		}
-	}
-	if r.StartDue = false; w.now.Failure != "" && !due && !early && w.now.Began.After(end.At) && !end.Failed() {
-		end = workload.End{Cause: workload.Crashed, At: w.now.Began, Detail: "its start has failed: " + w.now.Failure}
-	}
-	if r.State == workload.Lost && r.Boot == h.boot { // its host is still shutting down
-		return nil
-	}
-	if end.Restarting = restarts(r, w.now, end); end.Cause == workload.Restarted && !end.Restarting {
-		end.Cause, end.By = workload.StoppedBy, r.Service.Manager // a stop has overtaken the restart
-	}
-	if due || end != *r.End {
-		r.End = &end
-		h.keep(e, r)
-	}
-	return nil
 }
 
 // signOfStart reports whether to ask a service's manager now.
@@ -253,11 +232,8 @@ func (h *Host) startCommand(ctx context.Context, e *entry, old records.Record) {
 		return
 	}
 	h.log.Error("a workload could not be started again", "workload", e.name, "error", err)
-	old.Ended(keeper.State{})
-	old.Boot, old.Delay = h.boot, workload.NextDelay(old.Delay, 0)
-	old.Stopping, old.Again, old.NextSpec = "", old.NextSpec != nil, nil // after a failed update, the old spec runs again
-	old.End = &workload.End{Cause: workload.Crashed, At: old.Exited, Detail: "its start has failed: " + err.Error()}
-	old.End.Restarting = old.Armed(h.boot)
+	old.Exited = time.Now().UTC()
+	old.Apply(h.boot, restart.StartFailed{At: old.Exited, Why: err.Error()})
 	h.keep(e, old)
 }
 
@@ -292,16 +268,10 @@ func (h *Host) startAgainLocked(ctx context.Context, e *entry, epoch migration.E
 		}
 	}
 	r.Migration, r.Role, r.Uncleared = "", "", false
-	r.Between = records.Between{End: r.End, Last: r.Last, AddressKept: r.AddressKept}
-	if r.Service.Name == "" {
+	if r.Apply(h.boot, restart.StartOrdered{}) == restart.StartCommand {
 		h.startCommand(ctx, e, r)
 		return nil
 	}
-	end := *r.End
-	end.Restarting = true
-	r.State, r.Boot, r.End, r.StartDue = workload.Exited, h.boot, &end, true
-	r.Service.Arrives, r.Service.New = false, false
-	r.Service.MarkReturn()
 	return h.store.Put(r)
 }
 

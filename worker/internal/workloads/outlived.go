@@ -6,6 +6,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
@@ -99,13 +100,10 @@ func (h *Host) retire(ctx context.Context, r *records.Record, why string) error 
 			return err
 		}
 	}
-	if r.Stopping != "" && !r.Again && (r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends) {
+	switch r.Apply(h.boot, restart.Retired{Reason: why}) {
+	case restart.Nothing:
 		return h.staysDown(h.entry(r.Spec.Name))
-	}
-	end := *r.End
-	end.Restarting = false
-	r.Between = records.Between{End: &end, Last: r.Last, Stopping: why, Settled: r.Settled, AddressKept: r.AddressKept}
-	if r.Service.Name != "" {
+	case restart.DisarmAndStop:
 		if err := h.disarm(ctx, r, false); err != nil {
 			return err
 		}

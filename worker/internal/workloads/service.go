@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
@@ -63,16 +64,18 @@ func (h *Host) stayDown(ctx context.Context, r records.Record) {
 // the other. It returns the record. The caller holds e's turn.
 func (h *Host) checkService(ctx context.Context, e *entry) records.Record {
 	r := h.record(e)
-	switch s := r.Service; {
-	case s.Name == "" || !r.Listed() || s.Returns:
-	case !s.Disarmed && s.Pinned != s.HasPin():
-		r.Service.Pinned = !s.Pinned
+	s := r.Service
+	if s.Name == "" || !r.Listed() {
+		return r
+	}
+	switch do := r.Apply(h.boot, restart.ServiceInspected{HasPin: s.HasPin(), HasDropIn: s.HasDropIn()}); do {
+	case restart.Save:
 		h.keep(e, r)
-	case s.Disarmed && (r.Boot == h.boot || !s.HasDropIn()):
+	case restart.Disarm, restart.DisarmAndStop:
 		ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 		defer cancel()
 		err := s.Disarm(ctx)
-		if err == nil && r.HasEnded() {
+		if err == nil && do == restart.DisarmAndStop {
 			err = s.Stop(ctx)
 		}
 		if err != nil { // it counts as armed
@@ -126,7 +129,7 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 	if !s.Returns {
 		return nil
 	}
-	if s.Pinned && r.Listed() && (r.Boot != h.boot || r.State == workload.Lost) { // it may be recovered elsewhere, and may have no pin yet
+	if r.Listed() && r.RestartState(h.boot).PinExpired() { // it may be recovered elsewhere, and may have no pin yet
 		r.Service.Returns = false
 		return h.store.Put(r)
 	}
@@ -165,24 +168,11 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 			return err
 		}
 	}
-	r.StartDue = r.StartDue || s.Disarmed && startsAgain(r, state)
+	r.Apply(h.boot, restart.Rearmed{Policy: restart.ManagerPolicy(state.Restart), Exit: state.Exit, StartRefused: state.Wanted})
 	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots}); r.State == records.Gone {
 		r.Service = records.Service{}
 	}
 	return h.store.Put(r)
-}
-
-// startsAgain reports whether the manager of r's service would have started it by now, had it not been disarmed.
-func startsAgain(r records.Record, s supervisor.State) bool {
-	switch {
-	case r.State == workload.Lost, r.State == workload.Exited && s.Wanted:
-		return s.Wanted
-	case r.State == workload.Exited && r.ExitKnown:
-		return s.Restarts(supervisor.Exit{Known: true, Code: r.ExitCode, Signal: r.Signal})
-	case r.State == workload.Exited:
-		return s.Restarts(s.Exit)
-	}
-	return false
 }
 
 // disarmIdle disarms a service that must not run here, because a tree of its workload is about to be restored. It fails
@@ -285,10 +275,7 @@ func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	}
 	defer done()
 	r := h.record(e)
-	if r.Migration != id || r.Role != migration.Source || r.Boot == h.boot || r.Service.Pinned || r.Stopping != "" {
-		return nil
-	}
-	if r.Service.MarkReturn(); r.Service.Returns {
+	if r.Migration == id && r.Apply(h.boot, restart.RolledBack{}) == restart.Save {
 		err = h.store.Put(r)
 		h.giveBack(e)
 	}

@@ -216,7 +216,7 @@ func (l *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
 			if abandoned {
 				r.GiveUp()
 			}
-			l.h.ended(ctx, r, s)
+			l.h.ended(ctx, r, s, true)
 			return l.h.clearAfter(ctx, *r)
 		}
 		if err := l.Unfence(ctx); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
@@ -117,9 +118,7 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal, prepare fu
 
 // stopEnded cancels the restart of a workload whose tree has ended. A crash then counts as dealt with.
 func (h *Host) stopEnded(ctx context.Context, r records.Record) error {
-	if r.State == workload.Exited && (r.End.Failed() || r.End.Restarts()) {
-		r.End, r.Last, r.Stopping = &workload.End{Cause: workload.StoppedBy, At: time.Now().UTC()}, r.End, ""
-	}
+	r.Apply(h.boot, restart.StopOrdered{Now: time.Now().UTC()})
 	return h.retire(ctx, &r, records.ByOrder)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/worker/internal/state/records"
@@ -23,19 +24,19 @@ func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.E
 	}
 	var was records.Record
 	var next workload.Spec
-	restart := false
+	restarts := false
 	err = e.with(ctx, func() (err error) {
 		was = h.record(e)
 		if err := mayOwn(was, epoch, "update"); err != nil {
 			return err
 		}
-		next, restart, err = was.Spec.Updated(spec)
-		if restart = restart && was.Alive(); err != nil || restart {
+		next, restarts, err = was.Spec.Updated(spec)
+		if restarts = restarts && was.Alive(); err != nil || restarts {
 			return err
 		}
 		return h.updateInPlace(ctx, was, next)
 	})
-	if err == nil && restart {
+	if err == nil && restarts {
 		err = h.restartAs(context.WithoutCancel(ctx), e, was, next, grace)
 	}
 	st := h.status(e)
@@ -88,14 +89,8 @@ func (h *Host) updateInPlace(ctx context.Context, r records.Record, next workloa
 	if err := h.applySpec(ctx, &r, next); err != nil {
 		return err
 	}
-	if r.Spec, r.NextSpec = next, nil; r.HasEnded() && r.Service.Name == "" {
-		end := *r.End
-		if !end.Restarting { // a new policy does not revive what has ended before it
-			r.Stopping = cmp.Or(r.Stopping, records.ByOrder)
-		}
-		r.Asks = r.Asks && (next.Restart != "" || next.Fallback == workload.Stay)
-		end.Restarting, r.End = r.Asks || r.Armed(h.boot), &end
-	}
+	r.Spec = next
+	r.Apply(h.boot, restart.PolicyChanged{})
 	return h.store.Put(r)
 }
 

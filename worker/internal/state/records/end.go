@@ -3,7 +3,7 @@ package records
 import (
 	"time"
 
-	"drover/internal/model/migration"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 )
 
@@ -40,16 +40,13 @@ type Between struct {
 
 // Values of Between.Stopping.
 const (
-	ByOrder      = "order"
-	ByCheckpoint = "checkpoint"
-	ByCession    = "cession" // another host gets the workload
+	ByOrder      = restart.ByOrder
+	ByCheckpoint = restart.ByCheckpoint
+	ByCession    = restart.Relinquished // another host gets the workload
 )
 
 // GiveUp notes that the workload of a tree that has ended lives elsewhere, so that no other follows here.
-func (r *Record) GiveUp() {
-	r.Stopping, r.Again, r.NextSpec = ByCession, false, nil
-	r.Service.Ends, r.Service.Returns = r.Service.Name != "", false
-}
+func (r *Record) GiveUp() { r.Apply(r.Boot, restart.MovedOn{}) }
 
 // HasEnded reports whether the workload is on this host without a tree.
 func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
@@ -67,16 +64,6 @@ func (r Record) MayStart(boot string) bool {
 		}
 	}
 	return r.Armed(boot)
-}
-
-// RestartState returns what decides about the workload's next tree in that boot.
-func (r Record) RestartState(boot string) workload.Standing {
-	s := r.Service
-	return workload.Standing{
-		State: r.State, End: r.End, Policy: r.Spec.Restart, SameBoot: r.Boot == boot, Stopping: r.Stopping != "", Source: r.Role == migration.Source,
-		Service: s.Name != "", Pinned: s.Pinned, Disarmed: s.Disarmed, Returns: s.Returns, Ends: s.Ends, Arrives: s.Arrives, Again: r.Again,
-		Stays: r.Spec.Fallback == workload.Stay,
-	}
 }
 
 // Next returns the record for the tree that follows r's on the same files.

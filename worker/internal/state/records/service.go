@@ -1,6 +1,7 @@
 package records
 
 import (
+	"drover/internal/model/restart"
 	"drover/worker/internal/supervisor"
 )
 
@@ -28,14 +29,8 @@ type Service struct {
 	Data []string `json:"data,omitempty"`
 }
 
-// MarkReturn notes that the service is to be given back, if it was disarmed or pinned. giveBack does it, once that is
-// recorded.
-func (s *Service) MarkReturn() { s.Returns, s.Ends = s.Disarmed || s.Pinned, false }
+// MarkReturn notes that the service is to be given back to its manager, if it is disarmed or pinned.
+func (s *Service) MarkReturn() { s.change((*restart.Service).RequestRearm) }
 
 // Departs reverts the service to its earlier state when an incoming tree does not stay.
-func (s *Service) Departs() {
-	if s.Arrives && s.New {
-		s.MarkReturn()
-	}
-	s.Arrives, s.New = false, false
-}
+func (s *Service) Departs() { s.change((*restart.Service).CancelMoveIn) }
