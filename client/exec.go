@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"io"
 
 	"drover/internal/execwire"
 	workerapi "drover/worker/api"
@@ -18,13 +17,9 @@ type TerminalSize = execwire.Size
 // With an error the code is 0, or 126 or 127 if the program could not be executed or found. The end of ctx ends the
 // command. Exec may leave a call of s.In.Read under way.
 func (c *Client) Exec(ctx context.Context, workload string, req workerapi.ExecRequest, s Streams) (code int, err error) {
-	conn, err := workerapi.ExecerOf(c.Coordinator).Exec(ctx, workload, req)
+	conn, err := c.Calls().Exec(ctx, workload, req)
 	if err != nil {
 		return 0, err
 	}
 	return execwire.Attach(ctx, conn, s)
-}
-
-func (n hostNames) Exec(ctx context.Context, workload string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
-	return workerapi.ExecerOf(n.Coordinator).Exec(ctx, workload, req)
 }

@@ -46,8 +46,7 @@ func Open(cfg Config) (*Finder, error) {
 	}
 	pool := link.NewPoolFor(link.AsOperator(trust, cfg.Identity))
 	f := NewFinder(cfg.Coordinators, func(address string) api.Coordinator {
-		c := api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
-		return hostNames{c, api.ServicesOf(c), api.DisastersOf(c), api.ArchiveOf(c), api.VerifierOf(c), api.DiscovererOf(c), api.NetworkerOf(c)}
+		return hostNames{api.CallsOf(api.NewClient(pool.HTTP(address, pki.RoleCoordinator)))}
 	})
 	f.pool = pool
 	return f, nil

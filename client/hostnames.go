@@ -11,20 +11,12 @@ import (
 )
 
 // hostNames wraps a coordinator to accept other spellings of a host's name. Only such a spelling costs an extra call.
-type hostNames struct {
-	api.Coordinator
-	api.Services // which embedding the coordinator would hide; the Client spells their hosts
-	api.Disasters
-	api.Archive
-	api.Verifier
-	api.Discoverer
-	api.Networker
-}
+type hostNames struct{ api.Calls }
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is
 // none, it returns text.
 func (c *Client) HostName(ctx context.Context, text string) string {
-	return hostNames{Coordinator: c.Coordinator}.host(ctx, text)
+	return hostNames{c.Calls()}.host(ctx, text)
 }
 
 // host returns the name of the one host that text matches, or else text.
@@ -55,26 +47,26 @@ func (n hostNames) host(ctx context.Context, text string) string {
 }
 
 func (n hostNames) Doctor(ctx context.Context, workload, target string) (api.DoctorReport, error) {
-	return n.Coordinator.Doctor(ctx, workload, n.host(ctx, target))
+	return n.Calls.Doctor(ctx, workload, n.host(ctx, target))
 }
 
 func (n hostNames) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
 	req.Host = n.host(ctx, req.Host)
-	return n.Coordinator.Run(ctx, req)
+	return n.Calls.Run(ctx, req)
 }
 
 func (n hostNames) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
 	o.Host = n.host(ctx, o.Host)
-	return n.Coordinator.Remove(ctx, name, o)
+	return n.Calls.Remove(ctx, name, o)
 }
 
 func (n hostNames) Continue(ctx context.Context, name string, o api.ContinueOptions) (api.Workload, error) {
 	o.Host, o.Off = n.host(ctx, o.Host), n.host(ctx, o.Off)
-	return n.Coordinator.Continue(ctx, name, o)
+	return n.Calls.Continue(ctx, name, o)
 }
 
 func (n hostNames) Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (api.Workload, error) {
-	return n.Coordinator.Restore(ctx, name, n.host(ctx, host), dir, final)
+	return n.Calls.Restore(ctx, name, n.host(ctx, host), dir, final)
 }
 
 func (n hostNames) Protect(ctx context.Context, name string, p api.Protection) (api.Workload, error) {
@@ -82,47 +74,47 @@ func (n hostNames) Protect(ctx context.Context, name string, p api.Protection) (
 	for i := range p.To {
 		p.To[i] = n.host(ctx, p.To[i])
 	}
-	return n.Coordinator.Protect(ctx, name, p)
+	return n.Calls.Protect(ctx, name, p)
 }
 
 func (n hostNames) Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
 	o.To, o.Off = n.host(ctx, o.To), n.host(ctx, o.Off)
-	return n.Coordinator.Recover(ctx, name, o)
+	return n.Calls.Recover(ctx, name, o)
 }
 
 func (n hostNames) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]api.RecoverForecast, error) {
 	req.To = n.host(ctx, req.To)
-	return n.Coordinator.CheckRecover(ctx, req)
+	return n.Calls.CheckRecover(ctx, req)
 }
 
 func (n hostNames) RecoverSite(ctx context.Context, req api.SiteRequest, f func(api.SiteResult) error) error {
 	req.To = n.host(ctx, req.To)
-	return api.Sites(n.Coordinator).RecoverSite(ctx, req, f)
+	return n.Calls.RecoverSite(ctx, req, f)
 }
 
 func (n hostNames) StopSite(ctx context.Context, req api.SiteRequest) error {
 	req.To = n.host(ctx, req.To)
-	return api.Sites(n.Coordinator).StopSite(ctx, req)
+	return n.Calls.StopSite(ctx, req)
 }
 
 func (n hostNames) Drill(ctx context.Context, req api.DrillRequest, f func(api.DrillProgress) error) error {
 	req.Host, req.To = n.host(ctx, req.Host), n.host(ctx, req.To)
-	return n.Coordinator.Drill(ctx, req, f)
+	return n.Calls.Drill(ctx, req, f)
 }
 
 func (n hostNames) ScheduleDrill(ctx context.Context, plan, cron string, req api.DrillRequest) (api.Plan, error) {
 	req.Host, req.To = n.host(ctx, req.Host), n.host(ctx, req.To)
-	return n.Coordinator.ScheduleDrill(ctx, plan, cron, req)
+	return n.Calls.ScheduleDrill(ctx, plan, cron, req)
 }
 
 func (n hostNames) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
 	req.To = n.host(ctx, req.To)
-	return n.Coordinator.Migrate(ctx, req)
+	return n.Calls.Migrate(ctx, req)
 }
 
 func (n hostNames) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.DryRun) error) error {
 	req.To = n.host(ctx, req.To)
-	return n.Coordinator.DryRun(ctx, req, f)
+	return n.Calls.DryRun(ctx, req, f)
 }
 
 func (n hostNames) Apply(ctx context.Context, p api.PlanSpec) (api.Plan, error) {
@@ -135,24 +127,24 @@ func (n hostNames) Apply(ctx context.Context, p api.PlanSpec) (api.Plan, error) 
 		}
 		*to = known[*to]
 	}
-	return n.Coordinator.Apply(ctx, p)
+	return n.Calls.Apply(ctx, p)
 }
 
 func (n hostNames) Drain(ctx context.Context, req api.DrainRequest) (api.DrainReport, error) {
 	req.Host = n.host(ctx, req.Host)
-	return n.Coordinator.Drain(ctx, req)
+	return n.Calls.Drain(ctx, req)
 }
 
 func (n hostNames) Cordon(ctx context.Context, host string, on bool) (api.Host, error) {
-	return n.Coordinator.Cordon(ctx, n.host(ctx, host), on)
+	return n.Calls.Cordon(ctx, n.host(ctx, host), on)
 }
 
 func (n hostNames) LimitHost(ctx context.Context, host string, bytesPerSecond int64) (api.Host, error) {
-	return n.Coordinator.LimitHost(ctx, n.host(ctx, host), bytesPerSecond)
+	return n.Calls.LimitHost(ctx, n.host(ctx, host), bytesPerSecond)
 }
 
 func (n hostNames) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
-	return n.Coordinator.RemoveHost(ctx, n.host(ctx, name), o)
+	return n.Calls.RemoveHost(ctx, n.host(ctx, name), o)
 }
 
 // eachHostName applies HostName to a list.

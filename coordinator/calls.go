@@ -13,7 +13,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// This file passes each call of api.Coordinator to the part that answers it.
+// This file passes each call of api.Coordinator to the part that answers it. service.go has the later calls.
 
 // NewToken makes a token that lets one machine join once.
 func (c *Coordinator) NewToken(ctx context.Context, role string, ttl time.Duration) (api.Token, error) {

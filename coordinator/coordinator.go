@@ -72,20 +72,7 @@ type Coordinator struct {
 
 // API returns the leader's implementation of the API. It acts for the caller in the context (link.WithPeer), without
 // authorizing it. On a follower, calls return errs.Unavailable.
-func (c *Coordinator) API() api.Coordinator { return service{c} }
-
-// service adapts a Coordinator to api.Coordinator, whose Run method has another meaning.
-type service struct{ *Coordinator }
-
-func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
-	return asLeader(s.Coordinator, func(l *lead) (api.Workload, error) {
-		w, err := l.lifecycle.Start(ctx, req)
-		if err == nil && w.Spec.Network != "" { // its clients may try it at once, through any host
-			l.networks.Await(ctx)
-		}
-		return w, err
-	})
-}
+func (c *Coordinator) API() api.Coordinator { return service{Coordinator: c} }
 
 // New starts a coordinator's Raft node from its data directory. It serves nothing until Run. Always call Run, even with
 // a cancelled ctx, because Run closes what New opened.

@@ -25,7 +25,7 @@ import (
 // Backup is a decrypted backup of a cluster's record and keys.
 type Backup = backups.Backup
 
-// ReadBackup decrypts what api.Disasters.Backup wrote.
+// ReadBackup decrypts what api.Calls.Backup wrote.
 func ReadBackup(r io.Reader, key recoverykey.Key) (Backup, error) { return backups.Decode(r, key) }
 
 // Restore is Rebuild for a cluster that has lost all its coordinators. It writes the record of a backup to cfg.DataDir,

@@ -65,7 +65,7 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, stages []api.Group, o
 	s := &siteWatch{app: a, req: off.site(stages, o)}
 	s.results = s.req.Waiting()
 	err := client.Watch(ctx, c.Client, func(from api.Coordinator, f func(api.SiteResult) error) error {
-		err := api.Sites(from).RecoverSite(ctx, s.req, f)
+		err := api.CallsOf(from).RecoverSite(ctx, s.req, f)
 		if s.here = errors.Is(err, rpc.ErrUnknownCall); !s.here {
 			return err
 		}
@@ -122,7 +122,7 @@ func (s *siteWatch) interrupt(ctx context.Context, c *cluster) error {
 	defer cancel()
 	from, err := c.Finder.Find(ctx)
 	if err == nil {
-		err = api.Sites(from).StopSite(ctx, s.req)
+		err = api.CallsOf(from).StopSite(ctx, s.req)
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "the recovery of the site may go on, for it could not be stopped: %w", err).

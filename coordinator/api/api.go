@@ -1,5 +1,7 @@
-// Package api defines the coordinator's API: the Coordinator interface, its types, and an HTTP client and handler that
-// run over an SSH channel. Commands and workers use it. It does not import the coordinator.
+// Package api defines the coordinator's API: its calls, their types, and an HTTP client and handler that run over an
+// SSH channel. Commands and workers use it. It does not import the coordinator.
+//
+// Start with Calls and the table in routes.go, from which the client, the handler and the table of roles are made.
 package api
 
 import (
@@ -20,6 +22,8 @@ import (
 // Coordinator is the cluster as its users and workers see it. Any coordinator answers: a follower passes the call on to
 // the leader. Errors are errs.Error values on both sides; without a leader they are errs.Unavailable. Mutating calls
 // return once their effect is in the replicated record.
+//
+// This interface is released and never changes. Calls extends it.
 type Coordinator interface {
 	Maintainer
 	Watcher

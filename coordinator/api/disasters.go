@@ -1,9 +1,6 @@
 package api
 
 import (
-	"context"
-	"io"
-	"net/http"
 	"slices"
 	"time"
 
@@ -13,27 +10,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/retention"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 )
-
-// Disasters are the calls that prepare for the loss of all coordinators, and that pick up after it. The result of
-// NewClient has them; use DisastersOf. A coordinator of release 0.2.0 answers each with errs.NotFound.
-type Disasters interface {
-	// SetRecoveryKey sets the public half of the recovery key.
-	SetRecoveryKey(ctx context.Context, req RecoveryKeyRequest) error
-	// RotatePointKeys gives the named workloads, or all, new keys for their next restore points. It returns their names.
-	RotatePointKeys(ctx context.Context, workloads []string) ([]string, error)
-	// Backup writes the record and the cluster's keys to w, encrypted for the recovery key.
-	Backup(ctx context.Context, w io.Writer) error
-	// ScheduleBackups sets the schedule, and returns when the first backup is stored. A zero Every ends the schedule.
-	ScheduleBackups(ctx context.Context, s BackupSchedule) (Backups, error)
-	// Unknown lists the trees and restore points that hosts have of workloads that the record lacks.
-	Unknown(ctx context.Context) ([]Unknown, error)
-	// WrappedKeys returns the keys that are stored with a workload's restore points, the newest first.
-	WrappedKeys(ctx context.Context, name string) ([]recoverykey.Wrapped, error)
-	// TakeOver adds an unknown workload to the record as its hosts have it. For a known one it only adds missing keys.
-	TakeOver(ctx context.Context, name string, req TakeOverRequest) (TakenOver, error)
-}
 
 // RecoveryKeyRequest asks for a recovery key.
 type RecoveryKeyRequest struct {
@@ -124,43 +101,4 @@ type TakenOver struct {
 
 type namesCall struct {
 	Workloads []string `json:"workloads,omitempty"`
-}
-
-// DisastersOf returns the Disasters of c. If it has none, each call fails with errs.Unavailable.
-func DisastersOf(c Coordinator) Disasters {
-	if d, ok := c.(Disasters); ok {
-		return d
-	}
-	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "this coordinator has no backups, recovery key or takeover")}}}
-}
-
-func (c client) SetRecoveryKey(ctx context.Context, req RecoveryKeyRequest) error {
-	return rpc.Call(ctx, c.http, "POST", "/v1/cluster/recovery-key", req, nil)
-}
-
-func (c client) RotatePointKeys(ctx context.Context, workloads []string) ([]string, error) {
-	return post[[]string](ctx, c, "/v1/cluster/point-keys", namesCall{workloads})
-}
-
-func (c client) Backup(ctx context.Context, w io.Writer) error {
-	return rpc.Stream(ctx, c.http, "POST", "/v1/cluster/backup", nil, func(piece []byte) error {
-		_, err := w.Write(piece)
-		return err
-	})
-}
-
-func (c client) ScheduleBackups(ctx context.Context, s BackupSchedule) (Backups, error) {
-	return post[Backups](ctx, c, "/v1/cluster/backup-schedule", s)
-}
-
-func (c client) Unknown(ctx context.Context) ([]Unknown, error) {
-	return post[[]Unknown](ctx, c, "/v1/unknown", nil)
-}
-
-func (c client) WrappedKeys(ctx context.Context, name string) ([]recoverykey.Wrapped, error) {
-	return post[[]recoverykey.Wrapped](ctx, c, at("workloads", name, "wrapped-keys"), nil)
-}
-
-func (c client) TakeOver(ctx context.Context, name string, req TakeOverRequest) (TakenOver, error) {
-	return post[TakenOver](ctx, c, at("workloads", name, "take-over"), req)
 }

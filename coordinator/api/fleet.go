@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"time"
 
 	"drover/internal/errs"
@@ -131,24 +130,4 @@ type StopReport struct {
 	Staying []string `json:"staying,omitempty" since:"7"`
 	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
-}
-
-func (c client) Groups(ctx context.Context) ([]WorkloadGroup, error) {
-	return get[[]WorkloadGroup](ctx, c, "/v1/groups")
-}
-
-func (c client) SetGroup(ctx context.Context, change GroupChange) (WorkloadGroup, error) {
-	return post[WorkloadGroup](ctx, c, "/v1/groups", change)
-}
-
-func (c client) LimitPlans(ctx context.Context, limit PlanLimit) (PlanLimit, error) {
-	return post[PlanLimit](ctx, c, "/v1/cluster/limit", limit)
-}
-
-func (c client) Return(ctx context.Context, req ReturnRequest) (DrainReport, error) {
-	return post[DrainReport](ctx, c, "/v1/returns", req)
-}
-
-func (c client) CheckStop(ctx context.Context, req StopCheck) (StopReport, error) {
-	return post[StopReport](ctx, c, "/v1/stops/check", req)
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/url"
 	"time"
 
 	"drover/internal/errs"
@@ -127,18 +126,4 @@ type Explanation struct {
 type Cause struct {
 	Subject
 	reason.Reason
-}
-
-func (c client) Explain(ctx context.Context, name string) (Explanation, error) {
-	return get[Explanation](ctx, c, "/v1/explanation?name="+url.QueryEscape(name))
-}
-
-func (c client) Overview(ctx context.Context, q OverviewQuery) (Overview, error) {
-	return post[Overview](ctx, c, "/v1/overview", q)
-}
-
-func (c client) Health(ctx context.Context) (Health, error) { return get[Health](ctx, c, "/v1/health") }
-
-func (c client) Mute(ctx context.Context, req MuteRequest) (Health, error) {
-	return post[Health](ctx, c, "/v1/mutes", req)
 }

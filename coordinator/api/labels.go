@@ -1,11 +1,8 @@
 package api
 
 import (
-	"context"
-
 	"drover/internal/errs"
 	"drover/internal/model/labels"
-	"drover/internal/rpc"
 )
 
 // LabelRequest changes labels of hosts and workloads. Labels that it does not name stay.
@@ -33,9 +30,4 @@ func (r LabelRequest) Check() error {
 		}
 	}
 	return r.Set.Check()
-}
-
-func (c client) Label(ctx context.Context, req LabelRequest) error {
-	_, err := post[rpc.None](ctx, c, "/v1/labels", req)
-	return err
 }

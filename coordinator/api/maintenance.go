@@ -8,7 +8,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	"drover/internal/window"
 	workerapi "drover/worker/api"
 )
@@ -210,19 +209,3 @@ type (
 		How Steering `json:"how"`
 	}
 )
-
-func (c client) Maintain(ctx context.Context, spec MaintenanceSpec, dryRun bool) (Maintenance, error) {
-	return post[Maintenance](ctx, c, "/v1/maintenances", maintainCall{spec, dryRun})
-}
-
-func (c client) SteerMaintenance(ctx context.Context, name string, how Steering) (Maintenance, error) {
-	return post[Maintenance](ctx, c, at("maintenances", name, "steer"), steeringCall{how})
-}
-
-func (c client) Maintenances(ctx context.Context) ([]Maintenance, error) {
-	return rpc.List[Maintenance](ctx, c.http, "/v1/maintenances")
-}
-
-func (c client) WatchMaintenance(ctx context.Context, name string, f func(Maintenance) error) error {
-	return rpc.Stream(ctx, c.http, "GET", at("maintenances", name, "events"), nil, f)
-}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"reflect"
 	"slices"
 
@@ -131,8 +130,4 @@ func usageOf(i int, st *workload.Status) [5]int64 {
 
 func setUsage(st *workload.Status, u [5]int64) {
 	st.RSS, st.Apart, st.Processes, st.Threads = u[1], u[2], int(u[3]), int(u[4])
-}
-
-func (c client) Pulse(ctx context.Context, p Pulse) (PulseReply, error) {
-	return post[PulseReply](ctx, c, PulsePath, p)
 }

@@ -1,467 +1,447 @@
 package api
 
 import (
+	"cmp"
 	"context"
-	"net/http"
+	"io"
 	"time"
 
-	"drover/internal/crypto/pki"
 	"drover/internal/crypto/recoverykey"
-	"drover/internal/errs"
-	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
-	"drover/internal/model/workload"
 	"drover/internal/rpc"
+	"drover/internal/rpc/call"
 	workerapi "drover/worker/api"
 )
 
-// Need is the role or level that a route requires.
-type Need string
+// A new call needs three entries in this file: a method of Calls, a row in the table, and a method of client. The
+// compiler then asks for its implementation.
 
-const (
-	NeedMember   Need = "member"   // a worker, a coordinator or any operator, viewers included; not token holders
-	NeedMover    Need = "mover"    // an operator with the level mover or higher
-	NeedOperator Need = "operator" // an operator with the level operator or higher
-	NeedAdmin    Need = "admin"
-	NeedWorker   Need = "worker"
-	NeedRenew    Need = "renew" // a worker, or one whose certificates have expired
-	NeedJoin     Need = "join"  // the holder of a token
-)
+// Calls is the whole API of a coordinator: the calls of Coordinator, which cannot grow, and all later ones. Get one from
+// CallsOf. Releases add methods to it, so another module can implement it only by embedding a Calls.
+//
+// A coordinator of an older release answers a call that it lacks with errs.NotFound.
+type Calls interface {
+	rpc.Sealed
+	Coordinator
 
-// Admits reports whether p may use routes with that need.
-func (n Need) Admits(p pki.Principal) bool {
-	switch n {
-	case NeedMember:
-		return p.Role == pki.RoleWorker || p.Role == pki.RoleCoordinator || p.AtLeast(pki.LevelViewer)
-	case NeedMover:
-		return p.AtLeast(pki.LevelMover)
-	case NeedOperator:
-		return p.AtLeast(pki.LevelOperator)
-	case NeedAdmin:
-		return p.AtLeast(pki.LevelAdmin)
-	case NeedWorker:
-		return p.Role == pki.RoleWorker
-	case NeedRenew:
-		return p.Role == pki.RoleWorker || p.Role == pki.RoleLapsed
-	case NeedJoin:
-		return p.Role == pki.RoleJoin
-	}
-	return false
+	// Calls for starting, changing and releasing workloads.
+
+	// StartWorkload starts an ended workload on its owner, from the files there. It does nothing if the workload runs.
+	StartWorkload(ctx context.Context, name string) (Workload, error)
+	// RestartWorkload ends the tree, if there is one, and starts another. grace is as for Stop.
+	RestartWorkload(ctx context.Context, name string, grace time.Duration) (Workload, error)
+	// UpdateWorkload gives a workload another spec, and keeps its files, output and restore points. It restarts a running
+	// tree if that cannot take the change. If the new spec does not start, the old one runs again.
+	UpdateWorkload(ctx context.Context, name string, req UpdateRequest) (Updated, error)
+	// Release forgets an adopted workload, and leaves its tree running.
+	Release(ctx context.Context, name string) (Removal, error)
+	// Rearm lets a host start a unit again that a workload has taken elsewhere. Without req.Confirm it only reports.
+	Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error)
+	// Examine is Doctor for a running tree that has not been adopted. It changes nothing.
+	Examine(ctx context.Context, req ExamineRequest) (DoctorReport, error)
+
+	// Calls for surviving the loss of all coordinators.
+
+	// SetRecoveryKey sets the public half of the recovery key.
+	SetRecoveryKey(ctx context.Context, req RecoveryKeyRequest) error
+	// RotatePointKeys gives the named workloads, or all, new keys for their next restore points. It returns their names.
+	RotatePointKeys(ctx context.Context, workloads []string) ([]string, error)
+	// Backup writes the record and the cluster's keys to w, encrypted for the recovery key.
+	Backup(ctx context.Context, w io.Writer) error
+	// ScheduleBackups sets the schedule, and returns when the first backup is stored. A zero Every ends the schedule.
+	ScheduleBackups(ctx context.Context, s BackupSchedule) (Backups, error)
+	// Unknown lists the trees and restore points that hosts have of workloads that the record lacks.
+	Unknown(ctx context.Context) ([]Unknown, error)
+	// WrappedKeys returns the keys that are stored with a workload's restore points, the newest first.
+	WrappedKeys(ctx context.Context, name string) ([]recoverykey.Wrapped, error)
+	// TakeOver adds an unknown workload to the record as its hosts have it. For a known one it only adds missing keys.
+	TakeOver(ctx context.Context, name string, req TakeOverRequest) (TakenOver, error)
+
+	// Calls for off-site restore points, and for the files in any point.
+
+	// OffsitePoints lists the points of a workload at an off-site target, the newest first, or those of all workloads for
+	// the name "". The record need not have them.
+	OffsitePoints(ctx context.Context, name, from string) ([]workerapi.OffsitePoint, error)
+	// FetchPoint copies an off-site point to a host. The last progress has the point there. A repeated call copies only what
+	// is missing.
+	FetchPoint(ctx context.Context, name string, req FetchRequest, progress func(Fetching) error) error
+	// VerifyOffsite has a host read all of a workload's points at the target of its protection. Damage is no error: the
+	// last progress lists the points.
+	VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error
+	// PointFiles lists or copies files of a point. The first piece says only which point that is.
+	PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error
+
+	// Calls for verifying the restore points on hosts.
+
+	// VerifyPoints has every host read all its points of a workload, and repairs what it can. Damage is no error: the
+	// result lists it.
+	VerifyPoints(ctx context.Context, name string) (Verified, error)
+
+	// Calls for services that drover does not manage.
+
+	// Unmanaged asks hosts for their services. It changes nothing. A host that cannot tell is no error: the result says so.
+	Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
+	// Discover is Unmanaged, with the doctor's word on each service and the spec that would adopt it.
+	Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
+	// UnmanagedRules returns the rules, and ChangeUnmanaged returns them as it has left them.
+	UnmanagedRules(ctx context.Context) (UnmanagedRules, error)
+	ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error)
+
+	// Calls for cluster networks.
+
+	Networks(ctx context.Context) ([]Network, error)
+	// AddNetwork adds a network, unless it exists with these settings. An MTU of 0 stands for the largest that all hosts
+	// can carry. It waits a few seconds for the hosts to take the network.
+	AddNetwork(ctx context.Context, n routes.Network) (Network, error)
+	RemoveNetwork(ctx context.Context, name string) error
+	// Passing returns what goes through a host for workloads that are elsewhere.
+	Passing(ctx context.Context, host string) ([]routes.Passing, error)
+	// CutPassing resets those connections at both ends, and returns them.
+	CutPassing(ctx context.Context, host string) ([]routes.Passing, error)
+
+	// Calls for recovering a whole site.
+
+	// RecoverSite begins a recovery, unless one with the same request but for its reason is under way. It calls f with
+	// the results so far and with each change, until the recovery ends. That goes on if the caller leaves. It ends if the
+	// leader changes, and repeating the call continues it.
+	RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error
+	// StopSite ends the recovery with that request, if there is one. What it has recovered keeps running.
+	StopSite(ctx context.Context, req SiteRequest) error
+
+	// Exec starts a command or a copy in a workload; see workerapi.Calls.
+	Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error)
 }
 
-// maxBody returns the size limit of a request, in bytes. It is lower for routes that viewers, token holders or workers
-// with expired certificates can call, because those need only small requests.
-func (n Need) maxBody() int64 {
-	switch n {
-	case NeedMember, NeedRenew, NeedJoin:
-		return 64 << 10
-	}
-	return rpc.MaxBody
-}
-
-// Route is one call of the API.
-type Route struct {
-	Pattern string // as for http.ServeMux
-	Need    Need
-	serve   func(mux *http.ServeMux, pattern string, c Coordinator)
-}
-
-// Request bodies of the calls that have arguments besides the path.
-type (
-	stopCall struct {
-		Signal int           `json:"signal"`
-		Grace  time.Duration `json:"grace_ns"`
-	}
-	graceCall struct {
-		Grace time.Duration `json:"grace_ns"`
-	}
-	imageCall struct {
-		Host  string               `json:"host,omitempty"`
-		Dir   string               `json:"dir"`
-		Final migration.FinalState `json:"final_state"`
-	}
-	targetCall struct {
-		Target string `json:"target"`
-	}
-	reasonCall struct {
-		Reason string `json:"reason"`
-	}
-	steerCall struct {
-		To PlanState `json:"to"`
-	}
-	cordonCall struct {
-		On bool `json:"on"`
-	}
-	limitCall struct {
-		BytesPerSecond int64 `json:"bytes_per_second"`
-	}
-	scheduleCall struct {
-		Cron  string       `json:"cron"`
-		Drill DrillRequest `json:"drill"`
-	}
-	keyCall struct {
-		Key string `json:"key"`
-	}
-	stepCall struct {
-		Step  string `json:"step"`
-		Force bool   `json:"force,omitempty"`
-	}
-	tokenCall struct {
-		Role string        `json:"role"`
-		TTL  time.Duration `json:"ttl_ns"`
-	}
-)
-
-// Routes lists every call of the API and who may make it.
-var Routes = []Route{
-	plain("GET /v1/cluster", NeedMember, func(ctx context.Context, c Coordinator) (ClusterStatus, error) { return c.Cluster(ctx) }),
-	route("POST /v1/overview", NeedMember, func(r *http.Request, c Coordinator, in OverviewQuery) (Overview, error) {
-		return c.Overview(r.Context(), in)
-	}),
-	plain("GET /v1/health", NeedMember, func(ctx context.Context, c Coordinator) (Health, error) { return c.Health(ctx) }),
-	route("GET /v1/explanation", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None) (Explanation, error) {
-		return c.Explain(r.Context(), r.URL.Query().Get("name"))
-	}),
-	list("GET /v1/hosts", NeedMember, func(ctx context.Context, c Coordinator) ([]Host, error) { return c.Hosts(ctx) }),
-	{"GET /v1/workloads", NeedMember, serveWorkloads},
-	named("GET /v1/workloads/{name}", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
-		return c.Workload(ctx, name)
-	}),
-	route("GET /v1/points", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None) (PointList, error) {
-		return c.Points(r.Context(), r.URL.Query().Get("workload"))
-	}),
-	route("GET /v1/drills", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None) ([]Drill, error) {
-		return c.Drills(r.Context(), r.URL.Query().Get("workload"))
-	}),
-	route("GET /v1/migrations", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None) ([]Migration, error) {
-		return c.Migrations(r.Context(), r.URL.Query().Get("workload"))
-	}),
-	moved("GET /v1/migrations/{id}", NeedMember, func(ctx context.Context, c Coordinator, id migration.ID, _ rpc.None) (Migration, error) {
-		return c.Migration(ctx, id)
-	}),
-	moved("GET /v1/migrations/{id}/evidence", NeedMember, func(ctx context.Context, c Coordinator, id migration.ID, _ rpc.None) (Evidence, error) {
-		return c.Evidence(ctx, id)
-	}),
-	moved("GET /v1/migrations/{id}/situation", NeedMember, func(ctx context.Context, c Coordinator, id migration.ID, _ rpc.None) (Situation, error) {
-		return c.Situation(ctx, id)
-	}),
-	stream("GET /v1/migrations/{id}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Migration) error) error {
-		id := migration.ID(r.PathValue("id"))
-		if err := id.Valid(); err != nil {
-			return err
-		}
-		return c.WatchMigration(r.Context(), id, send)
-	}),
-	list("GET /v1/plans", NeedMember, func(ctx context.Context, c Coordinator) ([]Plan, error) { return c.Plans(ctx) }),
-	named("GET /v1/plans/{name}", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Plan, error) {
-		return c.Plan(ctx, name)
-	}),
-	stream("GET /v1/plans/{name}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Plan) error) error {
-		return c.WatchPlan(r.Context(), r.PathValue("name"), send)
-	}),
-	list("GET /v1/maintenances", NeedMember, func(ctx context.Context, c Coordinator) ([]Maintenance, error) {
-		return c.Maintenances(ctx)
-	}),
-	stream("GET /v1/maintenances/{name}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Maintenance) error) error {
-		return c.WatchMaintenance(r.Context(), r.PathValue("name"), send)
-	}),
-	named("POST /v1/workloads/{name}/doctor", NeedMember, func(ctx context.Context, c Coordinator, name string, in targetCall) (DoctorReport, error) {
-		return c.Doctor(ctx, name, in.Target)
-	}),
-	plain("POST /v1/unknown", NeedOperator, func(ctx context.Context, c Coordinator) ([]Unknown, error) { return DisastersOf(c).Unknown(ctx) }),
-	{"POST /v1/workloads/{name}/logs", NeedMember, serveLogs},
-
-	route("POST /v1/workloads", NeedOperator, func(r *http.Request, c Coordinator, in RunRequest) (Workload, error) { return c.Run(r.Context(), in) }),
-	{"POST /v1/workloads/{name}/exec", NeedOperator, serveExec},
-	route("POST /v1/labels", NeedOperator, func(r *http.Request, c Coordinator, in LabelRequest) (rpc.None, error) {
-		return rpc.None{}, c.Label(r.Context(), in)
-	}),
-	named("POST /v1/workloads/{name}/stop", NeedOperator, func(ctx context.Context, c Coordinator, name string, in stopCall) (Workload, error) {
-		return c.Stop(ctx, name, in.Signal, in.Grace)
-	}),
-	named("POST /v1/workloads/{name}/start", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
-		return ServicesOf(c).StartWorkload(ctx, name)
-	}),
-	named("POST /v1/workloads/{name}/restart", NeedOperator, func(ctx context.Context, c Coordinator, name string, in graceCall) (Workload, error) {
-		return ServicesOf(c).RestartWorkload(ctx, name, in.Grace)
-	}),
-	named("POST /v1/workloads/{name}/update", NeedOperator, func(ctx context.Context, c Coordinator, name string, in UpdateRequest) (Updated, error) {
-		return ServicesOf(c).UpdateWorkload(ctx, name, in)
-	}),
-	named("POST /v1/workloads/{name}/verify-points", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Verified, error) {
-		return VerifierOf(c).VerifyPoints(ctx, name)
-	}),
-	named("POST /v1/workloads/{name}/release", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Removal, error) {
-		return ServicesOf(c).Release(ctx, name)
-	}),
-	named("POST /v1/hosts/{name}/rearm", NeedOperator, func(ctx context.Context, c Coordinator, name string, in workerapi.RearmRequest) (workerapi.Disarmed, error) {
-		return ServicesOf(c).Rearm(ctx, name, in)
-	}),
-	route("POST /v1/examinations", NeedOperator, func(r *http.Request, c Coordinator, in ExamineRequest) (DoctorReport, error) {
-		return ServicesOf(c).Examine(r.Context(), in)
-	}),
-	named("POST /v1/workloads/{name}/remove", NeedOperator, func(ctx context.Context, c Coordinator, name string, in RemoveOptions) (Removal, error) {
-		return c.Remove(ctx, name, in)
-	}),
-	named("POST /v1/workloads/{name}/continue", NeedMover, func(ctx context.Context, c Coordinator, name string, in ContinueOptions) (Workload, error) {
-		return c.Continue(ctx, name, in)
-	}),
-	named("POST /v1/workloads/{name}/checkpoint", NeedOperator, func(ctx context.Context, c Coordinator, name string, in imageCall) (workerapi.CheckpointReport, error) {
-		return c.Checkpoint(ctx, name, in.Dir, in.Final)
-	}),
-	named("POST /v1/workloads/{name}/restore", NeedOperator, func(ctx context.Context, c Coordinator, name string, in imageCall) (Workload, error) {
-		return c.Restore(ctx, name, in.Host, in.Dir, in.Final)
-	}),
-	named("POST /v1/workloads/{name}/protect", NeedOperator, func(ctx context.Context, c Coordinator, name string, in Protection) (Workload, error) {
-		return c.Protect(ctx, name, in)
-	}),
-	named("POST /v1/workloads/{name}/unprotect", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
-		return c.Unprotect(ctx, name)
-	}),
-	named("POST /v1/workloads/{name}/recover", NeedOperator, func(ctx context.Context, c Coordinator, name string, in RecoverOptions) (Recovered, error) {
-		return c.Recover(ctx, name, in)
-	}),
-	stream("POST /v1/offsite", NeedOperator, serveOffsitePoints),
-	stream("POST /v1/workloads/{name}/offsite/fetch", NeedOperator, serveFetch),
-	stream("POST /v1/workloads/{name}/offsite/verify", NeedOperator, serveVerifyOffsite),
-	stream("POST /v1/workloads/{name}/points/files", NeedOperator, servePointFiles),
-	route("POST /v1/recoveries/check", NeedOperator, func(r *http.Request, c Coordinator, in RecoverCheck) ([]RecoverForecast, error) {
-		return c.CheckRecover(r.Context(), in)
-	}),
-	stream("POST /v1/recoveries/site", NeedOperator, func(r *http.Request, c Coordinator, in SiteRequest, send func(SiteResult) error) error {
-		return Sites(c).RecoverSite(r.Context(), in, send)
-	}),
-	route("POST /v1/recoveries/site/stop", NeedOperator, func(r *http.Request, c Coordinator, in SiteRequest) (rpc.None, error) {
-		return rpc.None{}, Sites(c).StopSite(r.Context(), in)
-	}),
-	named("POST /v1/workloads/{name}/probe", NeedOperator, func(ctx context.Context, c Coordinator, name string, in Probing) (workerapi.ProbeReport, error) {
-		return c.Probe(ctx, name, in)
-	}),
-	stream("POST /v1/drills", NeedOperator, func(r *http.Request, c Coordinator, in DrillRequest, send func(DrillProgress) error) error {
-		return c.Drill(r.Context(), in, send)
-	}),
-	named("POST /v1/plans/{name}/drill", NeedOperator, func(ctx context.Context, c Coordinator, name string, in scheduleCall) (Plan, error) {
-		return c.ScheduleDrill(ctx, name, in.Cron, in.Drill)
-	}),
-	route("POST /v1/migrations", NeedMover, func(r *http.Request, c Coordinator, in MigrateRequest) (Migration, error) {
-		return c.Migrate(r.Context(), in)
-	}),
-	moved("POST /v1/migrations/{id}/abort", NeedMover, func(ctx context.Context, c Coordinator, id migration.ID, in reasonCall) (Migration, error) {
-		return c.AbortMigration(ctx, id, in.Reason)
-	}),
-	moved("POST /v1/migrations/{id}/limit", NeedMover, func(ctx context.Context, c Coordinator, id migration.ID, in limitCall) (Migration, error) {
-		return c.LimitMigration(ctx, id, in.BytesPerSecond)
-	}),
-	named("POST /v1/hosts/{name}/limit", NeedMover, func(ctx context.Context, c Coordinator, name string, in limitCall) (Host, error) {
-		return c.LimitHost(ctx, name, in.BytesPerSecond)
-	}),
-	stream("POST /v1/dry-runs", NeedMover, func(r *http.Request, c Coordinator, in MigrateRequest, send func(DryRun) error) error {
-		return c.DryRun(r.Context(), in, send)
-	}),
-	route("POST /v1/plans", NeedMover, func(r *http.Request, c Coordinator, in PlanSpec) (Plan, error) { return c.Apply(r.Context(), in) }),
-	named("POST /v1/plans/{name}/steer", NeedMover, func(ctx context.Context, c Coordinator, name string, in steerCall) (Plan, error) {
-		return c.SteerPlan(ctx, name, in.To)
-	}),
-	named("POST /v1/hosts/{name}/cordon", NeedMover, func(ctx context.Context, c Coordinator, name string, in cordonCall) (Host, error) {
-		return c.Cordon(ctx, name, in.On)
-	}),
-	plain("GET /v1/groups", NeedMember, func(ctx context.Context, c Coordinator) ([]WorkloadGroup, error) { return c.Groups(ctx) }),
-	route("POST /v1/returns", NeedMover, func(r *http.Request, c Coordinator, in ReturnRequest) (DrainReport, error) {
-		return c.Return(r.Context(), in)
-	}),
-	route("POST /v1/groups", NeedOperator, func(r *http.Request, c Coordinator, in GroupChange) (WorkloadGroup, error) {
-		return c.SetGroup(r.Context(), in)
-	}),
-	route("POST /v1/cluster/limit", NeedMover, func(r *http.Request, c Coordinator, in PlanLimit) (PlanLimit, error) {
-		return c.LimitPlans(r.Context(), in)
-	}),
-	route("POST /v1/stops/check", NeedMember, func(r *http.Request, c Coordinator, in StopCheck) (StopReport, error) {
-		return c.CheckStop(r.Context(), in)
-	}),
-	route("POST /v1/unmanaged", NeedMember, func(r *http.Request, c Coordinator, in UnmanagedQuery) ([]Unmanaged, error) {
-		return DiscovererOf(c).Unmanaged(r.Context(), in)
-	}),
-	route("POST /v1/unmanaged/examine", NeedOperator, func(r *http.Request, c Coordinator, in UnmanagedQuery) ([]Unmanaged, error) {
-		return DiscovererOf(c).Discover(r.Context(), in)
-	}),
-	plain("GET /v1/unmanaged/rules", NeedMember, func(ctx context.Context, c Coordinator) (UnmanagedRules, error) {
-		return DiscovererOf(c).UnmanagedRules(ctx)
-	}),
-	route("POST /v1/unmanaged/rules", NeedOperator, func(r *http.Request, c Coordinator, in UnmanagedChange) (UnmanagedRules, error) {
-		return DiscovererOf(c).ChangeUnmanaged(r.Context(), in)
-	}),
-	plain("GET /v1/networks", NeedMember, func(ctx context.Context, c Coordinator) ([]Network, error) { return NetworkerOf(c).Networks(ctx) }),
-	route("POST /v1/networks", NeedAdmin, func(r *http.Request, c Coordinator, in routes.Network) (Network, error) {
-		return NetworkerOf(c).AddNetwork(r.Context(), in)
-	}),
-	named("POST /v1/networks/{name}/remove", NeedAdmin, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (rpc.None, error) {
-		return rpc.None{}, NetworkerOf(c).RemoveNetwork(ctx, name)
-	}),
-	named("GET /v1/hosts/{name}/passing", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) ([]routes.Passing, error) {
-		return NetworkerOf(c).Passing(ctx, name)
-	}),
-	named("POST /v1/hosts/{name}/cut", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) ([]routes.Passing, error) {
-		return NetworkerOf(c).CutPassing(ctx, name)
-	}),
-	route("POST /v1/mutes", NeedMover, func(r *http.Request, c Coordinator, in MuteRequest) (Health, error) {
-		return c.Mute(r.Context(), in)
-	}),
-	route("POST /v1/drains", NeedMover, func(r *http.Request, c Coordinator, in DrainRequest) (DrainReport, error) {
-		return c.Drain(r.Context(), in)
-	}),
-
-	route("POST /v1/maintenances", NeedAdmin, func(r *http.Request, c Coordinator, in maintainCall) (Maintenance, error) {
-		return c.Maintain(r.Context(), in.Spec, in.DryRun)
-	}),
-	named("POST /v1/maintenances/{name}/steer", NeedAdmin, func(ctx context.Context, c Coordinator, name string, in steeringCall) (Maintenance, error) {
-		return c.SteerMaintenance(ctx, name, in.How)
-	}),
-	route("POST /v1/tokens", NeedAdmin, func(r *http.Request, c Coordinator, in tokenCall) (Token, error) {
-		return c.NewToken(r.Context(), in.Role, in.TTL)
-	}),
-	plain("GET /v1/operators", NeedAdmin, func(ctx context.Context, c Coordinator) ([]Operator, error) { return c.Operators(ctx) }),
-	route("POST /v1/operators", NeedAdmin, func(r *http.Request, c Coordinator, in Operator) (rpc.None, error) {
-		return rpc.None{}, c.SetOperator(r.Context(), in)
-	}),
-	named("DELETE /v1/hosts/{name}", NeedAdmin, func(ctx context.Context, c Coordinator, name string, in RemoveHostOptions) (HostRemoval, error) {
-		return c.RemoveHost(ctx, name, in)
-	}),
-	moved("POST /v1/migrations/{id}/resolve", NeedAdmin, func(ctx context.Context, c Coordinator, id migration.ID, in ResolveRequest) (Migration, error) {
-		return c.Resolve(ctx, id, in)
-	}),
-	route("POST /v1/cluster/keys", NeedAdmin, func(r *http.Request, c Coordinator, in stepCall) (ClusterStatus, error) {
-		return c.RotateKeys(r.Context(), in.Step, in.Force)
-	}),
-	route("POST /v1/cluster/recovery-key", NeedAdmin, func(r *http.Request, c Coordinator, in RecoveryKeyRequest) (rpc.None, error) {
-		return rpc.None{}, DisastersOf(c).SetRecoveryKey(r.Context(), in)
-	}),
-	route("POST /v1/cluster/point-keys", NeedAdmin, func(r *http.Request, c Coordinator, in namesCall) ([]string, error) {
-		return DisastersOf(c).RotatePointKeys(r.Context(), in.Workloads)
-	}),
-	stream("POST /v1/cluster/backup", NeedAdmin, func(r *http.Request, c Coordinator, _ rpc.None, send func([]byte) error) error {
-		return DisastersOf(c).Backup(r.Context(), pieces(send))
-	}),
-	route("POST /v1/cluster/backup-schedule", NeedAdmin, func(r *http.Request, c Coordinator, in BackupSchedule) (Backups, error) {
-		return DisastersOf(c).ScheduleBackups(r.Context(), in)
-	}),
-	named("POST /v1/workloads/{name}/wrapped-keys", NeedAdmin, func(ctx context.Context, c Coordinator, name string, _ rpc.None) ([]recoverykey.Wrapped, error) {
-		return DisastersOf(c).WrappedKeys(ctx, name)
-	}),
-	named("POST /v1/workloads/{name}/take-over", NeedAdmin, func(ctx context.Context, c Coordinator, name string, in TakeOverRequest) (TakenOver, error) {
-		return DisastersOf(c).TakeOver(ctx, name, in)
-	}),
-	named("DELETE /v1/coordinators/{name}", NeedAdmin, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (ClusterStatus, error) {
-		return c.RemoveCoordinator(ctx, name)
-	}),
-
-	route("POST /v1/heartbeat", NeedWorker, func(r *http.Request, c Coordinator, in Heartbeat) (HeartbeatReply, error) {
-		return c.Heartbeat(r.Context(), in)
-	}),
-	route("POST "+PulsePath, NeedWorker, func(r *http.Request, c Coordinator, in Pulse) (PulseReply, error) {
-		return c.Pulse(r.Context(), in)
-	}),
-	route("POST /v1/leases", NeedWorker, func(r *http.Request, c Coordinator, in lease.Request) (lease.Reply, error) {
-		return c.Leases(r.Context(), in)
-	}),
-	route("POST /v1/shutdown", NeedWorker, func(r *http.Request, c Coordinator, in shutdownCall) (string, error) {
-		return c.Shutdown(r.Context(), in.Step)
-	}),
-	moved("GET /v1/migrations/{id}/verdict", NeedWorker, func(ctx context.Context, c Coordinator, id migration.ID, _ rpc.None) (VerdictReply, error) {
-		return c.Verdict(ctx, id)
-	}),
-	route("POST /v1/renew", NeedRenew, func(r *http.Request, c Coordinator, in keyCall) (RenewReply, error) {
-		return c.Renew(r.Context(), in.Key)
-	}),
-
-	route("POST /v1/join", NeedJoin, func(r *http.Request, c Coordinator, in JoinRequest) (JoinReply, error) {
-		return c.Join(r.Context(), in)
-	}),
-}
-
-func route[In, Out any](pattern string, need Need, f func(r *http.Request, c Coordinator, in In) (Out, error)) Route {
-	return Route{pattern, need, func(mux *http.ServeMux, pattern string, c Coordinator) {
-		rpc.Handle(mux, pattern, func(r *http.Request, in In) (Out, error) { return f(r, c, in) })
-	}}
-}
-
-func plain[Out any](pattern string, need Need, f func(ctx context.Context, c Coordinator) (Out, error)) Route {
-	return route(pattern, need, func(r *http.Request, c Coordinator, _ rpc.None) (Out, error) { return f(r.Context(), c) })
-}
-
-// list returns a route whose reply is a list that grows with the fleet.
-func list[T any](pattern string, need Need, f func(ctx context.Context, c Coordinator) ([]T, error)) Route {
-	return Route{pattern, need, func(mux *http.ServeMux, pattern string, c Coordinator) {
-		rpc.HandleList(mux, pattern, func(r *http.Request) ([]T, error) { return f(r.Context(), c) })
-	}}
-}
-
-// named returns a route with a {name} in its path. It validates the name before it calls f.
-func named[In, Out any](pattern string, need Need, f func(ctx context.Context, c Coordinator, name string, in In) (Out, error)) Route {
-	return route(pattern, need, func(r *http.Request, c Coordinator, in In) (Out, error) {
-		name := r.PathValue("name")
-		if err := workload.ValidName("workload, host or plan", name); err != nil {
-			return *new(Out), err
-		}
-		return f(r.Context(), c, name, in)
-	})
-}
-
-// moved returns a route with a migration's {id} in its path. It validates the ID before it calls f.
-func moved[In, Out any](pattern string, need Need, f func(ctx context.Context, c Coordinator, id migration.ID, in In) (Out, error)) Route {
-	return route(pattern, need, func(r *http.Request, c Coordinator, in In) (Out, error) {
-		id := migration.ID(r.PathValue("id"))
-		if err := id.Valid(); err != nil {
-			return *new(Out), err
-		}
-		return f(r.Context(), c, id, in)
-	})
-}
-
-func stream[In, T any](pattern string, need Need, f func(r *http.Request, c Coordinator, in In, send func(T) error) error) Route {
-	return Route{pattern, need, func(mux *http.ServeMux, pattern string, c Coordinator) {
-		rpc.HandleStream(mux, pattern, func(r *http.Request, in In, send func(T) error) error { return f(r, c, in, send) })
-	}}
-}
-
-// serveLogs streams a workload's output in chunks, so that a copy that fails midway can still report its error.
-func serveLogs(mux *http.ServeMux, pattern string, c Coordinator) {
-	rpc.HandleStream(mux, pattern, func(r *http.Request, opts workerapi.LogOptions, send func([]byte) error) error {
-		name := r.PathValue("name")
-		if err := workload.ValidName("workload", name); err != nil {
-			return err
-		}
-		return c.Logs(r.Context(), name, opts, pieces(send))
-	})
-}
-
-// pieces is an io.Writer that sends each write as one value of a stream.
-type pieces func([]byte) error
-
-func (p pieces) Write(b []byte) (int, error) {
-	if err := p(b); err != nil {
-		return 0, err
-	}
-	return len(b), nil
-}
-
-// NewHandler serves the API from c. It calls authorize with the caller's context before it reads the request.
-func NewHandler(c Coordinator, authorize func(ctx context.Context, need Need) error) http.Handler {
-	mux := http.NewServeMux()
-	for _, r := range Routes {
-		inner := http.NewServeMux()
-		r.serve(inner, r.Pattern, c)
-		mux.HandleFunc(r.Pattern, func(w http.ResponseWriter, req *http.Request) {
-			if err := authorize(req.Context(), r.Need); err != nil {
-				rpc.WriteError(w, err)
-				return
-			}
-			req.Body = http.MaxBytesReader(w, req.Body, r.Need.maxBody())
-			inner.ServeHTTP(w, req)
+// The table of calls. Each row adds a handler to Routes, and yields the function that sends its request.
+// Package call explains the kinds of row.
+var (
+	callCluster          = call.Plain(row("GET /v1/cluster", NeedMember), Calls.Cluster)
+	callOverview         = call.Body(row("POST /v1/overview", NeedMember), Calls.Overview)
+	callHealth           = call.Plain(row("GET /v1/health", NeedMember), Calls.Health)
+	callExplain          = call.Name(row("GET /v1/explanation", NeedMember).NameInQuery("name"), Calls.Explain)
+	callHosts            = call.List(row("GET /v1/hosts", NeedMember), Calls.Hosts)
+	callWorkloads        = listWorkloads(row("GET /v1/workloads", NeedMember))
+	callWorkload         = call.Name(row("GET /v1/workloads/{name}", NeedMember), Calls.Workload)
+	callPoints           = call.Name(row("GET /v1/points", NeedMember).NameInQuery("workload"), Calls.Points)
+	callDrills           = call.Name(row("GET /v1/drills", NeedMember).NameInQuery("workload"), Calls.Drills)
+	callMigrations       = call.Name(row("GET /v1/migrations", NeedMember).NameInQuery("workload"), Calls.Migrations)
+	callMigration        = call.Name(row("GET /v1/migrations/{id}", NeedMember), Calls.Migration)
+	callEvidence         = call.Name(row("GET /v1/migrations/{id}/evidence", NeedMember), Calls.Evidence)
+	callSituation        = call.Name(row("GET /v1/migrations/{id}/situation", NeedMember), Calls.Situation)
+	callWatchMigration   = call.NameStream(row("GET /v1/migrations/{id}/events", NeedMember), Calls.WatchMigration)
+	callPlans            = call.List(row("GET /v1/plans", NeedMember), Calls.Plans)
+	callPlan             = call.Name(row("GET /v1/plans/{name}", NeedMember), Calls.Plan)
+	callWatchPlan        = call.NameStream(row("GET /v1/plans/{name}/events", NeedMember).CheckName(nil), Calls.WatchPlan)
+	callMaintenances     = call.List(row("GET /v1/maintenances", NeedMember), Calls.Maintenances)
+	callWatchMaintenance = call.NameStream(row("GET /v1/maintenances/{name}/events", NeedMember).CheckName(nil), Calls.WatchMaintenance)
+	callDoctor           = call.NameBody(row("POST /v1/workloads/{name}/doctor", NeedMember),
+		func(c Calls, ctx context.Context, name string, in targetCall) (DoctorReport, error) {
+			return c.Doctor(ctx, name, in.Target)
 		})
-	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		rpc.WriteError(w, errs.New(errs.NotFound, "this coordinator has no %s %s", r.Method, r.URL.Path).WithNext("use the same version of drover on both sides"))
+	callUnknown = call.Plain(row("POST /v1/unknown", NeedOperator), Calls.Unknown)
+	callLogs    = call.NameBodyStream(row("POST /v1/workloads/{name}/logs", NeedMember).CheckName(validWorkload),
+		func(c Calls, ctx context.Context, name string, in workerapi.LogOptions, send func([]byte) error) error {
+			return c.Logs(ctx, name, in, pieces(send))
+		})
+
+	callRun  = call.Body(row("POST /v1/workloads", NeedOperator), Calls.Run)
+	callExec = call.Upgrade(row("POST /v1/workloads/{name}/exec", NeedOperator).CheckName(validWorkload),
+		func(c Calls, ctx context.Context, name string, in workerapi.ExecRequest) (io.ReadWriteCloser, error) {
+			if err := in.Validate(); err != nil {
+				return nil, err
+			}
+			return c.Exec(ctx, name, in)
+		})
+	callLabel = call.Body(row("POST /v1/labels", NeedOperator),
+		func(c Calls, ctx context.Context, in LabelRequest) (rpc.None, error) {
+			return rpc.None{}, c.Label(ctx, in)
+		})
+	callStop = call.NameBody(row("POST /v1/workloads/{name}/stop", NeedOperator),
+		func(c Calls, ctx context.Context, name string, in stopCall) (Workload, error) {
+			return c.Stop(ctx, name, in.Signal, in.Grace)
+		})
+	callStartWorkload   = call.Name(row("POST /v1/workloads/{name}/start", NeedOperator), Calls.StartWorkload)
+	callRestartWorkload = call.NameBody(row("POST /v1/workloads/{name}/restart", NeedOperator),
+		func(c Calls, ctx context.Context, name string, in graceCall) (Workload, error) {
+			return c.RestartWorkload(ctx, name, in.Grace)
+		})
+	callUpdateWorkload = call.NameBody(row("POST /v1/workloads/{name}/update", NeedOperator), Calls.UpdateWorkload)
+	callVerifyPoints   = call.Name(row("POST /v1/workloads/{name}/verify-points", NeedOperator), Calls.VerifyPoints)
+	callRelease        = call.Name(row("POST /v1/workloads/{name}/release", NeedOperator), Calls.Release)
+	callRearm          = call.NameBody(row("POST /v1/hosts/{name}/rearm", NeedOperator), Calls.Rearm)
+	callExamine        = call.Body(row("POST /v1/examinations", NeedOperator), Calls.Examine)
+	callRemove         = call.NameBody(row("POST /v1/workloads/{name}/remove", NeedOperator), Calls.Remove)
+	callContinue       = call.NameBody(row("POST /v1/workloads/{name}/continue", NeedMover), Calls.Continue)
+	callCheckpoint     = call.NameBody(row("POST /v1/workloads/{name}/checkpoint", NeedOperator),
+		func(c Calls, ctx context.Context, name string, in imageCall) (workerapi.CheckpointReport, error) {
+			return c.Checkpoint(ctx, name, in.Dir, in.Final)
+		})
+	callRestore = call.NameBody(row("POST /v1/workloads/{name}/restore", NeedOperator),
+		func(c Calls, ctx context.Context, name string, in imageCall) (Workload, error) {
+			return c.Restore(ctx, name, in.Host, in.Dir, in.Final)
+		})
+	callProtect       = call.NameBody(row("POST /v1/workloads/{name}/protect", NeedOperator), Calls.Protect)
+	callUnprotect     = call.Name(row("POST /v1/workloads/{name}/unprotect", NeedOperator), Calls.Unprotect)
+	callRecover       = call.NameBody(row("POST /v1/workloads/{name}/recover", NeedOperator), Calls.Recover)
+	callOffsitePoints = call.BodyStream(row("POST /v1/offsite", NeedOperator),
+		func(c Calls, ctx context.Context, in offsiteCall, send func(workerapi.OffsitePoint) error) error {
+			if err := in.check(); err != nil {
+				return err
+			}
+			all, err := c.OffsitePoints(ctx, in.Workload, in.From)
+			for i := 0; i < len(all) && err == nil; i++ {
+				err = send(all[i])
+			}
+			return err
+		})
+	callFetchPoint = call.NameBodyStream(row("POST /v1/workloads/{name}/offsite/fetch", NeedOperator).CheckName(validWorkload),
+		func(c Calls, ctx context.Context, name string, in FetchRequest, send func(Fetching) error) error {
+			if err := in.Check(); err != nil {
+				return err
+			}
+			return c.FetchPoint(ctx, name, in, send)
+		})
+	callVerifyOffsite = call.NameBodyStream(row("POST /v1/workloads/{name}/offsite/verify", NeedOperator).CheckName(validWorkload),
+		func(c Calls, ctx context.Context, name string, _ rpc.None, send func(VerifyingOffsite) error) error {
+			return c.VerifyOffsite(ctx, name, send)
+		})
+	callPointFiles = call.NameBodyStream(row("POST /v1/workloads/{name}/points/files", NeedOperator).CheckName(validWorkload),
+		func(c Calls, ctx context.Context, name string, in FilesRequest, send func(FilesPiece) error) error {
+			if err := cmp.Or(in.PointChoice.Check(), in.FilesQuery.Check()); err != nil {
+				return err
+			}
+			return c.PointFiles(ctx, name, in, send)
+		})
+	callCheckRecover  = call.Body(row("POST /v1/recoveries/check", NeedOperator), Calls.CheckRecover)
+	callRecoverSite   = call.BodyStream(row("POST /v1/recoveries/site", NeedOperator), Calls.RecoverSite)
+	callStopSite      = call.BodyNoReply(row("POST /v1/recoveries/site/stop", NeedOperator), Calls.StopSite)
+	callProbe         = call.NameBody(row("POST /v1/workloads/{name}/probe", NeedOperator), Calls.Probe)
+	callDrill         = call.BodyStream(row("POST /v1/drills", NeedOperator), Calls.Drill)
+	callScheduleDrill = call.NameBody(row("POST /v1/plans/{name}/drill", NeedOperator),
+		func(c Calls, ctx context.Context, name string, in scheduleCall) (Plan, error) {
+			return c.ScheduleDrill(ctx, name, in.Cron, in.Drill)
+		})
+	callMigrate        = call.Body(row("POST /v1/migrations", NeedMover), Calls.Migrate)
+	callAbortMigration = call.NameBody(row("POST /v1/migrations/{id}/abort", NeedMover),
+		func(c Calls, ctx context.Context, id migration.ID, in reasonCall) (Migration, error) {
+			return c.AbortMigration(ctx, id, in.Reason)
+		})
+	callLimitMigration = call.NameBody(row("POST /v1/migrations/{id}/limit", NeedMover),
+		func(c Calls, ctx context.Context, id migration.ID, in limitCall) (Migration, error) {
+			return c.LimitMigration(ctx, id, in.BytesPerSecond)
+		})
+	callLimitHost = call.NameBody(row("POST /v1/hosts/{name}/limit", NeedMover),
+		func(c Calls, ctx context.Context, name string, in limitCall) (Host, error) {
+			return c.LimitHost(ctx, name, in.BytesPerSecond)
+		})
+	callDryRun    = call.BodyStream(row("POST /v1/dry-runs", NeedMover), Calls.DryRun)
+	callApply     = call.Body(row("POST /v1/plans", NeedMover), Calls.Apply)
+	callSteerPlan = call.NameBody(row("POST /v1/plans/{name}/steer", NeedMover),
+		func(c Calls, ctx context.Context, name string, in steerCall) (Plan, error) {
+			return c.SteerPlan(ctx, name, in.To)
+		})
+	callCordon = call.NameBody(row("POST /v1/hosts/{name}/cordon", NeedMover),
+		func(c Calls, ctx context.Context, name string, in cordonCall) (Host, error) {
+			return c.Cordon(ctx, name, in.On)
+		})
+	callGroups          = call.Plain(row("GET /v1/groups", NeedMember), Calls.Groups)
+	callReturn          = call.Body(row("POST /v1/returns", NeedMover), Calls.Return)
+	callSetGroup        = call.Body(row("POST /v1/groups", NeedOperator), Calls.SetGroup)
+	callLimitPlans      = call.Body(row("POST /v1/cluster/limit", NeedMover), Calls.LimitPlans)
+	callCheckStop       = call.Body(row("POST /v1/stops/check", NeedMember), Calls.CheckStop)
+	callUnmanaged       = call.Body(row("POST /v1/unmanaged", NeedMember), Calls.Unmanaged)
+	callDiscover        = call.Body(row("POST /v1/unmanaged/examine", NeedOperator), Calls.Discover)
+	callUnmanagedRules  = call.Plain(row("GET /v1/unmanaged/rules", NeedMember), Calls.UnmanagedRules)
+	callChangeUnmanaged = call.Body(row("POST /v1/unmanaged/rules", NeedOperator), Calls.ChangeUnmanaged)
+	callNetworks        = call.Plain(row("GET /v1/networks", NeedMember), Calls.Networks)
+	callAddNetwork      = call.Body(row("POST /v1/networks", NeedAdmin), Calls.AddNetwork)
+	callRemoveNetwork   = call.Name(row("POST /v1/networks/{name}/remove", NeedAdmin),
+		func(c Calls, ctx context.Context, name string) (rpc.None, error) {
+			return rpc.None{}, c.RemoveNetwork(ctx, name)
+		})
+	callTransit    = call.Name(row("GET /v1/hosts/{name}/passing", NeedMember), Calls.Passing)
+	callCutTransit = call.Name(row("POST /v1/hosts/{name}/cut", NeedOperator), Calls.CutPassing)
+	callMute       = call.Body(row("POST /v1/mutes", NeedMover), Calls.Mute)
+	callDrain      = call.Body(row("POST /v1/drains", NeedMover), Calls.Drain)
+
+	callMaintain = call.Body(row("POST /v1/maintenances", NeedAdmin),
+		func(c Calls, ctx context.Context, in maintainCall) (Maintenance, error) {
+			return c.Maintain(ctx, in.Spec, in.DryRun)
+		})
+	callSteerMaintenance = call.NameBody(row("POST /v1/maintenances/{name}/steer", NeedAdmin),
+		func(c Calls, ctx context.Context, name string, in steeringCall) (Maintenance, error) {
+			return c.SteerMaintenance(ctx, name, in.How)
+		})
+	callNewToken = call.Body(row("POST /v1/tokens", NeedAdmin),
+		func(c Calls, ctx context.Context, in tokenCall) (Token, error) {
+			return c.NewToken(ctx, in.Role, in.TTL)
+		})
+	callOperators   = call.Plain(row("GET /v1/operators", NeedAdmin), Calls.Operators)
+	callSetOperator = call.Body(row("POST /v1/operators", NeedAdmin),
+		func(c Calls, ctx context.Context, in Operator) (rpc.None, error) {
+			return rpc.None{}, c.SetOperator(ctx, in)
+		})
+	callRemoveHost = call.NameBody(row("DELETE /v1/hosts/{name}", NeedAdmin), Calls.RemoveHost)
+	callResolve    = call.NameBody(row("POST /v1/migrations/{id}/resolve", NeedAdmin), Calls.Resolve)
+	callRotateKeys = call.Body(row("POST /v1/cluster/keys", NeedAdmin),
+		func(c Calls, ctx context.Context, in stepCall) (ClusterStatus, error) {
+			return c.RotateKeys(ctx, in.Step, in.Force)
+		})
+	callSetRecoveryKey  = call.BodyNoReply(row("POST /v1/cluster/recovery-key", NeedAdmin), Calls.SetRecoveryKey)
+	callRotatePointKeys = call.Body(row("POST /v1/cluster/point-keys", NeedAdmin),
+		func(c Calls, ctx context.Context, in namesCall) ([]string, error) {
+			return c.RotatePointKeys(ctx, in.Workloads)
+		})
+	callBackup = call.PlainStream(row("POST /v1/cluster/backup", NeedAdmin),
+		func(c Calls, ctx context.Context, send func([]byte) error) error {
+			return c.Backup(ctx, pieces(send))
+		})
+	callScheduleBackups   = call.Body(row("POST /v1/cluster/backup-schedule", NeedAdmin), Calls.ScheduleBackups)
+	callWrappedKeys       = call.Name(row("POST /v1/workloads/{name}/wrapped-keys", NeedAdmin), Calls.WrappedKeys)
+	callTakeOver          = call.NameBody(row("POST /v1/workloads/{name}/take-over", NeedAdmin), Calls.TakeOver)
+	callRemoveCoordinator = call.Name(row("DELETE /v1/coordinators/{name}", NeedAdmin), Calls.RemoveCoordinator)
+
+	callHeartbeat = call.Body(row("POST /v1/heartbeat", NeedWorker), Calls.Heartbeat)
+	callPulse     = call.Body(row("POST "+PulsePath, NeedWorker), Calls.Pulse)
+	callLeases    = call.Body(row("POST /v1/leases", NeedWorker), Calls.Leases)
+	callShutdown  = call.Body(row("POST /v1/shutdown", NeedWorker),
+		func(c Calls, ctx context.Context, in shutdownCall) (string, error) {
+			return c.Shutdown(ctx, in.Step)
+		})
+	callVerdict = call.Name(row("GET /v1/migrations/{id}/verdict", NeedWorker), Calls.Verdict)
+	callRenew   = call.Body(row("POST /v1/renew", NeedRenew),
+		func(c Calls, ctx context.Context, in keyCall) (RenewReply, error) {
+			return c.Renew(ctx, in.Key)
+		})
+
+	callJoin = call.Body(row("POST /v1/join", NeedJoin), Calls.Join)
+)
+
+// The client's methods for the calls that Coordinator lacks.
+
+func (c client) StartWorkload(ctx context.Context, name string) (Workload, error) {
+	return callStartWorkload(ctx, c.http, name)
+}
+
+func (c client) RestartWorkload(ctx context.Context, name string, grace time.Duration) (Workload, error) {
+	return callRestartWorkload(ctx, c.http, name, graceCall{grace})
+}
+
+func (c client) UpdateWorkload(ctx context.Context, name string, req UpdateRequest) (Updated, error) {
+	return callUpdateWorkload(ctx, c.http, name, req)
+}
+
+func (c client) Release(ctx context.Context, name string) (Removal, error) {
+	return callRelease(ctx, c.http, name)
+}
+
+func (c client) Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
+	return callRearm(ctx, c.http, host, req)
+}
+
+func (c client) Examine(ctx context.Context, req ExamineRequest) (DoctorReport, error) {
+	return callExamine(ctx, c.http, req)
+}
+
+func (c client) SetRecoveryKey(ctx context.Context, req RecoveryKeyRequest) error {
+	return callSetRecoveryKey(ctx, c.http, req)
+}
+
+func (c client) RotatePointKeys(ctx context.Context, workloads []string) ([]string, error) {
+	return callRotatePointKeys(ctx, c.http, namesCall{workloads})
+}
+
+func (c client) Backup(ctx context.Context, w io.Writer) error {
+	return callBackup(ctx, c.http, writeTo(w))
+}
+
+func (c client) ScheduleBackups(ctx context.Context, s BackupSchedule) (Backups, error) {
+	return callScheduleBackups(ctx, c.http, s)
+}
+
+func (c client) Unknown(ctx context.Context) ([]Unknown, error) {
+	return callUnknown(ctx, c.http)
+}
+
+func (c client) WrappedKeys(ctx context.Context, name string) ([]recoverykey.Wrapped, error) {
+	return callWrappedKeys(ctx, c.http, name)
+}
+
+func (c client) TakeOver(ctx context.Context, name string, req TakeOverRequest) (TakenOver, error) {
+	return callTakeOver(ctx, c.http, name, req)
+}
+
+func (c client) OffsitePoints(ctx context.Context, name, from string) ([]workerapi.OffsitePoint, error) {
+	all := []workerapi.OffsitePoint{}
+	err := callOffsitePoints(ctx, c.http, offsiteCall{name, from}, func(p workerapi.OffsitePoint) error {
+		all = append(all, p)
+		return nil
 	})
-	return mux
+	return all, err
+}
+
+func (c client) FetchPoint(ctx context.Context, name string, req FetchRequest, progress func(Fetching) error) error {
+	return callFetchPoint(ctx, c.http, name, req, progress)
+}
+
+func (c client) VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error {
+	return callVerifyOffsite(ctx, c.http, name, rpc.None{}, progress)
+}
+
+func (c client) PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error {
+	return callPointFiles(ctx, c.http, name, req, send)
+}
+
+func (c client) VerifyPoints(ctx context.Context, name string) (Verified, error) {
+	return callVerifyPoints(ctx, c.http, name)
+}
+
+func (c client) Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
+	return callUnmanaged(ctx, c.http, q)
+}
+
+func (c client) Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
+	return callDiscover(ctx, c.http, q)
+}
+
+func (c client) UnmanagedRules(ctx context.Context) (UnmanagedRules, error) {
+	return callUnmanagedRules(ctx, c.http)
+}
+
+func (c client) ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error) {
+	return callChangeUnmanaged(ctx, c.http, change)
+}
+
+func (c client) Networks(ctx context.Context) ([]Network, error) {
+	return callNetworks(ctx, c.http)
+}
+
+func (c client) AddNetwork(ctx context.Context, n routes.Network) (Network, error) {
+	return callAddNetwork(ctx, c.http, n)
+}
+
+func (c client) RemoveNetwork(ctx context.Context, name string) error {
+	_, err := callRemoveNetwork(ctx, c.http, name)
+	return err
+}
+
+func (c client) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
+	return callTransit(ctx, c.http, host)
+}
+
+func (c client) CutPassing(ctx context.Context, host string) ([]routes.Passing, error) {
+	return callCutTransit(ctx, c.http, host)
+}
+
+func (c client) RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error {
+	return callRecoverSite(ctx, c.http, req, f)
+}
+
+func (c client) StopSite(ctx context.Context, req SiteRequest) error {
+	return callStopSite(ctx, c.http, req)
+}
+
+func (c client) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
+	return callExec(ctx, c.http, name, req)
 }

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // ShutdownLabel set to "yes" allows a host to request its own drain. That needs an operator's consent, because a
 // source controls what its trees run on their targets.
 const ShutdownLabel = "drover/drain-at-shutdown"
@@ -17,8 +15,4 @@ const (
 
 type shutdownCall struct {
 	Step ShutdownStep `json:"step"`
-}
-
-func (c client) Shutdown(ctx context.Context, step ShutdownStep) (plan string, err error) {
-	return post[string](ctx, c, "/v1/shutdown", shutdownCall{step})
 }

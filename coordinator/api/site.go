@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
 
@@ -97,34 +95,6 @@ func Members(groups []Group) (names []string) {
 		}
 	}
 	return names
-}
-
-// SiteRecoverer is the calls that have the leader recover a site. They are newer than Coordinator; see Sites.
-type SiteRecoverer interface {
-	// RecoverSite begins a recovery, unless one with the same request but for its reason is under way. It calls f with
-	// the results so far and with each change, until the recovery ends. That goes on if the caller leaves. It ends if the
-	// leader changes, and repeating the call continues it.
-	RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error
-	// StopSite ends the recovery with that request, if there is one. What it has recovered keeps running.
-	StopSite(ctx context.Context, req SiteRequest) error
-}
-
-// Sites returns c's calls for sites. If it has none, they fail like those to an older release.
-func Sites(c Coordinator) SiteRecoverer {
-	if s, ok := c.(SiteRecoverer); ok {
-		return s
-	}
-	return noSites{}
-}
-
-type noSites struct{}
-
-func (n noSites) RecoverSite(ctx context.Context, req SiteRequest, _ func(SiteResult) error) error {
-	return n.StopSite(ctx, req)
-}
-
-func (noSites) StopSite(context.Context, SiteRequest) error {
-	return errs.New(errs.Unavailable, "recover a site: %w", rpc.ErrUnknownCall)
 }
 
 // SiteRequest asks for the recovery of a site.

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
 	"path"
 	"slices"
 	"strings"
@@ -11,21 +9,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 	workerapi "drover/worker/api"
 )
-
-// Discoverer is the calls about what runs on hosts without drover. The result of NewClient has them; use DiscovererOf. A
-// coordinator of release 0.2.0 answers each with errs.NotFound.
-type Discoverer interface {
-	// Unmanaged asks hosts for their services. It changes nothing. A host that cannot tell is no error: the result says so.
-	Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
-	// Discover is Unmanaged, with the doctor's word on each service and the spec that would adopt it.
-	Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
-	// UnmanagedRules returns the rules, and ChangeUnmanaged returns them as it has left them.
-	UnmanagedRules(ctx context.Context) (UnmanagedRules, error)
-	ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error)
-}
 
 // UnmanagedQuery names the hosts to ask.
 type UnmanagedQuery struct {
@@ -171,28 +156,4 @@ func (c UnmanagedChange) Check() error {
 		}
 	}
 	return nil
-}
-
-// DiscovererOf returns the Discoverer of c. If it has none, each call fails with errs.Unavailable.
-func DiscovererOf(c Coordinator) Discoverer {
-	if d, ok := c.(Discoverer); ok {
-		return d
-	}
-	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "this coordinator knows only the workloads of its hosts")}}}
-}
-
-func (c client) Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
-	return post[[]Unmanaged](ctx, c, "/v1/unmanaged", q)
-}
-
-func (c client) Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
-	return post[[]Unmanaged](ctx, c, "/v1/unmanaged/examine", q)
-}
-
-func (c client) UnmanagedRules(ctx context.Context) (UnmanagedRules, error) {
-	return get[UnmanagedRules](ctx, c, "/v1/unmanaged/rules")
-}
-
-func (c client) ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error) {
-	return post[UnmanagedRules](ctx, c, "/v1/unmanaged/rules", change)
 }

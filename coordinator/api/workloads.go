@@ -6,20 +6,13 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
+	"drover/internal/rpc/call"
 )
 
 // specOnce asks for a list of workloads whose statuses do not repeat their specs. An older release ignores it.
 const specOnce = "spec-once"
 
-func (c client) Workloads(ctx context.Context) ([]Workload, error) {
-	all, err := rpc.List[Workload](ctx, c.http, "/v1/workloads?"+specOnce)
-	for i := range all {
-		all[i].Status.Spec = all[i].Spec
-	}
-	return all, err
-}
-
-// Both leave a field of the type that they embed out of JSON.
+// briefWorkload encodes a Workload without Status.Spec: the nil Spec of briefStatus hides the embedded one.
 type (
 	briefWorkload struct {
 		*Workload
@@ -31,15 +24,25 @@ type (
 	}
 )
 
-func serveWorkloads(mux *http.ServeMux, pattern string, c Coordinator) {
-	rpc.HandleList(mux, pattern, func(r *http.Request) ([]any, error) {
-		all, err := c.Workloads(r.Context())
-		out, brief := make([]any, len(all)), r.URL.Query().Has(specOnce)
-		for i := range all {
-			if out[i] = &all[i]; brief {
-				out[i] = briefWorkload{&all[i], briefStatus{Status: &all[i].Status}}
+// listWorkloads is call.List for Calls.Workloads, except that each spec crosses the wire only once.
+func listWorkloads(r call.Row[Calls]) func(context.Context, *http.Client) ([]Workload, error) {
+	r.Add(func(mux *http.ServeMux, pattern string, c Calls) {
+		rpc.HandleList(mux, pattern, func(req *http.Request) ([]any, error) {
+			all, err := c.Workloads(req.Context())
+			out, brief := make([]any, len(all)), req.URL.Query().Has(specOnce)
+			for i := range all {
+				if out[i] = &all[i]; brief {
+					out[i] = briefWorkload{&all[i], briefStatus{Status: &all[i].Status}}
+				}
 			}
-		}
-		return out, err
+			return out, err
+		})
 	})
+	return func(ctx context.Context, c *http.Client) ([]Workload, error) {
+		all, err := rpc.List[Workload](ctx, c, r.Target("")+"?"+specOnce)
+		for i := range all {
+			all[i].Status.Spec = all[i].Spec
+		}
+		return all, err
+	}
 }

@@ -29,7 +29,7 @@ type action struct {
 
 // order holds an action's arguments.
 type order struct {
-	api.Coordinator
+	api.Calls
 	name  string
 	form  url.Values
 	moves workerapi.MoveOptions
@@ -157,7 +157,7 @@ func (s *Server) serveQuestion(w http.ResponseWriter, r *http.Request) {
 	p := s.newPage(r)
 	q, err := s.prepare(ctx, r, p)
 	if err == nil {
-		err = q.foresee(ctx, order{s.cluster.Coordinator(), p.Name, r.URL.Query(), s.options.Moves})
+		err = q.foresee(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.URL.Query(), s.options.Moves})
 	}
 	p.Detail = q
 	s.render(w, p, "question", err)
@@ -191,7 +191,7 @@ func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
 		err = errs.New(errs.Invalid, "the form cannot be read")
 	}
 	if err == nil {
-		result, err = q.do(ctx, order{s.cluster.Coordinator(), p.Name, r.PostForm, s.options.Moves})
+		result, err = q.do(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.PostForm, s.options.Moves})
 	}
 	if err != nil {
 		s.render(w, p, "", err)

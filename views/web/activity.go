@@ -25,7 +25,7 @@ type event struct {
 // withAudit asks for all of the audit trail that the record keeps.
 func withAudit(p *page) { p.Query.Audit, p.Query.Ends, p.Query.Rows = true, true, 1000 }
 
-func readActivity(_ context.Context, _ api.Coordinator, p *page) (any, error) {
+func readActivity(_ context.Context, _ api.Calls, p *page) (any, error) {
 	all := events(p.Overview)
 	rows := window(p, all)
 	p.Every = 1 + (len(p.Hosts)+len(p.Workloads)+len(p.Moves))/1000 // the other lists come as long

@@ -16,8 +16,8 @@ import (
 type route struct {
 	path, template, section, title string
 
-	narrow func(*page)                                                // chooses the overview's rows
-	read   func(context.Context, api.Coordinator, *page) (any, error) // returns page.Detail
+	narrow func(*page)                                          // chooses the overview's rows
+	read   func(context.Context, api.Calls, *page) (any, error) // returns page.Detail
 }
 
 var routes = []route{
@@ -46,7 +46,7 @@ func byName(p *page) { p.Query.Match = p.Name }
 // upToPage and cutToPage page through moves and plans, which an overview lists only from their first row.
 func upToPage(p *page) { p.Query.Rows += p.Query.Offset }
 
-func cutToPage(_ context.Context, _ api.Coordinator, p *page) (any, error) {
+func cutToPage(_ context.Context, _ api.Calls, p *page) (any, error) {
 	p.Plans, p.Moves = window(p, p.Plans), window(p, p.Moves)
 	return nil, nil
 }
@@ -74,7 +74,7 @@ func window[T any](p *page, all []T) []T {
 
 func first[T any](n int, all []T) []T { return all[:min(n, len(all))] }
 
-func readHost(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readHost(ctx context.Context, c api.Calls, p *page) (any, error) {
 	hosts := p.Hosts
 	if len(hosts) == 0 { // the offset or the filter that is meant for its workloads has hidden it
 		o, err := c.Overview(ctx, api.OverviewQuery{Rows: 1, Host: p.Name})
@@ -90,18 +90,18 @@ func readHost(ctx context.Context, c api.Coordinator, p *page) (any, error) {
 	return hosts[0], nil
 }
 
-func readUnmanaged(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readUnmanaged(ctx context.Context, c api.Calls, p *page) (any, error) {
 	p.Every = 10 // the host looks through all its processes
-	return api.DiscovererOf(c).Unmanaged(ctx, api.UnmanagedQuery{Hosts: []string{p.Name}})
+	return c.Unmanaged(ctx, api.UnmanagedQuery{Hosts: []string{p.Name}})
 }
 
-func readOutput(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readOutput(ctx context.Context, c api.Calls, p *page) (any, error) {
 	p.Every = 2
 	return views.Output(ctx, c, p.Name, 200)
 }
 
-func readNetworks(ctx context.Context, c api.Coordinator, _ *page) (any, error) {
-	return api.NetworkerOf(c).Networks(ctx)
+func readNetworks(ctx context.Context, c api.Calls, _ *page) (any, error) {
+	return c.Networks(ctx)
 }
 
 type workloadDetail struct {
@@ -109,7 +109,7 @@ type workloadDetail struct {
 	Drills []drillRow
 }
 
-func readWorkload(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readWorkload(ctx context.Context, c api.Calls, p *page) (any, error) {
 	w, err := c.Workload(ctx, p.Name)
 	if err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ type migrationDetail struct {
 	Rounds []roundBar
 }
 
-func readMigration(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readMigration(ctx context.Context, c api.Calls, p *page) (any, error) {
 	m, err := c.Migration(ctx, migration.ID(p.Name))
 	return migrationDetail{m, moveRow(m), phaseBars(m, p.Time), roundBars(m)}, err
 }
@@ -162,7 +162,7 @@ type planDetail[Item any] struct {
 }
 
 // planRow returns the overview's row of the plan that a page is about.
-func planRow(ctx context.Context, c api.Coordinator, p *page, kind api.Kind) (api.PlanRow, error) {
+func planRow(ctx context.Context, c api.Calls, p *page, kind api.Kind) (api.PlanRow, error) {
 	plans := p.Plans
 	if len(plans) < p.Matched.Plans {
 		o, err := c.Overview(ctx, api.OverviewQuery{Rows: p.Matched.Plans, Match: p.Name})
@@ -179,7 +179,7 @@ func planRow(ctx context.Context, c api.Coordinator, p *page, kind api.Kind) (ap
 	return api.PlanRow{}, errs.New(errs.NotFound, "no %s is called %.100q", kind, p.Name)
 }
 
-func readPlan(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readPlan(ctx context.Context, c api.Calls, p *page) (any, error) {
 	plan, err := c.Plan(ctx, p.Name)
 	if err != nil {
 		return nil, err
@@ -195,7 +195,7 @@ func readPlan(ctx context.Context, c api.Coordinator, p *page) (any, error) {
 	return planDetail[api.PlanResult]{row, window(p, items)}, err
 }
 
-func readMaintenance(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readMaintenance(ctx context.Context, c api.Calls, p *page) (any, error) {
 	all, err := c.Maintenances(ctx)
 	if err != nil {
 		return nil, err
@@ -225,7 +225,7 @@ func drillRows(drills []api.Drill, keep func(workload string) bool) (rows []dril
 	return rows
 }
 
-func readDrills(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+func readDrills(ctx context.Context, c api.Calls, p *page) (any, error) {
 	drills, err := c.Drills(ctx, "")
 	all := drillRows(drills, func(name string) bool { return strings.Contains(name, p.Query.Match) })
 	return list[drillRow]{len(all), window(p, all)}, err

@@ -131,8 +131,7 @@ func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // acting sends the calls that change something, and answers the others itself.
 type acting struct {
-	api.Coordinator
-	api.Services
+	api.Calls
 }
 
 func (acting) Workload(context.Context, string) (api.Workload, error) {
@@ -171,8 +170,8 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		"mute":   `/v1/mutes {"code":"x","for_ns":3600000000000}`, "unmute": `/v1/mutes {"code":"x","for_ns":0}`,
 	}
 	var w wire
-	client := api.NewClient(&http.Client{Transport: &w})
-	c := acting{client, api.ServicesOf(client)}
+	client := api.CallsOf(api.NewClient(&http.Client{Transport: &w}))
+	c := acting{client}
 	reads, controls := newServer(t, c, false), newServer(t, c, true)
 	for _, a := range actions {
 		w.calls = ""
@@ -195,8 +194,8 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 
 func TestWhatCannotMoveLiveMovesColdIfThatIsChosen(t *testing.T) {
 	var w wire
-	client := api.NewClient(&http.Client{Transport: &w})
-	s := newServer(t, acting{client, api.ServicesOf(client)}, true)
+	client := api.CallsOf(api.NewClient(&http.Client{Transport: &w}))
+	s := newServer(t, acting{client}, true)
 	if _, page := ask(s, "GET", "do/migrate/x?to=node-3&mode=live"); strings.Contains(page, "Migrate x to") || !strings.Contains(page, `value="cold">`) {
 		t.Errorf("after a NO-GO:\n%s", page)
 	}

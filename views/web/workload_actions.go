@@ -29,7 +29,7 @@ func offers(w api.Workload) (some []action) {
 }
 
 func start(ctx context.Context, o order) (string, error) {
-	_, err := api.ServicesOf(o.Coordinator).StartWorkload(ctx, o.name)
+	_, err := o.StartWorkload(ctx, o.name)
 	return "", err
 }
 
@@ -117,7 +117,7 @@ func examine(ctx context.Context, o order) *findings {
 		f.DoctorReport, f.Err = o.Doctor(ctx, o.name, o.target())
 	} else {
 		req := api.ExamineRequest{Workload: o.name, Target: o.target(), Mode: m.Mode, Spec: workload.Spec{ResetConnections: m.ResetConnections}}
-		f.DoctorReport, f.Err = api.ServicesOf(o.Coordinator).Examine(ctx, req)
+		f.DoctorReport, f.Err = o.Examine(ctx, req)
 		f.Cold = f.Cold || m.IsCold() // also after an error
 	}
 	for _, one := range f.WorstFirst() {

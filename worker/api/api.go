@@ -1,5 +1,7 @@
-// Package api defines a worker's API: the Worker interface with its contract and types, and an HTTP client and handler
-// that run over an SSH channel. It is the only worker package that the coordinator imports.
+// Package api defines a worker's API: its calls, their types, and an HTTP client and handler that run over an SSH
+// channel. It is the only worker package that the coordinator imports.
+//
+// Start with Calls and the table in routes.go, from which the client and the handler are made.
 package api
 
 import (
@@ -19,6 +21,8 @@ import (
 // Worker is one host's agent. Every call is idempotent: repeating one that succeeded succeeds and changes nothing.
 // Errors are errs.Error values, on both sides of the wire. A call that carries an epoch older than the newest the
 // worker has seen for that workload is refused with errs.Conflict.
+//
+// This interface is released and never changes. Calls extends it.
 type Worker interface {
 	// Host describes this host, and Workloads lists its trees. Heartbeats carry both, too.
 	Host(ctx context.Context) (HostFacts, error)

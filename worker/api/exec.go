@@ -1,25 +1,12 @@
 package api
 
 import (
-	"context"
-	"io"
-	"net/http"
 	"path"
 	"slices"
 	"strings"
 
 	"drover/internal/errs"
-	"drover/internal/model/workload"
-	"drover/internal/rpc"
 )
-
-// Execer runs a command, or copies files, beside a workload's tree. The results of this package's and the coordinator's
-// NewClient are Execers; use ExecerOf.
-type Execer interface {
-	// Exec starts the command, and returns the stream that carries its input, output and exit code (internal/execwire).
-	// Closing the stream ends the command; ctx limits only the start.
-	Exec(ctx context.Context, name string, req ExecRequest) (io.ReadWriteCloser, error)
-}
 
 // ExecRequest has either a Command or a Copy.
 type ExecRequest struct {
@@ -81,30 +68,4 @@ func (r ExecRequest) Program() string {
 		name = name[:i]
 	}
 	return strings.ToValidUTF8(name[:min(len(name), 255)], "")
-}
-
-// ExecerOf returns v as an Execer. If it is none, Exec fails with errs.Unavailable.
-func ExecerOf(v any) Execer {
-	if e, ok := v.(Execer); ok {
-		return e
-	}
-	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "commands cannot be run in workloads from here")}}}
-}
-
-func (c client) Exec(ctx context.Context, name string, req ExecRequest) (io.ReadWriteCloser, error) {
-	return rpc.Upgrade(ctx, c.http, ofWorkload(name, "exec"), req)
-}
-
-// HandleExec serves e at a pattern with a workload's {name}.
-func HandleExec(mux *http.ServeMux, pattern string, e Execer) {
-	rpc.HandleUpgrade(mux, pattern, func(r *http.Request, req ExecRequest) (io.ReadWriteCloser, error) {
-		name := r.PathValue("name")
-		if err := workload.ValidName("workload", name); err != nil {
-			return nil, err
-		}
-		if err := req.Validate(); err != nil {
-			return nil, err
-		}
-		return e.Exec(r.Context(), name, req)
-	})
 }

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // MaxCommandOutput is how many trailing bytes of output a CommandState holds.
 const MaxCommandOutput = 1 << 10
 
@@ -39,8 +37,4 @@ type CommandState struct {
 	// and the new one, of which one may be "-". Packages counts all of them.
 	Patched  string `json:"patched,omitempty" since:"7"`
 	Packages int    `json:"packages,omitempty" since:"7"`
-}
-
-func (c client) Command(ctx context.Context, order CommandOrder) (out CommandState, err error) {
-	return out, c.call(ctx, "POST", "/v1/commands", order, &out)
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -9,7 +10,18 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/internal/rpc"
+	"drover/internal/rpc/call"
 )
+
+// copyLogs declares both ends of Calls.Logs, whose reply is not JSON.
+func copyLogs(r call.Row[Calls]) func(context.Context, *http.Client, string, LogOptions, io.Writer) error {
+	r.Add(func(mux *http.ServeMux, pattern string, w Calls) {
+		mux.HandleFunc(pattern, func(rw http.ResponseWriter, req *http.Request) { serveLogs(rw, req, w) })
+	})
+	return func(ctx context.Context, c *http.Client, name string, opts LogOptions, to io.Writer) error {
+		return rpc.Copy(ctx, c, r.Method(), r.Target(name), opts, to)
+	}
+}
 
 // serveLogs streams the raw output. An error before the first byte becomes an error reply. After it, breaking the
 // connection is the only way to show that the output is incomplete.

@@ -1,25 +1,8 @@
 package api
 
 import (
-	"context"
-	"net/http"
-
-	"drover/internal/errs"
 	"drover/internal/model/workload"
-	"drover/internal/rpc"
 )
-
-// Discoverer is the calls of a Worker that search its host for what drover has not arranged. They change nothing. The
-// result of NewClient has them; use DiscovererOf. A worker of release 0.2.0 answers with rpc.ErrUnknownCall.
-type Discoverer interface {
-	// Unmanaged lists the services that are no workloads, also the host's own, by name.
-	Unmanaged(ctx context.Context) ([]Service, error)
-	// ExamineAll is Services.Examine for several trees, so that it also finds their ties to each other. It calls f once
-	// for each, in any order.
-	ExamineAll(ctx context.Context, specs []workload.Spec, f func(Examined) error) error
-	// Stale returns workload.Status.Stale as it is now, by workload, for those that have any. A status may lag behind.
-	Stale(ctx context.Context) (map[string][]string, error)
-}
 
 // ServiceKind says what has made a process tree count as a service.
 type ServiceKind string
@@ -50,37 +33,4 @@ type Examined struct {
 	Error   string `json:"error,omitempty"`
 	Next    string `json:"next,omitempty"`
 	Refused bool   `json:"refused,omitempty"`
-}
-
-// DiscovererOf returns the Discoverer of w. If it has none, each call fails with errs.Unavailable.
-func DiscovererOf(w Worker) Discoverer {
-	if d, ok := w.(Discoverer); ok {
-		return d
-	}
-	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "this worker knows only its workloads")}}}
-}
-
-func (c client) Unmanaged(ctx context.Context) (out []Service, err error) {
-	return out, c.call(ctx, "POST", "/v1/unmanaged", nil, &out)
-}
-
-func (c client) ExamineAll(ctx context.Context, specs []workload.Spec, f func(Examined) error) error {
-	return rpc.Stream(ctx, c.http, "POST", "/v1/unmanaged/examine", specs, f)
-}
-
-func (c client) Stale(ctx context.Context) (out map[string][]string, err error) {
-	return out, c.call(ctx, "POST", "/v1/stale", nil, &out)
-}
-
-func discovererCalls(mux *http.ServeMux, w Discoverer) {
-	rpc.Handle(mux, "POST /v1/stale", func(r *http.Request, _ rpc.None) (map[string][]string, error) { return w.Stale(r.Context()) })
-	rpc.Handle(mux, "POST /v1/unmanaged", func(r *http.Request, _ rpc.None) ([]Service, error) { return w.Unmanaged(r.Context()) })
-	rpc.HandleStream(mux, "POST /v1/unmanaged/examine", func(r *http.Request, specs []workload.Spec, send func(Examined) error) error {
-		for _, spec := range specs {
-			if err := spec.Validate(); err != nil {
-				return err
-			}
-		}
-		return w.ExamineAll(r.Context(), specs, send)
-	})
 }

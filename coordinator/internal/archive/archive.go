@@ -64,7 +64,7 @@ func (a *Archive) workloadFor(name string, c api.PointChoice) (w record.Workload
 	return w, target, err
 }
 
-// OffsitePoints implements api.Archive.
+// OffsitePoints implements api.Calls.
 func (a *Archive) OffsitePoints(ctx context.Context, name, from string) ([]workerapi.OffsitePoint, error) {
 	all, _, err := a.list(ctx, record.Workload{Name: name}, from, "")
 	return all, err
@@ -123,7 +123,7 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 	}
 	tried := 0
 	for _, host := range hosts {
-		worker, failed := a.fleet.Archive(host)
+		worker, failed := a.fleet.AwakeForArchive(host)
 		if failed == nil {
 			var all []workerapi.OffsitePoint
 			if all, failed = worker.OffsitePoints(ctx, w.Name, target); failed == nil {
@@ -196,7 +196,7 @@ func (a *Archive) Find(ctx context.Context, w record.Workload, target string, at
 		WithNext("drover points %s --from %s", w.Name, target)
 }
 
-// FetchPoint implements api.Archive.
+// FetchPoint implements api.Calls.
 func (a *Archive) FetchPoint(ctx context.Context, name string, req api.FetchRequest, progress func(api.Fetching) error) error {
 	req.Offsite = true
 	w, target, err := a.workloadFor(name, req.PointChoice)
@@ -220,7 +220,7 @@ func (a *Archive) FetchPoint(ctx context.Context, name string, req api.FetchRequ
 // Fetch has the host of a result of Find copy that point, and returns the host's copy once it has reported it. progress
 // may be nil.
 func (a *Archive) Fetch(ctx context.Context, w record.Workload, p api.Point, progress func(api.Fetching) error) (api.Point, error) {
-	worker, err := a.fleet.Archive(p.Host)
+	worker, err := a.fleet.AwakeForArchive(p.Host)
 	if err != nil {
 		return p, err
 	}

@@ -13,7 +13,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// PointFiles implements api.Archive. The activity records a copy before it begins.
+// PointFiles implements api.Calls. The activity records a copy before it begins.
 func (a *Archive) PointFiles(ctx context.Context, name string, req api.FilesRequest, send func(api.FilesPiece) error) error {
 	w, target, err := a.workloadFor(name, req.PointChoice)
 	if err != nil {
@@ -31,7 +31,7 @@ func (a *Archive) PointFiles(ctx context.Context, name string, req api.FilesRequ
 		if err != nil {
 			return err
 		}
-		worker, err := a.fleet.Archive(p.Host)
+		worker, err := a.fleet.AwakeForArchive(p.Host)
 		if err != nil {
 			return err
 		}

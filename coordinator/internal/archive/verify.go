@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// VerifyOffsite implements api.Archive. It prefers the host that has copied the newest point, which can repair that.
+// VerifyOffsite implements api.Calls. It prefers the host that has copied the newest point, which can repair that.
 func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(api.VerifyingOffsite) error) error {
 	w, target, err := a.workloadFor(name, api.PointChoice{})
 	if err != nil {
@@ -25,7 +25,7 @@ func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(
 			return err
 		}
 	}
-	worker, err := a.fleet.Archive(host)
+	worker, err := a.fleet.AwakeForArchive(host)
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func (b *Backups) choose(s *record.State) []string {
 	var apart, shared []string
 	for _, h := range base.Sorted(s.Hosts) {
 		_, coordinates := s.Members[h.Name]
-		switch _, err := b.fleet.Disasters(h.Name); {
+		switch _, err := b.fleet.AwakeForDisasters(h.Name); {
 		case err != nil || h.Cordoned:
 		case coordinates:
 			shared = append(shared, h.Name)
@@ -153,7 +153,7 @@ func (p progress) due(s api.BackupSchedule, basis [sha256.Size]byte) bool {
 }
 
 func (b *Backups) store(ctx context.Context, host string, piece workerapi.BackupPiece, data []byte) (path string, err error) {
-	worker, err := b.fleet.Disasters(host)
+	worker, err := b.fleet.AwakeForDisasters(host)
 	if err != nil {
 		return "", err
 	}

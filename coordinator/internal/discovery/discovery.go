@@ -90,7 +90,7 @@ func (d *Discovery) list(ctx context.Context, hosts []string, own bool) []api.Un
 }
 
 func (d *Discovery) ask(ctx context.Context, host string) ([]workerapi.Service, error) {
-	w, err := d.fleet.Discoverer(host)
+	w, err := d.fleet.Awake(host)
 	if err != nil {
 		return nil, err
 	}

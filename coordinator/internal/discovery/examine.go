@@ -57,7 +57,7 @@ func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 	if len(specs) == 0 {
 		return
 	}
-	w, err := d.fleet.Discoverer(u.Host)
+	w, err := d.fleet.Awake(u.Host)
 	if err == nil {
 		err = w.ExamineAll(ctx, specs, func(e workerapi.Examined) error {
 			switch s := byName[e.Name]; {

@@ -6,9 +6,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Archive is like Awake, for the calls about off-site points and the files of points. It refuses a host of an older
+// AwakeForArchive is like Awake, for the calls about off-site points and the files of points. It refuses a host of an older
 // release.
-func (f *Fleet) Archive(host string) (workerapi.Archive, error) {
+func (f *Fleet) AwakeForArchive(host string) (workerapi.Calls, error) {
 	w, err := f.Awake(host)
 	if err != nil {
 		return nil, err
@@ -17,7 +17,7 @@ func (f *Fleet) Archive(host string) (workerapi.Archive, error) {
 		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which knows no off-site points and reads no files of points", host).
 			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
 	}
-	return workerapi.ArchiveOf(w.(permitting).Worker), nil
+	return w, nil
 }
 
 // OffsiteReports returns what the hosts have said of a workload's copy at a target, by host.

@@ -13,7 +13,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// DisasterFormat is the first format whose workers have workerapi.Disasters, and take a workload's earlier keys along
+// DisasterFormat is the first format whose workers store backups and answer Remains, and take a workload's earlier keys along
 // with its newest.
 const DisasterFormat = 5
 
@@ -87,8 +87,8 @@ func (p *presence) Behind(w record.Workload) error {
 	return nil
 }
 
-// Disasters is like Awake, for the calls that concern the loss of a record. It refuses a host of an older release.
-func (f *Fleet) Disasters(host string) (workerapi.Disasters, error) {
+// AwakeForDisasters is like Awake, for the calls that concern the loss of a record. It refuses a host of an older release.
+func (f *Fleet) AwakeForDisasters(host string) (workerapi.Calls, error) {
 	w, err := f.Awake(host)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (f *Fleet) Disasters(host string) (workerapi.Disasters, error) {
 		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
 			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
 	}
-	return workerapi.DisastersOf(w.(permitting).Worker), nil
+	return w, nil
 }
 
 // Older reports whether a host has said that it predates DisasterFormat.
@@ -123,7 +123,7 @@ func (p permitting) Restore(
 	if p.fleet.Older(p.host) {
 		key = key.Newest()
 	}
-	return p.Worker.Restore(ctx, name, dir, final, epoch, key)
+	return p.Calls.Restore(ctx, name, dir, final, epoch, key)
 }
 
 // Drill treats the key as Restore does.
@@ -131,5 +131,5 @@ func (p permitting) Drill(ctx context.Context, name string, req workerapi.DrillR
 	if p.fleet.Older(p.host) {
 		req.Key = req.Key.Newest()
 	}
-	return p.Worker.Drill(ctx, name, req)
+	return p.Calls.Drill(ctx, name, req)
 }

@@ -15,7 +15,7 @@ import (
 
 // permitting wraps a worker. When it opens a source's session, it adds the certificate for sending the pages.
 type permitting struct {
-	workerapi.Worker
+	workerapi.Calls
 	fleet *Fleet
 	host  string
 }
@@ -26,7 +26,7 @@ func (p permitting) Open(ctx context.Context, req workerapi.OpenRequest) (st wor
 			return st, err
 		}
 	}
-	return p.Worker.Open(ctx, req)
+	return p.Calls.Open(ctx, req)
 }
 
 // permit issues the source's transfer certificate for one migration. It is valid until the migration's deadline.
@@ -75,12 +75,12 @@ func (f *Fleet) StateOn(ctx context.Context, host, name string) (workload.State,
 }
 
 // Worker reaches a host's worker. A source that it opens gets the certificate of its transfer.
-func (f *Fleet) Worker(h record.Host) workerapi.Worker {
+func (f *Fleet) Worker(h record.Host) workerapi.Calls {
 	if f.reach != nil {
-		return permitting{f.reach(f.node.Pool, h), f, h.Name}
+		return permitting{workerapi.CallsOf(f.reach(f.node.Pool, h)), f, h.Name}
 	}
 	client := f.node.Pool.HTTP(h.Address, pki.Worker(h.Name).String())
-	return permitting{workerapi.NewClient(generation.Stamped(client, f.node.Generation())), f, h.Name}
+	return permitting{workerapi.CallsOf(workerapi.NewClient(generation.Stamped(client, f.node.Generation()))), f, h.Name}
 }
 
 // Facts returns the host's last reported facts, or asks the host if it has not reported to this leader yet.
@@ -97,7 +97,7 @@ func (f *Fleet) Facts(ctx context.Context, host string) (workerapi.HostFacts, er
 }
 
 // Awake returns a host's worker, or errs.Unavailable if the host is silent.
-func (f *Fleet) Awake(host string) (workerapi.Worker, error) {
+func (f *Fleet) Awake(host string) (workerapi.Calls, error) {
 	h, err := f.node.Host(host)
 	if err != nil {
 		return nil, err
@@ -112,8 +112,8 @@ func (f *Fleet) Awake(host string) (workerapi.Worker, error) {
 	return f.Worker(h), nil
 }
 
-// Services is like Awake, for the calls that follow a workload's trees. It refuses a host of an older release.
-func (f *Fleet) Services(host string) (workerapi.Services, error) {
+// AwakeForServices is like Awake, for the calls that follow a workload's trees. It refuses a host of an older release.
+func (f *Fleet) AwakeForServices(host string) (workerapi.Calls, error) {
 	w, err := f.Awake(host)
 	if err != nil {
 		return nil, err
@@ -122,14 +122,5 @@ func (f *Fleet) Services(host string) (workerapi.Services, error) {
 		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
 			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
 	}
-	return workerapi.ServicesOf(w.(permitting).Worker), nil
-}
-
-// Verifier is like Awake, for the call that verifies restore points.
-func (f *Fleet) Verifier(host string) (workerapi.Verifier, error) {
-	w, err := f.Awake(host)
-	if err != nil {
-		return nil, err
-	}
-	return workerapi.VerifierOf(w.(permitting).Worker), nil
+	return w, nil
 }

@@ -76,7 +76,7 @@ func (l *Lifecycle) TakeBack(ctx context.Context, w record.Workload, o api.Conti
 	if err != nil {
 		return api.Workload{}, err
 	}
-	return l.Order(ctx, w, "continue", func(host workerapi.Worker) (workload.Status, error) { return host.Continue(ctx, w.Name, w.Epoch) })
+	return l.Order(ctx, w, "continue", func(host workerapi.Calls) (workload.Status, error) { return host.Continue(ctx, w.Name, w.Epoch) })
 }
 
 // recordOwnerExit records that a workload's tree has ended on its owner. It refuses if the tree is or may be alive.

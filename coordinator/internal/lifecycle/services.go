@@ -23,7 +23,7 @@ import (
 const serviceFormat = 4
 
 // services returns a workload and the Services of its owner. It refuses one that moves, and an older release.
-func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Services, error) {
+func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Calls, error) {
 	w, _, err := l.owner(name, what)
 	if err != nil {
 		return w, nil, err
@@ -32,7 +32,7 @@ func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Serv
 		return w, nil, errs.New(errs.Unavailable, "cannot %s %s yet: some coordinators run an older release", what, name).
 			WithNext("upgrade all coordinators; drover status shows which are older")
 	}
-	host, err := l.fleet.Services(w.Owner)
+	host, err := l.fleet.AwakeForServices(w.Owner)
 	return w, host, err
 }
 
@@ -82,7 +82,7 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 	if w, err = l.Give(ctx, name, record.WorkloadRaise{Name: name, Epoch: w.Epoch, Owner: w.Owner}); err != nil {
 		return api.Workload{}, err
 	}
-	out, err := l.Order(ctx, w, "start", func(workerapi.Worker) (workload.Status, error) { return host.StartAgain(ctx, name, w.Epoch) })
+	out, err := l.Order(ctx, w, "start", func(workerapi.Calls) (workload.Status, error) { return host.StartAgain(ctx, name, w.Epoch) })
 	return out, started(out, err)
 }
 
@@ -274,7 +274,7 @@ func unitLeft(w record.Workload) string {
 
 // Rearm lets a host start a unit again, unless the workload that has taken it away still exists.
 func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
-	host, err := l.fleet.Services(name)
+	host, err := l.fleet.AwakeForServices(name)
 	if err == nil {
 		err = l.node.Fresh(ctx)
 	}

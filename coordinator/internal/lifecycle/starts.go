@@ -53,7 +53,7 @@ func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change)
 
 // Order tells a workload's new owner to start, restore or continue its tree, and records the outcome. The caller has
 // claimed the workload.
-func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, do func(workerapi.Worker) (workload.Status, error)) (api.Workload, error) {
+func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, do func(workerapi.Calls) (workload.Status, error)) (api.Workload, error) {
 	h, err := l.node.Host(w.Owner)
 	if err != nil {
 		return api.Workload{}, err

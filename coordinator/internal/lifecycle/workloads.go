@@ -101,7 +101,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	if err != nil {
 		return api.Workload{}, err
 	}
-	return l.Order(ctx, w, "start", func(host workerapi.Worker) (workload.Status, error) { return host.Start(ctx, req.Spec, w.Epoch) })
+	return l.Order(ctx, w, "start", func(host workerapi.Calls) (workload.Status, error) { return host.Start(ctx, req.Spec, w.Epoch) })
 }
 
 // Current returns a workload as Workload does, once its host has been asked how it is. Use it for the reply to an order.
@@ -122,7 +122,7 @@ func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, err
 }
 
 // owner returns a workload and its host's worker. It refuses a workload that is being migrated.
-func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Worker, error) {
+func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Calls, error) {
 	w, err := l.node.Workload(name)
 	if err != nil {
 		return w, nil, err
@@ -221,7 +221,7 @@ func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final m
 	if err != nil {
 		return api.Workload{}, err
 	}
-	return l.Order(ctx, w, "restore", func(host workerapi.Worker) (workload.Status, error) {
+	return l.Order(ctx, w, "restore", func(host workerapi.Calls) (workload.Status, error) {
 		return host.Restore(ctx, name, dir, final, w.Epoch, w.PointsKey)
 	})
 }

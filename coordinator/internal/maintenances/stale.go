@@ -117,7 +117,7 @@ func (ms *Maintenances) findStale(ctx context.Context, m api.Maintenance) (found
 }
 
 func (ms *Maintenances) staleOn(ctx context.Context, host string) (map[string][]string, error) {
-	w, err := ms.fleet.Discoverer(host)
+	w, err := ms.fleet.Awake(host)
 	if err != nil {
 		return nil, err
 	}

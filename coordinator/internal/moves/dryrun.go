@@ -73,7 +73,7 @@ type dryRun struct {
 	workload record.Workload
 	seen     Examination
 	options  workerapi.MoveOptions
-	opened   []workerapi.Worker // also those that may have been
+	opened   []workerapi.Calls // also those that may have been
 }
 
 func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
@@ -127,7 +127,7 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 	}
 }
 
-func (d *dryRun) open(ctx context.Context, w workerapi.Worker, req workerapi.OpenRequest, role migration.Role) error {
+func (d *dryRun) open(ctx context.Context, w workerapi.Calls, req workerapi.OpenRequest, role migration.Role) error {
 	req.Role = role
 	d.opened = append(d.opened, w)
 	ctx, cancel := context.WithTimeout(ctx, dryCall)
@@ -137,7 +137,7 @@ func (d *dryRun) open(ctx context.Context, w workerapi.Worker, req workerapi.Ope
 }
 
 // look queries a host's session. A session that cannot continue ends the dry run with its reason.
-func (d *dryRun) look(ctx context.Context, w workerapi.Worker) (workerapi.SessionState, error) {
+func (d *dryRun) look(ctx context.Context, w workerapi.Calls) (workerapi.SessionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, dryCall)
 	defer cancel()
 	st, err := w.Session(ctx, d.id)

@@ -219,7 +219,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if req.Target == req.Host {
 		return api.DoctorReport{}, errs.New(errs.Invalid, "it runs on %s already", req.Host).WithNext("name another host with --to")
 	}
-	source, err := mv.fleet.Services(req.Host)
+	source, err := mv.fleet.AwakeForServices(req.Host)
 	if err != nil {
 		return api.DoctorReport{}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
+	workerapi "drover/worker/api"
 )
 
 // Moves is a leader's migrations.
@@ -31,7 +32,7 @@ type Moves struct {
 // New returns the Moves of a term that begins.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status) *Moves {
 	mv := &Moves{node: n, members: mb, fleet: f, status: v}
-	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, f, n.Self(), n.Log)
+	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, driveHosts{f}, n.Self(), n.Log)
 	return mv
 }
 
@@ -57,3 +58,8 @@ func (r refreshingLog) Propose(ctx context.Context, by string, change record.Cha
 	}
 	return r.Log.Propose(ctx, by, change)
 }
+
+// driveHosts adapts the fleet to drive.Hosts, a released interface that cannot name workerapi.Calls.
+type driveHosts struct{ *fleet.Fleet }
+
+func (d driveHosts) Worker(h record.Host) workerapi.Worker { return d.Fleet.Worker(h) }

@@ -63,7 +63,7 @@ func (mv *Moves) wouldResume(m record.Migration, trees []workload.Status) bool {
 	return st.Migration == m.ID && !st.Abandoned
 }
 
-func endStray(ctx context.Context, w workerapi.Worker, m record.Migration) (err error) {
+func endStray(ctx context.Context, w workerapi.Calls, m record.Migration) (err error) {
 	for _, a := range drive.Stray(m) {
 		if a.Do == drive.Confirm {
 			_, err = w.Confirm(ctx, m.ID, a.Epoch)

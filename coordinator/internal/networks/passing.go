@@ -20,7 +20,7 @@ import (
 // askWithin bounds a host's look through its connection tracker.
 const askWithin = 10 * time.Second
 
-// Passing implements api.Networker.
+// Passing implements api.Calls.
 func (ns *Networks) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
 	return ns.ask(ctx, host, workerapi.PassingQuery{})
 }
@@ -31,7 +31,7 @@ func (ns *Networks) ask(ctx context.Context, host string, q workerapi.PassingQue
 	if err != nil || h.Tunnel.Number == 0 {
 		return nil, err
 	}
-	worker, err := ns.fleet.Router(host)
+	worker, err := ns.fleet.Awake(host)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ const (
 	resetsPass   = 200 * time.Millisecond
 )
 
-// Cut implements api.Networker. The owners reset their ends while the host still translates, so that the peers hear it.
+// Cut implements api.Calls. The owners reset their ends while the host still translates, so that the peers hear it.
 func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Passing, error) {
 	all, err := ns.ask(ctx, host, workerapi.PassingQuery{List: true})
 	all = slices.DeleteFunc(all, func(p routes.Passing) bool { return p.Count() == 0 })
@@ -74,7 +74,7 @@ func (ns *Networks) reset(ctx context.Context, p routes.Passing) error {
 	if w.Migration != "" {
 		return errs.New(errs.Conflict, "migration %s moves it", w.Migration)
 	}
-	owner, err := ns.fleet.Router(w.Owner)
+	owner, err := ns.fleet.Awake(w.Owner)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func (ns *Networks) checkRange(ctx context.Context, n routes.Network) error {
 	var calls sync.WaitGroup
 	for i, h := range hosts {
 		calls.Go(func() {
-			worker, err := ns.fleet.RangeChecker(h.Name)
+			worker, err := ns.fleet.Awake(h.Name)
 			if err == nil {
 				err = worker.CheckRange(ctx, n)
 			}

@@ -23,7 +23,7 @@ func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) erro
 	if w.Protection.Offsite == nil {
 		return nil
 	}
-	if _, err := pr.fleet.Archive(w.Owner); err != nil {
+	if _, err := pr.fleet.AwakeForArchive(w.Owner); err != nil {
 		return err
 	}
 	if was, err := pr.node.Workload(w.Name); err == nil && was.Protection != nil && was.Protection.Offsite != nil &&
@@ -34,7 +34,7 @@ func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) erro
 	defer cancel()
 	hosts, _ := pr.View(time.Now()).PointHosts(w)
 	for _, h := range hosts {
-		host, err := pr.fleet.Archive(h.Name)
+		host, err := pr.fleet.AwakeForArchive(h.Name)
 		if err == nil {
 			err = errs.Wrap(host.CheckOffsite(ctx, w.Name, w.Protection.Offsite.Target), "%s stores the points of %s, and cannot copy them off-site", h.Name, w.Name)
 		}

@@ -62,7 +62,7 @@ func (pr *Protector) verifyOn(ctx context.Context, w record.Workload, hosts []st
 }
 
 func (pr *Protector) askToVerify(ctx context.Context, host string, w record.Workload, later bool) (workerapi.Verified, error) {
-	v, err := pr.fleet.Verifier(host)
+	v, err := pr.fleet.Awake(host)
 	if err != nil {
 		return workerapi.Verified{}, err
 	}
@@ -112,7 +112,7 @@ func (pr *Protector) repair(ctx context.Context, w record.Workload, points []api
 func (pr *Protector) renew(ctx context.Context, w record.Workload) {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()
-	owner, err := pr.fleet.Verifier(w.Owner)
+	owner, err := pr.fleet.Awake(w.Owner)
 	if err == nil {
 		_, err = owner.VerifyPoints(ctx, w.Name, workerapi.VerifyRequest{Renew: true})
 	}

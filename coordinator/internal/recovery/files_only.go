@@ -18,11 +18,11 @@ import (
 func (rc *Recovery) bringBack(
 	ctx context.Context, w record.Workload, point api.Point, final migration.FinalState, filesOnly bool,
 ) (api.Workload, error) {
-	out, err := rc.lifecycle.Order(ctx, w, "recover", func(host workerapi.Worker) (workload.Status, error) {
+	out, err := rc.lifecycle.Order(ctx, w, "recover", func(host workerapi.Calls) (workload.Status, error) {
 		if !filesOnly {
 			return host.Restore(ctx, w.Name, point.Dir, final, w.Epoch, w.PointsKey)
 		}
-		services, err := rc.fleet.Services(w.Owner)
+		services, err := rc.fleet.AwakeForServices(w.Owner)
 		if err != nil {
 			return workload.Status{}, errs.New(errs.Refused, "%w", err) // nothing was ordered
 		}

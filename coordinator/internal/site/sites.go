@@ -57,7 +57,7 @@ func keyOf(req api.SiteRequest) string {
 	return string(text)
 }
 
-// RecoverSite begins a recovery unless it is under way, and follows it to its end. See api.SiteRecoverer.
+// RecoverSite begins a recovery unless it is under way, and follows it to its end. See api.Calls.
 func (s *Sites) RecoverSite(ctx context.Context, req api.SiteRequest, tell func(api.SiteResult) error) error {
 	if err := req.Check(); err != nil {
 		return err

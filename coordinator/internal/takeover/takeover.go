@@ -205,7 +205,7 @@ func (t *Takeover) pointSpec(ctx context.Context, name string, found map[string]
 	var first error
 	for _, host := range byNewestPoint(found) {
 		var spec workload.Spec
-		worker, err := t.fleet.Disasters(host)
+		worker, err := t.fleet.AwakeForDisasters(host)
 		if err == nil {
 			spec, err = worker.PointSpec(ctx, name, req.Keys)
 		}

@@ -48,7 +48,7 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 
 // examineContainers returns what drover's doctor has against each container, or warns of.
 func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *core.Namespace, to string) (found []workerapi.Finding, err error) {
-	drover, err := c.Drover.Find(ctx)
+	drover, err := c.findCoordinator(ctx)
 	if err != nil {
 		return nil, unasked(err)
 	}
@@ -56,7 +56,7 @@ func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *cor
 		return nil, err
 	}
 	for _, spec := range pods.Specs(p, nil, ns) {
-		report, err := api.ServicesOf(drover).Examine(ctx, api.ExamineRequest{Spec: spec, Host: hostOf(p.Spec.NodeName), Target: hostOf(to)})
+		report, err := drover.Examine(ctx, api.ExamineRequest{Spec: spec, Host: hostOf(p.Spec.NodeName), Target: hostOf(to)})
 		_, name := spec.PodContainer()
 		if err != nil {
 			return found, err
@@ -72,7 +72,7 @@ func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *cor
 }
 
 // someTarget returns a node that is open to a pod: to, unless that is "".
-func (c *Controller) someTarget(ctx context.Context, drover api.Coordinator, p *core.Pod, to string) (string, error) {
+func (c *Controller) someTarget(ctx context.Context, drover api.Calls, p *core.Pod, to string) (string, error) {
 	unfit, err := c.unfitNodes(ctx, drover)
 	if err != nil {
 		return "", err

@@ -22,8 +22,8 @@ import (
 type hop struct {
 	*Controller
 	decide.View
-	drover api.Coordinator // nil if none answers
-	names  []string        // of its workloads
+	drover api.Calls // nil if none answers
+	names  []string  // of its workloads
 }
 
 // look completes a view.
@@ -39,7 +39,7 @@ func (c *Controller) look(ctx context.Context, v decide.View) (h hop, err error)
 	const within = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	if h.drover, err = c.Drover.Find(ctx); err == nil {
+	if h.drover, err = c.findCoordinator(ctx); err == nil {
 		h.Record, err = recordOf(ctx, h.drover, h.names)
 	}
 	if h.Now = time.Now(); err != nil {
@@ -77,7 +77,7 @@ func (c *Controller) judge(ctx context.Context, p *core.Pod) (refusals []string,
 }
 
 // recordOf asks for the migrations of a hop's workloads. A workload is read first, because it goes last.
-func recordOf(ctx context.Context, drover api.Coordinator, names []string) (r decide.Record, err error) {
+func recordOf(ctx context.Context, drover api.Calls, names []string) (r decide.Record, err error) {
 	seen := map[decide.State]bool{}
 	for _, name := range names {
 		w, err := drover.Workload(ctx, name)
@@ -152,7 +152,7 @@ func hostOf(node string) string {
 }
 
 // unfitNodes returns the nodes that can neither give nor take a pod now, with the reasons.
-func (c *Controller) unfitNodes(ctx context.Context, drover api.Coordinator) (map[string]string, error) {
+func (c *Controller) unfitNodes(ctx context.Context, drover api.Calls) (map[string]string, error) {
 	hosts, err := drover.Hosts(ctx)
 	if err != nil {
 		return nil, err
@@ -182,7 +182,7 @@ func (c *Controller) unfitNodes(ctx context.Context, drover api.Coordinator) (ma
 
 // sweep releases the workloads of hops that are over, which their hosts may have missed.
 func (c *Controller) sweep(ctx context.Context) error {
-	drover, err := c.Drover.Find(ctx)
+	drover, err := c.findCoordinator(ctx)
 	if err != nil {
 		return err
 	}
@@ -208,11 +208,20 @@ func (c *Controller) sweep(ctx context.Context) error {
 }
 
 // release makes containers the kubelet's alone again.
-func release(ctx context.Context, drover api.Coordinator, names ...string) error {
+func release(ctx context.Context, drover api.Calls, names ...string) error {
 	for _, name := range names {
-		if _, err := api.ServicesOf(drover).Release(ctx, name); err != nil && errs.KindOf(err) != errs.NotFound {
+		if _, err := drover.Release(ctx, name); err != nil && errs.KindOf(err) != errs.NotFound {
 			return err
 		}
 	}
 	return nil
+}
+
+// findCoordinator returns a coordinator that knows the leader, or nil and an error.
+func (c *Controller) findCoordinator(ctx context.Context) (api.Calls, error) {
+	found, err := c.Drover.Find(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return api.CallsOf(found), nil
 }
