@@ -30,19 +30,23 @@ func (t TokenNew) apply(s *State, c meta) error {
 	if _, ok := s.Tokens[t.Hash]; ok {
 		return conflict("this token exists already")
 	}
-	for hash, old := range s.Tokens { // forget long-expired tokens, even used ones
-		if c.time.Sub(old.Expires) > 24*time.Hour {
-			delete(s.Tokens, hash)
-		}
-	}
+	joinTokens(s.Tokens).prune(c.time)
 	s.Tokens[t.Hash] = Token{Hash: t.Hash, Role: t.Role, Expires: t.Expires}
 	return nil
 }
 
-// useToken returns the token as it will be once name has joined with it. A machine whose reply was lost may reuse its
+// joinTokens is State.Tokens, by hash, with the rules for when a token is valid and how long it is kept.
+type joinTokens map[string]Token
+
+// prune forgets the tokens that expired more than a day ago, even used ones.
+func (all joinTokens) prune(now time.Time) {
+	maps.DeleteFunc(all, func(_ string, t Token) bool { return now.Sub(t.Expires) > 24*time.Hour })
+}
+
+// use returns the token as it will be once name has joined with it. A machine whose reply was lost may reuse its
 // token with the same name and key; again is then true.
-func (s *State) useToken(hash, role, name, key string, now time.Time) (used Token, again bool, err error) {
-	t, ok := s.Tokens[hash]
+func (all joinTokens) use(hash, role, name, key string, now time.Time) (used Token, again bool, err error) {
+	t, ok := all[hash]
 	again = t.UsedBy == name && t.UsedKey == key && t.UsedBy != ""
 	switch {
 	case !ok || t.Role != role:

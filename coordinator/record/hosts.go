@@ -56,7 +56,7 @@ func (j MemberJoin) apply(s *State, c meta) error {
 	if err := joinable(j.Name, j.Address); err != nil {
 		return err
 	}
-	used, again, err := s.useToken(j.Token, "coordinator", j.Name, j.Key, c.time)
+	used, again, err := joinTokens(s.Tokens).use(j.Token, "coordinator", j.Name, j.Key, c.time)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (j HostJoin) apply(s *State, c meta) error {
 	if err := joinable(j.Name, j.Address); err != nil {
 		return err
 	}
-	used, again, err := s.useToken(j.Token, "worker", j.Name, j.Key, c.time)
+	used, again, err := joinTokens(s.Tokens).use(j.Token, "worker", j.Name, j.Key, c.time)
 	if err != nil {
 		return err
 	}

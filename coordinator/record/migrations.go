@@ -137,7 +137,7 @@ func (t Step) apply(s *State, c meta) error {
 		s.dissolve(m.ID)
 	}
 	if m.Phase.Final() {
-		s.forgetOldMigrations()
+		moveHistory(s.Migrations).prune()
 	}
 	return nil
 }
@@ -237,25 +237,6 @@ func (b Bandwidth) apply(s *State, _ meta) error {
 	}
 	s.Migrations[m.ID] = m
 	return nil
-}
-
-// forgetOldMigrations keeps the newest maxEnded of those that have ended.
-func (s *State) forgetOldMigrations() {
-	if len(s.Migrations) <= maxEnded {
-		return
-	}
-	var ended []Migration
-	for _, m := range s.Migrations {
-		if m.Phase.Final() {
-			ended = append(ended, m)
-		}
-	}
-	slices.SortFunc(ended, func(a, b Migration) int {
-		return int(int64(a.Transitions[0].Index) - int64(b.Transitions[0].Index))
-	})
-	for _, m := range ended[:max(0, len(ended)-maxEnded)] {
-		delete(s.Migrations, m.ID)
-	}
 }
 
 // Note records what an active migration waits for, or that its probation is over. After probation the source may be

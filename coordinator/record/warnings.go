@@ -6,7 +6,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
-	workerapi "drover/worker/api"
 )
 
 // PlanWarnings returns what the doctor has said of the moves of a plan, as long as the record has their migrations.
@@ -21,24 +20,7 @@ func (s *State) PlanWarnings(p api.Plan) (all []api.Warning) {
 		for _, id := range set {
 			said[id] = true
 		}
-		all = append(all, s.warningsOf(set)...)
-	}
-	return all
-}
-
-// warningsOf returns the warnings of migrations that move together, each once. The first of a set also has those of the
-// others, after their names; these are left out.
-func (s *State) warningsOf(set []migration.ID) (all []api.Warning) {
-	for _, id := range set {
-		m := s.Migrations[id]
-		for _, w := range api.WarningsOf(m.Workload, m.Findings) {
-			ofMate := func(mate migration.ID) bool {
-				return mate != id && strings.HasPrefix(w.Detail, s.Migrations[mate].Workload+": ")
-			}
-			if !slices.ContainsFunc(set, ofMate) && !slices.ContainsFunc(all, func(o api.Warning) bool { return o.Finding == w.Finding }) {
-				all = append(all, w)
-			}
-		}
+		all = append(all, moveHistory(s.Migrations).warningsOf(set)...)
 	}
 	return all
 }
@@ -55,21 +37,7 @@ func (s *State) MaintenanceWarnings(m api.Maintenance) (all []api.Warning) {
 			}
 		}
 	}
-	return append(all, s.undone(plans)...)
-}
-
-// undone returns a warning for each move of these plans that has ended on its source.
-func (s *State) undone(plans map[string]bool) (all []api.Warning) {
-	for id, m := range s.Migrations {
-		if m.Plan != "" && plans[m.Plan] && m.Phase == migration.RolledBack {
-			all = append(all, api.Warning{Workload: m.Workload, Finding: workerapi.Finding{
-				Check: "move", Host: m.Target, Verdict: workerapi.Go, Grade: workerapi.Warning,
-				Detail: "it was rolled back: " + m.Reason, Mend: "drover show " + string(id),
-			}})
-		}
-	}
-	slices.SortFunc(all, func(a, b api.Warning) int { return strings.Compare(a.Mend, b.Mend) })
-	return all
+	return append(all, moveHistory(s.Migrations).rollbacks(plans)...)
 }
 
 // MaintenanceMoves returns the moves that a maintenance has completed and the workloads that it has left on their hosts,
