@@ -14,6 +14,7 @@ import (
 	"drover/worker/internal/container"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -86,8 +87,8 @@ type Source interface {
 	Send(ctx context.Context, h *resources.Host, r records.Record, stage Stage, conn io.ReadWriter) (sent bool, err error)
 	// External lists the mounts, namespaces and files that a dump leaves out, because the driver makes them on the target.
 	External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error)
-	// Dumper returns an engine that also saves what the driver needs on the target.
-	Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine
+	// DumpHooks returns the driver's own hooks for one dump.
+	DumpHooks(h *resources.Host, r records.Record) []hooks.Dump
 	// Committed tells the clients of a held tree that it has moved, unless its address does that. TakeBack undoes that and
 	// what its dump has changed outside the tree, before the tree runs again.
 	Committed(r records.Record) error
@@ -130,8 +131,8 @@ type Arrival interface {
 	Recreate(ctx context.Context, r *records.Record, u *resources.Undo, from Stored) error
 	// Options maps what the dump has left out to this host's.
 	Options() engine.Options
-	// Engine returns the engine that restores the tree through k, its keeper.
-	Engine(k engine.Engine) engine.Engine
+	// RestoreHooks returns the driver's own hooks for one restore.
+	RestoreHooks() []hooks.Restore
 	// Receive takes what Source.Send sends. It holds making while it adds to the tree's place.
 	Receive(ctx context.Context, stage Stage, conn io.ReadWriter, making sync.Locker) error
 	// Settle takes the place of the restore in a cold move, once all files have come. Nothing runs afterwards.

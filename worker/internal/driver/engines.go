@@ -2,21 +2,22 @@ package driver
 
 import (
 	"drover/engine"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
 
-// DumpEngine returns the engine for all dumps of r's tree.
+// DumpEngine returns the engine for all dumps of r's tree: its keeper, with the hooks of every tree and those of the
+// driver. check, which may be nil, fails if the frozen tree could not be restored.
 func (d Driver) DumpEngine(h *resources.Host, r records.Record, keeper engine.Engine, check func(engine.Tree) error) engine.Engine {
-	return d.Source.Dumper(h, r, treestate.Dumper(h, r, keeper, check))
+	list := func() []hooks.Dump { return append(treestate.DumpHooks(h, r, check), d.Source.DumpHooks(h, r)...) }
+	return hooks.Engine{Engine: keeper, DumpHooks: list, Log: h.Log.With("workload", r.Spec.Name)}
 }
 
-// RestoreEngine returns the engine for all restores of r's tree.
+// RestoreEngine returns the engine for all restores of r's tree: its keeper, with the hooks of every tree and those of the
+// Arrival. missed, which may be nil, receives the limits and priorities that this host could not apply.
 func RestoreEngine(h *resources.Host, r records.Record, a Arrival, keeper engine.Engine, missed *[]string) engine.Engine {
-	e := treestate.NewRestorer(h, r, a.Engine(keeper))
-	if e.Missed = missed; missed == nil {
-		e.Missed = new([]string)
-	}
-	return e
+	list := func() []hooks.Restore { return append(treestate.RestoreHooks(h, r, missed), a.RestoreHooks()...) }
+	return hooks.Engine{Engine: keeper, RestoreHooks: list, Log: h.Log.With("workload", r.Spec.Name)}
 }

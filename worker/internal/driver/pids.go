@@ -2,7 +2,7 @@ package driver
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"os"
 
@@ -10,6 +10,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -18,78 +19,71 @@ import (
 	"drover/worker/internal/tree/pids"
 )
 
-// PidGiver is an engine for a tree that has no pid namespace in its images. It gives it one if its record says so, or if
-// a pid turns out to be taken, and corrects its pid files.
-type PidGiver struct {
-	engine.Engine // the keeper
-	Host          *resources.Host
-	Record        records.Record
-	// With returns the engine that restores the tree of a record.
-	With func(records.Record) engine.Engine
+// PidHooks returns the hooks for a tree whose images have no pid namespace. CRIU must give each process its former pid, so
+// the tree gets a new namespace if r plans one, or if one of its pids turns out to be in use on this host. In the second
+// case the hooks set r.Place.PidCounter, which later hooks may read.
+func PidHooks(h *resources.Host, r *records.Record) []hooks.Restore {
+	return []hooks.Restore{checkPids(r), pidNamespace(h, r)}
 }
 
-var errTaken = errors.New("a pid of the tree has just been taken")
-
-// Restore implements engine.Engine.
-func (g PidGiver) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	ready := req.AtReady
-	if ready == nil || g.Record.Place.PidCounter != 0 || !inject.Supported {
-		return g.restore(ctx, req)
+// checkPids returns the hook that restarts the restore with a pid namespace if one of the tree's pids is in use. Both the
+// tree and this host may have started processes since the restore was planned.
+func checkPids(r *records.Record) hooks.Restore {
+	return hooks.Restore{
+		Name: hooks.CheckPids,
+		ImagesReady: func(req engine.RestoreRequest) error {
+			if r.Place.PidCounter != 0 || !inject.Supported {
+				return nil
+			}
+			wanted := pids.OfImages(files.Through(req.Images))
+			if !pids.AnyInUse(wanted) {
+				return nil
+			}
+			r.Place.PidCounter = pidns.Counter(wanted)
+			return fmt.Errorf("a pid of the tree has just been taken: %w", hooks.ErrRestart)
+		},
 	}
-	var lazy bool
-	var taken []int
-	req.AtReady = func(ctx context.Context) (_ bool, err error) { // the tree has grown since the plan, and so have this host's
-		if lazy, err = ready(ctx); err != nil {
-			return lazy, err
-		}
-		if wanted := pids.OfImages(files.Through(req.Images)); pids.AnyInUse(wanted) {
-			taken, err = wanted, errTaken
-		}
-		return lazy, err
-	}
-	hold, err := g.restore(ctx, req)
-	if err == nil || taken == nil {
-		return hold, err
-	}
-	g.Record.Place.PidCounter = pidns.Counter(taken)
-	req.AtReady = func(context.Context) (bool, error) { return lazy, nil }
-	return g.restore(ctx, req)
 }
 
-func (g PidGiver) restore(ctx context.Context, req engine.RestoreRequest) (_ engine.Hold, err error) {
-	h, r := g.Host, g.Record
+// pidNamespace returns the hook that makes the pid namespace, if r plans one, and corrects the tree's pid files.
+func pidNamespace(h *resources.Host, r *records.Record) hooks.Restore {
 	t := pidns.Tree{Unseen: h.Drill}
 	var ns *pidns.Namespace
-	if r.Place.PidCounter != 0 {
-		if ns, t.PidFile, err = g.makeNamespace(ctx); err != nil {
-			return nil, err
-		}
-		defer ns.Close()
-		given := map[string]*os.File{engine.Init: ns.Init}
-		maps.Copy(given, req.Inherit)
-		req.Inherit = given
+	return hooks.Restore{
+		Name: hooks.PidNamespace,
+		Before: func(ctx context.Context, req *engine.RestoreRequest) (err error) {
+			if r.Place.PidCounter == 0 {
+				return nil
+			}
+			if ns, t.PidFile, err = makePidNamespace(ctx, h, *r); err != nil {
+				return err
+			}
+			inherit := map[string]*os.File{engine.Init: ns.Init}
+			maps.Copy(inherit, req.Inherit)
+			req.Inherit = inherit
+			return nil
+		},
+		After: func(req engine.RestoreRequest, hold engine.Hold) error {
+			c, err := image.ReadConfinement(files.Through(req.Images))
+			if err != nil {
+				return err
+			}
+			t.Root, t.Before = hold.Pid(), c.HostPids
+			for _, v := range r.Place.Volumes {
+				t.Volumes = append(t.Volumes, v.At())
+			}
+			return t.Settle(ns)
+		},
+		Cleanup: func(error) {
+			if ns != nil {
+				ns.Close()
+			}
+		},
 	}
-	hold, err := g.With(r).Restore(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	c, err := image.ReadConfinement(files.Through(req.Images))
-	t.Root, t.Before = hold.Pid(), c.HostPids
-	for _, v := range r.Place.Volumes {
-		t.Volumes = append(t.Volumes, v.At())
-	}
-	if err == nil {
-		err = t.Settle(ns)
-	}
-	if err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }
 
-// makeNamespace also returns the pid file of the tree's service.
-func (g PidGiver) makeNamespace(ctx context.Context) (*pidns.Namespace, string, error) {
-	h, r := g.Host, g.Record
+// makePidNamespace starts the first process of a new pid namespace. It also returns the pid file of the tree's service.
+func makePidNamespace(ctx context.Context, h *resources.Host, r records.Record) (*pidns.Namespace, string, error) {
 	offer, err := r.Service.Offer(ctx)
 	p := pidns.Plan{
 		Workload: r.Spec.Name, Binary: h.Binary, Cgroup: string(cgroup.For(h.Mount, keeper.Group)), Home: h.Store.Home(r.Spec.Name),

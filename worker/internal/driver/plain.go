@@ -12,6 +12,7 @@ import (
 	"drover/worker/internal/container"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
@@ -92,10 +93,8 @@ func (PlainSource) External(context.Context, *resources.Host, records.Record) ([
 	return nil, nil
 }
 
-// Dumper implements Source.
-func (PlainSource) Dumper(_ *resources.Host, _ records.Record, e engine.Engine) engine.Engine {
-	return e
-}
+// DumpHooks implements Source.
+func (PlainSource) DumpHooks(*resources.Host, records.Record) []hooks.Dump { return nil }
 
 // Setup implements Storer.
 func (PlainStorer) Setup(context.Context, *resources.Host, records.Record) (Setup, error) {
@@ -149,9 +148,9 @@ func (a PlainArrival) Options() engine.Options {
 	return o
 }
 
-// Engine implements Arrival.
-func (a PlainArrival) Engine(k engine.Engine) engine.Engine {
-	return volumeChecker{k, a.Record.Place.Volumes}
+// RestoreHooks implements Arrival.
+func (a PlainArrival) RestoreHooks() []hooks.Restore {
+	return []hooks.Restore{checkVolumes(a.Record.Place.Volumes)}
 }
 
 // Recreate implements Arrival.

@@ -1,8 +1,6 @@
 package driver
 
 import (
-	"context"
-	"errors"
 	"path/filepath"
 	"strconv"
 
@@ -12,26 +10,17 @@ import (
 	"drover/internal/errs"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/host/mounts"
 )
 
-// volumeChecker is an engine that verifies a restored tree's volumes before it runs. CRIU finds them by path, so anyone
+// checkVolumes returns the hook that verifies a restored tree's volumes before it runs. CRIU finds them by path, so anyone
 // who can write to a parent directory could substitute another one.
-type volumeChecker struct {
-	engine.Engine
-	volumes []volumes.Volume
-}
-
-// Restore implements engine.Engine.
-func (c volumeChecker) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	hold, err := c.Engine.Restore(ctx, req)
-	if err != nil {
-		return nil, err
+func checkVolumes(all []volumes.Volume) hooks.Restore {
+	return hooks.Restore{
+		Name:  hooks.CheckVolumes,
+		After: func(_ engine.RestoreRequest, hold engine.Hold) error { return HasVolumes(hold.Pid(), all) },
 	}
-	if err := HasVolumes(hold.Pid(), c.volumes); err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }
 
 // HasVolumes fails if another directory is mounted in place of one of the tree's volumes. It skips volumes that the

@@ -5,9 +5,7 @@ package containers
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,8 +13,6 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/linux/proc"
-	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
@@ -26,13 +22,10 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/tmpfs"
-	"drover/worker/internal/hooks/treestate"
-	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/external"
 )
 
 // Driver returns the driver of docker's and podman's containers.
@@ -57,12 +50,6 @@ type (
 	target    struct{ driver.PlainTarget }
 	storer    struct{ driver.PlainStorer }
 )
-
-// flowsImage lies among the images, and lists the connections to the container's published ports.
-const flowsImage = "drover-flows.img"
-
-// setFlowsImage lists its connections with the other members of its set, if it has any.
-const setFlowsImage = "drover-set-flows.img"
 
 func managerOf(s workload.Spec) container.Restorer {
 	name, _ := s.Container()
@@ -230,67 +217,6 @@ func (source) External(_ context.Context, _ *resources.Host, r records.Record) (
 		return all, nil
 	}
 	return all, err
-}
-
-// Dumper implements driver.Source.
-func (source) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
-	return containerDumper{e, h.Address(r.Spec).Addr(), r.Place.Container, r.Role == migration.Source}
-}
-
-// containerDumper is an engine whose dumps also save a container's forwarded connections, and fail if a process would
-// be left behind.
-type containerDumper struct {
-	engine.Engine
-	addr  netip.Addr
-	c     *container.Container
-	moves bool
-}
-
-// Dump implements engine.Engine.
-func (d containerDumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	if sendFiles := req.AtFreeze; sendFiles != nil && d.moves {
-		req.AtFreeze = func(ctx context.Context) error {
-			d.c.AwaitLog(ctx)
-			return sendFiles(ctx)
-		}
-	}
-	treestate.AlsoAtFreeze(&req, func() error { return errors.Join(d.saveFlows(req.Images), d.saveSetFlows(req), noSessions(req.Tree)) })
-	return d.Engine.Dump(ctx, req)
-}
-
-func (d containerDumper) saveFlows(images *os.File) (err error) {
-	var flows []network.Flow
-	if d.addr.IsValid() && d.c.NetNS() != "" {
-		if flows, err = network.Flows(d.addr); err != nil {
-			return err
-		}
-	}
-	b, err := json.Marshal(slices.DeleteFunc(flows, network.Flow.Over))
-	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(images), flowsImage), b, 0o600))
-}
-
-func (d containerDumper) saveSetFlows(req engine.DumpRequest) error {
-	if d.c.NetNS() == "" {
-		return nil
-	}
-	flows, err := external.SetFlows(d.c.NetNS(), req.Options)
-	if err != nil || len(flows) == 0 {
-		return err
-	}
-	b, err := json.Marshal(flows)
-	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(req.Images), setFlowsImage), b, 0o600))
-}
-
-// noSessions refuses a container with a process that was started from outside: it would die with the source.
-func noSessions(t engine.Tree) error {
-	pids, err := cgroup.Group(t.Cgroup).Pids()
-	for _, pid := range pids {
-		if p, err := proc.Stat(pid); err == nil && pid != t.Pid && !slices.Contains(pids, p.Parent) {
-			return errs.New(errs.Conflict, "process %d (%s) is an exec session or a health check: %w", pid, p.Comm, engine.ErrMoment).
-				WithNext("try again when it has ended")
-		}
-	}
-	return err
 }
 
 // Remove implements driver.Lifecycle.

@@ -6,23 +6,17 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"io/fs"
-	"maps"
 	"net/http/httputil"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
-	"drover/internal/linux/osfile"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/files"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
@@ -67,8 +61,6 @@ type arrival struct {
 	driver.PlainArrival
 	importer *importer
 }
-
-func (s *arrival) Engine(k engine.Engine) engine.Engine { return containerRebuilder{k, s} }
 
 func (s *arrival) Receive(ctx context.Context, stage driver.Stage, conn io.ReadWriter, making sync.Locker) error {
 	if stage == driver.Image {
@@ -201,108 +193,16 @@ func (i *importer) handOver(ctx context.Context, a *container.Arrival) error {
 	}
 }
 
-// containerRebuilder is the engine of a arrival.
-type containerRebuilder struct {
-	engine.Engine
-	s *arrival
-}
-
-// Restore implements engine.Engine.
-func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreRequest) (hold engine.Hold, err error) {
-	i := r.s.importer
-	var a *container.Arrival
+// take waits for the container that handOver passes. It fails if an earlier restore has used the container.
+func (i *importer) take(ctx context.Context) (*container.Arrival, error) {
 	select {
-	case a = <-i.arrived:
+	case a := <-i.arrived:
+		return a, nil
 	case <-i.over:
 		return nil, cmp.Or(i.err, engine.ErrLost)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	defer close(i.over)
-	defer func() { go a.Close() }() // closing a mount waits for a grace period of the kernel's
-	if group := a.Container().Cgroup; group != "" {
-		req.Cgroup = filepath.Join(r.s.Host.Mount, group)
-	}
-	req.Options.Root, req.Options.External = a.Root, append(a.External(req.Cgroup), r.s.StagedTmpfs()...)
-	maps.Copy(req.Inherit, a.Inherit)
-	complete := req.AtReady
-	req.AtReady = func(ctx context.Context) (bool, error) {
-		close(i.ready)
-		lazy, err := complete(ctx)
-		if err == nil && len(a.Renumbered) > 0 {
-			err = renumber(a, req.Images)
-		}
-		if err != nil {
-			return false, err
-		}
-		if !req.Options.ClosedTCP {
-			err = errors.Join(addFlows(r.s.addr(), a.Renumbered, req.Images), addSetFlows(a.Addresses, req.Images))
-		}
-		return lazy, errors.Join(err, a.Place(), r.s.sameVolumes())
-	}
-	if hold, i.err = r.Engine.Restore(ctx, req); i.err != nil {
-		return nil, i.err
-	}
-	if i.err = a.Placed(); i.err != nil {
-		return nil, errors.Join(i.err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
-}
-
-// renumber gives the sockets in the images the container's new addresses. The clients of published ports never see those.
-func renumber(a *container.Arrival, images *os.File) error {
-	if err := image.Renumber(files.Through(images), a.Renumbered); err != nil {
-		return err
-	}
-	connections, err := image.Connections(files.Through(images))
-	if err == nil {
-		_ = network.Prime(osfile.Path(a.Inherit[container.NetKey]), connections) // without it they are only slower at first
-	}
-	return err
-}
-
-// sameVolumes fails if a volume's directory was replaced after its files were received.
-func (s *arrival) sameVolumes() error {
-	for _, v := range s.Record.Place.Volumes {
-		if v.Shared {
-			continue
-		}
-		dir, err := v.OpenDir()
-		if err != nil {
-			return err
-		}
-		dir.Close()
-	}
-	return nil
-}
-
-// addFlows forwards the connections that the source has forwarded from the workload's address.
-func addFlows(addr netip.Addr, renumbered map[netip.Addr]netip.Addr, images *os.File) error {
-	var flows []network.Flow
-	b, err := os.ReadFile(filepath.Join(files.Through(images), flowsImage))
-	if err == nil {
-		flows, err = network.ParseFlows(b, addr)
-	}
-	if err != nil {
-		return errs.New(errs.Invalid, "read %s: %w", flowsImage, err)
-	}
-	for i, f := range flows {
-		flows[i].Inner = netip.AddrPortFrom(cmp.Or(renumbered[f.Inner.Addr()], f.Inner.Addr()), f.Inner.Port())
-	}
-	return network.AddFlows(flows)
-}
-
-// addSetFlows tracks the connections between a container and the other members of its set, as the source has.
-func addSetFlows(container []netip.Prefix, images *os.File) error {
-	var flows []network.Flow
-	b, err := os.ReadFile(filepath.Join(files.Through(images), setFlowsImage))
-	if err == nil {
-		flows, err = network.ParseFlowsOf(b, container)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Invalid, "read %s: %w", setFlowsImage, err)
-	}
-	return network.AddFlows(flows)
 }
 
 func (s *arrival) addr() netip.Addr { return s.Host.Address(s.Record.Spec).Addr() }

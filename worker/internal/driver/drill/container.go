@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/state/records"
@@ -117,17 +118,15 @@ func (a *arrival) makeStreams(names container.Streams) error {
 	return nil
 }
 
-// inheritor is an engine whose restores also get a container's streams and network. streams is nil for other trees.
-type inheritor struct {
-	engine.Engine
-	streams map[string]*os.File
-}
-
-// Restore implements engine.Engine.
-func (i inheritor) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	if i.streams != nil {
-		req.Inherit = map[string]*os.File{container.NetKey: req.Inherit[treestate.NetKey]}
-		maps.Copy(req.Inherit, i.streams)
+// inheritStreams returns the hook that gives the copy of a container its standard streams, and the drill's network
+// namespace under the key that the container's images use.
+func inheritStreams(streams map[string]*os.File) hooks.Restore {
+	return hooks.Restore{
+		Name: hooks.DrillStreams,
+		Before: func(_ context.Context, req *engine.RestoreRequest) error {
+			req.Inherit = map[string]*os.File{container.NetKey: req.Inherit[treestate.NetKey]}
+			maps.Copy(req.Inherit, streams)
+			return nil
+		},
 	}
-	return i.Engine.Restore(ctx, req)
 }

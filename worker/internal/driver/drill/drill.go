@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
@@ -87,10 +88,10 @@ func (a *arrival) Options() engine.Options {
 	return o
 }
 
-func (a *arrival) Engine(k engine.Engine) engine.Engine {
-	with := inheritor{k, a.inherit}
-	if a.root != "" {
-		return with
+func (a *arrival) RestoreHooks() []hooks.Restore {
+	if a.root != "" { // a container, whose images have a pid namespace
+		return []hooks.Restore{inheritStreams(a.inherit)}
 	}
-	return driver.PidGiver{Engine: k, Host: a.Host, Record: a.Record, With: func(records.Record) engine.Engine { return with }}
+	r := a.Record
+	return driver.PidHooks(a.Host, &r)
 }

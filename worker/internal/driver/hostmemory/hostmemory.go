@@ -6,22 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path"
 	"slices"
-	"strings"
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sysv"
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/shmfiles"
-	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -117,64 +111,6 @@ func (l Left) Displaces(segments []engine.Segment) (string, error) {
 	return "", errs.WrapAs(errs.Failed, err, "list this host's System V memory")
 }
 
-// pathsImage lists the paths of a dumped tree's loose files, each ended by a zero byte. CRIU ignores it.
-const pathsImage = "drover-loose-files.img"
-
-// Dumper implements driver.Source.
-func (d source) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
-	return dumper{d.Source.Dumper(h, r, e), h, r}
-}
-
-// dumper is an engine whose dumps list the tree's loose files, and keep its ledger.
-type dumper struct {
-	engine.Engine
-	h *resources.Host
-	r records.Record
-}
-
-// Dump implements engine.Engine.
-func (d dumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	name := d.r.Spec.Name
-	before, err := readLedger(d.h, name)
-	if err != nil {
-		return nil, err
-	}
-	known, err := before.existing()
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range known { // a restored tree has not made its segments, and need not have them attached
-		if s.Attached == 0 && d.r.Pid == before.Root {
-			req.Options.Segments = append(slices.Clip(req.Options.Segments), engine.Segment{ID: s.ID, Key: s.Key})
-		}
-	}
-	now := ledger{Root: d.r.Pid, Birth: d.r.Birth}
-	treestate.AlsoAtFreeze(&req, func() error {
-		if now.Files = FilesOf(d.r.Spec, req.Tree.Pid, d.r.Pids()); len(now.Files) == 0 {
-			return nil
-		}
-		if len(req.Options.HostFiles) == 0 {
-			return errs.New(errs.Failed, "it has just begun to use %s: %w", now.Files[0].Path, engine.ErrMoment).WithNext("try again")
-		}
-		var text []byte
-		for _, f := range now.Files {
-			text = append(append(text, f.Path...), 0)
-		}
-		return os.WriteFile(osfile.Path(req.Images, pathsImage), text, 0o600)
-	})
-	hold, err := d.Engine.Dump(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	if now.Segments, err = sysv.Load(files.Through(req.Images)); err == nil {
-		err = now.save(d.h, name)
-	}
-	if err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
-}
-
 // Arrive implements driver.Target.
 func (d target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return arrival{d.Target.Arrive(h, r), h, r}
@@ -204,73 +140,4 @@ func (a arrival) Recreate(ctx context.Context, r *records.Record, u *resources.U
 		return err
 	}
 	return from.Fill(ctx, s.Dirs())
-}
-
-func (a arrival) Engine(k engine.Engine) engine.Engine {
-	if k = a.Arrival.Engine(k); len(a.r.Options.Segments)+len(a.r.Options.HostFiles) > 0 {
-		return restorer{k, a}
-	}
-	return k
-}
-
-// restorer is an engine whose restores give the tree's loose files their names, and keep its ledger.
-type restorer struct {
-	engine.Engine
-	a arrival
-}
-
-// Restore implements engine.Engine.
-func (r restorer) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	s, maker, err := r.a.staging(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var l ledger
-	treestate.OnceReady(&req, func() (err error) {
-		if l, err = planned(s, maker, req.Images); err == nil {
-			err = r.save(l)
-		}
-		for i := 0; err == nil && i < len(l.Files); i++ {
-			err = s.Put(l.Files[i])
-		}
-		return err
-	})
-	hold, err := r.Engine.Restore(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	l.Root = hold.Pid()
-	l.Birth, _, err = keeper.Birth(l.Root)
-	if err := errors.Join(err, s.Clear(), r.save(l)); err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
-}
-
-func (r restorer) save(l ledger) error {
-	if r.a.r.Spec.Traits().Apart { // all of it ends with its keeper's namespaces
-		return nil
-	}
-	return l.save(r.a.h, r.a.r.Spec.Name)
-}
-
-// planned returns what a restore of the images by the process maker is going to make.
-func planned(s shmfiles.Staging, maker int, images *os.File) (l ledger, err error) {
-	if l.Segments, err = sysv.Load(files.Through(images)); err != nil {
-		return l, err
-	}
-	for i := range l.Segments {
-		l.Segments[i].Creator = maker
-	}
-	text, err := os.ReadFile(osfile.Path(images, pathsImage))
-	if err != nil {
-		return l, errs.Except(err, fs.ErrNotExist)
-	}
-	l.Files, err = s.Find(strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"))
-	for _, f := range l.Files {
-		if dir := path.Dir(f.Path); !files.Exists(dir) {
-			l.Dirs = append(l.Dirs, dir)
-		}
-	}
-	return l, err
 }

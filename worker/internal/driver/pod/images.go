@@ -17,7 +17,7 @@ import (
 	"drover/internal/linux/proc"
 	"drover/worker/internal/container"
 	"drover/worker/internal/files"
-	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
@@ -34,36 +34,31 @@ type rest struct {
 	Versions map[string][]container.HostFile `json:"versions,omitempty"`
 }
 
-// dumper is an engine whose dumps are those of a pod's container.
-type dumper struct {
-	engine.Engine
-	r records.Record
-}
-
-// Dump implements engine.Engine.
-func (d dumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	c, images := *d.r.Place.Container, files.Through(req.Images)
+// dumpPod returns the hook that writes podImage, flushes the pod's shared volumes, and relays its connections if the pod
+// asks for that.
+func dumpPod(r records.Record) hooks.Dump {
+	c := *r.Place.Container
 	var saved rest
-	treestate.AlsoAtFreeze(&req, func() (err error) {
-		saved.Versions, err = openVersions(c, d.r.Pids())
-		return err
-	})
-	hold, err := d.Engine.Dump(ctx, req)
-	if err != nil {
-		return hold, err
+	return hooks.Dump{
+		Name: hooks.Pod,
+		WhileFrozen: func(engine.DumpRequest) (err error) {
+			saved.Versions, err = openVersions(c, r.Pids())
+			return err
+		},
+		After: func(req engine.DumpRequest, _ engine.Hold) (err error) {
+			images := files.Through(req.Images)
+			var text []byte
+			if saved.Log, err = c.LastLog(); err == nil {
+				text, err = json.Marshal(saved)
+			}
+			err = errors.Join(err, os.WriteFile(filepath.Join(images, podImage), text, 0o600), leaveIPC(r, images), flushClaims(r))
+			if err == nil && r.Spec.Relays() {
+				err = relay(r, images)
+			}
+			return errs.Wrap(err, "save the rest of its pod")
+		},
+		Undo: func() error { return source{}.TakeBack(r) },
 	}
-	var text []byte
-	if saved.Log, err = c.LastLog(); err == nil {
-		text, err = json.Marshal(saved)
-	}
-	err = errors.Join(err, os.WriteFile(filepath.Join(images, podImage), text, 0o600), leaveIPC(d.r, images), flushClaims(d.r))
-	if err == nil && d.r.Spec.Relays() {
-		err = relay(d.r, images)
-	}
-	if err != nil {
-		return nil, errors.Join(errs.Wrap(err, "save the rest of its pod"), source{}.TakeBack(d.r), hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }
 
 // leaveIPC takes the pod's System V objects out of the images, unless this container is the one that restores them.
@@ -199,52 +194,38 @@ func writeOver(root *os.Root, f container.HostFile) error {
 	return errors.Join(err, to.Close())
 }
 
-// restorer is an engine whose restores are those of a pod's container.
-type restorer struct {
-	engine.Engine
-	r records.Record
-}
-
-// Restore implements engine.Engine.
-func (e restorer) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	c := *e.r.Place.Container
-	binds, err := c.Binds(false)
-	if err == nil && e.r.Spec.Relays() { // the engine's lock ends with the first container that is given up
-		err = network.Silence(c.NetNS())
-	}
-	if err != nil {
-		return nil, err
-	}
-	treestate.OnceReady(&req, func() error {
-		var saved rest
-		text, err := os.ReadFile(filepath.Join(files.Through(req.Images), podImage))
-		if err == nil {
-			err = json.Unmarshal(text, &saved)
-		}
-		for inside, all := range saved.Versions {
-			if source := binds[inside]; mounts.Below(c.Pod.Dir, source) {
-				err = errors.Join(err, writeVersions(source, all))
+// restorePod returns the hook that puts the content of podImage in place. If the pod's connections are relayed, the hook
+// also drops its packets until the tree is released. After a restart of the worker, arrival.Sync lets them in instead.
+func restorePod(r records.Record) hooks.Restore {
+	c := *r.Place.Container
+	var binds map[string]string
+	return hooks.Restore{
+		Name: hooks.Pod,
+		Before: func(context.Context, *engine.RestoreRequest) (err error) {
+			if binds, err = c.Binds(false); err != nil || !r.Spec.Relays() {
+				return err
 			}
-		}
-		return errs.WrapAs(errs.Failed, errors.Join(err, c.AppendLog(saved.Log)), "put the rest of its pod in place")
-	})
-	hold, err := e.Engine.Restore(ctx, req)
-	if err != nil || !e.r.Spec.Relays() {
-		return hold, err
+			// The engine's own network lock is not enough: it ends when the restore of any of the pod's containers is aborted.
+			return network.Silence(c.NetNS())
+		},
+		ImagesReady: func(req engine.RestoreRequest) error {
+			var saved rest
+			text, err := os.ReadFile(filepath.Join(files.Through(req.Images), podImage))
+			if err == nil {
+				err = json.Unmarshal(text, &saved)
+			}
+			for inside, all := range saved.Versions {
+				if source := binds[inside]; mounts.Below(c.Pod.Dir, source) {
+					err = errors.Join(err, writeVersions(source, all))
+				}
+			}
+			return errs.WrapAs(errs.Failed, errors.Join(err, c.AppendLog(saved.Log)), "put the rest of its pod in place")
+		},
+		BeforeCommit: func() error {
+			if !r.Spec.Relays() {
+				return nil
+			}
+			return network.LetIn(c.NetNS())
+		},
 	}
-	return silenced{hold, c.NetNS()}, nil
-}
-
-// silenced is the hold of a tree whose network is silenced. If the worker restarts, arrival.Sync opens that.
-type silenced struct {
-	engine.Hold
-	netns string
-}
-
-// Commit implements engine.Hold.
-func (h silenced) Commit(ctx context.Context) (engine.Stats, error) {
-	if err := network.LetIn(h.netns); err != nil {
-		return engine.Stats{}, err
-	}
-	return h.Hold.Commit(ctx)
 }

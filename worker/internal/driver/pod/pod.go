@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/driver/containers"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -92,9 +93,9 @@ func (d guard) BlockStarts(r records.Record) error {
 	return errs.WrapAs(errs.Failed, s.Sit(), "have the probes of workload %s answered", r.Spec.Name)
 }
 
-// Dumper implements driver.Source.
-func (d source) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
-	return dumper{d.Source.Dumper(h, r, e), r}
+// DumpHooks implements driver.Source.
+func (d source) DumpHooks(h *resources.Host, r records.Record) []hooks.Dump {
+	return append(d.Source.DumpHooks(h, r), dumpPod(r))
 }
 
 // Expect implements driver.Target. The container exists, and no rollback may let it start.
@@ -123,7 +124,10 @@ func (a arrival) Options() engine.Options {
 	return o
 }
 
-func (a arrival) Engine(k engine.Engine) engine.Engine { return restorer{a.Arrival.Engine(k), a.r} }
+// RestoreHooks implements driver.Arrival.
+func (a arrival) RestoreHooks() []hooks.Restore {
+	return append(a.Arrival.RestoreHooks(), restorePod(a.r))
+}
 
 // Sync implements Arrival.
 func (a arrival) Sync(ctx context.Context) (err error) {

@@ -2,13 +2,12 @@ package process
 
 import (
 	"context"
-	"errors"
 
 	"drover/engine"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
-	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
@@ -26,29 +25,19 @@ func expectPrograms(ctx context.Context, h *resources.Host, r *records.Record, i
 	return programs.MayRunIn(h.Store.Dir(), "a program of the tree")
 }
 
-// lender is an engine that restores a tree with the programs that have come with it.
-type lender struct {
-	engine.Engine
-	h *resources.Host
-	r records.Record
-}
-
-// Restore implements engine.Engine.
-func (l lender) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	dir := l.h.Store.Output(l.r.Spec.Name)
-	treestate.OnceReady(&req, func() error {
-		plan, err := programs.ReadPlan(dir)
-		if plan == nil {
-			return err
-		}
-		return plan.Redirect(files.Through(req.Images), l.h.ForRestore(l.r, dir))
-	})
-	hold, err := l.Engine.Restore(ctx, req)
-	if err != nil {
-		return nil, err
+// restorePrograms returns the hook that points the images at the programs which have come with the tree. r is a pointer
+// because their path depends on whether driver.PidHooks has added a pid namespace.
+func restorePrograms(h *resources.Host, r *records.Record) hooks.Restore {
+	dir := h.Store.Output(r.Spec.Name)
+	return hooks.Restore{
+		Name: hooks.Programs,
+		ImagesReady: func(req engine.RestoreRequest) error {
+			plan, err := programs.ReadPlan(dir)
+			if plan == nil {
+				return err
+			}
+			return plan.Redirect(files.Through(req.Images), h.ForRestore(*r, dir))
+		},
+		After: func(engine.RestoreRequest, engine.Hold) error { return programs.Unlink(dir) },
 	}
-	if err := programs.Unlink(dir); err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"os"
 
-	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -62,15 +62,14 @@ func (a arrival) Recreate(ctx context.Context, _ *records.Record, _ *resources.U
 	return from.Fill(ctx, privateDirs(a.Record.Place.Placeholder))
 }
 
-func (a arrival) Engine(k engine.Engine) engine.Engine {
-	return driver.PidGiver{Engine: k, Host: a.Host, Record: a.Record, With: func(r records.Record) engine.Engine {
-		with := a.PlainArrival.Engine(k)
-		if r.Options.Seated {
-			with = seater{with, r}
-		}
-		if r.Place.Wanted != nil {
-			with = lender{with, a.Host, r}
-		}
-		return with
-	}}
+func (a arrival) RestoreHooks() []hooks.Restore {
+	r := a.Record
+	all := append(a.PlainArrival.RestoreHooks(), driver.PidHooks(a.Host, &r)...)
+	if r.Options.Seated {
+		all = append(all, restoreIntoSandbox(r))
+	}
+	if r.Place.Wanted != nil {
+		all = append(all, restorePrograms(a.Host, &r))
+	}
+	return all
 }

@@ -2,13 +2,13 @@ package run
 
 import (
 	"context"
-	"errors"
 
 	"drover/engine"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/keeper"
@@ -64,49 +64,41 @@ func (a arrival) Options() engine.Options {
 	return o
 }
 
-func (a arrival) Engine(k engine.Engine) engine.Engine {
-	return a.PlainArrival.Engine(mounter{k, a.Host, a.Record})
+func (a arrival) RestoreHooks() []hooks.Restore {
+	return append(a.PlainArrival.RestoreHooks(), restoreHostMounts(a.Host, a.Record))
 }
 
-// mounter is an engine whose restores add the mounts that are not in the images: the host's file systems, and the copies
-// of programs that have come with a migration.
-type mounter struct {
-	engine.Engine
-	h   *resources.Host
-	rec records.Record
-}
-
-// Restore implements engine.Engine.
-func (m mounter) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	paths, err := m.h.Sees(m.rec.Spec)
-	if err != nil {
-		return nil, err
-	}
-	host, err := hostmounts.Hold(paths)
-	if err != nil {
-		return nil, err
-	}
-	defer host.Close()
-	if m.h.Drill {
-		if err := host.ReadOnly(); err != nil {
-			return nil, err
-		}
-	}
-	if dir := m.h.Store.Output(m.rec.Spec.Name); m.rec.Place.Wanted != nil {
-		treestate.OnceReady(&req, func() error {
+// restoreHostMounts returns the hook that adds the mounts which are not in the images: the host's file systems, and the
+// copies of programs that have come with a migration.
+func restoreHostMounts(h *resources.Host, r records.Record) hooks.Restore {
+	var held hostmounts.Held
+	return hooks.Restore{
+		Name: hooks.HostMounts,
+		Before: func(context.Context, *engine.RestoreRequest) error {
+			paths, err := h.Sees(r.Spec)
+			if err != nil {
+				return err
+			}
+			if held, err = hostmounts.Hold(paths); err != nil || !h.Drill {
+				return err
+			}
+			if err = held.ReadOnly(); err != nil {
+				held.Close()
+			}
+			return err
+		},
+		ImagesReady: func(req engine.RestoreRequest) error {
+			if r.Place.Wanted == nil {
+				return nil
+			}
+			dir := h.Store.Output(r.Spec.Name)
 			plan, err := programs.ReadPlan(dir)
 			if plan == nil {
 				return err
 			}
-			return plan.Rebind(files.Through(req.Images), dir, m.rec.Place.Covered)
-		})
+			return plan.Rebind(files.Through(req.Images), dir, r.Place.Covered)
+		},
+		After:   func(_ engine.RestoreRequest, hold engine.Hold) error { return held.MountFor(hold.Pid()) },
+		Cleanup: func(error) { held.Close() },
 	}
-	hold, err := m.Engine.Restore(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	if err := host.MountFor(hold.Pid()); err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }

@@ -1,7 +1,6 @@
 package treestate
 
 import (
-	"context"
 	"fmt"
 	"os"
 
@@ -9,62 +8,56 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/sockets"
-	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 )
 
-// connector is an engine whose restored connections go on at full speed, and pass the host's firewall. Most work
-// without that, so its failures are only logged.
-type connector struct {
-	engine.Engine
-	h   *resources.Host
-	rec records.Record
-}
-
-// Restore implements engine.Engine.
-func (c connector) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	if req.Options.ClosedTCP {
-		return c.Engine.Restore(ctx, req)
+// restoreConnections returns the hook that lets restored TCP connections continue at full speed, and makes them known to
+// the host's connection tracker. Most connections work without either, so failures are only logged.
+func restoreConnections(h *resources.Host, spec workload.Spec) hooks.Restore {
+	const slow = "restored connections may be slow"
+	warn := func(consequence string, err error) {
+		if err != nil {
+			h.Log.Warn(consequence, "workload", spec.Name, "error", err)
+		}
 	}
 	var connections []image.Connection
-	warn := func(err error) {
-		if err != nil {
-			c.h.Log.Warn("restored connections may be slow", "workload", c.rec.Spec.Name, "error", err)
-		}
-	}
-	OnceReady(&req, func() (err error) {
-		if connections, err = image.Connections(files.Through(req.Images)); err == nil {
-			netns := inheritedNetNS(req.Inherit)
-			if err = network.Prime(netns, connections); netns == "" {
-				c.track(connections)
+	return hooks.Restore{
+		Name: hooks.Connections,
+		ImagesReady: func(req engine.RestoreRequest) (err error) {
+			if req.Options.ClosedTCP {
+				return nil
 			}
-		}
-		warn(err)
-		return nil
-	})
-	hold, err := c.Engine.Restore(ctx, req)
-	if err == nil && len(connections) > 0 {
-		pids, err := cgroup.Group(req.Cgroup).Pids()
-		if err == nil {
-			err = sockets.FixSegments(pids)
-		}
-		warn(err)
-	}
-	return hold, err
-}
-
-func (c connector) track(connections []image.Connection) {
-	if err := network.Track(connections); err != nil {
-		c.h.Log.Warn("a stateful firewall may drop the packets of restored connections", "workload", c.rec.Spec.Name, "error", err)
+			if connections, err = image.Connections(files.Through(req.Images)); err == nil {
+				netns := inheritedNetNS(req.Inherit)
+				if err = network.Prime(netns, connections); netns == "" {
+					warn("a stateful firewall may drop the packets of restored connections", network.Track(connections))
+				}
+			}
+			warn(slow, err)
+			return nil
+		},
+		After: func(req engine.RestoreRequest, _ engine.Hold) error {
+			if len(connections) == 0 {
+				return nil
+			}
+			pids, err := cgroup.Group(req.Cgroup).Pids()
+			if err == nil {
+				err = sockets.FixSegments(pids)
+			}
+			warn(slow, err)
+			return nil
+		},
 	}
 }
 
 // inheritedNetNS returns a path to the network namespace among the files that a restore inherits, or "". A container's
-// is among them only once the restore has begun.
+// namespace is added by hooks.Container, so do not call it in the phase Before.
 func inheritedNetNS(files map[string]*os.File) string {
 	for _, f := range files {
 		raw, err := f.SyscallConn()

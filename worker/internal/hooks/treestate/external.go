@@ -7,66 +7,78 @@ import (
 	"drover/engine"
 	"drover/internal/linux/proc"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/external"
 )
 
-// cutter is an engine whose images lack the connections that cannot leave the host. See package external.
-type cutter struct {
-	engine.Engine
-	h   *resources.Host
-	rec records.Record
-}
-
-// Dump implements engine.Engine.
-func (c cutter) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	spec := c.rec.Spec
-	req.Options.HostSockets = external.Sockets()
-	req.Options.ResetConnections = req.Options.ResetConnections || spec.ResetConnections
-	policy := external.Policy{
-		Spec: spec, Options: req.Options, Leaves: c.rec.Role == migration.Source, Address: c.h.Address(spec).Addr(),
-		OwnNetwork: proc.Namespace(req.Tree.Pid, "net") != proc.Namespace(proc.ThisThread, "net"),
-	}
-	if spec.Traits().Bridged && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections && !spec.Relays() {
-		AlsoAtFreeze(&req, func() (err error) {
-			var flows []network.Flow
-			if policy.Address.IsValid() {
-				flows, err = network.Flows(policy.Address)
+// dumpExternalConnections returns the hook that relays the connections which cannot leave the host, or removes them from
+// the images. See package external.
+func dumpExternalConnections(h *resources.Host, r records.Record) hooks.Dump {
+	spec := r.Spec
+	var policy external.Policy
+	return hooks.Dump{
+		Name: hooks.ExternalConnections,
+		Before: func(_ context.Context, req *engine.DumpRequest) error {
+			req.Options.HostSockets = external.Sockets()
+			req.Options.ResetConnections = req.Options.ResetConnections || spec.ResetConnections
+			policy = external.Policy{
+				Spec: spec, Options: req.Options, Leaves: r.Role == migration.Source, Address: h.Address(spec).Addr(),
+				OwnNetwork: proc.Namespace(req.Tree.Pid, "net") != proc.Namespace(proc.ThisThread, "net"),
 			}
-			within, unknown := external.SetFlows(proc.Path(req.Tree.Pid, "ns/net"), policy.Options)
-			policy.NAT = external.NewNAT(append(flows, within...))
-			return errors.Join(err, unknown)
-		})
+			return nil
+		},
+		WhileFrozen: func(req engine.DumpRequest) error {
+			if spec.Traits().Bridged && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections && !spec.Relays() {
+				return readNAT(&policy, req.Tree.Pid)
+			}
+			return nil
+		},
+		After: func(req engine.DumpRequest, _ engine.Hold) error {
+			if _, ok := spec.Routed(); ok && h.Router != nil && policy.Leaves && !policy.OwnNetwork {
+				if err := relay(h.Router, req.Images, policy); err != nil {
+					return err
+				}
+			}
+			return external.Cut(files.Through(req.Images), policy)
+		},
 	}
-	hold, err := c.Engine.Dump(ctx, req)
-	if err != nil {
-		return hold, err
-	}
-	if _, ok := spec.Routed(); ok && c.h.Router != nil && policy.Leaves && !policy.OwnNetwork {
-		err = relay(c.h.Router, req.Images, policy)
-	}
-	if err == nil {
-		err = external.Cut(files.Through(req.Images), policy)
-	}
-	if err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }
 
-// Restore implements engine.Engine. A socket that cannot be prepared stays unconnected, which its program notices too.
-func (c cutter) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
+// readNAT tells the policy which translated connections of a container on a bridge move with it: those to its published
+// ports, and those with the other members of its set. pid is the container's first process.
+func readNAT(policy *external.Policy, pid int) (err error) {
+	var published []network.Flow
+	if policy.Address.IsValid() {
+		published, err = network.Flows(policy.Address)
+	}
+	withinSet, setErr := external.SetFlows(proc.Path(pid, "ns/net"), policy.Options)
+	policy.NAT = external.NewNAT(append(published, withinSet...))
+	return errors.Join(err, setErr)
+}
+
+// restoreExternalConnections returns the hook that prepares the sockets whose connections the dump has removed. If that
+// fails, a socket stays unconnected. Its program notices that too, so the failure is only logged.
+func restoreExternalConnections(h *resources.Host, spec workload.Spec) hooks.Restore {
 	var cut external.Connections
-	OnceReady(&req, func() (err error) { cut, err = external.Read(files.Through(req.Images)); return err })
-	hold, err := c.Engine.Restore(ctx, req)
-	if err != nil || len(cut) == 0 {
-		return hold, err
+	return hooks.Restore{
+		Name: hooks.ExternalConnections,
+		ImagesReady: func(req engine.RestoreRequest) (err error) {
+			cut, err = external.Read(files.Through(req.Images))
+			return err
+		},
+		After: func(_ engine.RestoreRequest, hold engine.Hold) error {
+			if len(cut) == 0 {
+				return nil
+			}
+			if err := cut.Resume(proc.Below(hold.Pid())); err != nil {
+				h.Log.Warn("a socket of a rebuilt tree is left unconnected", "workload", spec.Name, "error", err)
+			}
+			return nil
+		},
 	}
-	if err := cut.Resume(proc.Below(hold.Pid())); err != nil {
-		c.h.Log.Warn("a socket of a rebuilt tree is left unconnected", "workload", c.rec.Spec.Name, "error", err)
-	}
-	return hold, nil
 }

@@ -2,11 +2,8 @@ package treestate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -14,29 +11,25 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/network/netstate"
 	"drover/worker/internal/network/sockets"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 )
 
-// networkImage holds a tree's networking, unless it has none. mostNetworking bounds what is read of it, in bytes.
-const (
-	networkImage   = "drover-network.img"
-	mostNetworking = 256 << 20
-)
+// networkImage is the file among the images that holds a networking. It is missing if there is nothing to save.
+const networkImage = "drover-network.img"
 
 // addedImage is there if the tree has added firewall rules, links, addresses or routes to its network.
 const addedImage = "drover-network-added.img"
 
-// AddsToNetwork reports whether the dumped tree has done so.
+// AddsToNetwork reports whether the dumped tree has added firewall rules, links, addresses or routes to its network.
 func AddsToNetwork(images *os.File) bool {
 	return files.Exists(filepath.Join(files.Through(images), addedImage))
 }
@@ -46,54 +39,57 @@ const afterBlackout = 200 * time.Millisecond
 
 // networking is what CRIU's images lack of a tree's network.
 type networking struct {
-	Namespace *netstate.State   `json:"namespace,omitempty"` // nil unless it has one that CRIU leaves out
+	Namespace *netstate.State   `json:"namespace,omitempty"` // nil unless the tree has a network namespace that CRIU leaves out
 	Multicast sockets.Multicast `json:"multicast,omitempty"`
 }
 
-// networker is an engine whose dumps save the tree's networking, and whose restores set it again.
-type networker struct {
-	engine.Engine
-	h    *resources.Host
-	spec workload.Spec
-}
-
-// own returns the address that drover has given the tree's namespace, or the zero Addr.
-func (n networker) own() netip.Addr {
-	if !n.spec.HasOwnNetwork() {
+// ownAddress returns the address that drover has given the tree's network namespace, or the zero Addr.
+func ownAddress(h *resources.Host, spec workload.Spec) netip.Addr {
+	if !spec.HasOwnNetwork() {
 		return netip.Addr{}
 	}
-	return n.h.Address(n.spec).Addr()
+	return h.Address(spec).Addr()
 }
 
 func netNSOf(pid int) string { return fmt.Sprintf("/proc/%d/ns/net", pid) }
 
-// Dump implements engine.Engine. It reads the networking of the frozen tree while CRIU writes its images.
-func (n networker) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	var ns *netstate.Source
-	if !n.spec.Traits().GivenNetwork && slices.ContainsFunc(req.Options.External, func(e string) bool { return strings.HasPrefix(e, "net[") }) {
-		ns = netstate.NewSource(netNSOf(req.Tree.Pid))
-		defer func() { time.AfterFunc(afterBlackout, ns.Close) }()
-		req.Options.Tuns = req.Options.Tuns || ns.HasTuns()
-	}
+// dumpNetwork returns the hook that saves the tree's multicast groups, and the configuration of its network namespace.
+func dumpNetwork(h *resources.Host, spec workload.Spec) hooks.Dump {
+	var ns *netstate.Source // nil unless the namespace is to be saved
 	var found networking
-	AlsoAtFreeze(&req, func() error { return n.save(&found, ns, req) })
-	hold, err := n.Engine.Dump(ctx, req)
-	if err != nil || found.Namespace == nil {
-		return hold, err
+	return hooks.Dump{
+		Name: hooks.Network,
+		Before: func(_ context.Context, req *engine.DumpRequest) error {
+			isNetNS := func(external string) bool { return strings.HasPrefix(external, "net[") }
+			if !spec.Traits().GivenNetwork && slices.ContainsFunc(req.Options.External, isNetNS) {
+				ns = netstate.NewSource(netNSOf(req.Tree.Pid))
+				req.Options.Tuns = req.Options.Tuns || ns.HasTuns()
+			}
+			return nil
+		},
+		WhileFrozen: func(req engine.DumpRequest) error { return found.save(ns, ownAddress(h, spec), req) },
+		After: func(req engine.DumpRequest, _ engine.Hold) error {
+			if found.Namespace == nil {
+				return nil
+			}
+			return image.DetachTuns(files.Through(req.Images), found.Namespace.Attached())
+		},
+		Cleanup: func(error) {
+			if ns != nil {
+				time.AfterFunc(afterBlackout, ns.Close)
+			}
+		},
 	}
-	if err := image.DetachTuns(files.Through(req.Images), found.Namespace.Attached()); err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }
 
-func (n networker) save(found *networking, ns *netstate.Source, req engine.DumpRequest) error {
+// save reads the networking of the frozen tree, and writes it to the images. ns may be nil; own is from ownAddress.
+func (found *networking) save(ns *netstate.Source, own netip.Addr, req engine.DumpRequest) error {
 	pids, err := cgroup.Group(req.Tree.Cgroup).Pids()
 	if err != nil {
 		return err
 	}
 	if ns != nil {
-		if found.Namespace, err = ns.Read(n.own(), pids); err != nil {
+		if found.Namespace, err = ns.Read(own, pids); err != nil {
 			return err
 		}
 		if err := found.Namespace.Refusal(); err != nil {
@@ -104,71 +100,44 @@ func (n networker) save(found *networking, ns *netstate.Source, req engine.DumpR
 		return err
 	}
 	if ns != nil {
-		if added := found.Namespace.Added(n.own()); len(added) > 0 {
+		if added := found.Namespace.Added(own); len(added) > 0 {
 			err = writeImage(req.Images, addedImage, added)
 		}
 	}
 	return errors.Join(err, writeImage(req.Images, networkImage, found))
 }
 
-func writeImage(images *os.File, name string, content any) error {
-	f, err := os.OpenFile(filepath.Join(files.Through(images), name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
-	if err == nil {
-		err = errors.Join(json.NewEncoder(f).Encode(content), f.Close())
-	}
-	return errs.WrapAs(errs.Failed, err, "write %s", name)
-}
-
-// readImage leaves content as it is if there is no such image.
-func readImage(images *os.File, name string, content any) error {
-	f, err := os.OpenFile(filepath.Join(files.Through(images), name), os.O_RDONLY|unix.O_NOFOLLOW, 0)
-	if err == nil {
-		defer f.Close()
-		err = json.NewDecoder(io.LimitReader(f, mostNetworking)).Decode(content)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Invalid, "read %s: %w", name, err).WithNext("take the images again")
-	}
-	return nil
-}
-
-// Restore implements engine.Engine. What sockets need is set before CRIU makes them, and the rest while the tree is held.
-func (n networker) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
+// restoreNetwork returns the hook that restores what dumpNetwork has saved. It configures the namespace before CRIU makes
+// the sockets, which depend on that, and sets the rest once the processes exist.
+func restoreNetwork(h *resources.Host, spec workload.Spec) hooks.Restore {
 	var found networking
 	var target *netstate.Target
-	OnceReady(&req, func() error {
-		if err := readImage(req.Images, networkImage, &found); err != nil || found.Namespace == nil {
-			return err
-		}
-		if target == nil {
-			return errs.New(errs.Invalid, "the images are of a tree with a network of its own, and it has none here")
-		}
-		missed, err := target.Configure(found.Namespace)
-		for _, what := range missed {
-			n.h.Log.Warn("a rebuilt tree lacks a setting that it had", "workload", n.spec.Name, "setting", what)
-		}
-		return err
-	})
-	ready := req.AtReady
-	req.AtReady = func(ctx context.Context) (_ bool, err error) {
-		if ns := inheritedNetNS(req.Inherit); ns != "" && !n.spec.Traits().GivenNetwork { // the source still runs
-			if target, err = netstate.NewTarget(ns, n.own()); err != nil {
-				return false, err
+	return hooks.Restore{
+		Name: hooks.Network,
+		EngineReady: func(req engine.RestoreRequest) (err error) {
+			if ns := inheritedNetNS(req.Inherit); ns != "" && !spec.Traits().GivenNetwork {
+				target, err = netstate.NewTarget(ns, ownAddress(h, spec))
 			}
-		}
-		return ready(ctx)
+			return err
+		},
+		ImagesReady: func(req engine.RestoreRequest) error {
+			if err := readImage(req.Images, networkImage, &found); err != nil || found.Namespace == nil {
+				return err
+			}
+			if target == nil {
+				return errs.New(errs.Invalid, "the images are of a tree with a network of its own, and it has none here")
+			}
+			missed, err := target.Configure(found.Namespace)
+			warnOfMissed(h, spec.Name, missed)
+			return err
+		},
+		After: func(req engine.RestoreRequest, hold engine.Hold) error {
+			return found.finish(target, hold.Pid(), cgroup.Group(req.Cgroup))
+		},
 	}
-	hold, err := n.Engine.Restore(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	if err := found.finish(target, hold.Pid(), cgroup.Group(req.Cgroup)); err != nil {
-		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
-	}
-	return hold, nil
 }
 
-// finish sets what needs the rebuilt tree, whose root is pid.
+// finish restores the parts of the networking that need the tree's processes. pid is the root of the tree.
 func (found *networking) finish(target *netstate.Target, pid int, g cgroup.Group) error {
 	if found.Namespace == nil && len(found.Multicast) == 0 {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"drover/engine"
 	"drover/internal/durable"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/keeper/pid1"
 	"drover/worker/internal/state/records"
@@ -48,21 +49,20 @@ func makeSeat(ctx context.Context, h *resources.Host, r *records.Record) (err er
 	return cgroup.For(h.Mount, keeper.Group).Move(r.Place.Placeholder)
 }
 
-// seater is an engine that restores into the sandbox of a record's seat.
-type seater struct {
-	engine.Engine
-	r records.Record
-}
-
-// Restore implements engine.Engine.
-func (s seater) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
-	seat, err := s.r.Service.OpenSeat(s.r.Place.Placeholder)
-	if err != nil {
-		return nil, err
+// restoreIntoSandbox returns the hook that makes the engine restore the tree into the namespaces of r's placeholder.
+func restoreIntoSandbox(r records.Record) hooks.Restore {
+	var pidfd *os.File
+	return hooks.Restore{
+		Name: hooks.Sandbox,
+		Before: func(_ context.Context, req *engine.RestoreRequest) (err error) {
+			if pidfd, err = r.Service.OpenSeat(r.Place.Placeholder); err != nil {
+				return err
+			}
+			inherit := map[string]*os.File{engine.Seat: pidfd}
+			maps.Copy(inherit, req.Inherit)
+			req.Inherit = inherit
+			return nil
+		},
+		Cleanup: func(error) { pidfd.Close() },
 	}
-	defer seat.Close()
-	given := map[string]*os.File{engine.Seat: seat}
-	maps.Copy(given, req.Inherit)
-	req.Inherit = given
-	return s.Engine.Restore(ctx, req)
 }

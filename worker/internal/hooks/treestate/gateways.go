@@ -1,0 +1,128 @@
+package treestate
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"time"
+
+	"drover/engine"
+	"drover/engine/image"
+	"drover/internal/model/migration"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
+	"drover/worker/internal/network/routed"
+	"drover/worker/internal/network/sockets"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/external"
+)
+
+// A workload in a cluster network reaches the outside through a gateway: a host that translates its address. An open
+// connection must keep its gateway when the workload moves, because the peer knows only the gateway's address.
+
+// gatewaysImage is the file among the images that holds the workload's routed.Gateways.
+const gatewaysImage = "drover-doors.img"
+
+// dumpGateways returns the hook that saves the gateways of the workload with the cluster address addr.
+func dumpGateways(h *resources.Host, r records.Record, addr netip.Addr) hooks.Dump {
+	return hooks.Dump{
+		Name: hooks.Gateways,
+		WhileFrozen: func(req engine.DumpRequest) error {
+			gateways, err := h.Router.GatewaysOf(addr, r.Role == migration.Source)
+			if err != nil {
+				return err
+			}
+			return writeImage(req.Images, gatewaysImage, gateways)
+		},
+	}
+}
+
+// relay makes this host the gateway for the connections that a dumped tree has at the host's own address.
+func relay(r *routed.Router, images *os.File, p external.Policy) error {
+	all, err := external.Readdress(files.Through(images), p)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	var gateways routed.Gateways
+	if err := readImage(images, gatewaysImage, &gateways); err != nil {
+		return err
+	}
+	translated, err := r.Relay(p.Address, all)
+	if err != nil {
+		return err
+	}
+	gateways.Translated = append(gateways.Translated, translated...)
+	return writeImage(images, gatewaysImage, gateways)
+}
+
+// restoreGateways returns the hook that routes the restored connections of the workload at addr through their gateways.
+func restoreGateways(h *resources.Host, r records.Record, addr netip.Addr) hooks.Restore {
+	return hooks.Restore{
+		Name: hooks.Gateways,
+		ImagesReady: func(req engine.RestoreRequest) error {
+			var gateways routed.Gateways
+			if err := readImage(req.Images, gatewaysImage, &gateways); err != nil {
+				return err
+			}
+			open, err := connectionsToRoute(r.Spec, gateways, req)
+			if err != nil {
+				return err
+			}
+			return h.Router.Arrive(addr, gateways, open)
+		},
+		After: func(req engine.RestoreRequest, _ engine.Hold) error {
+			if r.Role == migration.Target {
+				growUDPBuffers(h, r.Spec.Name, cgroup.Group(req.Cgroup))
+			}
+			return nil
+		},
+	}
+}
+
+// connectionsToRoute returns the connections in the images that may need a gateway.
+func connectionsToRoute(spec workload.Spec, gateways routed.Gateways, req engine.RestoreRequest) (open []routes.Connection, err error) {
+	switch {
+	case !spec.HasOwnNetwork(): // only relayed connections have a gateway; closed ones need it too, to send their resets
+		for _, t := range gateways.Translated {
+			open = append(open, t.Connection)
+		}
+	case !req.Options.ClosedTCP && (gateways.Host != 0 || len(gateways.Translated) > 0):
+		all, err := image.Connections(files.Through(req.Images))
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range all {
+			open = append(open, routes.Connection{Local: c.Local, Peer: c.Peer})
+		}
+	}
+	return open, nil
+}
+
+// catchUpTime is how long a moved tree keeps its enlarged UDP buffers.
+const catchUpTime = 10 * time.Second
+
+// growUDPBuffers enlarges the receive buffers of the tree's UDP sockets for a while, because the datagrams that were queued
+// during the pause arrive all at once. A failure only loses datagrams, and is logged.
+func growUDPBuffers(h *resources.Host, name string, g cgroup.Group) {
+	pids, err := g.Pids()
+	var shrink func([]int) error
+	if err == nil {
+		shrink, err = sockets.GrowUDPBuffers(pids)
+	}
+	if err != nil {
+		h.Log.Warn("datagrams that have waited for a workload may be lost", "workload", name, "error", err)
+	}
+	if shrink != nil {
+		h.Go(func(ctx context.Context) {
+			wait.Sleep(ctx, catchUpTime)
+			if pids, err := g.Pids(); err == nil {
+				_ = shrink(pids) // a larger buffer does no harm
+			}
+		})
+	}
+}
