@@ -59,7 +59,7 @@ type (
 	Network = routes.Network
 	// Announce says how the network outside learns where an address is.
 	Announce = routes.Announce
-	// Passing is what goes through a host for a workload that is elsewhere.
+	// Passing is transit traffic: the connections that a host forwards for a workload on another host.
 	Passing = routes.Passing
 	// Connection is a TCP connection as its workload sees it.
 	Connection = routes.Connection

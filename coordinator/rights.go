@@ -29,7 +29,7 @@ func (s service) Continue(ctx context.Context, name string, o api.ContinueOption
 		}
 	}
 	w, err := s.Coordinator.Continue(ctx, name, o)
-	return status.SeenBy(ctx, w), err
+	return status.Redacted(ctx, w), err
 }
 
 // SteerPlan requires the role that it takes to make the plan.

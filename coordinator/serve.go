@@ -72,7 +72,7 @@ func (c *Coordinator) Handler() http.Handler {
 		case r.URL.Path == heartbeats.RelayPath:
 			c.relay.ServeRelay(w, r, caller)
 		case c.lead.Load() != nil, r.URL.Path == api.PulsePath,
-			leader.Name == "" && answeredWithoutLeader(r.URL.Path): // who asks why nothing works must be told
+			leader.Name == "" && answeredWithoutLeader(r.URL.Path): // status calls must work during an outage
 			own.ServeHTTP(w, r.WithContext(link.WithPeer(r.Context(), caller)))
 			if l := c.lead.Load(); l != nil && caller.Role == pki.RoleOperator && mayChange(r) {
 				l.status.Invalidate()

@@ -145,7 +145,7 @@ func (s service) RemoveNetwork(ctx context.Context, name string) error {
 }
 
 func (s service) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
-	return asLeader(s.Coordinator, func(l *lead) ([]routes.Passing, error) { return l.networks.Passing(ctx, host) })
+	return asLeader(s.Coordinator, func(l *lead) ([]routes.Passing, error) { return l.networks.Transit(ctx, host) })
 }
 
 func (s service) CutPassing(ctx context.Context, host string) ([]routes.Passing, error) {

@@ -27,7 +27,7 @@ import (
 // and to list events.
 
 const (
-	lookEvery     = 250 * time.Millisecond
+	pollEvery     = 250 * time.Millisecond
 	answersWithin = 4 * time.Minute
 )
 
@@ -143,7 +143,7 @@ func doctorCommand() *cobra.Command {
 func (a *asker) examine(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, answersWithin)
 	defer cancel()
-	answered := wait.Until(waiting, lookEvery, func() bool {
+	answered := wait.Until(waiting, pollEvery, func() bool {
 		now, err := kapi.Get[core.Pod](waiting, a.kube, kapi.Path(a.pod))
 		a.pod = cmp.Or(now, a.pod)
 		return apierrors.IsNotFound(err) || err == nil && pods.RoleOf(now) != pods.Examined
@@ -191,7 +191,7 @@ func (a *asker) follow(ctx context.Context) error {
 	}
 	began, line, shown := pods.Read[pods.Outcome](a.pod, pods.OutcomeNote).At, map[types.UID]bool{a.pod.UID: true}, map[string]bool{}
 	a.show(ctx, line, shown, false)
-	for wait.Sleep(ctx, lookEvery) {
+	for wait.Sleep(ctx, pollEvery) {
 		list, err := kapi.Get[core.PodList](ctx, a.kube, kapi.In(a.pod.Namespace, "pods"))
 		if err != nil {
 			continue

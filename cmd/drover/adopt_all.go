@@ -33,15 +33,15 @@ func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err
 	ofOne := func(flag string) bool {
 		return !slices.Contains([]string{"host", "fallback", "address", "network"}, flag) && cmd.Flags().Changed(flag)
 	}
-	switch stray := slices.IndexFunc(treeFlagNames, ofOne); {
+	switch misplaced := slices.IndexFunc(treeFlagNames, ofOne); {
 	case !o.on && len(args) == 0:
 		return badUse(cmd, "NAME is missing")
 	case !o.on && o.dry:
 		return badUse(cmd, "--dry-run is only for --all")
 	case o.on && len(args) > 0:
 		return badUse(cmd, "NAME and --all exclude each other")
-	case o.on && stray >= 0:
-		return badUse(cmd, "--%s is for one tree, not for --all", treeFlagNames[stray])
+	case o.on && misplaced >= 0:
+		return badUse(cmd, "--%s is for one tree, not for --all", treeFlagNames[misplaced])
 	case o.on && address != "" && cmd.Flags().Changed("network"):
 		return badUse(cmd, "with --all, --network gives each service an address, and excludes --address")
 	case o.on:
@@ -169,7 +169,7 @@ func (v adoptions) WriteText(w io.Writer) {
 	render.Table(w, "HOST SERVICE WORKLOAD SET MOVES RESULT", rows)
 	for _, one := range v {
 		why := one.Why
-		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor has seen it without
+		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor inspected it without
 			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool {
 				return f.Strands || strings.HasPrefix(f.Mend, "adopt it with --address")
 			})

@@ -138,15 +138,15 @@ func exitsWith(ts *testscript.TestScript, neg bool, args []string) {
 
 // await FILE waits until the file is there, ! await FILE until it is not.
 func await(ts *testscript.TestScript, neg bool, args []string) {
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
 	deadline := time.After(testwait.Patience)
 	for {
 		if _, err := os.Stat(ts.MkAbs(args[0])); (err != nil) == neg {
 			return
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-deadline:
 			ts.Fatalf("%s did not appear, or go: %t", args[0], neg)
 		}

@@ -193,7 +193,7 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 // if ctx ends first.
 func (d dev) awaitUp(ctx context.Context, since time.Time) error {
 	return d.awaitHeard(ctx, since, func(ctx context.Context) ([]api.Host, error) {
-		if err := d.owned(); err != nil { // client.yaml may name a stranger's cluster
+		if err := d.owned(); err != nil { // client.yaml may name another cluster
 			return nil, err
 		}
 		cfg, err := configs.LoadClient(filepath.Join(d.dir, "client.yaml"), nil)

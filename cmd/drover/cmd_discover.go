@@ -119,7 +119,7 @@ type leftView []api.Unmanaged
 
 func (v leftView) WriteText(w io.Writer) { render.LeftBehind(w, v, nil) }
 
-// confirmEmpty looks at drained hosts once more, since a service may have started while the workloads moved.
+// confirmEmpty checks drained hosts once more, since a service may have started while the workloads moved.
 func (a *app) confirmEmpty(ctx context.Context, c *cluster, hosts []string) error {
 	all, err := c.Unmanaged(ctx, api.UnmanagedQuery{Hosts: hosts})
 	if err != nil {

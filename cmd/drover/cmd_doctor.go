@@ -51,11 +51,11 @@ func (a *app) cmdDoctor() *cobra.Command {
 	cmd := a.command(pageDoctor, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		named := tree.given.Find != workload.Find{}
-		switch stray := slices.IndexFunc(treeFlagNames, cmd.Flags().Changed); {
+		switch misplaced := slices.IndexFunc(treeFlagNames, cmd.Flags().Changed); {
 		case !named && len(args) == 0:
 			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted; drover health checks the cluster")
-		case !named && stray >= 0:
-			return badUse(cmd, "--%s is for a tree that is not adopted: give --unit, --container, --cgroup or --pid", treeFlagNames[stray])
+		case !named && misplaced >= 0:
+			return badUse(cmd, "--%s is for a tree that is not adopted: give --unit, --container, --cgroup or --pid", treeFlagNames[misplaced])
 		case named && setRequest(set) != nil:
 			return badUse(cmd, "--with and --alone are for a workload; a tree that is not adopted is checked alone")
 		case to == "":

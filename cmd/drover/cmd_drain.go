@@ -106,7 +106,7 @@ func (a *app) cmdDrain() *cobra.Command {
 				return err
 			}
 		} else {
-			a.sayPassing(ctx, c, hosts)
+			a.printTransit(ctx, c, hosts)
 		}
 		return a.confirmEmpty(ctx, c, hosts)
 	})

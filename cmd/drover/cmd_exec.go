@@ -63,7 +63,7 @@ func (a *app) cmdExec() *cobra.Command {
 		}
 		var done func() error
 		if tty {
-			done = a.lendTerminal(&req, &s)
+			done = a.attachTerminal(&req, &s)
 		} else {
 			done = escapeOutput(&s)
 		}
@@ -111,9 +111,9 @@ func escapeOutput(s *client.Streams) (flush func() error) {
 	}
 }
 
-// lendTerminal asks for a terminal like the user's, and passes on its changes. With input, the user's is raw until
+// attachTerminal asks for a terminal like the user's, and passes on its changes. With input, the user's is raw until
 // restore is called.
-func (a *app) lendTerminal(req *workerapi.ExecRequest, s *client.Streams) (restore func() error) {
+func (a *app) attachTerminal(req *workerapi.ExecRequest, s *client.Streams) (restore func() error) {
 	own := terminalOf(a.out, a.in, a.err)
 	size := func() client.TerminalSize {
 		if columns, rows, err := term.GetSize(own); err == nil && columns > 0 {

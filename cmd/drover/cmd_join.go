@@ -59,11 +59,11 @@ func (a *app) cmdJoin() *cobra.Command {
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
 		if already {
-			standing, err := m.Standing(ctx, token, written.coordinators)
+			membership, err := m.Membership(ctx, token, written.coordinators)
 			switch {
 			case err != nil:
 				return err
-			case standing == setup.IsMember:
+			case membership == setup.IsMember:
 				if err := written.handOver(); err != nil {
 					return err
 				}
@@ -72,7 +72,7 @@ func (a *app) cmdJoin() *cobra.Command {
 				return errs.New(errs.Forbidden, "%s has joined once, and the cluster no longer takes it for a member", m.Name).
 					WithNext("repeat the command with a token of drover token new")
 			}
-			m.Revoked = standing == setup.IsRemoved
+			m.Revoked = membership == setup.IsRemoved
 		}
 		reply, err := m.Join(ctx, token)
 		if err != nil {

@@ -90,7 +90,7 @@ func (a *app) cmdMigrate() *cobra.Command {
 			return err
 		}
 		a.warn(m.Findings)
-		a.sayMates(ctx, c, m)
+		a.printSetMembers(ctx, c, m)
 		if detach {
 			return a.Show(render.Admitted(m))
 		}

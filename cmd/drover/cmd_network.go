@@ -132,8 +132,8 @@ func (f *portsFlag) Set(text string) error {
 	return err
 }
 
-// sayPassing names the connections that still need drained hosts, and says that new ones must go elsewhere.
-func (a *app) sayPassing(ctx context.Context, c *cluster, hosts []string) {
+// printTransit names the connections that still need drained hosts, and says that new ones must go elsewhere.
+func (a *app) printTransit(ctx context.Context, c *cluster, hosts []string) {
 	if networks, _ := c.Networks(ctx); len(networks) == 0 { // an older release has none
 		return
 	}

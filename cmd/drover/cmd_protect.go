@@ -143,8 +143,8 @@ func (a *app) cmdUnprotect() *cobra.Command {
 	}))
 }
 
-// lookForPoint is the polling interval while waiting for a workload's first restore point.
-const lookForPoint = 500 * time.Millisecond
+// firstPointPoll is the polling interval while waiting for a workload's first restore point.
+const firstPointPoll = 500 * time.Millisecond
 
 // awaited reports whether the wait is over: a restore point exists, or none will come.
 func awaited(w api.Workload) bool {
@@ -175,7 +175,7 @@ func noPoint(w api.Workload) error {
 func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 	var last api.Workload
 	poll := func(from api.Coordinator, f func(api.Workload) error) error {
-		tick := time.NewTicker(lookForPoint)
+		tick := time.NewTicker(firstPointPoll)
 		defer tick.Stop()
 		for {
 			w, err := from.Workload(ctx, name)

@@ -302,10 +302,10 @@ func TestSecurityNamesEveryFuzzTarget(t *testing.T) {
 }
 
 func TestEveryVerbIsExplained(t *testing.T) {
-	var look func(cmd *cobra.Command)
-	look = func(cmd *cobra.Command) {
+	var poll func(cmd *cobra.Command)
+	poll = func(cmd *cobra.Command) {
 		for _, c := range cmd.Commands() {
-			look(c)
+			poll(c)
 		}
 		if cmd.Hidden || !cmd.HasParent() {
 			return
@@ -323,5 +323,5 @@ func TestEveryVerbIsExplained(t *testing.T) {
 			t.Errorf("%s belongs to no group", cmd.CommandPath())
 		}
 	}
-	look(newRoot(&app{}))
+	poll(newRoot(&app{}))
 }

@@ -93,7 +93,7 @@ func parseEnv(file string, content []byte) (all, warnings []string, err error) {
 			return nil, nil, errs.New(errs.Invalid, "the environment file %s, line %d: the quotes around the value of %s do not match", file, n, key).
 				WithNext("a value and its quotes stand on one line, with at most a # comment behind them")
 		case value != strings.TrimSpace(written): // it is in quotes
-		case looksCommented.MatchString(written):
+		case trailingComment.MatchString(written):
 			hashed = append(hashed, where)
 		case inCurlyQuotes.MatchString(value):
 			curly = append(curly, where)
@@ -116,7 +116,7 @@ func parseEnv(file string, content []byte) (all, warnings []string, err error) {
 var (
 	exported          = regexp.MustCompile(`^export[ \t]+`)
 	quotedThenComment = regexp.MustCompile(`^('[^']*'|"(?:[^"\\]|\\.)*")\s+#.*`)
-	looksCommented    = regexp.MustCompile(`\s#`)
+	trailingComment   = regexp.MustCompile(`\s#`)
 	inCurlyQuotes     = regexp.MustCompile(`^[“„‘].*[”“’]$`)
 )
 

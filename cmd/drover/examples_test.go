@@ -25,8 +25,8 @@ import (
 func examplesOf(t *testing.T, root *cobra.Command) map[string][][]string {
 	t.Helper()
 	all := map[string][][]string{}
-	var look func(cmd *cobra.Command)
-	look = func(cmd *cobra.Command) {
+	var poll func(cmd *cobra.Command)
+	poll = func(cmd *cobra.Command) {
 		for line := range strings.Lines(cmd.Example) {
 			for _, words := range commands(line) {
 				if words[0] == "drover" {
@@ -36,10 +36,10 @@ func examplesOf(t *testing.T, root *cobra.Command) map[string][][]string {
 			}
 		}
 		for _, c := range cmd.Commands() {
-			look(c)
+			poll(c)
 		}
 	}
-	look(root)
+	poll(root)
 	if len(all) < 40 {
 		t.Fatalf("only %d verbs have examples", len(all))
 	}

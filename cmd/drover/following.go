@@ -146,7 +146,7 @@ func (f *following) end(ctx context.Context) error {
 	if err := f.Conclude(render.Moved(f.last)); err != nil {
 		return err
 	}
-	return cmp.Or(outcome(f.last), f.awaitMates(ctx, f.last.With))
+	return cmp.Or(outcome(f.last), f.awaitSetMembers(ctx, f.last.With))
 }
 
 // outcome returns nil if the migration moved its workload, and an error otherwise.

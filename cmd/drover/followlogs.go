@@ -17,7 +17,7 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 	opts.Pieces = true
 	placed := false // so that another coordinator can go on
 	var refused error
-	look := func(from api.Coordinator, f func(followed) error) error {
+	poll := func(from api.Coordinator, f func(followed) error) error {
 		err := from.Logs(ctx, name, opts, &workerapi.PieceReader{Got: func(p workerapi.Piece) error { return f(followed{Piece: p}) }})
 		if err != nil && placed {
 			return err
@@ -26,7 +26,7 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 		return f(followed{last: true})
 	}
 	noting := c.onLost(func() { a.Say(lostNote) })
-	err := client.Watch(ctx, noting, look, func(p followed) bool { return p.last }, func(p followed) error {
+	err := client.Watch(ctx, noting, poll, func(p followed) bool { return p.last }, func(p followed) error {
 		switch {
 		case p.last:
 			return nil

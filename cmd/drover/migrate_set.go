@@ -28,12 +28,12 @@ func allAt(ctx context.Context, c *cluster, names []string, host string) bool {
 	return true
 }
 
-// sayMates names the workloads that move with an admitted one.
-func (a *app) sayMates(ctx context.Context, c *cluster, m api.Migration) {
+// printSetMembers names the workloads that move with an admitted one.
+func (a *app) printSetMembers(ctx context.Context, c *cluster, m api.Migration) {
 	var names []string
 	for _, id := range m.With {
-		if mate, err := c.Migration(ctx, id); err == nil {
-			names = append(names, mate.Workload)
+		if member, err := c.Migration(ctx, id); err == nil {
+			names = append(names, member.Workload)
 		}
 	}
 	if len(names) > 0 {
@@ -41,8 +41,8 @@ func (a *app) sayMates(ctx context.Context, c *cluster, m api.Migration) {
 	}
 }
 
-// awaitMates waits for the end of the other migrations of a set, and returns the first failure.
-func (f *following) awaitMates(ctx context.Context, with []migration.ID) (failed error) {
+// awaitSetMembers waits for the end of the other migrations of a set, and returns the first failure.
+func (f *following) awaitSetMembers(ctx context.Context, with []migration.ID) (failed error) {
 	for _, id := range with {
 		var last api.Migration
 		events, ended := watchMigration(ctx, f.cluster, id)

@@ -15,17 +15,17 @@ import (
 
 // moveFlags are the user's options for a move. Unset flags default to the client's configuration.
 type moveFlags struct {
-	flags       *pflag.FlagSet
-	final       finalState
-	sourceFinal finalState
-	strict      bool
-	reset       bool
-	leave       bool
-	mode        migration.Mode
-	patience    time.Duration
-	throttle    int
-	freeze      time.Duration
-	migrate     configs.Migrate
+	flags        *pflag.FlagSet
+	final        finalState
+	sourceFinal  finalState
+	strict       bool
+	reset        bool
+	leave        bool
+	mode         migration.Mode
+	quietTimeout time.Duration
+	throttle     int
+	freeze       time.Duration
+	migrate      configs.Migrate
 }
 
 // common adds the flags of every verb that moves something.
@@ -36,7 +36,7 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	flags.StringVar((*string)(&m.mode), "mode", "", modeUsage)
 	flags.StringVar(&m.migrate.Policy, "policy", d.Policy, "gentle, fast or must-move; sets the defaults of other flags")
 	flags.BoolVar(&m.strict, "strict", false, "give up if --downtime cannot be met; a freeze may overrun it by a quarter (default: set by --policy)")
-	configs.DurationVar(flags, &m.patience, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
+	configs.DurationVar(flags, &m.quietTimeout, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
 	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy tree in percent, up to 80 (default: set by --policy)")
 	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds before waiting, throttling or freezing, 1 to 64 (default: set by --policy)")
 	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s; 5m if cold)")
@@ -108,7 +108,7 @@ func (m *moveFlags) options(cfg configs.Migrate) workerapi.MoveOptions {
 	for name, take := range map[string]func(){
 		"policy":      func() { o.Policy = migration.Policy(m.migrate.Policy) },
 		"strict":      func() { o.DowntimeStrict = &m.strict },
-		"patience":    func() { o.Patience = &m.patience },
+		"patience":    func() { o.Patience = &m.quietTimeout },
 		"throttle":    func() { o.Throttle = &m.throttle },
 		"downtime":    func() { o.Downtime = m.migrate.Downtime },
 		"max-rounds":  func() { o.MaxRounds = m.migrate.MaxRounds },

@@ -53,7 +53,7 @@ func octals(n *yaml.Node) (found []string) {
 	for i, inner := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains(countKeys, n.Content[i-1].Value) {
 			var read int
-			if seen, err := strconv.Atoi(inner.Value); err == nil && inner.Decode(&read) == nil && read != seen {
+			if decimal, err := strconv.Atoi(inner.Value); err == nil && inner.Decode(&read) == nil && read != decimal {
 				found = append(found, fmt.Sprintf("%s in line %d is %d", inner.Value, inner.Line, read))
 			}
 		}

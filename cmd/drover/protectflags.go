@@ -19,11 +19,11 @@ func keepUnnamed(ctx context.Context, c *cluster, name string, p *api.Protection
 	}
 	old, joining := w.Protection, slices.Clone(p.With)
 	for _, other := range joining {
-		mate, err := c.Workload(ctx, other)
+		member, err := c.Workload(ctx, other)
 		if err != nil {
 			return err
 		}
-		if theirs := mate.Protection; theirs != nil && !slices.Contains(theirs.With, name) {
+		if theirs := member.Protection; theirs != nil && !slices.Contains(theirs.With, name) {
 			old, p.With = merged(old, *theirs), union(p.With, theirs.With)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// runOnce starts or adopts a workload, unless the request repeats an earlier one. It looks before it asks, because the
+// runOnce starts or adopts a workload, unless the request repeats an earlier one. It checks that first, because the
 // host in a repeated request may be cordoned, off or removed by now.
 func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest) (api.Workload, error) {
 	if there, err := c.Workload(ctx, req.Spec.Name); err == nil && there.Status.State != workload.Silent && repeats(req.Spec, there) {
@@ -20,7 +20,7 @@ func (a *app) runOnce(ctx context.Context, c *cluster, req api.RunRequest) (api.
 	if errs.KindOf(err) != errs.Conflict {
 		return w, err
 	}
-	if there, lookErr := c.Workload(ctx, req.Spec.Name); lookErr == nil && repeats(req.Spec, there) {
+	if there, getErr := c.Workload(ctx, req.Spec.Name); getErr == nil && repeats(req.Spec, there) {
 		return a.repeat(ctx, c, req, there)
 	}
 	return w, err

@@ -15,11 +15,11 @@ import (
 
 func TestEveryVerbHasItsPlaceInTheYearOfOperations(t *testing.T) {
 	listed := slices.Concat(script.Drawn(), script.ReadOnly, script.Apart)
-	var look func(cmd *cobra.Command)
-	look = func(cmd *cobra.Command) {
+	var poll func(cmd *cobra.Command)
+	poll = func(cmd *cobra.Command) {
 		for _, c := range cmd.Commands() {
 			if !c.Hidden {
-				look(c)
+				poll(c)
 			}
 		}
 		verb := strings.TrimPrefix(cmd.CommandPath(), "drover ")
@@ -29,7 +29,7 @@ func TestEveryVerbHasItsPlaceInTheYearOfOperations(t *testing.T) {
 			t.Errorf("testenv/year/script/operators.go lacks %s: add an event for it, or list it as read-only", cmd.CommandPath())
 		}
 	}
-	look(newRoot(&app{}))
+	poll(newRoot(&app{}))
 	if len(listed) > 0 {
 		t.Errorf("testenv/year/script/operators.go lists these twice, or they are no verbs: %q", listed)
 	}

@@ -62,7 +62,7 @@ type Coordinator interface {
 
 	// Calls for operators.
 
-	// Run records a workload and starts or adopts it on the named host, or on the one with the most room. It returns
+	// Run records a workload and starts or adopts it on the named host, or on the one with the most free capacity. It returns
 	// when the tree runs.
 	Run(ctx context.Context, req RunRequest) (Workload, error)
 	// Stop sends a workload's tree a signal (default SIGTERM), then SIGKILL after grace (default 10 s), and waits until

@@ -67,7 +67,7 @@ type Unknown struct {
 	Workload string          `json:"workload"`
 	Host     string          `json:"host"`
 	State    workload.State  `json:"state,omitempty"`  // of its tree there, if it has one
-	Frozen   bool            `json:"frozen,omitempty"` // the tree has outlived its lease
+	Frozen   bool            `json:"frozen,omitempty"` // the tree was frozen because its lease expired
 	Epoch    migration.Epoch `json:"epoch"`            // of the tree, or else of the newest point
 	Points   int             `json:"points,omitempty"`
 	Newest   time.Time       `json:"newest,omitzero"`

@@ -102,7 +102,7 @@ type Copied struct {
 // PlanForecast estimates the cost of a plan's moves.
 type PlanForecast struct {
 	Moves int           `json:"moves"`
-	Bytes int64         `json:"bytes"`    // memory, and the files that the doctor has seen
+	Bytes int64         `json:"bytes"`    // memory, and the files that the doctor has found
 	Takes time.Duration `json:"takes_ns"` // until the last probation is over
 	Bound string        `json:"bound"`    // describes the bottleneck
 	// Assumed is the assumed link rate in bytes per second, or 0 if a move has measured one.

@@ -66,7 +66,7 @@ type Calls interface {
 	// FetchPoint copies an off-site point to a host. The last progress has the point there. A repeated call copies only what
 	// is missing.
 	FetchPoint(ctx context.Context, name string, req FetchRequest, progress func(Fetching) error) error
-	// VerifyOffsite has a host read all of a workload's points at the target of its protection. Damage is no error: the
+	// VerifyOffsite has a host read all of a workload's points at the target of its protection. Damage is not an error: the
 	// last progress lists the points.
 	VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error
 	// PointFiles lists or copies files of a point. The first piece says only which point that is.
@@ -74,17 +74,17 @@ type Calls interface {
 
 	// Calls for verifying the restore points on hosts.
 
-	// VerifyPoints has every host read all its points of a workload, and repairs what it can. Damage is no error: the
+	// VerifyPoints has every host read all its points of a workload, and repairs what it can. Damage is not an error: the
 	// result lists it.
 	VerifyPoints(ctx context.Context, name string) (Verified, error)
 
 	// Calls for services that drover does not manage.
 
-	// Unmanaged asks hosts for their services. It changes nothing. A host that cannot tell is no error: the result says so.
+	// Unmanaged asks hosts for their services. It changes nothing. A host that does not answer is not an error: the result says so.
 	Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
-	// Discover is Unmanaged, with the doctor's word on each service and the spec that would adopt it.
+	// Discover is Unmanaged, with the doctor's findings for each service and the spec that would adopt it.
 	Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
-	// UnmanagedRules returns the rules, and ChangeUnmanaged returns them as it has left them.
+	// UnmanagedRules returns the rules for unmanaged services. ChangeUnmanaged changes them and returns the result.
 	UnmanagedRules(ctx context.Context) (UnmanagedRules, error)
 	ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error)
 
@@ -95,9 +95,9 @@ type Calls interface {
 	// can carry. It waits a few seconds for the hosts to take the network.
 	AddNetwork(ctx context.Context, n routes.Network) (Network, error)
 	RemoveNetwork(ctx context.Context, name string) error
-	// Passing returns what goes through a host for workloads that are elsewhere.
+	// Passing returns a host's transit traffic: the connections that it forwards for workloads on other hosts.
 	Passing(ctx context.Context, host string) ([]routes.Passing, error)
-	// CutPassing resets those connections at both ends, and returns them.
+	// CutPassing resets a host's transit connections at both ends, and returns them.
 	CutPassing(ctx context.Context, host string) ([]routes.Passing, error)
 
 	// Calls for recovering a whole site.

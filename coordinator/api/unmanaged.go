@@ -38,7 +38,7 @@ const (
 	WayUnknown Way = "unknown"
 )
 
-// Service is a service that is no workload.
+// Service is a service that is not a workload.
 type Service struct {
 	workerapi.Service
 	Own  bool `json:"own,omitempty"`  // it is part of the host

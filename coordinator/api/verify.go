@@ -3,7 +3,7 @@ package api
 // Verified is the result of a verification.
 type Verified struct {
 	Points []Point `json:"points"`
-	// Repaired and Unread say, each with its host, what was damaged and is whole again, and why a host has not read all.
+	// Repaired lists the damage that was repaired. Unread says why a host did not read all points. Entries name their host.
 	Repaired []string `json:"repaired,omitempty"`
 	Unread   []string `json:"unread,omitempty"`
 }

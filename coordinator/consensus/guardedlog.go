@@ -10,7 +10,7 @@ import (
 )
 
 // guardedLog stops the node if a write fails that Raft does not take back in its memory. Raft would use a configuration
-// that is in no log, or count entries that it has deleted to make room for the new ones. It retries other writes.
+// that is in no log, or count entries that it has deleted to make space for the new ones. It retries other writes.
 type guardedLog struct {
 	*raft.LogCache
 	fsm       *fsm

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	leadLook = 10 * time.Millisecond // nothing announces every change that awaitAsLeader waits for
+	leadPoll = 10 * time.Millisecond // nothing announces every change that awaitAsLeader waits for
 	// stallLimit is for how many heartbeat timeouts a write may block a leader before it resigns.
 	stallLimit = 10
 )
@@ -50,8 +50,8 @@ func (n *Node) Fresh(ctx context.Context) error {
 
 // awaitAsLeader waits until done returns true. It fails once this node does not lead in the term.
 func (n *Node) awaitAsLeader(ctx context.Context, term uint64, done func() bool) error {
-	look := time.NewTicker(leadLook)
-	defer look.Stop()
+	poll := time.NewTicker(leadPoll)
+	defer poll.Stop()
 	for {
 		answered := n.transport.nextAnswer()
 		if !n.Leads() || n.raft.CurrentTerm() != term {
@@ -62,7 +62,7 @@ func (n *Node) awaitAsLeader(ctx context.Context, term uint64, done func() bool)
 		}
 		select {
 		case <-answered:
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -123,15 +123,15 @@ func (n *Node) handOver(ctx context.Context, eligible func(name string) bool) er
 // watchLead feeds Leadership until the transport is closed. It makes a leader resign whose disk hangs: Raft would go on
 // sending heartbeats, and so keep the others from electing one that can write.
 func (n *Node) watchLead() {
-	look := time.NewTicker(n.heartbeat)
-	defer look.Stop()
+	poll := time.NewTicker(n.heartbeat)
+	defer poll.Stop()
 	for {
 		leads := false
 		select {
 		case <-n.transport.closed:
 			return
 		case leads = <-n.raft.LeaderCh():
-		case <-look.C:
+		case <-poll.C:
 			term := n.raft.CurrentTerm()
 			if !n.Leads() || n.store.stalled() < stallLimit*n.heartbeat || len(n.voters()) < 3 { // fewer elect nobody without it
 				continue

@@ -33,7 +33,7 @@ type Config struct {
 	// Heartbeat is how long a follower waits for its leader before it starts an election. The default of 500 ms
 	// replaces a dead leader within 3 s, even if the first election has no winner.
 	Heartbeat time.Duration
-	// Key is the node's public key, as the record has those of members. With it, a node that joins is a novice at first.
+	// Key is the node's public key, as the record has those of members. With it, a joining node catches up first.
 	Key string
 
 	beforeWrite func() error // lets tests delay or fail the writes to the log's file
@@ -50,7 +50,7 @@ type Node struct {
 	lock      *os.File
 	detours   *detours
 	unapplied atomic.Pointer[logged] // see ReadLatest
-	novitiate *novitiate
+	catchUp   *catchUp
 	logger    *slog.Logger
 	heartbeat time.Duration // see Config
 
@@ -64,7 +64,7 @@ type Node struct {
 const (
 	keepSnapshots  = 2
 	snapshotAfter  = 4096 // entries
-	snapshotLook   = 30 * time.Second
+	snapshotPoll   = 30 * time.Second
 	cachedEntries  = 512
 	streamTimeout  = 5 * time.Second
 	enqueueTimeout = 2 * time.Second
@@ -132,7 +132,7 @@ func openNode(cfg Config) (*Node, error) {
 	if err := durable.Write(begunMark(cfg.Dir), nil); err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "note that a record was begun: %w", err), store.Close())
 	}
-	n := &Node{self: cfg.Self, store: store, fsm: newFSM(), novitiate: &novitiate{}, detours: &detours{byName: map[string]detour{}}}
+	n := &Node{self: cfg.Self, store: store, fsm: newFSM(), catchUp: &catchUp{}, detours: &detours{byName: map[string]detour{}}}
 	if l, err := replay(store, snapshots); err == nil && l.changed.Index > 0 { // Raft meets the same errors, and reports them
 		n.unapplied.Store(&l)
 	}
@@ -149,7 +149,7 @@ func (n *Node) start(cfg Config, snapshots raft.SnapshotStore) error {
 	}
 	config := raftConfig(cfg)
 	n.heartbeat = config.HeartbeatTimeout
-	if err := n.novitiate.begin(cfg, config, n.store, snapshots); err != nil {
+	if err := n.catchUp.begin(cfg, config, n.store, snapshots); err != nil {
 		return err
 	}
 	dial := func(ctx context.Context, p Peer) (net.Conn, error) { return cfg.Dial(ctx, n.detours.follow(p)) }
@@ -162,7 +162,7 @@ func (n *Node) start(cfg Config, snapshots raft.SnapshotStore) error {
 	}
 	n.receive()
 	n.transport.running.Go(n.watchLead)
-	n.watchNovice(cfg.Key)
+	n.watchCatchUp(cfg.Key)
 	return nil
 }
 
@@ -177,7 +177,7 @@ func raftConfig(cfg Config) *raft.Config {
 	c.ElectionTimeout = c.HeartbeatTimeout
 	c.LeaderLeaseTimeout = c.HeartbeatTimeout
 	c.SnapshotThreshold = snapshotAfter
-	c.SnapshotInterval = snapshotLook
+	c.SnapshotInterval = snapshotPoll
 	c.NoLegacyTelemetry = true
 	return c
 }
@@ -189,7 +189,7 @@ func (n *Node) Close() error {
 		_ = n.handOver(ctx, func(string) bool { return true }) // nobody took it: the others elect one
 		cancel()
 	}
-	n.novitiate.close()
+	n.catchUp.close()
 	err := n.raft.Shutdown().Error()
 	return errors.Join(err, n.transport.Close(), n.store.Close(), n.lock.Close())
 }
@@ -203,7 +203,7 @@ func (n *Node) Found(ctx context.Context, f record.Found) error {
 // FoundAt is Found for a record that begins at a format, so that f keeps its fields of that format.
 func (n *Node) FoundAt(ctx context.Context, format int, f record.Found) error {
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.self.Name), Address: n.self.raft()}}}
-	if err := n.endNovitiate(); err != nil {
+	if err := n.endCatchUp(); err != nil {
 		return err
 	}
 	if err := n.raft.BootstrapCluster(only).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -331,13 +331,13 @@ func (n *Node) Leader() Peer {
 		return Peer{}
 	}
 	address, _ := n.raft.LeaderWithID()
-	return leaderSeen(n.raft.State(), address)
+	return knownLeader(n.raft.State(), address)
 }
 
-// leaderSeen returns the leader, given this node's state and the leader's address according to Raft. It returns none
+// knownLeader returns the leader, given this node's state and the leader's address according to Raft. It returns none
 // for a candidate: if a leader's last heartbeat arrives just as it transfers the leadership, Raft keeps naming that
 // leader, even after it has stopped, until another is elected.
-func leaderSeen(state raft.RaftState, address raft.ServerAddress) Peer {
+func knownLeader(state raft.RaftState, address raft.ServerAddress) Peer {
 	if state == raft.Candidate {
 		return Peer{}
 	}

@@ -223,7 +223,7 @@ func TestTheRecordIsForItsOwnerOnly(t *testing.T) {
 func TestACandidateKnowsNoLeader(t *testing.T) {
 	const last = raft.ServerAddress("c1@c1:1")
 	for state, want := range map[raft.RaftState]Peer{raft.Candidate: {}, raft.Follower: {"c1", "c1:1"}, raft.Leader: {"c1", "c1:1"}} {
-		if got := leaderSeen(state, last); got != want {
+		if got := knownLeader(state, last); got != want {
 			t.Errorf("a %s to whom Raft names c1 sees %v lead", state, got)
 		}
 	}

@@ -74,7 +74,7 @@ func (o *Offline) Refound(self Peer) error {
 		err = snapshot{o.State}.Persist(sink)
 	}
 	if err == nil {
-		err = errors.Join(dropCoveredLog(o.store, o.snapshots), forgetNovitiate(filepath.Dir(o.snapshots.dir)))
+		err = errors.Join(dropCoveredLog(o.store, o.snapshots), forgetCatchUp(filepath.Dir(o.snapshots.dir)))
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "write the rebuilt record: %w", err).WithNext("repeat the command")

@@ -36,7 +36,7 @@ func written(t *testing.T) string {
 	return dir
 }
 
-func look(dir string) error {
+func poll(dir string) error {
 	s, err := openSnapshots(dir, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func swap(t *testing.T, file string, content []byte, f func()) {
 
 func TestWhereverAByteHasChangedTheNodeDoesNotStartOrLosesNothing(t *testing.T) {
 	dir := written(t)
-	if err := look(dir); err != nil {
+	if err := poll(dir); err != nil {
 		t.Fatalf("untouched: %v", err)
 	}
 	want, found, harmless := content(t, dir), 0, 0
@@ -129,7 +129,7 @@ func TestWhereverAByteHasChangedTheNodeDoesNotStartOrLosesNothing(t *testing.T) 
 			changed := bytes.Clone(whole)
 			changed[at] ^= 0x10
 			swap(t, file, changed, func() {
-				switch err := look(dir); {
+				switch err := poll(dir); {
 				case err != nil:
 					found++
 					if !strings.Contains(err.Error(), filepath.Base(filepath.Dir(file))) || !strings.Contains(errs.NextOf(err), "join again") {
@@ -163,7 +163,7 @@ func TestWhereverAFileIsCutOffTheNodeDoesNotStart(t *testing.T) {
 		}
 		for n := 0; n < used; n += max(1, used/64) {
 			swap(t, file, whole[:n], func() {
-				if err := look(dir); err == nil || !strings.Contains(err.Error(), "is damaged") {
+				if err := poll(dir); err == nil || !strings.Contains(err.Error(), "is damaged") {
 					t.Errorf("%s after %d of %d bytes: %v", file, n, used, err)
 				}
 			})
@@ -200,7 +200,7 @@ func TestWhatIsGoneIsMissed(t *testing.T) {
 			if err := os.RemoveAll(paths[0]); err != nil {
 				t.Fatal(err)
 			}
-			if err := look(dir); err == nil || !strings.Contains(errs.NextOf(err), "join again") {
+			if err := poll(dir); err == nil || !strings.Contains(errs.NextOf(err), "join again") {
 				t.Errorf("it starts: %v", err)
 			}
 		})
@@ -213,7 +213,7 @@ func TestASnapshotThatWasNotFinishedIsDropped(t *testing.T) {
 	if err := os.Remove(filepath.Join(snapshot, sumFile)); err != nil {
 		t.Fatal(err)
 	}
-	if err := look(dir); err != nil {
+	if err := poll(dir); err != nil {
 		t.Errorf("the log has all that it would have held: %v", err)
 	}
 	if _, err := os.Stat(snapshot); !errors.Is(err, fs.ErrNotExist) {
@@ -227,7 +227,7 @@ func TestASnapshotThatWasNotFinishedIsDropped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := look(dir); err == nil || !strings.Contains(err.Error(), "no snapshot those up to 3") {
+	if err := poll(dir); err == nil || !strings.Contains(err.Error(), "no snapshot those up to 3") {
 		t.Errorf("a log whose beginning nothing stands for: %v", err)
 	}
 }

@@ -118,9 +118,9 @@ func (d *driver) watch(ctx context.Context, role migration.Role) {
 	if !wait.Sleep(ctx, firstRetry) { // avoids a busy loop if the host ends streams at once
 		return
 	}
-	look, cancel := context.WithTimeout(ctx, limits[Look])
+	query, cancel := context.WithTimeout(ctx, limits[Look])
 	defer cancel()
-	st, err := w.Session(look, d.id)
+	st, err := w.Session(query, d.id)
 	d.report(ctx, func() {
 		d.watching[role] = false
 		if err != nil {

@@ -34,15 +34,15 @@ type Action struct {
 	Epoch   migration.Epoch
 	Change  record.Change
 	Limit   int64         // bytes a second, 0 is none
-	At      time.Time     // wake: when; look: when it was asked
+	At      time.Time     // for Wake, when to wake; for a query, when it was sent
 	Why     reason.Reason // wake, record: what the migration waits for, if anything
 }
 
 // Timeouts for a host that does not answer before the verdict, and for a cut-over that does not end.
 const (
-	patienceCopying = 30 * time.Second // the copy needs no coordinator: a worker may come back
-	patienceFrozen  = 5 * time.Second  // the tree stands still
-	quiet           = 2 * time.Second  // a host that has said nothing for so long is asked
+	silenceWhileCopying = 30 * time.Second // the copy needs no coordinator: a worker may come back
+	silenceWhileFrozen  = 5 * time.Second  // the tree stands still
+	quiet               = 2 * time.Second  // a host that has said nothing for so long is asked
 	// A cut-over counts as stuck once it has taken ten times the expected time, and at least this long. For example,
 	// the link may have died during the freeze. The tree is intact, so it resumes on the source.
 	leastFreezeLimit = 30 * time.Second
@@ -60,7 +60,7 @@ func (v *View) protocol() []Action {
 		if why := v.hopeless(); why.Code != "" {
 			return []Action{v.step(record.Step{Events: []migration.Event{migration.EvAbort}, Reason: why.Text, Code: why.Code, Next: why.Command})}
 		}
-		return append(v.forward(), v.wakeForPatience()...)
+		return append(v.forward(), v.wakeForTimeouts()...)
 	case migration.Committed:
 		return v.release()
 	case migration.Released:
@@ -86,13 +86,13 @@ func (v *View) forward() []Action {
 		}
 		return []Action{v.step(record.Step{Events: []migration.Event{migration.EvBegin}})}
 	}
-	if looks := v.unknown(); len(looks) > 0 {
-		return looks
+	if queries := v.unknown(); len(queries) > 0 {
+		return queries
 	}
 	source := rank[v.Source.step()]
 	if m.Phase == migration.Copying {
 		if m.Ballot != nil {
-			return []Action{v.waitForMates("are ready to freeze")}
+			return []Action{v.waitForMembers("are ready to freeze")}
 		}
 		if source == rank[workerapi.StepReady] {
 			return []Action{v.grant()}
@@ -219,7 +219,7 @@ func (v *View) probation() []Action {
 		if !v.Target.Known {
 			acts = append(acts, Action{Do: Look, Role: migration.Target})
 		}
-		return append(acts, v.waitForMates("have passed probation"))
+		return append(acts, v.waitForMembers("have passed probation"))
 	case !m.ProbationOver && v.Now.Before(end):
 		if !v.Target.Known {
 			acts = append(acts, Action{Do: Look, Role: migration.Target})

@@ -191,10 +191,10 @@ func TestNext(t *testing.T) {
 		{"after it had all", view(migration.Frozen, source(frozen, sendsNoMore), target(staged)), ""},
 		{"when nobody knows yet what it has", view(migration.Frozen, source(frozen, sendsNoMore)), "look target"},
 		{"the source was removed", view(migration.Copying, sourceRemoved), "record abort (host a was removed)"},
-		{"a worker restarts during the copy", view(migration.Copying, source(open), target(open), targetIs(lost(0)), after(patienceCopying-1)), "look source; look target"},
-		{"it does not come back", view(migration.Copying, source(open), target(open), targetIs(lost(0)), after(patienceCopying)),
+		{"a worker restarts during the copy", view(migration.Copying, source(open), target(open), targetIs(lost(0)), after(silenceWhileCopying-1)), "look source; look target"},
+		{"it does not come back", view(migration.Copying, source(open), target(open), targetIs(lost(0)), after(silenceWhileCopying)),
 			"record abort (host b has not answered for 30s: gone); look source; look target"},
-		{"with a frozen tree it has less time", view(migration.Frozen, source(frozen), target(open), targetIs(lost(0)), after(patienceFrozen)),
+		{"with a frozen tree it has less time", view(migration.Frozen, source(frozen), target(open), targetIs(lost(0)), after(silenceWhileFrozen)),
 			"record abort (host b has not answered for 5s: gone); look source; look target"},
 
 		{"COMMIT goes to the target alone at first", view(migration.Committed, source(frozen), target(held)), "target commit e8"},

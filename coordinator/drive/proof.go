@@ -60,8 +60,8 @@ func (v *View) givenUp(s Side) reason.Reason {
 		return reason.New(reason.SessionLost, "host %s has ended its session", s.Host)
 	case s.Absent && phase != migration.Admitted:
 		return reason.New(reason.SessionLost, "host %s has lost its session", s.Host)
-	case !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= patience(phase):
-		return reason.New(reason.HostSilent, "host %s has not answered for %s: %v", s.Host, patience(phase), s.Trouble).WithCommand(seeWorker)
+	case !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= silenceTimeout(phase):
+		return reason.New(reason.HostSilent, "host %s has not answered for %s: %v", s.Host, silenceTimeout(phase), s.Trouble).WithCommand(seeWorker)
 	}
 	return reason.Reason{}
 }
@@ -85,13 +85,13 @@ func (v *View) freezeEnds() time.Time {
 	case frozen.IsZero() || v.Target.step() == workerapi.StepHeld:
 		return time.Time{}
 	case !v.Source.Known || !v.Target.Known:
-		return frozen.Add(freezeLimit(v.Migration) + patienceFrozen)
+		return frozen.Add(freezeLimit(v.Migration) + silenceWhileFrozen)
 	}
 	return frozen.Add(freezeLimit(v.Migration))
 }
 
-// wakeForPatience schedules a wake-up for each timeout that could change the result of hopeless.
-func (v *View) wakeForPatience() []Action {
+// wakeForTimeouts schedules a wake-up for each timeout that could change the result of hopeless.
+func (v *View) wakeForTimeouts() []Action {
 	m := v.Migration
 	at := m.Deadline
 	if end := v.freezeEnds(); !end.IsZero() && end.Before(at) {
@@ -100,17 +100,17 @@ func (v *View) wakeForPatience() []Action {
 	acts := []Action{{Do: Wake, At: at}}
 	for _, s := range []Side{v.Source, v.Target} {
 		if !s.Lost.IsZero() {
-			acts = append(acts, v.patienceWith(s))
+			acts = append(acts, v.wakeForSilence(s))
 		}
 	}
 	return acts
 }
 
-func patience(p migration.Phase) time.Duration {
+func silenceTimeout(p migration.Phase) time.Duration {
 	if p == migration.Admitted || p == migration.Copying {
-		return patienceCopying
+		return silenceWhileCopying
 	}
-	return patienceFrozen
+	return silenceWhileFrozen
 }
 
 // targetDead returns the proof that the tree does not and will not run on the target, or the zero Reason. A silent

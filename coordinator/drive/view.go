@@ -55,7 +55,7 @@ func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) 
 	m := v.Migration
 	w := s.Workloads[m.Workload]
 	v.Epoch, v.Shared, v.Now = w.Epoch, w.Spec.Shared(), now
-	v.Mates = matesOf(s, m)
+	v.Mates = otherMembersOf(s, m)
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
 		side, host := v.side(role), m.Host(role)
 		_, in := s.Hosts[host]

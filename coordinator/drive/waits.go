@@ -41,7 +41,7 @@ func (v *View) waitOn(silent string, why reason.Reason) []Action {
 // other.
 func (v *View) waitForHost(sides ...Side) []Action {
 	for _, s := range sides {
-		if s.Trouble == nil || !s.Lost.IsZero() && v.Now.Sub(s.Lost) < patienceFrozen {
+		if s.Trouble == nil || !s.Lost.IsZero() && v.Now.Sub(s.Lost) < silenceWhileFrozen {
 			continue
 		}
 		why := reason.New(reason.WaitsForHost, "waiting for host %s: %v", s.Host, s.Trouble)
@@ -74,10 +74,10 @@ func (v *View) waitForQuiet() []Action {
 	return nil
 }
 
-// patienceWith returns a wake-up for the time at which a silent host causes an abort. The action has a reason once the
+// wakeForSilence returns a wake-up for the time at which a silent host causes an abort. The action has a reason once the
 // silence has lasted for the duration quiet.
-func (v *View) patienceWith(s Side) Action {
-	a := Action{Do: Wake, At: s.Lost.Add(patience(v.Migration.Phase))}
+func (v *View) wakeForSilence(s Side) Action {
+	a := Action{Do: Wake, At: s.Lost.Add(silenceTimeout(v.Migration.Phase))}
 	if v.Now.Sub(s.Lost) >= quiet {
 		a.Why = reason.New(reason.WaitsForHost, "host %s does not answer: %v; the migration is aborted if that lasts", s.Host, s.Trouble).WithCommand(seeWorker)
 		a.Why.Since, a.Why.Until = s.Lost, a.At

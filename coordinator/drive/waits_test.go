@@ -43,7 +43,7 @@ func TestEveryWaitAndEveryRefusalHasItsCode(t *testing.T) {
 		{view(migration.Copying, source(failed, failedAs), target(open)), reason.HostFailed},
 		{view(migration.Frozen, source(frozen), targetIs(absent)), reason.SessionLost},
 		{view(migration.Copying, source(done), target(open)), reason.SessionLost},
-		{view(migration.Copying, source(open), target(open), targetIs(lost(0)), after(patienceCopying)), reason.HostSilent},
+		{view(migration.Copying, source(open), target(open), targetIs(lost(0)), after(silenceWhileCopying)), reason.HostSilent},
 		{view(migration.Frozen, source(frozen, sendsNoMore), target(open)), reason.WorkerRestarted},
 		{view(migration.Held, target(held, digest("x")), source(staged, digest("y"))), reason.CopyDiffers},
 		{view(migration.Committed, source(frozen), target(held), targetRebooted), reason.HostRebooted},
@@ -76,7 +76,7 @@ func busy(s *workerapi.SessionState) { s.Progress.Waits.Code = reason.WaitsForQu
 
 func TestAWaitSaysUntilWhenIfThatIsKnown(t *testing.T) {
 	copies := Waits(Next(view(migration.Copying, source(workerapi.StepOpen), target(workerapi.StepOpen), targetIs(lost(time.Second)), after(10*time.Second))))
-	if len(copies) != 1 || copies[0].Since != t0.Add(time.Second) || copies[0].Until != t0.Add(time.Second+patienceCopying) || copies[0].Command == "" {
+	if len(copies) != 1 || copies[0].Since != t0.Add(time.Second) || copies[0].Until != t0.Add(time.Second+silenceWhileCopying) || copies[0].Command == "" {
 		t.Errorf("for a silent host: %+v", copies)
 	}
 	proof := Waits(Next(view(migration.Committed, source(workerapi.StepFrozen), target(workerapi.StepHeld), targetIs(lost(0)))))

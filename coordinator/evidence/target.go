@@ -103,7 +103,7 @@ func (c *inquiry) lived(passed api.Transition) {
 	}
 }
 
-// end looks at what both hosts had said when the migration ended.
+// end checks what both hosts had said when the migration ended.
 func (c *inquiry) end() {
 	last := c.m.Transitions[len(c.m.Transitions)-1]
 	if !c.Over {

@@ -95,13 +95,13 @@ func (h *Host) Fit(q Question) (r Rejection, ok bool) {
 	named, open := *h, *h.Host
 	open.Cordoned, named.Host = false, &open
 	f := named.fit(&q)
-	return Rejection{h.Name, h.why(f, &q), h.passing(f, &q)}, f <= fitsLean
+	return Rejection{h.Name, h.why(f, &q), h.transient(f, &q)}, f <= fitsLean
 }
 
 // Fit calls Host.Fit for a host without bookkeeping.
 func Fit(h api.Host, q Question) (r Rejection, ok bool) { return (&Host{Host: &h}).Fit(q) }
 
-func (h *Host) passing(f fit, q *Question) bool {
+func (h *Host) transient(f fit, q *Question) bool {
 	switch f {
 	case storesShort: // others give their part back
 		return q.Store <= h.Facts.Stores.Limit
@@ -159,7 +159,7 @@ const mostExplained = 6
 
 // WhyNot explains in one line why hosts cannot take the workload, and reports whether any cause is temporary. With many
 // hosts it names one per kind of reason.
-func (f *Fleet) WhyNot(q Question) (text string, passing bool) {
+func (f *Fleet) WhyNot(q Question) (text string, transient bool) {
 	var parts []string
 	var count [isSource + 1]int
 	var roomiest [isSource + 1]*Host
@@ -169,7 +169,7 @@ func (f *Fleet) WhyNot(q Question) (text string, passing bool) {
 		if fit <= fitsLean {
 			continue
 		}
-		passing = passing || h.passing(fit, &q)
+		transient = transient || h.transient(fit, &q)
 		if len(f.hosts) <= mostExplained {
 			parts = append(parts, h.Name+": "+h.why(fit, &q).Text)
 		} else if count[fit]++; roomiest[fit] == nil || fit == memoryShort && h.Facts.MemoryFree > roomiest[fit].Facts.MemoryFree {
@@ -183,7 +183,7 @@ func (f *Fleet) WhyNot(q Question) (text string, passing bool) {
 			parts = append(parts, fmt.Sprintf("%s (and %d more like it): %s", h.Name, n-1, h.why(fit(kind), &q).Text))
 		}
 	}
-	return cmp.Or(strings.Join(parts, "; "), "there are no hosts"), passing
+	return cmp.Or(strings.Join(parts, "; "), "there are no hosts"), transient
 }
 
 func mib(bytes int64) string { return fmt.Sprintf("%d MiB", max(bytes, 0)>>20) }

@@ -33,7 +33,7 @@ func TestOfManyHostsOneIsNamedForEachReason(t *testing.T) {
 		hosts = append(hosts, host(fmt.Sprint("h", i), i<<20))
 	}
 	const want = "h999 (and 999 more like it): 999 MiB free, 1024 MiB needed; off: it is silent"
-	if got, passing := NewFleet(hosts).WhyNot(Question{Memory: gib}); got != want || !passing {
-		t.Errorf("got %q, passing %v", got, passing)
+	if got, transient := NewFleet(hosts).WhyNot(Question{Memory: gib}); got != want || !transient {
+		t.Errorf("got %q, passing %v", got, transient)
 	}
 }

@@ -199,7 +199,7 @@ func (d *decision) cannot() string {
 }
 
 // onHosts lists the workloads of the drained hosts, largest first. So those that are hard to place go while there is
-// room, and the slowest do not start last.
+// capacity, and the slowest do not start last.
 func (d *decision) onHosts() (on []*api.Workload) {
 	for host := range d.drained {
 		on = append(on, d.byOwner[host]...)

@@ -156,8 +156,8 @@ func (f *fleet) breach(t *simTree, to string) string {
 	}
 	hosts, domains := map[string]bool{}, map[string]bool{}
 	domain := func(host string) string { return rules.Domain(host, f.sims[host].Labels) }
-	for _, mate := range f.trees {
-		if host := cmp.Or(bound[mate], mate.Owner); mate != t && mate.Group == t.Group {
+	for _, member := range f.trees {
+		if host := cmp.Or(bound[member], member.Owner); member != t && member.Group == t.Group {
 			hosts[host], domains[domain(host)] = true, true
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// admission is about what the doctor's look and the opening of both sessions take.
+// admission is about what the doctor's inspection and the opening of both sessions take.
 const admission = 500 * time.Millisecond
 
 // Seen is the doctor's result for a workload.
@@ -27,12 +27,12 @@ type Seen struct {
 
 // Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration. seen is
 // keyed by workload.
-func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport {
-	report, _ := rehearse(spec, s, seen)
+func Rehearse(spec api.PlanSpec, s State, examined map[string]Seen) api.DrainReport {
+	report, _ := rehearse(spec, s, examined)
 	return report
 }
 
-func rehearse(spec api.PlanSpec, s State, seen map[string]Seen) (api.DrainReport, *decision) {
+func rehearse(spec api.PlanSpec, s State, examined map[string]Seen) (api.DrainReport, *decision) {
 	d := newDecision(api.Plan{Spec: withDefaults(spec), Started: s.Now}, s)
 	d.liftLimits()
 	for _, host := range spec.Drained() {
@@ -49,7 +49,7 @@ func rehearse(spec api.PlanSpec, s State, seen map[string]Seen) (api.DrainReport
 		case w.Migration != "":
 			why = d.moves(w)
 		default:
-			to, why = d.eventualTarget(item, w, seen[w.Name])
+			to, why = d.eventualTarget(item, w, examined[w.Name])
 			why = d.orStays(w, why)
 		}
 		if to == "" {
@@ -58,18 +58,18 @@ func rehearse(spec api.PlanSpec, s State, seen map[string]Seen) (api.DrainReport
 			}
 			continue
 		}
-		if items[i].From, items[i].To, d.bound[w.Name] = w.Owner, to, to; seen[w.Name].Cold {
+		if items[i].From, items[i].To, d.bound[w.Name] = w.Owner, to, to; examined[w.Name].Cold {
 			items[i].Options.Mode, items[i].Reason = migration.Cold, "cold: it is stopped, and started there"
 		}
 		h := d.fleet.Host(to)
 		h.Reserved += workload.Rebuilt(w.Status.Memory()) // the next move can wait until the store is gone
 		h.Workloads++
 	}
-	return api.DrainReport{Items: items, Forecast: d.forecast(items, seen)}, d
+	return api.DrainReport{Items: items, Forecast: d.forecast(items, examined)}, d
 }
 
 // eventualTarget returns where an item would go after the moves under way, or why it could not.
-func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, seen Seen) (string, reason.Reason) {
+func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, examined Seen) (string, reason.Reason) {
 	q := d.question(item, w)
 	if item.To != Anywhere {
 		to, why, _ := d.named(item.To, q)
@@ -78,12 +78,12 @@ func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, seen See
 	if why := refusedEverywhere(q); why.Code != "" {
 		return "", why
 	}
-	if host := d.leader(w, strings.Fields(seen.With)); host != "" && q.Exclude[host] == "" {
+	if host := d.leader(w, strings.Fields(examined.With)); host != "" && q.Exclude[host] == "" {
 		return host, reason.Reason{}
 	}
-	if seen.Target != "" && len(q.Mates) == 0 { // one refusal must not have all others placed and looked at anew
-		if _, ok := d.fleet.Host(seen.Target).Fit(q); ok {
-			return seen.Target, reason.Reason{}
+	if examined.Target != "" && len(q.Mates) == 0 { // one refusal must not have all others placed and looked at anew
+		if _, ok := d.fleet.Host(examined.Target).Fit(q); ok {
+			return examined.Target, reason.Reason{}
 		}
 	}
 	if c := d.choose(q, item, w); c.Soon != "" || c.Now != "" {
@@ -94,17 +94,17 @@ func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, seen See
 }
 
 // forecast adds up the work of every link, group and limit. The plan takes as long as the busiest of them.
-func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.PlanForecast {
-	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves(seen)
+func (d *decision) forecast(items []api.PlanResult, examined map[string]Seen) *api.PlanForecast {
+	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves(examined)
 	work, rest := map[string]time.Duration{}, map[string]time.Duration{}
 	for _, item := range items {
 		if item.From == "" {
 			continue
 		}
 		w, options, source := d.workload(item.Workload), item.Options.Resolved(), d.fleet.Host(item.From)
-		bytes, pause := w.Status.RSS+seen[w.Name].Files, pauseOf(item, last[w.Name])
+		bytes, pause := w.Status.RSS+examined[w.Name].Files, pauseOf(item, last[w.Name])
 		if options.IsCold() {
-			bytes = seen[w.Name].Files
+			bytes = examined[w.Name].Files
 		}
 		if f.Moves, f.Bytes = f.Moves+1, f.Bytes+bytes; pause > f.Pause {
 			f.Pause, f.PauseOf, f.PauseMeasured = pause, w.Name, last[w.Name] != nil
@@ -164,11 +164,11 @@ func pauseOf(item api.PlanResult, last *api.Migration) time.Duration {
 }
 
 // lastMoves returns the newest migration of each workload whose pause was measured, of the kind that it would make.
-func (d *decision) lastMoves(seen map[string]Seen) map[string]*api.Migration {
+func (d *decision) lastMoves(examined map[string]Seen) map[string]*api.Migration {
 	last := map[string]*api.Migration{}
 	for i := range d.s.Migrations {
 		m := &d.s.Migrations[i]
-		if m.Blackout > 0 && m.Options.IsCold() == seen[m.Workload].Cold && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
+		if m.Blackout > 0 && m.Options.IsCold() == examined[m.Workload].Cold && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
 			last[m.Workload] = m
 		}
 	}

@@ -182,7 +182,7 @@ func (d *decision) begin() {
 			d.beginItem(i, item)
 		case item.State == waiting:
 			d.wait(i, full)
-		case gone(d.workload(item.Workload)).Code == "": // a drain has yet to look at it again
+		case gone(d.workload(item.Workload)).Code == "": // a drain has yet to check it again
 			d.held = true
 		}
 	}

@@ -9,14 +9,14 @@ import (
 
 // place starts an item on the host it names or on the best there is, or says why it cannot be yet or at all.
 func (d *decision) place(i int, item api.PlanResult, w *api.Workload) {
-	to, why, passing := d.target(item, w)
+	to, why, transient := d.target(item, w)
 	switch {
 	case to != "":
 		item.From, item.To = w.Owner, to
 		d.start(i, item, w, to)
 	case why.Code == reason.WaitsForTurn:
 		d.hold(i, why)
-	case passing:
+	case transient:
 		d.setItem(i, item, waiting, why)
 	default:
 		d.setItem(i, item, d.cannot(), d.orStays(w, why))
@@ -33,7 +33,7 @@ func (d *decision) orStays(w *api.Workload, why reason.Reason) reason.Reason {
 }
 
 // target returns the host for an item, or "" with the reason and whether it may pass by itself.
-func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why reason.Reason, passing bool) {
+func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why reason.Reason, transient bool) {
 	q := d.question(item, w)
 	if item.To != Anywhere && !d.isDrain() {
 		return d.named(item.To, q)
@@ -54,8 +54,8 @@ func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why 
 		}
 		return "", d.turn("each host that could take it is busy"), true
 	}
-	text, passing := d.fleet.WhyNot(q)
-	return "", noHost(text), passing
+	text, transient := d.fleet.WhyNot(q)
+	return "", noHost(text), transient
 }
 
 // hangs reports whether a host is at its limit with moves that were decided long ago. Such a host is not worth waiting
@@ -75,7 +75,7 @@ func refusedEverywhere(q placement.Question) reason.Reason {
 }
 
 // named says whether the one host that is asked for can take the workload now.
-func (d *decision) named(host string, q placement.Question) (to string, why reason.Reason, passing bool) {
+func (d *decision) named(host string, q placement.Question) (to string, why reason.Reason, transient bool) {
 	h := d.fleet.Host(host)
 	if h.Name == "" {
 		return "", reason.New(reason.NoSuchHost, "there is no host %s", host), false
@@ -96,13 +96,13 @@ func (d *decision) named(host string, q placement.Question) (to string, why reas
 }
 
 func (d *decision) placeBack(i int, item api.PlanResult, w *api.Workload) {
-	to, why, passing := d.named(item.From, d.question(item, w))
+	to, why, transient := d.named(item.From, d.question(item, w))
 	switch {
 	case to != "":
 		d.start(i, item, w, to)
 	case why.Code == reason.WaitsForTurn:
 		d.wait(i, notYetBack(why))
-	case passing:
+	case transient:
 		d.setItem(i, item, moved, notYetBack(why))
 	default:
 		d.setItem(i, item, failed, notBack(why))
@@ -118,13 +118,13 @@ func (d *decision) question(item api.PlanResult, w *api.Workload) placement.Ques
 	for _, m := range d.failures[w.Name] {
 		q.Tried = append(q.Tried, m.Target)
 	}
-	for _, mate := range d.members[w.Group] {
-		if state := mate.Status.State; mate.Name == w.Name || state == workload.Exited || state == workload.Lost {
+	for _, member := range d.members[w.Group] {
+		if state := member.Status.State; member.Name == w.Name || state == workload.Exited || state == workload.Lost {
 			continue
 		}
-		host, moves := d.bound[mate.Name]
+		host, moves := d.bound[member.Name]
 		if !moves {
-			host = mate.Owner
+			host = member.Owner
 		}
 		q.Mates = append(q.Mates, host)
 	}

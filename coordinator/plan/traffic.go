@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// lookAhead is for how long a link should have work: until the next decision, and the doctor's look after it.
-	lookAhead = 2 * time.Second
+	// workAhead is for how long a link should have work: until the next decision, and the doctor's inspection after it.
+	workAhead = 2 * time.Second
 	// mostPerHost bounds the moves of a host's link; so do twice its processors.
 	mostPerHost = 16
 	// settlesWithin is how long after its verdict a move is expected to give memory back. One that hangs is not.
@@ -135,7 +135,7 @@ func (d *decision) full(h *placement.Host, l link, limit int, speed float64) boo
 	case l.copies < defaultPerHost: // one move alone leaves the link idle between its rounds
 		return false
 	}
-	return l.copies >= mostCopies(h) || float64(l.left) >= speed*lookAhead.Seconds()
+	return l.copies >= mostCopies(h) || float64(l.left) >= speed*workAhead.Seconds()
 }
 
 func mostCopies(h *placement.Host) int { return max(defaultPerHost, min(2*h.Facts.CPUs, mostPerHost)) }

@@ -78,9 +78,9 @@ func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
 		}
 		why := ""
 		for i := 0; i < len(set) && why == ""; i++ {
-			var mend string
-			why, mend = v.objection(set[i], h)
-			fix = cmp.Or(fix, mend)
+			var advice string
+			why, advice = v.objection(set[i], h)
+			fix = cmp.Or(fix, advice)
 		}
 		switch keeps := slices.ContainsFunc(keepers, func(k Host) bool { return k.Name == name }); {
 		case keeps && mayStay(h):

@@ -40,7 +40,7 @@ type View struct {
 	RecoveryKey recoverykey.Public
 	// Discards are the record's orders to drop points.
 	Discards []record.Discard
-	// Unrecorded says that the record's format has no room for the hosts of points or for orders to drop them. Its highest
+	// Unrecorded says that the record's format has no space for the hosts of points or for orders to drop them. Its highest
 	// Retired epoch then says which points are of removed workloads.
 	Unrecorded bool
 	Retired    migration.Epoch

@@ -62,9 +62,9 @@ func SendsPoints(w record.Workload, newest *api.NewestPoint, silent time.Duratio
 }
 
 // ChoosePoint returns the restore point that o selects, on the best host. points lists all of the workload's points and
-// must not be empty. room returns a host's free memory for an incoming tree.
+// must not be empty. freeMemory returns a host's free memory for an incoming tree.
 func ChoosePoint(
-	w record.Workload, points []api.Point, o api.RecoverOptions, room func(host string) int64,
+	w record.Workload, points []api.Point, o api.RecoverOptions, freeMemory func(host string) int64,
 ) (api.Point, error) {
 	fit := slices.Clone(points)
 	slices.SortStableFunc(fit, func(a, b api.Point) int { return b.Compare(a.Point) })
@@ -101,7 +101,7 @@ func ChoosePoint(
 	}
 	best := fit[0]
 	for _, p := range fit {
-		if p.Compare(best.Point) == 0 && room(p.Host) > room(best.Host) {
+		if p.Compare(best.Point) == 0 && freeMemory(p.Host) > freeMemory(best.Host) {
 			best = p
 		}
 	}

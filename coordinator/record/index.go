@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// index finds workloads without a look at all of them. It is not stored: Load makes it anew.
+// index finds workloads without a scan of all of them. It is not stored: Load makes it anew.
 type index struct {
 	owned     map[string][]string // by host, sorted; a list is replaced, never changed
 	protected map[string]bool

@@ -13,7 +13,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// maxMaintenances is how many the record keeps. The oldest that has ended makes room.
+// maxMaintenances is how many the record keeps. The oldest that has ended makes way for a new one.
 const maxMaintenances = 50
 
 // CordonFor is the reason for a cordon that drover set itself. drover never lifts a cordon that a person set.

@@ -115,7 +115,7 @@ func (t Step) apply(s *State, c meta) error {
 		return err
 	}
 	before := s.Migrations[m.ID]
-	others, waits := t.ofMates(s, before)
+	others, waits := t.ofOtherMembers(s, before)
 	if waits {
 		before.Ballot = &t
 		s.Migrations[m.ID] = before

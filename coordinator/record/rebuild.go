@@ -176,7 +176,7 @@ func (r *rebuilder) correct(name string, open *move) error {
 			return nil
 		}
 		w = Workload{Name: name, Spec: st.Spec, First: r.firstOf(st.Epoch), Created: r.c.time}
-		if last, epoch := r.lastSeen(name); open == nil && epoch > st.Epoch && (lives[st.State] != Started || r.points[name] > st.Epoch) {
+		if last, epoch := r.lastTrace(name); open == nil && epoch > st.Epoch && (lives[st.State] != Started || r.points[name] > st.Epoch) {
 			w.Owner, w.Epoch = cmp.Or(last, host), epoch
 			w.Spec.Revision = 0
 		} else if open == nil && r.FormatNow() >= 4 {
@@ -256,7 +256,7 @@ func (r *rebuilder) unclaimed() (names []string) {
 	all := slices.AppendSeq(slices.Collect(maps.Keys(r.trees)), maps.Keys(r.points))
 	slices.Sort(all)
 	for _, name := range slices.Compact(all) {
-		_, epoch := r.lastSeen(name)
+		_, epoch := r.lastTrace(name)
 		if _, known := r.Workloads[name]; !known && (epoch > r.Retired || r.IsUnclaimed(name)) {
 			names, r.Format = append(names, name), max(r.Format, RevisionsFormat) // no other coordinator is left to read it
 		}

@@ -23,7 +23,7 @@ func (r *rebuilder) unaccounted(off []string) error {
 		if st.Epoch >= max(r.Workloads[name].Epoch, r.points[name]) && lives[st.State] == Started {
 			continue
 		}
-		host, epoch := r.lastSeen(name)
+		host, epoch := r.lastTrace(name)
 		if _, member := r.Hosts[host]; host != "" && !member && epoch > max(st.Epoch, r.Workloads[name].Epoch) && !slices.Contains(off, host) {
 			return errs.New(errs.Refused, "%s has gone to host %s, which this record does not know", name, host).
 				WithNext("add --host %s=ADDRESS, or switch it off and add --off %[1]s", host)

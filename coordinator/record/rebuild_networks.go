@@ -61,9 +61,9 @@ func (r *rebuilder) correctTunnels() {
 	}
 }
 
-// standing ranks a workload's claim to its address and its ports; the lowest wins. A living tree proves that the lost
+// claimRank ranks a workload's claim to its address and its ports; the lowest wins. A living tree proves that the lost
 // record has granted them. What only this record says may have been given up long ago.
-func (r *rebuilder) standing(w Workload) int {
+func (r *rebuilder) claimRank(w Workload) int {
 	switch st, has := r.trees[w.Name][w.Owner]; {
 	case !w.Ended():
 		return 0
@@ -76,7 +76,7 @@ func (r *rebuilder) standing(w Workload) int {
 // correctRoutes leaves each address of a network, and each published port, to one workload.
 func (r *rebuilder) correctRoutes() {
 	all := slices.SortedFunc(maps.Values(r.Workloads), func(a, b Workload) int {
-		return cmp.Or(cmp.Compare(r.standing(a), r.standing(b)), cmp.Compare(b.First, a.First), strings.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(r.claimRank(a), r.claimRank(b)), cmp.Compare(b.First, a.First), strings.Compare(a.Name, b.Name))
 	})
 	addresses, ports := map[string]string{}, map[workload.Port]string{}
 	for _, w := range all {

@@ -16,18 +16,18 @@ import (
 // are those of all.
 
 // SetOf returns the other workloads of w's set, by name, wherever they are.
-func (s *State) SetOf(w Workload) (mates []Workload) {
+func (s *State) SetOf(w Workload) (members []Workload) {
 	set := w.Labels[api.SetLabel]
 	if set == "" {
 		return nil
 	}
 	for _, other := range s.Workloads {
 		if other.Name != w.Name && other.Labels[api.SetLabel] == set {
-			mates = append(mates, other)
+			members = append(members, other)
 		}
 	}
-	slices.SortFunc(mates, func(a, b Workload) int { return strings.Compare(a.Name, b.Name) })
-	return mates
+	slices.SortFunc(members, func(a, b Workload) int { return strings.Compare(a.Name, b.Name) })
+	return members
 }
 
 // applyToSet admits the migrations of all members, or none, and labels the members as one set.
@@ -104,31 +104,31 @@ func (s *State) Joining(name string, others []string) (l Label) {
 }
 
 // Mates returns the migrations that share m's verdict and have not ended.
-func (s *State) Mates(m Migration) (mates []Migration) {
+func (s *State) Mates(m Migration) (members []Migration) {
 	for _, id := range m.With {
-		if mate, ok := s.Migrations[id]; ok && !mate.Phase.Final() {
-			mates = append(mates, mate)
+		if member, ok := s.Migrations[id]; ok && !member.Phase.Final() {
+			members = append(members, member)
 		}
 	}
-	return mates
+	return members
 }
 
-// ofMates returns the steps that the other members of m's set take in the same entry as t. waits is true if t has to
+// ofOtherMembers returns the steps that the other members of m's set take in the same entry as t. waits is true if t has to
 // wait for one of them.
-func (t Step) ofMates(s *State, m Migration) (steps []Step, waits bool) {
+func (t Step) ofOtherMembers(s *State, m Migration) (steps []Step, waits bool) {
 	has := func(ev migration.Event) bool { return slices.Contains(t.Events, ev) }
-	for _, mate := range s.Mates(m) {
+	for _, member := range s.Mates(m) {
 		switch {
 		case has(migration.EvAbort), has(migration.EvReclaim) && !t.Alone:
 			steps = append(steps, Step{
-				Migration: mate.ID, From: mate.Phase, Epoch: s.Workloads[mate.Workload].Epoch, Events: t.Events[len(t.Events)-1:],
+				Migration: member.ID, From: member.Phase, Epoch: s.Workloads[member.Workload].Epoch, Events: t.Events[len(t.Events)-1:],
 				Reason: "it moves with " + m.Workload + ": " + t.Reason, Next: t.Next, Code: t.Code, Note: WithSet,
 			})
 		case !has(migration.EvFreeze) && !has(migration.EvCommit):
-		case mate.Ballot == nil:
+		case member.Ballot == nil:
 			return nil, true
 		default:
-			steps = append(steps, *mate.Ballot)
+			steps = append(steps, *member.Ballot)
 		}
 	}
 	return steps, false
@@ -178,11 +178,11 @@ func (m Migration) sourceIsGone(answers []api.Answer) bool {
 func (r *rebuilder) setCommitted(m *move) (committed bool) {
 	all := r.moves()
 	for _, id := range r.Migrations[m.Migration].With {
-		mate := all[id]
-		if mate != nil && mate.heard(migration.Reclaim) {
+		member := all[id]
+		if member != nil && member.heard(migration.Reclaim) {
 			return false
 		}
-		committed = committed || mate != nil && mate.heard(migration.Commit)
+		committed = committed || member != nil && member.heard(migration.Commit)
 	}
 	return committed
 }

@@ -57,7 +57,7 @@ type State struct {
 	Discards []Discard `json:"discards,omitempty" since:"5"`
 	// Backups is nil unless they are scheduled. It is replaced, not changed.
 	Backups *api.BackupSchedule `json:"backups,omitempty" since:"5"`
-	// Unmanaged are the rules for services that are no workloads. Its lists are replaced, not changed.
+	// Unmanaged are the rules for services that are not workloads. Its lists are replaced, not changed.
 	Unmanaged api.UnmanagedRules `json:"unmanaged,omitzero" since:"7"`
 	Routing   Routing            `json:"routing,omitzero" since:"8"`
 

@@ -82,7 +82,7 @@ func (s *State) Reconstruct(name string, surveys map[string]workerapi.Survey, of
 	}
 	w := Workload{Name: name, First: 1, Life: Lost, Created: now, Branch: now}
 	host, st := r.newestTree(name)
-	last, epoch := r.lastSeen(name)
+	last, epoch := r.lastTrace(name)
 	switch open := moves[name]; {
 	case open != nil:
 		w.Spec = open.Spec
@@ -129,9 +129,9 @@ func (r *rebuilder) onlyTree(host string, st workload.Status) error {
 	return nil
 }
 
-// lastSeen returns the newest place of a workload that hosts have a trace of: a restore point, a migration that was
+// lastTrace returns the newest place of a workload that hosts have a trace of: a restore point, a migration that was
 // committed, or a fenced tree.
-func (r *rebuilder) lastSeen(name string) (host string, epoch migration.Epoch) {
+func (r *rebuilder) lastTrace(name string) (host string, epoch migration.Epoch) {
 	saw := func(h string, e migration.Epoch) {
 		if e > epoch {
 			host, epoch = h, e

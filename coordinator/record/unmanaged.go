@@ -11,7 +11,7 @@ import (
 // UnmanagedFormat is the first format that has rules for unmanaged services.
 const UnmanagedFormat = 7
 
-// UnmanagedSet changes the rules for services that are no workloads.
+// UnmanagedSet changes the rules for services that are not workloads.
 type UnmanagedSet struct {
 	api.UnmanagedChange
 }

@@ -2,15 +2,15 @@ package mutations
 
 const (
 	takeovers = "coordinator/record/takeover.go"
-	strangers = "coordinator/internal/lifecycle/strangers.go"
+	unclaimed = "coordinator/internal/lifecycle/unknown.go"
 )
 
 func init() { breakages = append(breakages, disasterBreakages...) }
 
 var disasterBreakages = []breakage{
-	{"disasters: a record that is behind its hosts gives a new epoch", []edit{{strangers, "return l.fleet.Behind(w)", "_ = w\nreturn nil"}},
+	{"disasters: a record that is behind its hosts gives a new epoch", []edit{{unclaimed, "return l.fleet.Behind(w)", "_ = w\nreturn nil"}},
 		"./coordinator -run BehindItsHosts"},
-	{"disasters: a new workload gets the name of an unknown tree", []edit{{strangers, "if t.Epoch > retired || lives && l.stillLives(ctx, t) {", "if false && lives && t.Epoch > retired {"}},
+	{"disasters: a new workload gets the name of an unknown tree", []edit{{unclaimed, "if t.Epoch > retired || lives && l.stillLives(ctx, t) {", "if false && lives && t.Epoch > retired {"}},
 		"./coordinator -run UnknownTree"},
 	{"disasters: a takeover does not wait for a silent host", []edit{{"coordinator/internal/takeover/takeover.go", "if len(unheard) > 0 {", "if false {"}},
 		"./coordinator -run UnknownTree"},

@@ -40,7 +40,7 @@ var switchedFaults = []switched{
 		{supervisors + "guard.go", "return !u.loaded || ", "return FAULT || !u.loaded || "}},
 		drawing{"web,store", "^migrate: web --to ~web --probation 300ms$|^package-upgrade", 2,
 			`^0s package[^;]*~[^;]*;[^;]*migrate.*300ms;`, "60s"}, "10: a package's start of"},
-	{"a removed host cannot join again", []edit{{"cmd/drover/cmd_join.go", "case standing == setup.IsMember:", "case FAULT, standing == setup.IsMember:"}},
+	{"a removed host cannot join again", []edit{{"cmd/drover/cmd_join.go", "case membership == setup.IsMember:", "case FAULT, membership == setup.IsMember:"}},
 		drawing{"draft", "^host rm", 1,
 			``, "60s"}, "9: .* has joined, and is no member"},
 }

@@ -41,6 +41,6 @@ var pointBreakages = []breakage{
 	{"points: they leave against --to", []edit{{pointsLeave, " || !allowed(w, h.Name)", ""}}, decisions},
 	{"points: rm deletes a lost workload's last ones without --force", []edit{{"coordinator/internal/lifecycle/points.go", "if len(hosts) == 0 || there", "if true || there"}},
 		"./coordinator -run OnlyCopy"},
-	{"points: rm deletes the files of a tree that a recovery has outlived", []edit{{"coordinator/internal/lifecycle/remove.go", " || outlived(w, left)", ""}},
+	{"points: rm deletes the files of a tree that a recovery has outlived", []edit{{"coordinator/internal/lifecycle/remove.go", " || superseded(w, left)", ""}},
 		"./coordinator/internal/lifecycle"},
 }

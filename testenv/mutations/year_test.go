@@ -50,7 +50,7 @@ var oldFaults = []breakage{
 	{"ok-to-stop overlooks the only restore points, which a drain leaves behind", []edit{
 		{"coordinator/internal/maintenances/stopcheck.go", "if len(points) > 0 {", "if false {"},
 		{"coordinator/internal/protection/orders.go", "Cordoned: h.Cordoned, ", ""},
-		{"coordinator/internal/protection/leaving.go", "judged: h.Cordoned", "judged: true"}},
+		{"coordinator/internal/protection/leaving.go", "checked: h.Cordoned", "checked: true"}},
 		drawn("job", "ok-to-stop|label.*|operator.*|host.keep|group.rm|cluster.unmanaged")},
 	{"a restart ends an adopted workload", []edit{
 		{lives, "case w.Life != record.Starting && follows(w, st):", "case false:"},

@@ -157,14 +157,14 @@ func (s *Server) serveQuestion(w http.ResponseWriter, r *http.Request) {
 	p := s.newPage(r)
 	q, err := s.prepare(ctx, r, p)
 	if err == nil {
-		err = q.foresee(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.URL.Query(), s.options.Moves})
+		err = q.dryRun(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.URL.Query(), s.options.Moves})
 	}
 	p.Detail = q
 	s.render(w, p, "question", err)
 }
 
-// foresee asks what the action would do, if the cluster can tell.
-func (q *question) foresee(ctx context.Context, o order) (err error) {
+// dryRun asks what the action would do, if the cluster can tell.
+func (q *question) dryRun(ctx context.Context, o order) (err error) {
 	switch q.Name {
 	case "drain":
 		var report api.DrainReport
@@ -176,7 +176,7 @@ func (q *question) foresee(ctx context.Context, o order) (err error) {
 			q.Effect = coldEffect
 		}
 	case "recover":
-		q.Recover, err = foreseeRecovery(ctx, o)
+		q.Recover, err = dryRunRecovery(ctx, o)
 	}
 	return err
 }

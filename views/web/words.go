@@ -106,7 +106,7 @@ func tone(state any) string {
 	return "busy"
 }
 
-// reasonTone colours a reason as drover health would judge it.
+// reasonTone colours a reason as drover health would rate it.
 func reasonTone(r reason.Reason) string {
 	if s := overview.SeverityOf(r, time.Now()); s != api.HealthOK {
 		return tone(s)

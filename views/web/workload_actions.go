@@ -91,7 +91,7 @@ type recovery struct {
 	Silent    string
 }
 
-func foreseeRecovery(ctx context.Context, o order) (*recovery, error) {
+func dryRunRecovery(ctx context.Context, o order) (*recovery, error) {
 	w, err := o.Workload(ctx, o.name)
 	if err != nil {
 		return nil, err

@@ -122,7 +122,7 @@ type HostFacts struct {
 	Stores      *Stores         `json:"stores,omitempty"`
 	Kept        []Kept          `json:"kept,omitempty"` // the page cache, by workload
 	Points      []KeptPoints    `json:"points,omitempty" since:"2"`
-	PointsFull  bool            `json:"points_full,omitempty" since:"2"` // no room for another workload's restore points
+	PointsFull  bool            `json:"points_full,omitempty" since:"2"` // no space for another workload's restore points
 	DiskFree    int64           `json:"disk_free"`                       // bytes, of the state directory
 	Load1       float64         `json:"load1"`
 	SetAside    []SetAside      `json:"set_aside,omitempty" since:"2"`
@@ -147,7 +147,7 @@ type HostFacts struct {
 	Problems []reason.Reason `json:"problems,omitempty" since:"9"`
 }
 
-// Stores is a host's room for page stores, if that differs from its free memory.
+// Stores is a host's capacity for page stores, if that differs from its free memory.
 type Stores struct {
 	Limit  int64 `json:"limit,omitempty"` // total bytes of memory allowed; 0 is no limit
 	Memory int64 `json:"memory"`          // bytes of memory that are left
@@ -172,7 +172,7 @@ type Kept struct {
 	Until    time.Time       `json:"until"` // expiry; it may be evicted earlier
 }
 
-// Room returns the host's room for incoming trees.
+// Room returns the host's capacity for incoming trees.
 func (f HostFacts) Room() workload.Room {
 	r := workload.Room{Memory: f.MemoryFree, Store: f.MemoryFree}
 	if f.Stores != nil {

@@ -10,7 +10,7 @@ import (
 // Remains is a Survey of one workload.
 type Remains struct {
 	Survey
-	Frozen bool `json:"frozen,omitempty"` // its tree has outlived its lease
+	Frozen bool `json:"frozen,omitempty"` // its tree was frozen because its lease expired
 }
 
 // MaxBackupPiece bounds BackupPiece.Data, in bytes.

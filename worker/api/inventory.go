@@ -70,7 +70,7 @@ type Inventory struct {
 	// Copies says that the tree cannot move without copies of its programs (package programs).
 	Copies bool  `json:"programs_that_come_along,omitempty" since:"3,needed"`
 	Root   *Root `json:"root,omitempty" since:"3"` // nil unless the root can be copied
-	// Lends is Copies for an adopted tree.
+	// Lends has the meaning of Copies, for an adopted tree.
 	Lends bool `json:"programs_that_are_lent,omitempty" since:"6,needed"`
 	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
 	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`

@@ -44,7 +44,7 @@ func serveLogs(rw http.ResponseWriter, r *http.Request, w Worker) {
 			rpc.WriteError(rw, err)
 			return
 		}
-		panic(http.ErrAbortHandler) //nolint:forbidigo // net/http's way to cut an answer off, so that it does not look whole
+		panic(http.ErrAbortHandler) //nolint:forbidigo // net/http's way to cut an answer off, so that the client sees it is incomplete
 	}
 }
 

@@ -50,18 +50,18 @@ const (
 
 // policyDefaults are the option values that a policy implies.
 type policyDefaults struct {
-	strict    bool
-	patience  time.Duration
-	throttle  int
-	rounds    int
-	bandwidth int64
+	strict       bool
+	quietTimeout time.Duration
+	throttle     int
+	rounds       int
+	bandwidth    int64
 }
 
 var policies = map[migration.Policy]policyDefaults{
 	// A quarter of a gigabit is little on today's links, and a GiB still moves within a minute.
-	migration.Gentle:   {strict: true, patience: 30 * time.Second, rounds: 8, bandwidth: 32e6},
+	migration.Gentle:   {strict: true, quietTimeout: 30 * time.Second, rounds: 8, bandwidth: 32e6},
 	migration.Fast:     {rounds: 16, bandwidth: Unlimited},
-	migration.MustMove: {patience: 5 * time.Second, throttle: MaxThrottle, rounds: 16, bandwidth: Unlimited},
+	migration.MustMove: {quietTimeout: 5 * time.Second, throttle: MaxThrottle, rounds: 16, bandwidth: Unlimited},
 }
 
 // Resolved returns o with its policy's defaults filled in, as a migration's record stores it. Idempotent.
@@ -74,7 +74,7 @@ func (o MoveOptions) Resolved() MoveOptions {
 		o.DowntimeStrict = &b.strict
 	}
 	if o.Patience == nil {
-		o.Patience = &b.patience
+		o.Patience = &b.quietTimeout
 	}
 	if o.Throttle == nil {
 		o.Throttle = &b.throttle

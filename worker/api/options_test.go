@@ -17,7 +17,7 @@ func TestAPolicyIsOnlyDefaults(t *testing.T) {
 		asked               api.MoveOptions
 		strict              bool
 		throttle, maxRounds int
-		patience            time.Duration
+		quietTimeout        time.Duration
 		bandwidth           int64
 	}{
 		{"nothing asked for", api.MoveOptions{}, false, 0, 16, 0, api.Unlimited},
@@ -29,7 +29,7 @@ func TestAPolicyIsOnlyDefaults(t *testing.T) {
 		{"fast, but slowed down", api.MoveOptions{Throttle: new(50), MaxRounds: 3, Bandwidth: 5}, false, 50, 3, 0, 5},
 	} {
 		got := c.asked.Resolved()
-		if *got.DowntimeStrict != c.strict || *got.Throttle != c.throttle || got.MaxRounds != c.maxRounds || *got.Patience != c.patience || got.Bandwidth != c.bandwidth {
+		if *got.DowntimeStrict != c.strict || *got.Throttle != c.throttle || got.MaxRounds != c.maxRounds || *got.Patience != c.quietTimeout || got.Bandwidth != c.bandwidth {
 			t.Errorf("%s: %+v (strict %v, throttle %d, patience %s)", c.why, got, *got.DowntimeStrict, *got.Throttle, *got.Patience)
 		}
 		if again := got.Resolved(); !reflect.DeepEqual(again, got) {

@@ -136,7 +136,7 @@ type KeptPoints struct {
 	Order    uint64    `json:"order,omitempty" since:"5"`  // of the newest
 	Until    time.Time `json:"until,omitzero" since:"5"`   // the latest of all
 	KeyID    string    `json:"key_id,omitempty" since:"5"` // of the newest
-	// Evicted and Offsite are zero if no point was removed for want of room, and if none is to go off-site.
+	// Evicted and Offsite are zero if no point was removed for lack of space, and if none is to go off-site.
 	Evicted Evicted       `json:"evicted,omitzero" since:"5"`
 	Offsite OffsiteStatus `json:"offsite,omitzero" since:"5"`
 	// Started and Branch are those of the newest.
@@ -144,7 +144,7 @@ type KeptPoints struct {
 	Branch  time.Time `json:"branch,omitzero" since:"9"`
 }
 
-// Evicted counts the points that a host has removed for want of room, though their rule would keep them.
+// Evicted counts the points that a host has removed for lack of space, though their rule would keep them.
 type Evicted struct {
 	Count int       `json:"count"` // since the last pause of a day between two of them
 	Last  time.Time `json:"last"`  // when the last one was removed

@@ -72,7 +72,7 @@ type Calls interface {
 	// FetchPoint copies an off-site point to this host, where Worker.Points then lists it. A repeated call copies only
 	// what is missing.
 	FetchPoint(ctx context.Context, name string, from PointRef, progress func(Copied) error) error
-	// VerifyOffsite reads all of a workload's points at a target. Damage is no error: OffsitePoints then lists it.
+	// VerifyOffsite reads all of a workload's points at a target. Damage is not an error: OffsitePoints then lists it.
 	VerifyOffsite(ctx context.Context, name string, at PointRef, progress func(Copied) error) error
 	// PointFiles lists or copies files of a point.
 	PointFiles(ctx context.Context, name string, from PointRef, q FilesQuery, send func(FilesPiece) error) error
@@ -85,7 +85,7 @@ type Calls interface {
 
 	// Calls for finding unmanaged services and outdated programs, without changing them.
 
-	// Unmanaged lists the services that are no workloads, also the host's own, by name.
+	// Unmanaged lists the services that are not workloads, also the host's own, by name.
 	Unmanaged(ctx context.Context) ([]Service, error)
 	// ExamineAll is Examine for several trees, so that it also finds their ties to each other. It calls f once
 	// for each, in any order.
@@ -95,7 +95,7 @@ type Calls interface {
 
 	// Calls for transit traffic in cluster networks.
 
-	// Passing returns what goes through the host for workloads that are elsewhere.
+	// Passing returns the host's transit traffic: the connections that it forwards for workloads on other hosts.
 	Passing(ctx context.Context, q PassingQuery) ([]routes.Passing, error)
 	// Reset resets connections of a workload on the host, at both ends. Those that it does not have are no error.
 	Reset(ctx context.Context, workload string, connections []routes.Connection) error

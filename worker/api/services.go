@@ -41,7 +41,7 @@ type RearmRequest struct {
 	Confirm bool   `json:"confirm,omitempty"`
 }
 
-// Disarmed describes such a unit, and the data that it would start on.
+// Disarmed describes a unit that its host may not start because the workload has moved away, and the data that it would start on.
 type Disarmed struct {
 	Unit     string     `json:"unit"`
 	Workload string     `json:"workload,omitempty"` // that took it away, if the host still knows

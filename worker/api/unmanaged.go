@@ -14,7 +14,7 @@ const (
 	ServiceTree      ServiceKind = "tree"      // of a workload that the record lacks; only a coordinator can tell
 )
 
-// Service is something that runs on a host, and is no workload.
+// Service is something that runs on a host, and is not a workload.
 type Service struct {
 	// Name is "nginx.service" for a unit, "podman:web" for a container, and "python3:8000" for a program and its first port.
 	Name  string      `json:"name"`
@@ -25,7 +25,7 @@ type Service struct {
 	Find workload.Find `json:"find,omitzero"`
 }
 
-// Examined is the doctor's look at one tree that is not adopted.
+// Examined is the doctor's inspection of one tree that is not adopted.
 type Examined struct {
 	Name      string    `json:"name"` // the spec's
 	Inventory Inventory `json:"inventory,omitzero"`

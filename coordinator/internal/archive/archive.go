@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	listWithin = 2 * time.Minute
-	lookWithin = 10 * time.Second // for a list that the answer can do without
-	mostTried  = 3                // hosts that fail to reach a target, before it counts as unreachable
+	listWithin         = 2 * time.Minute
+	optionalListWithin = 10 * time.Second // for a list that the answer can do without
+	mostTried          = 3                // hosts that fail to reach a target, before it counts as unreachable
 )
 
 // Archive is a leader's access to off-site points and to the files of points.
@@ -86,7 +86,7 @@ func (a *Archive) Points(ctx context.Context, name string) (api.PointList, error
 	if err != nil || target == "" {
 		return list, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	ctx, cancel := context.WithTimeout(ctx, optionalListWithin)
 	defer cancel()
 	all, _, failed := a.list(ctx, w, target, "")
 	if failed != nil {

@@ -93,7 +93,7 @@ func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point,
 	if at.IsZero() && than.Epoch == w.Epoch && a.fleet.OffsiteReports(w.Name, target)[than.Host].Target != "" { // off-site points come from there
 		return than, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	ctx, cancel := context.WithTimeout(ctx, optionalListWithin)
 	defer cancel()
 	far, err := a.Find(ctx, w, target, at, to)
 	if err != nil && errs.KindOf(err) != errs.NotFound {

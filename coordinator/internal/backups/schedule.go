@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	lookEvery   = 10 * time.Second
+	checkEvery  = 10 * time.Second
 	retryAfter  = time.Minute
 	storeWithin = 5 * time.Minute
 	chosenHosts = 2 // if the schedule names none
@@ -47,7 +47,7 @@ func basis(s *record.State) [sha256.Size]byte {
 // Run sends the scheduled backups until ctx is done. A new leader begins with one.
 func (b *Backups) Run(ctx context.Context) {
 	base.RunAll(ctx, b.found, func(ctx context.Context) {
-		for wait.Sleep(ctx, lookEvery) {
+		for wait.Sleep(ctx, checkEvery) {
 			if err := b.round(ctx, false); err != nil && ctx.Err() == nil {
 				b.node.Log.Warn("a backup of the record is not stored on all its hosts", "error", err)
 			}

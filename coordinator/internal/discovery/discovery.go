@@ -26,7 +26,7 @@ const (
 	hostsAtOnce = 32
 )
 
-// Discovery is a leader's view of the services that are no workloads.
+// Discovery is a leader's view of the services that are not workloads.
 type Discovery struct {
 	node  *base.Node
 	fleet *fleet.Fleet

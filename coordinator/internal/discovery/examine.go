@@ -17,10 +17,10 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// examinedAtOnce is how many hosts Discover has the doctor look at together, and how many sets of each are judged.
+// examinedAtOnce is how many hosts Discover has the doctor inspect together, and how many sets of each are checked.
 const examinedAtOnce = 4
 
-// Discover is Unmanaged with the doctor's word on each service.
+// Discover is Unmanaged with the doctor's findings for each service.
 func (d *Discovery) Discover(ctx context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
 	all, err := d.Unmanaged(ctx, q)
 	if err != nil {
@@ -32,18 +32,18 @@ func (d *Discovery) Discover(ctx context.Context, q api.UnmanagedQuery) ([]api.U
 			return known || slices.ContainsFunc(s.Left, func(f record.LeftFiles) bool { return f.Name == name && f.Host != host })
 		})
 	})
-	var looks errgroup.Group
-	looks.SetLimit(examinedAtOnce)
+	var inspections errgroup.Group
+	inspections.SetLimit(examinedAtOnce)
 	for _, u := range all {
-		looks.Go(func() error { d.examine(ctx, u); return ctx.Err() })
+		inspections.Go(func() error { d.examine(ctx, u); return ctx.Err() })
 	}
-	return all, looks.Wait()
+	return all, inspections.Wait()
 }
 
 // examine fills in the services of one host.
 func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 	var specs []workload.Spec
-	byName, seen := map[string]*api.Service{}, map[string]workerapi.Inventory{}
+	byName, inspected := map[string]*api.Service{}, map[string]workerapi.Inventory{}
 	for i := range u.Services {
 		switch s := &u.Services[i]; {
 		case s.Spec != nil:
@@ -68,27 +68,27 @@ func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 			case e.Error != "":
 				give(s, api.WayUnknown, u.Host, e.Error, e.Next)
 			default:
-				seen[e.Name] = e.Inventory
+				inspected[e.Name] = e.Inventory
 			}
 			return nil
 		})
 	}
 	for name, s := range byName {
-		if _, ok := seen[name]; !ok && s.Moves == "" {
+		if _, ok := inspected[name]; !ok && s.Moves == "" {
 			err := cmp.Or(err, error(errs.New(errs.Failed, "its host has not looked at it")))
 			give(s, api.WayUnknown, u.Host, err.Error(), errs.NextOf(err))
 		}
 	}
 	var sets errgroup.Group
 	sets.SetLimit(examinedAtOnce)
-	for _, names := range tied(seen, func(name string) bool {
+	for _, names := range tied(inspected, func(name string) bool {
 		if s := byName[name]; s != nil {
 			return !s.Kept && s.Spec != nil
 		}
 		w, err := d.node.Workload(name)
 		return err == nil && w.Owner == u.Host && !w.Ended()
 	}) {
-		sets.Go(func() error { d.judge(ctx, u.Host, names, byName, seen); return nil })
+		sets.Go(func() error { d.checkTargets(ctx, u.Host, names, byName, inspected); return nil })
 	}
 	_ = sets.Wait() // each has its error in its services
 }
@@ -101,9 +101,9 @@ func give(s *api.Service, way api.Way, host, why, fix string) {
 
 // tied parts the examined trees into those that must stay together, each part sorted. A part also has the workloads that
 // its trees are tied to. Only ties between trees that can move count.
-func tied(seen map[string]workerapi.Inventory, moves func(name string) bool) (parts [][]string) {
+func tied(inspected map[string]workerapi.Inventory, moves func(name string) bool) (parts [][]string) {
 	ties := map[string][]string{}
-	for name, inv := range seen {
+	for name, inv := range inspected {
 		for _, f := range inv.Findings {
 			if f.With != "" && moves(name) && moves(f.With) {
 				ties[name], ties[f.With] = append(ties[name], f.With), append(ties[f.With], name)
@@ -111,7 +111,7 @@ func tied(seen map[string]workerapi.Inventory, moves func(name string) bool) (pa
 		}
 	}
 	placed := map[string]bool{}
-	for _, first := range slices.Sorted(maps.Keys(seen)) {
+	for _, first := range slices.Sorted(maps.Keys(inspected)) {
 		var part []string
 		for next := []string{first}; len(next) > 0; next = next[1:] {
 			if name := next[0]; !placed[name] {
@@ -125,25 +125,25 @@ func tied(seen map[string]workerapi.Inventory, moves func(name string) bool) (pa
 	return parts
 }
 
-// judge asks targets whether they could take these trees and workloads together.
-func (d *Discovery) judge(ctx context.Context, host string, names []string, byName map[string]*api.Service, seen map[string]workerapi.Inventory) {
+// checkTargets asks targets whether they could take these trees and workloads together.
+func (d *Discovery) checkTargets(ctx context.Context, host string, names []string, byName map[string]*api.Service, inspected map[string]workerapi.Inventory) {
 	var trees []moves.Tree
 	var adopted []string
 	var set string
 	for _, name := range names {
-		if inv, ok := seen[name]; ok {
+		if inv, ok := inspected[name]; ok {
 			trees = append(trees, moves.Tree{Spec: *byName[name].Spec, Inventory: inv})
 		} else if w, err := d.node.Workload(name); err == nil {
 			adopted, set = append(adopted, name), cmp.Or(set, w.Labels[api.SetLabel])
 		}
 	}
-	outlook, err := d.moves.Foresee(ctx, host, trees, adopted)
+	prediction, err := d.moves.PredictDrain(ctx, host, trees, adopted)
 	for _, t := range trees {
 		s := byName[t.Spec.Name]
 		if len(names) > 1 {
 			s.With, s.Set = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == t.Spec.Name }), cmp.Or(set, names[0])
 		}
-		if s.Moves, s.To, s.Why = outlook.Way, outlook.To, outlook.Why[t.Spec.Name]; err != nil {
+		if s.Moves, s.To, s.Why = prediction.Way, prediction.To, prediction.Why[t.Spec.Name]; err != nil {
 			give(s, api.WayUnknown, host, err.Error(), errs.NextOf(err))
 		}
 	}

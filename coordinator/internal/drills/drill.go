@@ -1,5 +1,5 @@
 // Package drills rehearses recoveries: it has isolated copies restored from restore points and probed, and records how
-// that went. It owns the room that drills take on hosts. A drill lasts as long as its call. Start with Drills.
+// that went. It owns the capacity that drills reserve on hosts. A drill lasts as long as its call. Start with Drills.
 package drills
 
 import (
@@ -34,8 +34,8 @@ type Drills struct {
 	protection *protection.Protector
 	recovery   *recovery.Recovery
 
-	running base.Claims // the IDs of those under way
-	rooms   rooms
+	running      base.Claims // the IDs of those under way
+	reservations reservations
 }
 
 // New returns the Drills of a term that begins.
@@ -46,12 +46,12 @@ func New(
 }
 
 const (
-	lookForRoom = 500 * time.Millisecond // hosts say once a second what they have free
-	roomWithin  = 30 * time.Second       // for memory that no other drill has
-	hostWithin  = 10 * time.Second       // for a host with a point to answer
-	pointTries  = 10                     // for a point that is not just being replaced
-	restoreIn   = time.Hour              // bounds what a host takes besides the probes
-	endWithin   = 10 * time.Second       // for how a drill ended
+	capacityPoll   = 500 * time.Millisecond // hosts say once a second what they have free
+	capacityWithin = 30 * time.Second       // for memory that no other drill has
+	hostWithin     = 10 * time.Second       // for a host with a point to answer
+	pointTries     = 10                     // for a point that is not just being replaced
+	restoreIn      = time.Hour              // bounds what a host takes besides the probes
+	endWithin      = 10 * time.Second       // for how a drill ended
 )
 
 // Drill restores isolated copies of workloads from their restore points and reports the progress of each.
@@ -204,7 +204,7 @@ func (d *drill) runStages(ctx context.Context, workloads []record.Workload) {
 	})
 }
 
-// together drills workloads in parallel, as far as hosts have room, and waits for all. Their results start at index
+// together drills workloads in parallel, as far as hosts have capacity, and waits for all. Their results start at index
 // first. stage is nil unless they are part of a site.
 func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, stage *api.Group) {
 	var work sync.WaitGroup
@@ -263,7 +263,7 @@ func (d *drill) say(i int, r api.DrillResult) {
 	}
 }
 
-// one drills one workload: it chooses the point as a recovery would, waits for room on its host, and has it restored
+// one drills one workload: it chooses the point as a recovery would, waits for capacity on its host, and has it restored
 // there. If that host has no point to use by then, it chooses again.
 func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing, r *api.DrillResult) error {
 	for tries := 1; ; tries++ {
@@ -288,7 +288,7 @@ func (d *drill) awaitPoint(ctx context.Context, i int, w record.Workload, r api.
 			r.Waits = err.Error()
 			d.say(i, r)
 		}
-		if !wait.Sleep(ctx, lookForRoom) {
+		if !wait.Sleep(ctx, capacityPoll) {
 			return point, ctx.Err()
 		}
 	}
@@ -299,7 +299,7 @@ var errChoiceOutdated = errors.New("its restore points have changed")
 // at drills a workload on the host of a point.
 func (d *drill) at(ctx context.Context, i int, w record.Workload, point api.Point, p api.Probing, r *api.DrillResult) error {
 	r.Host = point.Host
-	leave, err := d.awaitRoom(ctx, i, w, point, *r)
+	leave, err := d.awaitCapacity(ctx, i, w, point, *r)
 	if err != nil {
 		return err
 	}
@@ -321,26 +321,26 @@ func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.P
 	return d.recovery.ChoosePoint(ctx, w, o)
 }
 
-// awaitRoom waits until a host has room for a workload's drill. It waits without limit while other drills run there,
-// and otherwise for roomWithin.
-func (d *drill) awaitRoom(
+// awaitCapacity waits until a host has capacity for a workload's drill. It waits without limit while other drills run there,
+// and otherwise for capacityWithin.
+func (d *drill) awaitCapacity(
 	ctx context.Context, i int, w record.Workload, p api.Point, r api.DrillResult,
 ) (leave func(), err error) {
 	need := d.recovery.PointNeed(w, p)
-	look := time.NewTicker(lookForRoom)
-	defer look.Stop()
+	poll := time.NewTicker(capacityPoll)
+	defer poll.Stop()
 	for since := time.Now(); ; {
 		h, err := d.status.Host(p.Host)
 		if err != nil {
 			return nil, err
 		}
-		leave, why, others := d.rooms.enter(h, w.Name, need)
+		leave, why, others := d.reservations.enter(h, w.Name, need)
 		switch {
 		case leave != nil:
 			return leave, nil
 		case others:
 			since = time.Now()
-		case time.Since(since) > roomWithin:
+		case time.Since(since) > capacityWithin:
 			return nil, errs.New(errs.Refused, "there is no room for it on %s", why).
 				WithNext("free some memory there, or have its points kept on another host")
 		}
@@ -349,7 +349,7 @@ func (d *drill) awaitRoom(
 			d.say(i, r)
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -381,7 +381,7 @@ func (d *drill) restore(
 		if err == nil || errs.KindOf(err) != errs.Conflict || tries == pointTries {
 			return report, err
 		}
-		if !wait.Sleep(ctx, lookForRoom) {
+		if !wait.Sleep(ctx, capacityPoll) {
 			return report, ctx.Err()
 		}
 	}

@@ -27,8 +27,8 @@ type presence struct {
 	// trees indexes the reported statuses by workload and host, to avoid scanning all reports.
 	trees map[string]map[string]*workload.Status
 	// points indexes the reported restore points in the same way.
-	points   map[string]map[string]workerapi.KeptPoints
-	speakers map[string]*speakers // by host
+	points    map[string]map[string]workerapi.KeptPoints
+	instances map[string]*instances // by host
 	// taking are the workloads of which a host has said that it takes points, or pins their services; by host.
 	taking map[string][]string
 	// answers overrule heartbeats, by host and workload; see answers.go.
@@ -48,7 +48,7 @@ type Report struct {
 
 func newPresence(now time.Time) *presence {
 	return &presence{Since: now, said: map[string]Report{}, trees: map[string]map[string]*workload.Status{},
-		points: map[string]map[string]workerapi.KeptPoints{}, speakers: map[string]*speakers{},
+		points: map[string]map[string]workerapi.KeptPoints{}, instances: map[string]*instances{},
 		taking: map[string][]string{}, answers: map[string]map[string]answer{}}
 }
 
@@ -58,11 +58,11 @@ func (p *presence) Hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	host := hb.Facts.Name
-	if p.speakers[host] == nil {
-		p.speakers[host] = &speakers{}
+	if p.instances[host] == nil {
+		p.instances[host] = &instances{}
 	}
-	settled = p.speakers[host].hear(hb.Facts, at)
-	if p.speakers[host].distrust() > 0 {
+	settled = p.instances[host].hear(hb.Facts, at)
+	if p.instances[host].distrust() > 0 {
 		why := twoMachines(host)
 		return false, errs.New(errs.Conflict, "%s", why.Text).WithNext("%s", why.Command)
 	}
@@ -93,7 +93,7 @@ func (p *presence) Hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 func (p *presence) doubled(host string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.speakers[host]
+	s := p.instances[host]
 	return s != nil && s.distrust() > 0
 }
 
@@ -101,7 +101,7 @@ func (p *presence) doubled(host string) bool {
 func (p *presence) Boot(host string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s := p.speakers[host]; s != nil && s.distrust() == 0 && s.now.boot == s.believed {
+	if s := p.instances[host]; s != nil && s.distrust() == 0 && s.now.boot == s.believed {
 		return s.believed
 	}
 	return ""
@@ -127,7 +127,7 @@ func (p *presence) Forget(host string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.forgetLocked(host)
-	delete(p.speakers, host)
+	delete(p.instances, host)
 	delete(p.answers, host)
 }
 

@@ -13,14 +13,14 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// permitting wraps a worker. When it opens a source's session, it adds the certificate for sending the pages.
-type permitting struct {
+// workerClient wraps a worker. When it opens a source's session, it adds the certificate for sending the pages.
+type workerClient struct {
 	workerapi.Calls
 	fleet *Fleet
 	host  string
 }
 
-func (p permitting) Open(ctx context.Context, req workerapi.OpenRequest) (st workerapi.SessionState, err error) {
+func (p workerClient) Open(ctx context.Context, req workerapi.OpenRequest) (st workerapi.SessionState, err error) {
 	if req.Role == migration.Source {
 		if req.Permit, err = p.fleet.permit(req); err != nil {
 			return st, err
@@ -77,10 +77,10 @@ func (f *Fleet) StateOn(ctx context.Context, host, name string) (workload.State,
 // Worker reaches a host's worker. A source that it opens gets the certificate of its transfer.
 func (f *Fleet) Worker(h record.Host) workerapi.Calls {
 	if f.reach != nil {
-		return permitting{workerapi.CallsOf(f.reach(f.node.Pool, h)), f, h.Name}
+		return workerClient{workerapi.CallsOf(f.reach(f.node.Pool, h)), f, h.Name}
 	}
 	client := f.node.Pool.HTTP(h.Address, pki.Worker(h.Name).String())
-	return permitting{workerapi.CallsOf(workerapi.NewClient(generation.Stamped(client, f.node.Generation()))), f, h.Name}
+	return workerClient{workerapi.CallsOf(workerapi.NewClient(generation.Stamped(client, f.node.Generation()))), f, h.Name}
 }
 
 // Facts returns the host's last reported facts, or asks the host if it has not reported to this leader yet.

@@ -126,7 +126,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	}
 	rc.lifecycle.StartBooted(asking)
 	rc.lifecycle.Revise(outdated)
-	rc.moves.EndStrays(host, hb)
+	rc.moves.EndOrphanSessions(host, hb)
 	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // also if it names a workload many times
 }
 

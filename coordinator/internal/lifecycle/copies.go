@@ -88,7 +88,7 @@ func (l *Lifecycle) recordOwnerExit(ctx context.Context, w record.Workload, o ap
 	}
 	switch {
 	case err == nil && fleet.Ended(state):
-		if err := l.Cede(ctx, w, o.Host, false); err != nil {
+		if err := l.Relinquish(ctx, w, o.Host, false); err != nil {
 			return err
 		}
 	case err != nil && w.Ended() && !w.MayRestart():

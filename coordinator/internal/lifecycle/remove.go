@@ -207,12 +207,12 @@ func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners 
 // because no other host has received them since. Files left by a tree that moved away are older than the owner's, if
 // the owner has any and has got them by moves alone.
 func mayBeLast(w record.Workload, left, owners workload.Status) bool {
-	return left.State != workload.Fenced || owners.Epoch < left.Epoch || outlived(w, left)
+	return left.State != workload.Fenced || owners.Epoch < left.Epoch || superseded(w, left)
 }
 
-// outlived reports whether a workload was recovered or started anew after the epoch of a fenced tree, whose files may
+// superseded reports whether a workload was recovered or started anew after the epoch of a fenced tree, whose files may
 // then have writes that exist nowhere else.
-func outlived(w record.Workload, left workload.Status) bool {
+func superseded(w record.Workload, left workload.Status) bool {
 	return left.State == workload.Fenced && (left.Epoch < w.Line || w.Recovery != nil && left.Epoch < w.Recovery.Epoch)
 }
 
@@ -274,7 +274,7 @@ func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string
 		from := len(stays.Files)
 		keep(stays, on, left.Spec, w.Owner != "" && left.Epoch < w.Epoch && !w.FilesUnsure)
 		for i := range stays.Files[from:] {
-			stays.Files[from+i].Outlived = outlived(w, left)
+			stays.Files[from+i].Outlived = superseded(w, left)
 		}
 		if left.Root != "" && !l.fleet.Older(on) {
 			stays.Roots = append(stays.Roots, on)

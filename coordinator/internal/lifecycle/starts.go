@@ -161,12 +161,12 @@ func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target strin
 	return nil
 }
 
-// cedeWithin bounds a host's answer to Cede.
-const cedeWithin = 30 * time.Second
+// relinquishWithin bounds how long Relinquish waits for the host.
+const relinquishWithin = 30 * time.Second
 
-// Cede asks the owner of an ended workload not to start it again. It runs before the workload is given to another host.
+// Relinquish asks the owner of an ended workload not to start it again. It runs before the workload is given to another host.
 // If the owner may restart it, it must answer, unless the caller has declared it off.
-func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouched bool) error {
+func (l *Lifecycle) Relinquish(ctx context.Context, w record.Workload, to string, vouched bool) error {
 	host, removed := l.node.Host(w.Owner)
 	if removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
 		return nil // a host that was removed is off
@@ -176,7 +176,7 @@ func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouc
 		return nil
 	}
 	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, cedeWithin)
+		ctx, cancel := context.WithTimeout(ctx, relinquishWithin)
 		defer cancel()
 		err = owner.Cede(ctx, w.Name)
 	}

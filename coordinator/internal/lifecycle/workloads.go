@@ -87,7 +87,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 		if err := l.NoOther(ctx, w, req.Host); err != nil {
 			return api.Workload{}, err
 		}
-		if err := l.Cede(ctx, w, req.Host, false); err != nil {
+		if err := l.Relinquish(ctx, w, req.Host, false); err != nil {
 			return api.Workload{}, err
 		}
 	}
@@ -118,7 +118,7 @@ func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, err
 		}
 		out.Status = st // with the spec as its host has understood it
 	}
-	return status.SeenBy(ctx, out), nil
+	return status.Redacted(ctx, out), nil
 }
 
 // owner returns a workload and its host's worker. It refuses a workload that is being migrated.
@@ -207,7 +207,7 @@ func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final m
 		if err := l.NoOther(ctx, w, host); err != nil {
 			return api.Workload{}, err
 		}
-		if err := l.Cede(ctx, w, host, false); err != nil {
+		if err := l.Relinquish(ctx, w, host, false); err != nil {
 			return api.Workload{}, err
 		}
 		change = record.WorkloadRaise{Name: name, Epoch: w.Epoch, Owner: host}

@@ -10,7 +10,7 @@ import (
 	"drover/coordinator/record"
 )
 
-// mostRehearsed is the number of waves that a dry run rehearses. Each costs a look at the whole fleet.
+// mostRehearsed is the number of waves that a dry run rehearses. Each costs a pass over the whole fleet.
 const mostRehearsed = 200
 
 // rehearse adds a forecast to a maintenance whose waves are numbered.

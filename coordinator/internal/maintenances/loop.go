@@ -40,7 +40,7 @@ func (ms *Maintenances) Run(ctx context.Context) {
 				ms.waits.Delete(name)
 			}
 		}
-		ms.status.Foresee(ms.node.Maintenances())
+		ms.status.SetUpcomingDrains(ms.node.Maintenances())
 		select {
 		case <-ctx.Done():
 			return
@@ -68,7 +68,7 @@ func (ms *Maintenances) advanceMaintenance(
 			}
 			continue
 		}
-		ms.status.Foresee(ms.node.Maintenances())
+		ms.status.SetUpcomingDrains(ms.node.Maintenances())
 		facts := ms.maintenanceFacts(m)
 		facts.Quorum, facts.Answers = q, answers
 		ms.noteUnmanaged(ctx, m, facts)

@@ -48,7 +48,7 @@ type Maintenances struct {
 
 // New returns the Maintenances of a term that begins.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans, d *discovery.Discovery, r Restarter) *Maintenances {
-	v.Foresee(n.Maintenances())
+	v.SetUpcomingDrains(n.Maintenances())
 	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps, others: d, lifecycle: r}
 }
 

@@ -50,7 +50,7 @@ func (ms *Maintenances) finish(ctx context.Context, m api.Maintenance, f maintai
 	if d.Step == nil || !d.Step.Ended || ms.node.Format() < record.UnmanagedFormat {
 		return d
 	}
-	r := maintain.Restarts{Hindrance: ms.hindrance}
+	r := maintain.Restarts{Hindrance: ms.blocker}
 	if maintain.ToLook(m) {
 		r.Found = ms.findStale(ctx, m)
 	}
@@ -74,7 +74,7 @@ func (ms *Maintenances) finish(ctx context.Context, m api.Maintenance, f maintai
 	if _, begun := ms.restarts.outcomes.LoadOrStore(key, (*api.StaleWorkload)(nil)); !begun {
 		by, _ := pki.ParsePrincipal(m.By)
 		ms.restarts.work.Go(func() {
-			if outcome := ms.restart(link.WithPeer(ctx, by), *w); ctx.Err() == nil { // else the next leader looks again
+			if outcome := ms.restart(link.WithPeer(ctx, by), *w); ctx.Err() == nil { // else the next leader checks again
 				ms.restarts.outcomes.Store(key, &outcome)
 			}
 		})
@@ -133,8 +133,8 @@ func (ms *Maintenances) staleOn(ctx context.Context, host string) (map[string][]
 	return stale, err
 }
 
-// hindrance returns why a workload has to wait for its restart.
-func (ms *Maintenances) hindrance(name string) (why reason.Reason) {
+// blocker returns why a workload has to wait for its restart.
+func (ms *Maintenances) blocker(name string) (why reason.Reason) {
 	ms.node.Read(func(s *record.State) {
 		if w := s.Workloads[name]; w.Migration != "" {
 			why = reason.New(reason.WaitsForMigration, "%s is restarted when it has moved", name).WithCommand("drover watch %s", w.Migration)
@@ -190,7 +190,7 @@ func graceOf(s workload.Spec) time.Duration {
 
 // awaitSteady returns a workload's status once one tree has lived for a time. It fails if a tree ends meanwhile, or if none
 // comes.
-func (ms *Maintenances) awaitSteady(ctx context.Context, w api.StaleWorkload, lasting time.Duration) (st workload.Status, err error) {
+func (ms *Maintenances) awaitSteady(ctx context.Context, w api.StaleWorkload, steadyPeriod time.Duration) (st workload.Status, err error) {
 	var first workload.Status
 	var since time.Time
 	ctx, cancel := context.WithTimeout(ctx, backWithin)
@@ -205,7 +205,7 @@ func (ms *Maintenances) awaitSteady(ctx context.Context, w api.StaleWorkload, la
 		case lives && since.IsZero():
 			first, since = st, time.Now()
 		}
-		if err == nil && lives && time.Since(since) >= lasting {
+		if err == nil && lives && time.Since(since) >= steadyPeriod {
 			return st, nil
 		}
 		if !wait.Sleep(ctx, maintenanceTick/2) {

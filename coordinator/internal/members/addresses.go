@@ -141,7 +141,7 @@ func (mb *Members) settle(ctx context.Context) {
 }
 
 func (mb *Members) recordAddresses(ctx context.Context) error {
-	if !mb.membership.TryLock() { // nobody is removed between the look and the change
+	if !mb.membership.TryLock() { // nobody is removed between the check and the change
 		return nil
 	}
 	defer mb.membership.Unlock()

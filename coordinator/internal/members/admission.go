@@ -76,7 +76,7 @@ func mayRepeat(s *record.State, t record.Token) bool {
 // cluster of the first release may have no key in the record.
 func (mb *Members) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	text := pki.Format(key)
-	look := func(s *record.State) {
+	check := func(s *record.State) {
 		// It has not got the record yet, or one from before its leader joined.
 		if gone = false; s.Cluster == "" || p.Role == pki.RoleCoordinator && mb.node.Novice() {
 			return
@@ -93,8 +93,8 @@ func (mb *Members) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 		}
 	}
 	// A coordinator that the log lacks may have joined meanwhile, and be the leader that brings the rest of it.
-	if mb.node.ReadLatest(look); gone && p.Role == pki.RoleCoordinator {
-		mb.node.Read(look)
+	if mb.node.ReadLatest(check); gone && p.Role == pki.RoleCoordinator {
+		mb.node.Read(check)
 	}
 	return gone
 }

@@ -11,12 +11,12 @@ import (
 	"drover/internal/wait"
 )
 
-// lookAtReleases is how often the leader asks the other coordinators which format of the record they read, until all read the newest.
-const lookAtReleases = 2 * time.Second
+// formatPoll is how often the leader asks the other coordinators which format of the record they read, until all read the newest.
+const formatPoll = 2 * time.Second
 
 // raiseFormat raises the record's format to the newest one that every coordinator reads. It does so as leader, until ctx is done.
 func (mb *Members) raiseFormat(ctx context.Context) {
-	for ; ctx.Err() == nil && mb.node.Format() < mb.cfg.Reads; wait.Sleep(ctx, lookAtReleases) {
+	for ; ctx.Err() == nil && mb.node.Format() < mb.cfg.Reads; wait.Sleep(ctx, formatPoll) {
 		if err := mb.raiseFormatOnce(ctx); err != nil {
 			mb.node.Log.Info("the record's format could not be raised", "error", err)
 		}
@@ -24,7 +24,7 @@ func (mb *Members) raiseFormat(ctx context.Context) {
 }
 
 func (mb *Members) raiseFormatOnce(ctx context.Context) error {
-	mb.membership.Lock() // nobody joins between the look and the change
+	mb.membership.Lock() // nobody joins between the check and the change
 	defer mb.membership.Unlock()
 	all, _ := commonFormat(mb.states(ctx))
 	if all <= mb.node.Format() {

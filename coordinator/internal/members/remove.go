@@ -92,8 +92,8 @@ func (mb *Members) askSuccessor(ctx context.Context, name string) (api.ClusterSt
 	}
 	late := time.NewTimer(handOverWithin)
 	defer late.Stop()
-	look := time.NewTicker(50 * time.Millisecond) // nothing announces whom the others have elected
-	defer look.Stop()
+	poll := time.NewTicker(50 * time.Millisecond) // nothing announces whom the others have elected
+	defer poll.Stop()
 	for {
 		if next := mb.node.Leader(); next.Name != "" && next.Name != mb.node.Name {
 			transport := mb.node.Peer(next.Name, next.Address).Transport
@@ -107,7 +107,7 @@ func (mb *Members) askSuccessor(ctx context.Context, name string) (api.ClusterSt
 			return api.ClusterStatus{}, ctx.Err()
 		case <-late.C:
 			return api.ClusterStatus{}, errs.New(errs.Unavailable, "coordinator %s has handed the lead over, and nobody took up its removal", name).WithNext("try again")
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }

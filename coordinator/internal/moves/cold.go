@@ -32,17 +32,17 @@ func modeOf(w record.Workload, req api.MigrateRequest) migration.Mode {
 	return mode
 }
 
-// judgeFor is the target's part of Examine, for the kinds of move that the set's mode allows.
-func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination, error) {
+// checkModes is the target's part of Examine, for the kinds of move that the set's mode allows.
+func (mv *Moves) checkModes(ctx context.Context, all *set, to string) (Examination, error) {
 	if all.mode == migration.Cold {
-		return mv.judgeAmong(ctx, all.forCold(""), to)
+		return mv.checkTargets(ctx, all.forCold(""), to)
 	}
-	live, refused := mv.judgeAmong(ctx, all, to)
+	live, refused := mv.checkTargets(ctx, all, to)
 	if all.mode != migration.Auto || refused == nil || errs.KindOf(refused) != errs.Refused || len(all.members) > 1 { // no set moves cold
 		return live, refused
 	}
 	if all.picks && !live.unmovable() {
-		if _, err := mv.judgeAmong(ctx, all, Anywhere); err == nil { // the plan goes on to that host
+		if _, err := mv.checkTargets(ctx, all, Anywhere); err == nil { // the plan goes on to that host
 			return live, refused
 		}
 	}
@@ -50,7 +50,7 @@ func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination
 	if why == "" {
 		why = refused.Error()
 	}
-	return mv.judgeAmong(ctx, all.forCold(why), to)
+	return mv.checkTargets(ctx, all.forCold(why), to)
 }
 
 // picksTargets reports whether a request is from a plan that tries another host after a refusal. One that is only rehearsed

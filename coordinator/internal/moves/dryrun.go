@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// dryLook is the interval for polling the hosts of a dry run. A worker that is not polled for two seconds asks for
+	// dryRunPoll is the interval for polling the hosts of a dry run. A worker that is not polled for two seconds asks for
 	// a verdict itself. The leader that runs the dry run replies that it is in progress. Any other leader does not know
 	// it, and the worker rolls back.
-	dryLook = 250 * time.Millisecond
+	dryRunPoll = 250 * time.Millisecond
 	// dryCall bounds one call of a dry run to a worker.
 	dryCall = 30 * time.Second
 )
@@ -43,11 +43,11 @@ func (mv *Moves) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.
 		return errDryRun(w.Name)
 	}
 	defer end()
-	seen, err := mv.Examine(ctx, w, req)
+	exam, err := mv.Examine(ctx, w, req)
 	if err != nil {
 		return err
 	}
-	d := dryRun{Moves: mv, id: newMigrationID(w.Name), workload: w, seen: seen, options: seen.options(req.Options)}
+	d := dryRun{Moves: mv, id: newMigrationID(w.Name), workload: w, exam: exam, options: exam.options(req.Options)}
 	forget, _ := mv.dryIDs.Take(string(d.id)) // the ID is new: nobody else has it
 	defer forget()
 	deadline := d.options.Deadline
@@ -57,7 +57,7 @@ func (mv *Moves) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.
 	timed, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
 	defer context.AfterFunc(mv.fleet.Lead, cancel)()
-	mv.node.Log.Info("dry run", "workload", w.Name, "source", w.Owner, "target", seen.target, "by", base.By(ctx))
+	mv.node.Log.Info("dry run", "workload", w.Name, "source", w.Owner, "target", exam.target, "by", base.By(ctx))
 	defer mv.fleet.RefreshHosts(ctx, w.Name, w.Owner)
 	defer func() { err = errors.Join(err, d.undo(context.WithoutCancel(ctx))) }()
 	if err = d.run(timed, f); timed.Err() != nil && ctx.Err() == nil && mv.fleet.Lead.Err() == nil {
@@ -71,7 +71,7 @@ type dryRun struct {
 	*Moves
 	id       migration.ID
 	workload record.Workload
-	seen     Examination
+	exam     Examination
 	options  workerapi.MoveOptions
 	opened   []workerapi.Calls // also those that may have been
 }
@@ -81,12 +81,12 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 	if err != nil {
 		return err
 	}
-	dst, err := d.node.Host(d.seen.target)
+	dst, err := d.node.Host(d.exam.target)
 	if err != nil {
 		return err
 	}
 	req := workerapi.OpenRequest{
-		Migration: d.id, Epoch: d.workload.Epoch, Spec: d.seen.Inventory.Spec, Inventory: d.seen.Inventory, Options: d.options, DryRun: true,
+		Migration: d.id, Epoch: d.workload.Epoch, Spec: d.exam.Inventory.Spec, Inventory: d.exam.Inventory, Options: d.options, DryRun: true,
 		Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},
 		HostLimit: &src.Bandwidth,
 	}
@@ -102,19 +102,19 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 	if err := d.open(ctx, source, req, migration.Source); err != nil {
 		return err
 	}
-	tick := time.NewTicker(dryLook)
+	tick := time.NewTicker(dryRunPoll)
 	defer tick.Stop()
 	for {
-		st, err := d.look(ctx, source)
+		st, err := d.querySession(ctx, source)
 		if err != nil {
 			return err
 		}
-		if _, err := d.look(ctx, target); err != nil {
+		if _, err := d.querySession(ctx, target); err != nil {
 			return err
 		}
 		now := api.DryRun{
 			Workload: d.workload.Name, Source: src.Name, Target: dst.Name, Options: d.options,
-			Progress: st.Progress, Forecast: st.Progress.Forecast, Findings: d.seen.notable(),
+			Progress: st.Progress, Forecast: st.Progress.Forecast, Findings: d.exam.notable(),
 		}
 		if err := f(now); err != nil || now.Forecast != nil {
 			return err
@@ -136,8 +136,8 @@ func (d *dryRun) open(ctx context.Context, w workerapi.Calls, req workerapi.Open
 	return err
 }
 
-// look queries a host's session. A session that cannot continue ends the dry run with its reason.
-func (d *dryRun) look(ctx context.Context, w workerapi.Calls) (workerapi.SessionState, error) {
+// querySession queries a host's session. A session that cannot continue ends the dry run with its reason.
+func (d *dryRun) querySession(ctx context.Context, w workerapi.Calls) (workerapi.SessionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, dryCall)
 	defer cancel()
 	st, err := w.Session(ctx, d.id)

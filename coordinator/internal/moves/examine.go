@@ -19,39 +19,39 @@ import (
 
 // Examination is what the doctor saw.
 type Examination struct {
-	target     string
-	Inventory  workerapi.Inventory
-	Findings   []workerapi.Finding // of both hosts
-	judged     bool                // by the target, too
-	sourceBoot string
-	targetBoot string
-	older      string // a host of the two that cannot reset connections, or ""
-	resets     bool   // the move may reset them
-	mates      []mate // the other members of its set
+	target        string
+	Inventory     workerapi.Inventory
+	Findings      []workerapi.Finding // of both hosts
+	targetChecked bool                // the target has added its findings
+	sourceBoot    string
+	targetBoot    string
+	older         string           // a host of the two that cannot reset connections, or ""
+	resets        bool             // the move may reset them
+	otherMembers  []examinedMember // the other members of its set
 }
 
-// Examine has the source inspect the tree and the target judge it, and all that have to move with it. For "anywhere" it
+// Examine has the source inspect the tree and the target check it, and all that have to move with it. For "anywhere" it
 // tries the next best host as long as the doctor refuses. Of the move's options, only ResetConnections and Mode count.
 func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.MigrateRequest) (Examination, error) {
 	all, err := mv.gather(ctx, w, req)
 	if err != nil {
 		return Examination{}, err
 	}
-	return mv.judgeFor(ctx, all, req.To)
+	return mv.checkModes(ctx, all, req.To)
 }
 
-// judgeAmong has the target judge a set as its inventories are.
-func (mv *Moves) judgeAmong(ctx context.Context, all *set, to string) (Examination, error) {
+// checkTargets has the target check a set as its inventories are.
+func (mv *Moves) checkTargets(ctx context.Context, all *set, to string) (Examination, error) {
 	w := all.members[0].Workload
-	judge := func(target string) (Examination, error) {
-		seen, err := mv.judgeSet(ctx, all, target)
+	checkOn := func(target string) (Examination, error) {
+		exam, err := mv.checkSet(ctx, all, target)
 		if err != nil {
-			return seen, err
+			return exam, err
 		}
-		return seen, seen.refusal(w.Name)
+		return exam, exam.refusal(w.Name)
 	}
 	if to != Anywhere {
-		return judge(to)
+		return checkOn(to)
 	}
 	refused := map[plan.Move]string{}
 	for {
@@ -59,9 +59,9 @@ func (mv *Moves) judgeAmong(ctx context.Context, all *set, to string) (Examinati
 		if err != nil {
 			return Examination{}, err
 		}
-		seen, err := judge(target)
-		if err == nil || ctx.Err() != nil || seen.Unfinished() {
-			return seen, err
+		exam, err := checkOn(target)
+		if err == nil || ctx.Err() != nil || exam.Unfinished() {
+			return exam, err
 		}
 		refused[plan.Move{Workload: w.Name, Host: target}] = err.Error()
 	}
@@ -94,40 +94,40 @@ func withSpec(inv workerapi.Inventory, spec workload.Spec) (workerapi.Inventory,
 	return inv, inv.Spec.CheckFound()
 }
 
-// Judge has a target judge an inventory, and returns the findings of both hosts.
-func (mv *Moves) Judge(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory) (Examination, error) {
-	seen := Examination{target: to, Inventory: inv, Findings: inv.Findings}
+// CheckTarget has a target check an inventory, and returns the findings of both hosts.
+func (mv *Moves) CheckTarget(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory) (Examination, error) {
+	exam := Examination{target: to, Inventory: inv, Findings: inv.Findings}
 	target, err := mv.fleet.Awake(to)
 	if err != nil {
-		return seen, err
+		return exam, err
 	}
 	source, err := mv.fleet.Facts(ctx, w.Owner)
 	if err != nil {
-		return seen, err
+		return exam, err
 	}
 	here, err := mv.fleet.Facts(ctx, to)
 	if err != nil {
-		return seen, err
+		return exam, err
 	}
-	seen.sourceBoot, seen.targetBoot, seen.older = source.Boot, here.Boot, olderOf(source, here)
+	exam.sourceBoot, exam.targetBoot, exam.older = source.Boot, here.Boot, olderOf(source, here)
 	if old := mv.tooOldForCold(source, here); inv.Cold && len(old) > 0 {
-		seen.Findings, seen.judged = slices.Concat(old, inv.Findings), true
-		return seen, nil
+		exam.Findings, exam.targetChecked = slices.Concat(old, inv.Findings), true
+		return exam, nil
 	}
-	judged, err := target.Judge(ctx, inv)
+	targetFindings, err := target.Judge(ctx, inv)
 	if err != nil {
-		return seen, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
+		return exam, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
 	}
-	if slices.ContainsFunc(judged, func(f workerapi.Finding) bool { return f.Check == "address" && f.Verdict == workerapi.NoGo }) && w.Owner != to {
+	if slices.ContainsFunc(targetFindings, func(f workerapi.Finding) bool { return f.Check == "address" && f.Verdict == workerapi.NoGo }) && w.Owner != to {
 		if _, err := mv.Inspect(ctx, w); errs.KindOf(err) == errs.Conflict { // a tree that has ended meanwhile answers for no address
-			return seen, err
+			return exam, err
 		}
 	}
-	seen.Findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here), databasesNotKept(inv, here)), true
+	exam.Findings, exam.targetChecked = slices.Concat(inv.Findings, targetFindings, notInspected(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here), databasesNotKept(inv, here)), true
 	if w.Spec.ResetConnections {
-		seen.acceptResets()
+		exam.acceptResets()
 	}
-	return seen, nil
+	return exam, nil
 }
 
 // refusal returns the error for the findings, or nil if none is NO-GO. It returns errs.Timeout if the only objection is
@@ -141,7 +141,7 @@ func (e Examination) refusal(workload string) error {
 		return errs.New(errs.Timeout, "%s cannot move to %s yet: %s", workload, e.target, no).WithNext("%s", next)
 	}
 	err := errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
-	if e.unmovable() || slices.ContainsFunc(e.mates, func(m mate) bool { return m.seen.unmovable() }) {
+	if e.unmovable() || slices.ContainsFunc(e.otherMembers, func(m examinedMember) bool { return m.exam.unmovable() }) {
 		return UnmovableError{err}
 	}
 	return err
@@ -199,11 +199,11 @@ func (mv *Moves) doctor(ctx context.Context, req api.MigrateRequest) (api.Doctor
 	if err != nil {
 		return api.DoctorReport{}, err
 	}
-	seen, err := mv.Examine(ctx, w, req)
-	return report(w, seen, err)
+	exam, err := mv.Examine(ctx, w, req)
+	return report(w, exam, err)
 }
 
-// DoctorUnadopted is Doctor for a running tree that is no workload, or for a move with options.
+// DoctorUnadopted is Doctor for a running tree that is not a workload, or for a move with options.
 func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
 	options := workerapi.MoveOptions{Mode: req.Mode, ResetConnections: req.Spec.ResetConnections}
 	if err := options.Check(); err != nil {
@@ -230,17 +230,17 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if err != nil {
 		return api.DoctorReport{}, errs.New(errs.KindOf(err), "look at %s on %s: %w", req.Spec.Find.Text(), req.Host, err)
 	}
-	seen, err := mv.judgeFor(ctx, &set{members: []member{{w, inv, true}}, mode: req.Mode}, cmp.Or(req.Target, Anywhere))
-	return report(w, seen, err)
+	exam, err := mv.checkModes(ctx, &set{members: []member{{w, inv, true}}, mode: req.Mode}, cmp.Or(req.Target, Anywhere))
+	return report(w, exam, err)
 }
 
-// report returns an examination as the API has it. err, the examination's, counts only if the target has not judged.
-func report(w record.Workload, seen Examination, err error) (api.DoctorReport, error) {
-	if err != nil && !seen.judged {
+// report returns an examination as the API has it. err, the examination's, counts only if the target has not checked.
+func report(w record.Workload, exam Examination, err error) (api.DoctorReport, error) {
+	if err != nil && !exam.targetChecked {
 		return api.DoctorReport{}, err
 	}
-	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: seen.target, Verdict: workerapi.Go, Findings: seen.Findings, Cold: seen.Cold()}
-	for _, f := range seen.Findings {
+	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: exam.target, Verdict: workerapi.Go, Findings: exam.Findings, Cold: exam.Cold()}
+	for _, f := range exam.Findings {
 		if f.Verdict == workerapi.NoGo || out.Verdict == workerapi.Go {
 			out.Verdict = f.Verdict
 		}
@@ -296,8 +296,8 @@ func settingsNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []work
 	}}
 }
 
-// notLookedAt warns of the checks that a target of the first release skips.
-func notLookedAt(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
+// notInspected warns of the checks that a target of the first release skips.
+func notInspected(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
 	if target.Format > 0 {
 		return nil
 	}

@@ -22,15 +22,15 @@ func TestAnOlderTargetDoesNotDropANetworkSilently(t *testing.T) {
 
 func TestATargetOfTheFirstReleaseIsNotTakenToHaveComparedContent(t *testing.T) {
 	inv := workerapi.Inventory{Files: []workerapi.File{{Path: "/lib/x.so", BuildID: "1"}, {Path: "/srv/model", Digest: "2"}, {Path: "/srv/state", Append: true}}}
-	old := notLookedAt(inv, workerapi.HostFacts{Name: "beta"})
+	old := notInspected(inv, workerapi.HostFacts{Name: "beta"})
 	if len(old) != 1 || old[0].Grade != workerapi.Warning || !strings.Contains(old[0].Detail, "size and mode only: /srv/model, /srv/state") {
 		t.Errorf("got %+v", old)
 	}
-	if now := notLookedAt(inv, workerapi.HostFacts{Format: compat.Format}); now != nil {
+	if now := notInspected(inv, workerapi.HostFacts{Format: compat.Format}); now != nil {
 		t.Errorf("one of this release: %+v", now)
 	}
 	inv.Files = inv.Files[:1]
-	if none := notLookedAt(inv, workerapi.HostFacts{}); none != nil {
+	if none := notInspected(inv, workerapi.HostFacts{}); none != nil {
 		t.Errorf("nothing to compare: %+v", none)
 	}
 }

@@ -41,17 +41,17 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err := mv.mayAdmitCold(ctx, w, req); err != nil && req.Options.IsCold() {
 		return api.Migration{}, err
 	}
-	seen, err := mv.Examine(ctx, w, req)
-	if err == nil && seen.Cold() {
+	exam, err := mv.Examine(ctx, w, req)
+	if err == nil && exam.Cold() {
 		err = mv.mayAdmitCold(ctx, w, req)
 	}
 	if err == nil {
-		err = agrees(seen.Inventory)
+		err = agrees(exam.Inventory)
 	}
 	if err != nil {
 		return api.Migration{}, err
 	}
-	return mv.admit(ctx, w, req, seen)
+	return mv.admit(ctx, w, req, exam)
 }
 
 // Movable returns the workload, or an error if the record rules out moving it to that host.
@@ -79,27 +79,27 @@ func (mv *Moves) Movable(name, to string) (record.Workload, error) {
 	return w, err
 }
 
-func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, seen Examination) (api.Migration, error) {
+func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, exam Examination) (api.Migration, error) {
 	stops := req.Options.FinalState == migration.Stopped || req.Options.SourceFinalState == migration.Stopped
 	deadline := time.Now().UTC().Add(cmp.Or(req.Options.Resolved().Deadline, migration.DefaultDeadline))
-	members := append([]mate{{w, seen}}, seen.mates...)
+	members := append([]examinedMember{{w, exam}}, exam.otherMembers...)
 	var all []record.Admit
 	for _, m := range members {
 		if err := m.Spec.MayStayStopped(); err != nil && stops {
 			return api.Migration{}, err
 		}
-		options := m.seen.options(req.Options)
-		if m.seen.Inventory.Paused { // its processes are restored as they are, and only continue lets them run
+		options := m.exam.options(req.Options)
+		if m.exam.Inventory.Paused { // its processes are restored as they are, and only continue lets them run
 			options.FinalState = migration.Stopped
 		}
 		all = append(all, record.Admit{
-			Migration: newMigrationID(m.Name), Workload: m.Name, Source: m.Owner, Target: seen.target, Epoch: m.Epoch,
-			SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: options, Plan: req.Plan,
-			Deadline: deadline, Findings: m.seen.notable(), Found: m.seen.Inventory.Spec.Found(),
+			Migration: newMigrationID(m.Name), Workload: m.Name, Source: m.Owner, Target: exam.target, Epoch: m.Epoch,
+			SourceBoot: exam.sourceBoot, TargetBoot: exam.targetBoot, Options: options, Plan: req.Plan,
+			Deadline: deadline, Findings: m.exam.notable(), Found: m.exam.Inventory.Spec.Found(),
 		})
 	}
 	for i, m := range members {
-		mv.drivers.Inspected(all[i].Migration, m.seen.Inventory)
+		mv.drivers.Inspected(all[i].Migration, m.exam.Inventory)
 	}
 	first := all[0]
 	if len(all) > 1 {
@@ -150,7 +150,7 @@ func (mv *Moves) AbortMigration(ctx context.Context, id migration.ID, why string
 		err = mv.node.Record(ctx, record.Step{Migration: id, From: m.Phase, Epoch: m.Epoch, Events: []migration.Event{migration.EvAbort}, Reason: why, Code: reason.AskedFor})
 		if err != nil && (errs.KindOf(err) != errs.Conflict || refused == m.Phase) {
 			return api.Migration{}, err
-		} // after a first conflict the phase is another one: look again
+		} // after a first conflict the phase is another one: read it again
 		if err != nil {
 			refused = m.Phase
 		}

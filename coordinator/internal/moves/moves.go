@@ -26,7 +26,7 @@ type Moves struct {
 	drivers *drive.Set
 	dryRuns base.Claims // workloads of which a dry run is under way
 	dryIDs  base.Claims // the migration IDs of those dry runs
-	strays  base.Claims // sessions that are just being ended; see EndStrays
+	orphans base.Claims // sessions that are just being ended; see EndOrphanSessions
 }
 
 // New returns the Moves of a term that begins.

@@ -19,7 +19,7 @@ import (
 // setFormat is the first format whose record and workers move sets.
 const setFormat = 6
 
-// member is a workload that is to move, as its source has seen it.
+// member is a workload that is to move, as its source has inspected it.
 type member struct {
 	record.Workload
 	inv workerapi.Inventory
@@ -74,9 +74,9 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 // beside returns the living members of w's set on its host.
 func (mv *Moves) beside(w record.Workload) (names []string) {
 	mv.node.Read(func(s *record.State) {
-		for _, mate := range s.SetOf(w) {
-			if mate.Owner == w.Owner && !mate.Ended() {
-				names = append(names, mate.Name)
+		for _, other := range s.SetOf(w) {
+			if other.Owner == w.Owner && !other.Ended() {
+				names = append(names, other.Name)
 			}
 		}
 	})
@@ -124,56 +124,56 @@ func (mv *Moves) enlist(s *set, names []string, asked bool) error {
 }
 
 func (mv *Moves) inspectAll(ctx context.Context, members []member) error {
-	var looks errgroup.Group
+	var inspections errgroup.Group
 	for i := range members {
-		looks.Go(func() (err error) {
+		inspections.Go(func() (err error) {
 			members[i].inv, err = mv.Inspect(ctx, members[i].Workload)
 			return err
 		})
 	}
-	return looks.Wait()
+	return inspections.Wait()
 }
 
-// judgeSet has a target judge all members. The result is the first one's, with the findings of all.
-func (mv *Moves) judgeSet(ctx context.Context, s *set, to string) (Examination, error) {
+// checkSet has a target check all members. The result is the first one's, with the findings of all.
+func (mv *Moves) checkSet(ctx context.Context, s *set, to string) (Examination, error) {
 	all := make([]Examination, len(s.members))
-	var looks errgroup.Group
+	var inspections errgroup.Group
 	for i, m := range s.members {
 		m.inv.Findings, m.inv.SetAddresses = s.weigh(s.forClients(m)), s.addressesBeside(m.Name)
-		looks.Go(func() (err error) {
-			if all[i], err = mv.Judge(ctx, m.Workload, to, m.inv); err == nil && s.resets {
+		inspections.Go(func() (err error) {
+			if all[i], err = mv.CheckTarget(ctx, m.Workload, to, m.inv); err == nil && s.resets {
 				all[i].acceptResets()
 			}
 			return err
 		})
 	}
-	if err := looks.Wait(); err != nil || len(all) == 1 {
-		all[0].judged = all[0].judged && err == nil
+	if err := inspections.Wait(); err != nil || len(all) == 1 {
+		all[0].targetChecked = all[0].targetChecked && err == nil
 		return all[0], err
 	}
-	seen := all[0]
-	seen.Findings = slices.Concat(mv.judgeCompany(s, to), seen.Findings)
+	exam := all[0]
+	exam.Findings = slices.Concat(mv.checkTogether(s, to), exam.Findings)
 	for i, m := range s.members[1:] {
-		seen.mates = append(seen.mates, mate{m.Workload, all[i+1]})
+		exam.otherMembers = append(exam.otherMembers, examinedMember{m.Workload, all[i+1]})
 		for _, f := range all[i+1].Findings {
 			if f.Verdict != workerapi.Go || f.Grade != "" {
 				f.Detail = m.Name + ": " + f.Detail
-				seen.Findings = append(seen.Findings, f)
+				exam.Findings = append(exam.Findings, f)
 			}
 		}
 	}
-	return seen, nil
+	return exam, nil
 }
 
-// mate is another member of an examined workload's set.
-type mate struct {
+// examinedMember is another member of an examined workload's set.
+type examinedMember struct {
 	record.Workload
-	seen Examination
+	exam Examination
 }
 
-// Mates returns the workloads that move with the examined one.
-func (e Examination) Mates() (names []string) {
-	for _, m := range e.mates {
+// OtherMembers returns the workloads that move with the examined one.
+func (e Examination) OtherMembers() (names []string) {
+	for _, m := range e.otherMembers {
 		names = append(names, m.Name)
 	}
 	return names
@@ -182,7 +182,7 @@ func (e Examination) Mates() (names []string) {
 // OwnFindings returns the findings without those about the other members.
 func (e Examination) OwnFindings() []workerapi.Finding {
 	return slices.DeleteFunc(slices.Clone(e.Findings), func(f workerapi.Finding) bool {
-		return slices.ContainsFunc(e.mates, func(m mate) bool { return strings.HasPrefix(f.Detail, m.Name+": ") })
+		return slices.ContainsFunc(e.otherMembers, func(m examinedMember) bool { return strings.HasPrefix(f.Detail, m.Name+": ") })
 	})
 }
 
@@ -230,8 +230,8 @@ func (s *set) isBridged() bool {
 	return containers > 1
 }
 
-// judgeCompany says whether the members can move together at all.
-func (mv *Moves) judgeCompany(s *set, to string) (all []workerapi.Finding) {
+// checkTogether says whether the members can move together at all.
+func (mv *Moves) checkTogether(s *set, to string) (all []workerapi.Finding) {
 	first := s.members[0]
 	refuse := func(host, fix, format string, args ...any) {
 		all = append(all, workerapi.Finding{Check: workerapi.CheckSet, Host: host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})

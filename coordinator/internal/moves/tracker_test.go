@@ -21,8 +21,8 @@ func TestAnOlderSourceIsNeverLeftToChooseSoftDirty(t *testing.T) {
 		{false, true, "", ""},
 		{false, false, "softdirty", "softdirty"},
 	} {
-		seen := Examination{Inventory: workerapi.Inventory{Engine: engine.Features{Engine: "criu", SoftDirty: c.softDirty, WPAsync: c.wp}}}
-		if got := seen.options(workerapi.MoveOptions{Tracker: c.asked}).Tracker; got != c.want {
+		exam := Examination{Inventory: workerapi.Inventory{Engine: engine.Features{Engine: "criu", SoftDirty: c.softDirty, WPAsync: c.wp}}}
+		if got := exam.options(workerapi.MoveOptions{Tracker: c.asked}).Tracker; got != c.want {
 			t.Errorf("%+v: the source is told %q", c, got)
 		}
 	}

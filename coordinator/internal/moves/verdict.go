@@ -16,12 +16,12 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// strayLimit bounds the ending of one stray session.
-const strayLimit = 90 * time.Second
+// orphanLimit bounds the ending of one orphaned session.
+const orphanLimit = 90 * time.Second
 
-// EndStrays ends a host's sessions of migrations that are over. A migration that the record does not know has no
+// EndOrphanSessions ends a host's sessions of migrations that are over. A migration that the record does not know has no
 // verdict, and is left alone. So is a source that would resume a tree although the workload has moved on.
-func (mv *Moves) EndStrays(host record.Host, hb api.Heartbeat) {
+func (mv *Moves) EndOrphanSessions(host record.Host, hb api.Heartbeat) {
 	for _, st := range hb.Sessions {
 		if st.Step == workerapi.StepDone || st.Step == workerapi.StepUndone {
 			continue
@@ -34,13 +34,13 @@ func (mv *Moves) EndStrays(host record.Host, hb api.Heartbeat) {
 		if resumes && mv.MovedOn(m) {
 			continue
 		}
-		mv.strays.Go(host.Name+" "+string(m.ID), func() { // ends with the lead
-			ctx, cancel := context.WithTimeout(mv.fleet.Lead, strayLimit)
+		mv.orphans.Go(host.Name+" "+string(m.ID), func() { // ends with the lead
+			ctx, cancel := context.WithTimeout(mv.fleet.Lead, orphanLimit)
 			defer cancel()
 			if mv.node.Fresh(ctx) != nil || resumes && mv.MovedOn(m) { // a leader that was deposed must not thaw what was given away since
 				return
 			}
-			if err := endStray(ctx, mv.fleet.Worker(host), m); err != nil {
+			if err := endOrphan(ctx, mv.fleet.Worker(host), m); err != nil {
 				mv.node.Log.Info("a stray session could not be ended yet", "migration", m.ID, "host", host.Name, "error", err)
 				return
 			}
@@ -63,7 +63,7 @@ func (mv *Moves) wouldResume(m record.Migration, trees []workload.Status) bool {
 	return st.Migration == m.ID && !st.Abandoned
 }
 
-func endStray(ctx context.Context, w workerapi.Calls, m record.Migration) (err error) {
+func endOrphan(ctx context.Context, w workerapi.Calls, m record.Migration) (err error) {
 	for _, a := range drive.Stray(m) {
 		if a.Do == drive.Confirm {
 			_, err = w.Confirm(ctx, m.ID, a.Epoch)

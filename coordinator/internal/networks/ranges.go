@@ -10,7 +10,7 @@ import (
 	"drover/internal/model/routes"
 )
 
-// rangeWithin bounds a host's look at its addresses and routes.
+// rangeWithin bounds a host's check of its addresses and routes.
 const rangeWithin = 10 * time.Second
 
 // checkRange fails if a host uses a part of a new network's range. A host that is silent or runs an older release does

@@ -24,7 +24,7 @@ import (
 const (
 	planTick     = time.Second // clocks, silent hosts and freed memory do not change the record
 	forgetAfter  = time.Minute // a doctor's refusal is asked for again after that
-	startLimit   = time.Minute // for the doctor's look before one move
+	startLimit   = time.Minute // for the doctor's inspection before one move
 	heavyFiles   = 128 << 20   // bytes of volumes that count for the pace
 	marksAtOnce  = 100         // in one entry of the log
 	planProposer = "plan:"     // before a plan's name, in the audit trail
@@ -41,7 +41,7 @@ type planner struct {
 	refused  map[string]map[plan.Move]refusal    // by plan
 	delayed  map[string]map[plan.Move]plan.Delay // by plan
 	starting map[plan.Move]string                // moves that are being admitted, with their plan
-	settled  []string                            // plans of which an admission has ended since the last look
+	settled  []string                            // plans of which an admission has ended since the loop's last pass
 	files    map[string]int64                    // by workload: see weigh
 	drilling base.Claims                         // plans that drill now
 }
@@ -86,7 +86,7 @@ func newPlanner(ps *Plans) *planner {
 // spent deciding.
 func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 	begun := time.Now()
-	due, state := p.look(tick)
+	due, state := p.duePlans(tick)
 	took = time.Since(begun)
 	for _, pl := range due {
 		name, begun := pl.Spec.Name, time.Now()
@@ -107,8 +107,8 @@ func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 	return took
 }
 
-// look returns the plans that are due, and what they need to know.
-func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
+// duePlans returns the plans that are due, and what they need to know.
+func (p *planner) duePlans(tick bool) (due []api.Plan, state plan.State) {
 	// Do this before reading the record, so that a move admitted meanwhile is seen twice rather than not at all.
 	p.mu.Lock()
 	if len(p.waker.plans) == 0 {

@@ -15,16 +15,16 @@ import (
 // A plan that has ended is kept for plansAtLeast. After that it goes when it is older than plansAtMost, or when the
 // newer ones are too many or too large.
 const (
-	plansAtLeast   = time.Hour
-	plansAtMost    = 30 * 24 * time.Hour
-	maxEndedPlans  = 200
-	maxEndedItems  = 50_000
-	lookAtOldPlans = time.Minute
+	plansAtLeast  = time.Hour
+	plansAtMost   = 30 * 24 * time.Hour
+	maxEndedPlans = 200
+	maxEndedItems = 50_000
+	pruneEvery    = time.Minute
 )
 
 // removeOldPlans removes ended plans by that rule, until ctx is done.
 func (ps *Plans) removeOldPlans(ctx context.Context) {
-	for ; ctx.Err() == nil; wait.Sleep(ctx, lookAtOldPlans) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, pruneEvery) {
 		var old []string
 		ps.node.Read(func(s *record.State) { old = oldPlans(s, time.Now()) })
 		for _, name := range old {
@@ -37,7 +37,7 @@ func (ps *Plans) removeOldPlans(ctx context.Context) {
 	}
 }
 
-// oldPlans returns the plans that are to go. One that a maintenance has yet to look at stays.
+// oldPlans returns the plans that are to go. One that a maintenance has yet to check stays.
 func oldPlans(s *record.State, now time.Time) (names []string) {
 	ended := slices.DeleteFunc(base.Sorted(s.Plans), plan.Active)
 	slices.SortStableFunc(ended, func(a, b api.Plan) int { return b.Ended.Compare(a.Ended) })

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// A dry run has the doctor look at so many workloads together for each source, and at so many in all.
-	looksPerHost = 8
-	mostLooks    = 128
+	// A dry run has the doctor inspect so many workloads together for each source, and at so many in all.
+	inspectionsPerHost = 8
+	maxInspections     = 128
 	// manyRefusals is after how many hosts that refuse a workload a dry run asks no further one.
 	manyRefusals = 32
 )
@@ -41,14 +41,14 @@ type rehearsal struct {
 	looked   map[plan.Move]error
 	refused  map[plan.Move]string
 	refusals map[string]int // by workload
-	seen     map[string]plan.Seen
+	examined map[string]plan.Seen
 	warnings map[plan.Move][]api.Warning
 }
 
-// rehearse reports what a plan would do, with the doctor's word on each move.
+// rehearse reports what a plan would do, with the doctor's findings for each move.
 func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (report api.DrainReport, err error) {
-	warnings, err := ps.consult(ctx, spec.Name, s, func(s plan.State, seen map[string]plan.Seen) []api.PlanResult {
-		report = plan.Rehearse(spec, s, seen)
+	warnings, err := ps.consult(ctx, spec.Name, s, func(s plan.State, examined map[string]plan.Seen) []api.PlanResult {
+		report = plan.Rehearse(spec, s, examined)
 		return report.Items
 	})
 	report.Warnings = warnings
@@ -62,8 +62,8 @@ func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) 
 		scope.Hosts = append(scope.Hosts, spec.Drained()...)
 	}
 	var items []api.PlanResult
-	warnings, err = ps.consult(ctx, name, ps.status.PlanState(scope), func(s plan.State, seen map[string]plan.Seen) []api.PlanResult {
-		all, items = ws.Rehearse(s, seen), nil
+	warnings, err = ps.consult(ctx, name, ps.status.PlanState(scope), func(s plan.State, examined map[string]plan.Seen) []api.PlanResult {
+		all, items = ws.Rehearse(s, examined), nil
 		for _, wave := range all {
 			items = append(items, wave.Items...)
 		}
@@ -83,14 +83,14 @@ func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) 
 	return all, warnings, err
 }
 
-// consult has the doctor look at the moves that predict returns, and returns its warnings. While it refuses moves,
+// consult has the doctor inspect the moves that predict returns, and returns its warnings. While it refuses moves,
 // their workloads are placed anew: a plan does the same.
 func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict func(plan.State, map[string]plan.Seen) []api.PlanResult) (warnings []api.Warning, _ error) {
 	s.Refused = map[plan.Move]string{}
-	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, seen: map[string]plan.Seen{}}
+	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, examined: map[string]plan.Seen{}}
 	r.warnings = map[plan.Move][]api.Warning{}
 	for {
-		items := predict(s, r.seen)
+		items := predict(s, r.examined)
 		ask, sources := r.annotate(items)
 		if len(ask) == 0 {
 			said := map[api.Warning]bool{} // a workload may move twice
@@ -99,8 +99,8 @@ func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict
 					if !said[w] {
 						warnings, said[w] = append(warnings, w), true
 					}
-					for mate := range strings.FieldsSeq(r.seen[item.Workload].With) { // a set's members may share one
-						said[api.Warning{Workload: mate, Finding: w.Finding}] = true
+					for member := range strings.FieldsSeq(r.examined[item.Workload].With) { // a set's members may share one
+						said[api.Warning{Workload: member, Finding: w.Finding}] = true
 					}
 				}
 			}
@@ -110,31 +110,31 @@ func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict
 		for _, item := range items {
 			options[item.Workload] = item.Options
 		}
-		var looks errgroup.Group
-		looks.SetLimit(min(sources*looksPerHost, mostLooks))
+		var inspections errgroup.Group
+		inspections.SetLimit(min(sources*inspectionsPerHost, maxInspections))
 		for _, move := range ask {
-			looks.Go(func() error {
+			inspections.Go(func() error {
 				once, cancel := context.WithTimeout(ctx, startLimit)
 				defer cancel()
-				var seen moves.Examination
+				var examined moves.Examination
 				w, err := ps.moves.Movable(move.Workload, moves.Anywhere) // a return would lift its target's cordon
 				if err == nil && w.Owner == move.Host {                   // an earlier wave would have taken it away
 					r.accept(move)
 					return ctx.Err()
 				} else if err == nil {
-					seen, err = ps.moves.Examine(once, w, api.MigrateRequest{To: move.Host, Options: options[move.Workload], Plan: name})
+					examined, err = ps.moves.Examine(once, w, api.MigrateRequest{To: move.Host, Options: options[move.Workload], Plan: name})
 				}
-				r.note(move, seen, err)
+				r.note(move, examined, err)
 				return ctx.Err()
 			})
 		}
-		if err := looks.Wait(); err != nil {
+		if err := inspections.Wait(); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// annotate says of items what they would wait for. It returns the moves that the doctor has yet to look at, and from
+// annotate says of items what they would wait for. It returns the moves that the doctor has yet to check, and from
 // how many hosts they are.
 func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources int) {
 	from := map[string]bool{}
@@ -158,12 +158,12 @@ func (r *rehearsal) accept(move plan.Move) {
 	r.looked[move] = nil
 }
 
-func (r *rehearsal) note(move plan.Move, seen moves.Examination, err error) {
+func (r *rehearsal) note(move plan.Move, examined moves.Examination, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.looked[move] = err; !plan.Refusal(err) {
-		r.warnings[move] = api.WarningsOf(move.Workload, seen.OwnFindings())
-		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty, With: strings.Join(seen.Mates(), " "), Cold: seen.Cold()}
+		r.warnings[move] = api.WarningsOf(move.Workload, examined.OwnFindings())
+		r.examined[move.Workload] = plan.Seen{Target: move.Host, Files: examined.Inventory.Dirty, With: strings.Join(examined.OtherMembers(), " "), Cold: examined.Cold()}
 		return
 	}
 	for _, m := range refusedMoves(move, err) {

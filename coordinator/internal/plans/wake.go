@@ -24,7 +24,7 @@ type watchedPlan struct {
 	created time.Time
 	state   api.PlanState
 	await   plan.Await
-	again   bool // it decides at the next look, whatever has changed
+	again   bool // it decides at the loop's next pass, whatever has changed
 }
 
 type watchedMove struct {
@@ -91,7 +91,7 @@ func (k *waker) advanced(s *record.State) (news []watchedMove) {
 	return news
 }
 
-// wake has a plan decide at the next look.
+// wake has a plan decide at the loop's next pass.
 func (k *waker) wake(name string) {
 	if w := k.plans[name]; w != nil {
 		w.again = true

@@ -37,7 +37,7 @@ func (d departure) stuck(now time.Time) string {
 
 // stored is what the leader has last made of the points on a host.
 type stored struct {
-	judged           bool     // as a cordoned host
+	checked          bool     // as a cordoned host
 	leaving, staying []string // workloads
 	why              string   // of a hand-over that fails
 	unexplained      []string
@@ -48,7 +48,7 @@ func (p *protections) surveyLocked(v protect.View) {
 	before := p.departures
 	p.departures, p.stored = map[protect.Call]departure{}, map[string]stored{}
 	for host, h := range v.Hosts {
-		s := stored{judged: h.Cordoned}
+		s := stored{checked: h.Cordoned}
 		for _, kept := range v.Unexplained(host) {
 			s.unexplained = append(s.unexplained, kept.Workload)
 		}
@@ -91,7 +91,7 @@ func (pr *Protector) storedOn(h record.Host) stored {
 	p.mu.Unlock()
 	if !h.Cordoned {
 		s.leaving, s.staying = nil, nil
-	} else if !s.judged {
+	} else if !s.checked {
 		for _, kept := range pr.fleet.Report(h.Name).Facts.Points {
 			s.leaving = append(s.leaving, kept.Workload)
 		}
@@ -100,7 +100,7 @@ func (pr *Protector) storedOn(h record.Host) stored {
 }
 
 // HostReasons says which restore points are yet to leave a host or cannot, which it keeps that nothing explains, and
-// whether it has room.
+// whether it has space.
 func (pr *Protector) HostReasons(h record.Host) (all []reason.Reason) {
 	all = damageReasons(h.Name, pr.fleet.Report(h.Name).Facts.Points, pr.reported)
 	s, because := pr.storedOn(h), ""

@@ -75,7 +75,7 @@ const (
 	moveAtOnce   = 2                // workloads whose points go to other hosts
 	tellAgain    = 5 * time.Second  // after an order that failed, or to drop points
 	tellAtOnce   = 16               // orders
-	judgeAtOnce  = 4                // point hosts
+	checksAtOnce = 4                // point hosts
 	pointsPermit = 24 * time.Hour   // of a source to send restore points to a point host
 )
 
@@ -91,7 +91,7 @@ type protections struct {
 	// stored sums up the points on each host, and departures follows those that leave one; see leaving.go.
 	stored     map[string]stored
 	departures map[protect.Call]departure
-	// troubles are of the point hosts that cannot store, and due are those that the doctor is to judge; see judge.go.
+	// troubles are of the point hosts that cannot store, and due are those that the doctor is to check; see hostchecks.go.
 	troubles map[candidate]trouble
 	due      []candidate
 	// opinions holds the doctor's results for the candidate point hosts.
@@ -149,7 +149,7 @@ func (pr *Protector) Run(ctx context.Context) {
 	var orders sync.WaitGroup
 	defer orders.Wait()
 	calls, moves := make(chan struct{}, tellAtOnce), make(chan struct{}, moveAtOnce)
-	doctors := make(chan struct{}, judgeAtOnce)
+	doctors := make(chan struct{}, checksAtOnce)
 	for {
 		changed := pr.node.Changed()
 		if pr.anyPoints() {

@@ -39,8 +39,8 @@ func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 // addressesOfSet returns those of the other members of w's set, which are recovered on the same host.
 func (pr *Protector) addressesOfSet(w record.Workload) (all []string) {
 	pr.node.Read(func(s *record.State) {
-		for _, mate := range s.SetOf(w) {
-			if prefix, err := netip.ParsePrefix(mate.Spec.Address); err == nil {
+		for _, member := range s.SetOf(w) {
+			if prefix, err := netip.ParsePrefix(member.Spec.Address); err == nil {
 				all = append(all, prefix.Addr().String())
 			}
 		}
@@ -246,16 +246,16 @@ func (pr *Protector) examinePointHost(
 		pr.noteLosses(w.Name, inv.Findings)
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
 		inv.SetAddresses = pr.addressesOfSet(w)
-		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv, whole))
+		exam, err := pr.moves.CheckTarget(ctx, w, host, asInPoints(inv, whole))
 		if err != nil {
 			return none, err
 		}
-		seen.Findings = slices.DeleteFunc(seen.Findings, func(f workerapi.Finding) bool {
+		exam.Findings = slices.DeleteFunc(exam.Findings, func(f workerapi.Finding) bool {
 			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
 			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints
 		})
-		if !seen.Unfinished() {
-			why, fix := seen.Objections()
+		if !exam.Unfinished() {
+			why, fix := exam.Objections()
 			return protect.Refusal{Why: why, Mend: advice.ForSnapshot(fix)}, nil
 		}
 		if time.Since(begun) > unreadWithin {

@@ -7,7 +7,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// noteSet labels a workload and those that the doctor ties to it as one set. The doctor cannot look any more once their
+// noteSet labels a workload and those that the doctor ties to it as one set. The doctor cannot inspect them once their
 // host is dead, so only the label keeps them together in a recovery.
 func (pr *Protector) noteSet(ctx context.Context, w record.Workload, findings []workerapi.Finding) {
 	var tied []string

@@ -81,7 +81,7 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 	}
 }
 
-// casualties returns the workloads to recover now, and when to look again. It revokes their leases at one instant, so
+// casualties returns the workloads to recover now, and when to check again. It revokes their leases at one instant, so
 // that a host that comes back just then does not thaw a part of them.
 func (rc *Recovery) casualties(auto []record.Workload, outages map[string]failover.Outage) (found []casualty, next time.Time) {
 	ls := rc.leases
@@ -206,7 +206,7 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	}
 	defer free()
 	if w.expiry == nil {
-		err = rc.lifecycle.Cede(ctx, w.Workload, point.Host, false)
+		err = rc.lifecycle.Relinquish(ctx, w.Workload, point.Host, false)
 	} else {
 		err = rc.addressSilent(ctx, w.Workload, point.Host)
 	}

@@ -100,7 +100,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		return out, err
 	}
 	defer free()
-	if err := rc.lifecycle.Cede(ctx, w, point.Host, vouched); err != nil {
+	if err := rc.lifecycle.Relinquish(ctx, w, point.Host, vouched); err != nil {
 		return out, err
 	}
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,

@@ -22,11 +22,11 @@ func (rc *Recovery) preference(w record.Workload, host string) int64 {
 		return 0
 	}
 	facts := rc.fleet.Report(host).Facts
-	mates := rc.mates(w)
-	if len(mates) == 0 {
+	otherMembers := rc.otherMembers(w)
+	if len(otherMembers) == 0 {
 		return facts.MemoryFree
 	}
-	if slices.ContainsFunc(mates, func(other record.Workload) bool { return other.Owner == host && !other.Ended() }) {
+	if slices.ContainsFunc(otherMembers, func(other record.Workload) bool { return other.Owner == host && !other.Ended() }) {
 		return math.MaxInt64
 	}
 	if facts.MemoryFree < facts.MemoryTotal/crowded {
@@ -35,8 +35,8 @@ func (rc *Recovery) preference(w record.Workload, host string) int64 {
 	return facts.MemoryTotal
 }
 
-// mates returns the other members of w's set and of its consistent set.
-func (rc *Recovery) mates(w record.Workload) (all []record.Workload) {
+// otherMembers returns the other members of w's set and of its consistent set.
+func (rc *Recovery) otherMembers(w record.Workload) (all []record.Workload) {
 	rc.node.Read(func(s *record.State) {
 		all = s.SetOf(w)
 		for i := 0; w.Protection != nil && i < len(w.Protection.With); i++ {
@@ -65,9 +65,9 @@ func (rc *Recovery) awaitTurn(ctx context.Context, name string, o api.RecoverOpt
 // hostOfSet returns an open host that answers, and on which another member of w's set lives; "" if there is none.
 // off is a host that was declared off.
 func (rc *Recovery) hostOfSet(w record.Workload, off string) string {
-	var mates []record.Workload
-	rc.node.Read(func(s *record.State) { mates = s.SetOf(w) })
-	for _, other := range mates {
+	var otherMembers []record.Workload
+	rc.node.Read(func(s *record.State) { otherMembers = s.SetOf(w) })
+	for _, other := range otherMembers {
 		h, err := rc.node.Host(other.Owner)
 		if err == nil && !other.Ended() && !h.Cordoned && !rc.fleet.Silent(h.Name, time.Now()) && h.Name != off {
 			return h.Name

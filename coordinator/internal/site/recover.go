@@ -118,9 +118,9 @@ func (s *run) insist(ctx context.Context, i int, m api.GroupMember, until time.T
 		if err != nil && kind == errs.Conflict && contradicted.IsZero() {
 			contradicted = time.Now()
 		}
-		passing := kind == errs.Unavailable && !errors.Is(err, rpc.ErrUnknownCall) ||
+		transient := kind == errs.Unavailable && !errors.Is(err, rpc.ErrUnknownCall) ||
 			kind == errs.Conflict && time.Since(contradicted) < conflictWithin
-		if err == nil || !passing || ctx.Err() != nil || time.Now().After(until) {
+		if err == nil || !transient || ctx.Err() != nil || time.Now().After(until) {
 			return err
 		}
 		s.set(i, func(r *api.SiteResult) { r.Waits = err.Error() })

@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// evicted returns a reason if a host has removed restore points for want of room within the last day.
+// evicted returns a reason if a host has removed restore points for lack of space within the last day.
 func evicted(host string, all []workerapi.KeptPoints, now time.Time) []reason.Reason {
 	var names []string
 	count := 0

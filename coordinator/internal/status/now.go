@@ -13,8 +13,10 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Foresee tells views and single moves which hosts the maintenances will drain.
-func (v *Status) Foresee(all []api.Maintenance) { v.drainsNext.Store(maintain.DrainsNext(all)) }
+// SetUpcomingDrains tells views and single moves which hosts the maintenances will drain.
+func (v *Status) SetUpcomingDrains(all []api.Maintenance) {
+	v.drainsNext.Store(maintain.DrainsNext(all))
+}
 
 // waveOf returns api.Host.DrainsNext of a host.
 func (v *Status) waveOf(host string) int {

@@ -32,7 +32,7 @@ func (sc *Scope) Add(p api.Plan) {
 // Excerpt is what a decision needs of the record.
 type Excerpt struct {
 	hosts      []record.Host
-	drainsNext map[string]int // Foresee may lag behind the step that has begun a drain
+	drainsNext map[string]int // SetUpcomingDrains may lag behind the step that has begun a drain
 	workloads  map[string]record.Workload
 	migrations []record.Migration
 	state      plan.State // as far as the record alone says it
@@ -62,8 +62,8 @@ func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 		if w, ok := s.Workloads[name]; ok {
 			e.workloads[name], apart[w.Group] = w, true
 			for i := 0; w.Protection != nil && i < len(w.Protection.With); i++ {
-				if mate, ok := s.Workloads[w.Protection.With[i]]; ok {
-					e.workloads[mate.Name] = mate
+				if member, ok := s.Workloads[w.Protection.With[i]]; ok {
+					e.workloads[member.Name] = member
 				}
 			}
 		}

@@ -42,14 +42,14 @@ func (v *Status) Workloads(ctx context.Context) ([]api.Workload, error) {
 	v.node.Read(func(s *record.State) { all = base.Sorted(s.Workloads) })
 	out, drills, now := make([]api.Workload, 0, len(all)), v.FailedDrills(), time.Now()
 	for _, w := range all {
-		out = append(out, SeenBy(ctx, v.WorkloadShown(w, drills, now)))
+		out = append(out, Redacted(ctx, v.WorkloadShown(w, drills, now)))
 	}
 	return out, nil
 }
 
-// SeenBy returns a workload as the caller may see it. Only users who may start workloads see its environment, which may
+// Redacted returns a workload as the caller may see it. Only users who may start workloads see its environment, which may
 // hold secrets.
-func SeenBy(ctx context.Context, w api.Workload) api.Workload {
+func Redacted(ctx context.Context, w api.Workload) api.Workload {
 	if p, ok := link.PeerFrom(ctx); ok && !api.NeedOperator.Admits(p) {
 		w.Spec.Env, w.Status.Spec.Env = nil, nil
 	}
@@ -62,7 +62,7 @@ func (v *Status) Workload(ctx context.Context, name string) (api.Workload, error
 	if err != nil {
 		return api.Workload{}, err
 	}
-	return SeenBy(ctx, v.WorkloadShown(w, v.FailedDrills(), time.Now())), nil
+	return Redacted(ctx, v.WorkloadShown(w, v.FailedDrills(), time.Now())), nil
 }
 
 // Migrations returns the migrations of a workload, or all if it is "", newest first.
@@ -88,13 +88,13 @@ func (v *Status) Migration(_ context.Context, id migration.ID) (api.Migration, e
 	return v.MigrationNow(m), nil
 }
 
-// Watch calls f with the result of look: at once, and then whenever the result has changed after either signal. It
-// returns when look reports the last result.
-func Watch[T any](ctx context.Context, v *Status, signals func() (a, b <-chan struct{}), look func() (T, bool, error), f func(T) error) error {
+// Watch calls f with the result of current: at once, and then whenever the result has changed after either signal. It
+// returns when current reports the last result.
+func Watch[T any](ctx context.Context, v *Status, signals func() (a, b <-chan struct{}), current func() (T, bool, error), f func(T) error) error {
 	var before T
 	for first := true; ; first = false {
 		a, b := signals()
-		now, last, err := look()
+		now, last, err := current()
 		if err != nil {
 			return err
 		}

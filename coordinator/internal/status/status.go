@@ -36,7 +36,7 @@ type Status struct {
 	fleet *fleet.Fleet
 
 	refusals   refusals
-	drainsNext atomic.Value  // see Foresee
+	drainsNext atomic.Value  // see SetUpcomingDrains
 	age        atomic.Uint64 // see Invalidate
 }
 

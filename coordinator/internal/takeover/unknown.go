@@ -46,7 +46,7 @@ func (t *Takeover) Report(st *api.ClusterStatus) {
 	var behind error
 	t.node.Read(func(s *record.State) {
 		var ahead []string
-		if unknown, ahead = t.fleet.Strangers(s); len(ahead) > 0 {
+		if unknown, ahead = t.fleet.UnknownWorkloads(s); len(ahead) > 0 {
 			behind = t.fleet.Behind(s.Workloads[ahead[0]])
 		}
 		behind = cmp.Or(behind, s.Unroutable())
@@ -70,7 +70,7 @@ func (t *Takeover) Report(st *api.ClusterStatus) {
 func (t *Takeover) Unknown(ctx context.Context) ([]api.Unknown, error) {
 	t.awaitHosts(ctx)
 	var names []string
-	t.node.Read(func(s *record.State) { names, _ = t.fleet.Strangers(s) })
+	t.node.Read(func(s *record.State) { names, _ = t.fleet.UnknownWorkloads(s) })
 	all := []api.Unknown{}
 	for _, name := range names {
 		for _, tr := range t.fleet.Traces(name) { // a host's tree comes before its points

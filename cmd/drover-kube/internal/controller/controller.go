@@ -55,7 +55,7 @@ const (
 	sweepEvery = 30 * time.Second
 )
 
-// lead looks at the marked pods until ctx ends.
+// lead reconciles the marked pods until ctx ends.
 func (c *Controller) lead(ctx context.Context) {
 	var steps sync.WaitGroup
 	defer steps.Wait()
@@ -121,8 +121,8 @@ func (c *Controller) start(ctx context.Context, steps *sync.WaitGroup, key types
 	defer c.mu.Unlock()
 	c.busy[key] = true
 	steps.Go(func() {
-		const patience = 3 * time.Minute // the doctor reads a tree's files
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		const stepTimeout = 3 * time.Minute // the doctor reads a tree's files
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
 		c.failed(ctx, "take a step", step(ctx))
 		c.mu.Lock()
@@ -150,7 +150,7 @@ func (c *Controller) step(ctx context.Context, v decide.View) error {
 	case pods.RoleOf(v.Old) != pods.Leaving && v.New == nil:
 		return nil
 	}
-	h, err := c.look(ctx, v)
+	h, err := c.completeView(ctx, v)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 // examine answers `kubectl drover doctor`, in an annotation.
 func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	m := pods.Read[pods.Move](p, pods.MoveNote)
-	refusals, _, err := c.judge(ctx, p)
+	refusals, _, err := c.checkPod(ctx, p)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func (c *Controller) whileLeading(ctx context.Context, lead func(context.Context
 	}
 }
 
-// lease is what an instance has seen of it. No clocks are compared.
+// lease is what one controller instance knows of the lease that elects the leader. No clocks are compared.
 type lease struct {
 	version string
 	changed time.Time // when that version was first seen

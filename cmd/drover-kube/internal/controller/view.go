@@ -26,14 +26,14 @@ type hop struct {
 	names  []string  // of its workloads
 }
 
-// look completes a view.
-func (c *Controller) look(ctx context.Context, v decide.View) (h hop, err error) {
+// completeView adds what the next decision needs from drover and Kubernetes to a view.
+func (c *Controller) completeView(ctx context.Context, v decide.View) (h hop, err error) {
 	h = hop{Controller: c, View: v}
 	if v.New != nil {
 		h.names = pods.Names(v.New, string(v.New.UID))
 	} else if next := pods.Read[pods.Move](v.Old, pods.MoveNote).Next; next != "" {
 		h.names = pods.Names(v.Old, string(next))
-	} else if h.Refusals, h.NodeGone, err = c.judge(ctx, v.Old); err != nil {
+	} else if h.Refusals, h.NodeGone, err = c.checkPod(ctx, v.Old); err != nil {
 		return h, err
 	}
 	const within = 5 * time.Second
@@ -56,8 +56,8 @@ func unasked(err error) error {
 	return fmt.Errorf("drover's coordinators do not answer: %w", err)
 }
 
-// judge returns decide.View.Refusals and NodeGone.
-func (c *Controller) judge(ctx context.Context, p *core.Pod) (refusals []string, nodeGone bool, err error) {
+// checkPod returns decide.View.Refusals and NodeGone.
+func (c *Controller) checkPod(ctx context.Context, p *core.Pod) (refusals []string, nodeGone bool, err error) {
 	claims := pods.Claims{}
 	for _, v := range p.Spec.Volumes {
 		if claim := v.PersistentVolumeClaim; claim != nil && err == nil {

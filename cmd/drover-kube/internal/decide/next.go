@@ -84,11 +84,11 @@ type Action struct {
 
 // How long something is tried.
 const (
-	noDrover     = time.Minute
-	noPlace      = 5 * time.Second
-	seatsWithin  = 5 * time.Minute // the kubelet may pull images
-	letGoWithin  = 30 * time.Second
-	longestPause = time.Minute // between attempts
+	noDrover           = time.Minute
+	noPlace            = 5 * time.Second
+	placeholdersWithin = 5 * time.Minute // the kubelet may pull images
+	letGoWithin        = 30 * time.Second
+	longestPause       = time.Minute // between attempts
 )
 
 // Next returns the step that a hop needs.
@@ -100,7 +100,7 @@ func Next(v View) Action {
 	switch state := v.Record.State; {
 	case a.Done:
 		return v.arrived(a)
-	case state == Unknown && (a.Ordered || a.Failure == nil && v.Now.Sub(v.New.CreationTimestamp.Time) < seatsWithin):
+	case state == Unknown && (a.Ordered || a.Failure == nil && v.Now.Sub(v.New.CreationTimestamp.Time) < placeholdersWithin):
 		return Action{Kind: Wait, Why: v.Record.Why}
 	case (state == Released || state == Done) && !pods.IsOpen(v.New):
 		return Action{Kind: Open}
@@ -199,8 +199,8 @@ func (v View) prepare(a pods.Arrival) Action {
 		return Action{Kind: NoteNew, Arrival: a}
 	case broken(v.New) != "":
 		return v.fail(a, "its replacement on "+v.New.Spec.NodeName+" has failed: "+broken(v.New))
-	case v.Now.Sub(v.New.CreationTimestamp.Time) > seatsWithin:
-		return v.fail(a, fmt.Sprintf("its move has not begun within %s: %s", seatsWithin, cmp.Or(v.Record.Why, "see the events of "+v.New.Name)))
+	case v.Now.Sub(v.New.CreationTimestamp.Time) > placeholdersWithin:
+		return v.fail(a, fmt.Sprintf("its move has not begun within %s: %s", placeholdersWithin, cmp.Or(v.Record.Why, "see the events of "+v.New.Name)))
 	case pods.NotRunning(v.New) != "" || len(v.New.Status.PodIPs) == 0:
 		return Action{Kind: Wait}
 	case pods.Differs(v.Old, v.New) != "":
@@ -217,7 +217,7 @@ func (v View) hasWayRound(m pods.Move) bool {
 	return pods.IsStopover(v.Old) && v.Old.Spec.NodeName != m.From
 }
 
-// broken returns why a replacement will never have its seats, or "". Each can be made once.
+// broken returns why a replacement will never have its placeholder processes, or "". Each can be made once.
 func broken(p *core.Pod) string {
 	if pods.HasEnded(p) {
 		return cmp.Or(p.Status.Message, "it has ended")

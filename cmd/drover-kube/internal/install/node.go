@@ -21,7 +21,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// runtimeScript takes the place of runc for the containers of a replacement pod. Until a pod has its trees, they get seats
+// runtimeScript takes the place of runc for the containers of a replacement pod. Until a pod has its trees, they get placeholders
 // and never start. The shim runs it in the sandbox's bundle.
 const runtimeScript = `#!/bin/sh
 # Pods that drover has moved here need this file, also after drover is removed. They have the runtime class drover.
@@ -71,10 +71,10 @@ func Node(ctx context.Context, drover string) (changed bool, err error) {
 
 func writeScript(runc, drover string) error {
 	quote := func(path string) string { return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'" }
-	seat := filepath.Join(filepath.Dir(workload.PodRuntime), "drover-seat")
-	err := errors.Join(os.MkdirAll(filepath.Dir(seat), 0o755), errs.Except(os.Remove(seat+".new"), fs.ErrNotExist), os.Symlink(drover, seat+".new"), os.Rename(seat+".new", seat))
+	placeholder := filepath.Join(filepath.Dir(workload.PodRuntime), "drover-seat")
+	err := errors.Join(os.MkdirAll(filepath.Dir(placeholder), 0o755), errs.Except(os.Remove(placeholder+".new"), fs.ErrNotExist), os.Symlink(drover, placeholder+".new"), os.Rename(placeholder+".new", placeholder))
 	if err == nil {
-		err = durable.ReplaceShared(workload.PodRuntime, fmt.Appendf(nil, runtimeScript, quote(runc), quote(seat)), 0o755)
+		err = durable.ReplaceShared(workload.PodRuntime, fmt.Appendf(nil, runtimeScript, quote(runc), quote(placeholder)), 0o755)
 	}
 	return errs.WrapAs(errs.Failed, err, "write %s", workload.PodRuntime)
 }

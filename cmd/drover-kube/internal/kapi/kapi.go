@@ -19,7 +19,7 @@ import (
 // Client is a connection to an API server. Objects are named by their paths.
 type Client struct{ rest *rest.RESTClient }
 
-const patience = 10 * time.Second
+const requestTimeout = 10 * time.Second
 
 // New returns a Client.
 func New(cfg *rest.Config) (Client, error) {
@@ -53,7 +53,7 @@ func do(ctx context.Context, r *rest.Request, in, out any) error {
 		}
 		r.Body(body)
 	}
-	result := r.Timeout(patience).Do(ctx)
+	result := r.Timeout(requestTimeout).Do(ctx)
 	if err := result.Error(); err != nil || out == nil {
 		return err
 	}

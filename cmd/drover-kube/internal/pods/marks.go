@@ -1,6 +1,6 @@
 // Package pods knows what drover-kube reads and writes in pods. It does no I/O.
 //
-// marks.go has the labels and annotations, judge.go says whether a pod can move, and replacement.go describes the pod that
+// marks.go has the labels and annotations, check.go says whether a pod can move, and replacement.go describes the pod that
 // takes its place and the workloads that its containers are meanwhile.
 package pods
 

@@ -15,7 +15,7 @@ import (
 // Plan returns the steps that make the cluster match a file: for its groups, its workloads and then their protections.
 // It changes nothing, and fails if it can tell that a step is impossible.
 func Plan(ctx context.Context, c Cluster, f File) ([]Step, error) {
-	p, err := look(ctx, c)
+	p, err := readCluster(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ type planner struct {
 	first    error
 }
 
-func look(ctx context.Context, c Cluster) (*planner, error) {
+func readCluster(ctx context.Context, c Cluster) (*planner, error) {
 	p := &planner{hosts: map[string]string{}, workloads: map[string]api.Workload{}, groups: map[string]api.GroupRules{}, created: map[string]string{}}
 	p.spell = func(text string) string { return c.HostName(ctx, text) }
 	hosts, err := c.Hosts(ctx)

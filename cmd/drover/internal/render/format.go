@@ -126,8 +126,8 @@ func OrDash(s string) string {
 	return s
 }
 
-// bar draws a progress bar.
-func bar(done, whole uint64, width int) string {
+// progressBar draws a progress bar.
+func progressBar(done, whole uint64, width int) string {
 	filled := 0
 	if whole > 0 {
 		filled = int(min(done, whole) * uint64(width) / whole)

@@ -15,8 +15,8 @@ func ways(w io.Writer, all []api.MaintenanceMove) {
 	if len(all) == 0 {
 		return
 	}
-	head, foreseen := "WORKLOAD FROM TO WAY PAUSE", all[0].Wave > 0
-	if foreseen {
+	head, predicted := "WORKLOAD FROM TO WAY PAUSE", all[0].Wave > 0
+	if predicted {
 		head = "WAVE " + head
 	}
 	var rows [][]string
@@ -26,7 +26,7 @@ func ways(w io.Writer, all []api.MaintenanceMove) {
 			pause = map[bool]string{false: "~"}[m.Measured] + Span(m.Pause)
 		}
 		row := []string{m.Workload, m.From, OrDash(m.To), string(m.Way), pause}
-		if foreseen {
+		if predicted {
 			row = slices.Insert(row, 0, strconv.Itoa(m.Wave))
 		}
 		rows = append(rows, row)

@@ -72,7 +72,7 @@ func TestProgressSaysOnlyWhatIsKnown(t *testing.T) {
 		}
 	}
 	m.Progress = workerapi.Progress{Round: 2, PagesTotal: 200, PagesLeft: 50}
-	if block := strings.Join(MigrationProgress(m).block(), "\n"); !strings.Contains(block, "round 2 of at most 8") || !strings.Contains(block, bar(150, 200, 24)) {
+	if block := strings.Join(MigrationProgress(m).block(), "\n"); !strings.Contains(block, "round 2 of at most 8") || !strings.Contains(block, progressBar(150, 200, 24)) {
 		t.Errorf("got\n%s", block)
 	}
 	m.Progress.Round = 9
@@ -106,7 +106,7 @@ func TestFiguresForPeople(t *testing.T) {
 		count(0): "0", count(999): "999", count(1000): "1,000", count(12345678): "12,345,678",
 		Span(1234 * time.Microsecond): "1ms", Span(1234 * time.Millisecond): "1.2s", Span(90*time.Second + time.Millisecond): "1m30s",
 		quoted([]string{"a", "b c", "it's", ""}): `a 'b c' 'it'\''s' ''`,
-		bar(0, 0, 4):                             "[····]", bar(1, 2, 4): "[██··]", bar(9, 2, 4): "[████]",
+		progressBar(0, 0, 4):                     "[····]", progressBar(1, 2, 4): "[██··]", progressBar(9, 2, 4): "[████]",
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)

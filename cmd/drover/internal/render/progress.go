@@ -111,7 +111,7 @@ func (v MigrationProgress) block() []string {
 	return []string{
 		fmt.Sprintf("%s  %s → %s  %s  %s", v.Workload, v.Source, v.Target, doing(v.Phase), Span(lasted(api.Migration(v)).Truncate(time.Second))),
 		"  " + rounds,
-		fmt.Sprintf("  %s %s of %s pages left", bar(p.PagesTotal-min(p.PagesLeft, p.PagesTotal), p.PagesTotal, 24), count(p.PagesLeft), count(p.PagesTotal)),
+		fmt.Sprintf("  %s %s of %s pages left", progressBar(p.PagesTotal-min(p.PagesLeft, p.PagesTotal), p.PagesTotal, 24), count(p.PagesLeft), count(p.PagesTotal)),
 		fmt.Sprintf("  %s sent at %s; it changes %s pages a second", BytesOf(p.WireBytes), rateOf(p.Rate), count(uint64(p.DirtyRate))),
 		blackout,
 	}

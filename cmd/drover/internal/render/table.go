@@ -13,7 +13,7 @@ const (
 	gap = 2
 	// narrowest is the least width in which a column of sentences can be read.
 	narrowest = 30
-	// below indents the cells that a row has no room for.
+	// below indents the cells that a row has no space for.
 	below = "    "
 )
 
@@ -81,10 +81,10 @@ func namedCells(names, cells []string) string {
 // a line of its own. With width 0 it writes one line.
 func writeWrapped(w io.Writer, first, indent, text string, width int) {
 	lines := []string{text}
-	if room := max(1, width-len(indent)); width > 0 && uniseg.StringWidth(text) > room {
+	if space := max(1, width-len(indent)); width > 0 && uniseg.StringWidth(text) > space {
 		finding, advice, advises := strings.Cut(text, "  → ")
-		if lines = Wrap(finding, room); advises {
-			lines = slices.Concat(lines, Wrap("→ "+advice, room))
+		if lines = Wrap(finding, space); advises {
+			lines = slices.Concat(lines, Wrap("→ "+advice, space))
 		}
 	}
 	for _, line := range lines {

@@ -14,7 +14,7 @@ import (
 )
 
 type (
-	// Discovered is the services of hosts that are no workloads.
+	// Discovered is the services of hosts that are not workloads.
 	Discovered []api.Unmanaged
 	// UnmanagedRules is the cluster's rules for them.
 	UnmanagedRules api.UnmanagedRules

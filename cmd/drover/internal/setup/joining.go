@@ -147,7 +147,7 @@ func (m Member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 }
 
 // Joined reports whether a valid identity already exists. It fails if that identity belongs to another member. Only
-// Standing says whether the cluster still takes it.
+// Membership says whether the cluster still takes it.
 func (m Member) Joined() (bool, error) {
 	id, err := pki.LoadIdentity(m.Dir)
 	if errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Forbidden { // none, or its certificates have expired

@@ -179,11 +179,11 @@ func (m *model) tabLine() (line screenLine) {
 // allLines shares the screen among the lists: each gets one more row in turn.
 func (m *model) allLines(width int) (lines []screenLine) {
 	tables := allTables(&m.overview)
-	shown, room := make([]int, len(tables)), m.height-2*len(tables)
+	shown, space := make([]int, len(tables)), m.height-2*len(tables)
 	for range m.height {
 		for i, t := range tables {
-			if shown[i] < len(t.rows) && (room > 0 || shown[i] == 0) {
-				shown[i], room = shown[i]+1, room-1
+			if shown[i] < len(t.rows) && (space > 0 || shown[i] == 0) {
+				shown[i], space = shown[i]+1, space-1
 			}
 		}
 	}

@@ -19,31 +19,31 @@ import (
 
 // A node that joins receives the cluster's past first. An earlier member of its name may be the only voter there: the
 // founder, or the survivor of a rebuild. It would elect itself, and lead on an old record beside the true leader. So it
-// is a novice, which starts no election, until the record has come to its own joining.
+// starts no election while it is catching up, that is, until its record includes its own joining.
 
 const (
-	noviceFile = "joining"
-	noviceLook = 50 * time.Millisecond
-	// never is a novice's patience with a silent leader.
+	catchUpFile = "joining"
+	catchUpPoll = 50 * time.Millisecond
+	// never is the election timeout of a node that is catching up.
 	never = 10 * 365 * 24 * time.Hour
 )
 
-// novitiate is the time in which a node is a novice.
-type novitiate struct {
-	lasts atomic.Bool
-	file  string
-	after raft.ReloadableConfig
+// catchUp is the state of a joining node until its record includes its own joining.
+type catchUp struct {
+	active atomic.Bool
+	file   string
+	after  raft.ReloadableConfig
 
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 }
 
-// begin makes a node without a record a novice, and keeps one so over a restart. It changes c to that end.
-func (v *novitiate) begin(cfg Config, c *raft.Config, store *store, snapshots raft.SnapshotStore) error {
+// begin starts the catch-up of a node without a record, or continues one after a restart. It turns elections off in c.
+func (v *catchUp) begin(cfg Config, c *raft.Config, store *store, snapshots raft.SnapshotStore) error {
 	if cfg.Key == "" {
 		return nil
 	}
-	v.file = filepath.Join(cfg.Dir, noviceFile)
+	v.file = filepath.Join(cfg.Dir, catchUpFile)
 	has, err := raft.HasExistingState(store, store, snapshots)
 	if err == nil && !has {
 		err = durable.Write(v.file, nil)
@@ -59,39 +59,39 @@ func (v *novitiate) begin(cfg Config, c *raft.Config, store *store, snapshots ra
 		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout,
 	}
 	c.HeartbeatTimeout, c.ElectionTimeout = never, never
-	v.lasts.Store(true)
+	v.active.Store(true)
 	return nil
 }
 
-func (v *novitiate) close() {
+func (v *catchUp) close() {
 	if v.stop != nil {
 		v.stop()
 	}
 	v.watching.Wait()
 }
 
-// forgetNovitiate removes the mark of a novice from a node's directory.
-func forgetNovitiate(dir string) error {
-	if err := os.Remove(filepath.Join(dir, noviceFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+// forgetCatchUp removes the file that marks a catch-up from a node's directory.
+func forgetCatchUp(dir string) error {
+	if err := os.Remove(filepath.Join(dir, catchUpFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return durable.Sync(dir)
 }
 
 // Novice reports whether the node is joining, so that its record may be from before other members came or went.
-func (n *Node) Novice() bool { return n.novitiate.lasts.Load() }
+func (n *Node) Novice() bool { return n.catchUp.active.Load() }
 
-// watchNovice ends the novitiate when the record has the node's joining.
-func (n *Node) watchNovice(key string) {
+// watchCatchUp ends the catch-up when the record has the node's joining.
+func (n *Node) watchCatchUp(key string) {
 	if !n.Novice() {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	n.novitiate.stop = stop
-	n.novitiate.watching.Go(func() {
-		tick := time.NewTicker(noviceLook)
+	n.catchUp.stop = stop
+	n.catchUp.watching.Go(func() {
+		tick := time.NewTicker(catchUpPoll)
 		defer tick.Stop()
-		for n.Novice() && (!n.hasJoined(key) || n.endNovitiate() != nil) {
+		for n.Novice() && (!n.hasJoined(key) || n.endCatchUp() != nil) {
 			select {
 			case <-ctx.Done():
 				return
@@ -117,14 +117,14 @@ func (n *Node) hasJoined(key string) bool {
 	return false
 }
 
-func (n *Node) endNovitiate() error {
-	v := n.novitiate
-	if !v.lasts.Load() {
+func (n *Node) endCatchUp() error {
+	v := n.catchUp
+	if !v.active.Load() {
 		return nil
 	}
-	if err := errors.Join(n.raft.ReloadConfig(v.after), forgetNovitiate(filepath.Dir(v.file))); err != nil {
+	if err := errors.Join(n.raft.ReloadConfig(v.after), forgetCatchUp(filepath.Dir(v.file))); err != nil {
 		return errs.New(errs.Failed, "note that this coordinator is a member: %w", err)
 	}
-	v.lasts.Store(false)
+	v.active.Store(false)
 	return nil
 }

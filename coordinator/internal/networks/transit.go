@@ -17,11 +17,11 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// askWithin bounds a host's look through its connection tracker.
+// askWithin bounds a host's search of its conntrack table.
 const askWithin = 10 * time.Second
 
-// Passing implements api.Calls.
-func (ns *Networks) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
+// Transit returns the connections that a host forwards for workloads on other hosts.
+func (ns *Networks) Transit(ctx context.Context, host string) ([]routes.Passing, error) {
 	return ns.ask(ctx, host, workerapi.PassingQuery{})
 }
 
@@ -110,15 +110,15 @@ func (ns *Networks) Depends(ctx context.Context, hosts []string) (all []reason.R
 
 // through returns a reason for each workload whose traffic passes through a host.
 func (ns *Networks) through(ctx context.Context, host string) []reason.Reason {
-	passing, err := ns.Passing(ctx, host)
+	transit, err := ns.Transit(ctx, host)
 	if err != nil {
 		return []reason.Reason{reason.New(reason.WaitsForHost, "%v", err).WithCommand("ask again in a few seconds")}
 	}
-	return reasonsOf(host, passing)
+	return reasonsOf(host, transit)
 }
 
-func reasonsOf(host string, passing []routes.Passing) (all []reason.Reason) {
-	for _, p := range passing {
+func reasonsOf(host string, transit []routes.Passing) (all []reason.Reason) {
+	for _, p := range transit {
 		if p.Count() > 0 {
 			all = append(all, reason.New(reason.ConnectionsPass, "%s through %s (%s)", counted(p), host, kinds(p)).
 				WithCommand("if they may be reset: drover drain %s --cut-after 0s", host))

@@ -11,35 +11,35 @@ const (
 	// SettledAfter is how long a worker must be the only one to report for its host before its report of a tree's exit
 	// is recorded.
 	SettledAfter = 4 * time.Second
-	// aloneAfter and strangerAfter are how long the remaining machine is distrusted after two have reported for one
-	// host. aloneAfter applies if it was trusted before. Any other needs strangerAfter, because it may be the clone
+	// aloneAfter and unknownAfter are how long the remaining machine is distrusted after two have reported for one
+	// host. aloneAfter applies if it was trusted before. Any other needs unknownAfter, because it may be the clone
 	// while the real host runs without a network.
-	aloneAfter, strangerAfter = 30 * time.Second, 10 * time.Minute
+	aloneAfter, unknownAfter = 30 * time.Second, 10 * time.Minute
 )
 
-// speakers distinguishes the workers that report for one host. A restarted worker replaces its predecessor, which then
+// instances distinguishes the workers that report for one host. A restarted worker replaces its predecessor, which then
 // stays silent. Two workers that alternate are two machines: someone has booted a clone of the host, and neither is
 // trusted.
-type speakers struct {
-	now      speaker
-	since    time.Time             // since when it has been the only one
-	last     time.Time             // its last report
-	before   map[speaker]time.Time // others, and when they spoke last
-	returns  int                   // how often one of them spoke again
-	believed string                // boot id of the last that was settled
+type instances struct {
+	now      instance
+	since    time.Time              // since when it has been the only one
+	last     time.Time              // its last report
+	before   map[instance]time.Time // others, and when they spoke last
+	returns  int                    // how often one of them spoke again
+	believed string                 // boot id of the last that was settled
 }
 
-// speaker is one run of a worker.
-type speaker struct {
+// instance is one run of a worker.
+type instance struct {
 	boot    string
 	started time.Time
 }
 
 // hear records a report by the worker with these facts. settled is true if it has been the only one for a while.
-func (s *speakers) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
-	who := speaker{f.Boot, f.Started.UTC()}
+func (s *instances) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
+	who := instance{f.Boot, f.Started.UTC()}
 	if s.before == nil {
-		s.before, s.now, s.since = map[speaker]time.Time{}, who, at
+		s.before, s.now, s.since = map[instance]time.Time{}, who, at
 	}
 	if who != s.now {
 		if _, again := s.before[who]; again {
@@ -51,7 +51,7 @@ func (s *speakers) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
 	}
 	s.last = at
 	for other, spoke := range s.before {
-		if at.Sub(spoke) > strangerAfter {
+		if at.Sub(spoke) > unknownAfter {
 			delete(s.before, other)
 		}
 	}
@@ -68,14 +68,14 @@ func (s *speakers) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
 
 // distrust returns how long the latest worker must be the only one before it is trusted, or 0 if there is no doubt. It
 // tolerates two returns, which one late report of an ended worker can cause.
-func (s *speakers) distrust() time.Duration {
+func (s *instances) distrust() time.Duration {
 	switch {
 	case s.returns < 3:
 		return 0
 	case s.now.boot == s.believed:
 		return aloneAfter
 	}
-	return strangerAfter
+	return unknownAfter
 }
 
 // twoMachines returns the reason for a host under whose name two machines report.

@@ -46,11 +46,11 @@ func (p *presence) Traces(name string) (all []Trace) {
 	return all
 }
 
-// Strangers returns the names of the workloads that hosts have reported and s lacks, and of those that a host has at a
+// UnknownWorkloads returns the names of the workloads that hosts have reported and s lacks, and of those that a host has at a
 // later epoch than s. Call it while reading s.
-func (p *presence) Strangers(s *record.State) (unknown, ahead []string) {
+func (p *presence) UnknownWorkloads(s *record.State) (unknown, ahead []string) {
 	var suspects []string
-	look := func(name string, epoch migration.Epoch) {
+	classify := func(name string, epoch migration.Epoch) {
 		if w, ok := s.Workloads[name]; !ok {
 			unknown = append(unknown, name)
 		} else if epoch > w.Epoch {
@@ -60,12 +60,12 @@ func (p *presence) Strangers(s *record.State) (unknown, ahead []string) {
 	p.mu.Lock()
 	for name, trees := range p.trees {
 		for _, st := range trees {
-			look(name, st.Epoch)
+			classify(name, st.Epoch)
 		}
 	}
 	for name, points := range p.points {
 		for _, kept := range points {
-			look(name, kept.Epoch)
+			classify(name, kept.Epoch)
 		}
 	}
 	p.mu.Unlock()
@@ -117,7 +117,7 @@ func (p *presence) AskAgain(host string) {
 }
 
 // Restore gives an older worker only the newest key. It has stored no point by another since it joined.
-func (p permitting) Restore(
+func (p workerClient) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 ) (workload.Status, error) {
 	if p.fleet.Older(p.host) {
@@ -127,7 +127,7 @@ func (p permitting) Restore(
 }
 
 // Drill treats the key as Restore does.
-func (p permitting) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
+func (p workerClient) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
 	if p.fleet.Older(p.host) {
 		req.Key = req.Key.Newest()
 	}

@@ -12,61 +12,61 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Tree is a running tree that is no workload, as its host has seen it.
+// Tree is a running tree that is not a workload, as its host has inspected it.
 type Tree struct {
 	Spec      workload.Spec
 	Inventory workerapi.Inventory
 }
 
-// Outlook is how trees could leave their host.
-type Outlook struct {
+// DrainPrediction is how trees could leave their host.
+type DrainPrediction struct {
 	Way api.Way
 	To  string                         // the host that takes them, or else the best of those that refuse
 	Why map[string][]workerapi.Finding // by tree: the objections to a live move, and the warnings; each once
 }
 
-// Foresee says how a drain could move trees of a host if they were adopted, together with each other and with these
+// PredictDrain says how a drain could move trees of a host if they were adopted, together with each other and with these
 // workloads. It changes nothing.
-func (mv *Moves) Foresee(ctx context.Context, host string, trees []Tree, workloads []string) (Outlook, error) {
+func (mv *Moves) PredictDrain(ctx context.Context, host string, trees []Tree, workloads []string) (DrainPrediction, error) {
 	all := &set{}
 	for _, t := range trees {
 		inv, err := withSpec(t.Inventory, t.Spec)
 		if err != nil {
-			return Outlook{}, err
+			return DrainPrediction{}, err
 		}
 		all.members = append(all.members, member{Workload: record.Workload{Name: t.Spec.Name, Spec: t.Spec, Owner: host, Life: record.Started}, inv: inv, asked: true})
 	}
 	if err := mv.enlist(all, workloads, true); err != nil {
-		return Outlook{}, err
+		return DrainPrediction{}, err
 	}
 	if err := mv.inspectAll(ctx, all.members[len(trees):]); err != nil {
-		return Outlook{}, err
+		return DrainPrediction{}, err
 	}
-	out := Outlook{Way: api.WayLive, Why: map[string][]workerapi.Finding{}}
-	seen, err := mv.judgeFor(ctx, all, Anywhere)
+	out := DrainPrediction{Way: api.WayLive, Why: map[string][]workerapi.Finding{}}
+	exam, err := mv.checkModes(ctx, all, Anywhere)
 	switch {
 	case err == nil:
-	case seen.Unfinished():
+	case exam.Unfinished():
 		out.Way = api.WayUnknown
 	case errs.KindOf(err) != errs.Refused:
 		return out, err
 	default: // all refuse, so ask the best one for its reasons
 		out.Way = api.WayNone
 		if best, none := mv.chooseTarget(all.members[0].Workload, nil); none == nil {
-			seen, err = mv.judgeSet(ctx, all, best)
+			exam, err = mv.checkSet(ctx, all, best)
 			if err != nil {
 				return out, err
 			}
 		}
 	}
-	if out.To = seen.target; out.Way == api.WayNone && len(all.members) == 1 && trees[0].Spec.Traits().Supervised {
-		if cold, err := mv.judgeFor(ctx, &set{members: all.members, mode: migration.Cold}, Anywhere); err == nil {
+	if out.To = exam.target; out.Way == api.WayNone && len(all.members) == 1 && trees[0].Spec.Traits().Supervised {
+		if cold, err := mv.checkModes(ctx, &set{members: all.members, mode: migration.Cold}, Anywhere); err == nil {
 			out.Way, out.To = api.WayCold, cold.target
 		}
 	}
 	var said []workerapi.Finding
 	for i, t := range trees {
-		for _, f := range all.findingsOf(i, len(trees), seen, err) {
+		for _, f := range all.findingsOf(i, len(trees), exam, err) {
 			if f.Verdict != workerapi.NoGo && f.Grade == "" || slices.Contains(said, f) {
 				continue
 			}
@@ -79,18 +79,18 @@ func (mv *Moves) Foresee(ctx context.Context, host string, trees []Tree, workloa
 
 // findingsOf returns the findings about one of the first members, which are trees that are not adopted. The very first
 // also has those about the set, and the objections to its workloads. err is the examination's.
-func (s *set) findingsOf(i, trees int, seen Examination, err error) []workerapi.Finding {
+func (s *set) findingsOf(i, trees int, exam Examination, err error) []workerapi.Finding {
 	switch m := s.members[i]; {
-	case !seen.judged: // no host is there to ask
+	case !exam.targetChecked: // no host is there to ask
 		return append(s.weigh(m.inv.Findings), workerapi.Finding{
 			Check: "target", Host: m.Owner, Verdict: workerapi.NoGo, Detail: err.Error(), Mend: "uncordon a host, or let another one join",
 		})
 	case i > 0:
-		return seen.mates[i-1].seen.Findings
+		return exam.otherMembers[i-1].exam.Findings
 	}
-	findings := seen.OwnFindings()
-	for _, m := range seen.mates[trees-1:] {
-		for _, f := range m.seen.Findings {
+	findings := exam.OwnFindings()
+	for _, m := range exam.otherMembers[trees-1:] {
+		for _, f := range m.exam.Findings {
 			if f.Detail = m.Name + ": " + f.Detail; f.Verdict == workerapi.NoGo {
 				findings = append(findings, f)
 			}

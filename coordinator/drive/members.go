@@ -15,18 +15,18 @@ type Mates struct {
 	Shared  []string // their volumes whose files every host sees
 }
 
-func matesOf(s *record.State, m record.Migration) (mates Mates) {
-	for _, mate := range s.Mates(m) {
-		if mate.Ballot == nil && mate.Proven == nil {
-			mates.Awaited = append(mates.Awaited, mate.Workload)
+func otherMembersOf(s *record.State, m record.Migration) (members Mates) {
+	for _, member := range s.Mates(m) {
+		if member.Ballot == nil && member.Proven == nil {
+			members.Awaited = append(members.Awaited, member.Workload)
 		}
-		mates.Shared = append(mates.Shared, s.Workloads[mate.Workload].Spec.Shared()...)
+		members.Shared = append(members.Shared, s.Workloads[member.Workload].Spec.Shared()...)
 	}
-	return mates
+	return members
 }
 
-// waitForMates waits until the other members have come as far as this one. until ends the sentence that says so.
-func (v *View) waitForMates(until string) Action {
+// waitForMembers waits until the other members have come as far as this one. until ends the sentence that says so.
+func (v *View) waitForMembers(until string) Action {
 	why := reason.New(reason.WaitsForSet, "%s moves with %s, and waits until all %s", v.Migration.Workload, strings.Join(v.Mates.Awaited, ", "), until)
 	return Action{Do: Wake, At: v.Now.Add(idle), Why: why}
 }
@@ -36,7 +36,7 @@ func (v *View) waitForMates(until string) Action {
 func (v *View) reclaim(step record.Step) []Action {
 	switch s := v.Source; {
 	case len(v.Migration.With) == 0 || v.Target.Rebooted:
-	case s.Removed || s.Rebooted || s.Absent || !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= patienceCopying:
+	case s.Removed || s.Rebooted || s.Absent || !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= silenceWhileCopying:
 		step.Alone = true
 	case !s.Known || !s.Lost.IsZero():
 		return append(v.waitForHost(s), Action{Do: Look, Role: migration.Source})

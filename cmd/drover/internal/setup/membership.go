@@ -13,19 +13,19 @@ import (
 	"drover/transfer/link"
 )
 
-// Standing is what a cluster says of a machine that has an identity.
-type Standing int
+// Membership is what a cluster says of a machine that has an identity.
+type Membership int
 
-// The standings.
+// The values of Membership.
 const (
-	IsMember     Standing = iota
-	IsRemoved             // the cluster has revoked its key
-	IsLeftBehind          // it is a member, but has missed a change of the cluster's key
+	IsMember     Membership = iota
+	IsRemoved               // the cluster has revoked its key
+	IsLeftBehind            // it is a member, but has missed a change of the cluster's key
 )
 
-// Standing asks the cluster about a machine that has Joined: the token's cluster, or without a token the coordinators
+// Membership asks the cluster about a machine that has Joined: the token's cluster, or without a token the coordinators
 // at the configured addresses. It fails if none answers, or if the machine cannot join with the state that it has.
-func (m Member) Standing(ctx context.Context, token string, configured []string) (Standing, error) {
+func (m Member) Membership(ctx context.Context, token string, configured []string) (Membership, error) {
 	id, err := pki.LoadIdentity(m.Dir)
 	if err != nil {
 		return 0, err

@@ -15,8 +15,8 @@ const (
 	troubleLasts, heldTroubleLasts = 20 * time.Second, 5 * time.Second
 	// troubleHolds is how long such a host is not chosen again.
 	troubleHolds = 10 * time.Minute
-	// firstJudgement is how long a new leader leaves the doctor to recoveries before it asks about the point hosts.
-	firstJudgement = time.Minute
+	// firstCheckAfter is how long a new leader leaves the doctor to recoveries before it asks about the point hosts.
+	firstCheckAfter = time.Minute
 )
 
 // trouble is a point host's inability to store a workload's points.
@@ -85,7 +85,7 @@ func (pr *Protector) machine(host string) machine {
 	return machine{facts.Started.UTC(), facts.Engine.Version, facts.Engine.Unfit != ""}
 }
 
-// dueLocked returns the hosts that store a running workload's points, and that the doctor has not judged as they are now.
+// dueLocked returns the hosts that store a running workload's points, and that the doctor has not checked as they are now.
 func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 	p := &pr.protections
 	if p.opinions == nil {
@@ -99,13 +99,13 @@ func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 		}
 		for _, host := range order.Hosts() {
 			of := candidate{name, host, w.Epoch}
-			switch o, judged := p.opinions[of]; {
+			switch o, checked := p.opinions[of]; {
 			case v.Hosts[host].Silent > 0:
-			case w.Protection.HoldOutput && o.refusal == (protect.Refusal{}) && (!judged || o.of == pr.machine(host)):
-				p.opinions[of] = opinion{until: v.Now.Add(opinionHolds), of: pr.machine(host)} // clients wait while the doctor looks
-			case !judged && v.Now.Sub(pr.fleet.Since) > firstJudgement, judged && v.Now.After(o.until):
+			case w.Protection.HoldOutput && o.refusal == (protect.Refusal{}) && (!checked || o.of == pr.machine(host)):
+				p.opinions[of] = opinion{until: v.Now.Add(opinionHolds), of: pr.machine(host)} // clients wait while the doctor inspects the tree
+			case !checked && v.Now.Sub(pr.fleet.Since) > firstCheckAfter, checked && v.Now.After(o.until):
 				all = append(all, of)
-			case judged && o.of != pr.machine(host):
+			case checked && o.of != pr.machine(host):
 				o.until = v.Now
 				p.opinions[of] = o
 			}

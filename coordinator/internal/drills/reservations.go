@@ -10,16 +10,16 @@ import (
 // DrillsAtOnce is how many workloads are restored side by side on one host.
 const DrillsAtOnce = 4
 
-// rooms tracks the slots and memory that this leader's drills use on each host. The zero value is ready to use.
-type rooms struct {
+// reservations tracks the slots and memory that this leader's drills use on each host. The zero value is ready to use.
+type reservations struct {
 	mu     sync.Mutex
 	count  map[string]int   // by host
 	memory map[string]int64 // by host: bytes
 }
 
-// enter reserves a slot and need bytes on a host until leave is called. If there is no room it returns the reason, and
+// enter reserves a slot and need bytes on a host until leave is called. If the host is full it returns the reason, and
 // whether other drills run there.
-func (r *rooms) enter(h api.Host, workload string, need int64) (leave func(), why string, others bool) {
+func (r *reservations) enter(h api.Host, workload string, need int64) (leave func(), why string, others bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	others = r.count[h.Name] > 0

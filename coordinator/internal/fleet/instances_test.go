@@ -34,9 +34,9 @@ func TestWhoIsBelievedOfThoseThatSpeakForAHost(t *testing.T) {
 		{"the copy was turned off just now", append(both[:7:7], said{a, 1, aloneAfter / 2}), false, true, a},
 		{"the copy was turned off", append(both[:7:7], said{a, 1, aloneAfter}), true, false, a},
 		{"only the copy is left", append(both[:7:7], said{b, 1, time.Second}, said{b, 1, aloneAfter}), false, true, a},
-		{"only the copy was left for long", append(both[:7:7], said{b, 1, time.Second}, said{b, 1, strangerAfter}), true, false, b},
+		{"only the copy was left for long", append(both[:7:7], said{b, 1, time.Second}, said{b, 1, unknownAfter}), true, false, b},
 	} {
-		var s speakers
+		var s instances
 		settled, at := false, time.Unix(0, 0)
 		for _, w := range c.said {
 			at = at.Add(w.after)
