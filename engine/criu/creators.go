@@ -20,7 +20,7 @@ import (
 // as root, and as if nobody had used them.
 const creatorsImage = "drover-creators.img"
 
-// saveCreators adds that list to the images of a frozen tree, if CRIU has dumped such objects.
+// saveCreators writes creatorsImage for a frozen tree, if CRIU has dumped semaphore sets or System V message queues.
 func saveCreators(root int, images string) error {
 	entries, err := os.ReadDir(images)
 	if err != nil || !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {

@@ -1,20 +1,14 @@
 package criu
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
-	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/engine/image"
@@ -45,11 +39,12 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		d.handover = e.newHandover(req.Tree)
 		d.handover.Recurs = req.Lazy && final == migration.Running // a restore point
 		h, err := d.run(ctx, req)
-		err = e.closeStrays(ctx, req.Tree, err)
+		err = e.closeOrphanedUffds(ctx, req.Tree, err)
 		if err != nil {
 			_ = d.handover.Close() // it cannot fail
 		}
-		// Other callers take part in their dumps, and repeat them themselves.
+		// Retry only if the caller has noticed nothing of this attempt. Otherwise the caller must repeat its own part
+		// too.
 		unnoticed := !req.Lazy && req.Pages == nil && req.BeforeFreeze == nil && !d.reading
 		if !errors.Is(err, engine.ErrMoment) || !unnoticed || try == momentTries {
 			return h, err
@@ -60,7 +55,8 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	}
 }
 
-// A dump that fails for the moment, before it has read anything, is tried so often, so far apart.
+// momentTries and momentPause are the number of attempts, and the time between them, for a dump that fails with
+// engine.ErrMoment before CRIU has read anything.
 const momentTries, momentPause = 8, 20 * time.Millisecond
 
 // run makes one attempt.
@@ -81,7 +77,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if err != nil {
 		return nil, err
 	}
-	moving, cancel := whileMoving(ctx, req.Timeout, d.s.moved(""))
+	progressing, cancel := untilStalled(ctx, req.Timeout, d.s.moved(""))
 	defer cancel()
 	opts := options(req.Options, d.s.images, dumpLog)
 	if d.network != "" {
@@ -104,7 +100,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 		return nil, err
 	}
 
-	if err := d.toHold(ctx, moving, opts, req); err != nil {
+	if err := d.toHold(ctx, progressing, opts, req); err != nil {
 		return nil, err
 	}
 	h := newHold(d.s, req.Tree.Pid, engine.Stats{Frozen: time.Since(d.frozen)})
@@ -188,17 +184,17 @@ type dump struct {
 	s        *swrk
 	tree     engine.Tree
 	final    migration.FinalState
-	pages    *os.File    // CRIU's end of the page connection, nil if pages go into the images directory
-	left     *unseen     // nil if no memory is hidden from CRIU
-	joined   *namespaces // nil if CRIU dumps the tree's UTS and IPC namespaces itself
-	proxies  *proxies    // nil unless it has System V memory among its host's
-	accounts *accounts   // nil if CRIU reads the real smaps
+	pages    *os.File      // CRIU's end of the page connection, nil if pages go into the images directory
+	hidden   *hiddenMemory // nil if no memory is hidden from CRIU
+	joined   *namespaces   // nil if CRIU dumps the tree's UTS and IPC namespaces itself
+	proxies  *proxies      // nil unless the tree has System V segments in its host's IPC namespace
+	accounts *accounts     // nil if CRIU reads the real smaps
 	confined image.Confinement
 	frozen   time.Time
 	queues   []queue
 	messages *messageQueues
 	stopped  bool // CRIU has stopped the whole tree
-	reading  bool // and it was let go on from there
+	reading  bool // CRIU was allowed to read the stopped tree, and AtFreeze was started
 
 	kills      bool // CRIU leaves the frozen tree stopped, and the commit kills it
 	insidePids bool // CRIU is in the tree's pid namespace
@@ -214,318 +210,14 @@ type dump struct {
 	settings string // lines for CRIU's configuration file
 }
 
-// toHold runs the dump up to its hold. On failure it leaves the tree running. The context moving ends if CRIU makes no
-// progress. req.AtFreeze may keep running after CRIU has finished, until ctx ends.
-func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engine.DumpRequest) error {
-	var refused error
-	looked := func() error { return nil } // waits for AtFreeze
-	looking, stop := context.WithCancel(ctx)
-	defer func() {
-		stop()
-		_ = looked()
-	}()
-	defer freezer.EndDump(d.tree.Cgroup)
-	thaw := func() error { return nil } // ends holdStill
-	surveyed := make(chan survey, 1)
-	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
-		defer func() {
-			if !ok && !hold && d.stopped {
-				refused = errors.Join(refused, thaw(), d.handover.hold())
-			}
-		}()
-		switch n.GetScript() {
-		case "pre-dump": // CRIU has not touched the tree yet
-			d.handover.Injector() // wait for its start before the last round, not after it
-			refused = d.beforeFreeze(looking, req.BeforeFreeze)
-			if refused != nil {
-				return false, false
-			}
-			d.handover.begin()
-			defer d.stopClients(moving)()
-			if d.needsStill() {
-				d.frozen = cmp.Or(d.frozen, time.Now())
-				thaw, refused = d.holdStill(moving)
-			}
-			return refused == nil, false
-		case "query-ext-files": // sent in every dump, after the freeze and network lock, before any reading
-			if d.stopped = true; d.frozen.IsZero() {
-				d.frozen = time.Now()
-			}
-			if d.handover.note(d.s.images); d.left == nil { // else its stand-in waits for that
-				defer d.handover.awaitWaits()
-			}
-			signals := inBackground(d.checkSignals)
-			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues)); refused != nil {
-				return false, false
-			}
-			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
-				refused = leaseEnds(d.tree)
-				return false, false
-			}
-			if d.left != nil && d.left.ownFilter {
-				if refused = onlyOwnFilter(d.tree); refused != nil {
-					return false, false
-				}
-			}
-			if d.network != "" && !d.open && !d.quiet {
-				if refused = lockNetwork(d.network); refused != nil {
-					return false, false
-				}
-			}
-			if d.joined != nil {
-				d.joined.lookFrozen()
-			}
-			if !req.Options.InSet {
-				if d.s.external, refused = looseEnds(d.tree, req.Options); refused != nil {
-					return false, false
-				}
-			}
-			if d.accounts != nil { // CRIU waits for this, so it comes before the work that goes on beside CRIU
-				refused = d.accounts.write()
-			}
-			if refused = cmp.Or(signals(), refused); refused != nil {
-				return false, false
-			}
-			if d.left != nil {
-				d.left.lookAhead()
-			}
-			go func() { surveyed <- d.engine.surveyOf(d.tree) }()
-			if d.reading = true; req.AtFreeze != nil {
-				looked = inBackground(func() error { return req.AtFreeze(looking) })
-			}
-			if req.Options.InSet {
-				if refused = looked(); refused == nil { // until then another tree could accept a connection
-					d.s.external, refused = looseEnds(d.tree, req.Options)
-				}
-			}
-			if refused == nil {
-				refused = d.messages.lookFrozen(&d.s.external)
-			}
-			refused = errors.Join(refused, d.proxies.make(d.left))
-			return refused == nil, false
-		case "post-dump":
-			freezer.EndDump(d.tree.Cgroup)
-			if refused = looked(); refused != nil {
-				return false, false
-			}
-			threads := inBackground(d.addLateSignals)
-			if d.left != nil {
-				refused = d.left.describe(osfile.Path(d.s.images, "."))
-			}
-			if refused == nil {
-				refused = d.proxies.describe(osfile.Path(d.s.images, "."), d.left)
-			}
-			if refused == nil && d.joined != nil {
-				refused = d.joined.describe(osfile.Path(d.s.images, "."))
-			}
-			if refused == nil {
-				refused = amendImages(d.tree.Pid, osfile.Path(d.s.images, "."), <-surveyed)
-			}
-			if refused == nil {
-				refused = d.messages.describe(d.engine, osfile.Path(d.s.images, "."))
-			}
-			refused = cmp.Or(refused, threads())
-			if req.Options.PidNS {
-				d.confined.HostPids = hostPids(d.tree.Pid)
-			}
-			if refused == nil && (req.Options.FromInside() || d.confined.DenyWriteExec != 0) {
-				refused = image.WriteConfinement(osfile.Path(d.s.images, "."), d.confined)
-			}
-			if refused == nil && slices.ContainsFunc(opts.GetExternal(), hasSamePath) {
-				refused = image.DropMounts(osfile.Path(d.s.images, "."), engine.SamePath)
-			}
-			return false, refused == nil
-		}
-		return true, false
-	})
-	if failed := thaw(); failed != nil && refused == nil {
-		refused = failed
-	}
-	d.lock = lockOf(d.s.images)
-	held := err == nil && resp.GetType() == rpc.CriuReqType_NOTIFY
-	switch {
-	case held && d.tree.Cgroup != "" && !d.untouched():
-		// From here on, the tree stays frozen even if CRIU or this process dies.
-		if err = setFrozen(d.tree.Cgroup, true); err == nil {
-			return nil
-		}
-		_ = d.s.answer(false) // this fails only if CRIU has exited, which also ends the dump
-		err = errs.New(errs.Failed, "hold pid %d: %w", d.tree.Pid, err)
-	case held:
-		return nil
-	case refused != nil:
-		err = refused
-	default:
-		err = failure(fmt.Sprintf("dump pid %d", d.tree.Pid), d.s.images, dumpLog, resp, err)
-		d.noteUnaccepted()
-		if raced := cmp.Or(d.joined.outdated(), d.raced()); raced != nil && moving.Err() == nil {
-			err = raced
-		}
-	}
-	return d.giveUp(err)
-}
-
-// inBackground starts f, and returns a function that waits for its result.
-func inBackground(f func() error) func() error {
-	result := sync.OnceValue(f)
-	go result() //nolint:errcheck // the caller gets it
-	return result
-}
-
-// needsStill reports whether the tree is restless, or its dump cannot be repeated because its pages leave the host.
-func (d *dump) needsStill() bool {
-	_, restless := d.engine.restless.Load(d.tree)
-	return d.tree.Cgroup != "" && (restless || d.pages != nil)
-}
-
-// beforeFreeze calls f, if it is not nil, and then repeats the checks of the tree, which has run meanwhile.
-func (d *dump) beforeFreeze(ctx context.Context, f func(context.Context) error) error {
-	if f == nil {
-		return nil
-	}
-	if err := f(ctx); err != nil {
-		return err
-	}
-	if err := mayDump(d.tree); err != nil {
-		return err
-	}
-	if d.left != nil && d.left.unfiltered() && mostFilters(d.tree) > 0 {
-		return errs.New(errs.Failed, "pid %d has just installed a seccomp filter: %w", d.tree.Pid, engine.ErrMoment)
-	}
-	if err := d.checkLeases(); err != nil {
-		return err
-	}
-	return d.engine.makeInjectionSites(ctx, d.tree)
+// needsFreezer reports whether the cgroup must be frozen while CRIU stops the threads (see churn.go): an earlier dump of
+// the tree has raced with it, or this dump cannot be repeated because its pages leave the host.
+func (d *dump) needsFreezer() bool {
+	_, churning := d.engine.churning.Load(d.tree)
+	return d.tree.Cgroup != "" && (churning || d.pages != nil)
 }
 
 // untouched reports whether the tree may run as soon as CRIU detaches or dies: its final state is running, and its
 // connections were not changed. Its cgroup is then not frozen, because the tree would have to wait until CRIU has
 // written its statistics.
 func (d *dump) untouched() bool { return d.open && d.final == migration.Running }
-
-// unlock removes drover's own network lock. Call it after CRIU has taken the sockets out of repair mode.
-func (d *dump) unlock() error {
-	if d.network == "" || d.open || d.quiet {
-		return nil
-	}
-	return removeLocks(d.network, d.lock)
-}
-
-// undoTime is how long CRIU may take to roll back a failed or cancelled dump.
-const undoTime = 5 * time.Second
-
-// giveUp ends a dump that failed with cause, and leaves the tree running. It gives CRIU time to roll back, even if the
-// caller's deadline has passed. Killing CRIU at the wrong moment would leave a process with the registers of CRIU's
-// parasite code, and it would crash with SIGSEGV. If CRIU must be killed, release undoes everything else.
-func (d *dump) giveUp(cause error) error {
-	defer d.s.kill()
-	takeNone(d.pages)
-	if d.s.leave(undoTime) {
-		if cause = errors.Join(cause, d.unlock()); d.handover.holds() {
-			return errors.Join(cause, errs.Except(d.handover.thaw(), fs.ErrNotExist))
-		}
-		return cause
-	}
-	if d.tree.Cgroup != "" {
-		_ = setFrozen(d.tree.Cgroup, true) // keep the tree from reading sockets in repair mode; release reports errors
-	}
-	d.s.kill()
-	if err := d.release(); err != nil {
-		d.engine.log.Error("a dump that failed could not be undone", "pid", d.tree.Pid, "error", err)
-		return errs.New(errs.KindOf(cause), "%w; undoing it failed too: %s", cause, err.Error()).WithNext("look at the tree: it may be frozen, or its connections may be blocked")
-	}
-	return cause
-}
-
-// takeNone shuts down the page socket, to unblock a CRIU that waits to send pages. pages may be nil.
-func takeNone(pages *os.File) {
-	if pages != nil {
-		_ = unix.Shutdown(int(pages.Fd()), unix.SHUT_RDWR) // it may be closed at the other end
-	}
-}
-
-// commit waits for CRIU to apply the final state. The verdict is final: if CRIU dies meanwhile, drover applies it.
-func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
-	defer d.handover.Close()
-	stats := engine.Stats{}
-	resp, err := d.s.result(ctx, true)
-	if err == nil && d.kills {
-		err = signalAll(engine.Tree{Pid: d.tree.Pid}, unix.SIGKILL, nil)
-	}
-	applied := err == nil && resp.GetSuccess()
-	if applied {
-		defer d.s.close() // the tree does not wait for CRIU's end
-	} else {
-		d.engine.log.Warn("CRIU did not apply the verdict; applying it without CRIU", "pid", d.tree.Pid, "final", d.final, "error", err)
-		d.s.kill()
-		if err := d.applyFinal(ctx); err != nil {
-			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
-		}
-	}
-	if d.final == migration.Running {
-		if err := d.unlock(); err != nil {
-			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
-		}
-	}
-	if d.final == migration.Dead {
-		d.handover.skip()
-	}
-	if d.tree.Cgroup != "" && (d.handover.holds() || !d.untouched()) { // thaw an empty cgroup too, or a process added later would freeze
-		err := d.handover.thaw()
-		if err != nil && (d.final != migration.Dead || isCgroup(d.tree.Cgroup)) { // else its creator, such as systemd, removed it with the tree
-			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
-		}
-	}
-	// CRIU's own figure leaves out the handover, and is meaningless if it has run its page server.
-	frozen := time.Since(d.frozen)
-	if applied {
-		stats = d.s.dumpStats()
-	}
-	if stats.Frozen = frozen; d.untouched() && !d.needsStill() {
-		stats.Frozen += stats.Freezing
-	}
-	return stats, nil
-}
-
-// applyFinal applies the final state without CRIU. The tree's cgroup is still frozen when it is called.
-func (d *dump) applyFinal(ctx context.Context) error {
-	switch d.final {
-	case migration.Dead:
-		return d.engine.Kill(ctx, d.tree)
-	case migration.Stopped: // the network stays locked and sockets in repair mode, as CRIU would leave them
-		return signalAll(d.tree, unix.SIGSTOP, nil)
-	default:
-		return d.release()
-	}
-}
-
-// abort rolls the dump back and resumes the tree.
-func (d *dump) abort(ctx context.Context) error {
-	if !d.s.ended() && d.untouched() {
-		_ = d.handover.hold() // the tree is to run at any rate
-	}
-	if !d.s.ended() && d.s.answer(false) == nil {
-		// CRIU reports a failure, as expected. Only a broken connection needs the cleanup below.
-		if _, err := d.s.result(ctx, false); err == nil {
-			go d.s.close() // nobody waits for CRIU's end
-			if err := d.unlock(); err != nil {
-				return err
-			}
-			if d.tree.Cgroup == "" {
-				return d.handover.Close()
-			}
-			return d.handover.thaw()
-		}
-	}
-	d.s.kill()
-	return d.release()
-}
-
-// release undoes what CRIU left behind: repair mode, the network lock and the frozen cgroup.
-func (d *dump) release() error {
-	if d.lock == "" && d.network == "" && !d.open {
-		d.engine.log.Error("CRIU's log does not name its nft lock table: if CRIU locked the tree's connections, they stay locked",
-			"pid", d.tree.Pid, "log", filepath.Join(d.s.images.Name(), dumpLog), "next", "run nft list tables and delete the tables named "+lockPrefix+"… that no other dump uses")
-	}
-	return release(d.tree, d.lock, d.handover.thaw)
-}

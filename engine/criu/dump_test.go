@@ -74,7 +74,7 @@ func TestATreeRunsOnBeforeCRIUHasEnded(t *testing.T) {
 func TestTheFreezesWorkMayGoOnWhenCRIUHasFinished(t *testing.T) {
 	d := &dump{engine: New(Config{}), s: impostor(t, saying(t, notify("query-ext-files"), notify("post-dump")))}
 	d.handover = d.engine.newHandover(d.tree)
-	moving, cancel := whileMoving(t.Context(), time.Second, func() uint64 { return 0 })
+	moving, cancel := untilStalled(t.Context(), time.Second, func() uint64 { return 0 })
 	defer cancel()
 	err := d.toHold(t.Context(), moving, &rpc.CriuOpts{ImagesDirFd: new(int32(-1))}, engine.DumpRequest{AtFreeze: func(ctx context.Context) error {
 		<-moving.Done()

@@ -45,7 +45,7 @@ type Engine struct {
 	log      *slog.Logger
 	injector func() (*inject.Injector, error)
 	resumer  *resume.Resumer
-	restless sync.Map // of engine.Tree; see restless.go
+	churning sync.Map // of engine.Tree; see churn.go
 	faulting sync.Map // of engine.Tree; see faults.go
 	records  sync.Map // sqliteRecords, by engine.Tree
 	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree
@@ -83,7 +83,7 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 	defer cancel()
-	s, err := startFrom(besideTree(req.Tree, req.Options), forked{patience: finishTime}, e.path, req.Images, pagesFile(req.Pages)...)
+	s, err := startFrom(besideTree(req.Tree, req.Options), forked{timeout: finishTime}, e.path, req.Images, pagesFile(req.Pages)...)
 	if err != nil {
 		return none, e.startFailed(err)
 	}
@@ -101,7 +101,7 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 		return s.dumpStats(), nil
 	}
 	err = failure(fmt.Sprintf("pre-dump pid %d", req.Tree.Pid), s.images, preDumpLog, resp, err)
-	takeNone(req.Pages)
+	shutDownPages(req.Pages)
 	_ = s.leave(undoTime) // else it is killed, and its child goes on
 	if s.kill(); s.cutShort {
 		return none, errs.New(errs.KindOf(err), "%w; its child had not ended %s later and was killed", err, finishTime).
@@ -137,7 +137,7 @@ func options(o engine.Options, images *os.File, logFile string) *rpc.CriuOpts {
 		FileLocks:         new(o.FileLocks),
 		LinkRemap:         new(o.LinkRemap),
 		ShellJob:          new(o.ShellJob),
-		External:          append(slices.Clone(o.External), outletNames(o.Outlets)...),
+		External:          append(slices.Clone(o.External), logSocketNames(o.Outlets)...),
 		NetworkLock:       rpc.CriuNetworkLockMethod_NFTABLES.Enum(),
 		ManageCgroups:     new(true),
 		ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(), // drover manages the tree's cgroup on both hosts

@@ -19,9 +19,10 @@ type queue struct{ pid, fd int }
 // emptyWithin is how long a restore point waits for a tree to read its events.
 const emptyWithin = 20 * time.Millisecond
 
-// findQueues lists those of a running tree, which keeps the search out of the freeze. It leaves out a queue that drover's
-// own reads may have filled, and that the tree does not empty: no dump would ever find it empty. For a restore point
-// it leaves out every queue that the tree does not empty, because a point without the events is better than none.
+// findQueues lists the inotify queues of a running tree, which keeps the search out of the freeze. It leaves out a
+// queue that drover's own reads may have filled, and that the tree does not empty: no dump would ever find it empty.
+// For a restore point it leaves out every queue that the tree does not empty, because a point without the events is
+// better than none.
 func findQueues(ctx context.Context, t engine.Tree, point bool) (all []queue) {
 	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
 		if d.Object() == "anon_inode:inotify" {

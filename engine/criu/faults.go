@@ -7,20 +7,22 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// A program that faults all the time would have a signal pending in every attempt to dump it (see signals.go). After
-// the first, its faulted threads are taken to the start of their handlers before CRIU comes.
+// A program that faults all the time, such as a JVM, would have a signal pending in every attempt to dump it (see
+// signals.go). After one failed attempt, each thread with a pending fault is advanced to the start of its signal
+// handler before CRIU attaches.
 
-// checkSignals calls noSignalInterferes, and notes a tree that fails.
+// checkSignals calls noSignalInterferes. If that fails, it marks the tree for enterHandlers in later dumps.
 func (d *dump) checkSignals() error {
 	err := d.noSignalInterferes()
 	if err != nil {
-		d.engine.restless.Store(d.tree, true)
+		d.engine.churning.Store(d.tree, true)
 		d.engine.faulting.Store(d.tree, true)
 	}
 	return err
 }
 
-// enterHandlers lets the threads of a noted tree take the signals of their faults. The tree is frozen, and stays so.
+// enterHandlers delivers the pending fault signals of a tree that checkSignals has marked. The tree is frozen, and
+// stays so.
 func (d *dump) enterHandlers() {
 	injector := d.handover.Injector()
 	if _, noted := d.engine.faulting.Load(d.tree); !noted || injector == nil {

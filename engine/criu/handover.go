@@ -18,7 +18,7 @@ type handover struct {
 	*resume.Freeze
 	tree engine.Tree
 
-	mu     sync.Mutex // a stand-in calls hold
+	mu     sync.Mutex // an interceptor calls hold
 	wanted bool       // CRIU may have stopped the tree, and an injector is to let it go
 	held   bool       // hold has frozen the cgroup
 	// Both are set by note. The first waits until the kernel was asked, the second until the answer is in the images.
@@ -38,7 +38,7 @@ func (h *handover) begin() {
 	h.wanted = h.Injector() != nil && h.tree.Cgroup != ""
 }
 
-// note begins to add to the images what the stopped tree is waiting for.
+// note starts to record in the images the system calls in which the stopped tree's threads are waiting.
 func (h *handover) note(images *os.File) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -51,7 +51,8 @@ func (h *handover) note(images *os.File) {
 	go h.noted() //nolint:errcheck // the end of the dump gets the result
 }
 
-// awaitWaits returns when CRIU may let a process return from its code, which resets the first thread's restart block.
+// awaitWaits blocks until note has read the waits from the kernel. CRIU must not return from its injected code before
+// then, because that resets the restart block of a process's first thread, which holds the remaining timeout.
 func (h *handover) awaitWaits() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -85,7 +86,7 @@ func (h *handover) holds() bool {
 	return h.held
 }
 
-// thaw lets the tree run that CRIU has let go, and ends the handover.
+// thaw resumes the tree after CRIU has detached from it, and ends the handover.
 func (h *handover) thaw() error {
 	h.awaitWaits()
 	h.mu.Lock()
@@ -108,8 +109,8 @@ func (h *handover) skip() {
 	h.wanted = false
 }
 
-// interceptDetach makes a stand-in hold the tree when CRIU detaches from it. A CRIU that fails does so without notice.
-func (d *dump) interceptDetach(s *standIn) {
+// interceptDetach makes an interceptor hold the tree when CRIU detaches from it. A CRIU that fails does so without notice.
+func (d *dump) interceptDetach(s *interceptor) {
 	if d.engine.resumer == nil || d.tree.Cgroup == "" {
 		return
 	}

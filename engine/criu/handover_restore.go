@@ -14,7 +14,7 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// planHandover begins to work out how the calls of the rebuilt tree go on.
+// planHandover starts to work out how the interrupted system calls of the restored tree continue.
 func (r *restore) planHandover() {
 	if r.engine.resumer == nil {
 		return
@@ -48,7 +48,7 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 		}
 		return true, false
 	})
-	if err == nil && resp.GetSuccess() && r.relay != nil && !endsWithin(thawed, handoverPatience) {
+	if err == nil && resp.GetSuccess() && r.relay != nil && !endsWithin(thawed, handoverTimeout) {
 		r.engine.log.Warn("the tree is released, but still waits for its memory before its first instruction", "cgroup", r.cgroup)
 		r.unfinishedThaw = thawed
 		return resp, nil
@@ -56,10 +56,10 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 	return resp, errors.Join(err, thawed())
 }
 
-// handoverPatience is how long the release of a lazily restored tree waits for the handover, which uses the tree's
+// handoverTimeout is how long the release of a lazily restored tree waits for the handover, which uses the tree's
 // memory and so waits for the filler. After it the tree counts as running, like one that waits in a page fault of its
 // own. Only then can the caller deal with a filler that hangs.
-const handoverPatience = 2 * time.Second
+const handoverTimeout = 2 * time.Second
 
 // endsWithin reports whether wait returns within the limit.
 func endsWithin(wait func() error, limit time.Duration) bool {

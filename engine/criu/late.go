@@ -14,14 +14,14 @@ import (
 	"drover/internal/wait"
 )
 
-// lateStandIn attaches a standIn to CRIU in the middle of a dump. CRIU must suspend and read the tree's seccomp
+// lateInterceptor attaches an interceptor to CRIU in the middle of a dump. CRIU must suspend and read the tree's seccomp
 // filters, which works only while it has no filter itself. It then opens their image, before it scans any pages
 // (cr_dump_tasks in criu/cr-dump.c). A file lease on that image blocks CRIU there, while an injector installs the
-// stand-in's filter in it.
+// interceptor's filter in it.
 //
-// Until then, a directory occupies the name of the first page image. A CRIU that continues without a stand-in therefore
+// Until then, a directory occupies the name of the first page image. A CRIU that continues without an interceptor therefore
 // fails instead of copying all of the tree's memory.
-type lateStandIn struct {
+type lateInterceptor struct {
 	log      *slog.Logger
 	injector *inject.Injector
 	images   *os.Root
@@ -35,14 +35,14 @@ type lateStandIn struct {
 const filtersImage, firstPagesImage = "seccomp.img", "pages-1.img"
 
 // SparesFiltered reports whether this host can hide a tree's memory from CRIU even if the tree has seccomp filters.
-func SparesFiltered() bool { return inject.Supported && mayStandIn() == nil }
+func SparesFiltered() bool { return inject.Supported && mayIntercept() == nil }
 
-// newLateStandIn prepares a lateStandIn for a dump into images. The caller closes it.
-func (e *Engine) newLateStandIn(images string) (_ *lateStandIn, err error) {
+// newLateInterceptor prepares a lateInterceptor for a dump into images. The caller closes it.
+func (e *Engine) newLateInterceptor(images string) (_ *lateInterceptor, err error) {
 	if e.injector == nil || !inject.Supported {
 		return nil, inject.ErrMachine
 	}
-	l := &lateStandIn{log: e.log, opens: make(chan os.Signal, 1), stop: func() {}}
+	l := &lateInterceptor{log: e.log, opens: make(chan os.Signal, 1), stop: func() {}}
 	if l.images, err = os.OpenRoot(images); err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (e *Engine) newLateStandIn(images string) (_ *lateStandIn, err error) {
 }
 
 // serve attaches s to CRIU in the background, once CRIU has read the tree's filters.
-func (l *lateStandIn) serve(s *standIn, pid int) {
+func (l *lateInterceptor) serve(s *interceptor, pid int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	l.stop = func() { cancel(); <-over }
@@ -93,7 +93,7 @@ func (l *lateStandIn) serve(s *standIn, pid int) {
 }
 
 // attach waits until CRIU opens the leased file, and then installs the filter of s in CRIU.
-func (l *lateStandIn) attach(ctx context.Context, s *standIn, pid, pidfd int) (err error) {
+func (l *lateInterceptor) attach(ctx context.Context, s *interceptor, pid, pidfd int) (err error) {
 	for lease := unix.F_RDLCK; lease != unix.F_UNLCK; {
 		if err := wait.On(ctx, l.opens); err != nil {
 			return err
@@ -120,7 +120,7 @@ func (l *lateStandIn) attach(ctx context.Context, s *standIn, pid, pidfd int) (e
 }
 
 // close ends the injector and the lease. It may be called again.
-func (l *lateStandIn) close() {
+func (l *lateInterceptor) close() {
 	l.once.Do(func() {
 		l.stop()
 		signal.Stop(l.opens)

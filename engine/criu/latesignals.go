@@ -41,11 +41,11 @@ func (d *dump) addSignals(images string, t stoppedThread, shared bool) error {
 		return err
 	}
 	defer unix.Close(pidfd)
-	seen := t.tid
+	tid := t.tid
 	if d.insidePids {
-		seen = t.innerTid
+		tid = t.innerTid
 	}
-	pending, err := injector.PendingSignals(context.Background(), criu, pidfd, seen, shared)
+	pending, err := injector.PendingSignals(context.Background(), criu, pidfd, tid, shared)
 	if err != nil {
 		return err
 	}

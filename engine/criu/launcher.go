@@ -34,7 +34,8 @@ type launchOrder struct {
 type launchNote struct {
 	Pid   int    `json:",omitempty"`
 	Ended string `json:",omitempty"`
-	// At comes with CRIU's pid, if the launcher has a Placeholder. With Yield the engine asks for that one's pid.
+	// At is sent with CRIU's pid if the launcher has a Placeholder. The engine sends Yield to have the placeholder's
+	// pid freed for the tree.
 	At    int  `json:",omitempty"`
 	Yield bool `json:",omitempty"`
 }
@@ -42,7 +43,7 @@ type launchNote struct {
 // Placeholder is a child of a launcher whose pid the tree's root is to get.
 type Placeholder struct {
 	Pid int
-	// End kills it and keeps its pid taken. Reap frees the pid.
+	// End kills the placeholder, whose zombie keeps the pid taken. Reap frees the pid.
 	End, Reap func()
 }
 

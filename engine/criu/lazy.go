@@ -41,22 +41,22 @@ func mayLazy(what string) error {
 	return nil
 }
 
-// startLazy starts CRIU for a dump that omits memory. If all of that memory is hidden from CRIU (see unseen), it
+// startLazy starts CRIU for a dump that omits memory. If all of that memory is hidden from CRIU (see hiddenMemory), it
 // requests a plain dump. In its own lazy mode, CRIU would copy 16 bytes per page of address space during the freeze,
 // populated or not (__parasite_dump_pages_seized in criu/mem.c): 1.2 GiB for a reservation of 300 GiB.
 func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePages func(*rpc.CriuOpts), err error) {
 	if err := mayLazy(fmt.Sprintf("dump pid %d", d.tree.Pid)); err != nil {
 		return nil, err
 	}
-	if d.left = d.engine.newUnseen(req); d.left != nil {
-		d.interceptDetach(&d.left.standIn)
-		prepare = append(prepare, d.left.prepare)
-		if d.left.ownFilter {
+	if d.hidden = d.engine.newHiddenMemory(req); d.hidden != nil {
+		d.interceptDetach(&d.hidden.interceptor)
+		prepare = append(prepare, d.hidden.prepare)
+		if d.hidden.ownFilter {
 			prepare = append(prepare, hideFilters)
 		}
 	}
 	usePages = func(*rpc.CriuOpts) {}
-	if d.left != nil && !slices.ContainsFunc(proc.Tree(d.tree.Pid, d.tree.Cgroup), hasLocked) {
+	if d.hidden != nil && !slices.ContainsFunc(proc.Tree(d.tree.Pid, d.tree.Cgroup), hasLocked) {
 		if d.s, err = startFrom(prepare, forked{}, d.engine.path, req.Images); err != nil {
 			err = d.engine.startFailed(err)
 		}
@@ -64,15 +64,15 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 		usePages, err = d.startServed(req, prepare)
 	}
 	if err != nil {
-		if d.left != nil {
-			err = errors.Join(err, d.left.Close())
+		if d.hidden != nil {
+			err = errors.Join(err, d.hidden.Close())
 		}
 		return nil, err
 	}
 	pid := d.s.cmd.Process.Pid
-	if d.left != nil {
-		d.left.serve(pid)
-		d.s.beside = append(d.s.beside, d.left)
+	if d.hidden != nil {
+		d.hidden.serve(pid)
+		d.s.beside = append(d.s.beside, d.hidden)
 	}
 	if err := raiseLimit(pid); err != nil {
 		d.engine.log.Debug("cannot raise CRIU's file descriptor limit", "error", err)
@@ -86,7 +86,7 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 // advance. CRIU inherits that socket, so no port is opened. It accepts the option (ps-socket) only from a configuration
 // file, which it reads after the request.
 func (d *dump) startServed(req engine.DumpRequest, prepare []func() error) (usePages func(*rpc.CriuOpts), err error) {
-	if err := mayLeave(d.tree, req.Options, d.left != nil); err != nil {
+	if err := mayLeave(d.tree, req.Options, d.hidden != nil); err != nil {
 		return nil, err
 	}
 	what := fmt.Sprintf("dump pid %d", d.tree.Pid)

@@ -10,7 +10,7 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// members reaches the processes and open files that images name, in a tree that does not run.
+// members finds the live processes and open files that correspond to the ids in the images. The tree must not run.
 type members struct {
 	pids  map[int]int // on this host, by the pid in the tree's namespace
 	files map[uint64]image.Descriptor

@@ -23,9 +23,9 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// CRIU knows no POSIX message queues. A dump copies those of the tree's own IPC namespace into an image, and has CRIU
-// record their descriptors as external files. A restore makes the namespace and the queues before CRIU starts, which
-// then joins the one and opens the others.
+// CRIU does not support POSIX message queues. A dump copies the queues of the tree's own IPC namespace into an image,
+// and has CRIU record their descriptors as external files. A restore makes the namespace and the queues before CRIU
+// gets its request. CRIU then joins the namespace and opens the queues.
 
 // savedQueue is an entry of image.MessageQueues.
 type savedQueue struct {
@@ -35,7 +35,7 @@ type savedQueue struct {
 	path string // that leads to it during the dump
 }
 
-// messageQueues are those of a tree that is being dumped.
+// messageQueues holds the POSIX message queues of a tree that is being dumped.
 type messageQueues struct {
 	tree    engine.Tree
 	own     *mqueue.Namespace // nil if the tree is in the engine's namespace
@@ -44,10 +44,11 @@ type messageQueues struct {
 	mounted []string // where it has them as files, if there are any with names
 }
 
-// queuesMount is the key of those mounts during a dump. CRIU refuses one that is not empty, unless it is external.
+// queuesMount is CRIU's key for the tree's mqueue mounts during a dump. CRIU refuses a mount that has queues, unless it
+// is external.
 const queuesMount = "drover-queues"
 
-// findMessageQueues looks at a running tree, so that the freeze of one without queues is no longer.
+// findMessageQueues inspects the tree while it still runs, so that a tree without queues is not paused for the search.
 func findMessageQueues(t engine.Tree) (m *messageQueues, err error) {
 	m = &messageQueues{tree: t, found: map[uint64]*savedQueue{}}
 	if theirs := proc.Namespace(t.Pid, "ipc"); theirs != "" && theirs != proc.Namespace(os.Getpid(), "ipc") {
@@ -71,9 +72,9 @@ func (m *messageQueues) Close() error {
 	return m.own.Close()
 }
 
-// lookFrozen finds the queues of the frozen tree, and adds the external resources for their descriptors to a list.
+// inspectFrozen finds the queues of the frozen tree, and adds the external resources for their descriptors to a list.
 // m may be nil.
-func (m *messageQueues) lookFrozen(external *[]string) (err error) {
+func (m *messageQueues) inspectFrozen(external *[]string) (err error) {
 	if m == nil {
 		return nil
 	}
@@ -188,8 +189,8 @@ func (m *messageQueues) alone() error {
 	return err
 }
 
-// makeMessageQueues makes those of the images for a CRIU that waits for its request, and returns the files that the tree
-// inherits.
+// makeMessageQueues creates the queues in the images for a CRIU that waits for its request, and returns the files that
+// the tree inherits.
 func (r *restore) makeMessageQueues(ctx context.Context, req *engine.RestoreRequest) (inherit []*rpc.InheritFd, err error) {
 	defer func() { err = errs.Wrap(err, "restore its POSIX message queues") }()
 	all, err := loadList[savedQueue](osfile.Path(r.s.images, "."), image.MessageQueues)
@@ -226,7 +227,7 @@ func (r *restore) makeMessageQueue(ctx context.Context, ns *os.File, q savedQueu
 		return nil, nil
 	}
 	err = withPidfd(r.s.cmd.Process.Pid, func(pid, pidfd int) error {
-		if err := r.mayBorrow(ctx, pid); err != nil {
+		if err := r.prepareForDescriptors(ctx, pid); err != nil {
 			return err
 		}
 		for _, key := range q.Keys {
@@ -248,10 +249,10 @@ func (r *restore) ipcNamespace(req *engine.RestoreRequest) (ns *os.File, err err
 		return os.Open(req.Options.JoinIPC)
 	case len(r.memory.join) > 0:
 		return osfile.Duplicate(req.Inherit[engine.IPC])
-	case r.confiner.entersUsers() && sharesIPC(r.confiner.seat):
+	case r.confiner.entersUsers() && sharesIPC(r.confiner.placeholder):
 		return nil, errs.New(errs.Refused, "its unit gives it no IPC namespace on this host").WithNext("make PrivateIPC= the same")
 	case r.confiner.entersUsers(), r.confiner.emptyIPC:
-		return os.Open(proc.Path(r.confiner.seat, "ns/ipc"))
+		return os.Open(proc.Path(r.confiner.placeholder, "ns/ipc"))
 	}
 	err = onDoomedThread([]func() error{leaveIPC, func() (err error) {
 		ns, err = os.Open("/proc/thread-self/ns/ipc")

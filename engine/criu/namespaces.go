@@ -24,7 +24,7 @@ import (
 type namespaces struct {
 	uts, ipc *os.File
 	pid      int
-	read     chan struct{} // closed when content and err are known; nil before lookFrozen
+	read     chan struct{} // closed when content and err are known; nil before inspectFrozen
 	content  image.Namespaces
 	err      error
 }
@@ -41,7 +41,7 @@ func joinable(t engine.Tree) *namespaces {
 		}
 		*file, _ = os.Open(proc.Path(t.Pid, "ns/"+kind)) // if this fails, so does enter
 	}
-	if n.look(); n.err != nil {
+	if n.inspect(); n.err != nil {
 		n.Close()
 		return nil
 	}
@@ -61,20 +61,20 @@ func (n *namespaces) enter() error {
 	return nil
 }
 
-// look reads the content of the namespaces into n.content, and sets n.err.
-func (n *namespaces) look() {
+// inspect reads the content of the namespaces into n.content, and sets n.err.
+func (n *namespaces) inspect() {
 	n.err = onDoomedThread([]func() error{n.enter, func() (err error) {
 		n.content, err = readNamespaces()
 		return err
 	}})
 }
 
-// lookFrozen runs look in the background. The tree must be frozen.
-func (n *namespaces) lookFrozen() {
+// inspectFrozen runs inspect in the background. The tree must be frozen.
+func (n *namespaces) inspectFrozen() {
 	n.read = make(chan struct{})
 	go func() {
 		defer close(n.read)
-		n.look()
+		n.inspect()
 	}()
 }
 

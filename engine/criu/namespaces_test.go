@@ -25,7 +25,7 @@ func TestSystemVIPCThatIsMadeAfterTheLookEndsTheDump(t *testing.T) {
 	if out, err := exec.Command("nsenter", "--ipc", "--target", strconv.Itoa(tree.Process.Pid), "ipcmk", "--queue").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	n.lookFrozen()
+	n.inspectFrozen()
 	if err := n.describe(t.TempDir()); !errors.Is(err, engine.ErrMoment) {
 		t.Errorf("the dump ends with %v", err)
 	}

@@ -85,9 +85,9 @@ func (d *socketDefaults) changed(fd int) (all []image.SocketOption, err error) {
 		}
 		d.of[k] = defaults
 	}
-	var room [64]byte
+	var buf [64]byte
 	for _, o := range defaults {
-		if value, has := getOption(fd, o, &room); has && !bytes.Equal(value, o.Value) {
+		if value, has := getOption(fd, o, &buf); has && !bytes.Equal(value, o.Value) {
 			all = append(all, image.SocketOption{Level: o.Level, Name: o.Name, Value: bytes.Clone(value)})
 		}
 	}
@@ -107,9 +107,9 @@ func (d *socketDefaults) read(k socketKind) (all []image.SocketOption, err error
 		return nil, fmt.Errorf("make a socket to compare with: %w", err)
 	}
 	defer unix.Close(fd)
-	var room [64]byte
+	var buf [64]byte
 	for _, o := range options {
-		if value, has := getOption(fd, o, &room); has {
+		if value, has := getOption(fd, o, &buf); has {
 			all = append(all, image.SocketOption{Level: o.Level, Name: o.Name, Value: bytes.Clone(value)})
 		}
 	}
@@ -130,13 +130,13 @@ func socketBeside(pid int, k socketKind) (fd int, err error) {
 	return fd, err
 }
 
-func getOption(fd int, o image.SocketOption, room *[64]byte) (value []byte, has bool) {
-	size := uint32(len(room))
-	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), uintptr(o.Level), uintptr(o.Name), uintptr(unsafe.Pointer(room)), uintptr(unsafe.Pointer(&size)), 0)
-	return room[:min(int(size), len(room))], e == 0
+func getOption(fd int, o image.SocketOption, buf *[64]byte) (value []byte, has bool) {
+	size := uint32(len(buf))
+	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), uintptr(o.Level), uintptr(o.Name), uintptr(unsafe.Pointer(buf)), uintptr(unsafe.Pointer(&size)), 0)
+	return buf[:min(int(size), len(buf))], e == 0
 }
 
-// setOptions sets as many as it can, and names the others.
+// setOptions sets as many socket options as it can, and names those that it could not set.
 func setOptions(fd int, options []image.SocketOption) (failed error) {
 	for _, o := range options {
 		if err := unix.SetsockoptString(fd, o.Level, o.Name, string(o.Value)); err != nil {

@@ -22,12 +22,12 @@ const (
 	otherFDs  = 64 // roughly how many CRIU needs for other purposes
 )
 
-// mayLeave refuses a lazy dump for which CRIU would need too many descriptors. If unseen is true, CRIU sees only the
+// mayLeave refuses a lazy dump for which CRIU would need too many descriptors. If hidden is true, CRIU sees only the
 // memory of processes that have locked memory.
-func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
+func mayLeave(t engine.Tree, o engine.Options, hidden bool) error {
 	var pages []uint64
 	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
-		if unseen && !hasLocked(pid) {
+		if hidden && !hasLocked(pid) {
 			continue
 		}
 		pages = append(pages, anonymousPages(pid))

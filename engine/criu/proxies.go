@@ -27,7 +27,7 @@ import (
 type proxies struct {
 	tree engine.Tree
 	also []int // see engine.Options.Segments
-	// late says that CRIU gets the filter only when it has read those of the tree; see lateStandIn.
+	// late says that CRIU gets the filter only when it has read those of the tree; see lateInterceptor.
 	late bool
 	ns   *os.File
 
@@ -97,18 +97,19 @@ func (p *proxies) prepare() (err error) {
 // Close lets the proxies end with CRIU.
 func (p *proxies) Close() error { return p.ns.Close() }
 
-// filterLate sees that the started CRIU will get the filter that the proxies or the handover need, if it has none yet.
+// filterLate arranges that a CRIU which was started without a seccomp filter gets one during the dump, if the proxies
+// or the handover need it.
 func (d *dump) filterLate() error {
-	idle := &unseen{} // it hides nothing
-	if d.left == nil {
-		d.interceptDetach(&idle.standIn)
+	idle := &hiddenMemory{} // it hides nothing
+	if d.hidden == nil {
+		d.interceptDetach(&idle.interceptor)
 	}
-	forProxies := d.proxies != nil && d.proxies.late && (d.left == nil || d.left.late == nil)
+	forProxies := d.proxies != nil && d.proxies.late && (d.hidden == nil || d.hidden.late == nil)
 	if !forProxies && idle.detaches == nil {
 		return nil
 	}
 	var err error
-	if idle.late, err = d.engine.newLateStandIn(osfile.Path(d.s.images, ".")); err != nil {
+	if idle.late, err = d.engine.newLateInterceptor(osfile.Path(d.s.images, ".")); err != nil {
 		if !forProxies {
 			d.engine.log.Info("if this dump fails, it may interrupt system calls", "pid", d.tree.Pid, "reason", err)
 			return nil
@@ -120,8 +121,8 @@ func (d *dump) filterLate() error {
 	return nil
 }
 
-// make creates the proxies of a frozen tree. left is the memory that is hidden from CRIU. p and left may be nil.
-func (p *proxies) make(left *unseen) error {
+// make creates the proxies of a frozen tree. memory is the memory that is hidden from CRIU. p and memory may be nil.
+func (p *proxies) make(memory *hiddenMemory) error {
 	if p == nil {
 		return nil
 	}
@@ -134,7 +135,7 @@ func (p *proxies) make(left *unseen) error {
 			return errs.New(errs.Refused, "dump pid %d: another program has attached its System V segment %d: %w", p.tree.Pid, h.ID, engine.ErrMoment).
 				WithNext("`ipcs -mp` shows the process that has attached it last")
 		}
-		hidden := left != nil && left.shared != nil && h.Mappings > 0 && h.Size%image.PageSize == 0
+		hidden := memory != nil && memory.shared != nil && h.Mappings > 0 && h.Size%image.PageSize == 0
 		if err := p.add(h, hidden); err != nil {
 			return errs.New(errs.Failed, "dump pid %d: copy its System V segment %d: %w", p.tree.Pid, h.ID, err)
 		}
@@ -191,8 +192,8 @@ func inIPC(ns *os.File, f func() error) error {
 }
 
 // describe checks that the images in dir have the proxies and nothing else, and leaves the segments to the engine that
-// restores them (segments.create). p and left may be nil.
-func (p *proxies) describe(dir string, left *unseen) error {
+// restores them (segments.create). p and memory may be nil.
+func (p *proxies) describe(dir string, memory *hiddenMemory) error {
 	if p == nil {
 		return nil
 	}
@@ -202,7 +203,7 @@ func (p *proxies) describe(dir string, left *unseen) error {
 		err = errors.New("CRIU has entered the host's IPC namespace")
 	}
 	for _, id := range p.empty {
-		if !slices.ContainsFunc(left.shared.hidden, func(h *hiddenPiece) bool { return h.inode == uint64(id) }) {
+		if !slices.ContainsFunc(memory.shared.hidden, func(h *hiddenPiece) bool { return h.inode == uint64(id) }) {
 			err = fmt.Errorf("the pages of segment %d are missing", id)
 		}
 	}

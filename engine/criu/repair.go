@@ -34,7 +34,7 @@ func amendImages(root int, images string, s survey) error {
 	for i, socket := range all.Sockets {
 		all.Sockets[i].Options, err = s.options[socket.Inode], errors.Join(err, s.failed[socket.Inode])
 	}
-	all.Timers = slices.DeleteFunc(all.Timers, func(t image.Timer) bool { return !needsSecondLook(t) })
+	all.Timers = slices.DeleteFunc(all.Timers, func(t image.Timer) bool { return !needsRereading(t) })
 	if err == nil && len(all.Timers)+len(all.FIFOs)+len(s.semaphores) > 0 {
 		err = amendFiles(root, images, all, s)
 	}
@@ -57,7 +57,7 @@ func amendFiles(root int, images string, all image.Fragile, s survey) error {
 		return err
 	}
 	for i, t := range all.Timers {
-		err = errors.Join(err, m.with(t.ID, func(fd int) error { return lookAgain(fd, &all.Timers[i]) }))
+		err = errors.Join(err, m.with(t.ID, func(fd int) error { return rereadTimer(fd, &all.Timers[i]) }))
 	}
 	for i, e := range all.Eventfds {
 		all.Eventfds[i].Semaphore = inject.Supported && s.semaphores[m.files[e.ID]]

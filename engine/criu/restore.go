@@ -47,7 +47,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 		return nil, err
 	}
 	moved := r.s.moved(req.Cgroup)
-	ctx, cancel := whileMoving(ctx, req.Timeout, func() uint64 { return moved() + r.memory.copied.Load() })
+	ctx, cancel := untilStalled(ctx, req.Timeout, func() uint64 { return moved() + r.memory.copied.Load() })
 	defer cancel()
 	begin := time.Now()
 	opts := options(req.Options, r.s.images, restoreLog)
@@ -111,11 +111,11 @@ func mayRestore(req engine.RestoreRequest) error {
 // a kernel grace period, 10 ms or more. CLONE_INTO_CGROUP would avoid that, but Linux 6.18 kills a process created that
 // way in a cgroup that has ever been killed (kill_seq).
 func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.InheritFd, err error) {
-	outlets, err := connectOutlets(req.Options.Outlets)
+	logSockets, err := connectLogSockets(req.Options.Outlets)
 	if err != nil {
 		return nil, nil, errs.Wrap(err, "restore")
 	}
-	defer closeFiles(outlets)
+	defer closeFiles(logSockets)
 	blank, err := osfile.InMemory(image.BlankKey)
 	if err != nil {
 		return nil, nil, errs.New(errs.Failed, "restore: %w", err)
@@ -125,7 +125,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 			blank.Close()
 		}
 	}()
-	given := maps.Clone(outlets)
+	given := maps.Clone(logSockets)
 	given[image.BlankKey] = blank
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
@@ -250,7 +250,7 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 	if err != nil {
 		return nil, err
 	}
-	borrowed, err := r.borrow(ctx, given)
+	passed, err := r.passDescriptors(ctx, given)
 	if err != nil {
 		return nil, err
 	}
@@ -259,7 +259,7 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 		return nil, unconfined(err)
 	}
 	queues, err := r.makeMessageQueues(ctx, req)
-	return slices.Concat(semaphores, borrowed, outside, queues), err
+	return slices.Concat(semaphores, passed, outside, queues), err
 }
 
 // ready waits for the images and checks them. For a lazy restore, it also sets up the relay to the filler.
@@ -325,7 +325,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	resp, err := r.s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_RESTORE.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "pre-restore":
-			unfinished = unconfined(errors.Join(r.s.forked.by.yield(), r.confiner.usherRestore(ctx, r.s.cmd.Process.Pid)))
+			unfinished = unconfined(errors.Join(r.s.forked.by.yield(), r.confiner.traceRestore(ctx, r.s.cmd.Process.Pid)))
 			r.leaves.afterFork(ctx, r.s.images)
 			return unfinished == nil, false
 		case "setup-namespaces":
@@ -350,8 +350,8 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		r.planHandover()
 		return nil
 	}
-	if errors.Is(err, engine.ErrLost) && unfinished == nil { // an usher that fails kills CRIU
-		unfinished = unconfined(r.confiner.ushered(ctx))
+	if errors.Is(err, engine.ErrLost) && unfinished == nil { // a tracer that fails kills CRIU
+		unfinished = unconfined(r.confiner.awaitTracer(ctx))
 	}
 	if err = failure("restore", r.s.images, restoreLog, resp, err); unfinished != nil {
 		err = unfinished

@@ -23,7 +23,7 @@ import (
 )
 
 // CRIU cannot rebuild the sandbox of a hardened service. So it works inside: in the tree's own for a dump, and in one
-// that the target's manager has made for a restore (seat.go). It starts on the host, because the sandbox may hide it or
+// that the target's manager has made for a restore (confiner.go). It starts on the host, because the sandbox may hide it or
 // forbid executing it, and an injector then moves it.
 
 // sandboxKinds are the namespaces that CRIU always enters.

@@ -20,8 +20,8 @@ const (
 	jobSignals = 1<<(unix.SIGSTOP-1) | 1<<(unix.SIGCONT-1)
 )
 
-// noSignalInterferes returns an engine.ErrMoment if a thread of the stopped tree has such a signal. Call it before CRIU
-// runs code in any thread.
+// noSignalInterferes returns an engine.ErrMoment if one of faultSignals or jobSignals is pending in the stopped tree.
+// Call it before CRIU runs code in any thread.
 func (d *dump) noSignalInterferes() error {
 	type thread struct{ pid, tid int }
 	var all []thread
@@ -38,7 +38,7 @@ func (d *dump) noSignalInterferes() error {
 		}
 		what := "was about to handle a fault"
 		if signals&jobSignals != 0 {
-			d.engine.restless.Store(d.tree, true) // so that no process runs while another is stopped
+			d.engine.churning.Store(d.tree, true) // so that no process runs while another is stopped
 			what = "was sent SIGSTOP or SIGCONT"
 		}
 		return errs.New(errs.Failed, "dump pid %d: its thread %d %s when the tree was stopped: %w", d.tree.Pid, t.tid, what, engine.ErrMoment).

@@ -8,7 +8,7 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// survey is what CRIU does not ask about a tree's open files.
+// survey holds the state of a tree's open files that CRIU does not save.
 type survey struct {
 	options    map[uint64][]image.SocketOption // by the socket's inode
 	semaphores map[image.Descriptor]bool
@@ -18,7 +18,7 @@ type survey struct {
 	fromMemory int   // a process whose program is a memfd, by its pid in the tree; 0 if there is none
 }
 
-// surveyOf looks at a frozen tree while CRIU dumps it.
+// surveyOf reads the survey of a frozen tree while CRIU dumps it.
 func (e *Engine) surveyOf(t engine.Tree) survey {
 	s := survey{options: map[uint64][]image.SocketOption{}, semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{}}
 	defaults := socketDefaults{t.Pid, map[socketKind][]image.SocketOption{}}

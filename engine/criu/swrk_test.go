@@ -120,7 +120,7 @@ func TestWhatAPreDumpsCRIUHasForkedFinishesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer say.Close()
-	s := impostorThat(t, forked{patience: time.Minute}, fmt.Sprintf("(read word <%s; echo >%s) & kill -9 $$", word, done))
+	s := impostorThat(t, forked{timeout: time.Minute}, fmt.Sprintf("(read word <%s; echo >%s) & kill -9 $$", word, done))
 	testwait.Until(t, "CRIU is dead", func() bool { return zombie(s.cmd.Process.Pid) })
 	if s.ended() {
 		t.Error("CRIU has ended before its child")
@@ -135,7 +135,7 @@ func TestWhatAPreDumpsCRIUHasForkedFinishesFirst(t *testing.T) {
 }
 
 func TestWhatAPreDumpsCRIUHasForkedDoesNotStayForEver(t *testing.T) {
-	s := impostorThat(t, forked{patience: time.Millisecond}, "(exec sleep 1000 2>&-) & kill -9 $$")
+	s := impostorThat(t, forked{timeout: time.Millisecond}, "(exec sleep 1000 2>&-) & kill -9 $$")
 	if <-s.gone; !s.cutShort {
 		t.Error("what did not end was not cut short")
 	}

@@ -25,7 +25,7 @@ type terminal struct {
 	UID, GID, Mode uint32
 }
 
-// saveTerminals adds that list to the images of a frozen tree, if CRIU has dumped a terminal.
+// saveTerminals writes terminalsImage for a frozen tree, if CRIU has dumped a terminal.
 func saveTerminals(root int, images string) error {
 	var all []terminal
 	if _, err := os.Stat(filepath.Join(images, "tty-info.img")); err != nil {

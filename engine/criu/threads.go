@@ -37,7 +37,8 @@ func stoppedThreads(pids []int) (all []stoppedThread) {
 	return all
 }
 
-// waitsImage is drover's own. CRIU and releases before 0.4.0 ignore it.
+// waitsImage records the system calls in which a dumped tree's threads were waiting. CRIU and releases before 0.4.0
+// ignore it.
 const waitsImage, waitsVersion = "drover-waits.img", 1
 
 // dumpedWaits is the content of waitsImage. Its times are those of the tree's own clock, which goes on in a restored
@@ -91,7 +92,7 @@ func readWaits(images string, root int, threads []stoppedThread) (calls.Waits, e
 	return waits, nil
 }
 
-// restoredCalls returns how the calls of a restored tree go on.
+// restoredCalls returns how the interrupted system calls of a restored tree continue.
 func restoredCalls(images, cgroup string, root int) (r calls.Resumption, err error) {
 	r = calls.Resumption{Cgroup: cgroup, Pids: proc.Below(root), Restored: map[int]int64{}}
 	threads := stoppedThreads(r.Pids)

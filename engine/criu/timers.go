@@ -27,12 +27,12 @@ func forTimeOfDay(t image.Timer) bool {
 	return t.Flags&unix.TFD_TIMER_ABSTIME != 0 && t.Clock == unix.CLOCK_REALTIME
 }
 
-// needsSecondLook reports whether the image may not tell when the timer is due.
-func needsSecondLook(t image.Timer) bool { return t.Spec.Value == never || forTimeOfDay(t) }
+// needsRereading reports whether the image may not tell when the timer is due.
+func needsRereading(t image.Timer) bool { return t.Spec.Value == never || forTimeOfDay(t) }
 
-// lookAgain updates t from the frozen tree's timer. Asking for the time left restarts an expired periodic timer and
+// rereadTimer updates t from the frozen tree's timer. Asking for the time left restarts an expired periodic timer and
 // counts the periods that have passed, as the tree's next read would.
-func lookAgain(fd int, t *image.Timer) error {
+func rereadTimer(fd int, t *image.Timer) error {
 	for range 100 { // until it has not expired between the two questions
 		before, err := ticksOf(fd)
 		if err != nil {

@@ -24,7 +24,7 @@ const inFlight = `on an in-flight socket|Found a closed in-flight socket`
 
 var metInFlight = regexp.MustCompile(inFlight)
 
-// The servers get so long for each connection, and so long for all.
+// These limit how long the servers may take to accept one connection, and to accept all.
 const acceptWithin, acceptAllWithin = 250 * time.Millisecond, 2 * time.Second
 
 // listeners is a set of unix listeners, by their inodes.
@@ -40,8 +40,9 @@ func (d *dump) noteUnaccepted() {
 	}
 }
 
-// stopClients makes the first step, and waits for the servers. The caller then freezes the cgroup, and calls release.
-// The stopped threads pass from one stop to the other without running. If this process dies, they run on.
+// stopClients stops the processes that serve no busy listener, and waits until the servers have emptied their queues.
+// The caller then freezes the cgroup, and calls release. The threads pass from the ptrace stop to the freeze without
+// running. If this process dies, they run on.
 func (d *dump) stopClients(ctx context.Context) (release func()) {
 	known, needed := busyListeners.Load(d.tree)
 	if d.tree.Cgroup == "" || !needed && d.pages == nil { // a dump whose pages leave the host cannot be repeated
@@ -50,7 +51,7 @@ func (d *dump) stopClients(ctx context.Context) (release func()) {
 	if !needed {
 		known, _ = busyListeners.LoadOrStore(d.tree, listeners{})
 	}
-	d.engine.restless.Store(d.tree, true)
+	d.engine.churning.Store(d.tree, true)
 	tracer, released := make(chan int), make(chan struct{})
 	go func() {
 		_ = onDoomedThread([]func() error{func() error { // a tracer that ends lets go of all

@@ -12,9 +12,9 @@ import (
 	"drover/internal/linux/socktab"
 )
 
-// looseEnds returns the unix connections of a frozen tree that the options let CRIU dump without their other end, in the
+// externalUnixSockets returns the unix connections of a frozen tree that the options let CRIU dump without their other end, in the
 // format of --external. They are looked for so late because connections come and go.
-func looseEnds(t engine.Tree, o engine.Options) (external []string, err error) {
+func externalUnixSockets(t engine.Tree, o engine.Options) (external []string, err error) {
 	if len(o.HostSockets) == 0 && !o.ResetConnections && !o.InSet {
 		return nil, nil
 	}
@@ -23,22 +23,22 @@ func looseEnds(t engine.Tree, o engine.Options) (external []string, err error) {
 		return nil, errs.New(errs.Failed, "dump pid %d: list unix sockets: %w", t.Pid, err)
 	}
 	leave := func(inode uint64) { external = append(external, fmt.Sprintf("unix[%d]", inode)) }
-	loose := map[uint64]bool{}
+	peerOutside := map[uint64]bool{}
 	for inode, s := range all {
 		switch peer := all[s.Peer]; {
 		case s.Peer == 0 || s.Datagram:
 		case slices.Contains(o.HostSockets, peer.Name): // CRIU ignores it if it is not the tree's
 			leave(uint64(inode))
 		case o.InSet, o.ResetConnections && s.Name+peer.Name != "":
-			loose[uint64(inode)] = true
+			peerOutside[uint64(inode)] = true
 		}
 	}
-	if len(loose) == 0 {
+	if len(peerOutside) == 0 {
 		return external, nil
 	}
 	own := map[uint64]bool{}
 	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) { // the host may have more than a request can hold
-		if inode, _ := proc.SocketInode(d.Object()); loose[inode] {
+		if inode, _ := proc.SocketInode(d.Object()); peerOutside[inode] {
 			own[inode] = true
 		}
 	}

@@ -11,19 +11,19 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// closeStrays handles a dump that has failed with why. If the tree has userfaultfds that a killed injector has left, it
+// closeOrphanedUffds handles a dump that has failed with why. If the tree has userfaultfds that a killed injector has left, it
 // closes them and returns an engine.ErrMoment. Otherwise it returns why.
-func (e *Engine) closeStrays(ctx context.Context, t engine.Tree, why error) error {
+func (e *Engine) closeOrphanedUffds(ctx context.Context, t engine.Tree, why error) error {
 	if !errors.Is(why, engine.ErrUnsupported) {
 		return why
 	}
-	var strays []proc.Descriptor
+	var orphans []proc.Descriptor
 	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
 		if injected.Is(d.Pid, d.FD, d.Target()) {
-			strays = append(strays, d)
+			orphans = append(orphans, d)
 		}
 	}
-	if len(strays) == 0 {
+	if len(orphans) == 0 {
 		return why
 	}
 	injector, err := e.startInjector()
@@ -31,7 +31,7 @@ func (e *Engine) closeStrays(ctx context.Context, t engine.Tree, why error) erro
 		return errors.Join(why, err)
 	}
 	defer injector.Close()
-	for _, d := range strays {
+	for _, d := range orphans {
 		err := withPidfd(d.Pid, func(pid, pidfd int) error { return injector.CloseStray(ctx, pid, pidfd, inject.Uffd{Number: d.FD}) })
 		if err != nil && injected.Is(d.Pid, d.FD, d.Target()) {
 			return errs.New(errs.Failed, "dump pid %d: close a userfaultfd that drover has left in it: %w", t.Pid, err).WithNext("try again")

@@ -23,7 +23,7 @@ import (
 func TestPrivateMemoryOfAProcessIsFoundInItsMaps(t *testing.T) {
 	private := mapped(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	shared := mapped(t, 1, unix.MAP_SHARED|unix.MAP_ANONYMOUS)
-	var s unseenSpace
+	var s hiddenSpace
 	if err := s.part(os.Getpid()); err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +62,8 @@ func TestPagesThatAreNotShownAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pagemap.Close()
-	var s unseenSpace
-	if err := errors.Join(s.part(os.Getpid()), s.look(pagemap, pageIsPresent|pageIsSwapped)); err != nil {
+	var s hiddenSpace
+	if err := errors.Join(s.part(os.Getpid()), s.inspect(pagemap, pageIsPresent|pageIsSwapped)); err != nil {
 		t.Fatal(err)
 	}
 	var got []uint64
@@ -79,7 +79,7 @@ func TestPagesThatAreNotShownAreFound(t *testing.T) {
 
 func TestAProcessThatHasLockedMemoryIsShownWhole(t *testing.T) {
 	at := mapped(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_LOCKED)
-	var s unseenSpace
+	var s hiddenSpace
 	if err := s.part(os.Getpid()); err != nil || len(s.may) > 0 {
 		t.Errorf("%d mappings, with %#x locked, %v", len(s.may), at, err)
 	}
@@ -105,9 +105,9 @@ func TestAProcessOfManyMappingsIsAskedAboutOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, room := range []uint64{mostRegions, 1} { // for regions in an answer
-		a := asker{pagemap: pagemap, room: room, unseen: &unseen{spaces: map[int]*unseenSpace{}}}
-		a.unseen.members = sync.OnceValue(func() []member { return membersToHide(engine.Tree{Pid: os.Getpid()}) })
+	for _, capacity := range []uint64{mostRegions, 1} { // for regions in an answer
+		a := asker{pagemap: pagemap, capacity: capacity, hiddenMemory: &hiddenMemory{spaces: map[int]*hiddenSpace{}}}
+		a.hiddenMemory.members = sync.OnceValue(func() []member { return membersToHide(engine.Tree{Pid: os.Getpid()}) })
 		for line := range strings.Lines(string(maps)) {
 			var m image.Range
 			if _, err := fmt.Sscanf(line, "%x-%x", &m.Start, &m.End); err != nil {
@@ -123,7 +123,7 @@ func TestAProcessOfManyMappingsIsAskedAboutOnce(t *testing.T) {
 		if told := a.within(image.Range{Start: hidden, End: hidden + many*image.PageSize}); len(told) > 0 {
 			t.Errorf("told of %d pages that are not shown", len(told))
 		}
-		if most := 1 + a.regions/int(room); a.questions > most {
+		if most := 1 + a.regions/int(capacity); a.questions > most {
 			t.Errorf("%d questions about %d mappings, want %d at most", a.questions, strings.Count(string(maps), "\n"), most)
 		}
 	}
@@ -157,13 +157,13 @@ func ofFile(t *testing.T, pages int, own ...uint64) (all image.Range, written []
 
 // asker asks as CRIU does: mapping for mapping, if its last answer does not reach so far (pmc_get_map and should_dump_page in criu).
 type asker struct {
-	unseen    *unseen
-	pagemap   *os.File
-	room      uint64
-	questions int
-	regions   int // in all answers
-	reach     image.Range
-	found     []scanRegion
+	hiddenMemory *hiddenMemory
+	pagemap      *os.File
+	capacity     uint64
+	questions    int
+	regions      int // in all answers
+	reach        image.Range
+	found        []scanRegion
 }
 
 func (a *asker) ask(t *testing.T, m image.Range) {
@@ -175,11 +175,11 @@ func (a *asker) ask(t *testing.T, m image.Range) {
 		}
 		defer memory.Close()
 		arg := question(at, m.End)
-		arg.vec, arg.vecLen = 4096, a.room
+		arg.vec, arg.vecLen = 4096, a.capacity
 		if _, err := memory.WriteAt(bytesOf(&arg, 1), 64); err != nil {
 			t.Fatal(err)
 		}
-		n, ok := a.unseen.scanned(scanCall{memory, 64, a.pagemap})
+		n, ok := a.hiddenMemory.scanned(scanCall{memory, 64, a.pagemap})
 		a.questions++
 		found := make([]scanRegion, n+1)
 		_, err = memory.ReadAt(bytesOf(&arg, 1), 64)
@@ -226,10 +226,10 @@ func TestWithoutAnInjectorATreeWithAFilterIsShownWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := engine.Tree{Pid: os.Getpid()}
-	if n := mostFilters(self); n != 1 || New(Config{}).newUnseen(engine.DumpRequest{Tree: self}) != nil {
+	if n := mostFilters(self); n != 1 || New(Config{}).newHiddenMemory(engine.DumpRequest{Tree: self}) != nil {
 		t.Errorf("a thread has a filter, and %d were seen", n)
 	}
-	if u := New(Config{}).newUnseen(engine.DumpRequest{Tree: self, Options: engine.Options{NoRing: true}}); u == nil || !u.ownFilter {
+	if u := New(Config{}).newHiddenMemory(engine.DumpRequest{Tree: self, Options: engine.Options{NoRing: true}}); u == nil || !u.ownFilter {
 		t.Error("a tree that has drover's own filter is shown whole")
 	}
 	close(end)
@@ -256,16 +256,16 @@ func mappedBytes(t *testing.T, pages, flags int) []byte {
 	return b
 }
 
-// TestAStandInAnswersWhatItIsFor: a process that asks for its own pages gets the stand-in's answer, and all else is the kernel's.
+// TestAStandInAnswersWhatItIsFor: a process that asks for its own pages gets the interceptor's answer, and all else is the kernel's.
 func TestAStandInAnswersWhatItIsFor(t *testing.T) {
-	if err := mayStandIn(); err != nil {
+	if err := mayIntercept(); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
 		answers bool
 		want    string
 	}{{true, "12345"}, {false, "1"}} {
-		s := standIn{answer: func(scanCall) (int, bool) { return 12345, c.answers }}
+		s := interceptor{answer: func(scanCall) (int, bool) { return 12345, c.answers }}
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), scansEnv+"=1")
 		out, err := cmd.StdoutPipe()
@@ -320,7 +320,7 @@ func init() {
 	case os.Getenv(scansEnv) != "":
 		scanOwnPages()
 	case os.Getenv(standsInEnv) != "":
-		fmt.Println(mayStandIn())
+		fmt.Println(mayIntercept())
 	default:
 		return
 	}

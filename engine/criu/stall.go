@@ -9,39 +9,39 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// stillFor is how long a dump or restore may run without progress. The total time has no limit, because it depends on
+// stallTimeout is how long a dump or restore may run without progress. The total time has no limit, because it depends on
 // the tree and the disk: 16 GiB take minutes on an ordinary disk.
-const stillFor = 60 * time.Second
+const stallTimeout = 60 * time.Second
 
-// stillError is the cause of a context that was cancelled for lack of progress.
-type stillError struct{ lasted time.Duration }
+// stallError is the cause of a context that was cancelled for lack of progress.
+type stallError struct{ lasted time.Duration }
 
-func (e stillError) Error() string { return fmt.Sprintf("it got no further for %s", e.lasted) }
+func (e stallError) Error() string { return fmt.Sprintf("it got no further for %s", e.lasted) }
 
 // Is makes the error match context.DeadlineExceeded.
-func (e stillError) Is(target error) bool { return target == context.DeadlineExceeded }
+func (e stallError) Is(target error) bool { return target == context.DeadlineExceeded }
 
-// whileMoving returns a context that ends when the progress counter moved has not changed for within. A within of 0
-// means stillFor. cancel stops the polling.
-func whileMoving(ctx context.Context, within time.Duration, moved func() uint64) (_ context.Context, cancel func()) {
+// untilStalled returns a context that ends when the progress counter moved has not changed for within. A within of 0
+// means stallTimeout. cancel stops the polling.
+func untilStalled(ctx context.Context, within time.Duration, moved func() uint64) (_ context.Context, cancel func()) {
 	if within <= 0 {
-		within = stillFor
+		within = stallTimeout
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	go func() {
-		last, since := uint64(0), time.Now() // a look now would compete with CRIU
-		look := time.NewTicker(within / 20)
-		defer look.Stop()
+		last, since := uint64(0), time.Now() // polling now would compete with CRIU
+		poll := time.NewTicker(within / 20)
+		defer poll.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-look.C:
+			case <-poll.C:
 			}
 			if now := moved(); now != last {
 				last, since = now, time.Now()
 			} else if time.Since(since) >= within {
-				end(stillError{within})
+				end(stallError{within})
 				return
 			}
 		}

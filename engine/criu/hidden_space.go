@@ -14,16 +14,16 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// unseenSpace is the address space of one process, split into hidden and shown memory.
-type unseenSpace struct {
+// hiddenSpace is the address space of one process, split into hidden and shown memory.
+type hiddenSpace struct {
 	inner uint64        // its pid in the tree's own namespace
 	may   []image.Range // private anonymous memory, which is hidden; sorted
 	shown []image.Range // all other private memory; sorted
 	end   uint64        // end of the last mapping
 
-	looked chan struct{} // closed when pages and err are known
-	pages  []image.Range
-	err    error
+	scanned chan struct{} // closed when pages and err are known
+	pages   []image.Range
+	err     error
 }
 
 // Layouts of include/uapi/linux/fs.h.
@@ -42,12 +42,12 @@ const (
 	pageIsGuard   = 1 << 8
 
 	mostRegions    = 1 << 15 // CRIU's PAGE_REGIONS_MAX_NR
-	regionsPerLook = 1 << 12
+	regionsPerScan = 1 << 12
 )
 
-// newUnseenSpace splits a process's memory, and starts the scan of its hidden pages.
-func newUnseenSpace(pid int) (*unseenSpace, error) {
-	s := &unseenSpace{inner: uint64(proc.InnerPid(pid)), looked: make(chan struct{})}
+// newHiddenSpace splits a process's memory, and starts the scan of its hidden pages.
+func newHiddenSpace(pid int) (*hiddenSpace, error) {
+	s := &hiddenSpace{inner: uint64(proc.InnerPid(pid)), scanned: make(chan struct{})}
 	if err := s.part(pid); err != nil {
 		return nil, err
 	}
@@ -56,15 +56,15 @@ func newUnseenSpace(pid int) (*unseenSpace, error) {
 		return nil, err
 	}
 	go func() {
-		defer close(s.looked)
+		defer close(s.scanned)
 		defer pagemap.Close()
-		s.err = s.look(pagemap, categories())
+		s.err = s.inspect(pagemap, categories())
 	}()
 	return s, nil
 }
 
 // scan lists the pages of the shown ranges from asked.start on, and returns the address that it reached.
-func (s *unseenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion, to uint64, err error) {
+func (s *hiddenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion, to uint64, err error) {
 	found = make([]scanRegion, 0, asked.vecLen)
 	for _, m := range s.shown {
 		asked.end = m.End
@@ -130,11 +130,11 @@ func (a scanArg) forDump() bool {
 		a.anyOf == pageIsPresent|pageIsSwapped && a.vecLen > 0 && a.vecLen <= mostRegions
 }
 
-// look lists the pages that CRIU would have found in the hidden mappings. Unlike CRIU, it does not exclude file pages
+// inspect lists the pages that CRIU would have found in the hidden mappings. Unlike CRIU, it does not exclude file pages
 // (PAGE_IS_FILE): that test makes the kernel read each page's descriptor, and private anonymous memory has no such
 // pages.
-func (s *unseenSpace) look(pagemap *os.File, told uint64) error {
-	found := make([]scanRegion, regionsPerLook)
+func (s *hiddenSpace) inspect(pagemap *os.File, told uint64) error {
+	found := make([]scanRegion, regionsPerScan)
 	for _, m := range s.may {
 		for m.Start < m.End {
 			arg := scanArg{size: uint64(unsafe.Sizeof(scanArg{})), start: m.Start, end: m.End, inverted: pageIsZero, mask: pageIsZero,
@@ -160,7 +160,7 @@ func (s *unseenSpace) look(pagemap *os.File, told uint64) error {
 // part splits a process's memory into what a lazy dump omits (vma_entry_can_be_lazy in criu/include/vma.h) and what
 // CRIU is shown. There is no cheap way to tell which mappings are locked, so nothing is hidden of a process with locked
 // memory.
-func (s *unseenSpace) part(pid int) error {
+func (s *hiddenSpace) part(pid int) error {
 	if hasLocked(pid) {
 		return nil
 	}

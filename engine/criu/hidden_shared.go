@@ -12,9 +12,9 @@ import (
 	"drover/internal/errs"
 )
 
-// unseenShared hides a tree's shared memory from CRIU in a lazy dump. CRIU finds the pages of each piece with SEEK_DATA
+// hiddenShared hides a tree's shared memory from CRIU in a lazy dump. CRIU finds the pages of each piece with SEEK_DATA
 // (do_dump_one_shmem in criu/shmem.c), and writes none if it is told that there are none.
-type unseenShared struct {
+type hiddenShared struct {
 	tree engine.Tree
 
 	mapped *track.Seeker // nil until CRIU asks
@@ -25,10 +25,10 @@ type unseenShared struct {
 
 // hiddenPiece is a piece of shared memory that was hidden from CRIU.
 type hiddenPiece struct {
-	inode  uint64
-	looked chan struct{} // closed when pages and err are known
-	pages  []image.Range
-	err    error
+	inode   uint64
+	scanned chan struct{} // closed when pages and err are known
+	pages   []image.Range
+	err     error
 }
 
 // memoryDevice returns the device of the kernel's internal mount for memory files, or 0 if it is unknown. A file on
@@ -49,7 +49,7 @@ var memoryDevice = sync.OnceValue(func() uint64 {
 // hide reports whether a file that CRIU dumps is shared memory that can be read from the tree later. If so, it starts
 // listing the file's pages. A file that ends within a page is not hidden: the processes may have written past its end,
 // and only they and CRIU can see that data.
-func (u *unseenShared) hide(file *os.File) bool {
+func (u *hiddenShared) hide(file *os.File) bool {
 	var st unix.Stat_t
 	if unix.Fstat(int(file.Fd()), &st) != nil || st.Dev != memoryDevice() || st.Size%image.PageSize != 0 {
 		return false
@@ -61,12 +61,12 @@ func (u *unseenShared) hide(file *os.File) bool {
 	if err != nil {
 		return false
 	}
-	p := &hiddenPiece{inode: st.Ino, looked: make(chan struct{})}
+	p := &hiddenPiece{inode: st.Ino, scanned: make(chan struct{})}
 	u.mu.Lock()
 	u.hidden = append(u.hidden, p)
 	u.mu.Unlock()
 	go func() {
-		defer close(p.looked)
+		defer close(p.scanned)
 		defer own.Close()
 		p.pages, p.err = track.Pages(own)
 	}()
@@ -74,11 +74,11 @@ func (u *unseenShared) hide(file *os.File) bool {
 }
 
 // describe adds the hidden pages to the pagemaps of the finished dump in dir.
-func (u *unseenShared) describe(dir string) error {
+func (u *hiddenShared) describe(dir string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, p := range u.hidden {
-		<-p.looked
+		<-p.scanned
 		err := p.err
 		if err == nil {
 			err = image.LeaveShared(dir, p.inode, p.pages)

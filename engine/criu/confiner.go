@@ -19,23 +19,25 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// confiner gives a restored tree the confinement that its images describe.
+// confiner gives a restored tree the confinement that its images describe: the namespaces of a hardened service, a pid
+// namespace, and the ban on writable code. systemd makes a service's namespaces for a placeholder, an idle process that
+// it starts in place of the service's program. CRIU then restores the tree inside them.
 type confiner struct {
 	engine *Engine
 	image.Confinement
-	tasks []image.Task // those that live; only known if there is anything to do
-	pids  map[int]int  // theirs on this host, once they exist
+	tasks []image.Task // the tree's processes without zombies; read only if the tree is confined
+	pids  map[int]int  // maps the pids in the images to this host's, once the processes exist
 
-	seat     int               // 0 if there is none
-	spaces   map[string]string // the seat's namespaces, by kind
-	emptyIPC bool              // the seat has an IPC namespace of its own, without System V objects
-	injector *inject.Injector  // nil until it is needed
-	usher    *inject.Injector  // nil unless one is needed
-	outer    int               // the pid that the root must get on this host, or 0
-	ushers   bool              // it is at work
+	placeholder int               // its pid, or 0 if there is none
+	spaces      map[string]string // the placeholder's namespaces, by kind
+	emptyIPC    bool              // the placeholder has an IPC namespace of its own, without System V objects
+	injector    *inject.Injector  // nil until it is needed
+	tracer      *inject.Injector  // follows CRIU's forks; nil unless that is needed
+	outer       int               // the pid that the root must get on this host, or 0
+	tracing     bool              // the tracer is following CRIU
 
 	init      int   // the first process of the tree's pid namespace, 0 if that is the host's
-	depth     int   // how many pids it has
+	depth     int   // how many nested pid namespaces init is in
 	older     []int // this process's children before the restore
 	useImages func(*rpc.CriuOpts)
 }
@@ -48,43 +50,44 @@ func ownKeyring() error {
 	return nil
 }
 
-var errSeatGone = errors.New("the process that holds its sandbox has ended")
+var errPlaceholderGone = errors.New("the process that holds its sandbox has ended")
 
-// begin prepares what needs no images: it moves CRIU into the sandbox of the seat, and into the mounts of the init.
+// begin prepares what needs no images. It moves CRIU into the placeholder's namespaces, or else into the mount
+// namespace of the init of the tree's pid namespace. given is engine.RestoreRequest.Inherit.
 func (c *confiner) begin(ctx context.Context, s *swrk, given map[string]*os.File) (err error) {
-	seat, init := given[engine.Seat], given[engine.Init]
+	placeholder, init := given[engine.Seat], given[engine.Init]
 	if c.outer = s.forked.by.wantedPid(); c.outer != 0 {
-		return errors.Join(c.startInjector(), c.startUsher())
+		return errors.Join(c.startInjector(), c.startTracer())
 	}
-	if seat == nil && init == nil {
+	if placeholder == nil && init == nil {
 		return nil
 	}
-	c.seat, c.init = pidOf(seat), pidOf(init)
-	if err := errors.Join(lives(seat, errSeatGone), lives(init, errInitGone), c.startInjector()); err != nil {
+	c.placeholder, c.init = pidOf(placeholder), pidOf(init)
+	if err := errors.Join(lives(placeholder, errPlaceholderGone), lives(init, errInitGone), c.startInjector()); err != nil {
 		return err
 	}
-	c.spaces = map[string]string{"mnt": proc.Namespace(cmp.Or(c.init, c.seat), "mnt"), "user": proc.Namespace(c.seat, "user")}
+	c.spaces = map[string]string{"mnt": proc.Namespace(cmp.Or(c.init, c.placeholder), "mnt"), "user": proc.Namespace(c.placeholder, "user")}
 	c.engine.noteKernel(ctx) // in the sandbox it would find less
 	if err := s.started(ctx); err != nil {
 		return err
 	}
-	into := inject.Namespaces{Of: c.seat, Kinds: sandboxKinds | ownIPC(c.seat)}
-	c.emptyIPC = seat != nil && !sharesIPC(c.seat) && noOwnSystemV(c.seat) == nil
+	into := inject.Namespaces{Of: c.placeholder, Kinds: sandboxKinds | ownIPC(c.placeholder)}
+	c.emptyIPC = placeholder != nil && !sharesIPC(c.placeholder) && noOwnSystemV(c.placeholder) == nil
 	if init != nil {
 		c.depth, c.older = len(proc.Status(c.init).Words("NSpid")), proc.Children(os.Getpid())
 		if c.useImages, err = s.openImages(ctx, c.injector); err != nil {
 			return err
 		}
 	}
-	if seat == nil {
+	if placeholder == nil {
 		into = inject.Namespaces{Of: c.init, Kinds: unix.CLONE_NEWNS}
 	}
-	err = errors.Join(s.enter(ctx, c.injector, into), c.startUsher())
-	return cmp.Or(lives(seat, errSeatGone), lives(init, errInitGone), err) // else their pids may be others'
+	err = errors.Join(s.enter(ctx, c.injector, into), c.startTracer())
+	return cmp.Or(lives(placeholder, errPlaceholderGone), lives(init, errInitGone), err) // else their pids may be others'
 }
 
 // join returns the namespaces that the tree joins. CRIU would make a new IPC namespace, and the commands that the manager
-// starts later would not see the tree's objects. So the tree gets the seat's, in which CRIU runs, unless another unit has
+// starts later would not see the tree's objects. So the tree gets the placeholder's, in which CRIU runs, unless another unit has
 // objects there that might be in the way.
 func (c *confiner) join(criu int) []*rpc.JoinNamespace {
 	if !c.emptyIPC || c.entersUsers() { // such images describe no IPC namespace, and the tree stays in CRIU's
@@ -110,7 +113,7 @@ func (c *confiner) startInjector() (err error) {
 
 // Close ends the injectors. It may be called again.
 func (c *confiner) Close() error {
-	for _, i := range []*inject.Injector{c.injector, c.usher} {
+	for _, i := range []*inject.Injector{c.injector, c.tracer} {
 		if i != nil {
 			i.Close()
 		}
@@ -118,11 +121,11 @@ func (c *confiner) Close() error {
 	return nil
 }
 
-// entersUsers reports whether the tree goes into the seat's user namespace.
-func (c *confiner) entersUsers() bool { return c.seat != 0 && c.Users != nil }
+// entersUsers reports whether the tree goes into the placeholder's user namespace.
+func (c *confiner) entersUsers() bool { return c.placeholder != 0 && c.Users != nil }
 
 func (c *confiner) users() inject.Namespaces {
-	into := inject.Namespaces{Of: c.seat, Kinds: unix.CLONE_NEWUSER, Groups: c.Users.Groups}
+	into := inject.Namespaces{Of: c.placeholder, Kinds: unix.CLONE_NEWUSER, Groups: c.Users.Groups}
 	if c.init != 0 {
 		into.Users = engine.InitUsers
 	}
@@ -131,7 +134,7 @@ func (c *confiner) users() inject.Namespaces {
 
 // prepare reads the images, and readies a CRIU that waits for its request. It returns the files that the tree inherits.
 func (c *confiner) prepare(ctx context.Context, criu int, images string) (inherit []*rpc.InheritFd, err error) {
-	if c.Confinement, err = image.ReadConfinement(images); err != nil || c.seat == 0 && c.init == 0 && c.DenyWriteExec == 0 && len(c.Outside) == 0 {
+	if c.Confinement, err = image.ReadConfinement(images); err != nil || c.placeholder == 0 && c.init == 0 && c.DenyWriteExec == 0 && len(c.Outside) == 0 {
 		return nil, err
 	}
 	if err := c.startInjector(); err != nil {
@@ -158,51 +161,53 @@ func (c *confiner) prepare(ctx context.Context, criu int, images string) (inheri
 	if !c.entersUsers() {
 		return inherit, nil
 	}
-	if here, err := usersOf(c.seat); err != nil || here == nil || here.Maps != c.Users.Maps {
+	if here, err := usersOf(c.placeholder); err != nil || here == nil || here.Maps != c.Users.Maps {
 		return nil, errs.New(errs.Refused, "its unit gives it other users on this host than it had").WithNext("make PrivateUsers=, User= and their ids the same")
 	}
 	return inherit, nil
 }
 
-// startUsher starts the process that usherRestore needs in a pid namespace, where it has to be too.
-func (c *confiner) startUsher() error {
+// startTracer starts the injector that traceRestore uses. If the tree gets a pid namespace, the injector must run in it.
+func (c *confiner) startTracer() error {
 	if c.init == 0 {
-		c.usher = c.injector
+		c.tracer = c.injector
 		return nil
 	}
 	return onDoomedThread([]func() error{enterPids(c.init), func() (err error) {
-		c.usher, err = c.engine.startInjector()
+		c.tracer, err = c.engine.startInjector()
 		return err
 	}})
 }
 
-// usherRestore has a CRIU followed that is about to make the root, if the tree needs that.
-func (c *confiner) usherRestore(ctx context.Context, criu int) error {
+// traceRestore makes the tracer follow CRIU's forks, just before CRIU creates the tree's root. It does so only if the
+// root needs another parent or a particular pid, or if a process must enter a user namespace before it gets its
+// threads.
+func (c *confiner) traceRestore(ctx context.Context, criu int) error {
 	order := inject.Ushering{Sibling: c.init != 0, Outer: c.outer, Threads: map[int][]int{}}
 	for _, t := range c.tasks {
 		if c.entersUsers() && len(t.Threads) > 1 {
 			order.Into, order.Threads[t.Pid] = c.users(), t.Threads[1:]
 		}
 	}
-	if c.ushers = order.Sibling || order.Outer != 0 || len(order.Threads) > 0; !c.ushers {
+	if c.tracing = order.Sibling || order.Outer != 0 || len(order.Threads) > 0; !c.tracing {
 		return nil
 	}
-	return c.usher.Usher(ctx, proc.InnerPid(criu), order)
+	return c.tracer.Usher(ctx, proc.InnerPid(criu), order)
 }
 
-// ushered waits for the usher, and returns its failure.
-func (c *confiner) ushered(ctx context.Context) error {
-	if !c.ushers {
+// awaitTracer waits for the tracer, and returns its failure.
+func (c *confiner) awaitTracer(ctx context.Context) error {
+	if !c.tracing {
 		return nil
 	}
-	c.ushers = false
-	return c.usher.Ushered(ctx)
+	c.tracing = false
+	return c.tracer.Ushered(ctx)
 }
 
 // apply confines the tree, which CRIU has rebuilt and holds, and checks each process.
 func (c *confiner) apply(ctx context.Context, root int) error {
 	defer c.Close()
-	if err := c.ushered(ctx); err != nil {
+	if err := c.awaitTracer(ctx); err != nil {
 		return err
 	}
 	if len(c.tasks) > 0 {
@@ -232,8 +237,8 @@ func (c *confiner) apply(ctx context.Context, root int) error {
 // release does what the tree may not do in a user namespace: it takes its sockets out of repair mode. It fails if the
 // manager has taken the sandbox apart.
 func (c *confiner) release() (err error) {
-	if c.seat != 0 && proc.Namespace(c.seat, "mnt") != c.spaces["mnt"] {
-		return errSeatGone
+	if c.placeholder != 0 && proc.Namespace(c.placeholder, "mnt") != c.spaces["mnt"] {
+		return errPlaceholderGone
 	}
 	for _, t := range c.tasks {
 		if c.entersUsers() {

@@ -18,10 +18,10 @@ import (
 func TestWorkThatGetsFurtherMayTakeAnyTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin, stands := time.Now(), 90*time.Minute
-		ctx, cancel := whileMoving(t.Context(), 0, func() uint64 { return uint64(min(time.Since(begin), stands) / (50 * time.Second)) })
+		ctx, cancel := untilStalled(t.Context(), 0, func() uint64 { return uint64(min(time.Since(begin), stands) / (50 * time.Second)) })
 		defer cancel()
 		<-ctx.Done()
-		if took := time.Since(begin); took < stands || took > stands+2*stillFor {
+		if took := time.Since(begin); took < stands || took > stands+2*stallTimeout {
 			t.Errorf("it ended after %s, and stood still after %s", took, stands)
 		}
 		if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "no further for 1m0s") {

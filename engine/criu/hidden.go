@@ -20,41 +20,41 @@ import (
 	"drover/internal/parallel"
 )
 
-// unseen hides private anonymous memory from CRIU in a lazy dump. Otherwise CRIU would map every page into pipes for a
+// hiddenMemory hides private anonymous memory from CRIU in a lazy dump. Otherwise CRIU would map every page into pipes for a
 // page server that is never used (criu/page-pipe.c). That costs 60 to 120 ms per GiB during the freeze, and two
 // descriptors for every few MiB. So CRIU's page scans are answered as if those mappings had no pages. drover scans them
 // itself meanwhile, and adds the pages to the pagemaps that CRIU wrote. The resulting images match those of CRIU's own
-// lazy dump. unseenShared does the same for shared memory.
-type unseen struct {
-	standIn
+// lazy dump. hiddenShared does the same for shared memory.
+type hiddenMemory struct {
+	interceptor
 	// onHost maps the pids that CRIU sees to this host's. It is nil if they are the same.
 	onHost func() map[int]int
 
 	// ownFilter is true if the tree's threads have only drover's seccomp filter, which is also hidden from CRIU.
 	ownFilter bool
 	// late is set only if they have other filters.
-	late *lateStandIn
+	late *lateInterceptor
 
 	members func() []member // first called when the tree is frozen
 	closed  atomic.Bool
 
 	mu     sync.Mutex
-	spaces map[int]*unseenSpace // those that CRIU has asked for, by pid on this host
-	shared *unseenShared        // nil if shared memory is not hidden
+	spaces map[int]*hiddenSpace // those that CRIU has asked for, by pid on this host
+	shared *hiddenShared        // nil if shared memory is not hidden
 }
 
-// newUnseen prepares to hide memory from CRIU. It returns nil if that is impossible: the kernel does not support a
-// standIn, or the tree has seccomp filters and a lateStandIn cannot be set up. The caller closes the result.
-func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
-	if mayStandIn() != nil {
+// newHiddenMemory prepares to hide memory from CRIU. It returns nil if that is impossible: the kernel does not support an
+// interceptor, or the tree has seccomp filters and a lateInterceptor cannot be set up. The caller closes the result.
+func (e *Engine) newHiddenMemory(req engine.DumpRequest) *hiddenMemory {
+	if mayIntercept() != nil {
 		return nil
 	}
 	filters := mostFilters(req.Tree)
-	u := &unseen{ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
+	u := &hiddenMemory{ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*hiddenSpace{}}
 	u.members = sync.OnceValue(func() []member { return membersToHide(req.Tree) })
 	if filters > 0 && !u.ownFilter {
 		var err error
-		if u.late, err = e.newLateStandIn(osfile.Path(req.Images, ".")); err != nil {
+		if u.late, err = e.newLateInterceptor(osfile.Path(req.Images, ".")); err != nil {
 			e.log.Info("cannot hide memory from CRIU: the tree has a seccomp filter", "pid", req.Tree.Pid, "reason", err)
 			return nil
 		}
@@ -64,45 +64,45 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 	}
 	u.answer = u.scanned
 	if req.LazyShared {
-		u.shared = &unseenShared{tree: req.Tree}
+		u.shared = &hiddenShared{tree: req.Tree}
 		u.empty = u.shared.hide
 	}
 	return u
 }
 
 // unfiltered reports whether the tree had no seccomp filter when the dump was prepared.
-func (u *unseen) unfiltered() bool { return !u.ownFilter && u.late == nil }
+func (u *hiddenMemory) unfiltered() bool { return !u.ownFilter && u.late == nil }
 
 // prepare readies the thread that starts CRIU.
-func (u *unseen) prepare() error {
+func (u *hiddenMemory) prepare() error {
 	if u.late != nil {
 		return nil
 	}
-	return u.standIn.prepare()
+	return u.interceptor.prepare()
 }
 
 // serve answers the CRIU that the prepared thread has started.
-func (u *unseen) serve(pid int) {
+func (u *hiddenMemory) serve(pid int) {
 	if u.late != nil {
-		u.late.serve(&u.standIn, pid)
+		u.late.serve(&u.interceptor, pid)
 		return
 	}
-	u.standIn.serve(pid)
+	u.interceptor.serve(pid)
 }
 
 // Close unblocks CRIU's intercepted system calls. It is idempotent.
-func (u *unseen) Close() error {
+func (u *hiddenMemory) Close() error {
 	u.closed.Store(true)
 	if u.late != nil {
 		u.late.close()
 	}
-	return u.standIn.Close()
+	return u.interceptor.Close()
 }
 
 // scanned answers a PAGEMAP_SCAN as the kernel would, but without the hidden pages. It scans on to the end of the
 // address space. CRIU remembers how far an answer reaches (pmc_fill in criu/pagemap-cache.c), so it need not ask again
 // for each later mapping.
-func (u *unseen) scanned(c scanCall) (int, bool) {
+func (u *hiddenMemory) scanned(c scanCall) (int, bool) {
 	var arg scanArg
 	if _, err := c.memory.ReadAt(bytesOf(&arg, 1), c.argument); err != nil || !arg.forDump() {
 		return 0, false
@@ -125,8 +125,9 @@ func (u *unseen) scanned(c scanCall) (int, bool) {
 	return len(found), err == nil
 }
 
-// lookAhead begins to study the processes of the frozen tree, so that CRIU need not wait for that.
-func (u *unseen) lookAhead() {
+// startScans starts to scan the address spaces of the frozen tree in the background, so that CRIU need not wait when it
+// asks for their pages.
+func (u *hiddenMemory) startScans() {
 	go func() {
 		for _, m := range u.members() {
 			if u.closed.Load() {
@@ -140,18 +141,18 @@ func (u *unseen) lookAhead() {
 // member is a process of the frozen tree.
 type member struct {
 	pid   int // on this host
-	space func() (*unseenSpace, error)
+	space func() (*hiddenSpace, error)
 }
 
 func membersToHide(t engine.Tree) (all []member) {
 	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
-		all = append(all, member{pid, sync.OnceValues(func() (*unseenSpace, error) { return newUnseenSpace(pid) })})
+		all = append(all, member{pid, sync.OnceValues(func() (*hiddenSpace, error) { return newHiddenSpace(pid) })})
 	}
 	return all
 }
 
-// space returns the unseenSpace of the process that pagemap belongs to, and notes that CRIU has asked for it.
-func (u *unseen) space(pagemap *os.File) (*unseenSpace, error) {
+// space returns the hiddenSpace of the process that pagemap belongs to, and notes that CRIU has asked for it.
+func (u *hiddenMemory) space(pagemap *os.File) (*hiddenSpace, error) {
 	link, err := os.Readlink(osfile.Path(pagemap))
 	if err != nil {
 		return nil, err
@@ -180,12 +181,12 @@ func (u *unseen) space(pagemap *os.File) (*unseenSpace, error) {
 }
 
 // describe adds the hidden pages and drover's seccomp filter to the images of the finished dump in dir.
-func (u *unseen) describe(dir string) error {
+func (u *hiddenMemory) describe(dir string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err := parallel.Each(slices.Collect(maps.Keys(u.spaces)), func(pid int) error {
 		s := u.spaces[pid]
-		<-s.looked
+		<-s.scanned
 		err := errors.Join(s.err, image.AddLazy(dir, s.inner, s.pages))
 		return errs.WrapAs(errs.Failed, err, "note which pages of pid %d were left out", pid)
 	}); err != nil {

@@ -17,23 +17,23 @@ import (
 	"drover/internal/wait"
 )
 
-// CRIU stops a tree's threads one by one, and fails if one ends meanwhile. A tree to which that has happened is
-// restless: from then on its cgroup is frozen while CRIU takes the threads. Other trees are spared the longer pause.
-// CRIU's own --freeze-cgroup would poll every 100 ms, and would thaw a tree whose lease has ended.
+// CRIU stops a tree's threads one by one, and fails if one ends meanwhile. The engine remembers the trees with such
+// thread churn, and from then on freezes their cgroup while CRIU attaches to the threads. Other trees are spared the
+// longer pause. CRIU's own --freeze-cgroup would poll every 100 ms, and would thaw a tree whose lease has ended.
 
 // vanished matches CRIU's log if a thread was gone when CRIU came to it, or a SIGSTOP had reached only some threads.
 var vanished = regexp.MustCompile(`Unable to interrupt task|Unseizable non-zombie|Zombie thread|No such (process|file)|Individually stopped threads`)
 
-// lasting matches causes that look the same but would come again.
-var lasting = regexp.MustCompile(`found, state D|Zombies with threads`)
+// persistent matches the causes that vanished also matches, but that another attempt would meet again.
+var persistent = regexp.MustCompile(`found, state D|Zombies with threads`)
 
 // raced returns an engine.ErrMoment if a dump has failed because a thread ended while CRIU stopped the tree, or nil.
 func (d *dump) raced() error {
 	log := errorLines(readTail(osfile.Path(d.s.images, dumpLog)))
-	if d.stopped || !vanished.MatchString(log) || lasting.MatchString(log) || !onlyCRIUTraces(d.tree, d.s.cmd.Process.Pid) {
+	if d.stopped || !vanished.MatchString(log) || persistent.MatchString(log) || !onlyCRIUTraces(d.tree, d.s.cmd.Process.Pid) {
 		return nil
 	}
-	if _, was := d.engine.restless.Swap(d.tree, true); was && strings.Contains(log, "Timeout reached") {
+	if _, was := d.engine.churning.Swap(d.tree, true); was && strings.Contains(log, "Timeout reached") {
 		return nil // the freeze has not helped, and each attempt takes ten seconds
 	}
 	return errs.New(errs.Failed, "dump pid %d: one of its threads ended or got SIGSTOP while they were being stopped: %w", d.tree.Pid, engine.ErrMoment).
@@ -53,12 +53,13 @@ func onlyCRIUTraces(t engine.Tree, criu int) bool {
 	return true
 }
 
-// Such a freeze may take so long to begin, and then last as long, and so much longer for each thread. CRIU waits for a
-// parent in vfork, whose child has to run for that.
+// frozenAtMost, plus frozenPerThread for each thread, limits both the wait for the cgroup freeze and its duration. The
+// freeze must end by itself, because CRIU waits for a parent in vfork, whose child has to run first.
 const frozenAtMost, frozenPerThread = 250 * time.Millisecond, 5 * time.Millisecond
 
-// holdStill freezes the tree until thaw is called, or that time is over. It returns when all threads have stopped.
-func (d *dump) holdStill(ctx context.Context) (thaw func() error, err error) {
+// freezeWhileStopping freezes the tree's cgroup until thaw is called or the time limit has passed. It returns when all threads
+// have stopped.
+func (d *dump) freezeWhileStopping(ctx context.Context) (thaw func() error, err error) {
 	cgroup := d.tree.Cgroup
 	threads, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.threads")) // the freeze reports a cgroup that is gone
 	most := frozenAtMost + time.Duration(bytes.Count(threads, []byte("\n")))*frozenPerThread
@@ -77,7 +78,8 @@ func (d *dump) holdStill(ctx context.Context) (thaw func() error, err error) {
 	return thaw, nil
 }
 
-// awaitFrozen waits until all threads of a cgroup have stopped, for at most that long. CRIU then tries without.
+// awaitFrozen waits until all threads of a cgroup have stopped, but no longer than most. CRIU tries to stop them either
+// way.
 func awaitFrozen(ctx context.Context, cgroup string, most time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()

@@ -11,24 +11,25 @@ import (
 	"drover/internal/errs"
 )
 
-// outletNames returns the outlets in the format of CRIU's --external. CRIU dumps such a socket without its peer.
-func outletNames(outlets []engine.Outlet) (names []string) {
-	for _, o := range outlets {
+// logSocketNames returns a tree's log sockets, such as its connection to the journal, in the format of CRIU's --external.
+// CRIU dumps such a socket without its peer.
+func logSocketNames(logSockets []engine.Outlet) (names []string) {
+	for _, o := range logSockets {
 		names = append(names, fmt.Sprintf("unix[%d]", o.Inode))
 	}
 	return names
 }
 
-// connectOutlets reconnects a tree's outlets to the services of this host. The result is keyed as CRIU's --inherit-fd
+// connectLogSockets reconnects a tree's log sockets to the services of this host. The result is keyed as CRIU's --inherit-fd
 // expects.
-func connectOutlets(outlets []engine.Outlet) (sockets map[string]*os.File, err error) {
+func connectLogSockets(logSockets []engine.Outlet) (sockets map[string]*os.File, err error) {
 	sockets = map[string]*os.File{}
-	for _, o := range outlets {
+	for _, o := range logSockets {
 		if o.Greeting == "" {
 			// CRIU connects a datagram socket by its peer's path. With an inherited one, the restore would hang.
 			continue
 		}
-		s, err := connectOutlet(o)
+		s, err := connectLogSocket(o)
 		if err != nil {
 			closeFiles(sockets)
 			return nil, errs.New(errs.Unavailable, "connect the tree to %s of this host: %w", o.Path, err).WithNext("see whether its service runs")
@@ -38,7 +39,7 @@ func connectOutlets(outlets []engine.Outlet) (sockets map[string]*os.File, err e
 	return sockets, nil
 }
 
-func connectOutlet(o engine.Outlet) (*os.File, error) {
+func connectLogSocket(o engine.Outlet) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err

@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// standIn answers two of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
+// interceptor answers two of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
 // PAGEMAP_SCAN, which lists a process's pages, and lseek with SEEK_DATA, which finds a file's pages. CRIU blocks until
-// each call is answered. Closing the stand-in before CRIU's last call fails that call, and with it the dump. It also
+// each call is answered. Closing the interceptor before CRIU's last call fails that call, and with it the dump. It also
 // delays the call with which CRIU begins to detach from the tree.
-type standIn struct {
+type interceptor struct {
 	// answer handles a PAGEMAP_SCAN, and returns how many regions it wrote to CRIU's buffer. If ok is false, the kernel
 	// handles the call. It is called from one goroutine. If answer is nil, neither of the two calls is intercepted.
 	answer func(scanCall) (regions int, ok bool)
@@ -89,7 +89,7 @@ func scanFilter() []unix.SockFilter {
 }
 
 // filter returns the seccomp filter for the calls that s intercepts.
-func (s *standIn) filter() (filter []unix.SockFilter) {
+func (s *interceptor) filter() (filter []unix.SockFilter) {
 	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	if s.detaches != nil {
 		filter = []unix.SockFilter{
@@ -127,9 +127,9 @@ func listen(filter []unix.SockFilter) (*os.File, error) {
 	return os.NewFile(fd, "seccomp"), nil
 }
 
-// mayStandIn returns nil if a stand-in works on this host, and otherwise the reason. Without PAGEMAP_SCAN in the
+// mayIntercept returns nil if an interceptor works on this host, and otherwise the reason. Without PAGEMAP_SCAN in the
 // kernel, CRIU reads the pagemaps directly, so nothing can be hidden from it.
-var mayStandIn = sync.OnceValue(func() error {
+var mayIntercept = sync.OnceValue(func() error {
 	if err := mayScan(); err != nil {
 		return err
 	}
@@ -143,20 +143,20 @@ var mayStandIn = sync.OnceValue(func() error {
 })
 
 // prepare intercepts the calls of the calling thread and its future children. They are answered once serve is called.
-func (s *standIn) prepare() (err error) {
+func (s *interceptor) prepare() (err error) {
 	s.listener, err = listen(s.filter())
 	return err
 }
 
-// serve answers the calls of pid, which a prepared thread has started, in the background. It stops when the stand-in is
+// serve answers the calls of pid, which a prepared thread has started, in the background. It stops when the interceptor is
 // closed or no process uses the filter any more.
-func (s *standIn) serve(pid int) {
+func (s *interceptor) serve(pid int) {
 	s.pid = pid
 	go s.work()
 }
 
 // Close unblocks all intercepted system calls. It is idempotent.
-func (s *standIn) Close() error {
+func (s *interceptor) Close() error {
 	if s.listener == nil {
 		return nil
 	}
@@ -164,9 +164,9 @@ func (s *standIn) Close() error {
 	return errs.Except(err, os.ErrClosed)
 }
 
-func (s *standIn) work() {
+func (s *interceptor) work() {
 	raw, err := s.listener.SyscallConn()
-	if err == nil { // CRIU and its stand-in take turns on one CPU; Linux before 6.6 wakes another
+	if err == nil { // CRIU and its interceptor take turns on one CPU; Linux before 6.6 wakes another
 		err = raw.Control(func(fd uintptr) {
 			_ = unix.IoctlSetInt(int(fd), unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP)
 		})
@@ -190,7 +190,7 @@ var errNoCaller = errors.New("no process uses the seccomp filter any more")
 const nextWithin = 10
 
 // next waits for the next intercepted call.
-func (s *standIn) next(raw rawReader, n *seccompNotif) error {
+func (s *interceptor) next(raw rawReader, n *seccompNotif) error {
 	var failed error
 	err := raw.Read(func(fd uintptr) bool {
 		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
@@ -221,7 +221,7 @@ type rawReader interface {
 }
 
 // respond returns the response to one intercepted call. By default, it lets the kernel handle the call.
-func (s *standIn) respond(raw rawReader, n seccompNotif) seccompResp {
+func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 	kernels := seccompResp{id: n.id, flags: seccompContinue}
 	if n.nr == unix.SYS_PTRACE {
 		s.detaches()
