@@ -15,19 +15,14 @@ const (
 )
 
 type (
-	Arrival   = container.Arrival
-	Bind      = container.Bind
-	Container = container.Container
-	Manager   = container.Manager
-	Records   = container.Records
-	Remark    = container.Finding
-	Report    = container.Report
-	Streams   = container.Streams
-	UnitFile  = container.UnitFile
+	Bind     = container.Bind
+	Remark   = container.Finding
+	Report   = container.Report
+	Streams  = container.Streams
+	UnitFile = container.UnitFile
 )
 
 var (
-	For      = container.For
 	IDIn     = container.IDIn
 	MayCarry = container.MayCarry
 	Refusal  = container.Refusal

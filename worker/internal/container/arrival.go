@@ -58,8 +58,8 @@ func (c Container) RemoveStaging() error {
 	return volumes.RemoveAll(c.Staged(""))
 }
 
-// makeAside makes a directory in store for the files of a container that has ended.
-func (c Container) makeAside(store string) (string, error) {
+// MakeAside makes a directory in store for the files of a container that has ended.
+func (c Container) MakeAside(store string) (string, error) {
 	if c.Pid != 0 {
 		return "", errs.New(errs.Conflict, "container %.12s runs on this host", c.ID).WithNext("stop it with `%s stop %.12s`", cmp.Or(c.Manager, workload.Podman), c.ID)
 	}
@@ -78,11 +78,11 @@ type Arrival struct {
 	Renumbered map[netip.Addr]netip.Addr
 
 	c     Container
-	cfg   config
+	cfg   Config
 	netns string   // the path of its own network namespace, if its manager has made that
 	store *os.File // without the mounts in it, which a rename cannot cross
 
-	log      *jsonLog // nil for podman
+	replay   func(stdout, stderr io.Writer) error
 	streams  [3]*os.File
 	replayed chan error
 }
@@ -90,9 +90,23 @@ type Arrival struct {
 // Container returns the container as its manager has created it.
 func (a *Arrival) Container() Container { return a.c }
 
-// open prepares the restore that a launcher waits for at conn. runtime is a process that has the container's standard
-// streams. The death of manager calls the restore off.
-func (a *Arrival) open(conn *net.UnixConn, runtime, manager int, s Streams) (_ *Arrival, err error) {
+// Created describes a container that a manager has just created for a restore.
+type Created struct {
+	Container Container
+	Config    Config
+	Root      string // the directory that CRIU makes the tree's root
+	NetNS     string // the path of the network namespace that the manager has made, or ""
+	// Renumbered maps the addresses that the container had on the source to those that replace them.
+	Renumbered map[netip.Addr]netip.Addr
+	// ReplayLog is set if the manager's log file cannot be replaced while it is open. It writes the staged lines that the
+	// log lacks to the container's streams.
+	ReplayLog func(stdout, stderr io.Writer) error
+}
+
+// Open opens the files that the restore inherits. conn leads to the process that will start CRIU. runtime is the pid of a
+// process that has the container's standard streams. The restore is cancelled if the process with the pid manager dies.
+func (c Created) Open(conn *net.UnixConn, runtime, manager int, s Streams) (_ *Arrival, err error) {
+	a := &Arrival{Root: c.Root, Renumbered: c.Renumbered, c: c.Container, cfg: c.Config, netns: c.NetNS, replay: c.ReplayLog}
 	a.Inherit = map[string]*os.File{}
 	defer func() {
 		if err != nil {
@@ -128,7 +142,7 @@ func (a *Arrival) Close() {
 
 // External maps the external mounts from Container.External to this host's paths. cgroup is the container's cgroup.
 func (a *Arrival) External(cgroup string) (all []string) {
-	for destination, source := range a.c.provided(a.cfg, cgroup) {
+	for destination, source := range a.c.ProvidedMounts(a.cfg, cgroup) {
 		all = append(all, "mnt["+mountKey(destination)+"]:"+mounts.Resolve(source)) // CRIU follows no link
 	}
 	return all
@@ -140,7 +154,7 @@ func (a *Arrival) openNetwork() (err error) {
 	if path == "" {
 		return nil
 	}
-	if a.Inherit[netKey], err = os.Open(path); err != nil {
+	if a.Inherit[NetKey], err = os.Open(path); err != nil {
 		return err
 	}
 	if a.Addresses, err = network.Addresses(path); err == nil && len(a.Addresses) > 0 {
@@ -178,8 +192,8 @@ func (a *Arrival) inStore(path string) string {
 	return fmt.Sprintf("/proc/self/fd/%d%s", a.store.Fd(), strings.TrimPrefix(path, a.c.Store))
 }
 
-// renameInStore renames a path of a manager's directory, whatever the manager has mounted in that.
-func renameInStore(store, from, to string) error {
+// RenameInStore renames a path of a manager's directory, whatever the manager has mounted in that.
+func RenameInStore(store, from, to string) error {
 	fd, err := mounts.Bare(store)
 	if err != nil {
 		return err
@@ -191,7 +205,7 @@ func renameInStore(store, from, to string) error {
 
 // Place moves the received files into the container. Call it when they are complete, before the tree is restored.
 func (a *Arrival) Place() error {
-	if a.log != nil && a.c.Log != "" {
+	if a.replay != nil && a.c.Log != "" {
 		a.replayed = make(chan error, 1)
 		go func() { a.replayed <- a.replayLog() }()
 	}
@@ -225,7 +239,7 @@ func (a *Arrival) replayLog() error {
 		defer own.Close()
 		to[fd], _ = own, own.SetWriteDeadline(time.Now().Add(within)) // a pipe takes one
 	}
-	return a.log.replay(to[1], to[2])
+	return a.replay(to[1], to[2])
 }
 
 // placeLayer replaces what is in the upper directory. The overlay is mounted, but nothing is open in it, and
@@ -259,7 +273,7 @@ func (a *Arrival) placeLayer() error {
 // placeLog copies the staged log into the file that the monitor has open, and makes that file the staged one. So only
 // a log that was rotated since is copied again in the freeze.
 func (a *Arrival) placeLog() error {
-	if a.log != nil {
+	if a.replay != nil {
 		return nil
 	}
 	staged := filepath.Join(a.c.Staged(StagedLog), filepath.Base(a.c.Log))
@@ -286,7 +300,7 @@ func (a *Arrival) placeLog() error {
 // ShareShm mounts the running container's /dev/shm over the empty one that its manager created. Containers that join
 // this one later look for it there.
 func (c Container) ShareShm() error {
-	cfg, err := c.config()
+	cfg, err := c.Config()
 	if err != nil {
 		return err
 	}

@@ -1,107 +1,30 @@
-// Package container drives container managers, so that they still know a container after drover has moved it.
+// Package container has the types and interfaces by which drover drives container managers, so that a manager still
+// knows a container after drover has moved it. Start with Manager and Container.
 //
-// On the source the manager is only disarmed and asked for its records; drover dumps the tree itself. On the target the
-// manager creates the container from the records, and a descendant of its monitor starts CRIU: package standin for podman,
-// and package seat for docker and for pods.
+// On the source of a move, the manager is only kept from restarting the container and asked for its Records; drover dumps
+// the process tree itself. On the target, the manager creates the container from the Records, and CRIU restores the tree
+// below the container's monitor process (conmon, or containerd's shim). That state is an Arrival.
 //
-// Manager hides the differences between podman*.go, docker*.go and kube*.go. bundle.go and arrival.go rely only on the OCI bundle
-// and overlayfs.
+// The subpackages:
+//
+//   - docker, podman and kube implement Manager, and managers finds one by name.
+//   - checks, startguard and containerd have the code that several of them share.
+//   - criushim (podman) and placeholder (docker, kube) get CRIU started below the monitor.
+//   - dockerapi is a client of dockerd, oci unpacks images, and probes answers the kubelet's probes.
 package container
 
 import (
-	"context"
-	"fmt"
-	"io"
 	"path/filepath"
 	"regexp"
-	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"drover/internal/errs"
-	"drover/internal/model/workload"
+	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/tree/cgroup"
 )
-
-// Manager runs containers on this host. Every method except Import is idempotent, also across a crash.
-type Manager interface {
-	// Inspect finds a container by its name or id; errs.NotFound if there is none. It waits for a restore to end.
-	Inspect(ctx context.Context, name string) (Container, error)
-	// Examine returns what a running container needs from a target, and what prevents any move.
-	Examine(ctx context.Context, id string, spec workload.Spec) (Report, error)
-	// CheckTarget returns what prevents an incoming container from running here. It changes nothing.
-	CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]Finding, error)
-	// Plan returns the record for an incoming container, without creating anything. It refuses one that is already
-	// here.
-	Plan(ctx context.Context, inv workerapi.Inventory) (Container, error)
-
-	// Disarm stops the container from being restarted after an exit or a boot.
-	Disarm(ctx context.Context, id string) error
-	// BlockStarts also prevents manual starts. Import bars the container that it creates.
-	BlockStarts(c Container) error
-	// Rearm undoes Disarm and Bar, including a Disarm on the container's previous host. It returns the restart policy:
-	// "always", "on-failure" or "no". A missing container is not an error.
-	Rearm(ctx context.Context, id string) (restart string, err error)
-	// Start starts a container that has ended.
-	Start(ctx context.Context, id string) error
-
-	// HasImage reports whether the image of that id is here. SaveImage writes it for another host's LoadImage.
-	HasImage(ctx context.Context, id string) (bool, error)
-	SaveImage(ctx context.Context, id string, to io.Writer) error
-	LoadImage(ctx context.Context, id string, from io.Reader) error
-
-	// Export returns the records of a disarmed container. It does not touch the tree.
-	Export(ctx context.Context, c Container, dir criushim.Dir) (Records, error)
-	// Import creates a disarmed container from records, and returns once its runtime waits for the tree. Remove undoes
-	// it, even after an error.
-	Import(ctx context.Context, c Container, r Records, dir criushim.Dir) (*Arrival, error)
-	// Remove removes a container whose tree is dead, and the named volumes that were made for it.
-	Remove(ctx context.Context, c Container, dir criushim.Dir) error
-}
-
-// For returns the manager named by a valid workload.Spec.
-func For(name string) Manager { return RestorerFor(name) }
-
-// Runner is a Manager with what a container needs between moves.
-type Runner interface {
-	Manager
-	// Names returns the names of all containers, by id.
-	Names(ctx context.Context) (map[string]string, error)
-	// StartDisarmed lifts a container's bar and starts it. It stays disarmed.
-	StartDisarmed(ctx context.Context, id string) error
-	// Stop ends a container, if it is there.
-	Stop(ctx context.Context, id string) error
-	// Restart ends a container and starts it again. A grace of 0 is the container's own.
-	Restart(ctx context.Context, id string, grace time.Duration) error
-}
-
-// Restorer is a Runner with what arrivals, checkpoints and restore points need.
-type Restorer interface {
-	Runner
-	// Settle returns when the manager can be asked about an imported container whose tree was released.
-	Settle(ctx context.Context, c Container) error
-	// Save is Export for a container that is armed, and stays so.
-	Save(ctx context.Context, c Container, dir criushim.Dir) (Records, error)
-	// Create is Import without a tree: the container has its staged files, and has not been started.
-	Create(ctx context.Context, c Container, r Records, dir criushim.Dir) (Container, error)
-	// Displace removes a container that has ended, if there is one. It keeps its writable layer and its log in a new
-	// directory of store, and returns that.
-	Displace(ctx context.Context, id, store string, dir criushim.Dir) (aside string, err error)
-	// Layers returns the directories of an image's layers, the top one first. It may make them below spare.
-	Layers(ctx context.Context, image, spare string) ([]string, error)
-}
-
-// RestorerFor is For as a Restorer.
-func RestorerFor(name string) Restorer {
-	switch name {
-	case workload.Docker:
-		return docker{}
-	case workload.Kube:
-		return kube{}
-	}
-	return podman{}
-}
 
 // Container says where a container has its parts on this host. It is stored in the workload's record.
 type Container struct {
@@ -161,91 +84,9 @@ func (c *Container) Keep(was Container) {
 	c.Store, c.Made, c.Brought, c.HostFiles, c.Planned, c.Unit = was.Store, was.Made, was.Brought, was.HostFiles, was.Planned, was.Unit
 }
 
-// Records are the data from which a target's manager creates the container.
-type Records struct {
-	Files   map[string][]byte            `json:"files"` // the manager's own
-	Restart string                       `json:"restart,omitempty"`
-	Labels  map[string]map[string]string `json:"labels,omitempty"` // of its named volumes
-	Secrets map[string]Secret            `json:"secrets,omitempty"`
-	Streams Streams                      `json:"streams"`
-	Unit    []UnitFile                   `json:"unit,omitempty"`
-
-	HostFiles []HostFile `json:"host_files,omitempty"`
-}
-
-// Report is what Examine has found.
-type Report struct {
-	Needs   workerapi.Container
-	Volumes []string // the directories of its named volumes, sorted
-	Binds   []Bind   // what it has mounted of its host's files
-	Monitor int      // the process that has the other ends of its standard streams
-	Remarks []Finding
-
-	Neighbours []Neighbour
-	Mates      []Peer
-	// Renumbered says that it gets another address on a target, so its connections with other workloads cannot move.
-	Renumbered bool
-}
-
-// Peer is another running container that belongs on one host with a container.
-type Peer struct {
-	ID, Name string
-	Why      string // what both do
-	Needed   bool   // neither may move without the other
-}
-
-// Neighbour is another running container in one of a container's networks.
-type Neighbour struct{ ID, Name, Network string }
-
-// Bind is a file or directory of the host that a container has mounted.
-type Bind struct {
-	Host, Inside string
-	Carried      bool
-}
-
-// Finding is a finding for the doctor. Without a Mend it only informs.
-type Finding struct {
-	Refuses      bool
-	Detail, Mend string
-	Live         bool // it refuses only what needs a dump
-}
-
-type remarks []Finding
-
-func (r *remarks) refuse(fix, format string, args ...any) {
-	*r = append(*r, Finding{Refuses: true, Detail: fmt.Sprintf(format, args...), Mend: fix})
-}
-
-func (r *remarks) note(fix, format string, args ...any) {
-	*r = append(*r, Finding{Detail: fmt.Sprintf(format, args...), Mend: fix})
-}
-
-// onlyLive returns the remarks as ones that do not refuse a cold move.
-func (r remarks) onlyLive() remarks {
-	for i := range r {
-		r[i].Live = true
-	}
-	return r
-}
-
-// ColdRefusal is Refusal for what needs no dump.
-func ColdRefusal(all []Finding) error {
-	return Refusal(slices.DeleteFunc(slices.Clone(all), func(r Finding) bool { return r.Live }))
-}
-
-// Refusal returns the first remark that refuses as an error, nil if none does.
-func Refusal(all []Finding) error {
-	for _, r := range all {
-		if r.Refuses {
-			return errs.New(errs.Refused, "%s", r.Detail).WithNext("%s", r.Mend)
-		}
-	}
-	return nil
-}
-
 var (
-	idForm  = regexp.MustCompile(`[0-9a-f]{64}`)
-	runtime = regexp.MustCompile(`^(/[\w/.-]+/)?(crun|runc)$`)
+	idForm      = regexp.MustCompile(`[0-9a-f]{64}`)
+	runtimeName = regexp.MustCompile(`^(/[\w/.-]+/)?(crun|runc)$`)
 )
 
 // IDIn returns the id of the container that has this cgroup, "" if it is no container's.
@@ -257,13 +98,43 @@ func IDIn(cgroup string) string {
 	return all[len(all)-1]
 }
 
-// check rejects values from a source that are unsafe in a path or on a command line.
-func check(c *workerapi.Container) error {
+// Validate rejects values from a source that are unsafe in a path or on a command line.
+func Validate(c *workerapi.Container) error {
 	if c == nil || c.ID == "" || IDIn(c.Cgroup) != c.ID || filepath.Clean("/"+c.Cgroup) != c.Cgroup ||
-		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") || IDIn(c.Origin) != c.Origin ||
-		unitOf(c.Unit.Cgroup) != c.Unit {
+		c.Image == "" || IDIn(c.Image) != c.Image || !runtimeName.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") || IDIn(c.Origin) != c.Origin ||
+		UnitOf(c.Unit.Cgroup) != c.Unit {
 		return errs.New(errs.Invalid, "the source's description of the container is not valid").
 			WithNext("run the same release of drover on both hosts")
 	}
 	return nil
+}
+
+// IsKnownRuntime reports whether a name or path is that of crun or runc.
+func IsKnownRuntime(runtime string) bool { return runtimeName.MatchString(runtime) }
+
+// LivesIn reports whether a process lives in the container with that id.
+func LivesIn(pid int, id string) bool {
+	first, err := proc.Stat(pid)
+	group, _ := cgroup.Of(strconv.Itoa(pid)) // one that has ended has none
+	return pid != 0 && err == nil && (!first.Zombie() || first.Threads > 1) && IDIn(group) == id
+}
+
+// Pod says where the pod of a container has its parts on this host.
+type Pod struct {
+	UID string `json:"uid"`
+	Dir string `json:"dir"` // the kubelet's
+	// Sandbox is the id of the container that has its namespaces, and Pid that one's process.
+	Sandbox string `json:"sandbox"`
+	Pid     int    `json:"pid"`
+	Logs    string `json:"logs"` // the directory of this container's
+	// Dirs are its /dev/shm and its emptyDirs.
+	Dirs []string `json:"dirs,omitempty"`
+}
+
+// Namespace returns the path of one of those that its containers have in common, or "" if the sandbox has ended.
+func (p Pod) Namespace(kind string) string {
+	if !LivesIn(p.Pid, p.Sandbox) {
+		return ""
+	}
+	return proc.Path(p.Pid, "ns/"+kind)
 }

@@ -1,12 +1,10 @@
 package container
 
 import (
-	"encoding/json"
 	"io/fs"
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	workerapi "drover/worker/api"
@@ -47,14 +45,14 @@ const mostOwnFile = 64 << 10
 
 // SavedMounts describes the mounts that Container.External leaves out of a dump. r are its records.
 func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
-	cfg, err := c.config()
+	cfg, err := c.Config()
 	if err != nil {
 		return nil, err
 	}
-	provided := c.provided(cfg, "")
+	provided := c.ProvidedMounts(cfg, "")
 	for _, destination := range slices.Sorted(maps.Keys(provided)) {
 		source := provided[destination]
-		m := SavedMount{Key: mountKey(destination), Kind: EmptyDir, Points: c.secretsIn(cfg, destination)}
+		m := SavedMount{Key: mountKey(destination), Kind: EmptyDir, Points: c.SecretsIn(cfg, destination)}
 		switch info, err := os.Stat(source); {
 		case source == "":
 			m.Kind = OwnCgroup
@@ -83,31 +81,3 @@ func (s Saved) Address() string {
 	}
 	return ""
 }
-
-// InnerPort returns the container's TCP port to which a published one leads, or "" if it has not published that.
-func (s Saved) InnerPort(published string) string {
-	var config struct {
-		Ports []struct {
-			Inner    int `json:"container_port"`
-			Outer    int `json:"host_port"`
-			Range    int
-			Protocol string
-		} `json:"newPortMappings"`
-	}
-	port, err := strconv.Atoi(published)
-	if d, other := s.Records.docker(); other == nil && err == nil {
-		return d.innerPort(port)
-	}
-	if err != nil || json.Unmarshal(s.Records.Files[configFile], &config) != nil {
-		return ""
-	}
-	for _, p := range config.Ports {
-		if port >= p.Outer && port < p.Outer+max(p.Range, 1) && (p.Protocol == "" || strings.Contains(p.Protocol, "tcp")) {
-			return strconv.Itoa(p.Inner + port - p.Outer)
-		}
-	}
-	return ""
-}
-
-// NetKey is the name under which a restore inherits the container's network namespace.
-const NetKey = netKey

@@ -33,7 +33,7 @@ type Stored struct {
 }
 
 // LoadImage gives the container's image to a manager, unless that has it.
-func (s Stored) LoadImage(ctx context.Context, m container.Manager) error {
+func (s Stored) LoadImage(ctx context.Context, m container.Images) error {
 	id := s.Container.Needs.Image
 	if has, err := m.HasImage(ctx, id); err != nil || has {
 		return err

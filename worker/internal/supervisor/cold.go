@@ -11,7 +11,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"drover/internal/errs"
-	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 )
 
 // disarmedCold takes the place of disarmed in a cold move. The service keeps its own commands, and starts only while a
@@ -78,7 +78,7 @@ func (s Service) DisarmCold(ctx context.Context) error {
 // service is up.
 func (s Service) StartDisarmed(ctx context.Context) error {
 	if s.Manager != systemdName {
-		return errs.Wrap(container.RestorerFor(s.Manager).StartDisarmed(ctx, s.Name), "start %s", s)
+		return errs.Wrap(managers.For(s.Manager).Runner.StartDisarmed(ctx, s.Name), "start %s", s)
 	}
 	if s.HasPin() { // of an earlier stay, and perhaps of an earlier boot
 		if err := s.Pin(ctx); err != nil {
@@ -105,7 +105,7 @@ func (s Service) MayStopAndStart(ctx context.Context) error {
 			return s.StopsAlone(ctx)
 		})
 	}
-	c, err := container.For(s.Manager).Inspect(ctx, s.Name)
+	c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
 	switch {
 	case err != nil:
 		return err

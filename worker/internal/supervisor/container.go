@@ -13,6 +13,7 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -170,7 +171,7 @@ func (c containers) Pin(ctx context.Context, id string) error {
 	} else if err != nil {
 		return err
 	}
-	return container.Pin(found)
+	return startguard.Pin(found)
 }
 
 // Unpin implements Manager.
@@ -178,7 +179,7 @@ func (c containers) Unpin(ctx context.Context, id string) error {
 	if c.unit != "" {
 		return systemd{}.Unpin(ctx, c.unit)
 	}
-	return container.Unpin(id)
+	return startguard.Unpin(id)
 }
 
 // A container's manager takes part in the restore: nothing is taken over.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/worker/internal/container"
+	"drover/worker/internal/container/startguard"
 )
 
 // Restraint says how a unit must be kept from starting. The zero value asks for nothing.
@@ -110,7 +110,7 @@ func (g *Guard) write(ctx context.Context, r Restraint) (written bool, err error
 	name := r.unit()
 	put := func(path, text string) error {
 		if err := writeDropIn(path, text); err != nil {
-			return errs.New(errs.Failed, "%s cannot be written: %w", path, container.Errno(err)).WithNext("let the worker write to %s", filepath.Dir(path))
+			return errs.New(errs.Failed, "%s cannot be written: %w", path, startguard.Errno(err)).WithNext("let the worker write to %s", filepath.Dir(path))
 		}
 		written = true
 		return nil

@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -108,7 +109,7 @@ func Of(ctx context.Context, root int) (Watch, error) {
 }
 
 func foreign(root int, manager, stop string) error {
-	if manager == workload.Podman || manager == workload.Docker {
+	if managers.Has(manager) {
 		return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
 			WithNext("adopt its container, with --container %s:NAME", manager)
 	}

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"drover/internal/model/workload"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 )
 
 // A service that runs `docker run --name db` makes a new container at each start. Nothing that drover does to the old one
@@ -18,7 +18,7 @@ import (
 
 // makerOf refuses a container that a service of this host, other than its own unit, would create anew.
 func makerOf(ctx context.Context, manager, name, own string) ([]container.Finding, error) {
-	if !Booted() || manager == workload.Kube {
+	if !Booted() || !managers.For(manager).HasCommand {
 		return nil, nil
 	}
 	c, err := connect(ctx)

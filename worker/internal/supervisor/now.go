@@ -13,6 +13,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -98,7 +99,7 @@ func readNow(ctx context.Context, name string) (now Now, err error) {
 }
 
 func containerNow(ctx context.Context, s Service) (Now, error) {
-	c, err := container.For(s.Manager).Inspect(ctx, s.Name)
+	c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
 	if err != nil && errs.KindOf(err) == errs.NotFound {
 		return Now{}, nil
 	}
@@ -153,7 +154,7 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`
 // Restart has the manager stop the service by its own commands and start it again. It returns once the order is given.
 func (s Service) Restart(ctx context.Context, grace time.Duration) (err error) {
 	if name := s.unit(); name == "" {
-		err = container.RestorerFor(s.Manager).Restart(ctx, s.Name, grace)
+		err = managers.For(s.Manager).Runner.Restart(ctx, s.Name, grace)
 	} else {
 		err = withUnit(ctx, name, func(c *dbus.Conn, _ unit) error {
 			_ = c.ResetFailedUnitContext(ctx, name) // an operator's restarts do not count towards the start limit

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"drover/worker/internal/container"
+	"drover/worker/internal/container/startguard"
 )
 
 // pinned is a drop-in that lets a unit start only while a file in /run exists. A reboot removes that file.
@@ -69,7 +69,7 @@ func reloadPin(ctx context.Context, unit string, is bool) error {
 // HasPin reports whether Pin has taken effect, and Unpin has not.
 func (s Service) HasPin() bool {
 	if s.unit() == "" {
-		return container.HasPin(s.Name)
+		return startguard.HasPin(s.Name)
 	}
 	return exists(pinDropIn(s.unit()))
 }

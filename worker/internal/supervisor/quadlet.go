@@ -15,6 +15,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 )
 
 // A Quadlet unit cannot be disabled: every host that has its file starts it at a boot. So the file moves with the
@@ -115,7 +116,7 @@ func remark(refuses bool, fix, format string, args ...any) container.Finding {
 // ExamineContainer returns what container.Manager.Examine finds, and adds what systemd says of the container's unit.
 func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (container.Report, error) {
 	manager, _ := spec.Container()
-	r, err := container.For(manager).Examine(ctx, id, spec)
+	r, err := managers.For(manager).Mover.Examine(ctx, id, spec)
 	if err != nil {
 		return r, err
 	}

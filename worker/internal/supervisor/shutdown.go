@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 )
 
 // A manager kills a program that does not stop in time. A cold move must not, because the program may have data that it
@@ -35,7 +35,7 @@ type Stopping struct {
 // Stopping asks the service's manager.
 func (s Service) Stopping(ctx context.Context) (Stopping, error) {
 	if s.Manager != systemdName {
-		c, err := container.For(s.Manager).Inspect(ctx, s.Name)
+		c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
 		return Stopping{Signal: c.StopSignal.Signal(), Limit: c.StopTimeout}, errs.Wrap(err, "ask for %s", s)
 	}
 	c, err := connect(ctx)

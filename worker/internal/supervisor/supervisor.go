@@ -12,8 +12,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/restart"
-	"drover/internal/model/workload"
-	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 )
 
 // Service identifies a tree to its service manager. The zero value means an unsupervised tree.
@@ -94,8 +93,8 @@ func (s Service) manager() (Manager, error) {
 	if s.Manager == systemdName {
 		return systemd{}, nil
 	}
-	if s.Manager == workload.Podman || s.Manager == workload.Docker || s.Manager == workload.Kube {
-		return containers{container.RestorerFor(s.Manager), s.Unit}, nil
+	if managers.Has(s.Manager) {
+		return containers{managers.For(s.Manager).Runner, s.Unit}, nil
 	}
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }

@@ -14,6 +14,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree/probe"
@@ -64,7 +65,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		report.Restored = time.Since(report.Began)
 		copied := own.prober(st)
 		if saved != nil {
-			copied.Inner = saved.InnerPort
+			copied.Inner = managers.InnerPorts(*saved)
 		}
 		report.Probes, failed = copied.Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
 	}

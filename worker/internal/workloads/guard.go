@@ -10,6 +10,8 @@ import (
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
+	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/host/drift"
 	"drover/worker/internal/state/records"
@@ -84,7 +86,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 	all := g.h.store.All()
 	for _, r := range all {
 		for _, note := range awayNotes(r) {
-			if err := container.StillRetired(note); err != nil {
+			if err := startguard.StillRetired(note); err != nil {
 				problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", err))
 			}
 		}
@@ -100,7 +102,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 	}
 	if len(g.of) > 0 && supervisor.Booted() {
 		if err := supervisor.ExpireTokensAtBoot(); err != nil {
-			problems = append(problems, drift.Unrepaired("what keeps services from starting after a soft reboot", container.Errno(err)))
+			problems = append(problems, drift.Unrepaired("what keeps services from starting after a soft reboot", startguard.Errno(err)))
 		}
 	}
 	return problems
@@ -155,7 +157,7 @@ func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
 	want, c := restraintOf(r, g.h.boot), drivers.For(r.Spec).Guard.Guarded(r)
-	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.barred && c.LacksBar()) && !(want.Pinned && c.LacksPin())) {
+	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.barred && startguard.LacksBlock(*c)) && !(want.Pinned && startguard.LacksPin(*c))) {
 		w.problem = nil
 		return
 	}
@@ -193,14 +195,14 @@ func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err e
 
 // repairContainer is supervisor.Guard.Repair for a container without a unit.
 func repairContainer(ctx context.Context, c container.Container, want restraint) (changed, runs bool, err error) {
-	if want.barred && c.LacksBar() {
-		changed, err = true, container.For(want.Manager).BlockStarts(c)
+	if want.barred && startguard.LacksBlock(c) {
+		changed, err = true, managers.For(want.Manager).Runner.BlockStarts(c)
 	}
-	if err == nil && want.Pinned && c.LacksPin() {
-		changed, err = true, container.WritePin(c)
+	if err == nil && want.Pinned && startguard.LacksPin(c) {
+		changed, err = true, startguard.WritePin(c)
 	}
 	if err != nil {
-		return changed, false, errs.New(errs.Failed, "the files for container %.12s cannot be written: %w", c.ID, container.Errno(err)).
+		return changed, false, errs.New(errs.Failed, "the files for container %.12s cannot be written: %w", c.ID, startguard.Errno(err)).
 			WithNext("let the worker write below /etc and in the directories of %s", want.Manager)
 	}
 	if want.Idle {

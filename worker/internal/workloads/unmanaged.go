@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/host/unmanaged"
 	"drover/worker/internal/state/records"
@@ -54,15 +54,15 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 		}
 	}
 	host.Containers = map[string]string{}
-	for manager, group := range map[string]string{workload.Podman: "/libpod-", workload.Docker: "/docker"} {
-		if !slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool {
-			return strings.Contains(p.Cgroup, group) && container.IDIn(p.Cgroup) != "" && p.Monitors == ""
+	for _, m := range managers.All() {
+		if m.CgroupMark == "" || !slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool {
+			return strings.Contains(p.Cgroup, m.CgroupMark) && container.IDIn(p.Cgroup) != "" && p.Monitors == ""
 		}) {
 			continue
 		}
-		names, err := container.RestorerFor(manager).Names(ctx)
+		names, err := m.Runner.Names(ctx)
 		if maps.Copy(host.Containers, names); err != nil {
-			h.log.Warn("cannot name the containers of a manager", "manager", manager, "error", err)
+			h.log.Warn("cannot name the containers of a manager", "manager", m.Name, "error", err)
 		}
 	}
 	return host.Services(), nil

@@ -22,16 +22,16 @@ import (
 // asSitter is the first argument of a sitter.
 const asSitter = "sitter"
 
-// Sitting says whose probes a sitter answers.
-type Sitting struct {
+// ProbeResponder says whose probes a sitter answers.
+type ProbeResponder struct {
 	Pid    int
 	Cgroup string
 	While  string // the sitter ends when this file or the tree is gone
 	Probes workload.Probes
 }
 
-// Sit starts the sitter, unless there is one.
-func (s Sitting) Sit() error {
+// Start starts the sitter, unless there is one.
+func (s ProbeResponder) Start() error {
 	if len(s.Probes.Ports) == 0 { // the kubelet does not count an exec that a frozen cgroup refuses
 		return nil
 	}
@@ -49,7 +49,7 @@ func (s Sitting) Sit() error {
 }
 
 func sitter(arg string) int {
-	var s Sitting
+	var s ProbeResponder
 	if json.Unmarshal([]byte(arg), &s) != nil {
 		return 1
 	}

@@ -17,6 +17,8 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/managers"
+	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/files"
@@ -51,9 +53,9 @@ type (
 	storer    struct{ driver.PlainStorer }
 )
 
-func managerOf(s workload.Spec) container.Restorer {
+func managerOf(s workload.Spec) container.Manager {
 	name, _ := s.Container()
-	return container.RestorerFor(name)
+	return managers.For(name)
 }
 
 func containerService(s workload.Spec, c *workerapi.Container) supervisor.Service {
@@ -123,7 +125,7 @@ func (lifecycle) Locate(ctx context.Context, h *resources.Host, s workload.Spec)
 
 // find returns a running container that is no workload yet.
 func find(ctx context.Context, h *resources.Host, s workload.Spec, name string) (c container.Container, report container.Report, err error) {
-	if c, err = managerOf(s).Inspect(ctx, name); err != nil {
+	if c, err = managerOf(s).Runner.Inspect(ctx, name); err != nil {
 		return c, report, err
 	}
 	if c.Pid == 0 {
@@ -160,7 +162,7 @@ func (source) Refresh(ctx context.Context, r *records.Record) error {
 	if was == nil {
 		return nil
 	}
-	c, err := managerOf(r.Spec).Inspect(ctx, was.ID)
+	c, err := managerOf(r.Spec).Runner.Inspect(ctx, was.ID)
 	if err != nil {
 		return err
 	}
@@ -174,7 +176,7 @@ func (source) Refresh(ctx context.Context, r *records.Record) error {
 
 // BlockStarts implements driver.Guard.
 func (guard) BlockStarts(r records.Record) error {
-	return errs.WrapAs(errs.Failed, managerOf(r.Spec).BlockStarts(*r.Place.Container), "keep container %.12s from being started", r.Place.Container.ID)
+	return errs.WrapAs(errs.Failed, managerOf(r.Spec).Runner.BlockStarts(*r.Place.Container), "keep container %.12s from being started", r.Place.Container.ID)
 }
 
 // Files implements driver.Inspector. It adds the writable layer and the log.
@@ -231,7 +233,7 @@ func (d lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Reco
 func (guard) Retire(ctx context.Context, r records.Record) error {
 	err := r.Service.RetireUnit(ctx)
 	if c := r.Place.Container; c != nil {
-		err = errors.Join(err, c.Depart(ctx))
+		err = errors.Join(err, managers.For(c.Manager).Mover.Depart(ctx, *c))
 	}
 	return err
 }
@@ -249,7 +251,7 @@ func (guard) Relinquish(r records.Record) error {
 	if r.Place.Container == nil {
 		return nil
 	}
-	return r.Place.Container.RetireDefinitions()
+	return startguard.RetireDefinitions(*r.Place.Container)
 }
 
 // Renew implements driver.Guard for a container of the same name, as Again does. The caller's next call notices a manager that
@@ -261,7 +263,7 @@ func (guard) Renew(ctx context.Context, h *resources.Host, r *records.Record) {
 	}
 	_, name := r.Spec.Container()
 	name = cmp.Or(was.Name, name)
-	c, err := managerOf(r.Spec).Inspect(ctx, name)
+	c, err := managerOf(r.Spec).Runner.Inspect(ctx, name)
 	if err != nil || c.ID == was.ID || c.Name != name && strings.HasPrefix(c.ID, name) {
 		return
 	}
@@ -281,7 +283,7 @@ func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, 
 		return err
 	}
 	if fate == resources.MoveAway || p.Container.IsPlanned() {
-		if err := managerOf(s).Remove(ctx, *p.Container, standIn(h, s.Name)); err != nil {
+		if err := managerOf(s).Mover.Remove(ctx, *p.Container, standIn(h, s.Name)); err != nil {
 			return err
 		}
 		if p.Cgroup != "" { // a runtime whose restore has failed leaves it

@@ -19,6 +19,7 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/model/migration"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/network"
@@ -46,7 +47,9 @@ func (source) DumpHooks(h *resources.Host, r records.Record) []hooks.Dump {
 		},
 	}}
 	if r.Role == migration.Source {
-		all = append(all, hooks.Dump{Name: hooks.ContainerLog, BeforeCopy: c.AwaitLog})
+		all = append(all, hooks.Dump{Name: hooks.ContainerLog, BeforeCopy: func(ctx context.Context) {
+			managers.For(c.Manager).Mover.AwaitLog(ctx, *c)
+		}})
 	}
 	return all
 }

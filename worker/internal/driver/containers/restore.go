@@ -25,7 +25,7 @@ func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (d
 		return driver.Setup{}, err
 	}
 	saved := &container.Saved{Needs: report.Needs}
-	if saved.Records, err = managerOf(r.Spec).Save(ctx, c, dir); err != nil {
+	if saved.Records, err = managerOf(r.Spec).Restorer.Save(ctx, c, dir); err != nil {
 		return driver.Setup{}, err
 	}
 	if saved.Records.Unit, err = r.Service.UnitFiles(ctx); err == nil {
@@ -36,7 +36,7 @@ func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (d
 
 // SaveImage implements driver.Storer.
 func (storer) SaveImage(ctx context.Context, r records.Record, to io.Writer) error {
-	return managerOf(r.Spec).SaveImage(ctx, r.Place.Container.Image, to)
+	return managerOf(r.Spec).Images.SaveImage(ctx, r.Place.Container.Image, to)
 }
 
 // Install implements driver.Storer. It refuses what the doctor would, and loads the image, which then stays.
@@ -63,7 +63,7 @@ func (storer) Install(ctx context.Context, h *resources.Host, r *records.Record,
 			r.Notes = append(r.Notes, remark.Detail+"  → "+remark.Mend)
 		}
 	}
-	return from.LoadImage(ctx, managerOf(r.Spec))
+	return from.LoadImage(ctx, managerOf(r.Spec).Images)
 }
 
 // givingWay returns needs with the containers of this host that a restore replaces: the same one, and the workload's
@@ -91,7 +91,7 @@ func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.R
 
 // expectContainer plans the container and its service. It changes nothing but r.
 func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
-	c, err := managerOf(r.Spec).Plan(ctx, inv)
+	c, err := managerOf(r.Spec).Mover.Plan(ctx, inv)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 		old = append(old, c.Replaces)
 	}
 	for _, id := range old {
-		aside, err := m.Displace(ctx, id, c.Store, dir)
+		aside, err := m.Restorer.Displace(ctx, id, c.Store, dir)
 		if aside != "" {
 			r.Notes = append(r.Notes, "the writable layer and the log of this host's container are in "+aside)
 			err = errors.Join(err, h.Asides.Add(r.Spec.Name, c.Store, aside))

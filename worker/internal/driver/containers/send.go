@@ -30,7 +30,7 @@ func sendImage(ctx context.Context, r records.Record, conn io.ReadWriter) (sent 
 	}
 	buffer := bufio.NewWriterSize(conn, 256<<10)
 	chunks := httputil.NewChunkedWriter(buffer)
-	if err := managerOf(r.Spec).SaveImage(ctx, r.Place.Container.Image, chunks); err != nil {
+	if err := managerOf(r.Spec).Images.SaveImage(ctx, r.Place.Container.Image, chunks); err != nil {
 		return false, err
 	}
 	if err = errors.Join(chunks.Close(), buffer.Flush()); err == nil {
@@ -45,7 +45,7 @@ func sendRecords(ctx context.Context, h *resources.Host, r records.Record, conn 
 	if err := makeStandIn(h, r); err != nil {
 		return err
 	}
-	exported, err := managerOf(r.Spec).Export(ctx, *r.Place.Container, dir)
+	exported, err := managerOf(r.Spec).Mover.Export(ctx, *r.Place.Container, dir)
 	if err == nil {
 		exported.Unit, err = r.Service.UnitFiles(ctx)
 	}

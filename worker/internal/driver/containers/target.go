@@ -30,7 +30,7 @@ const mostRecords = 16 << 20
 
 // Check implements driver.Target.
 func (target) Check(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
-	all, err := managerOf(inv.Spec).CheckTarget(ctx, inv)
+	all, err := managerOf(inv.Spec).Mover.CheckTarget(ctx, inv)
 	if err != nil || inv.Container == nil {
 		return all, err
 	}
@@ -70,7 +70,7 @@ func (s *arrival) Receive(ctx context.Context, stage driver.Stage, conn io.ReadW
 }
 
 func (s *arrival) takeImage(ctx context.Context, conn io.ReadWriter) error {
-	m, id := managerOf(s.Record.Spec), s.Record.Place.Container.Image
+	m, id := managerOf(s.Record.Spec).Images, s.Record.Place.Container.Image
 	done, err := awaitImage(ctx, id)
 	if err != nil {
 		return answerSource(conn, false, err)
@@ -124,7 +124,7 @@ func (s *arrival) create(ctx context.Context, r *records.Record, exported contai
 				return err
 			}
 		}
-		a, err = managerOf(s.Record.Spec).Import(ctx, *s.Record.Place.Container, exported, standIn(s.Host, s.Record.Spec.Name))
+		a, err = managerOf(s.Record.Spec).Mover.Import(ctx, *s.Record.Place.Container, exported, standIn(s.Host, s.Record.Spec.Name))
 		return err
 	})
 	if err != nil {
@@ -215,7 +215,7 @@ func (s *arrival) Sync(ctx context.Context) error {
 	}
 	r := s.Host.Store.Get(s.Record.Spec.Name)
 	c := s.Record.Place.Container
-	err := managerOf(r.Spec).Settle(ctx, *c)
+	err := managerOf(r.Spec).Mover.Settle(ctx, *c)
 	if err == nil {
 		err = source{}.Refresh(ctx, &r)
 	}

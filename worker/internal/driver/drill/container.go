@@ -16,6 +16,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
@@ -30,7 +31,7 @@ import (
 // manager only lends the image's layers.
 func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Record, from driver.Stored) error {
 	name, _ := r.Spec.Container()
-	m, own := container.RestorerFor(name), filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
+	m, own := managers.For(name).Images, filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
 	var disk unix.Statfs_t
 	if unix.Statfs(filepath.Dir(own), &disk) == nil && disk.Type == unix.OVERLAYFS_SUPER_MAGIC { // it takes no whiteouts
 		own = filepath.Join(string(a.Host.KeeperDir(r.Spec.Name)), "layer")

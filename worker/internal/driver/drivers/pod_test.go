@@ -9,6 +9,7 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/managers"
 	"drover/worker/internal/driver/drivertest"
 	"drover/worker/internal/files"
 )
@@ -45,7 +46,7 @@ func TestThePodDriverKeepsTheContract(t *testing.T) {
 	s := workload.Spec{
 		Name: "pod", Kind: workload.Adopt, Find: workload.Find{Container: "kube:" + old + ".main"}, FindVolumes: true, Pod: &workload.Pod{Next: next, First: true},
 	}
-	kube := container.For(workload.Kube)
+	kube := managers.For(workload.Kube).Runner
 	source, err := kube.Inspect(t.Context(), old+".main")
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/container"
+	"drover/worker/internal/container/kube"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/host/mounts"
@@ -48,7 +49,7 @@ func dumpPod(r records.Record) hooks.Dump {
 		After: func(req engine.DumpRequest, _ engine.Hold) (err error) {
 			images := files.Through(req.Images)
 			var text []byte
-			if saved.Log, err = c.LastLog(); err == nil {
+			if saved.Log, err = kube.LastLog(c); err == nil {
 				text, err = json.Marshal(saved)
 			}
 			err = errors.Join(err, os.WriteFile(filepath.Join(images, podImage), text, 0o600), leaveIPC(r, images), flushClaims(r))
@@ -68,7 +69,7 @@ func leaveIPC(r records.Record, images string) error {
 		return nil
 	}
 	c := r.Place.Container
-	switch users := container.SystemVUsers(c.PodMates()); {
+	switch users := kube.SystemVUsers(kube.PodContainers(*c)); {
 	case len(users) > 1:
 		return errs.New(errs.Refused, "the containers %s have System V memory attached", strings.Join(users, " and "))
 	case len(users) == 1 && users[0] == c.Name, len(users) == 0 && r.Spec.Pod.First:
@@ -219,7 +220,7 @@ func restorePod(r records.Record) hooks.Restore {
 					err = errors.Join(err, writeVersions(source, all))
 				}
 			}
-			return errs.WrapAs(errs.Failed, errors.Join(err, c.AppendLog(saved.Log)), "put the rest of its pod in place")
+			return errs.WrapAs(errs.Failed, errors.Join(err, kube.AppendLog(c, saved.Log)), "put the rest of its pod in place")
 		},
 		BeforeCommit: func() error {
 			if !r.Spec.Relays() {

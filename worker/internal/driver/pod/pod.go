@@ -15,6 +15,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container/kube"
 	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/containers"
@@ -89,8 +90,8 @@ func (d guard) BlockStarts(r records.Record) error {
 	if err := d.Guard.BlockStarts(r); err != nil || r.Role != migration.Source {
 		return err
 	}
-	s := placeholder.Sitting{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: r.Place.Container.BarNote(), Probes: r.Spec.Pod.Probes}
-	return errs.WrapAs(errs.Failed, s.Sit(), "have the probes of workload %s answered", r.Spec.Name)
+	s := placeholder.ProbeResponder{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: kube.BlockNote(*r.Place.Container), Probes: r.Spec.Pod.Probes}
+	return errs.WrapAs(errs.Failed, s.Start(), "have the probes of workload %s answered", r.Spec.Name)
 }
 
 // DumpHooks implements driver.Source.

@@ -1,0 +1,61 @@
+package checks
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/worker/internal/container"
+	"drover/worker/internal/host/mounts"
+)
+
+// CheckBundle refuses what the bundle and the mounts of the running container show, and notes its masks.
+func (e *Source) CheckBundle() (found container.Findings, err error) {
+	c, cfg, r := e.Container, e.Config, &e.Report
+	for _, kind := range []string{"pid", "ipc", "uts", "mount", "cgroup"} {
+		if path, has := cfg.Namespace(kind); !has || path != "" && (c.Pod == nil || kind != "ipc" && kind != "uts") {
+			found.Refuse("start it with one of its own, on cgroup v2", "the container shares its %s namespace", kind)
+		}
+	}
+	if _, has := cfg.Namespace("user"); has {
+		found.Refuse("start it without --userns and --uidmap", "the container has a user namespace")
+	}
+	if len(cfg.Linux.Devices) > 0 {
+		found.Refuse("start it without --device and --privileged", "the container has this host's device %s", cfg.Linux.Devices[0].Path)
+	}
+	if cfg.HasHooks() {
+		found.Refuse("start it without them", "the container has OCI hooks, which a move would not run")
+	}
+	r.Needs.Masks = map[string]bool{}
+	for _, path := range cfg.Linux.MaskedPaths {
+		r.Needs.Masks[path] = c.Resolve(path) != ""
+	}
+	table, err := mounts.Of(strconv.Itoa(c.Pid))
+	if err != nil {
+		return nil, err
+	}
+	known := []string{"/", "/dev/console"} // the runtime mounts a terminal there, which is refused as such
+	for _, m := range cfg.Mounts {
+		known = append(known, c.Resolve(m.Destination))
+		if m.Type == "overlay" {
+			found.Refuse("mount a directory or a named volume there", "the container has an overlay or an image at %s", m.Destination)
+		}
+	}
+	for _, m := range table {
+		switch at := m.Mountpoint; {
+		case at == "/" && m.FSType != "overlay":
+			found.Refuse("use the storage driver overlay, without a mount_program", "the container's root is on %s", m.FSType)
+		case propagates(c, m.Optional) || strings.HasSuffix(m.Root, "//deleted"):
+			found.Refuse("start it again, with private mounts", "the container's mount at %s propagates, or its source was deleted", at)
+		case !slices.Contains(known, at) && !mounts.Below("/proc", at) && !r.Needs.Masks[at]:
+			found.Refuse("give it a --volume of its own", "the container has a mount at %s that its manager does not know", at)
+		}
+	}
+	return found, nil
+}
+
+// propagates reports whether a mount with those optional fields is tied to the host's. docker makes slaves of a container's
+// root and volumes. They do no harm until something gets mounted in them, which its manager then does not know.
+func propagates(c container.Container, optional string) bool {
+	return strings.Contains(optional, "shared:") || optional != "" && c.Manager == ""
+}

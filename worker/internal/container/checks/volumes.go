@@ -1,0 +1,70 @@
+package checks
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
+)
+
+// Volume is a named volume as docker and podman describe it.
+type Volume struct {
+	Driver, Mountpoint string
+	Labels, Options    map[string]string
+}
+
+// isPlain reports whether the volume is an ordinary directory of this host.
+func (v Volume) isPlain() bool { return v.Driver == "local" && len(v.Options) == 0 }
+
+// AddVolume adds a named volume to the report, or refuses it if it is no ordinary directory.
+func (e *Source) AddVolume(name string, v Volume) {
+	switch {
+	case !v.isPlain():
+		e.Refuse("mount it on the hosts, and give the container that directory", "volume %s has a driver or options", name)
+	case !slices.Contains(e.Report.Volumes, v.Mountpoint):
+		e.Report.Volumes = append(e.Report.Volumes, v.Mountpoint)
+		slices.Sort(e.Report.Volumes)
+		e.Note("", "volume %s moves along", name)
+	}
+}
+
+// VolumeLookup returns a named volume of this host, and the name of a container that uses it, or "". It fails with
+// errs.NotFound if there is no such volume.
+type VolumeLookup func(name string) (v Volume, user string, err error)
+
+// VolumesFree refuses the named volumes of an incoming container that this host cannot receive. root is the directory in
+// which the manager keeps its volumes.
+func VolumesFree(manager, root string, spec workload.Spec, lookup VolumeLookup) (found container.Findings, err error) {
+	for _, dir := range spec.Found() {
+		name := volumeName(dir)
+		switch v, user, err := lookup(name); {
+		case dir != filepath.Join(root, name, "_data"):
+			found.Refuse("set "+manager+" up alike on both hosts", "%s keeps no volume at %s here", manager, dir)
+		case container.IsMissing(err):
+		case err != nil:
+			return nil, err
+		case user != "":
+			found.Refuse("remove that, or choose another target", "volume %s belongs to container %s here", name, user)
+		case !v.isPlain():
+			found.Refuse("remove it, or choose another target", "volume %s has a driver or options here", name)
+		}
+	}
+	return found, nil
+}
+
+// MissingVolumes returns the names of an incoming container's named volumes that this host does not have.
+func MissingVolumes(spec workload.Spec) (names []string) {
+	for _, dir := range spec.Found() {
+		if _, err := os.Lstat(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) {
+			names = append(names, volumeName(dir))
+		}
+	}
+	return names
+}
+
+// volumeName returns the name of the volume whose files are in dir, which has the form ROOT/NAME/_data.
+func volumeName(dir string) string { return filepath.Base(filepath.Dir(dir)) }

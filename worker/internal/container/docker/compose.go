@@ -1,0 +1,209 @@
+package docker
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/startguard"
+	"drover/worker/internal/host/mounts"
+)
+
+// compose keeps a project in the labels of its containers, and in files of the host: its definitions, its secrets and its
+// configs. A target gets those that it lacks, and keeps its own.
+
+const (
+	projectLabel = "com.docker.compose.project"
+	// mostHostFile bounds a file that comes along. A larger one must be on the target.
+	mostHostFile = 1 << 20
+)
+
+func filesIn(label string) []string {
+	return slices.DeleteFunc(strings.Split(label, ","), func(path string) bool { return !filepath.IsAbs(path) })
+}
+
+// definitionsIn returns the compose files that a container's labels name.
+func definitionsIn(labels map[string]string) []string {
+	return filesIn(labels[projectLabel+".config_files"])
+}
+
+// projectFiles returns the files of its host that a container of a compose project needs, whether they exist or not.
+func projectFiles(labels map[string]string, mounted []dockerMount) []string {
+	dir := labels[projectLabel+".working_dir"]
+	if !filepath.IsAbs(dir) {
+		return nil
+	}
+	all := slices.Concat(definitionsIn(labels), filesIn(labels[projectLabel+".environment_file"]), []string{filepath.Join(dir, ".env")})
+	for _, m := range mounted {
+		if m.Type == "bind" && !m.RW && (mounts.Below(dir, m.Source) || mounts.Below("/run/secrets", m.Destination)) {
+			all = append(all, m.Source)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// hostFiles returns those of projectFiles that can come along.
+func (i dockerContainer) hostFiles() []string {
+	return slices.DeleteFunc(projectFiles(i.Config.Labels, i.Mounts), func(path string) bool {
+		info, err := os.Stat(startguard.CurrentPath(path))
+		return err != nil || !info.Mode().IsRegular() || info.Size() > mostHostFile || !container.IsHostPath(path)
+	})
+}
+
+// fileSum tells whether two hosts have the same file. The container's origin keeps it from being looked up.
+func fileSum(origin string, content []byte) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256(append([]byte(origin), content...)))
+}
+
+// readHostFiles reads files, each after the directories above it.
+func readHostFiles(paths []string) (all []container.HostFile, err error) {
+	with := map[string]bool{}
+	for _, path := range paths {
+		for ; path != "/"; path = filepath.Dir(path) {
+			with[path] = true
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(with)) {
+		info, err := os.Stat(startguard.CurrentPath(path))
+		if err != nil {
+			return nil, err
+		}
+		owner := info.Sys().(*syscall.Stat_t)
+		f := container.HostFile{Path: path, Mode: info.Mode() & (fs.ModeDir | fs.ModePerm), UID: int(owner.Uid), GID: int(owner.Gid)}
+		if !info.IsDir() {
+			if f.Content, err = os.ReadFile(startguard.CurrentPath(path)); err != nil {
+				return nil, err
+			}
+		}
+		all = append(all, f)
+	}
+	return all, nil
+}
+
+// writeHostFiles writes those files that this host lacks. One that is retired here is updated, and stays retired.
+func writeHostFiles(all []container.HostFile) error {
+	for _, f := range all {
+		if _, err := os.Lstat(f.Path); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		var err error
+		if f.Mode.IsDir() {
+			err = os.Mkdir(f.Path, 0o700)
+		} else {
+			f.Path = startguard.CurrentPath(f.Path)
+			err = durable.Replace(f.Path, f.Content)
+		}
+		if err := errors.Join(err, os.Chown(f.Path, f.UID, f.GID), os.Chmod(f.Path, f.Mode.Perm())); err != nil {
+			return errs.New(errs.Failed, "write %s: %w", f.Path, err)
+		}
+	}
+	return nil
+}
+
+// project ties the container to the others of its compose project, and lists the files that come along.
+func (e *examination) project(context.Context) error {
+	name := e.is.Config.Labels[projectLabel]
+	for _, other := range e.others {
+		if name != "" && other.Labels[projectLabel] == name && other.runs() {
+			e.Report.Mates = append(e.Report.Mates, container.Peer{ID: other.ID, Name: other.name(), Why: "belong to the compose project " + name})
+		}
+	}
+	for _, path := range e.is.hostFiles() {
+		content, err := os.ReadFile(startguard.CurrentPath(path))
+		if err != nil {
+			return err
+		}
+		if e.Report.Needs.Secrets == nil {
+			e.Report.Needs.Secrets = map[string]string{}
+		}
+		e.Report.Needs.Secrets[path] = fileSum(e.Report.Needs.Origin, content)
+	}
+	for _, path := range e.Container.Definitions {
+		if startguard.IsLocal(path) {
+			e.Note("", "%s gets the suffix %s here when the project has left, so that compose starts no second copy", path, container.Retired)
+		}
+	}
+	return nil
+}
+
+// checkHostFiles compares the files that can come along with this host's.
+func checkHostFiles(c *workerapi.Container) (found container.Findings) {
+	for _, path := range slices.Sorted(maps.Keys(c.Secrets)) {
+		switch content, err := os.ReadFile(path); {
+		case errors.Is(err, fs.ErrNotExist):
+			found.Note("", "%s comes along", path)
+		case err != nil:
+			found.Refuse("remove it, or choose another target", "%s cannot come along: %v", path, err)
+		case fileSum(c.Origin, content) != c.Secrets[path]:
+			found.Note("compare it on both hosts; remove this one to have the source's come along", "this host has another %s, which the container gets", path)
+		}
+	}
+	return found
+}
+
+// lackingHostFiles returns Container.HostFiles for an incoming container. A file that was retired here counts as this
+// host's own.
+func lackingHostFiles(c *workerapi.Container) map[string]string {
+	lacks := func(path string) bool {
+		_, err := os.Lstat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	all := map[string]string{}
+	for path, sum := range c.Secrets {
+		if container.IsHostPath(path) && lacks(path) && lacks(path+container.Retired) {
+			all[path] = c.Origin + ":" + sum
+			for dir := filepath.Dir(path); lacks(dir); dir = filepath.Dir(dir) {
+				all[dir] = ""
+			}
+		}
+	}
+	return all
+}
+
+// removeHostFiles removes the files that came with a container, unless they were changed here or one of others needs them.
+func removeHostFiles(c container.Container, others []dockerListed) (err error) {
+	for _, path := range slices.Backward(slices.Sorted(maps.Keys(c.HostFiles))) {
+		origin, sum, isFile := strings.Cut(c.HostFiles[path], ":")
+		if !isFile {
+			_ = unix.Rmdir(path) // one with something in it stays
+			continue
+		}
+		used := slices.ContainsFunc(others, func(l dockerListed) bool {
+			return slices.Contains(projectFiles(l.Labels, l.Mounts), path) || slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path })
+		})
+		for _, file := range []string{path, path + container.Retired} { // a member of its set that has left earlier may have retired it
+			if content, unread := os.ReadFile(file); !used && unread == nil && fileSum(origin, content) == sum {
+				err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist), os.RemoveAll(path+container.AwaySuffix))
+			}
+		}
+	}
+	return err
+}
+
+// Depart retires the compose files of a container that has moved away and was removed, unless they leave with it.
+func (d manager) Depart(ctx context.Context, c container.Container) error {
+	if len(c.Definitions) == 0 {
+		return nil
+	}
+	retired := startguard.RetireDefinitions(c)
+	others, err := d.list(ctx)
+	if err == nil { // another member of its set may have left since Remove has looked
+		err = removeHostFiles(c, others)
+	}
+	return errors.Join(retired, err)
+}

@@ -1,0 +1,345 @@
+// Package docker implements container.Manager for root's dockerd, through its HTTP API. dockerd chooses the ids, so a
+// container gets a new id on each host.
+//
+// This file inspects, starts and stops containers. source.go and target.go check a move, and move.go carries it out.
+package docker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/checks"
+	"drover/worker/internal/container/containerd"
+	"drover/worker/internal/container/dockerapi"
+	"drover/worker/internal/container/startguard"
+)
+
+// New returns the manager. It does not check that this host has it.
+func New() container.Manager {
+	var m manager
+	return container.Manager{Name: workload.Docker, CgroupMark: "/docker", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m}
+}
+
+// manager implements all parts of container.Manager.
+type manager struct{}
+
+// Annotations of a container that drover has created.
+const (
+	originNote  = "drover.origin"  // the id that it had on its first host
+	plannedNote = "drover.planned" // its Container.Planned
+)
+
+// dockerContainer is what drover reads of `docker container inspect`.
+type dockerContainer struct {
+	ID, Name, Image, HostnamePath, LogPath, ProcessLabel, AppArmorProfile string
+
+	RestartCount int
+	State        struct {
+		Running, Paused, Restarting, OOMKilled bool
+		Pid, ExitCode                          int
+		FinishedAt                             time.Time
+	}
+	GraphDriver struct{ Data struct{ UpperDir string } }
+	Mounts      []dockerMount
+	Config      struct {
+		Image       string
+		Tty         bool
+		StopTimeout int
+		StopSignal  container.StopSignal
+		Labels      map[string]string
+	}
+	HostConfig struct {
+		NetworkMode, PidMode, IpcMode, Runtime string
+		Privileged, AutoRemove                 bool
+		Links, VolumesFrom, CapAdd             []string
+		DeviceRequests                         []struct{}
+		Annotations                            map[string]string
+		LogConfig                              struct{ Type string }
+		RestartPolicy                          container.RestartPolicy
+	}
+	NetworkSettings struct {
+		Ports    map[string][]checks.PortBinding
+		Networks map[string]dockerEndpoint
+	}
+}
+
+type dockerMount struct {
+	Type, Name, Source, Destination string
+	RW                              bool
+}
+
+// dockerEndpoint is a container's link to a network.
+type dockerEndpoint struct {
+	IPAddress, GlobalIPv6Address, Gateway, IPv6Gateway netip.Addr
+	IPPrefixLen, GlobalIPv6PrefixLen                   int
+}
+
+func (e dockerEndpoint) addresses() []netip.Prefix {
+	all := []netip.Prefix{netip.PrefixFrom(e.IPAddress, e.IPPrefixLen), netip.PrefixFrom(e.GlobalIPv6Address, e.GlobalIPv6PrefixLen)}
+	return slices.DeleteFunc(all, func(p netip.Prefix) bool { return !p.IsValid() })
+}
+
+func (i dockerContainer) name() string   { return strings.TrimPrefix(i.Name, "/") }
+func (i dockerContainer) origin() string { return cmp.Or(i.HostConfig.Annotations[originNote], i.ID) }
+
+// bridges returns the names of its networks, unless it has the host's or none.
+func (i dockerContainer) bridges() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(i.NetworkSettings.Networks)), func(name string) bool { return name == "host" || name == "none" })
+}
+
+// lives reports whether its first process does. docker goes on saying so if the shim has not seen it end.
+func (i dockerContainer) lives() bool { return container.LivesIn(i.State.Pid, i.ID) }
+
+func containerAt(name string, more ...string) string {
+	return "/containers/" + url.PathEscape(name) + strings.Join(more, "")
+}
+
+func (manager) inspect(ctx context.Context, name string) (dockerContainer, error) {
+	i, err := dockerapi.Get[dockerContainer](ctx, containerAt(name, "/json"))
+	if container.IsMissing(err) {
+		err = errs.New(errs.NotFound, "docker has no container %s on this host", name).WithNext("list them with `docker ps`")
+	}
+	return i, err
+}
+
+// Inspect implements container.Runner.
+func (d manager) Inspect(ctx context.Context, name string) (container.Container, error) {
+	i, err := d.inspect(ctx, name)
+	if err != nil {
+		return container.Container{}, err
+	}
+	return d.container(ctx, i)
+}
+
+func (d manager) container(ctx context.Context, i dockerContainer) (container.Container, error) {
+	c := container.Container{
+		Manager: workload.Docker, Name: i.name(), ID: i.ID, Image: strings.TrimPrefix(i.Image, "sha256:"), Runtime: "runc",
+		Home: filepath.Dir(i.HostnamePath), Layer: i.GraphDriver.Data.UpperDir, Networks: i.bridges(), Definitions: definitionsIn(i.Config.Labels),
+		Restart: strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1), Restarts: i.RestartCount, Restarting: i.State.Restarting,
+		Finished: i.State.FinishedAt, ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
+		StopSignal: i.Config.StopSignal, StopTimeout: time.Duration(i.Config.StopTimeout) * time.Second,
+	}
+	if i.HostnamePath == "" { // it has never been started
+		info, err := d.info(ctx)
+		if err != nil {
+			return c, err
+		}
+		c.Home = filepath.Join(info.DockerRootDir, "containers", i.ID)
+	}
+	if c.Shm = filepath.Join(c.Home, "mounts", "shm"); i.HostConfig.LogConfig.Type == "json-file" {
+		c.Log = filepath.Join(c.Home, i.ID+"-json.log")
+	}
+	if !i.lives() {
+		var stored struct{ HasBeenManuallyStopped bool } // the API does not tell
+		b, _ := os.ReadFile(filepath.Join(c.Home, "config.v2.json"))
+		c.StoppedByUser = json.Unmarshal(b, &stored) == nil && stored.HasBeenManuallyStopped
+		return c, nil
+	}
+	first, _ := proc.Stat(i.State.Pid) // the callers notice a process that has just ended
+	c.Pid, c.Monitor = i.State.Pid, first.Parent
+	if c.Bundle, _ = os.Readlink(proc.Path(c.Monitor, "cwd")); filepath.Base(c.Bundle) != c.ID { // its shim has died
+		c.Bundle = "/run/containerd/io.containerd.runtime.v2.task/moby/" + c.ID
+	}
+	c.Layer = cmp.Or(c.Layer, containerd.UpperDir(c.Pid))
+	return c, nil
+}
+
+// dockerListed is what drover reads of `docker ps`.
+type dockerListed struct {
+	ID, State       string
+	Names           []string
+	Labels          map[string]string
+	Mounts          []dockerMount
+	HostConfig      struct{ NetworkMode string }
+	NetworkSettings struct{ Networks map[string]dockerEndpoint }
+}
+
+func (l dockerListed) name() string {
+	if len(l.Names) == 0 {
+		return l.ID
+	}
+	return filepath.Base(l.Names[0])
+}
+
+func (l dockerListed) runs() bool {
+	return !slices.Contains([]string{"created", "exited", "dead"}, l.State)
+}
+
+func (l dockerListed) hasVolume(name string) bool {
+	return slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Type == "volume" && m.Name == name })
+}
+
+// list returns this host's containers, also those that have ended, except for those with certain ids.
+func (manager) list(ctx context.Context, but ...string) ([]dockerListed, error) {
+	all, err := dockerapi.Get[[]dockerListed](ctx, "/containers/json?all=1")
+	return slices.DeleteFunc(all, func(l dockerListed) bool { return slices.Contains(but, l.ID) }), err
+}
+
+// Names implements container.Runner.
+func (d manager) Names(ctx context.Context) (map[string]string, error) {
+	all, err := d.list(ctx)
+	names := map[string]string{}
+	for _, l := range all {
+		names[l.ID] = l.name()
+	}
+	return names, err
+}
+
+// find is inspect, with the directory in which drover's notes go with the container.
+func (d manager) find(ctx context.Context, id string) (i dockerContainer, c container.Container, err error) {
+	if i, err = d.inspect(ctx, id); err == nil {
+		c, err = d.container(ctx, i)
+	}
+	return i, c, err
+}
+
+func (manager) setPolicy(ctx context.Context, id, policy string) error {
+	name, count, _ := strings.Cut(policy, ":")
+	retries, _ := strconv.Atoi(count) // none is 0
+	return dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/update"), map[string]any{"RestartPolicy": container.RestartPolicy{Name: name, MaximumRetryCount: retries}}, nil)
+}
+
+// Disarm implements container.Runner.
+func (d manager) Disarm(ctx context.Context, id string) error {
+	i, c, err := d.find(ctx, id)
+	policy := i.HostConfig.RestartPolicy.String()
+	if container.IsMissing(err) || err == nil && policy == "" {
+		return nil
+	}
+	if err == nil {
+		err = startguard.WriteNote(c.Home, startguard.PolicyNote, policy)
+	}
+	if err != nil {
+		return err
+	}
+	return d.setPolicy(ctx, id, "no")
+}
+
+// Rearm implements container.Runner.
+func (d manager) Rearm(ctx context.Context, id string) (string, error) {
+	_, c, err := d.find(ctx, id)
+	if container.IsMissing(err) {
+		return "no", nil
+	}
+	if err == nil {
+		err = errors.Join(d.unblock(c), startguard.RestoreDefinitions(c))
+	}
+	if err != nil {
+		return "", err
+	}
+	// A dockerd that follows one which has died stops the containers as a user would, and starts them again by their policies.
+	if note, err := os.Stat(filepath.Join(c.Home, startguard.PolicyNote)); err == nil {
+		began := dockerapi.Began()
+		c.StoppedByUser = c.StoppedByUser && !(began.After(note.ModTime()) && c.Finished.After(began))
+	}
+	return startguard.RestorePolicy(c.Home, c.StoppedByUser, func(policy string) error { return d.setPolicy(ctx, id, policy) })
+}
+
+// Start implements container.Runner.
+func (manager) Start(ctx context.Context, id string) error {
+	err := dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/start"), nil, nil)
+	if container.IsMissing(err) { // the message becomes the cause of an end, which has no place for advice
+		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or remove the workload", err)
+	}
+	return err
+}
+
+// StartDisarmed implements container.Runner.
+func (d manager) StartDisarmed(ctx context.Context, id string) error {
+	c, err := d.Inspect(ctx, id)
+	if err == nil {
+		err = d.unblock(c)
+	}
+	if err != nil {
+		return err
+	}
+	return d.Start(ctx, id)
+}
+
+// Stop implements container.Runner.
+func (d manager) Stop(ctx context.Context, id string) error {
+	if err := d.end(ctx, id, "/stop", 0); !container.IsMissing(err) {
+		return err
+	}
+	return nil
+}
+
+// Restart implements container.Runner.
+func (d manager) Restart(ctx context.Context, id string, grace time.Duration) error {
+	return d.end(ctx, id, "/restart", grace)
+}
+
+// end makes a call that waits for the container's program to exit. A grace of 0 is the container's own.
+func (d manager) end(ctx context.Context, id, verb string, grace time.Duration) error {
+	i, err := d.inspect(ctx, id)
+	if err != nil {
+		return err
+	}
+	if grace > 0 {
+		verb += fmt.Sprint("?t=", int(grace.Round(time.Second).Seconds()))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dockerapi.Timeout+max(grace, time.Duration(i.Config.StopTimeout)*time.Second))
+	defer cancel()
+	return dockerapi.Call(ctx, http.MethodPost, containerAt(id, verb), nil, nil)
+}
+
+type dockerImage struct {
+	ID   string
+	Size int64
+}
+
+func (manager) image(ctx context.Context, name string) (dockerImage, error) {
+	return dockerapi.Get[dockerImage](ctx, "/images/"+url.PathEscape(name)+"/json")
+}
+
+// HasImage implements container.Images.
+func (d manager) HasImage(ctx context.Context, id string) (bool, error) {
+	_, err := d.image(ctx, "sha256:"+id)
+	if container.IsMissing(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// SaveImage implements container.Images. The archive has no names, so that loading it takes none from another image.
+func (manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
+	archive, err := dockerapi.Stream(ctx, http.MethodGet, "/images/sha256:"+id+"/get", "", nil)
+	if err != nil {
+		return err
+	}
+	defer archive.Close()
+	_, err = io.Copy(to, archive)
+	return err
+}
+
+// LoadImage implements container.Images.
+func (d manager) LoadImage(ctx context.Context, id string, from io.Reader) error {
+	if err := dockerapi.Load(ctx, from); err != nil {
+		return err
+	}
+	return checks.ImageLoaded(ctx, d, id)
+}
+
+// BlockStarts implements container.Runner.
+func (manager) BlockStarts(c container.Container) error { return startguard.BlockFile(c.BlockPath()) }
+
+// unblock undoes Bar, and what Pin has done at a boot.
+func (manager) unblock(c container.Container) error { return startguard.UnblockFile(c.BlockPath()) }

@@ -1,0 +1,298 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/containerd"
+	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/dockerapi"
+	"drover/worker/internal/container/placeholder"
+	"drover/worker/internal/container/startguard"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// Export implements container.Mover.
+func (d manager) Export(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
+	r, policy, err := d.export(ctx, c)
+	return r, cmp.Or(err, startguard.StillDisarmed(policy))
+}
+
+// Save implements container.Restorer.
+func (d manager) Save(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
+	r, policy, err := d.export(ctx, c)
+	r.Restart = cmp.Or(policy, r.Restart)
+	return r, err
+}
+
+// export returns a running container's records, and its restart policy unless it is disarmed.
+func (d manager) export(ctx context.Context, c container.Container) (r container.Records, policy string, err error) {
+	var all dockerRecords
+	if all.Container, err = dockerapi.Get[json.RawMessage](ctx, containerAt(c.ID, "/json")); err == nil {
+		err = json.Unmarshal(all.Container, &all.is)
+	}
+	if err != nil {
+		return r, "", err
+	}
+	for _, name := range all.is.bridges() {
+		n, err := d.network(ctx, name)
+		if err != nil {
+			return r, "", err
+		}
+		all.Networks = append(all.Networks, n)
+	}
+	r.Labels = map[string]map[string]string{}
+	for _, m := range all.is.Mounts {
+		if m.Type != "volume" {
+			continue
+		}
+		v, err := d.volume(ctx, m.Name)
+		if err != nil {
+			return r, "", err
+		}
+		r.Labels[m.Name] = v.Labels
+	}
+	b, err := json.Marshal(all)
+	r.Files = map[string][]byte{dockerFile: b}
+	var unread [3]error
+	r.Streams, unread[0] = containerd.RuncStreams(c)
+	r.Restart, unread[1] = startguard.ReadNote(c.Home, startguard.PolicyNote)
+	r.HostFiles, unread[2] = readHostFiles(all.is.hostFiles())
+	return r, all.is.HostConfig.RestartPolicy.String(), errors.Join(err, errors.Join(unread[:]...))
+}
+
+// nameImage returns the name by which to create a container. Its image gets the name that it had, unless another has that.
+func (d manager) nameImage(ctx context.Context, id, name string) (string, error) {
+	has, err := d.image(ctx, name)
+	switch id = "sha256:" + id; {
+	case err == nil && has.ID == id:
+		return name, nil
+	case err == nil, strings.Contains(name, "@"), strings.HasPrefix(id, "sha256:"+strings.TrimPrefix(name, "sha256:")):
+		return id, nil
+	case !container.IsMissing(err):
+		return "", err
+	}
+	return name, dockerapi.Change(ctx, http.MethodPost, "/images/"+id+"/tag?repo="+url.QueryEscape(name), nil, nil)
+}
+
+// create makes the container, its networks and its volumes, and returns its id.
+func (d manager) create(ctx context.Context, c container.Container, r container.Records, from dockerRecords, afresh bool) (string, error) {
+	image, err := d.nameImage(ctx, c.Image, from.is.Config.Image)
+	if err != nil {
+		return "", err
+	}
+	for name, labels := range r.Labels { // parseRecords keeps one that it has
+		if err := dockerapi.Change(ctx, http.MethodPost, "/volumes/create", map[string]any{"Name": name, "Labels": labels}, nil); err != nil {
+			return "", err
+		}
+	}
+	networking.Lock()
+	defer networking.Unlock()
+	if err := writeHostFiles(r.HostFiles); err != nil {
+		return "", err
+	}
+	var made struct{ ID string }
+	for _, refused := range []bool{false, true} {
+		var links map[string]object
+		if links, err = d.joinLocked(ctx, from, afresh, refused); err == nil {
+			err = dockerapi.Change(ctx, http.MethodPost, "/containers/create?name="+url.QueryEscape(c.Name), from.order(c, image, links), &made)
+		}
+		if !refusesWish(err) {
+			return made.ID, err
+		}
+	}
+	return "", errs.New(errs.Refused, "%w", err).WithNext("create the network here anew with a subnet of its own, or move the container with --mode cold")
+}
+
+// Import implements container.Mover.
+func (d manager) Import(ctx context.Context, c container.Container, r container.Records, _ criushim.Dir) (*container.Arrival, error) {
+	return d.startPlaceholder(ctx, c, r, false)
+}
+
+// startPlaceholder creates a container and starts it, which only makes its seat.
+func (d manager) startPlaceholder(ctx context.Context, planned container.Container, r container.Records, afresh bool) (*container.Arrival, error) {
+	from, err := parseRecords(r)
+	if err != nil {
+		return nil, err
+	}
+	dir := placeholder.Dir(planned.Staged(""))
+	if err := dir.Prepare(); err != nil {
+		return nil, err
+	}
+	id, err := d.create(ctx, planned, r, from, afresh)
+	if err != nil {
+		return nil, errs.Wrap(err, "create container %s", planned.Name)
+	}
+	c, err := d.Inspect(ctx, id)
+	if err == nil && r.Restart != "" {
+		err = startguard.WriteNote(c.Home, startguard.PolicyNote, r.Restart)
+	}
+	if err != nil {
+		return nil, err
+	}
+	log, err := beginLog(planned.Staged(container.StagedLog), c.Log)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "put the container's log in place: %w", err)
+	}
+	conn, req, err := criushim.Dir(dir).Await(ctx, func() error { return d.Start(ctx, id) })
+	if err != nil {
+		return nil, errs.Wrap(err, "prepare container %s for its tree", planned.Name)
+	}
+	defer conn.Close()
+	i, c, err := d.find(ctx, id)
+	if pid, _ := dir.Pid(); err == nil && (c.Pid == 0 || c.Pid != pid) {
+		err = errs.New(errs.Failed, "container %s has ended before its tree has come", c.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.Keep(planned)
+	created := container.Created{Container: c, ReplayLog: log.replay, NetNS: c.NetNS(), Renumbered: renumbered(from.is, i)}
+	subreaper, _ := proc.Stat(c.Monitor) // if it has died, so has the connection
+	created.Container.Monitor = subreaper.Parent
+	var failed [3]error
+	created.Config, failed[0] = c.Config()
+	created.Container.Cgroup, failed[1] = cgroup.Of(strconv.Itoa(c.Pid))
+	created.Root, failed[2] = created.Config.Root.Path, d.BlockStarts(c)
+	if err := errors.Join(failed[:]...); err != nil {
+		return nil, err
+	}
+	return created.Open(conn, req.Runtime, created.Container.Monitor, r.Streams)
+}
+
+// renumbered returns the addresses that a container has in place of those that it had.
+func renumbered(was, is dockerContainer) map[netip.Addr]netip.Addr {
+	all := map[netip.Addr]netip.Addr{}
+	for name, now := range is.NetworkSettings.Networks {
+		old := was.NetworkSettings.Networks[name]
+		all[old.IPAddress], all[old.GlobalIPv6Address] = now.IPAddress, now.GlobalIPv6Address
+	}
+	maps.DeleteFunc(all, func(old, now netip.Addr) bool { return old == now || !old.IsValid() || !now.IsValid() })
+	return all
+}
+
+// Create implements container.Restorer by a seat that gets no tree.
+func (d manager) Create(ctx context.Context, planned container.Container, r container.Records, _ criushim.Dir) (container.Container, error) {
+	a, err := d.startPlaceholder(ctx, planned, r, true)
+	if err != nil {
+		return planned, err
+	}
+	c := a.Container()
+	err = errors.Join(a.Place(), a.Placed())
+	if a.Close(); err != nil {
+		return c, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dockerapi.Timeout)
+	defer cancel()
+	var end struct{} // it comes when the container has ended
+	if err := dockerapi.Call(ctx, http.MethodPost, containerAt(c.ID, "/wait"), nil, &end); err != nil {
+		return c, err
+	}
+	c.Pid = 0
+	return c, c.RemoveStaging()
+}
+
+// Settle implements container.Mover.
+func (manager) Settle(ctx context.Context, c container.Container) error {
+	return placeholder.Dir(c.Staged("")).Settle(ctx)
+}
+
+// Remove implements container.Mover. It also removes the networks and the files that came with the container, unless another uses
+// them.
+func (d manager) Remove(ctx context.Context, c container.Container, _ criushim.Dir) error {
+	if c.IsPlanned() {
+		i, err := d.inspect(ctx, c.Name)
+		if err != nil && !container.IsMissing(err) {
+			return err
+		}
+		if i.HostConfig.Annotations[plannedNote] == c.Planned {
+			c.ID = i.ID
+		}
+	}
+	if err := d.remove(ctx, c.ID); err != nil {
+		return err
+	}
+	others, err := d.list(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range c.Made {
+		err := dockerapi.Change(ctx, http.MethodDelete, "/volumes/"+url.PathEscape(name), nil, nil)
+		if err != nil && !container.IsMissing(err) && errs.KindOf(err) != errs.Conflict { // another container has it
+			return err
+		}
+	}
+	return errors.Join(d.leaveNetworks(ctx, c.Networks), removeHostFiles(c, others))
+}
+
+// remove removes a container, if it is there.
+func (manager) remove(ctx context.Context, id string) error {
+	err := dockerapi.Change(ctx, http.MethodDelete, containerAt(id, "?force=1"), nil, nil)
+	if err != nil && errs.KindOf(err) == errs.Conflict { // parseRecords is removing it, because of --rm
+		var end struct{}
+		err = dockerapi.Call(ctx, http.MethodPost, containerAt(id, "/wait?condition=removed"), nil, &end)
+	}
+	if err != nil && !container.IsMissing(err) {
+		return err
+	}
+	return startguard.Unpin(id)
+}
+
+// Displace implements container.Restorer. containerd's image store does not tell where a writable layer is, so the whole root is kept
+// as an archive.
+func (d manager) Displace(ctx context.Context, id, store string, _ criushim.Dir) (aside string, err error) {
+	c, err := d.Inspect(ctx, id)
+	if container.IsMissing(err) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	if aside, err = c.MakeAside(store); err != nil {
+		return "", err
+	}
+	if c.Layer != "" {
+		err = container.RenameInStore(store, c.Layer, filepath.Join(aside, container.StagedLayer))
+	} else {
+		err = d.download(ctx, containerAt(id, "/export"), filepath.Join(aside, "root.tar"))
+	}
+	if err == nil && c.Log != "" {
+		err = copyLogs(c.Log, filepath.Join(aside, container.StagedLog))
+	}
+	if err = errs.Except(err, os.ErrNotExist); err != nil {
+		return aside, errs.New(errs.Failed, "set the files of container %.12s aside: %w", id, err)
+	}
+	return aside, d.remove(ctx, id)
+}
+
+func (manager) download(ctx context.Context, path, file string) error {
+	from, err := dockerapi.Stream(ctx, http.MethodGet, path, "", nil)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	return writeFrom(file, from)
+}
+
+// writeFrom writes a private file.
+func writeFrom(file string, from io.Reader) error {
+	to, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
+}

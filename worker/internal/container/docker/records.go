@@ -1,0 +1,133 @@
+package docker
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/checks"
+	"drover/worker/internal/container/placeholder"
+)
+
+// dockerFile is the one of Records.Files that has dockerRecords.
+const dockerFile = "docker.json"
+
+// dockerRecords describe a container in docker's own words.
+type dockerRecords struct {
+	Container json.RawMessage `json:"container"`
+	Networks  []dockerNetwork `json:"networks,omitempty"`
+
+	// Two readings of Container.
+	is  dockerContainer
+	raw struct {
+		Config, HostConfig object
+		NetworkSettings    struct{ Networks map[string]object }
+	}
+}
+
+func parseRecords(r container.Records) (d dockerRecords, err error) {
+	if err = json.Unmarshal(r.Files[dockerFile], &d); err == nil {
+		err = errors.Join(json.Unmarshal(d.Container, &d.is), json.Unmarshal(d.Container, &d.raw))
+	}
+	if err == nil && (d.raw.Config == nil || d.raw.HostConfig == nil) {
+		err = errors.New("they are not complete")
+	}
+	return d, errs.WrapAs(errs.Invalid, err, "read the container's records")
+}
+
+// order returns what docker's create takes: the source's options, with what docker has chosen there made explicit.
+func (r dockerRecords) order(c container.Container, image string, links map[string]object) object {
+	config, host := maps.Clone(r.raw.Config), maps.Clone(r.raw.HostConfig)
+	notes := maps.Collect(maps.All(r.is.HostConfig.Annotations))
+	notes[originNote], notes[plannedNote], notes[placeholder.Annotation] = r.is.origin(), c.Planned, c.Staged("")
+	host.set("Annotations", notes)
+	host.set("Runtime", placeholder.Runtime)
+	host.set("RestartPolicy", container.RestartPolicy{Name: "no"})
+	if mode := r.is.HostConfig.NetworkMode; len(r.Networks) > 0 && links[mode] == nil { // "default", an id, or one that it has left
+		host.set("NetworkMode", r.Networks[0].Name)
+	}
+	var ports map[string][]checks.PortBinding
+	_ = json.Unmarshal(host["PortBindings"], &ports) // there may be none
+	for inner, bound := range r.is.NetworkSettings.Ports {
+		chosen := len(ports[inner]) == 0 || slices.ContainsFunc(ports[inner], func(p checks.PortBinding) bool {
+			port, _ := strconv.Atoi(p.HostPort)
+			return port == 0
+		})
+		if chosen && len(bound) > 0 {
+			ports = maps.Collect(maps.All(ports))
+			ports[inner] = bound
+			host.set("PortBindings", ports)
+		}
+	}
+	host.set("Mounts", r.mounts(host))
+	delete(config, "MacAddress") // each link has its own
+	config.set("Image", image)
+	config.set("HostConfig", host)
+	config.set("NetworkingConfig", map[string]any{"EndpointsConfig": links})
+	return config
+}
+
+// mounts returns the container's --mount options, with the names of its anonymous volumes.
+func (r dockerRecords) mounts(host object) (all []object) {
+	var binds []string
+	_, _ = json.Unmarshal(host["Mounts"], &all), json.Unmarshal(host["Binds"], &binds) // there may be none
+	for _, m := range r.is.Mounts {
+		if m.Type != "volume" || slices.ContainsFunc(binds, func(b string) bool { return strings.HasPrefix(b, m.Name+":") }) {
+			continue
+		}
+		i := slices.IndexFunc(all, func(o object) bool {
+			var target string
+			return json.Unmarshal(o["Target"], &target) == nil && filepath.Clean(target) == m.Destination
+		})
+		if i < 0 {
+			i, all = len(all), append(all, object{})
+			all[i].set("Type", m.Type)
+			all[i].set("Target", m.Destination)
+			all[i].set("ReadOnly", !m.RW)
+		}
+		all[i].set("Source", m.Name)
+	}
+	return all
+}
+
+// InnerPort returns the container's TCP port to which a published port leads, or "" if the records publish no such port.
+// ok is false if the records are not docker's.
+func InnerPort(r container.Records, port int) (inner string, ok bool) {
+	d, err := parseRecords(r)
+	return d.innerPort(port), err == nil
+}
+
+// innerPort returns the TCP port to which a published one leads, or "".
+func (r dockerRecords) innerPort(published int) string {
+	for inner, bound := range r.is.NetworkSettings.Ports {
+		port, tcp := strings.CutSuffix(inner, "/tcp")
+		if tcp && slices.ContainsFunc(bound, func(p checks.PortBinding) bool { return p.HostPort == fmt.Sprint(published) }) {
+			return port
+		}
+	}
+	return ""
+}
+
+// object is a JSON object whose members pass through unread.
+type object map[string]json.RawMessage
+
+func (o object) set(key string, v any) {
+	o[key], _ = json.Marshal(v) // the callers pass plain values
+}
+
+func (o object) only(keys ...string) object {
+	some := object{}
+	for _, key := range keys {
+		if value, ok := o[key]; ok {
+			some[key] = value
+		}
+	}
+	return some
+}

@@ -1,0 +1,176 @@
+package docker
+
+import (
+	"context"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/checks"
+	"drover/worker/internal/container/dockerapi"
+	"drover/worker/internal/container/placeholder"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// examination is one look at a container on its source.
+type examination struct {
+	manager
+	checks.Source
+	is     dockerContainer
+	others []dockerListed
+}
+
+// Examine implements container.Mover.
+func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ container.Report, err error) {
+	is, c, err := d.find(ctx, id)
+	if err != nil {
+		return container.Report{}, err
+	}
+	e := &examination{is: is}
+	if e.Source, err = checks.NewSource(spec, c, c.Name, "docker ps --all"); err != nil {
+		return container.Report{}, err
+	}
+	if e.others, err = d.list(ctx, id); err != nil {
+		return container.Report{}, err
+	}
+	e.Report.Needs = workerapi.Container{ID: id, Origin: e.is.origin(), Name: e.Container.Name, Image: e.Container.Image, Runtime: e.Container.Runtime, AppArmor: e.is.AppArmorProfile}
+	e.Findings = e.is.check()
+	return e.Run(ctx, e.process, e.setup, e.volumes, e.networks, e.project)
+}
+
+// check judges the options that the container was made with.
+func (i dockerContainer) check() (found container.Findings) {
+	h := i.HostConfig
+	joins := func(mode string) bool { return strings.HasPrefix(mode, "container:") }
+	found = checks.Apply(i.name(), []checks.Rule{
+		{Applies: i.Config.Labels["com.docker.swarm.task.id"] != "", What: "is a task of a swarm, which would start another",
+			Fix: "let the swarm move it"},
+		{Applies: i.State.Paused, What: "is paused", Fix: "docker unpause " + i.name()},
+		{Applies: !slices.Contains([]string{"runc", "io.containerd.runc.v2", placeholder.Runtime}, h.Runtime), What: "is run by " + h.Runtime,
+			Fix: "start it with --runtime runc"},
+		{Applies: len(h.Links) > 0 && slices.Contains(i.bridges(), defaultBridge), What: "has a --link",
+			Fix: "put both containers into a network of their own"},
+		{Applies: len(h.VolumesFrom) > 0, What: "has --volumes-from", Fix: "name the volumes with --volume"},
+		{Applies: joins(h.NetworkMode) || joins(h.PidMode) || joins(h.IpcMode), What: "is in a namespace of another container",
+			Fix: "start it with namespaces of its own"},
+		{Applies: i.Config.Tty, What: "has a terminal", Fix: "start it without --tty", LiveOnly: true},
+		{Applies: h.Privileged, What: "is privileged", Fix: "start it without --privileged", LiveOnly: true},
+		{Applies: len(h.DeviceRequests) > 0, What: "has a GPU or another device", Fix: "start it without --gpus and --device", LiveOnly: true},
+		{Applies: i.ProcessLabel != "", What: "has an SELinux label", Fix: "start it with --security-opt label=disable", LiveOnly: true},
+		{Applies: h.NetworkMode != "host" && slices.ContainsFunc(h.CapAdd, mayChangeNetwork), What: "may have changed its network",
+			Fix: "start it without --cap-add NET_ADMIN", LiveOnly: true},
+	})
+	if log := h.LogConfig.Type; log == "local" || log == "journald" {
+		found.Note("start it with --log-driver json-file", "its output so far does not move: its log driver is %s", log)
+	}
+	return found
+}
+
+func mayChangeNetwork(capability string) bool {
+	return slices.Contains([]string{"ALL", "NET_ADMIN"}, strings.TrimPrefix(strings.ToUpper(capability), "CAP_"))
+}
+
+// process looks at the container's first process, its shim, and who shares its namespaces.
+func (e *examination) process(context.Context) (err error) {
+	if shim, err := proc.Stat(e.Container.Monitor); err != nil || !strings.HasPrefix(shim.Comm, "containerd-shim") {
+		e.Refuse("docker restart "+e.Container.Name, "the shim of container %s has died", e.Container.Name)
+	}
+	if e.Report.Needs.Cgroup, err = cgroup.Of(strconv.Itoa(e.Container.Pid)); err != nil {
+		return err
+	}
+	for _, other := range e.others {
+		if !other.runs() {
+			continue
+		}
+		if with, ok := strings.CutPrefix(other.HostConfig.NetworkMode, "container:"); ok && (with == e.Container.Name || strings.HasPrefix(e.Container.ID, with)) {
+			e.Refuse("docker rm --force "+other.name(), "container %s is in the network of %s", other.name(), e.Container.Name)
+		}
+	}
+	found, err := e.CheckBundle()
+	e.Findings = append(e.Findings, found.OnlyLive()...)
+	return err
+}
+
+// setup looks at docker itself, and weighs the image and the writable layer.
+func (e *examination) setup(ctx context.Context) error {
+	info, err := e.info(ctx)
+	if err != nil {
+		return err
+	}
+	e.Report.Needs.Setup, e.Findings = info.setup(), append(e.Findings, info.unfit()...)
+	image, err := e.image(ctx, e.is.Image)
+	if container.IsMissing(err) {
+		e.Refuse("create the container anew", "the image of container %s has been removed", e.Container.Name)
+	} else if err != nil {
+		return err
+	}
+	return e.MeasureLayers(ctx, image.Size)
+}
+
+func (manager) volume(ctx context.Context, name string) (checks.Volume, error) {
+	return dockerapi.Get[checks.Volume](ctx, "/volumes/"+url.PathEscape(name))
+}
+
+// volumes lists the named volumes, and the running containers that have them too.
+func (e *examination) volumes(ctx context.Context) error {
+	for _, m := range e.is.Mounts {
+		if m.Type != "volume" {
+			continue
+		}
+		v, err := e.volume(ctx, m.Name)
+		if err != nil {
+			return err
+		}
+		e.AddVolume(m.Name, v)
+		for _, other := range e.others {
+			if other.runs() && other.hasVolume(m.Name) {
+				e.Report.Mates = append(e.Report.Mates, container.Peer{ID: other.ID, Name: other.name(), Why: "have the volume " + m.Name, Needed: true})
+			}
+		}
+	}
+	return nil
+}
+
+// networks lists the container's addresses and published ports.
+func (e *examination) networks(ctx context.Context) error {
+	needs := &e.Report.Needs
+	for _, name := range e.is.bridges() {
+		n, err := e.network(ctx, name)
+		if err != nil {
+			return err
+		}
+		if e.Findings = append(e.Findings, n.check()...); needs.Networks == nil {
+			needs.Networks = map[string][]string{}
+		}
+		needs.Networks[name] = nil
+		if name == defaultBridge {
+			e.Report.Renumbered = true
+			e.Note("", "in docker's default network it gets another address on the target; its published ports stay")
+			continue
+		}
+		link := e.is.NetworkSettings.Networks[name]
+		for _, address := range link.addresses() {
+			needs.Networks[name] = append(needs.Networks[name], address.String())
+		}
+		needs.Gateways = append(needs.Gateways, slices.DeleteFunc([]netip.Addr{link.Gateway, link.IPv6Gateway}, func(a netip.Addr) bool { return !a.IsValid() })...)
+		needs.Resolving = append(needs.Resolving, name)
+		for _, other := range e.others {
+			if _, in := other.NetworkSettings.Networks[name]; in && other.runs() {
+				e.Report.Neighbours = append(e.Report.Neighbours, container.Neighbour{ID: other.ID, Name: other.name(), Network: name})
+			}
+		}
+	}
+	for _, l := range checks.PublishedPorts(e.is.NetworkSettings.Ports) { // docker lists a port on all addresses twice, for IPv4 and IPv6
+		if l.Address != "::" || !slices.Contains(needs.Ports, workerapi.Listener{Proto: l.Proto, Address: "0.0.0.0", Port: l.Port}) {
+			needs.Ports = append(needs.Ports, l)
+		}
+	}
+	e.NotePorts()
+	return nil
+}

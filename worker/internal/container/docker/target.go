@@ -1,0 +1,160 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+
+	"drover/engine/track/inject"
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/checks"
+	"drover/worker/internal/container/containerd"
+	"drover/worker/internal/container/dockerapi"
+	"drover/worker/internal/container/placeholder"
+)
+
+// dockerInfo is what drover reads of `docker info`.
+type dockerInfo struct {
+	ServerVersion, Driver, DockerRootDir, CgroupVersion string
+	SecurityOptions                                     []string
+}
+
+// The storage drivers of docker's own image store, and of containerd's.
+const ownStore, containerdStore = "overlay2", "overlayfs"
+
+func (manager) info(ctx context.Context) (dockerInfo, error) {
+	return dockerapi.Get[dockerInfo](ctx, "/info")
+}
+
+// setup returns the settings that a container's records and its writable layer depend on.
+func (i dockerInfo) setup() map[string]string {
+	return map[string]string{"storage driver": i.Driver, "data-root": i.DockerRootDir}
+}
+
+// unfit says why this docker can move no container.
+func (i dockerInfo) unfit() (found container.Findings) {
+	var major int
+	if _, _ = fmt.Sscanf(i.ServerVersion, "%d.", &major); major < 25 {
+		found.Refuse("install docker 25 or later", "docker %s is too old", i.ServerVersion)
+	}
+	if i.Driver != ownStore && i.Driver != containerdStore {
+		found.Refuse("use overlay2, or containerd's image store", "docker has the storage driver %s", i.Driver)
+	}
+	if i.CgroupVersion != "2" {
+		found.Refuse("boot the host with cgroup v2 alone", "docker uses cgroup v%s", i.CgroupVersion)
+	}
+	if slices.Contains(i.SecurityOptions, "name=userns") {
+		found.Refuse("run dockerd without userns-remap", "docker gives its containers a user namespace")
+	}
+	for _, program := range []string{"runc", "containerd-shim-runc-v2"} {
+		if _, err := exec.LookPath(program); err != nil {
+			found.Refuse("install it in /usr/bin", "%s is not in the PATH of this host's worker", program)
+		}
+	}
+	return found
+}
+
+// store returns the directory below which the writable layers are.
+func (i dockerInfo) store() (dir string, err error) {
+	if dir = i.DockerRootDir; i.Driver == containerdStore {
+		dir = cmp.Or(containerd.RootAt("/run/docker/containerd/containerd.sock"), containerd.RootAt(containerd.Socket))
+	}
+	if !placeholder.Fits(dir) {
+		return "", errs.New(errs.Refused, "drover cannot receive files in %q, where docker has its layers", dir).
+			WithNext("give docker and containerd directories whose paths have only letters, digits and simple signs")
+	}
+	return dir, nil
+}
+
+// CheckTarget implements container.Mover.
+func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
+	var info dockerInfo
+	var store string
+	c := inv.Container
+	err := container.Validate(c)
+	if err == nil {
+		info, err = d.info(ctx)
+	}
+	if err == nil {
+		store, err = info.store()
+	}
+	if err != nil {
+		return checks.AsRefusal(err)
+	}
+	found := slices.Concat(info.unfit(), checks.HostProvides(c), checks.SameSetup(workload.Docker, info.setup(), inv), checkHostFiles(c))
+	afresh := inv.Cold || c.Setup == nil
+	if !inject.Supported && !afresh {
+		found.Refuse("move it with --mode cold", "on this architecture a tree cannot be restored into a container of docker")
+	}
+	old, names, err := d.checkNames(ctx, inv, info)
+	if err != nil {
+		return nil, err
+	}
+	networks, err := d.checkNetworks(ctx, c, old, afresh)
+	if err != nil {
+		return nil, err
+	}
+	image, err := checks.ImageFits(ctx, d, c, store)
+	return slices.Concat(found, names, networks, image), err
+}
+
+// checkNames refuses a container whose name or named volumes are another one's here. old is the id of the container that
+// gives way to it, or "".
+func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info dockerInfo) (old string, found container.Findings, err error) {
+	c := inv.Container
+	switch other, err := d.inspect(ctx, c.Name); {
+	case container.IsMissing(err) || err == nil && other.name() != c.Name: // parseRecords also takes it for the beginning of an id
+	case err != nil:
+		return "", nil, err
+	case !other.lives() && (slices.Contains(c.Replaces, other.ID) || len(c.Replaces) > 0 && other.origin() == c.Origin):
+		old = other.ID
+	default:
+		found.Refuse("remove it, or choose another target", "docker has a container %s here already", c.Name)
+	}
+	others, err := d.list(ctx, append(slices.Clone(c.Replaces), old)...)
+	if err != nil {
+		return "", nil, err
+	}
+	taken, err := checks.VolumesFree(workload.Docker, filepath.Join(info.DockerRootDir, "volumes"), inv.Spec, func(name string) (v checks.Volume, user string, err error) {
+		if i := slices.IndexFunc(others, func(l dockerListed) bool { return l.hasVolume(name) && l.runs() }); i >= 0 {
+			user = others[i].name()
+		}
+		v, err = d.volume(ctx, name)
+		return v, user, err
+	})
+	return old, append(found, taken...), err
+}
+
+// Plan implements container.Mover. Until docker has created the container, its id is one that no container has.
+func (d manager) Plan(ctx context.Context, inv workerapi.Inventory) (c container.Container, err error) {
+	in := inv.Container
+	if err := container.Validate(in); err != nil {
+		return c, err
+	}
+	info, err := d.info(ctx)
+	if err != nil {
+		return c, err
+	}
+	old, found, err := d.checkNames(ctx, inv, info)
+	if err := cmp.Or(err, container.Refusal(found)); err != nil {
+		return c, err
+	}
+	var id [32]byte
+	_, _ = rand.Read(id[:]) // it never fails
+	c = container.Container{Manager: workload.Docker, Name: in.Name, ID: hex.EncodeToString(id[:]), Image: in.Image, Runtime: in.Runtime, Replaces: old}
+	c.Planned, c.HostFiles = c.ID, lackingHostFiles(in)
+	for name := range in.Networks {
+		c.Networks = append(c.Networks, name)
+	}
+	c.Made = checks.MissingVolumes(inv.Spec)
+	c.Store, err = info.store()
+	return c, err
+}

@@ -1,0 +1,227 @@
+// Package kube implements container.Manager for the containers of Kubernetes pods on containerd. It calls neither the
+// kubelet nor containerd, so a move goes on while they restart. It reads the OCI bundles, and the kubelet's directory for
+// the pod. The container on the target belongs to a replacement pod, which drover-kube has created.
+//
+// This file finds containers and blocks their starts, move.go moves them, and log.go carries their logs.
+package kube
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/containerd"
+	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/container/placeholder"
+	"drover/worker/internal/container/startguard"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// New returns the manager. It does not check that this host has it.
+func New() container.Manager {
+	var m manager
+	return container.Manager{Name: workload.Kube, Runner: m, Mover: m, Images: m, Restorer: m}
+}
+
+// manager implements all parts of container.Manager.
+type manager struct{}
+
+// kubeBundles has a bundle for each container and each sandbox.
+const kubeBundles = "/run/containerd/io.containerd.runtime.v2.task/k8s.io"
+
+// task is a container or a sandbox that containerd has created.
+type task struct {
+	placeholder.Bundle
+	id  string
+	pid int // 0 unless its first process lives
+}
+
+// tasks returns those of this host's that is chooses, the living ones first.
+func tasks(is func(task) bool) (all []task) {
+	entries, _ := os.ReadDir(kubeBundles) // a host without pods has none
+	for _, e := range entries {
+		b, err := placeholder.ReadBundle(filepath.Join(kubeBundles, e.Name()))
+		if t := (task{Bundle: b, id: e.Name()}); err == nil && is(t) { // else it is being made or removed
+			t.pid = firstOf(t.id)
+			all = append(all, t)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b task) int { return cmp.Compare(min(b.pid, 1), min(a.pid, 1)) })
+	return all
+}
+
+// firstOf returns the first process of a task, or 0 unless that lives.
+func firstOf(id string) int {
+	text, _ := os.ReadFile(filepath.Join(kubeBundles, id, "init.pid")) // it may not have one yet
+	if pid, _ := strconv.Atoi(strings.TrimSpace(string(text))); container.LivesIn(pid, id) {
+		return pid
+	}
+	return 0
+}
+
+// Inspect implements container.Runner. The name may also be a Container.Home. A seat counts as a container that does not run.
+func (manager) Inspect(_ context.Context, name string) (container.Container, error) {
+	found := tasks(func(t task) bool {
+		return t.Says("container-name") != "" && slices.Contains([]string{t.id, t.Says("sandbox-uid") + "." + t.Says("container-name"), string(t.Dir())}, name)
+	})
+	if len(found) == 0 || name == "" {
+		return container.Container{}, errs.New(errs.NotFound, "containerd has no container %s of a pod on this host", name).WithNext("see `kubectl get pods -o wide`")
+	}
+	t := found[0]
+	if t.Dir() == "" {
+		return container.Container{}, errs.New(errs.Refused, "container %s has an /etc/hosts of its own, so drover cannot keep the kubelet from starting it", name).
+			WithNext("use hostAliases instead")
+	}
+	c := t.container()
+	if first, err := proc.Stat(t.pid); err == nil && !t.Dir().Seats(t.id) {
+		c.Pid, c.Monitor = t.pid, first.Parent
+	}
+	return c, nil
+}
+
+// container returns the task with its pod, and without its process.
+func (t task) container() container.Container {
+	c := container.Container{
+		Manager: workload.Kube, ID: t.id, Name: t.Says("container-name"), Runtime: "runc", Bundle: filepath.Join(kubeBundles, t.id),
+		Home: string(t.Dir()), Layer: containerd.UpperDir(t.pid), Restart: "no", ExitCode: -1,
+	}
+	c.Pod = &container.Pod{UID: t.Says("sandbox-uid"), Dir: podDirOf(c.Home), Sandbox: t.Says("sandbox-id"), Pid: firstOf(t.Says("sandbox-id"))}
+	if sandbox, err := placeholder.ReadBundle(filepath.Join(kubeBundles, c.Pod.Sandbox)); err == nil {
+		c.Pod.Logs, c.Pod.Dirs = filepath.Join(sandbox.Says("sandbox-log-directory"), c.Name), []string{sandbox.Source("/dev/shm")}
+	}
+	empty := filepath.Join(c.Pod.Dir, "volumes", emptyDirs)
+	entries, _ := os.ReadDir(empty) // it may have none
+	for _, e := range entries {
+		c.Pod.Dirs = append(c.Pod.Dirs, filepath.Join(empty, e.Name()))
+	}
+	return c
+}
+
+const emptyDirs = "kubernetes.io~empty-dir"
+
+func podDirOf(home string) string { return filepath.Dir(filepath.Dir(home)) }
+
+// PodContainers returns the running containers of a container's pod, with itself, by name.
+func PodContainers(c container.Container) (all []container.Container) {
+	for _, t := range tasks(func(t task) bool { return t.Says("sandbox-uid") == c.Pod.UID && t.Says("container-name") != "" }) {
+		if group, err := cgroup.Of(strconv.Itoa(t.pid)); t.pid != 0 && err == nil {
+			all = append(all, container.Container{ID: t.id, Name: t.Says("container-name"), Pid: t.pid, Cgroup: group})
+		}
+	}
+	slices.SortFunc(all, func(a, b container.Container) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// The kubelet writes a pod's etc-hosts before it starts any of its containers, and gives up if it cannot (makeHostsMount in
+// pkg/kubelet/kubelet_pods.go). So the bar is a directory in its place. It has a note for each container that must not start.
+var blocksMu sync.Mutex
+
+// BlockNote returns the file that exists while a container of a pod is barred.
+func BlockNote(c container.Container) string {
+	return filepath.Join(blockPath(c.Home), c.Name+".barred")
+}
+
+func blockPath(home string) string { return filepath.Join(podDirOf(home), "etc-hosts") }
+
+// BlockStarts implements container.Runner.
+func (manager) BlockStarts(c container.Container) error {
+	blocksMu.Lock()
+	defer blocksMu.Unlock()
+	if err := startguard.BlockFile(blockPath(c.Home)); err != nil || container.Exists(BlockNote(c)) {
+		return err
+	}
+	return errors.Join(durable.Write(BlockNote(c), nil), durable.Sync(blockPath(c.Home)))
+}
+
+// Rearm implements container.Runner for a Container.Home. It lets a replacement pod start its containers as usual.
+func (manager) Rearm(_ context.Context, home string) (string, error) {
+	blocksMu.Lock()
+	defer blocksMu.Unlock()
+	if !filepath.IsAbs(home) || !container.Exists(podDirOf(home)) || container.Exists(filepath.Join(home, placeholder.Gone)) {
+		return "no", nil
+	}
+	if d := placeholder.Dir(home); d.IsSeat() {
+		if err := d.Admit(); err != nil {
+			return "", err
+		}
+	}
+	bar := blockPath(home)
+	if container.IsDir(bar) {
+		if err := errs.Except(os.Remove(BlockNote(container.Container{Home: home, Name: filepath.Base(home)})), fs.ErrNotExist); err != nil {
+			return "", err
+		}
+		notes, err := os.ReadDir(bar)
+		if err != nil || slices.ContainsFunc(notes, func(e fs.DirEntry) bool { return filepath.Ext(e.Name()) == ".barred" }) {
+			return "no", err
+		}
+	}
+	return "no", startguard.UnblockFile(bar)
+}
+
+// Remove implements container.Mover. Only Kubernetes removes a pod. Until then the container is never started again.
+func (manager) Remove(_ context.Context, c container.Container, _ criushim.Dir) error {
+	if !container.Exists(podDirOf(c.Home)) {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(c.Home, 0o700), durable.Write(filepath.Join(c.Home, placeholder.Gone), nil), durable.Sync(c.Home))
+}
+
+// Disarm implements container.Runner. The kubelet has no policy to change: Bar does it all.
+func (manager) Disarm(context.Context, string) error { return nil }
+
+// Start implements container.Runner. The kubelet does that by itself.
+func (manager) Start(context.Context, string) error { return nil }
+
+// Stop implements container.Runner.
+func (k manager) Stop(ctx context.Context, name string) error {
+	c, err := k.Inspect(ctx, name)
+	if err != nil || c.Pid == 0 {
+		return nil //nolint:nilerr // nothing of it runs
+	}
+	mount, err := cgroup.Mount()
+	group, ended := cgroup.Of(strconv.Itoa(c.Pid))
+	if err != nil || ended != nil {
+		return err
+	}
+	return cgroup.Group(mount + group).Kill(ctx)
+}
+
+// HasImage implements container.Images. The kubelet has pulled it for the replacement pod.
+func (manager) HasImage(context.Context, string) (bool, error) { return true, nil }
+
+// Names implements container.Runner. Pods are not discovered.
+func (manager) Names(context.Context) (map[string]string, error) { return map[string]string{}, nil }
+
+var errOnlyMoves = errs.New(errs.Refused, "drover only moves the containers of a pod live, and Kubernetes does all else").WithNext("use kubectl")
+
+func (manager) StartDisarmed(context.Context, string) error              { return errOnlyMoves }
+func (manager) Restart(context.Context, string, time.Duration) error     { return errOnlyMoves }
+func (manager) SaveImage(context.Context, string, io.Writer) error       { return errOnlyMoves }
+func (manager) LoadImage(context.Context, string, io.Reader) error       { return errOnlyMoves }
+func (manager) Layers(context.Context, string, string) ([]string, error) { return nil, errOnlyMoves }
+
+func (manager) Save(context.Context, container.Container, criushim.Dir) (container.Records, error) {
+	return container.Records{}, errOnlyMoves
+}
+
+func (manager) Create(_ context.Context, c container.Container, _ container.Records, _ criushim.Dir) (container.Container, error) {
+	return c, errOnlyMoves
+}
+
+func (manager) Displace(context.Context, string, string, criushim.Dir) (string, error) {
+	return "", errOnlyMoves
+}

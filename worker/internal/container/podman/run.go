@@ -1,0 +1,109 @@
+package podman
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/container"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// podman notes a start or a stop only after its runtime has acted. If it is killed in between, the container runs and
+// podman says that it does not. So these commands are never interrupted, and podman's word alone is not taken.
+
+// runsUnnoted reports whether the container runs although podman's start or stop of it has not ended.
+func (i podmanContainer) runsUnnoted() bool {
+	switch i.State.Status {
+	case "stopping":
+	case "initialized":
+		if _, err := os.Stat(filepath.Join("/run", filepath.Base(i.OCIRuntime), i.ID, "exec.fifo")); err == nil {
+			return false // the runtime still waits for the start
+		}
+	default:
+		return false
+	}
+	first, err := proc.Stat(i.State.Pid)
+	group, _ := cgroup.Of(strconv.Itoa(i.State.Pid)) // one that has ended has none
+	return err == nil && first.State != "Z" && container.IDIn(group) == i.ID
+}
+
+// toItsEnd runs a command that outlasts its caller's context, and the worker: it has no pipe that could break.
+func (p manager) toItsEnd(ctx context.Context, limit time.Duration, args ...string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	said, err := osfile.InMemory("podman-stderr")
+	if err != nil {
+		return err
+	}
+	defer said.Close()
+	cmd := p.command(ctx, "", args...)
+	cmd.Stderr = said
+	if err = start(cmd); err == nil {
+		err = cmd.Wait()
+	}
+	text, _ := io.ReadAll(io.NewSectionReader(said, 0, 1<<20)) // without it the error is the exit status
+	return failure(cmd, err, text)
+}
+
+// Start implements container.Runner.
+func (p manager) Start(ctx context.Context, id string) error {
+	return p.toItsEnd(ctx, podmanTime, "container", "start", id)
+}
+
+// StartDisarmed implements container.Runner.
+func (p manager) StartDisarmed(ctx context.Context, id string) error {
+	c, err := p.Inspect(ctx, id)
+	if err == nil {
+		err = p.unblock(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	return p.Start(ctx, id)
+}
+
+// Stop implements container.Runner.
+func (p manager) Stop(ctx context.Context, id string) error {
+	return p.toItsEnd(ctx, podmanTime, "container", "stop", "--ignore", id)
+}
+
+// Restart implements container.Runner.
+func (p manager) Restart(ctx context.Context, id string, grace time.Duration) error {
+	i, err := inspect[podmanContainer](ctx, "container", id)
+	if err != nil {
+		return err
+	}
+	args, limit := []string{id}, podmanTime+max(grace, time.Duration(i.Config.StopTimeout)*time.Second)
+	if grace > 0 {
+		args = []string{"--time", strconv.Itoa(int(grace.Round(time.Second).Seconds())), id}
+	}
+	if !i.runsUnnoted() {
+		return p.toItsEnd(ctx, limit, append([]string{"container", "restart"}, args...)...)
+	}
+	if err := p.toItsEnd(ctx, limit, append([]string{"container", "stop"}, args...)...); err != nil { // podman's restart would not
+		return err
+	}
+	return p.Start(ctx, id)
+}
+
+// Names implements container.Runner.
+func (p manager) Names(ctx context.Context) (map[string]string, error) {
+	var all []struct {
+		ID    string
+		Names []string
+	}
+	err := p.ask(ctx, &all, "ps", "--all", "--format", "json")
+	names := map[string]string{}
+	for _, c := range all {
+		if len(c.Names) > 0 {
+			names[c.ID] = c.Names[0]
+		}
+	}
+	return names, err
+}

@@ -1,0 +1,86 @@
+package container
+
+import (
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"drover/internal/errs"
+)
+
+// Records are the data from which a target's manager creates the container.
+type Records struct {
+	Files   map[string][]byte            `json:"files"` // the manager's own
+	Restart string                       `json:"restart,omitempty"`
+	Labels  map[string]map[string]string `json:"labels,omitempty"` // of its named volumes
+	Secrets map[string]Secret            `json:"secrets,omitempty"`
+	Streams Streams                      `json:"streams"`
+	Unit    []UnitFile                   `json:"unit,omitempty"`
+
+	HostFiles []HostFile `json:"host_files,omitempty"`
+}
+
+// Streams name the pipes of a container's standard input, output and error, as "pipe:[4711]"; "" for none.
+type Streams [3]string
+
+// Secret is one of a container's secrets on its way.
+type Secret struct {
+	Stored  []byte `json:"stored"`            // as podman has it
+	Mounted []byte `json:"mounted,omitempty"` // the container's copy, which may be older
+}
+
+// HostFile is a file of a container's host that comes along, or a directory above one.
+type HostFile struct {
+	Path    string      `json:"path"`
+	Mode    fs.FileMode `json:"mode"`
+	UID     int         `json:"uid"`
+	GID     int         `json:"gid"`
+	Content []byte      `json:"content,omitempty"`
+}
+
+// Check refuses records that a target must not act on.
+func (r Records) Check(c Container) error {
+	if !restartPolicy.MatchString(r.Restart) {
+		return errs.New(errs.Invalid, "the container's records have the restart policy %q", r.Restart)
+	}
+	for name := range r.Secrets {
+		if !IsSecretName(name) {
+			return errs.New(errs.Invalid, "the container's records have the secret %q", name)
+		}
+	}
+	for _, f := range r.HostFiles {
+		if !IsHostPath(f.Path) || c.Manager == "" {
+			return errs.New(errs.Invalid, "the container's records have the file %q", f.Path)
+		}
+	}
+	for _, f := range r.Unit {
+		if !MayCarry(c.Unit.Name, f.Path) || f.Mode != f.Mode.Perm() {
+			return errs.New(errs.Invalid, "the container's records have the file %q, which is not its unit's", f.Path)
+		}
+	}
+	return nil
+}
+
+// IsSecretName reports whether a name is safe in a path and on a command line.
+func IsSecretName(name string) bool {
+	return filepath.IsLocal(name) && filepath.Base(name) == name && name != "." && !strings.HasPrefix(name, "-")
+}
+
+func IsHostPath(path string) bool { return filepath.IsAbs(path) && filepath.Clean(path) == path }
+
+type RestartPolicy struct {
+	Name              string
+	MaximumRetryCount int
+}
+
+// String returns the policy as --restart takes it, or "" for none.
+func (p RestartPolicy) String() string {
+	switch {
+	case p.Name == "no":
+		return ""
+	case p.MaximumRetryCount > 0:
+		return p.Name + ":" + strconv.Itoa(p.MaximumRetryCount)
+	}
+	return p.Name
+}

@@ -1,0 +1,74 @@
+package startguard
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/worker/internal/container"
+)
+
+// A bar goes with its container, so `docker compose down` and `up` would start a second copy on the old volumes. While a
+// container may run on another host, its compose files are therefore retired: they get a suffix. A directory beside each
+// names the containers that are away, and the file returns with the last of them.
+
+// RetireDefinitions retires the container's compose files.
+func RetireDefinitions(c container.Container) (err error) {
+	for _, path := range c.Definitions {
+		away, note := path+container.AwaySuffix, filepath.Join(path+container.AwaySuffix, c.Name)
+		inUse := IsLocal(path)
+		if !inUse && (!IsLocal(path+container.Retired) || container.Exists(note)) {
+			continue
+		}
+		if inUse { // somebody may have renamed it back
+			err = errors.Join(err, os.RemoveAll(away))
+		}
+		err = errors.Join(err, os.MkdirAll(away, 0o755), os.WriteFile(note, nil, 0o644), durable.Sync(away),
+			errs.Except(os.Rename(path, path+container.Retired), fs.ErrNotExist), durable.Sync(filepath.Dir(path)))
+	}
+	return errs.WrapAs(errs.Failed, err, "keep compose from creating container %s anew", c.Name)
+}
+
+// RestoreDefinitions undoes RetireDefinitions, and what pinDefinitions has done at a boot. It replaces no file.
+func RestoreDefinitions(c container.Container) error {
+	if unit, _ := pinUnitFiles(c.ID); container.Exists(unit) {
+		if err := os.WriteFile(pinToken(c.ID), nil, 0o644); err != nil {
+			return err
+		}
+	}
+	for _, path := range c.Definitions {
+		if err := errs.Except(os.Remove(filepath.Join(path+container.AwaySuffix, c.Name)), fs.ErrNotExist); err != nil {
+			return err
+		}
+		if errors.Is(unix.Rmdir(path+container.AwaySuffix), unix.ENOTEMPTY) || container.Exists(path) {
+			continue
+		}
+		if err := errs.Except(os.Rename(path+container.Retired, path), fs.ErrNotExist); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CurrentPath returns where a file of the host is now.
+func CurrentPath(path string) string {
+	if !container.Exists(path) && container.Exists(path+container.Retired) {
+		return path + container.Retired
+	}
+	return path
+}
+
+// IsLocal reports whether a file is on a file system that no other host has.
+func IsLocal(path string) bool {
+	const zfs = 0x2fc12fc1
+	var at unix.Statfs_t
+	return unix.Statfs(path, &at) == nil && slices.Contains([]int64{
+		unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfs, unix.OVERLAYFS_SUPER_MAGIC, unix.TMPFS_MAGIC,
+	}, at.Type)
+}

@@ -1,0 +1,118 @@
+package startguard
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/worker/internal/container"
+)
+
+// pinRulesText bars a container at each boot, before its manager or anybody else can start it (tmpfiles.d(5)).
+const pinRulesText = `# drover keeps restore points of this container. If this host goes down, it may be recovered on another one, so after a
+# boot it starts here only when the cluster has confirmed that. drover start WORKLOAD asks for it.
+# If drover is gone, remove this file and the directory that it names.
+r!- %[1]s
+d! %[1]s 0700
+f! %[2]s 0600 - - - see %[3]s
+`
+
+func pinFile(id string) string { return "/etc/tmpfiles.d/drover-" + id + ".conf" }
+
+// Pin keeps a container from being started after the host's next boot, until Manager.Rearm.
+func Pin(c container.Container) error {
+	if HasPin(c.ID) {
+		return nil
+	}
+	return WritePin(c)
+}
+
+// WritePin writes all files of Pin, also those that are there.
+func WritePin(c container.Container) error {
+	if err := pinDefinitions(c); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(pinFile(c.ID)), 0o755); err != nil {
+		return err
+	}
+	return durable.ReplaceShared(pinFile(c.ID), []byte(pinRules(c)), 0o644)
+}
+
+// pinRules returns the content of the container's pinFile.
+func pinRules(c container.Container) string {
+	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
+	bar := c.BlockPath()
+	return fmt.Sprintf(pinRulesText, quoted(bar), quoted(filepath.Join(bar, "README")), pinFile(c.ID))
+}
+
+// Unpin undoes Pin.
+func Unpin(id string) (err error) {
+	unit, link := pinUnitFiles(id)
+	for _, file := range []string{link, unit, pinToken(id), pinFile(id)} {
+		err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist))
+	}
+	return err
+}
+
+// HasPin reports whether Pin has taken effect, and Unpin has not.
+func HasPin(id string) bool {
+	_, err := os.Lstat(pinFile(id))
+	return err == nil
+}
+
+// pinUnitText retires compose files at each boot, because tmpfiles.d cannot rename. It runs before any ordinary service.
+const pinUnitText = `# drover keeps restore points of this container. If this host goes down, it may be recovered on another one, so after a
+# boot its compose files return only when the cluster has confirmed its owner. If drover is gone, remove this file.
+[Unit]
+Description=Keep compose from creating the container %[1]s anew
+DefaultDependencies=no
+After=local-fs.target systemd-tmpfiles-setup.service
+Conflicts=shutdown.target
+Before=shutdown.target
+Before=sysinit.target
+ConditionPathExists=!%[2]s
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh -c 'for f; do mkdir -p "$$f%[3]s"; touch "$$f%[3]s/$$0"; mv "$$f" "$$f%[4]s" 2>/dev/null; done; true' %[1]s %[5]s
+`
+
+func pinToken(id string) string { return "/run/drover-" + id + ".this-boot" }
+
+func pinUnitFiles(id string) (unit, link string) {
+	name := "drover-" + id + ".service"
+	return "/etc/systemd/system/" + name, "/etc/systemd/system/sysinit.target.wants/" + name
+}
+
+// pinUnit returns the unit that retires the container's compose files, "" if it has none.
+func pinUnit(c container.Container) string {
+	var paths []string
+	for _, path := range c.Definitions {
+		if IsLocal(CurrentPath(path)) {
+			paths = append(paths, strconv.Quote(strings.NewReplacer("%", "%%", "$", "$$").Replace(path)))
+		}
+	}
+	if len(paths) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(pinUnitText, c.Name, pinToken(c.ID), container.AwaySuffix, container.Retired, strings.Join(paths, " "))
+}
+
+// pinDefinitions has each boot retire the container's compose files.
+func pinDefinitions(c container.Container) error {
+	text := []byte(pinUnit(c))
+	if len(text) == 0 {
+		return nil
+	}
+	unit, link := pinUnitFiles(c.ID)
+	if err := errors.Join(os.WriteFile(pinToken(c.ID), nil, 0o644), os.MkdirAll(filepath.Dir(link), 0o755), durable.ReplaceShared(unit, text, 0o644)); err != nil {
+		return err
+	}
+	return errors.Join(errs.Except(os.Symlink(unit, link), fs.ErrExist), durable.Sync(filepath.Dir(link)), durable.Sync(filepath.Dir(unit)))
+}
