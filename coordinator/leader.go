@@ -91,7 +91,7 @@ func doAsLeader(c *Coordinator, f func(*lead) error) error {
 	return c.node.NoLeader()
 }
 
-// receiver returns the part that hears the hosts, or nil if this coordinator does not lead.
+// receiver returns the part that processes heartbeats, or nil if this coordinator does not lead.
 func (c *Coordinator) receiver() *heartbeats.Receiver {
 	if l := c.lead.Load(); l != nil {
 		return l.heartbeats

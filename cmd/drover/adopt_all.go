@@ -53,7 +53,7 @@ func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err
 // adoptable reports whether drover adopt --all takes a service.
 func adoptable(s api.Service) bool { return s.Spec != nil && !s.Kept }
 
-// adoption is what has become of one service.
+// adoption is the result of adopting one service.
 type adoption struct {
 	Host string `json:"host"`
 	api.Service

@@ -79,7 +79,8 @@ func allKnown(all []api.Unmanaged) error {
 		WithNext("start or upgrade their workers; drover hosts shows which it is")
 }
 
-// drover show waits so long for a host's services, and for the doctor's word on them. The host may just have died.
+// Timeouts of drover show for listing a host's services, and for the doctor's check of them. The host may just have
+// died.
 const (
 	listedWithin = 5 * time.Second
 	showWithin   = 10 * time.Second

@@ -228,7 +228,7 @@ type leftOut struct {
 	ended       []api.Workload
 }
 
-// showRecovery shows a view with so many rows, and then what was left out of it.
+// showRecovery prints a view that has the given number of rows, and then what was left out of it.
 func (a *app) showRecovery(v render.View, rows int, left leftOut) error {
 	if rows > 0 || len(left.ended) == 0 || a.json { // otherwise it would say that none is protected
 		if err := a.Show(v); err != nil {

@@ -63,7 +63,7 @@ func (f *offsiteFlags) apply(p *api.Protection, named func(flag string) bool) er
 	return nil
 }
 
-// mindOffsite says what a new protection ends or deletes off-site.
+// mindOffsite tells the user which off-site copies a new protection would end or delete.
 func (a *app) mindOffsite(ctx context.Context, c *cluster, name string, p api.Protection, named func(flag string) bool, force bool) error {
 	w, err := c.Workload(ctx, name)
 	if err != nil || w.Protection == nil {

@@ -62,7 +62,7 @@ type StoredBackup struct {
 	Time time.Time `json:"time"`
 }
 
-// Unknown is what one host has of a workload that the record lacks.
+// Unknown describes the tree and the restore points that one host has of a workload that is not in the record.
 type Unknown struct {
 	Workload string          `json:"workload"`
 	Host     string          `json:"host"`

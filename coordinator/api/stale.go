@@ -1,6 +1,7 @@
 package api
 
-// StaleStep is what a maintenance has done about a workload that maps replaced files.
+// StaleStep says what a maintenance has done about a stale workload: one that still maps files that have been replaced
+// on disk.
 type StaleStep string
 
 const (
@@ -20,7 +21,7 @@ type StaleWorkload struct {
 	Why   string    `json:"why,omitempty"` // its restart was left out, or has failed
 }
 
-// Staleness is what a maintenance has found on its hosts at its end.
+// Staleness lists the stale workloads that a maintenance found on its hosts at its end.
 type Staleness struct {
 	Workloads []StaleWorkload `json:"workloads,omitempty"`
 	Unknown   []string        `json:"unknown,omitempty"` // hosts with workloads that were silent, or too old to tell

@@ -68,7 +68,8 @@ func (u Unmanaged) Names(kept bool) (names []string) {
 	return names
 }
 
-// Reason says what nobody has agreed to lose with the host, or that this is not known. It has no code otherwise.
+// Reason names the services that would be lost with the host without an operator's consent, or says that the host did
+// not list its services. Otherwise it has no code.
 func (u Unmanaged) Reason() reason.Reason {
 	if u.Unknown != "" {
 		return reason.New(reason.ServicesUnknown, "what else runs on %s is not known: %s", u.Host, u.Unknown).

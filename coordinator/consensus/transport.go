@@ -27,7 +27,7 @@ type transport struct {
 	answered  notify.Signal
 }
 
-// follower is what a member's answers have shown.
+// follower is what the leader knows of a member from its replies to Raft's requests.
 type follower struct {
 	term    uint64 // in which it last accepted this node as its leader
 	request uint64 // the number of the newest request that it has accepted

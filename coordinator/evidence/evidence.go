@@ -85,7 +85,7 @@ func (c *inquiry) order() {
 	}
 }
 
-// verdictPhases are the phases that a verdict brings, with what it makes of the workload.
+// verdictPhases lists the phases that follow a verdict, each with the verdict's effect on the workload.
 var verdictPhases = map[migration.Phase]struct {
 	verdict migration.Verdict
 	raises  migration.Epoch

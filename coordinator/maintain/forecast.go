@@ -28,7 +28,8 @@ func drainOf(spec api.MaintenanceSpec, hosts []string) api.PlanSpec {
 	return plan.Drain(api.DrainRequest{Host: hosts[0], Also: hosts[1:], MaxParallel: spec.MaxParallel, Options: spec.Options})
 }
 
-// Predict adds up a maintenance of so many waves, of which the first were rehearsed. past are the earlier maintenances.
+// Predict forecasts a whole maintenance from the number of its waves and from dry runs of the first ones. past are the
+// earlier maintenances.
 func Predict(spec api.MaintenanceSpec, waves int, first []plan.Wave, past []api.Maintenance, now time.Time) *api.MaintenanceForecast {
 	f := &api.MaintenanceForecast{Moves: []api.MaintenanceMove{}, Waves: len(first), Ends: now}
 	f.HostTakes, f.HostMeasured = hostTime(spec, past)

@@ -70,7 +70,7 @@ func (s State) Indexed() State {
 	return s
 }
 
-// noWorkload stands for one that does not exist. Nobody changes it.
+// noWorkload is returned in place of a workload that does not exist. It must not be modified.
 var noWorkload api.Workload
 
 // workload returns the workload of that name; it has no name if there is none.

@@ -265,7 +265,7 @@ func (d *decision) ending(to api.PlanState) SetState {
 	return set
 }
 
-// moveBack returns what moved, the last one first. The deadline does not count: it is the undoing.
+// moveBack moves the plan's workloads back, in reverse order. The plan's deadline does not apply to this rollback.
 func (d *decision) moveBack() {
 	left := false
 	for i := len(d.plan.Items) - 1; i >= 0; i-- {

@@ -22,7 +22,7 @@ const (
 	settlesWithin = 30 * time.Second
 )
 
-// link is what is under way in one direction of a host's link, whoever has asked for it.
+// link is the traffic of all running moves in one direction of a host's network link.
 type link struct {
 	moves  int   // that have not ended
 	copies int   // those of them that have no verdict yet
@@ -55,7 +55,7 @@ func (d *decision) left(f flight) int64 {
 	return max(int64(p.PagesLeft)*api.PageSize, all-api.Sent(p.PagesSent, p.WireBytes))
 }
 
-// traffic is what all plans and people have under way.
+// traffic tracks all running moves, whether a plan or a person started them.
 type traffic struct {
 	own, all link
 	out, in  map[string]link
@@ -202,7 +202,7 @@ func (d *decision) expectedEnd(f flight) time.Time {
 	return d.s.Now.Add(sending(d.left(f), speed) + probation + time.Second).Truncate(time.Second)
 }
 
-// sending returns how long so many bytes take, a year at most.
+// sending returns how long it takes to send bytes at speed, capped at a year.
 func sending(bytes int64, speed float64) time.Duration {
 	return time.Duration(min(float64(bytes)/speed, 365*24*3600) * float64(time.Second))
 }

@@ -198,7 +198,8 @@ func (v View) Unexplained(host string) (all []workerapi.KeptPoints) {
 	return all
 }
 
-// foreign returns the points that a host has under a workload's name, if they are another's.
+// foreign returns the points that a host stores under a workload's name, if they belong to another workload of that
+// name.
 func foreign(h Host, w record.Workload) (kept workerapi.KeptPoints, has bool) {
 	i := slices.IndexFunc(h.Points, func(k workerapi.KeptPoints) bool { return k.Workload == w.Name })
 	if i < 0 || w.Explains(h.Name, h.Points[i]) {

@@ -150,7 +150,7 @@ type Change interface {
 	apply(s *State, c meta) error
 }
 
-// meta is what of its command a change may use.
+// meta has the fields of a Command that its Change may read while it is applied.
 type meta struct {
 	index, term uint64
 	time        time.Time

@@ -10,7 +10,7 @@ func (WorkloadExec) kind() Type                     { return TypeWorkloadExec }
 func (e WorkloadExec) subject() string              { return e.Program + " in " + e.Name }
 func (e WorkloadExec) apply(s *State, _ meta) error { return s.enterable(e.Name) }
 
-// WorkloadCopy does the same for a copy of files.
+// WorkloadCopy puts a copy of files into or out of a workload into the audit trail. It changes nothing else.
 type WorkloadCopy struct {
 	Name string `json:"name"`
 	Path string `json:"path"`

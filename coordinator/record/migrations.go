@@ -251,7 +251,7 @@ type Note struct {
 	Since         time.Time       `json:"since,omitzero" since:"2"` // when that wait began
 }
 
-// probationOver is what the entry says that ends probation.
+// probationOver is the text of the log entry that ends probation.
 const probationOver = "probation over: the source may be told to end its tree"
 
 func (Note) kind() Type        { return TypeNote }

@@ -32,7 +32,7 @@ func (r *rebuilder) unaccounted(off []string) error {
 	return nil
 }
 
-// Unwrapped is what the recovery key opens of a workload's restore points.
+// Unwrapped is the data that the recovery key has decrypted from a workload's restore points.
 type Unwrapped struct {
 	Keys       atrest.Secret
 	Protection *api.Protection

@@ -137,7 +137,7 @@ func (t Step) ofOtherMembers(s *State, m Migration) (steps []Step, waits bool) {
 // WithSet is the note of a verdict that a migration has got because of another member of its set.
 const WithSet = "with its set"
 
-// passes notes that a migration's target has lived through probation, which ends once that is so for its whole set.
+// passes records that a migration's target has survived probation. Probation ends once all members of its set have.
 // entry is the evidence.
 func (s *State) passes(m Migration, entry api.Transition) {
 	m.Proven = &entry

@@ -8,7 +8,7 @@ import (
 	"drover/internal/model/migration"
 )
 
-// PlanWarnings returns what the doctor has said of the moves of a plan, as long as the record has their migrations.
+// PlanWarnings returns the doctor's warnings about the moves of a plan, as long as the record has their migrations.
 func (s *State) PlanWarnings(p api.Plan) (all []api.Warning) {
 	said := map[migration.ID]bool{}
 	for _, item := range p.Items {

@@ -19,7 +19,7 @@ type ExecRequest struct {
 	By       string    `json:"by,omitempty"` // who asks; the leader sets it
 }
 
-// Terminal is the size that a command's terminal has at first.
+// Terminal is the initial size of a command's terminal.
 type Terminal struct {
 	Rows    uint16 `json:"rows"`
 	Columns uint16 `json:"columns"`

@@ -13,7 +13,7 @@ type VerifyRequest struct {
 	Renew bool `json:"renew,omitempty"`
 }
 
-// Verified is what a host has found.
+// Verified is the result of verifying a workload's restore points on one host.
 type Verified struct {
 	Points   []Point  `json:"points"`
 	Repaired []string `json:"repaired,omitempty"` // what was damaged

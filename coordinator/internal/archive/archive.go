@@ -107,7 +107,8 @@ func (a *Archive) reported(w record.Workload) []api.Point {
 	return []api.Point{{Point: workerapi.Point{Workload: w.Name, Epoch: st.Epoch, Time: st.Newest}, Offsite: st.Target}}
 }
 
-// opened returns the points that a workload's keys open. The others are of another workload with that name.
+// opened returns the points that a workload's keys decrypt. The other points belong to another workload of the same
+// name.
 func opened(all []workerapi.OffsitePoint, keys atrest.Secret) []workerapi.OffsitePoint {
 	ring, _ := atrest.NewKey(keys) // a bad one opens nothing
 	return slices.DeleteFunc(all, func(p workerapi.OffsitePoint) bool { return ring.For(p.Key) == nil })

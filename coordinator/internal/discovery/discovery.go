@@ -69,7 +69,8 @@ func (d *Discovery) Unmanaged(ctx context.Context, q api.UnmanagedQuery) ([]api.
 	return d.list(ctx, hosts, q.Own), ctx.Err()
 }
 
-// Left returns those of the hosts on which something runs that is neither theirs nor a workload, or that cannot tell.
+// Left returns the hosts that still run an unmanaged service, apart from the host's own services, and the hosts that
+// cannot list their services.
 func (d *Discovery) Left(ctx context.Context, hosts []string) []api.Unmanaged {
 	return slices.DeleteFunc(d.list(ctx, hosts, false), func(u api.Unmanaged) bool { return u.Unknown == "" && len(u.Services) == 0 })
 }

@@ -166,7 +166,7 @@ func planned(w record.Workload) (r api.DrillResult) {
 	return r
 }
 
-// drill is one that is under way.
+// drill is the state of one running drill.
 type drill struct {
 	*Drills
 	req    api.DrillRequest

@@ -12,7 +12,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// answer is what a host has said of one workload when it was asked.
+// answer is a workload's status from a direct query to its host, as opposed to a heartbeat.
 type answer struct {
 	status *workload.Status // nil if the host has nothing of it
 	asked  uint64           // the number of the question; see nextQuestion

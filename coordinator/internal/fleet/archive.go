@@ -20,7 +20,7 @@ func (f *Fleet) AwakeForArchive(host string) (workerapi.Calls, error) {
 	return w, nil
 }
 
-// OffsiteReports returns what the hosts have said of a workload's copy at a target, by host.
+// OffsiteReports returns what the hosts have reported of a workload's copy at a target, by host.
 func (p *presence) OffsiteReports(name, target string) map[string]workerapi.OffsiteStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -214,7 +214,8 @@ func (p *presence) AnyPoints() bool {
 	return len(p.points)+len(p.taking) > 0
 }
 
-// TakingPoints returns the workloads of which any host has said that it takes points, or pins their services.
+// TakingPoints returns the workloads for which any host reports that it takes restore points, or has pinned their
+// services.
 func (p *presence) TakingPoints() (names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -252,7 +253,7 @@ func (p *presence) NewestPoint(w record.Workload) *api.NewestPoint {
 	return out
 }
 
-// PointHosts returns the hosts that have said to keep restore points of a workload, by name.
+// PointHosts returns the hosts that report restore points of a workload, sorted by name.
 func (p *presence) PointHosts(name string) (hosts []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -263,7 +264,7 @@ func (p *presence) PointHosts(name string) (hosts []string) {
 	return hosts
 }
 
-// Kept returns what a host has last said of its restore points under a name, or the zero value.
+// Kept returns what a host has last reported of its restore points under a name, or the zero value.
 func (p *presence) Kept(host, name string) workerapi.KeptPoints {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -290,5 +291,5 @@ func (p *presence) WhySilent(host string) reason.Reason {
 	return why
 }
 
-// LastFacts returns what a host has last said of itself.
+// LastFacts returns what a host has last reported of itself.
 func (p *presence) LastFacts(host string) workerapi.HostFacts { return p.Report(host).Facts }

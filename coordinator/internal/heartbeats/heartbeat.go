@@ -21,7 +21,7 @@ import (
 	"drover/transfer/link"
 )
 
-// Receiver hears the hosts for a leader.
+// Receiver processes the hosts' heartbeats for a leader.
 type Receiver struct {
 	node      *base.Node
 	members   *members.Members

@@ -61,7 +61,7 @@ type logFollower struct {
 	warned bool
 }
 
-// departure is a move that a follower has gone along with.
+// departure is a move of a workload that happened while a client was following its output.
 type departure struct {
 	migration migration.ID
 	from      map[string]int64 // where the source's output ended

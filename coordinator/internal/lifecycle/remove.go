@@ -143,7 +143,7 @@ func (l *Lifecycle) forget(ctx context.Context, w record.Workload, order func(co
 	return nil
 }
 
-// removeLost forgets a workload whose owner is no member any more, and what other hosts have of it.
+// removeLost forgets a workload whose owner is no longer a member, and what other hosts have of it.
 func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
 	if err := l.keepsLastPoints(w, false); err != nil && !o.Force {
 		return api.Removal{}, err

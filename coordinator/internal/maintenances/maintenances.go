@@ -106,7 +106,7 @@ func nextMaintenanceName(all []api.Maintenance) string {
 	return prefix + strconv.FormatUint(last+1, 10)
 }
 
-// maintainable refuses a maintenance that is known to stop or to wait for ever.
+// maintainable refuses a maintenance that would certainly fail or wait for ever.
 func (ms *Maintenances) maintainable(ctx context.Context, spec api.MaintenanceSpec, q maintain.Quorum) error {
 	first := api.DrainRequest{Host: spec.Hosts[0], MaxParallel: spec.MaxParallel, Options: spec.Options}
 	if err := plan.Validate(plan.Drain(first)); err != nil {

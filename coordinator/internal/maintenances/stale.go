@@ -36,7 +36,7 @@ type Restarter interface {
 	Restart(ctx context.Context, name string, grace time.Duration) (api.Workload, error)
 }
 
-// restarts are those that this leader has begun for maintenances.
+// restarts tracks the restarts of stale workloads that this leader has begun for maintenances.
 type restarts struct {
 	work sync.WaitGroup
 	// outcomes has a *api.StaleWorkload for each restartKey. It is nil while the restart is under way.

@@ -89,7 +89,7 @@ func (mb *Members) underWay() (out []api.UnderWay) {
 	return out
 }
 
-// clusterReasons says what is not as it should be among the coordinators.
+// clusterReasons returns the problems of the coordinators as a group.
 func clusterReasons(s api.ClusterStatus) (all []reason.Reason) {
 	var silent []string
 	voters := 0

@@ -22,7 +22,7 @@ func (mb *Members) PassLeadOn(ctx context.Context) {
 	}
 }
 
-// handOver gives the lead to a coordinator that is no witness.
+// handOver gives the lead to a coordinator that is not a witness.
 func (mb *Members) handOver(ctx context.Context) error {
 	next, ok := mb.successor(ctx, mb.node.Name)
 	if !ok {
@@ -31,7 +31,7 @@ func (mb *Members) handOver(ctx context.Context) error {
 	return mb.node.HandOverTo(ctx, next)
 }
 
-// successor returns the first voter to answer that is no witness, apart from the named one.
+// successor returns the first voter to answer that is not a witness, apart from the named one.
 func (mb *Members) successor(ctx context.Context, but string) (next consensus.Peer, ok bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

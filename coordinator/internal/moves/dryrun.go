@@ -66,7 +66,7 @@ func (mv *Moves) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.
 	return err
 }
 
-// dryRun is one that is under way.
+// dryRun is the state of one running dry run.
 type dryRun struct {
 	*Moves
 	id       migration.ID

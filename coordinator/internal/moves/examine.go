@@ -17,7 +17,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Examination is what the doctor saw.
+// Examination is the result of the doctor's checks of one move, on its source and its target.
 type Examination struct {
 	target        string
 	Inventory     workerapi.Inventory

@@ -26,7 +26,7 @@ func (ps *Plans) ScheduleDrill(ctx context.Context, name, cron string, req api.D
 
 // drill does the drill that a plan calls for, unless it is under way, and records how it went. One that is cancelled
 // ends at once. What a leader that has died leaves open is done again by the next one. The plan fails once its author
-// is no operator any more, because its probes run commands.
+// is no longer an operator, because its probes run commands.
 func (p *planner) drill(ctx context.Context, name string) {
 	release, free := p.drilling.Take(name)
 	if !free {
@@ -75,7 +75,7 @@ func (p *planner) drill(ctx context.Context, name string) {
 	}
 }
 
-// awaitCalledOff returns when a plan has ended or its author is no operator any more, or when ctx is done.
+// awaitCalledOff returns when a plan has ended or its author is no longer an operator, or when ctx is done.
 func (p *planner) awaitCalledOff(ctx context.Context, pl api.Plan) {
 	for ctx.Err() == nil {
 		changed, ended := p.node.Changed(), false

@@ -37,7 +37,7 @@ func (ps *Plans) removeOldPlans(ctx context.Context) {
 	}
 }
 
-// oldPlans returns the plans that are to go. One that a maintenance has yet to check stays.
+// oldPlans returns the plans to remove from the record. A plan stays while a maintenance still needs its result.
 func oldPlans(s *record.State, now time.Time) (names []string) {
 	ended := slices.DeleteFunc(base.Sorted(s.Plans), plan.Active)
 	slices.SortStableFunc(ended, func(a, b api.Plan) int { return b.Ended.Compare(a.Ended) })

@@ -35,7 +35,7 @@ func refusedMoves(m plan.Move, err error) []plan.Move {
 	return []plan.Move{m}
 }
 
-// rehearsal is what the doctor has said in a dry run.
+// rehearsal collects the doctor's findings during the dry run of a plan.
 type rehearsal struct {
 	mu       sync.Mutex
 	looked   map[plan.Move]error

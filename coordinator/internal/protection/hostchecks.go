@@ -50,7 +50,8 @@ func (p *protections) watchLocked(v protect.View) {
 	})
 }
 
-// next returns what has become of a trouble. has is false if the host has none. Silence is not one: it has its own time.
+// next returns the new state of a host's trouble with storing restore points. has is false if the host has none.
+// Silence does not count as trouble, because it has its own timeout.
 func (t trouble) next(w record.Workload, h protect.Host, said *workload.Points, now time.Time) (_ trouble, has bool) {
 	failed, failing := said.Failing[h.Name]
 	if h.Silent > 0 || !failing && !h.Full {
@@ -73,7 +74,7 @@ func (t trouble) next(w record.Workload, h protect.Host, said *workload.Points, 
 	return t, true
 }
 
-// machine is what makes the doctor's opinion of a host outdated when it changes.
+// machine has the facts of a host whose change makes the doctor check the host again.
 type machine struct {
 	started time.Time // its worker
 	criu    string

@@ -35,7 +35,7 @@ func (d departure) stuck(now time.Time) string {
 	return ""
 }
 
-// stored is what the leader has last made of the points on a host.
+// stored is the leader's latest assessment of the restore points on a host.
 type stored struct {
 	checked          bool     // as a cordoned host
 	leaving, staying []string // workloads

@@ -36,7 +36,7 @@ func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 	return inv
 }
 
-// addressesOfSet returns those of the other members of w's set, which are recovered on the same host.
+// addressesOfSet returns the addresses of the other members of w's set, which are recovered on the same host.
 func (pr *Protector) addressesOfSet(w record.Workload) (all []string) {
 	pr.node.Read(func(s *record.State) {
 		for _, member := range s.SetOf(w) {

@@ -149,7 +149,8 @@ func (pr *Protector) NoNewer(w record.Workload, p api.Point, o api.RecoverOption
 	return protect.NoNewer(w, p, o, unheard)
 }
 
-// PointsOn returns what one host keeps of workloads. Points of earlier workloads of their names are none of them.
+// PointsOn returns the restore points that one host stores of the given workloads. It leaves out the points of earlier
+// workloads that had the same names.
 func (pr *Protector) PointsOn(
 	ctx context.Context, host string, workloads []record.Workload,
 ) ([]api.Point, error) {

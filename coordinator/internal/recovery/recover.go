@@ -191,7 +191,7 @@ func (rc *Recovery) addressSilent(ctx context.Context, w record.Workload, from s
 	return nil
 }
 
-// notOff says that a host that is said to be off still answers at its workload's address.
+// notOff returns the error for a host that was declared off, but still answers at its workload's address.
 func notOff(w record.Workload, host, holder string) error {
 	address, _, _ := strings.Cut(w.Spec.Address, "/")
 	return errs.New(errs.Refused, "host %s is not off: %s still answers at %s, the address of %s", host, holder, address,

@@ -50,7 +50,7 @@ func (s *Sites) Run(ctx context.Context) {
 	}
 }
 
-// keyOf returns what is equal in requests for the same recovery.
+// keyOf returns a key that is equal for all requests for the same recovery.
 func keyOf(req api.SiteRequest) string {
 	req.Off, req.Reason, req.Point = slices.Sorted(slices.Values(req.Off)), "", req.Point.UTC()
 	text, _ := json.Marshal(req) // it has come as JSON

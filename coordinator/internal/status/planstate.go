@@ -108,7 +108,7 @@ func (v *Status) Join(e Excerpt) plan.State {
 	return s.Indexed()
 }
 
-// PlanState returns what deciding about the workloads of a scope needs to know.
+// PlanState returns the input that package plan needs to decide about the workloads in a scope.
 func (v *Status) PlanState(sc Scope) plan.State {
 	var e Excerpt
 	v.node.Read(func(s *record.State) { e = v.Excerpt(s, sc) })

@@ -57,7 +57,7 @@ func WhyCopyLeft(name, host string) reason.Reason {
 		WithCommand("once it is not needed: drover rm %s --host %s", name, host)
 }
 
-// whyHostSilent says that a host is not heard of, what is at stake there, and what helps.
+// whyHostSilent returns the reason for a host that sends no heartbeats, with what is at risk there and what to do.
 func (v *Status) whyHostSilent(s *record.State, host string) reason.Reason {
 	there, leased, pointed, moving := 0, 0, false, migration.ID("")
 	for _, has := range s.Owned(host) {

@@ -185,8 +185,8 @@ func (t *Takeover) survey(ctx context.Context, name string, off []string) (map[s
 	return found, nil
 }
 
-// vouched demands a person's word unless the workload's tree is running. Anything else may have been recovered on a
-// machine that has not joined.
+// vouched requires an admin's assurance that the workload runs nowhere else, unless its tree is running. In any other
+// state it may have been recovered on a machine that has not joined.
 func vouched(w record.Workload, found map[string]workerapi.Remains, req api.TakeOverRequest) error {
 	has := found[w.Owner]
 	if req.Reason != "" || w.Life == record.Started && w.Migration == "" && !has.Frozen {

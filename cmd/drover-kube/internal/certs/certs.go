@@ -18,7 +18,7 @@ import (
 // Pair is a certificate and its key, in PEM.
 type Pair struct{ Certificate, Key []byte }
 
-// Parse returns it for a server.
+// Parse returns the pair as a TLS server's certificate.
 func (p Pair) Parse() (*tls.Certificate, error) {
 	c, err := tls.X509KeyPair(p.Certificate, p.Key)
 	return &c, err

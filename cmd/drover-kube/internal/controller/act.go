@@ -213,7 +213,8 @@ func (c *Controller) warn(ctx context.Context, p *core.Pod, reason, message stri
 	c.event(ctx, p, core.EventTypeWarning, reason, message)
 }
 
-// event adds one to a pod, unless the message is "" or that of its last one. A failure is only logged.
+// event adds a Kubernetes event to a pod, unless the message is "" or repeats the pod's last event. A failure is only
+// logged.
 func (c *Controller) event(ctx context.Context, p *core.Pod, kind, reason, message string) {
 	message = pods.Plain(message)
 	c.mu.Lock()

@@ -13,10 +13,10 @@ import (
 	"drover/cmd/drover-kube/internal/kapi"
 )
 
-// Name is that of the Service, the Secret, the Lease and the webhook's configuration.
+// Name is the name of the controller's Service, Secret, Lease and webhook configuration.
 const Name = "drover-kube"
 
-// certificate returns the one to serve, once the Secret has it and the API server trusts it.
+// certificate returns the webhook's TLS certificate, once the Secret has it and the API server trusts it.
 func (c *Controller) certificate(ctx context.Context) (*tls.Certificate, error) {
 	const key = "certificates"
 	path := kapi.In(c.Namespace, "secrets", Name)

@@ -25,7 +25,7 @@ import (
 	"drover/internal/wait"
 )
 
-// Controller is one instance.
+// Controller is one instance of drover-kube's controller.
 type Controller struct {
 	Kube   kapi.Client
 	Drover *client.Finder

@@ -46,7 +46,7 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	return c.Kube.Mark(ctx, p, pods.Marks("", notes{pods.FindingsNote: found, pods.MoveNote: nil}))
 }
 
-// examineContainers returns what drover's doctor has against each container, or warns of.
+// examineContainers returns the refusals and warnings of drover's doctor for each container of a pod.
 func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *core.Namespace, to string) (found []workerapi.Finding, err error) {
 	drover, err := c.findCoordinator(ctx)
 	if err != nil {

@@ -207,7 +207,7 @@ func (c *Controller) sweep(ctx context.Context) error {
 	return err
 }
 
-// release makes containers the kubelet's alone again.
+// release makes drover forget containers, so that only the kubelet manages them.
 func release(ctx context.Context, drover api.Calls, names ...string) error {
 	for _, name := range names {
 		if _, err := drover.Release(ctx, name); err != nil && errs.KindOf(err) != errs.NotFound {

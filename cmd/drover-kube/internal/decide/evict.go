@@ -20,7 +20,7 @@ type Eviction struct {
 	DryRun    bool
 }
 
-// Answer is that to an eviction. The zero value lets it happen.
+// Answer is the webhook's reply to an eviction. The zero value allows the eviction.
 type Answer struct {
 	Code  int32 // of HTTP
 	Why   string

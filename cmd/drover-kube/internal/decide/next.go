@@ -1,5 +1,5 @@
 // Package decide chooses what drover-kube does, from what the pods and drover's record say. It does no I/O, and remembers
-// nothing. Next takes a move one step further, and Evict answers an eviction.
+// nothing. Next takes a move one step further, and Evict answers an eviction. Package pods defines hop and stopover.
 //
 // Two rules keep one copy. A replacement runs nothing until the record has given it the trees. And neither pod is deleted
 // before the record has said that the other one has them.
@@ -42,7 +42,7 @@ const (
 	Split                   // some have
 )
 
-// Record is the record's word on a hop.
+// Record is the state of a hop's migrations in the coordinators' replicated record.
 type Record struct {
 	State State
 	// Forbidden says that it is Unknown because the coordinators refuse drover-kube's key.
@@ -52,7 +52,7 @@ type Record struct {
 	Pause     time.Duration // the longest of its containers
 }
 
-// Kind is that of an Action.
+// Kind says what an Action does.
 type Kind string
 
 // The kinds of Action. Each changes one pod or the record, and may be repeated.
@@ -82,7 +82,7 @@ type Action struct {
 	Arrival pods.Arrival
 }
 
-// How long something is tried.
+// Timeouts of the steps.
 const (
 	noDrover           = time.Minute
 	noPlace            = 5 * time.Second
@@ -157,7 +157,7 @@ func (v View) alone() Action {
 	return Action{Kind: Create, Move: v.move()}
 }
 
-// giveUp ends a move. That of a stopover never ends, because its owner cannot take it under this name.
+// giveUp ends a move. A stopover's move never ends, because its owner cannot take it under this name.
 func (v View) giveUp(why string) Action {
 	if pods.IsStopover(v.Old) {
 		return Action{Kind: Wait, Why: "it cannot get its name back: " + why}

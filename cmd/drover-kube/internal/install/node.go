@@ -96,7 +96,7 @@ func (r runtime) isDrovers() bool {
 	return r.Options["BinaryName"] == workload.PodRuntime && slices.Contains(r.Annotations, workload.PodAnnotation)
 }
 
-// plugins names the one that has the runtimes, by the version of the configuration.
+// plugins names the containerd plugin that configures runtimes, by the version of containerd's configuration.
 var plugins = map[int]string{2: "io.containerd.grpc.v1.cri", 3: "io.containerd.cri.v1.runtime"}
 
 // runtimesOf returns the runtimes that containerd has, or gets at its next start.
@@ -120,7 +120,8 @@ func runtimesOf(ctx context.Context) (runtimes, error) {
 	return all.Plugins[plugins[2]].Containerd, nil
 }
 
-// addRuntime appends it to containerd's configuration. It puts the file back unless containerd then has all its runtimes.
+// addRuntime appends drover's runtime to containerd's configuration. It restores the file unless containerd then has
+// all its runtimes.
 func addRuntime(ctx context.Context, has runtimes) error {
 	was, err := os.ReadFile(configFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -42,7 +42,7 @@ func In(namespace, kind string, name ...string) string {
 	return path
 }
 
-// Path returns that of a pod.
+// Path returns a pod's path in the Kubernetes API.
 func Path(p *core.Pod) string { return In(p.Namespace, "pods", p.Name) }
 
 func do(ctx context.Context, r *rest.Request, in, out any) error {

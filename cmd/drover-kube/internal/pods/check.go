@@ -10,7 +10,7 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// RuntimeClass is that of a replacement.
+// RuntimeClass is the Kubernetes runtime class of a replacement pod.
 const RuntimeClass = "drover"
 
 // Claims has a pod's PersistentVolumeClaims, by name.
@@ -23,7 +23,7 @@ func Running(p *core.Pod) []core.Container {
 	}), p.Spec.Containers...)
 }
 
-// Status returns that of a container, or the zero value.
+// Status returns the status of the named container, or the zero value.
 func Status(p *core.Pod, name string) core.ContainerStatus {
 	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		if s.Name == name {

@@ -1,5 +1,8 @@
 // Package pods knows what drover-kube reads and writes in pods. It does no I/O.
 //
+// A pod cannot change its node, so its processes move into a new pod, the replacement. One such move is a hop. A pod
+// that must keep its name needs two hops, because two pods cannot share a name; the pod in between is the stopover.
+//
 // marks.go has the labels and annotations, check.go says whether a pod can move, and replacement.go describes the pod that
 // takes its place and the workloads that its containers are meanwhile.
 package pods
@@ -24,7 +27,7 @@ const (
 	ConnectionsLabel = "drover.dev/connections"
 )
 
-// Setting returns the value of such a label. ns may be nil.
+// Setting returns the value of LiveLabel or ConnectionsLabel for a pod. ns may be nil.
 func Setting(label string, p *core.Pod, ns *core.Namespace) string {
 	if value, has := p.Labels[label]; has || ns == nil {
 		return value
@@ -32,7 +35,8 @@ func Setting(label string, p *core.Pod, ns *core.Namespace) string {
 	return ns.Labels[label]
 }
 
-// BadLabel describes such a label whose value means nothing, or returns "". Nothing is done with a pod that has one.
+// BadLabel describes an invalid value of LiveLabel or ConnectionsLabel, or returns "". Nothing is done with a pod that
+// has one.
 func BadLabel(p *core.Pod, ns *core.Namespace) string {
 	for _, known := range [][]string{{LiveLabel, "true", "only", "false"}, {ConnectionsLabel, "keep", "reset"}} {
 		if value := Setting(known[0], p, ns); value != "" && !slices.Contains(known[1:], value) {
@@ -56,7 +60,7 @@ const (
 	Left     Role = "left"     // it has no tree, and is to be deleted
 )
 
-// RoleOf returns "" for a pod without one.
+// RoleOf returns a pod's role, or "" if it has none.
 func RoleOf(p *core.Pod) Role { return Role(p.Labels[RoleLabel]) }
 
 // Annotations, of which all but the first have JSON.
@@ -72,7 +76,7 @@ const (
 // Gate is the condition that keeps a replacement out of its Services until it runs.
 const Gate core.PodConditionType = "drover.dev/arrived"
 
-// Request is what a move is for. It goes along with each hop.
+// Request says why and where a pod moves. It is copied from hop to hop.
 type Request struct {
 	Evicted bool   `json:"evicted,omitempty"`
 	To      string `json:"to,omitempty"` // "" leaves the node to the scheduler
@@ -85,7 +89,7 @@ type Request struct {
 	Pauses Pauses                `json:"pauses_ns,omitempty"`
 }
 
-// Pauses has one for each hop that is done: the longest of its containers.
+// Pauses has an entry for each finished hop: the longest pause among the pod's containers.
 type Pauses []time.Duration
 
 func (all Pauses) String() string {
@@ -105,11 +109,11 @@ func (r Request) KeepsName() bool { return r.Hash == "" }
 // Attempts is how often a hop is tried before the pod is given up.
 const Attempts = 3
 
-// Move is the note of a pod that is Leaving.
+// Move is the annotation of a pod that is Leaving.
 type Move struct {
 	Request
 	Since time.Time `json:"since"` // when this attempt may begin
-	// Attempt counts those that have failed, and Failure says why the last one has.
+	// Attempt counts the failed attempts, and Failure says why the last one failed.
 	Attempt int    `json:"attempt,omitempty"`
 	Failure string `json:"failure,omitempty"`
 	// Back sends a stopover to Request.From, because only the node that it is on can take the pod.
@@ -117,7 +121,7 @@ type Move struct {
 	Next types.UID `json:"next,omitempty"` // this attempt's replacement
 }
 
-// Arrival is the note of a pod that is Arriving.
+// Arrival is the annotation of a pod that is Arriving.
 type Arrival struct {
 	Request
 	Replaces types.UID `json:"replaces"`
@@ -134,7 +138,7 @@ type Failure struct {
 	NoPlace bool      `json:"no_place,omitempty"` // the scheduler has found no node
 }
 
-// Outcome is the note of a pod whose move is over.
+// Outcome is the annotation of a pod whose move is over.
 type Outcome struct {
 	Evicted bool      `json:"evicted,omitempty"`
 	Name    string    `json:"name"` // Request.Name
@@ -152,7 +156,7 @@ func Read[T any](p *core.Pod, note string) (v T) {
 	return v
 }
 
-// Text returns an annotation's.
+// Text encodes a value for an annotation.
 func Text(v any) string {
 	b, _ := json.Marshal(v) // these types cannot fail
 	return string(b)
@@ -161,7 +165,7 @@ func Text(v any) string {
 // hashLabel tells the ReplicaSets of a Deployment apart.
 const hashLabel = "pod-template-hash"
 
-// NewMove returns the note that makes a pod leave.
+// NewMove returns the annotation that makes a pod leave.
 func NewMove(p *core.Pod, to string, evicted bool, now time.Time) Move {
 	m := Move{Request: Request{Evicted: evicted, To: to, From: p.Spec.NodeName, Name: p.Name, Owners: p.OwnerReferences}, Since: now}
 	if owner := meta.GetControllerOf(p); owner != nil && owner.Kind == "ReplicaSet" {
@@ -203,7 +207,7 @@ func IsStopover(p *core.Pod) bool { return p.Annotations[ReservesNote] != "" }
 // IsOpen reports whether a replacement has passed its Gate.
 func IsOpen(p *core.Pod) bool { return Condition(p, Gate).Status == core.ConditionTrue }
 
-// Condition returns the zero value if the pod lacks it.
+// Condition returns a pod's condition of the given type, or the zero value.
 func Condition(p *core.Pod, kind core.PodConditionType) core.PodCondition {
 	for _, c := range p.Status.Conditions {
 		if c.Type == kind {

@@ -175,8 +175,8 @@ func probesOf(c core.Container) (all workload.Probes) {
 	return all
 }
 
-// Names returns those of the workloads that go into a replacement, which tell its attempt from all others. p is that pod or
-// the one that it replaces.
+// Names returns the names of the workloads that move into a replacement. They are unique to one attempt. p is the
+// replacement or the pod that it replaces.
 func Names(p *core.Pod, next string) (names []string) {
 	for i, c := range Running(p) {
 		names = append(names, strings.TrimRight(fmt.Sprintf("pod-%.13s-%d-%.40s", next, i, c.Name), "-"))
@@ -184,7 +184,7 @@ func Names(p *core.Pod, next string) (names []string) {
 	return names
 }
 
-// named matches one of Names, and in it the name of its container.
+// named matches a workload name from Names, and captures the name of its container.
 var named = regexp.MustCompile(`(?:workload )?pod-[0-9a-f-]{13}-\d+-([a-z0-9-]+)`)
 
 // Plain returns one of drover's messages with containers in place of their workloads. Its commands stay as they are.

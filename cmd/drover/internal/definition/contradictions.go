@@ -10,7 +10,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// contradictions returns what the definitions of a file cannot have at the same time.
+// contradictions returns the conflicts between the definitions in one file.
 func (f File) contradictions() (problems []string) {
 	groups := map[string]bool{}
 	for _, g := range f.Groups {

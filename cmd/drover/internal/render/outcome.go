@@ -8,7 +8,7 @@ import (
 	"drover/cmd/drover/internal/definition"
 )
 
-// Outcome is what has become of one definition, or of an update.
+// Outcome is the result of applying one definition, or of an update.
 type Outcome definition.Outcome
 
 // WriteText implements View.

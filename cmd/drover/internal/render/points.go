@@ -302,8 +302,8 @@ func (v PointProgress) block() []string {
 	return lines
 }
 
-// HasPoint reports whether a workload has a complete restore point, by the word of its host and of one that keeps it, and
-// whether its host has confirmed the lease, if any.
+// HasPoint reports whether a workload has a complete restore point, according to both its own host and a host that
+// stores the point, and whether its host has confirmed the lease, if any.
 func HasPoint(w api.Workload) bool {
 	p := w.Status.Points
 	return p != nil && !p.Newest.IsZero() && w.Newest != nil &&

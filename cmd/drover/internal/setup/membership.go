@@ -13,7 +13,7 @@ import (
 	"drover/transfer/link"
 )
 
-// Membership is what a cluster says of a machine that has an identity.
+// Membership says whether a cluster still accepts a machine that has joined it.
 type Membership int
 
 // The values of Membership.
