@@ -47,7 +47,7 @@ func checkPids(r *records.Record) hooks.Restore {
 
 // pidNamespace returns the hook that makes the pid namespace, if r plans one, and corrects the tree's pid files.
 func pidNamespace(h *resources.Host, r *records.Record) hooks.Restore {
-	t := pidns.Tree{Unseen: h.Drill}
+	t := pidns.Tree{Hidden: h.Drill}
 	var ns *pidns.Namespace
 	return hooks.Restore{
 		Name: hooks.PidNamespace,

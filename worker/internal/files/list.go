@@ -106,7 +106,7 @@ func (l List) Distinct() List {
 func (l List) In(c *volumes.Common) List {
 	for i, d := range l {
 		if d.Volume != nil && c.Shares(d.Host) {
-			l[i].inner, l[i].again = slices.Concat(d.inner, c.Inside(d.Host)), d.again || c.Borrows(d.Host)
+			l[i].inner, l[i].again = slices.Concat(d.inner, c.Inside(d.Host)), d.again || c.SentByOther(d.Host)
 		}
 	}
 	return l

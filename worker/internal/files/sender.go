@@ -73,21 +73,21 @@ func (s *Sender) External() (all []string) {
 
 // Pass writes to out what has changed in the directories and the tmpfs mounts. pids lists the tree's processes. The
 // longest file of the result has the path at which the tree sees it.
-func (s *Sender) Pass(ctx context.Context, list List, pids func() []int, look mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
+func (s *Sender) Pass(ctx context.Context, list List, pids func() []int, opts mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	memory := s.mounts()
-	look.Writers = mirror.FindWriters(look.When, memory.watched(), pids)
+	opts.Writers = mirror.FindWriters(opts.When, memory.watched(), pids)
 	if layer, has := list.Find(Layer); has {
-		look.Writers.InLayer(layer.Host, pids())
+		opts.Writers.InLayer(layer.Host, pids())
 	}
 	all, err := list.Open()
 	if err == nil {
 		var own []mirror.Volume
-		own, err = memory.volumes(look.Last)
+		own, err = memory.volumes(opts.Last)
 		all = append(all, own...)
 	}
 	defer CloseAll(all)
 	if err == nil {
-		found, err = s.source.Pass(ctx, all, look, out)
+		found, err = s.source.Pass(ctx, all, opts, out)
 	}
 	if f := &found.Longest; f.Path != "" {
 		d, listed := list.Find(f.Volume)
@@ -100,24 +100,24 @@ func (s *Sender) Pass(ctx context.Context, list List, pids func() []int, look mi
 }
 
 // Ask asks the other end of conn for earlier versions of the files, as mirror.Source.Ask does.
-func (s *Sender) Ask(ctx context.Context, list List, lend func(need int64) int64, conn io.ReadWriter) (int64, error) {
+func (s *Sender) Ask(ctx context.Context, list List, reserve func(need int64) int64, conn io.ReadWriter) (int64, error) {
 	all, err := list.Open()
 	defer CloseAll(all)
 	if err != nil {
 		return 0, err
 	}
-	return s.source.Ask(ctx, all, lend, conn)
+	return s.source.Ask(ctx, all, reserve, conn)
 }
 
 // CopyOnce streams a full copy of unchanging directories to apply.
 func CopyOnce(ctx context.Context, from []mirror.Volume, apply func(in io.Reader) error) error {
 	source := mirror.NewSource()
 	defer source.Close()
-	look := mirror.PassOptions{
+	opts := mirror.PassOptions{
 		When: mirror.Still, Last: true, Writers: mirror.FindWriters(mirror.Still, nil, func() []int { return nil }),
 		Lend: func(int64) int64 { return 0 }, // there is no second pass
 	}
-	return Pipe(func(out io.Writer) error { _, err := source.Pass(ctx, from, look, out); return err }, apply)
+	return Pipe(func(out io.Writer) error { _, err := source.Pass(ctx, from, opts, out); return err }, apply)
 }
 
 // Pipe streams what send writes to apply, and returns the error of the one that failed first.

@@ -39,19 +39,19 @@ const settledAfter = 100 * time.Millisecond
 // WholeSender sends files whole, as a host of the first release takes them. Its zero value is ready.
 type WholeSender struct {
 	Now  func() time.Time // nil is time.Now
-	seen map[fileKey]signature
+	sent map[fileKey]signature
 }
 
 // Pass calls f for each file of the output and the volumes that has changed since the last pass. It remembers only the
 // files that f accepted, so the next pass makes up for a failed one. Sockets are skipped, because CRIU recreates them.
 func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids func() []int, f func(CarriedFile, io.Reader) error) error {
-	if s.seen == nil {
-		s.seen = map[fileKey]signature{}
+	if s.sent == nil {
+		s.sent = map[fileKey]signature{}
 	}
 	if s.Now == nil {
 		s.Now = time.Now
 	}
-	c := carrier{seen: s.seen, send: f, mapped: mappedFiles(pids()), now: s.Now, opener: filelock.Sparing(pids)}
+	c := carrier{sent: s.sent, send: f, mapped: mappedFiles(pids()), now: s.Now, opener: filelock.Sparing(pids)}
 	for _, d := range slices.DeleteFunc(slices.Clone(list), func(d Dir) bool { return d.Number >= Root }) {
 		root, err := d.openRoot()
 		if err == nil {
@@ -66,7 +66,7 @@ func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids fun
 
 // carrier is one pass over a tree's files.
 type carrier struct {
-	seen   map[fileKey]signature
+	sent   map[fileKey]signature
 	mapped map[uint64]bool // inodes mapped writable and shared; their timestamps are unreliable
 	send   func(CarriedFile, io.Reader) error
 	now    func() time.Time
@@ -82,7 +82,7 @@ func (c carrier) volume(ctx context.Context, index int, root *os.Root) error {
 		return err
 	}
 	var missing []string
-	for k := range c.seen {
+	for k := range c.sent {
 		if k.volume == index && !there[k.path] {
 			missing = append(missing, k.path)
 		}
@@ -93,7 +93,7 @@ func (c carrier) volume(ctx context.Context, index int, root *os.Root) error {
 		if err := c.send(CarriedFile{Volume: index, Path: p, Deleted: true}, strings.NewReader("")); err != nil {
 			return err
 		}
-		delete(c.seen, fileKey{index, p})
+		delete(c.sent, fileKey{index, p})
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func (c carrier) restrict(root *os.Root, index int, path string, there map[strin
 		return vanished(err)
 	}
 	key := fileKey{index, path}
-	old, known := c.seen[key]
+	old, known := c.sent[key]
 	st, ok := info.Sys().(*unixStat)
 	if !ok {
 		return nil
@@ -152,9 +152,9 @@ func (c carrier) restrict(root *os.Root, index int, path string, there map[strin
 	if err := c.entry(root, index, path, there); err != nil {
 		return err
 	}
-	if now, known := c.seen[key]; known {
+	if now, known := c.sent[key]; known {
 		now.settled = false
-		c.seen[key] = now
+		c.sent[key] = now
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (c carrier) entry(root *os.Root, index int, path string, there map[string]b
 	}
 	there[path] = true
 	key, now := fileKey{index, path}, signed(st, c.now())
-	if old, known := c.seen[key]; known && old == now && now.settled && !c.mapped[st.Ino] {
+	if old, known := c.sent[key]; known && old == now && now.settled && !c.mapped[st.Ino] {
 		return nil
 	}
 	file := CarriedFile{
@@ -200,7 +200,7 @@ func (c carrier) entry(root *os.Root, index int, path string, there map[string]b
 	if err := c.send(file, content); err != nil {
 		return err
 	}
-	c.seen[key] = now
+	c.sent[key] = now
 	return nil
 }
 

@@ -201,7 +201,7 @@ func TestAMappedFileIsCarriedEvenIfItsTimesStandStill(t *testing.T) {
 	if err := unix.Stat(from+"/mapped", &st); err != nil {
 		t.Fatal(err)
 	}
-	c := carrier{seen: l.seen, now: later, mapped: map[uint64]bool{st.Ino: true}}
+	c := carrier{sent: l.sent, now: later, mapped: map[uint64]bool{st.Ino: true}}
 	var names []string
 	c.send = func(f CarriedFile, _ io.Reader) error { names = append(names, f.Path); return nil }
 	root, err := os.OpenRoot(from)

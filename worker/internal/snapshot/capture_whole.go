@@ -59,7 +59,7 @@ func (c *capture) askManager(ctx context.Context) (err error) {
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
 	if !c.whole.omitted && !r.Spec.Traits().FromImage {
-		c.whole.programs.OwnRoot, c.whole.programs.Seated = r.Place.Root != "", options.FromInside()
+		c.whole.programs.OwnRoot, c.whole.programs.FromInside = r.Place.Root != "", options.FromInside()
 		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
 	return options

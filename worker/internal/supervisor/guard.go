@@ -42,7 +42,7 @@ const askAgainAfter = time.Minute
 // stampOf returns a text that changes with a unit's drop-ins, and with each reload of systemd, which makes the
 // directories of its generators in /run/systemd anew.
 func stampOf(unit string) (stamp string) {
-	for _, path := range []string{dropIn(unit), pinDropIn(unit), filepath.Dir(dropIn(unit)), filepath.Dir(seatDropIn(unit)), "/run/systemd"} {
+	for _, path := range []string{dropIn(unit), pinDropIn(unit), filepath.Dir(dropIn(unit)), filepath.Dir(placeholderDropIn(unit)), "/run/systemd"} {
 		var st unix.Stat_t
 		_ = unix.Lstat(path, &st) // one that is missing has zeros
 		stamp += fmt.Sprintln(st.Ino, st.Ctim)
@@ -89,7 +89,7 @@ func (g *Guard) Repair(ctx context.Context, r Restraint) (changed, runs bool, er
 				return err
 			}
 			g.reloaded = true
-			if u, err = look(ctx, c, name); err != nil {
+			if u, err = inspectUnit(ctx, c, name); err != nil {
 				return err
 			}
 		}
@@ -152,7 +152,7 @@ func (r Restraint) isLoaded(u unit) bool {
 		return slices.ContainsFunc(paths, func(path string) bool { return slices.Contains(u.needsPaths, path) })
 	}
 	name := r.unit()
-	return !u.loaded || slices.Contains(u.dropIns, seatDropIn(name)) || has(pidFile(name)) ||
+	return !u.loaded || slices.Contains(u.dropIns, placeholderDropIn(name)) || has(pidFile(name)) ||
 		(!r.Disarmed || has("!"+dropIn(name), startToken(u.name))) && (!r.Pinned || has(pinToken(u.name)))
 }
 

@@ -166,7 +166,7 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || !strings.HasSuffix(name, ".service") {
 		return w, nil // it is nobody's
 	}
-	u, err := look(ctx, c, name)
+	u, err := inspectUnit(ctx, c, name)
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}

@@ -34,12 +34,12 @@ func makerOf(ctx context.Context, manager, name, own string) ([]container.Findin
 		if s.Name == own || !creates(unitText(s.Name), manager, name) {
 			continue
 		}
-		u, err := look(ctx, c, s.Name)
+		u, err := inspectUnit(ctx, c, s.Name)
 		if err != nil {
 			return nil, err
 		}
 		if u.main != 0 && u.restart != "no" || len(u.triggers) > 0 || u.boots(ctx, c) {
-			return []container.Finding{remark(true, "disable and stop that unit, and run the container with --detach --restart always",
+			return []container.Finding{finding(true, "disable and stop that unit, and run the container with --detach --restart always",
 				"unit %s creates a container %s at each start, which would be a second copy after a move or a recovery", s.Name, name)}, nil
 		}
 	}

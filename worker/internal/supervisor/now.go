@@ -203,7 +203,7 @@ func withUnit(ctx context.Context, name string, f func(*dbus.Conn, unit) error) 
 		return err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, name)
+	u, err := inspectUnit(ctx, c, name)
 	if err != nil {
 		return err
 	}

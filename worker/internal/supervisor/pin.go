@@ -59,7 +59,7 @@ func reloadPin(ctx context.Context, unit string, is bool) error {
 		return err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, unit)
+	u, err := inspectUnit(ctx, c, unit)
 	if err != nil || slices.Contains(u.dropIns, pinDropIn(unit)) == is {
 		return err
 	}

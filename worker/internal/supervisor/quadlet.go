@@ -33,8 +33,8 @@ type quadlet struct {
 	others []string // services that it requires and that are not carried
 }
 
-func lookAtQuadlet(ctx context.Context, c *dbus.Conn, name string) (q quadlet, err error) {
-	if q.unit, err = look(ctx, c, name); err != nil {
+func inspectQuadlet(ctx context.Context, c *dbus.Conn, name string) (q quadlet, err error) {
+	if q.unit, err = inspectUnit(ctx, c, name); err != nil {
 		return q, err
 	}
 	carried := func(path string) bool { return container.MayCarry(name, path) }
@@ -53,7 +53,7 @@ func lookAtQuadlet(ctx context.Context, c *dbus.Conn, name string) (q quadlet, e
 		if !strings.HasSuffix(other, ".service") {
 			continue
 		}
-		u, err := look(ctx, c, other)
+		u, err := inspectUnit(ctx, c, other)
 		switch {
 		case err != nil:
 			return q, err
@@ -102,14 +102,14 @@ func withQuadlet(ctx context.Context, name string, f func(*dbus.Conn, quadlet) e
 		return err
 	}
 	defer c.Close()
-	q, err := lookAtQuadlet(ctx, c, name)
+	q, err := inspectQuadlet(ctx, c, name)
 	if err != nil {
 		return err
 	}
 	return f(c, q)
 }
 
-func remark(refuses bool, fix, format string, args ...any) container.Finding {
+func finding(refuses bool, fix, format string, args ...any) container.Finding {
 	return container.Finding{Refuses: refuses, Mend: fix, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -126,17 +126,17 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 	}
 	err = withQuadlet(ctx, r.Needs.Unit.Name, func(_ *dbus.Conn, q quadlet) error {
 		r.Needs.UnitFiles, r.Needs.UnitPaths = slices.Concat(q.shared, q.own), q.paths
-		r.Remarks = append(r.Remarks, q.remarks(r.Monitor)...)
+		r.Remarks = append(r.Remarks, q.checkSource(r.Monitor)...)
 		return nil
 	})
 	return r, err
 }
 
-// remarks judges the unit of a container with that monitor on its source.
-func (q quadlet) remarks(monitor int) (all []container.Finding) {
+// checkSource judges the unit of a container with that monitor on its source.
+func (q quadlet) checkSource(monitor int) (all []container.Finding) {
 	add := func(applies, refuses bool, fix, what string, names ...string) {
 		if applies {
-			all = append(all, remark(refuses, fix, "the container's unit %s %s%s", q.name, what, strings.Join(names, ", ")))
+			all = append(all, finding(refuses, fix, "the container's unit %s %s%s", q.name, what, strings.Join(names, ", ")))
 		}
 	}
 	const without = "restart it without that"
@@ -153,44 +153,44 @@ func (q quadlet) remarks(monitor int) (all []container.Finding) {
 // CheckContainer checks whether this host's systemd can take over an incoming container's unit.
 func CheckContainer(ctx context.Context, in *workerapi.Container) (all []container.Finding, err error) {
 	if in.Unit.Name != "" && !Booted() {
-		return append(all, remark(true, "choose a target with systemd", "the container belongs to %s, and no systemd runs here", in.Unit.Name)), nil
+		return append(all, finding(true, "choose a target with systemd", "the container belongs to %s, and no systemd runs here", in.Unit.Name)), nil
 	}
 	err = withQuadlet(ctx, in.Unit.Name, func(_ *dbus.Conn, q quadlet) error {
-		all = append(all, q.judge(in))
+		all = append(all, q.checkTarget(in))
 		return nil
 	})
 	return all, err
 }
 
-// judge does that for this host's unit of the name.
-func (q quadlet) judge(in *workerapi.Container) container.Finding {
+// checkTarget does that for this host's unit of the name.
+func (q quadlet) checkTarget(in *workerapi.Container) container.Finding {
 	const install = "install the unit here, as it is on the source, and leave it stopped"
 	switch name := in.Unit.Name; {
 	case q.masked:
-		return remark(true, "systemctl unmask "+name, "%s is masked here", name)
+		return finding(true, "systemctl unmask "+name, "%s is masked here", name)
 	case q.runs():
-		return remark(true, "systemctl stop "+name, "%s runs here already", name)
+		return finding(true, "systemctl stop "+name, "%s runs here already", name)
 	case q.known && filepath.Join(slicePath(q.slice), q.name) != in.Unit.Cgroup:
-		return remark(true, install, "%s is another unit here, or in another slice", name)
+		return finding(true, install, "%s is another unit here, or in another slice", name)
 	case q.known && len(in.UnitFiles) > 0:
-		return remark(false, "compare `systemctl cat "+name+"` on both hosts; remove this one to have the source's come along",
+		return finding(false, "compare `systemctl cat "+name+"` on both hosts; remove this one to have the source's come along",
 			"this host has its own %s, which takes the container over and decides how it is started next", name)
 	case q.known && q.off:
-		return remark(false, "systemctl enable "+name+", after the move", "%s takes the container over, and is not started when this host boots", name)
+		return finding(false, "systemctl enable "+name+", after the move", "%s takes the container over, and is not started when this host boots", name)
 	case q.known:
-		return remark(false, "", "%s takes the container over", name)
+		return finding(false, "", "%s takes the container over", name)
 	case len(in.UnitFiles) == 0:
-		return remark(true, install, "systemd has no %s here, and only Quadlet's units from %s come along, but for templates", name, container.QuadletDir)
+		return finding(true, install, "systemd has no %s here, and only Quadlet's units from %s come along, but for templates", name, container.QuadletDir)
 	case exists(in.UnitFiles[len(in.UnitFiles)-1]):
-		return remark(true, "remove it, or run `systemctl daemon-reload`", "%s is here, and systemd has no %s", in.UnitFiles[len(in.UnitFiles)-1], name)
+		return finding(true, "remove it, or run `systemctl daemon-reload`", "%s is here, and systemd has no %s", in.UnitFiles[len(in.UnitFiles)-1], name)
 	}
 	for _, path := range in.UnitPaths {
 		if !exists(path) {
-			return remark(true, "put it here", "%s needs %s, which is not here", in.Unit.Name, path)
+			return finding(true, "put it here", "%s needs %s, which is not here", in.Unit.Name, path)
 		}
 	}
 	come := slices.DeleteFunc(slices.Clone(in.UnitFiles), exists)
-	return remark(false, "", "%s comes along and takes the container over: %s", in.Unit.Name, strings.Join(come, ", "))
+	return finding(false, "", "%s comes along and takes the container over: %s", in.Unit.Name, strings.Join(come, ", "))
 }
 
 func exists(path string) bool {

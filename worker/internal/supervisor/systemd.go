@@ -100,7 +100,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 		return err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, unit)
+	u, err := inspectUnit(ctx, c, unit)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 			return err
 		}
 	}
-	if u, err = look(ctx, c, unit); err != nil {
+	if u, err = inspectUnit(ctx, c, unit); err != nil {
 		return err
 	}
 	if u.waits { // a restart that is scheduled survives Restart=no, and skips the condition
@@ -134,10 +134,10 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 		return State{}, err
 	}
 	defer c.Close()
-	if err := unseat(ctx, c, unit); err != nil {
+	if err := removePlaceholder(ctx, c, unit); err != nil {
 		return State{}, err
 	}
-	u, err := look(ctx, c, unit)
+	u, err := inspectUnit(ctx, c, unit)
 	if err != nil {
 		return State{}, err
 	}
@@ -161,7 +161,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 		if err := reload(ctx, c); err != nil {
 			return State{}, err
 		}
-		if u, err = look(ctx, c, unit); err != nil {
+		if u, err = inspectUnit(ctx, c, unit); err != nil {
 			return State{}, err
 		}
 	}
@@ -175,7 +175,7 @@ func (systemd) Runs(ctx context.Context, unit string) (main int, runs bool, err 
 		return 0, false, err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, unit)
+	u, err := inspectUnit(ctx, c, unit)
 	return u.main, u.runs(), err
 }
 
@@ -221,7 +221,7 @@ func Unit(ctx context.Context, name string) (path string, err error) {
 	}
 	defer c.Close()
 	name = Systemd(name).Name
-	u, err := look(ctx, c, name)
+	u, err := inspectUnit(ctx, c, name)
 	switch {
 	case err == nil && !u.known:
 		return "", errs.New(errs.NotFound, "there is no unit %s on this host", name).WithNext("list them with `systemctl list-units --type=service`")
@@ -249,42 +249,42 @@ type unit struct {
 	remains bool   // active without a process, by RemainAfterExit=
 	hasJob  bool
 	// leftFirst says that it left the active state before its main process ended, so somebody has stopped it.
-	leftFirst bool
-	began     time.Time
-	restarts  uint32 // by Restart=, since somebody last started it
-	result    string
-	wantedBy  []string
-	file      string
-	main      int
-	seat      int // the main process, if that is a seat; the unit then counts as inactive
-	group     string
-	restart   string
-	watchdog  uint64 // µs, 0 if there is none
-	refused   bool   // a condition, or the assertion of an earlier release, refused its last start
-	dropIns   []string
-	started   []string // units that are started when it ends
-	triggers  []string // sockets, timers and the like that start it
-	sandbox   []string // sandboxOf
-	hardening []string // hardeningOf
-	dirs      []string // dirsOf
-	command   string   // commandLineOf
-	env       []string // variablesOf
-	envFiles  []string // envFilesOf
-	variables []string // variableFilesOf
-	source    string   // the file that it was generated from
-	requires  []string
-	bound     []string // units with which it ends
-	pidFile   string
-	slice     string
-	off       bool // no boot starts it
-	exit      Exit
-	reload    reloading
+	leftFirst   bool
+	began       time.Time
+	restarts    uint32 // by Restart=, since somebody last started it
+	result      string
+	wantedBy    []string
+	file        string
+	main        int
+	placeholder int // the main process, if that is a seat; the unit then counts as inactive
+	group       string
+	restart     string
+	watchdog    uint64 // µs, 0 if there is none
+	refused     bool   // a condition, or the assertion of an earlier release, refused its last start
+	dropIns     []string
+	started     []string // units that are started when it ends
+	triggers    []string // sockets, timers and the like that start it
+	sandbox     []string // sandboxOf
+	hardening   []string // hardeningOf
+	dirs        []string // dirsOf
+	command     string   // commandLineOf
+	env         []string // variablesOf
+	envFiles    []string // envFilesOf
+	variables   []string // variableFilesOf
+	source      string   // the file that it was generated from
+	requires    []string
+	bound       []string // units with which it ends
+	pidFile     string
+	slice       string
+	off         bool // no boot starts it
+	exit        Exit
+	reload      reloading
 
 	needsPaths  []string // needsPathsOf
 	hasOpenFile bool     // this systemd knows OpenFile=
 }
 
-func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
+func inspectUnit(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	general, err := c.GetUnitPropertiesContext(ctx, name)
 	if err != nil {
 		return u, err
@@ -299,7 +299,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.stale, _ = general["NeedDaemonReload"].(bool)
 	u.masked = general["LoadState"] == "masked"
 	u.active = general["ActiveState"] == "active" || general["ActiveState"] == "reloading"
-	u.lookAtRun(general, service)
+	u.inspectRun(general, service)
 	u.dropIns, _ = general["DropInPaths"].([]string)
 	u.started, _ = general["OnSuccess"].([]string)
 	u.triggers, _ = general["TriggeredBy"].([]string)
@@ -322,8 +322,8 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	}
 	u.exit, u.reload, u.hardening = exitOf(service), reloadingOf(service), hardeningOf(service)
 	_, u.hasOpenFile = service["OpenFile"]
-	if u.main != 0 && isSeat(u.main, u.name) {
-		u.seat, u.main, u.active, u.state = u.main, 0, false, "inactive"
+	if u.main != 0 && isPlaceholder(u.main, u.name) {
+		u.placeholder, u.main, u.active, u.state = u.main, 0, false, "inactive"
 	}
 	return u, nil
 }
@@ -335,8 +335,8 @@ func hasFailed(general map[string]any, kind string) bool {
 	return asked != 0 && !passed
 }
 
-// lookAtRun reads how far a unit's start or stop has come.
-func (u *unit) lookAtRun(general, service map[string]any) {
+// inspectRun reads how far a unit's start or stop has come.
+func (u *unit) inspectRun(general, service map[string]any) {
 	u.state, _ = general["ActiveState"].(string)
 	u.waits = general["SubState"] == "auto-restart" || general["SubState"] == "auto-restart-queued"
 	u.remains = general["SubState"] == "exited"
@@ -409,8 +409,8 @@ func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, micro
 		return err
 	}
 	for range 100 {
-		u, err := look(ctx, c, unit)
-		if err != nil || u.watchdog == microseconds || max(u.main, u.seat) != main {
+		u, err := inspectUnit(ctx, c, unit)
+		if err != nil || u.watchdog == microseconds || max(u.main, u.placeholder) != main {
 			return err
 		}
 		if !wait.Sleep(ctx, 10*time.Millisecond) { // systemd says nothing when it has taken a message

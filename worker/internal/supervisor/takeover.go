@@ -74,7 +74,7 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 		return err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, name)
+	u, err := inspectUnit(ctx, c, name)
 	switch {
 	case err != nil:
 		return err
@@ -84,8 +84,8 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 		return errs.New(errs.Conflict, "it runs as process %d", u.main).WithNext("see `systemctl status %s`", name)
 	}
 	_ = writePidFile(u.pidFile, root) // optional: systemd supervises the tree without it
-	if u.seat != 0 {
-		return takeSeat(ctx, c, u, root)
+	if u.placeholder != 0 {
+		return replacePlaceholder(ctx, c, u, root)
 	}
 	file := pidFile(name)
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -110,7 +110,7 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	if err != nil {
 		return err
 	}
-	if u, err = look(ctx, c, name); err == nil && u.main != root {
+	if u, err = inspectUnit(ctx, c, name); err == nil && u.main != root {
 		err = errs.New(errs.Failed, "its start ended as %q, and its main process is %d", how, u.main).WithNext("see `systemctl status %s`", name)
 	}
 	return err
@@ -139,7 +139,7 @@ func (systemd) Offer(ctx context.Context, name string) (Offer, error) {
 		return Offer{}, err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, name)
+	u, err := inspectUnit(ctx, c, name)
 	if err != nil || !u.known || u.masked || u.slice == "" {
 		return Offer{}, err
 	}

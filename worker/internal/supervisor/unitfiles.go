@@ -51,7 +51,7 @@ func (s Service) OwnFiles(ctx context.Context) (all []container.UnitFile, err er
 		return nil, err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, s.Name)
+	u, err := inspectUnit(ctx, c, s.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (s Service) InstallOwnFiles(ctx context.Context, files []container.UnitFile
 		return nil, err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, s.Name)
+	u, err := inspectUnit(ctx, c, s.Name)
 	if err != nil || u.masked || u.runs() {
 		return nil, err
 	}

@@ -87,16 +87,16 @@ func TestABarKeepsTheFileThatTheContainerHasMounted(t *testing.T) {
 	file := c.BlockPath()
 	write(t, file, "db")
 	mounted, _ := os.Stat(file)
-	for _, barred := range []bool{true, true, false, false} {
+	for _, blocked := range []bool{true, true, false, false} {
 		change := manager{}.unblock
-		if barred {
+		if blocked {
 			change = manager{}.BlockStarts
 		}
 		if err := change(c); err != nil {
 			t.Fatal(err)
 		}
-		if now, _ := os.Stat(c.MountSource(file)); container.IsDir(file) != barred || !os.SameFile(mounted, now) {
-			t.Fatalf("barred: %t, wanted %t; or the mounted file is lost", container.IsDir(file), barred)
+		if now, _ := os.Stat(c.MountSource(file)); container.IsDir(file) != blocked || !os.SameFile(mounted, now) {
+			t.Fatalf("barred: %t, wanted %t; or the mounted file is lost", container.IsDir(file), blocked)
 		}
 	}
 	if left, _ := os.ReadDir(c.Home); len(left) != 1 {

@@ -87,7 +87,7 @@ func (manager) Inspect(_ context.Context, name string) (container.Container, err
 			WithNext("use hostAliases instead")
 	}
 	c := t.container()
-	if first, err := proc.Stat(t.pid); err == nil && !t.Dir().Seats(t.id) {
+	if first, err := proc.Stat(t.pid); err == nil && !t.Dir().HasPlaceholder(t.id) {
 		c.Pid, c.Monitor = t.pid, first.Parent
 	}
 	return c, nil
@@ -154,22 +154,22 @@ func (manager) Rearm(_ context.Context, home string) (string, error) {
 	if !filepath.IsAbs(home) || !container.Exists(podDirOf(home)) || container.Exists(filepath.Join(home, placeholder.Gone)) {
 		return "no", nil
 	}
-	if d := placeholder.Dir(home); d.IsSeat() {
+	if d := placeholder.Dir(home); d.IsReplacement() {
 		if err := d.Admit(); err != nil {
 			return "", err
 		}
 	}
-	bar := blockPath(home)
-	if container.IsDir(bar) {
+	block := blockPath(home)
+	if container.IsDir(block) {
 		if err := errs.Except(os.Remove(BlockNote(container.Container{Home: home, Name: filepath.Base(home)})), fs.ErrNotExist); err != nil {
 			return "", err
 		}
-		notes, err := os.ReadDir(bar)
+		notes, err := os.ReadDir(block)
 		if err != nil || slices.ContainsFunc(notes, func(e fs.DirEntry) bool { return filepath.Ext(e.Name()) == ".barred" }) {
 			return "no", err
 		}
 	}
-	return "no", startguard.UnblockFile(bar)
+	return "no", startguard.UnblockFile(block)
 }
 
 // Remove implements container.Mover. Only Kubernetes removes a pod. Until then the container is never started again.

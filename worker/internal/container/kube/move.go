@@ -167,7 +167,7 @@ func (manager) Plan(_ context.Context, inv workerapi.Inventory) (container.Conta
 
 func waitingPlaceholder(uid, name string) (task, error) {
 	found := tasks(func(t task) bool { return t.Says("sandbox-uid") == uid && t.Says("container-name") == name })
-	if len(found) == 0 || found[0].pid == 0 || !found[0].Dir().Seats(found[0].id) || !found[0].Dir().Waits() {
+	if len(found) == 0 || found[0].pid == 0 || !found[0].Dir().HasPlaceholder(found[0].id) || !found[0].Dir().Waits() {
 		return task{}, errs.New(errs.Refused, "no container %s of a replacement pod waits for its tree here", name).WithNext("move it with kubectl drover migrate POD")
 	}
 	return found[0], nil
@@ -216,7 +216,7 @@ func (manager) Import(ctx context.Context, planned container.Container, r contai
 		}
 		created.Renumbered[old.Addr()] = is[i].Addr()
 	}
-	conn, req, err := t.Dir().Meet(ctx)
+	conn, req, err := t.Dir().Connect(ctx)
 	if err != nil {
 		return nil, errs.Wrap(err, "prepare container %s for its tree", planned.Name)
 	}

@@ -94,8 +94,9 @@ const (
 
 // place is what the usher knows of its container.
 type place struct {
-	Usher, Pid int
-	State      string // runc's directory for it
+	Subreaper int    `json:"Usher"`
+	Pid       int    // of the placeholder
+	State     string // runc's directory for it
 }
 
 func (d Dir) place() (p place, err error) {
@@ -121,8 +122,8 @@ func (d Dir) Pid() (int, error) {
 	return p.Pid, err
 }
 
-// ushers reports whether the usher lives.
-func (d Dir) ushers() bool {
+// subreaperLives reports whether the usher lives.
+func (d Dir) subreaperLives() bool {
 	lock, err := os.Open(d.file(lockFile))
 	if err != nil {
 		return false
@@ -133,7 +134,7 @@ func (d Dir) ushers() bool {
 
 // Await waits until the usher has ended, if there is one.
 func (d Dir) Await(ctx context.Context) error {
-	if !wait.Until(ctx, 5*time.Millisecond, func() bool { return !d.ushers() }) {
+	if !wait.Until(ctx, 5*time.Millisecond, func() bool { return !d.subreaperLives() }) {
 		return errs.New(errs.Timeout, "the process that waits for the container's tree has not ended").WithNext("see who has %s open", d.file(lockFile))
 	}
 	return nil

@@ -86,17 +86,17 @@ func (d Dir) role() (r role, is bool) {
 	return r, is
 }
 
-// IsSeat reports whether the wrapper has made the Dir, for a container of a replacement pod.
-func (d Dir) IsSeat() bool { return unix.Access(d.file(roleFile), unix.F_OK) == nil }
+// IsReplacement reports whether the wrapper has made the Dir, for a container of a replacement pod.
+func (d Dir) IsReplacement() bool { return unix.Access(d.file(roleFile), unix.F_OK) == nil }
 
-// Seats reports whether the container with that id was created as a seat, and has not got its tree.
-func (d Dir) Seats(id string) bool {
+// HasPlaceholder reports whether the container with that id was created as a seat, and has not got its tree.
+func (d Dir) HasPlaceholder(id string) bool {
 	r, is := d.role()
 	return is && r.ID == id && !d.runs()
 }
 
 // Waits reports whether the seat can still get a tree.
-func (d Dir) Waits() bool { return d.ushers() }
+func (d Dir) Waits() bool { return d.subreaperLives() }
 
 // answerPod is Dir.answer for any container of a replacement pod.
 func answerPod(c call) (done bool, err error) {
@@ -108,7 +108,7 @@ func answerPod(c call) (done bool, err error) {
 	b, err := ReadBundle(bundle)
 	d := b.Dir()
 	if c.verb() == "create" {
-		if err := errors.Join(err, d.cast(b, id)); err != nil {
+		if err := errors.Join(err, d.create(b, id)); err != nil {
 			return false, err
 		}
 	}
@@ -121,14 +121,14 @@ func answerPod(c call) (done bool, err error) {
 		return false, nil
 	case c.verb() == "start" && r.Skip:
 		return true, d.call()
-	case c.verb() == "exec" && d.ushers():
-		return true, c.pretend(r.Probes)
+	case c.verb() == "exec" && d.subreaperLives():
+		return true, c.fakeExec(r.Probes)
 	}
 	return d.answer(c)
 }
 
-// cast makes the Dir of a container that is being created. That works once.
-func (d Dir) cast(b Bundle, id string) error {
+// create makes the Dir of a container that is being created. That works once.
+func (d Dir) create(b Bundle, id string) error {
 	var all workload.Replacement
 	if d == "" || json.Unmarshal([]byte(b.Annotations[workload.PodAnnotation]), &all) != nil || len(all.Seats) == 0 {
 		return errors.New("this pod has drover's runtime class, but no tree has come for it on this node: delete it")
@@ -141,12 +141,12 @@ func (d Dir) cast(b Bundle, id string) error {
 	} else if err != nil {
 		return err
 	}
-	asked, seated := all.Seats[filepath.Base(string(d))]
-	return errors.Join(writeJSON(d.file(roleFile), role{id, os.Getppid(), !seated, asked}), os.WriteFile(d.file(ticketFile), nil, 0o600))
+	asked, getsTree := all.Seats[filepath.Base(string(d))]
+	return errors.Join(writeJSON(d.file(roleFile), role{id, os.Getppid(), !getsTree, asked}), os.WriteFile(d.file(ticketFile), nil, 0o600))
 }
 
-// pretend answers an exec of a probe or a hook with success. It refuses any other.
-func (c call) pretend(p workload.Probes) error {
+// fakeExec answers an exec of a probe or a hook with success. It refuses any other.
+func (c call) fakeExec(p workload.Probes) error {
 	var process struct{ Args []string }
 	if err := readJSON(c.flag("--process"), &process); err != nil || !p.Has(process.Args) {
 		return errors.New("this pod is moving here, and does not run yet")
@@ -161,14 +161,14 @@ func (c call) pretend(p workload.Probes) error {
 // call wakes an usher that waits.
 func (d Dir) call() error {
 	p, err := d.place()
-	if err != nil || !d.ushers() {
+	if err != nil || !d.subreaperLives() {
 		return errNoTree
 	}
-	return unix.Kill(p.Usher, unix.SIGUSR1)
+	return unix.Kill(p.Subreaper, unix.SIGUSR1)
 }
 
-// Meet calls the usher of a pod's container, and returns its connection, as criushim.Dir.Await does.
-func (d Dir) Meet(ctx context.Context) (*net.UnixConn, criushim.Request, error) {
+// Connect calls the usher of a pod's container, and returns its connection, as criushim.Dir.Await does.
+func (d Dir) Connect(ctx context.Context) (*net.UnixConn, criushim.Request, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -184,11 +184,11 @@ func (d Dir) Admit() error {
 	return errors.Join(durable.Write(filepath.Join(pod, Arrived), nil), durable.Sync(pod), durable.Sync(filepath.Dir(pod)))
 }
 
-// usherPod is the usher of a pod's container.
-func (d Dir) usherPod(ctx context.Context, c call, r role) error {
+// servePod is the usher of a pod's container.
+func (d Dir) servePod(ctx context.Context, c call, r role) error {
 	called := make(chan os.Signal, 1)
 	signal.Notify(called, unix.SIGUSR1)
-	p, err := d.makeSeat(c)
+	p, err := d.makePlaceholder(c)
 	if err == nil && proc.Namespace(p.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
 		_, err = probes.Answer(proc.Path(p.Pid, "ns/net"), r.Probes)
 	}
@@ -199,8 +199,8 @@ func (d Dir) usherPod(ctx context.Context, c call, r role) error {
 		err = errs.WrapAs(errs.Aborted, wait.On(waiting, called), "wait for a tree")
 	}
 	if err == nil && !r.Skip {
-		if conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Usher}); err == nil {
-			return d.replaceSeat(ctx, p, conn)
+		if conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Subreaper}); err == nil {
+			return d.replacePlaceholder(ctx, p, conn)
 		}
 	}
 	if p.Pid != 0 {

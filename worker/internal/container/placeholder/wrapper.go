@@ -59,8 +59,8 @@ func (c call) fail(why error) int {
 	return 1
 }
 
-// asUsher is the first argument of an usher.
-const asUsher = "usher"
+// asSubreaper is the first argument of an usher.
+const asSubreaper = "usher"
 
 // Main takes the place of runc for a container whose Dir exists. args are that directory and runc's arguments. It returns
 // the exit code.
@@ -68,10 +68,10 @@ func Main(args []string) int {
 	switch {
 	case len(args) < 2:
 		return call(nil).fail(errors.New("only a container's shim starts it under this name"))
-	case args[0] == asUsher:
-		return usher(Dir(args[1]), args[2:])
-	case args[0] == asSitter:
-		return sitter(args[1])
+	case args[0] == asSubreaper:
+		return runSubreaper(Dir(args[1]), args[2:])
+	case args[0] == asProbeResponder:
+		return runProbeResponder(args[1])
 	}
 	answer, c := Dir(args[0]).answer, call(args[1:])
 	if args[0] == asPod {
@@ -99,9 +99,9 @@ var (
 func (d Dir) answer(c call) (done bool, err error) {
 	switch c.verb() {
 	case "create":
-		return true, d.startUsher(c)
+		return true, d.startSubreaper(c)
 	case "start": // it must not wait for the verdict: containerd kills a container whose start has been given up
-		if !d.ushers() {
+		if !d.subreaperLives() {
 			err = errNoTree
 		}
 		return true, err
@@ -110,13 +110,13 @@ func (d Dir) answer(c call) (done bool, err error) {
 			err = errNoTree
 		}
 	case "kill", "delete":
-		err = d.callOff()
+		err = d.cancelRestore()
 	}
 	return false, err
 }
 
-// startUsher returns once the container has a seat.
-func (d Dir) startUsher(c call) error {
+// startSubreaper returns once the container has a seat.
+func (d Dir) startSubreaper(c call) error {
 	if err := os.Remove(d.file(ticketFile)); err != nil {
 		return errSecondCopy
 	}
@@ -130,7 +130,7 @@ func (d Dir) startUsher(c call) error {
 		return err
 	}
 	defer ready.Close()
-	cmd := exec.Command("/proc/self/exe", append([]string{asUsher, string(d)}, c...)...)
+	cmd := exec.Command("/proc/self/exe", append([]string{asSubreaper, string(d)}, c...)...)
 	cmd.Args[0], cmd.SysProcAttr = Name, &syscall.SysProcAttr{Setsid: true}
 	if cmd.ExtraFiles = []*os.File{theirs, lock}; c.flag("--console-socket") == "" { // else the shim waits for the end of these
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -150,14 +150,14 @@ func (d Dir) startUsher(c call) error {
 	return nil
 }
 
-// callOff ends a restore that is under way. If the usher has died, it lets the shim see the container end.
-func (d Dir) callOff() error {
+// cancelRestore ends a restore that is under way. If the usher has died, it lets the shim see the container end.
+func (d Dir) cancelRestore() error {
 	p, err := d.place()
 	if err != nil {
 		return nil //nolint:nilerr // there has never been a seat
 	}
-	if d.ushers() {
-		_ = unix.Kill(p.Usher, unix.SIGTERM) // it may have ended
+	if d.subreaperLives() {
+		_ = unix.Kill(p.Subreaper, unix.SIGTERM) // it may have ended
 	}
 	if err := d.Await(context.Background()); err != nil || d.runs() {
 		return err

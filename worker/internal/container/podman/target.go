@@ -147,8 +147,8 @@ func (p manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 		return checks.AsRefusal(err)
 	}
 	found = slices.Concat(info.unfit(ctx, c.Runtime), checks.HostProvides(c), checks.SameSetup(workload.Podman, info.setup(), inv))
-	for _, judge := range []func(context.Context, workerapi.Inventory, podmanInfo) (container.Findings, error){p.checkNames, p.checkNetworks, p.checkImage, p.checkSecrets} {
-		more, err := judge(ctx, inv, info)
+	for _, check := range []func(context.Context, workerapi.Inventory, podmanInfo) (container.Findings, error){p.checkNames, p.checkNetworks, p.checkImage, p.checkSecrets} {
+		more, err := check(ctx, inv, info)
 		if err != nil {
 			return nil, err
 		}

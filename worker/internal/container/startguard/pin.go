@@ -47,8 +47,8 @@ func WritePin(c container.Container) error {
 // pinRules returns the content of the container's pinFile.
 func pinRules(c container.Container) string {
 	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
-	bar := c.BlockPath()
-	return fmt.Sprintf(pinRulesText, quoted(bar), quoted(filepath.Join(bar, "README")), pinFile(c.ID))
+	block := c.BlockPath()
+	return fmt.Sprintf(pinRulesText, quoted(block), quoted(filepath.Join(block, "README")), pinFile(c.ID))
 }
 
 // Unpin undoes Pin.

@@ -16,7 +16,7 @@ func (v *volume) list(e *entry) {
 			v.unlist(n)
 			v.dirs[e.id()] = append(v.dirs[e.id()], n)
 		}
-		*n.listed = listed{e.id(), e.seen(), e.at.UnixNano()-e.stat.Ctim.Nano() <= int64(coarsest), e.watch, n.listed.paths}
+		*n.listed = listed{e.id(), e.statKey(), e.at.UnixNano()-e.stat.Ctim.Nano() <= int64(coarsest), e.watch, n.listed.paths}
 	}
 }
 
@@ -41,7 +41,7 @@ func (v *volume) sameNames() bool {
 		if err := unix.Fstatat(int(v.dir.Fd()), path, &e.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 			return false
 		}
-		if n.listed.fresh || n.listed.id != e.id() || n.listed.seen != e.seen() {
+		if n.listed.fresh || n.listed.id != e.id() || n.listed.statKey != e.statKey() {
 			return false
 		}
 	}
@@ -51,9 +51,9 @@ func (v *volume) sameNames() bool {
 // again checks the few files that can still change in a frozen tree. In the last pass it also gives the copy's root its
 // final attributes.
 func (v *volume) again(ctx context.Context) error {
-	if len(v.look.Writers.late) > 0 {
+	if len(v.opts.Writers.late) > 0 {
 		for _, n := range v.nodes {
-			if !v.look.Writers.late[n.id.number] || len(n.names) == 0 {
+			if !v.opts.Writers.late[n.id.number] || len(n.names) == 0 {
 				continue
 			}
 			e := entry{path: n.names[0]}

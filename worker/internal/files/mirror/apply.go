@@ -100,7 +100,7 @@ func (a *applier) do(r record) (err error) {
 	case doHole:
 		return a.hole(r)
 	}
-	if a.closeFile(); a.top.About == Part && r.Path == "." && r.Do == doDress {
+	if a.closeFile(); a.top.About == Part && r.Path == "." && r.Do == doSetAttributes {
 		return nil
 	}
 	if r.Attributes != nil && (a.fromLayer || a.top.About == Layer) {
@@ -111,7 +111,7 @@ func (a *applier) do(r record) (err error) {
 		return err
 	}
 	defer s.close()
-	if r.Path == "." && r.Do != doDress {
+	if r.Path == "." && r.Do != doSetAttributes {
 		return errs.New(errs.Invalid, "it is the volume's own directory")
 	}
 	if err := a.change(s, r); err != nil {
@@ -133,8 +133,8 @@ func (a *applier) change(s spot, r record) error {
 		return s.makeDir()
 	case doFile:
 		return a.begin(s, r)
-	case doDress:
-		return a.dress(s, r)
+	case doSetAttributes:
+		return a.setOn(s, r)
 	}
 	return errs.New(errs.Invalid, "received an unknown record").WithNext("run the same release of drover on both hosts")
 }
@@ -250,8 +250,8 @@ func (a *applier) hole(r record) error {
 	return nil
 }
 
-// dress sets an entry's attributes. It first creates a new link, fifo or device node.
-func (a *applier) dress(s spot, r record) error {
+// setOn sets an entry's attributes. It first creates a new link, fifo or device node.
+func (a *applier) setOn(s spot, r record) error {
 	if r.Attributes == nil {
 		return errs.New(errs.Invalid, "the record has no attributes")
 	}
@@ -268,7 +268,7 @@ func (a *applier) dress(s spot, r record) error {
 			return err
 		}
 	}
-	return r.dress(s)
+	return r.setOn(s)
 }
 
 // make makes a link, fifo or device node.

@@ -38,7 +38,7 @@ type earlier struct {
 // Ask asks Tell, at the other end of conn, for the block digests of earlier file versions on the target, so that passes
 // send only differences. Call it once, before the first pass. It returns the bytes that the target has. After an error
 // conn must be closed, and the source continues as if the target had none.
-func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) int64, conn io.ReadWriter) (bytes int64, err error) {
+func (s *Source) Ask(ctx context.Context, all []Volume, reserve func(need int64) int64, conn io.ReadWriter) (bytes int64, err error) {
 	w := writer{bufio.NewWriter(conn)}
 	if _, err := w.Write(append([]byte{byte(blocksum.Best())}, s.key[:]...)); err != nil {
 		return 0, err
@@ -77,7 +77,7 @@ func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) in
 			}
 			met[e.id()] = true
 			need := (e.stat.Size + block - 1) / block * int64(len(digest{}))
-			if lend != nil && e.stat.Size >= leastKnown && lend(need) < need {
+			if reserve != nil && e.stat.Size >= leastKnown && reserve(need) < need {
 				continue
 			}
 			number := s.number()

@@ -109,9 +109,9 @@ func sized(get func([]byte) (int, error)) ([]byte, error) {
 	}
 }
 
-// dress applies the attributes to s. The owner comes first, because changing it clears set-id bits and capabilities.
+// setOn applies the attributes to s. The owner comes first, because changing it clears set-id bits and capabilities.
 // The times come last.
-func (a *Attributes) dress(s spot) error {
+func (a *Attributes) setOn(s spot) error {
 	if err := unix.Fchownat(s.dir, s.name, a.UID, a.GID, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return &fs.PathError{Op: "chown", Path: s.name, Err: err}
 	}

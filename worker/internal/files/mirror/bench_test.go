@@ -72,7 +72,7 @@ func BenchmarkManyFiles(b *testing.B) {
 				}
 			}
 			b.StartTimer()
-			p.look(PassOptions{When: Still})
+			p.opts(PassOptions{When: Still})
 			p.pass(Again)
 		}
 	}
@@ -88,7 +88,7 @@ func BenchmarkOneFile(b *testing.B) {
 	p.sh("echo up > log")
 	p.ahead = -time.Hour // it is read each time
 	for b.Loop() {
-		p.look(PassOptions{When: Still})
+		p.opts(PassOptions{When: Still})
 		p.pass(Again)
 	}
 }

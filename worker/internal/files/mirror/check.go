@@ -158,7 +158,7 @@ func (c Checker) item(it *item) error {
 		if err != nil {
 			return err
 		}
-		now, id, err := lookAt(s)
+		now, id, err := inspectItem(s)
 		s.close()
 		if i == 0 {
 			first = id
@@ -174,7 +174,7 @@ func (c Checker) item(it *item) error {
 			return damaged("%s does not have its size of %d bytes", n.path(), it.size)
 		case now.leads != it.leads:
 			return damaged("%s leads elsewhere", n.path())
-		case now.looks != it.looks:
+		case now.attrSum != it.attrSum:
 			return damaged("%s has another owner, mode or extended attribute", n.path())
 		case id != first:
 			return damaged("%s is no longer a link of %s", n.path(), it.path())

@@ -25,13 +25,13 @@ type comparer struct {
 	digests  *blocksum.Summer
 	buffers  []piece
 	out      writer
-	looked   int64 // bytes that were read
+	compared int64 // bytes that were read
 	sent     int64
 	changes  int // data and hole records written
-	room     int // further digests allowed; negative if some were dropped
+	budget   int // further digests allowed; negative if some were dropped
 	longest  File
 	again    bool // the file will be looked at again
-	borrowed bool // the file is a filelock.File that is borrowed
+	sharedFD bool // the file is a filelock.File that is borrowed
 	waiting  int  // buffers that have a piece
 
 	names     int // that were looked at
@@ -68,8 +68,8 @@ func (c *comparer) file(
 	ctx context.Context, f *atrest.File, size int64, parts []cachewatch.Range, has *content,
 ) (holes []cachewatch.Range, err error) {
 	next := extent
-	if c.borrowed {
-		next = borrowedExtent
+	if c.sharedFD {
+		next = sharedExtent
 	} else if size >= worthMapping && f.Plain() && (c.again || len(has.more) > 0) {
 		_ = has.mapped.Cover(f.OS(), size) // else it is read
 	}
@@ -185,11 +185,11 @@ func trimmed(sums []digest) []digest {
 // chunks compares pieces of a file, all at once, and sends what differs in their order.
 func (c *comparer) chunks(f *atrest.File, pieces []piece, has *content) error {
 	if len(pieces) == 1 {
-		c.look(&pieces[0], f, has)
+		c.comparePiece(&pieces[0], f, has)
 	} else {
 		var all sync.WaitGroup
 		for i := range pieces {
-			all.Go(func() { c.look(&pieces[i], f, has) })
+			all.Go(func() { c.comparePiece(&pieces[i], f, has) })
 		}
 		all.Wait()
 	}
@@ -197,7 +197,7 @@ func (c *comparer) chunks(f *atrest.File, pieces []piece, has *content) error {
 		if err := pieces[i].err; err != nil {
 			return err
 		}
-		c.looked += int64(pieces[i].to - pieces[i].from)
+		c.compared += int64(pieces[i].to - pieces[i].from)
 		if pieces[i].same {
 			continue
 		}
@@ -208,8 +208,8 @@ func (c *comparer) chunks(f *atrest.File, pieces []piece, has *content) error {
 	return nil
 }
 
-// look reads a piece unless all of it is as the copy has it.
-func (c *comparer) look(p *piece, f *atrest.File, has *content) {
+// comparePiece reads a piece unless all of it is as the copy has it.
+func (c *comparer) comparePiece(p *piece, f *atrest.File, has *content) {
 	_, _ = f.OS().ReadAt(make([]byte, 1), p.number*chunk+int64(p.from)) // waits for a write in progress; on XFS, reading the mapping does not
 	sums := has.chunk(p.number)
 	if p.same = len(sums) >= (p.to+block-1)/block && p.equal(c.digests, &has.mapped, sums[p.from/block:]); p.same {
@@ -268,7 +268,7 @@ func (c *comparer) differing(p *piece, has *content) error {
 			return err
 		}
 	}
-	if c.room -= len(sums) - len(has.chunk(p.number)); c.room >= 0 {
+	if c.budget -= len(sums) - len(has.chunk(p.number)); c.budget >= 0 {
 		has.set(p.number, sums)
 	}
 	return nil

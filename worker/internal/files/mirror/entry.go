@@ -29,7 +29,7 @@ func (v *volume) entry(ctx context.Context, e *entry) error {
 		v.name(newDirectory(), e.path)
 		return v.say(record{Do: doDir, Path: e.path})
 	}
-	if n.seen != e.seen() {
+	if n.statKey != e.statKey() {
 		return v.shut(e.path)
 	}
 	return nil
@@ -38,11 +38,11 @@ func (v *volume) entry(ctx context.Context, e *entry) error {
 // shut makes a directory of the copy private until its content is complete and it is dressed. Its new owner, mode or
 // ACL may exclude users who could enter it before.
 func (v *volume) shut(path string) error {
-	return v.say(record{Do: doDress, Path: path, Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}})
+	return v.say(record{Do: doSetAttributes, Path: path, Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}})
 }
 
 func (v *volume) say(r record) error {
-	if v.layer && r.Do == doDress {
+	if v.layer && r.Do == doSetAttributes {
 		if err := v.addMarks(r); err != nil {
 			return err
 		}
@@ -59,8 +59,8 @@ func (v *volume) top(e *entry) error {
 		v.names["."], v.open = n, true
 	}
 	switch {
-	case e.after && v.look.Last:
-		n.seen, v.open = seen{}, true
+	case e.after && v.opts.Last:
+		n.statKey, v.open = statKey{}, true
 		return v.directory(e)
 	case !v.open:
 		return nil
@@ -71,17 +71,17 @@ func (v *volume) top(e *entry) error {
 
 // directory dresses a directory after all that is in it, so that its times stay.
 func (v *volume) directory(e *entry) error {
-	n, now := v.names[e.path], e.seen()
-	if n.seen == now && !v.stirred[e.path] && (v.look.When == Again || !n.young) {
+	n, now := v.names[e.path], e.statKey()
+	if n.statKey == now && !v.stirred[e.path] && (v.opts.When == Again || !n.young) {
 		return nil
 	}
-	n.seen = seen{} // if it is away just now, the next pass dresses it
+	n.statKey = statKey{} // if it is away just now, the next pass dresses it
 	a, err := v.attributes(e)
 	if err != nil {
 		return vanished(err)
 	}
-	n.seen, n.young = now, v.young(e)
-	return v.say(record{Do: doDress, Path: e.path, Attributes: a})
+	n.statKey, n.young = now, v.young(e)
+	return v.say(record{Do: doSetAttributes, Path: e.path, Attributes: a})
 }
 
 // attributes reads an entry's attributes. It fails with ENOENT if the running tree has replaced the entry.
@@ -92,7 +92,7 @@ func (v *volume) attributes(e *entry) (*Attributes, error) {
 	}
 	defer s.close()
 	a, err := attributesOf(s, &e.stat)
-	if err == nil && v.look.When == Running {
+	if err == nil && v.opts.When == Running {
 		var now entry
 		if unix.Fstatat(s.dir, s.name, &now.stat, unix.AT_SYMLINK_NOFOLLOW) != nil || now.id() != e.id() {
 			return nil, unix.ENOENT
@@ -156,13 +156,13 @@ func (v *volume) fresh(ctx context.Context, e *entry) error {
 
 // mayHaveChanged reports whether a node must be looked at.
 func (v *volume) mayHaveChanged(e *entry, n *node) bool {
-	if n.seen != e.seen() {
+	if n.statKey != e.statKey() {
 		return true
 	}
-	switch writers := v.look.Writers; {
+	switch writers := v.opts.Writers; {
 	case n.kind != unix.S_IFREG:
-		return n.young && v.look.When != Again
-	case v.look.When == Again:
+		return n.young && v.opts.When != Again
+	case v.opts.When == Again:
 		return writers.late[e.stat.Ino]
 	default:
 		return n.young || n.written || v.always || writers.files[e.stat.Ino] || writers.late[e.stat.Ino]
@@ -183,7 +183,7 @@ func (v *volume) changed(ctx context.Context, e *entry, n *node, fresh bool) err
 	}
 	n.link = a.Link
 	v.met(e, n, fresh)
-	return v.say(record{Do: doDress, Path: e.path, New: fresh, Attributes: a})
+	return v.say(record{Do: doSetAttributes, Path: e.path, New: fresh, Attributes: a})
 }
 
 // met notes that the copy has a node as it was when the entry was looked at.
@@ -192,12 +192,12 @@ func (v *volume) met(e *entry, n *node, fresh bool) {
 		v.nodes[n.id] = n
 		v.name(n, e.path)
 	}
-	n.seen, n.young, n.pass = e.seen(), v.young(e), v.passes
+	n.statKey, n.young, n.pass = e.statKey(), v.young(e), v.passes
 }
 
 // file carries the blocks of a file that the copy does not have.
 func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error {
-	opened, err := reopen(v.dir, e, v.look.Writers.opener)
+	opened, err := reopen(v.dir, e, v.opts.Writers.opener)
 	f := opened.File
 	if f == nil || err != nil {
 		return err // another file has the name by now, which the next pass finds
@@ -212,9 +212,9 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	if !in.Plain() {
 		e.stat.Size = atrest.SizeOf(e.stat.Size)
 	}
-	was, young, changes := n.seen, n.young, v.out.changes
+	was, young, changes := n.statKey, n.young, v.out.changes
 	v.met(e, n, fresh)
-	n.written = v.look.Writers.files[e.stat.Ino]
+	n.written = v.opts.Writers.files[e.stat.Ino]
 	if err := v.say(record{Do: doFile, Path: e.path, New: fresh, Size: e.stat.Size}); err != nil {
 		return err
 	}
@@ -225,8 +225,8 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	}
 	v.source.kept -= n.content.size()
 	n.content.cut(e.stat.Size)
-	v.out.room = v.source.most - v.source.kept - n.content.size()
-	v.out.again, v.out.borrowed = v.look.When == Running && (n.young || n.written || v.always), opened.Shared
+	v.out.budget = v.source.most - v.source.kept - n.content.size()
+	v.out.again, v.out.sharedFD = v.opts.When == Running && (n.young || n.written || v.always), opened.Shared
 	begun := time.Now()
 	holes, err := v.out.file(ctx, in, e.stat.Size, v.toRead(f, e.stat.Size, n), &n.content)
 	if n.watch != nil {
@@ -238,16 +238,16 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	if err != nil {
 		return err
 	}
-	if n.unknown = v.out.room < 0; n.unknown {
+	if n.unknown = v.out.budget < 0; n.unknown {
 		n.content.forget()
 	}
 	v.source.kept += n.content.size()
-	if !fresh && !young && was == n.seen && v.out.changes == changes {
+	if !fresh && !young && was == n.statKey && v.out.changes == changes {
 		return nil
 	}
 	a, err := attributesOfOpen(f, &e.stat)
 	if err != nil {
 		return err
 	}
-	return v.say(record{Do: doDress, Path: e.path, Attributes: a})
+	return v.say(record{Do: doSetAttributes, Path: e.path, Attributes: a})
 }

@@ -72,7 +72,7 @@ func (v *volume) listen(ctx context.Context, all []entry) {
 	for id, e := range large {
 		open := func() *os.File {
 			e := e                                           // reopen changes it
-			f, _ := reopen(v.dir, &e, v.look.Writers.opener) // the pass meets the same error
+			f, _ := reopen(v.dir, &e, v.opts.Writers.opener) // the pass meets the same error
 			return f.File
 		}
 		if w := ev.watch(id, open); w != nil {
@@ -104,7 +104,7 @@ func (ev *events) watch(id inode, open func() *os.File) *cachewatch.File {
 func (v *volume) toRead(f *os.File, size int64, n *node) []cachewatch.Range {
 	before := n.watch
 	if n.watch = v.events.files[n.id]; n.watch != nil {
-		if parts := n.watch.Take(f, size, v.look.When != Running); n.watch == before && !n.unknown {
+		if parts := n.watch.Take(f, size, v.opts.When != Running); n.watch == before && !n.unknown {
 			return parts
 		}
 	}

@@ -134,8 +134,8 @@ func TestWhatHasOnlyLeftTheCacheIsNotRead(t *testing.T) {
 	for range 5 { // the kernel may drop an event meanwhile
 		x.settle()
 		var cached unix.Cachestat_t
-		look := func() error { return unix.Cachestat(uint(x.fd), &unix.CachestatRange{}, &cached, 0) }
-		if err := errors.Join(x.evicted(look)(), x.scribble(100*block, block)); err != nil {
+		opts := func() error { return unix.Cachestat(uint(x.fd), &unix.CachestatRange{}, &cached, 0) }
+		if err := errors.Join(x.evicted(opts)(), x.scribble(100*block, block)); err != nil {
 			t.Fatal(err)
 		}
 		found = x.pass(Still)

@@ -99,7 +99,7 @@ func (v *volume) following() bool { return v.follower != nil && !v.scanned }
 // survey returns the entries that may differ from the copy, with the directories that lead to them, and the names of
 // the copy that are gone.
 func (v *volume) survey(ctx context.Context, what Volume) (all []entry, gone []string, err error) {
-	if v.look.When == Running && v.follower == nil && !v.scanned && v.key == nil && !what.Watched && !what.Picked && !v.always {
+	if v.opts.When == Running && v.follower == nil && !v.scanned && v.key == nil && !what.Watched && !what.Picked && !v.always {
 		begun := time.Now()
 		if all, err = scanUpTo(ctx, what.Dir, what.Skip, v.source.least.entries); !errors.Is(err, errMany) {
 			return all, v.missing(all), err
@@ -115,7 +115,7 @@ func (v *volume) survey(ctx context.Context, what Volume) (all []entry, gone []s
 		}
 		v.scanned, v.out.scanned = true, err
 	}
-	if v.look.When == Running {
+	if v.opts.When == Running {
 		v.follower.close()
 		v.follower = nil
 	}
@@ -180,10 +180,10 @@ func (v *volume) suspects() (s suspects, complete bool) {
 			f.recent[number] = now
 		}
 	}
-	for number := range v.look.Writers.files {
+	for number := range v.opts.Writers.files {
 		v.suspect(s, number)
 	}
-	if v.look.When == Running && !v.events.failed {
+	if v.opts.When == Running && !v.events.failed {
 		for number := range f.large {
 			v.suspect(s, number)
 		}
@@ -221,7 +221,7 @@ func (v *volume) followUp(all []entry) {
 			f.large[e.stat.Ino] = true
 		}
 	}
-	if v.look.When == Running {
+	if v.opts.When == Running {
 		f.watch.retain(func(number uint64) bool { return len(v.dirs[inode{f.id.device, number}]) > 0 })
 	}
 }
@@ -229,7 +229,7 @@ func (v *volume) followUp(all []entry) {
 // settled reports whether the copy has an entry as it is, and a further change would give it another ctime.
 func (v *volume) settled(e *entry) bool {
 	n := v.names[e.path]
-	return n != nil && n.seen == e.seen() && !n.young && !n.written && (n.kind == unix.S_IFDIR || n == v.nodes[e.id()])
+	return n != nil && n.statKey == e.statKey() && !n.young && !n.written && (n.kind == unix.S_IFDIR || n == v.nodes[e.id()])
 }
 
 // statAfterWrites waits for a write that is under way, and then looks at the file. A write sets the ctime when it

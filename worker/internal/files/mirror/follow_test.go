@@ -57,7 +57,7 @@ func (p *pair) rest() {
 // freeze makes the passes of a freeze, compares, and returns how many names they have looked at.
 func (p *pair) freeze(what string) int {
 	p.Helper()
-	names := p.look(PassOptions{When: Still}).Names + p.pass(Again).Names
+	names := p.opts(PassOptions{When: Still}).Names + p.pass(Again).Names
 	p.equal(what)
 	return names
 }

@@ -25,9 +25,9 @@ func FuzzApply(f *testing.F) {
 	}
 	link := &Attributes{Mode: unix.S_IFLNK | 0o777, Link: "../outside"}
 	file := &Attributes{Mode: unix.S_IFREG | 0o4755, Extended: map[string][]byte{"user.x": []byte("y")}}
-	seed(record{Do: doDress, Path: "link", New: true, Attributes: link}, record{Do: doFile, Path: "link/secret"}, record{Do: doData})
-	seed(record{Do: doDress, Path: "link", New: true, Attributes: link}, record{Do: doDress, Path: "link", Attributes: file})
-	seed(record{Do: doFile, Path: "a", New: true, Size: 9}, record{Do: doHole, Size: 9}, record{Do: doDress, Path: "a", Attributes: file}, record{Do: doEnd})
+	seed(record{Do: doSetAttributes, Path: "link", New: true, Attributes: link}, record{Do: doFile, Path: "link/secret"}, record{Do: doData})
+	seed(record{Do: doSetAttributes, Path: "link", New: true, Attributes: link}, record{Do: doSetAttributes, Path: "link", Attributes: file})
+	seed(record{Do: doFile, Path: "a", New: true, Size: 9}, record{Do: doHole, Size: 9}, record{Do: doSetAttributes, Path: "a", Attributes: file}, record{Do: doEnd})
 	seed(record{Do: doDir, Path: "d"}, record{Do: doFile, Path: "d/a", New: true}, record{Do: doKeep, Path: "d/a", Number: 1}, record{Do: doDrop, Path: "d"}, record{Do: doPlace, Path: "b", Number: 1})
 	top := f.TempDir()
 	inside, outside := filepath.Join(top, "copy"), filepath.Join(top, "outside")

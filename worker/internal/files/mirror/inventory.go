@@ -31,16 +31,16 @@ const topItem = 1
 
 // item is a file, directory, link or node. Copies that were made by the same passes number them alike.
 type item struct {
-	number uint64
-	kind   uint32
-	names  []name           // a directory has one, the top none
-	in     map[string]*item // of a directory
-	leads  string           // a link's target or a node's device
-	looks  [16]byte         // digest of the owner, the mode and the extended attributes
-	dated  bool             // it was not changed since it was dressed
-	mtime  int64            // in seconds: some file systems keep no more
-	size   int64
-	sums   atrest.Sums
+	number  uint64
+	kind    uint32
+	names   []name           // a directory has one, the top none
+	in      map[string]*item // of a directory
+	leads   string           // a link's target or a node's device
+	attrSum [16]byte         // digest of the owner, the mode and the extended attributes
+	dated   bool             // it was not changed since it was dressed
+	mtime   int64            // in seconds: some file systems keep no more
+	size    int64
+	sums    atrest.Sums
 }
 
 // name is an entry of a directory.
@@ -119,12 +119,12 @@ func (v *Inventory) rename(n name, it *item) {
 
 // create notes a new name, with the attributes that it has at s.
 func (v *Inventory) create(n name, s spot) (*item, error) {
-	now, _, err := lookAt(s)
+	now, _, err := inspectItem(s)
 	if err != nil {
 		return nil, err
 	}
 	it := v.add(v.last+1, now.kind)
-	it.leads, it.looks = now.leads, now.looks
+	it.leads, it.attrSum = now.leads, now.attrSum
 	v.link(n, it)
 	v.touched[it] = struct{}{}
 	return it, nil
@@ -137,8 +137,8 @@ func (v *Inventory) undate(it *item) {
 	}
 }
 
-// lookAt describes what is at a spot, but for its names and sums.
-func lookAt(s spot) (it item, id inode, err error) {
+// inspectItem describes what is at a spot, but for its names and sums.
+func inspectItem(s spot) (it item, id inode, err error) {
 	var st unix.Stat_t
 	if err := unix.Fstatat(s.dir, s.name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return it, id, err
@@ -154,7 +154,7 @@ func lookAt(s spot) (it item, id inode, err error) {
 		}
 	}
 	sum := sha256.Sum256(b)
-	it = item{kind: st.Mode & unix.S_IFMT, leads: a.Link, looks: [16]byte(sum[:]), mtime: st.Mtim.Sec}
+	it = item{kind: st.Mode & unix.S_IFMT, leads: a.Link, attrSum: [16]byte(sum[:]), mtime: st.Mtim.Sec}
 	switch it.kind {
 	case unix.S_IFREG:
 		if it.size = atrest.SizeOf(st.Size); !atrest.IsSize(st.Size) {
@@ -260,21 +260,21 @@ func (a *applier) note(s spot, r record) error {
 		v.link(kept, nil)
 	case r.Do == doKeep && it != nil && it.kind != unix.S_IFDIR:
 		v.link(kept, it)
-	case r.Do == doDress && r.New:
+	case r.Do == doSetAttributes && r.New:
 		if it, err = v.create(n, s); err == nil {
-			err = v.dressed(it, s)
+			err = v.noteAttributes(it, s)
 		}
-	case r.Do == doDress && it != nil:
-		err = v.dressed(it, s)
+	case r.Do == doSetAttributes && it != nil:
+		err = v.noteAttributes(it, s)
 	default:
 		err = unlisted(r.Path)
 	}
 	return err
 }
 
-// dressed notes the attributes that were just set, as the file system has taken them.
-func (v *Inventory) dressed(it *item, s spot) error {
-	now, _, err := lookAt(s)
-	it.looks, it.mtime, it.dated, v.touched[it] = now.looks, now.mtime, true, struct{}{}
+// noteAttributes notes the attributes that were just set, as the file system has taken them.
+func (v *Inventory) noteAttributes(it *item, s spot) error {
+	now, _, err := inspectItem(s)
+	it.attrSum, it.mtime, it.dated, v.touched[it] = now.attrSum, now.mtime, true, struct{}{}
 	return err
 }

@@ -33,7 +33,7 @@ func appendItem(b []byte, it *item) []byte {
 		dated = 1
 	}
 	b = appendNumbers(b, entryItem, it.number, dated, uint64(it.mtime), uint64(it.size))
-	return appendText(appendText(b, string(it.looks[:])), it.leads)
+	return appendText(appendText(b, string(it.attrSum[:])), it.leads)
 }
 
 func appendSum(b []byte, it *item, segment int64) []byte {
@@ -114,7 +114,7 @@ func (v *Inventory) decode(in *decoder) bool {
 		v.rename(name{it, base}, below)
 	case what == entryItem:
 		it.dated, it.mtime, it.size = in.number() != 0, int64(in.number()), int64(in.number())
-		copy(it.looks[:], in.text())
+		copy(it.attrSum[:], in.text())
 		it.leads = in.text()
 	case what == entrySum:
 		it.sums.Set(int64(in.number()), atrest.Sum{in.number(), in.number()})

@@ -13,9 +13,9 @@ import (
 // beyondAll is an offset at which a search for data fails, and so leaves the file's offset alone.
 const beyondAll = math.MaxInt64
 
-// borrowedExtent is extent for a file whose offset belongs to the holder of a lease, and must not move. It takes a
+// sharedExtent is extent for a file whose offset belongs to the holder of a lease, and must not move. It takes a
 // chunk of zeros in a sparse file for a hole.
-func borrowedExtent(f *os.File, at, size int64) (data, end int64, err error) {
+func sharedExtent(f *os.File, at, size int64) (data, end int64, err error) {
 	_, _ = unix.Seek(int(f.Fd()), beyondAll, unix.SEEK_DATA) // waits for a write in progress, as extent does
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil || st.Blocks*512 >= size {

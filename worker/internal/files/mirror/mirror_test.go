@@ -77,9 +77,9 @@ func (p *pair) watched() {
 }
 
 // pass makes a pass and applies it.
-func (p *pair) pass(when When) Found { return p.look(PassOptions{When: when, Last: when != Running}) }
+func (p *pair) pass(when When) Found { return p.opts(PassOptions{When: when, Last: when != Running}) }
 
-func (p *pair) look(l PassOptions) Found {
+func (p *pair) opts(l PassOptions) Found {
 	p.Helper()
 	v, err := p.volume(p.from)
 	if err != nil {

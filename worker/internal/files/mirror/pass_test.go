@@ -119,7 +119,7 @@ func TestACopyIsNobodyElsesUntilAllIsThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, l := range []PassOptions{{}, {}, {When: Still}, {When: Again, Last: true}, {}, {When: Still, Last: true}, {When: Still}} {
-		p.look(l)
+		p.opts(l)
 		info, err := os.Stat(p.to)
 		if err != nil {
 			t.Fatal(err)
@@ -184,7 +184,7 @@ func TestDigestsTakeNoMoreMemoryThanTheyMay(t *testing.T) {
 	} {
 		p.sh(step.script)
 		taken := func() int64 { return int64(p.source.kept * len(digest{})) }
-		found := p.look(PassOptions{When: Still, Last: true, Lend: func(int64) int64 { return most - taken() }})
+		found := p.opts(PassOptions{When: Still, Last: true, Lend: func(int64) int64 { return most - taken() }})
 		if taken() > most || taken() < most/2 {
 			t.Errorf("%s: digests take %d bytes", step.script, taken())
 		}
@@ -203,13 +203,13 @@ func TestOnlyAVolumesFilesAreChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	was := p.differencesOf(outside)
-	dress := &Attributes{Mode: unix.S_IFREG | 0o777}
+	setOn := &Attributes{Mode: unix.S_IFREG | 0o777}
 	for _, r := range []record{
 		{Do: doFile, Path: "../outside/x", New: true}, {Do: doFile, Path: "/etc/x", New: true}, {Do: doFile, Path: "a/../../outside/x", New: true},
 		{Do: doFile, Path: "", New: true}, {Do: doFile, Path: "out/x", New: true}, {Do: doFile, Path: "out/kept"}, {Do: doFile, Path: "out"},
 		{Do: doDir, Path: "out/x"}, {Do: doDrop, Path: "out/kept"}, {Do: doDrop, Path: "."}, {Do: doDrop, Path: ""}, {Do: doDrop, Path: ".."},
 		{Do: doKeep, Path: "out/kept", Number: 1}, {Do: doPlace, Path: "out/x", Number: 1}, {Do: doPlace, Path: "x", Number: 7},
-		{Do: doDress, Path: "out/kept", Attributes: dress}, {Do: doDress, Path: "file"}, {Do: doDress, Path: "x", New: true, Attributes: dress},
+		{Do: doSetAttributes, Path: "out/kept", Attributes: setOn}, {Do: doSetAttributes, Path: "file"}, {Do: doSetAttributes, Path: "x", New: true, Attributes: setOn},
 		{Do: doDrop, Path: "lost+found/x"}, {Do: doFile, Path: "lost+found", New: true}, {Do: doFile, Path: strings.Repeat("a/", 3000) + "b", New: true},
 		{Do: doData, Size: 1}, {Do: doHole, Size: 1}, {Do: "burn", Path: "file"}, {Do: doVolume, Volume: 7},
 		{Do: doFile, Path: "file", Size: -1},

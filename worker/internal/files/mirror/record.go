@@ -15,16 +15,16 @@ import (
 
 // Record types.
 const (
-	doVolume = "volume" // select a volume; New marks its first pass
-	doKeep   = "keep"   // link Path to the temporary name Number
-	doDrop   = "drop"   // remove Path recursively
-	doPlace  = "place"  // rename the temporary name Number to Path
-	doDir    = "dir"    // ensure a directory at Path
-	doFile   = "file"   // open Path with Size bytes for doData and doHole; New creates it
-	doData   = "data"   // Size bytes follow, which belong at At
-	doHole   = "hole"   // punch a hole of Size bytes at At
-	doDress  = "dress"  // set Path's attributes; New first creates a link, fifo or device node
-	doEnd    = "end"    // the pass is over
+	doVolume        = "volume" // select a volume; New marks its first pass
+	doKeep          = "keep"   // link Path to the temporary name Number
+	doDrop          = "drop"   // remove Path recursively
+	doPlace         = "place"  // rename the temporary name Number to Path
+	doDir           = "dir"    // ensure a directory at Path
+	doFile          = "file"   // open Path with Size bytes for doData and doHole; New creates it
+	doData          = "data"   // Size bytes follow, which belong at At
+	doHole          = "hole"   // punch a hole of Size bytes at At
+	doSetAttributes = "dress"  // set Path's attributes; New first creates a link, fifo or device node
+	doEnd           = "end"    // the pass is over
 )
 
 // record is one step that brings the copy up to date. Records go over the wire as JSON, each after its length.

@@ -133,7 +133,7 @@ func (s *Source) Pass(ctx context.Context, all []Volume, l PassOptions, out io.W
 		clear(s.buffers)
 	}
 	return Found{
-		Looked: c.looked, Sent: c.sent, Names: c.names, Longest: c.longest,
+		Looked: c.compared, Sent: c.sent, Names: c.names, Longest: c.longest,
 		NoEvents: c.noEvents, Scanned: c.scanned, Listening: c.listening,
 	}, err
 }
@@ -190,7 +190,7 @@ type volume struct {
 	dir     *os.File
 	key     *atrest.Key
 	out     *comparer
-	look    PassOptions
+	opts    PassOptions
 	layer   bool             // it is a Layer
 	always  bool             // timestamps are unreliable here
 	places  map[string]place // names for content that is kept under a number
@@ -209,7 +209,7 @@ type node struct {
 	id      inode
 	kind    uint32
 	names   []string // a directory has one
-	seen    seen
+	statKey statKey
 	young   bool // a later change could bear the times that were seen
 	written bool // somebody might have written it without a sign when it was looked at
 	unknown bool // its content is not remembered
@@ -226,16 +226,16 @@ func newDirectory() *node {
 
 // listed is how a directory was when its names were read.
 type listed struct {
-	id   inode
-	seen seen
+	id      inode
+	statKey statKey
 	// fresh says that it had been changed so shortly before that a later change could bear the same time.
 	fresh bool
 	watch int32               // as entry.watch
 	paths map[string]struct{} // that the copy has in it
 }
 
-// seen tells whether something may have changed since it was looked at.
-type seen struct {
+// statKey tells whether something may have changed since it was looked at.
+type statKey struct {
 	mode, uid, gid uint32
 	device         uint64
 	size           int64
@@ -247,17 +247,17 @@ type seen struct {
 // the file's lock.
 const settledAfter = time.Second
 
-func (e *entry) seen() seen {
+func (e *entry) statKey() statKey {
 	st := &e.stat
-	return seen{st.Mode, st.Uid, st.Gid, st.Rdev, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
+	return statKey{st.Mode, st.Uid, st.Gid, st.Rdev, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
 }
 
 // young reports whether an entry's ctime is so close to, or after, the listing of writers that a later change might go
 // unnoticed.
 func (v *volume) young(e *entry) bool {
-	at := v.look.Writers.at
-	if !v.look.Since.IsZero() && v.look.Since.Before(at) {
-		at = v.look.Since
+	at := v.opts.Writers.at
+	if !v.opts.Since.IsZero() && v.opts.Since.Before(at) {
+		at = v.opts.Since
 	}
 	return at.UnixNano()-e.stat.Ctim.Nano() <= int64(settledAfter)
 }
@@ -266,20 +266,20 @@ func (v *volume) young(e *entry) bool {
 // and changes the rest.
 func (v *volume) pass(ctx context.Context, what Volume, l PassOptions, out *comparer) (err error) {
 	v.key, v.layer = what.Key, what.About == Layer
-	v.number, v.dir, v.out, v.look, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]place{}, map[string]bool{}, nil
+	v.number, v.dir, v.out, v.opts, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]place{}, map[string]bool{}, nil
 	v.passes++
 	if v.always, err = onTmpfs(what.Dir); err != nil {
 		return err
 	}
 	if v.always && what.Watched {
 		if v.always = l.Writers.lost; v.always && l.When == Again {
-			v.look.When = Still
+			v.opts.When = Still
 		}
 	}
 	if err := v.say(record{Do: doVolume, Volume: what.Number, About: what.About, New: v.passes == 1}); err != nil {
 		return err
 	}
-	if v.look.When == Again && !what.Picked && !v.following() && v.sameNames() {
+	if v.opts.When == Again && !what.Picked && !v.following() && v.sameNames() {
 		return v.again(ctx)
 	}
 	all, gone, err := v.survey(ctx, what)
@@ -292,7 +292,7 @@ func (v *volume) pass(ctx context.Context, what Volume, l PassOptions, out *comp
 		out.listening += time.Since(begun)
 	}
 	out.names += len(all)
-	v.borrow(all)
+	v.reserveMemory(all)
 	v.disown(all)
 	if err := v.keep(all); err != nil {
 		return err
@@ -328,8 +328,8 @@ func (v *volume) sweep() {
 // growth is how many digests are borrowed for what programs write while the files are read: those of a GiB.
 const growth = 1 << 30 / block
 
-// borrow finds out how many digests may be kept once all files have been read.
-func (v *volume) borrow(all []entry) {
+// reserveMemory finds out how many digests may be kept once all files have been read.
+func (v *volume) reserveMemory(all []entry) {
 	need := int64(growth)
 	for i := range all {
 		if e := &all[i]; e.kind() == unix.S_IFREG {
@@ -341,8 +341,8 @@ func (v *volume) borrow(all []entry) {
 	}
 	const size = int64(len(digest{}))
 	bytes := min(max(need, growth)*size, MostMemory)
-	if v.look.Lend != nil {
-		bytes = v.look.Lend(bytes)
+	if v.opts.Lend != nil {
+		bytes = v.opts.Lend(bytes)
 	}
 	v.source.most = int(min(int64(v.source.kept)+bytes/size, MostMemory/size))
 }
@@ -371,7 +371,7 @@ func (v *volume) disown(all []entry) {
 			continue
 		}
 		n := v.known(e)
-		if n == nil || n.seen == e.seen() && !n.young {
+		if n == nil || n.statKey == e.statKey() && !n.young {
 			continue
 		}
 		if a, err := v.attributes(e); err == nil && !n.madeAs(a) {
@@ -381,7 +381,7 @@ func (v *volume) disown(all []entry) {
 }
 
 // madeAs reports whether the copy's link or device node leads where these attributes say.
-func (n *node) madeAs(a *Attributes) bool { return n.link == a.Link && n.seen.device == a.Device }
+func (n *node) madeAs(a *Attributes) bool { return n.link == a.Link && n.statKey.device == a.Device }
 
 // keep links each file that has gained a name to a temporary name in the copy.
 func (v *volume) keep(all []entry) error {

@@ -20,7 +20,7 @@ func Unpack(ctx context.Context, from, to Volume) error {
 		return atrest.AsDamage(err)
 	}
 	u := unpacking{from: from, to: to, first: map[inode]string{}}
-	if err := u.do(record{Do: doDress, Path: ".", Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}}); err != nil {
+	if err := u.do(record{Do: doSetAttributes, Path: ".", Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}}); err != nil {
 		return err
 	}
 	for i := range all {
@@ -70,10 +70,10 @@ func (u *unpacking) do(all ...record) error {
 
 // plan makes a directory or a large file, and notes what else an entry needs.
 func (u *unpacking) plan(e *entry) error {
-	dress := func() error { return u.dress(e) }
+	setOn := func() error { return u.setOn(e) }
 	switch first, met := u.first[e.id()]; {
 	case e.after:
-		u.directories = append(u.directories, dress)
+		u.directories = append(u.directories, setOn)
 		return nil
 	case e.path == ".":
 		return nil
@@ -91,18 +91,18 @@ func (u *unpacking) plan(e *entry) error {
 	create := record{Do: doFile, Path: e.path, Size: size, New: true}
 	switch {
 	case e.kind() != unix.S_IFREG:
-		u.content = append(u.content, task{0, dress})
+		u.content = append(u.content, task{0, setOn})
 		return nil
 	case size <= atrest.SegmentSize:
 		u.content = append(u.content, task{0, func() error {
 			if err := u.fill(create, 0); err != nil {
 				return err
 			}
-			return dress()
+			return setOn()
 		}})
 		return nil
 	}
-	u.leaves = append(u.leaves, dress)
+	u.leaves = append(u.leaves, setOn)
 	in, err := u.open(e.path)
 	if err != nil {
 		return err
@@ -155,8 +155,8 @@ func (u *unpacking) fill(r record, segment int64) error {
 	return err
 }
 
-// dress gives an entry its attributes, and first makes a link, fifo or device node.
-func (u *unpacking) dress(e *entry) error {
+// setOn gives an entry its attributes, and first makes a link, fifo or device node.
+func (u *unpacking) setOn(e *entry) error {
 	s, err := inParent(u.from.Dir, e.path, 0)
 	if err != nil {
 		return atrest.AsDamage(err)
@@ -166,5 +166,5 @@ func (u *unpacking) dress(e *entry) error {
 	if err != nil {
 		return atrest.AsDamage(&os.PathError{Op: "look at", Path: e.path, Err: err})
 	}
-	return u.do(record{Do: doDress, Path: e.path, Attributes: a, New: e.kind() != unix.S_IFREG && e.kind() != unix.S_IFDIR})
+	return u.do(record{Do: doSetAttributes, Path: e.path, Attributes: a, New: e.kind() != unix.S_IFREG && e.kind() != unix.S_IFDIR})
 }

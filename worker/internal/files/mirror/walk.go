@@ -116,7 +116,7 @@ func (w *walker) directory(parent int, name string, whole bool) error {
 		was = *n.listed
 	}
 	whole, e.watch = whole || was.id != e.id(), was.watch
-	changed := w.suspects.stamped[e.stat.Ino] || was.seen != e.seen()
+	changed := w.suspects.stamped[e.stat.Ino] || was.statKey != e.statKey()
 	paths := slices.Sorted(maps.Keys(w.suspects.in[name]))
 	if whole || changed && !w.volume.follower.watch.has(was.watch) {
 		if paths, err = w.list(d, &e); err != nil {
@@ -146,7 +146,7 @@ func (w *walker) list(d *os.File, e *entry) ([]string, error) {
 		e.watch = watch.add(int(d.Fd()), e.stat.Ino)
 	}
 	names, err := d.Readdirnames(-1)
-	if e.watch == 0 && len(names) >= v.source.least.directory && v.look.When == Running && len(watch.dirs) < mostDirWatches {
+	if e.watch == 0 && len(names) >= v.source.least.directory && v.opts.When == Running && len(watch.dirs) < mostDirWatches {
 		e.watch = watch.add(int(d.Fd()), e.stat.Ino)
 		if _, err = d.Seek(0, io.SeekStart); err == nil {
 			names, err = d.Readdirnames(-1)

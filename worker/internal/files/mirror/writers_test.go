@@ -27,12 +27,12 @@ func TestAWriteThroughAMappingIsFoundThoughItLeavesNoTime(t *testing.T) {
 	}
 	defer func() { _ = unix.Munmap(m) }() // the process ends soon
 	m[5000] = 1
-	times := func() seen {
+	times := func() statKey {
 		var e entry
 		if err := unix.Fstat(int(f.Fd()), &e.stat); err != nil {
 			t.Fatal(err)
 		}
-		return e.seen()
+		return e.statKey()
 	}
 	before := times()
 	time.Sleep(settledAfter + time.Until(time.Unix(0, before.ctime)) + coarsest) //nolint:forbidigo // the age of a file: then its time alone would not have it read again
@@ -84,7 +84,7 @@ func TestWhatWasWrittenSinceAFreezeThatFailedIsReadAgain(t *testing.T) {
 	defer func() { _ = unix.Munmap(m) }()
 	m[0] = 1
 	time.Sleep(settledAfter + coarsest) //nolint:forbidigo // the age of a file
-	p.look(PassOptions{When: Still, Since: frozen})
+	p.opts(PassOptions{When: Still, Since: frozen})
 	m[0] = 2 // leaves no time, as the end of a direct write does not
 	p.pass(Still)
 	p.equal("after the next freeze")

@@ -39,8 +39,8 @@ type Kept struct {
 type Carrier struct {
 	// OwnRoot says that the tree's root is copied anyway.
 	OwnRoot bool
-	// Seated is engine.Options.Seated.
-	Seated bool
+	// FromInside is engine.Options.Seated.
+	FromInside bool
 
 	tree     Tree
 	begun    time.Time           // the dump
@@ -65,7 +65,7 @@ func (c *Carrier) Begin(t Tree) (external []string) {
 	c.tree, c.begun, c.nameless = t, time.Now(), map[string]*os.File{}
 	c.root, _ = os.OpenFile(proc.Path(t.Pid, "root"), unix.O_PATH|unix.O_DIRECTORY, 0) // the dump tells of a tree that is gone
 	nameless := t.Use().Nameless
-	if len(nameless) == 0 || !t.OneNamespace() || !t.Spec.Traits().Sandboxed && !c.Seated && proc.Namespace(t.Pid, "mnt") != proc.Namespace(proc.ThisThread, "mnt") {
+	if len(nameless) == 0 || !t.OneNamespace() || !t.Spec.Traits().Sandboxed && !c.FromInside && proc.Namespace(t.Pid, "mnt") != proc.Namespace(proc.ThisThread, "mnt") {
 		return nil
 	}
 	for id, n := range nameless {

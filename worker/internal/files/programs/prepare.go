@@ -40,11 +40,11 @@ func Prepare(ctx context.Context, t Tree, output string, lacking []string) (*Pre
 	if !HasStore(output) && len(lacking) == 0 && (len(use.Nameless) == 0 || !t.OneNamespace()) {
 		return nil, nil //nolint:nilnil // nothing comes along
 	}
-	seen, err := mounts.Of(strconv.Itoa(t.Pid))
+	table, err := mounts.Of(strconv.Itoa(t.Pid))
 	if err != nil {
 		return nil, err
 	}
-	return prepare(ctx, t, output, use, seen, lacking)
+	return prepare(ctx, t, output, use, table, lacking)
 }
 
 // Refresh prepares the store for a dump: it keeps the copies that the tree uses and removes the others. It returns the
@@ -58,16 +58,16 @@ func Refresh(ctx context.Context, t Tree, output string) (external []string, err
 		return nil, err
 	}
 	s.dir.Close()
-	seen, err := mounts.Of(strconv.Itoa(t.Pid))
+	table, err := mounts.Of(strconv.Itoa(t.Pid))
 	if err != nil {
 		return nil, err
 	}
-	use, bound := t.Use(), Bound(seen)
+	use, bound := t.Use(), Bound(table)
 	maps.DeleteFunc(use.Nameless, func(_ string, n *Nameless) bool { return n.Path != Detached })
 	if len(bound)+len(use.Nameless)+len(use.InStore) == 0 {
 		return nil, os.RemoveAll(filepath.Join(output, Dir))
 	}
-	p, err := prepare(ctx, t, output, use, seen, slices.Collect(maps.Keys(bound)))
+	p, err := prepare(ctx, t, output, use, table, slices.Collect(maps.Keys(bound)))
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func Refresh(ctx context.Context, t Tree, output string) (external []string, err
 	return p.External(), nil
 }
 
-func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Table, paths []string) (*Prepared, error) {
+func prepare(ctx context.Context, t Tree, output string, use Use, table mounts.Table, paths []string) (*Prepared, error) {
 	if !t.OneNamespace() {
 		return nil, errs.New(errs.Refused, "it has programs of another host, and several mount namespaces").
 			WithNext("start it anew, with this host's programs")
@@ -87,7 +87,7 @@ func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Ta
 	defer s.dir.Close()
 	p := &Prepared{plan: Plan{Named: map[string]Cover{}, Nameless: map[string]string{}}, spare: map[string]bool{}}
 	p.opener = filelock.Sparing(func() []int { return t.Pids })
-	if err = p.addNamed(ctx, s, t, seen, paths); err == nil {
+	if err = p.addNamed(ctx, s, t, table, paths); err == nil {
 		err = p.addNameless(ctx, s, use)
 	}
 	if err == nil {
@@ -95,7 +95,7 @@ func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Ta
 		for _, name := range use.InStore {
 			keep[name] = true
 		}
-		for _, name := range Bound(seen) {
+		for _, name := range Bound(table) {
 			p.spare[path.Join(Dir, name)], keep[name] = !keep[name], true
 		}
 		err = errors.Join(s.sweep(keep), p.plan.write(s))
@@ -108,16 +108,16 @@ func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Ta
 }
 
 // addNamed plans copies of what the tree sees at the paths.
-func (p *Prepared) addNamed(ctx context.Context, s store, t Tree, seen mounts.Table, paths []string) error {
+func (p *Prepared) addNamed(ctx context.Context, s store, t Tree, table mounts.Table, paths []string) error {
 	root, err := unix.Open(proc.Path(t.Pid, "root"), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(root)
-	bound := Bound(seen)
+	bound := Bound(table)
 	for _, file := range paths {
 		c := Cover{Name: bound[file]}
-		if m, ok := seen.At(path.Dir(file)); ok {
+		if m, ok := table.At(path.Dir(file)); ok {
 			c.Under = m.Mountpoint
 		}
 		if c.Name == "" {

@@ -24,16 +24,16 @@ var library = regexp.MustCompile(`\.so(\.[0-9.]+)?$`)
 // replaced them, or they have come along as copies. They are sorted, and the last is "…" if there are more.
 func (t Tree) Stale() []string {
 	var bound map[string]string
-	if seen, err := mounts.Of(strconv.Itoa(t.Pid)); err == nil {
-		bound = Bound(seen)
+	if table, err := mounts.Of(strconv.Itoa(t.Pid)); err == nil {
+		bound = Bound(table)
 	}
-	names, judged := map[string]bool{}, map[string]bool{}
+	names, checked := map[string]bool{}, map[string]bool{}
 	for _, pid := range t.Pids {
 		_ = proc.EachMapping(pid, func(m proc.Mapping) { // one that has ended maps nothing
-			if m.Inode == 0 || judged[m.Path] || !m.Executable() && !codeNames.MatchString(strings.TrimSuffix(m.Path, " (deleted)")) {
+			if m.Inode == 0 || checked[m.Path] || !m.Executable() && !codeNames.MatchString(strings.TrimSuffix(m.Path, " (deleted)")) {
 				return
 			}
-			judged[strings.Clone(m.Path)] = true
+			checked[strings.Clone(m.Path)] = true
 			if name := staleName(m.Path, bound, func(file string) bool { return t.has(file, bound) }); name != "" {
 				names[strings.Clone(name)] = true
 			}

@@ -42,9 +42,9 @@ func (t Tree) OneNamespace() bool {
 }
 
 // Bound returns the names of the copies that are mounted for a tree, by the paths that they cover.
-func Bound(seen mounts.Table) map[string]string {
+func Bound(table mounts.Table) map[string]string {
 	names := map[string]string{}
-	for _, m := range seen {
+	for _, m := range table {
 		if isCopy(m.Root) {
 			names[m.Mountpoint] = path.Base(m.Root)
 		}

@@ -47,8 +47,8 @@ func IsCounters(file string) bool {
 	return strings.HasPrefix(file, discover.JavaCounters) && path.Dir(path.Dir(file)) == "/tmp"
 }
 
-// isLoose reports whether a path can be that of such a file.
-func isLoose(file string) bool {
+// isSharedMemory reports whether a path can be that of such a file.
+func isSharedMemory(file string) bool {
 	return file == path.Clean(file) && utf8.ValidString(file) && (path.Dir(file) == Memory || IsCounters(file))
 }
 
@@ -65,7 +65,7 @@ func At(file string) (f File, ok bool) {
 func inMemory() (all []File) {
 	entries, _ := os.ReadDir(Memory) // a host may lack it
 	for _, e := range entries {
-		if f, ok := At(path.Join(Memory, e.Name())); ok && isLoose(f.Path) {
+		if f, ok := At(path.Join(Memory, e.Name())); ok && isSharedMemory(f.Path) {
 			all = append(all, f)
 		}
 	}
@@ -121,7 +121,7 @@ func (s *search) isUser(uid uint32) bool {
 func (s *search) mappings() {
 	for _, pid := range s.pids {
 		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { // it may have ended
-			counters := IsCounters(m.Path) && isLoose(m.Path)
+			counters := IsCounters(m.Path) && isSharedMemory(m.Path)
 			if !m.WritesFile() || !counters && !strings.HasPrefix(m.Path, Memory+"/") {
 				return
 			}

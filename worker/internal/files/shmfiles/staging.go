@@ -75,7 +75,7 @@ func (s Staging) Find(paths []string) (all []File, err error) {
 	ids := map[ID]bool{}
 	for _, file := range paths {
 		f, ok := At(s.at(file))
-		if !isLoose(file) || !ok || !slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(file, p) && s.isOurs(p) }) {
+		if !isSharedMemory(file) || !ok || !slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(file, p) && s.isOurs(p) }) {
 			return nil, errs.New(errs.Failed, "the tree's %q has not come with it", file)
 		}
 		f.Path, ids[f.ID] = file, true

@@ -149,9 +149,9 @@ func (v *Volume) MakeFile() error {
 
 // IsMounted checks that an open file is the volume's single file, and not what a link in its place leads to.
 func (v *Volume) IsMounted(file int) error {
-	seen, err1 := identityOf(file, "")
+	found, err1 := identityOf(file, "")
 	own, err2 := identify(v.Host)
-	if err := errors.Join(err1, err2); err != nil || seen == own {
+	if err := errors.Join(err1, err2); err != nil || found == own {
 		return err
 	}
 	return errs.New(errs.Conflict, "volume %s: somebody has put another file in its place", v.Host).WithNext("see who may write the directory above it")

@@ -78,11 +78,11 @@ func (v *Volume) StayWithin() (err error) {
 
 // nothingBelow refuses a directory with other file systems below it: they would be set aside with it.
 func nothingBelow(dir string) error {
-	seen, err := mounts.Own()
+	table, err := mounts.Own()
 	if err != nil {
 		return err
 	}
-	if below := seen.Under(mounts.Resolve(dir)); len(below) > 0 {
+	if below := table.Under(mounts.Resolve(dir)); len(below) > 0 {
 		return errs.New(errs.Refused, "volume %s: %s is mounted below it", dir, below[0].Mountpoint).WithNext("mount it elsewhere, or unmount it")
 	}
 	return nil

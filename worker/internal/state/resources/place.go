@@ -107,7 +107,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	all = errors.Join(all, h.Disconnect(ctx, s), h.RemoveLock(s, p.Lock), h.RemoveLock(s, lock), h.RemoveImages(s.Name))
 	h.RemoveStubs(s, p)
 	if fate == MoveAway {
-		all = errors.Join(all, h.leaveCompany(s, p))
+		all = errors.Join(all, h.leaveCommonVolumes(s, p))
 	}
 	if fate == DropOutput {
 		all = errors.Join(all, h.Asides.remove(h.Store.Output(s.Name)))

@@ -65,12 +65,12 @@ func (h *Host) AwaitPrograms(r *records.Record, used []string) error {
 	if r.Place.Wanted == nil || !r.Spec.Traits().Sandboxed {
 		return nil
 	}
-	seen, err := mounts.Own()
+	table, err := mounts.Own()
 	if err != nil {
 		return err
 	}
 	return h.MakeStubs(r, slices.DeleteFunc(slices.Clone(r.Place.Wanted.Programs), func(file string) bool {
-		m, ok := seen.At(file)
+		m, ok := table.At(file)
 		return ok && r.Spec.SeesMounts() && m.Mountpoint != "/" && !slices.Contains(used, m.Mountpoint)
 	}))
 }

@@ -23,9 +23,9 @@ import (
 // migration; before is the place of the workload's last tree here, whose files are still there.
 func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volumes.Volume, error) {
 	var all []volumes.Volume
-	var seen mounts.Table
+	var table mounts.Table
 	if len(s.Volumes) > 0 {
-		seen, _ = mounts.Own() // without them, HasData checks less
+		table, _ = mounts.Own() // without them, HasData checks less
 	}
 	for _, v := range s.Volumes {
 		vol := volumes.Volume{Volume: v}
@@ -33,7 +33,7 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 			vol = before.Volumes[i]
 			vol.Volume = v
 		}
-		err := lookAtVolume(s, &vol, incoming)
+		err := inspectVolume(s, &vol, incoming)
 		switch {
 		case err != nil || !incoming || v.Shared:
 		case vol.File:
@@ -44,7 +44,7 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 		if err != nil {
 			return nil, err
 		}
-		if m, ok := seen.At(v.Host); ok && m.FSType != "tmpfs" {
+		if m, ok := table.At(v.Host); ok && m.FSType != "tmpfs" {
 			vol.On = m.Mountpoint
 		}
 		all = append(all, vol)
@@ -52,8 +52,8 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 	return all, nil
 }
 
-// lookAtVolume notes whether a volume is a single file. What is yet to come says that itself.
-func lookAtVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
+// inspectVolume notes whether a volume is a single file. What is yet to come says that itself.
+func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 	info, err := os.Lstat(v.Host)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -216,12 +216,12 @@ func (h *Host) UserOf(name, path string) string {
 
 // userBesides is UserOf without the workloads that skip selects.
 func (h *Host) userBesides(name, path string, skip func(records.Record) bool) string {
-	seen, err := mounts.Own()
+	table, err := mounts.Own()
 	if err != nil {
 		h.Log.Warn("cannot read the mounts; comparing volumes by path only", "error", err)
 	}
 	for _, other := range h.Store.Others(name) {
-		if !skip(other) && volumes.Meets(seen, other.Spec, path) {
+		if !skip(other) && volumes.Meets(table, other.Spec, path) {
 			return other.Spec.Name
 		}
 	}
@@ -242,12 +242,12 @@ func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error)
 // HasData fails if a volume of r's last tree is gone, or is empty and no longer on its file system: that may not be
 // mounted yet. The next tree would start on nothing.
 func HasData(r records.Record) error {
-	seen, err := mounts.Own()
+	table, err := mounts.Own()
 	if err != nil {
 		return err
 	}
 	for _, v := range r.Place.Volumes {
-		now, _ := seen.At(v.Host)
+		now, _ := table.At(v.Host)
 		if now == nil || now.FSType == "tmpfs" || v.Found && v.On == "" || !slices.ContainsFunc(r.Spec.Volumes, func(s workload.Volume) bool { return s.Host == v.Host }) {
 			continue
 		}

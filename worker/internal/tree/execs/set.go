@@ -25,11 +25,11 @@ type Tree struct {
 type Set struct {
 	mu     sync.Mutex
 	open   []*session
-	barred []*bar
+	blocks []*block
 }
 
-// bar keeps commands out of a workload.
-type bar struct {
+// block keeps commands out of a workload.
+type block struct {
 	name string
 	why  error
 }
@@ -64,7 +64,7 @@ func (s *Set) Start(ctx, life context.Context, t Tree, req workerapi.ExecRequest
 func (s *Set) admit(one *session) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, b := range s.barred {
+	for _, b := range s.blocks {
 		if b.name == one.tree.Name {
 			return b.why
 		}
@@ -93,14 +93,14 @@ func (s *Set) List(name string) (all []Open) {
 // Block ends a workload's commands, and refuses new ones until lift is called. Their clients are told why. When it
 // returns without an error, none of their processes is left.
 func (s *Set) Block(ctx context.Context, name string, why error) (lift func(), err error) {
-	b := &bar{name, why}
+	b := &block{name, why}
 	s.mu.Lock()
-	s.barred = append(s.barred, b)
+	s.blocks = append(s.blocks, b)
 	s.mu.Unlock()
 	lift = func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.barred = slices.DeleteFunc(s.barred, func(other *bar) bool { return other == b })
+		s.blocks = slices.DeleteFunc(s.blocks, func(other *block) bool { return other == b })
 	}
 	if err := endAll(ctx, s.of(name), why); err != nil {
 		lift()

@@ -13,8 +13,8 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// patience is how long a dump waits for a command that is connected to the tree.
-const patience = 5 * time.Second
+// closeTimeout is how long a dump waits for a command that is connected to the tree.
+const closeTimeout = 5 * time.Second
 
 // Disconnect sees to it that no command has a connection to a unix socket of the workload's tree, which CRIU could not
 // dump. It waits for such commands, and then ends them.
@@ -23,7 +23,7 @@ func (s *Set) Disconnect(ctx context.Context, name string) error {
 		return slices.DeleteFunc(s.of(name), func(one *session) bool { return !one.connected() })
 	}
 	for began := time.Now(); len(connected()) > 0; {
-		if time.Since(began) > patience {
+		if time.Since(began) > closeTimeout {
 			return endAll(ctx, connected(), errs.New(errs.Conflict,
 				"the command was ended: its connection to a unix socket of %s prevented a restore point or a checkpoint", name).
 				WithNext("connect over TCP instead, for example to 127.0.0.1"))

@@ -53,10 +53,10 @@ func (p Policy) cuts(e image.End) bool {
 		return agreed && !p.OwnNetwork && local != p.Address && !local.IsLoopback() && !local.IsUnspecified()
 	}
 	_, service := AtPath(e.Path)
-	return (agreed || service) && !p.isOutlet(e)
+	return (agreed || service) && !p.isLogSocket(e)
 }
 
-func (p Policy) isOutlet(e image.End) bool {
+func (p Policy) isLogSocket(e image.End) bool {
 	return slices.ContainsFunc(p.Options.Outlets, func(o engine.Outlet) bool { return o.Inode == e.Inode })
 }
 
@@ -123,7 +123,7 @@ func cutPairs(images string, all []image.End, p Policy) (others []image.End, err
 		switch {
 		case e.Transport == image.UnixStream && inSet[e.Inode]:
 			paired = append(paired, e)
-		case e.Transport == image.UnixStream && !p.isOutlet(e) && (e.Path == "" || !p.cuts(e)):
+		case e.Transport == image.UnixStream && !p.isLogSocket(e) && (e.Path == "" || !p.cuts(e)):
 			return nil, fmt.Errorf("the other end of its unix socket at %q is outside its set: %w", e.Path, engine.ErrUnsupported)
 		default:
 			others = append(others, e)

@@ -80,12 +80,12 @@ func Connect(trees []Arrived) (made Sockets, err error) {
 // Pass offers a tree's ends to the restore from its images, which must have this process as its engine.Lender. The
 // caller runs release once that restore is held or has failed.
 func (s Sockets) Pass(images string, ends []End) (release func(), err error) {
-	loans := map[string]int{}
+	passed := map[string]int{}
 	var own []*os.File
 	for _, e := range ends {
-		loans[fmt.Sprintf("socket:[%d]", e.Inode)], own = s.fd(e.Inode), append(own, s[e.Inode])
+		passed[fmt.Sprintf("socket:[%d]", e.Inode)], own = s.fd(e.Inode), append(own, s[e.Inode])
 	}
-	return func() { osfile.CloseAll(own) }, errs.WrapAs(errs.Failed, image.Lend(images, loans), "list its connections for the restore")
+	return func() { osfile.CloseAll(own) }, errs.WrapAs(errs.Failed, image.Lend(images, passed), "list its connections for the restore")
 }
 
 // fd returns a socket's descriptor. It was blocking when its File was made, so that does not change its mode.

@@ -25,8 +25,8 @@ var kept = []int{
 var forced = map[int]int{unix.SO_SNDBUF: unix.SO_SNDBUFFORCE, unix.SO_RCVBUF: unix.SO_RCVBUFFORCE}
 
 // option returns the value of an option, which is at most room bytes long.
-func option(fd, name, room int) ([]byte, error) {
-	value, size := make([]byte, room), uint32(room)
+func option(fd, name, capacity int) ([]byte, error) {
+	value, size := make([]byte, capacity), uint32(capacity)
 	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, uintptr(name), uintptr(unsafe.Pointer(&value[0])), uintptr(unsafe.Pointer(&size)), 0)
 	if e != 0 {
 		return nil, e

@@ -14,7 +14,7 @@ const acceptTime = 250 * time.Millisecond
 // Order decides which members of a set freeze before the others, so that a busy server can empty its backlog. It is the
 // same for all members that have learnt from the same sights. The zero value lets all freeze at once.
 type Order struct {
-	seen  []waiting
+	noted []waiting
 	netns string
 }
 
@@ -22,19 +22,19 @@ type Order struct {
 func (o *Order) Learn(s *Sight) {
 	o.netns = s.netns
 	for _, w := range s.waiting {
-		if !slices.Contains(o.seen, w) {
-			o.seen = append(o.seen, w)
+		if !slices.Contains(o.noted, w) {
+			o.noted = append(o.noted, w)
 		}
 	}
 }
 
 // Staged reports whether some members have to wait.
-func (o *Order) Staged() bool { return len(o.seen) > 0 }
+func (o *Order) Staged() bool { return len(o.noted) > 0 }
 
 // First reports whether a tree freezes before the others. Those run on, because a server may need any of them.
 func (o *Order) First(tree string) bool {
-	return slices.ContainsFunc(o.seen, func(w waiting) bool { return w.client == tree }) &&
-		!slices.ContainsFunc(o.seen, func(w waiting) bool { return w.server == tree })
+	return slices.ContainsFunc(o.noted, func(w waiting) bool { return w.client == tree }) &&
+		!slices.ContainsFunc(o.noted, func(w waiting) bool { return w.server == tree })
 }
 
 // AwaitAccepted waits a short while for those backlogs to be empty.
@@ -43,6 +43,6 @@ func (o *Order) AwaitAccepted(ctx context.Context) {
 	defer cancel()
 	wait.Until(ctx, time.Millisecond, func() bool {
 		now, _ := list(o.netns) // the look at the frozen trees decides
-		return !slices.ContainsFunc(o.seen, func(w waiting) bool { return len(now[w.listener].Waiting) > 0 })
+		return !slices.ContainsFunc(o.noted, func(w waiting) bool { return len(now[w.listener].Waiting) > 0 })
 	})
 }

@@ -59,7 +59,7 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 		server := file(t, fd, err)
 		listener.Close()
 		must(t, errors.Join(unix.Shutdown(fd, unix.SHUT_WR), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 5000)))
-		look := func(server, client *os.File) (a, b End) {
+		inspect := func(server, client *os.File) (a, b End) {
 			sight := Inspect([]Tree{treeWith(t, "server", server), treeWith(t, "client", client)})
 			served, err1 := sight.Ends("server")
 			called, err2 := sight.Ends("client")
@@ -68,13 +68,13 @@ func TestAConnectionIsMadeAnewAsItWas(t *testing.T) {
 			}
 			return served[0], called[0]
 		}
-		a, b := look(server, client)
+		a, b := inspect(server, client)
 		a.PeerUser = User{33, 34, []int{35, 36}}
 		made, err := Connect([]Arrived{{Ends: []End{a}, queues: map[uint32][][]byte{a.Inode: {[]byte("un"), []byte("read")}}}, {Ends: []End{b}}})
 		must(t, err)
 		defer made[a.Inode].Close()
 		defer made[b.Inode].Close()
-		c, d := look(made[a.Inode], made[b.Inode])
+		c, d := inspect(made[a.Inode], made[b.Inode])
 		c.Inode, c.Peer, d.Inode, d.Peer = a.Inode, a.Peer, b.Inode, b.Peer
 		if !reflect.DeepEqual([]End{a, b}, []End{c, d}) || string(c.Name) != name {
 			t.Errorf("the ends were\n%v\nand are\n%v", []End{a, b}, []End{c, d})

@@ -178,8 +178,8 @@ type Tree struct {
 	Before map[int]int
 	// PidFile is where its service manager is about to write the root's pid, or "".
 	PidFile string
-	// Unseen says that only the tree sees its files, as in a drill.
-	Unseen bool
+	// Hidden says that only the tree sees its files, as in a drill.
+	Hidden bool
 }
 
 // Settle gives the tree's pid files the pids of this host. n is its namespace, or nil if it has none.
@@ -209,7 +209,7 @@ func (t Tree) Settle(n *Namespace) (err error) {
 			o.Files = append(o.Files, file{Path: path}) // the tree may write it later
 			continue
 		}
-		if t.Unseen {
+		if t.Hidden {
 			f.Host = f.Inner
 		}
 		if err := f.replace(root, has, f.Host); err != nil {
@@ -225,7 +225,7 @@ func (t Tree) Settle(n *Namespace) (err error) {
 	if n == nil {
 		return nil
 	}
-	if o.Unseen = t.Unseen; o.Unseen {
+	if o.Hidden = t.Hidden; o.Hidden {
 		o.Files, o.Directories = nil, nil
 	}
 	if path := resolved(t.PidFile); t.PidFile != "" && !slices.ContainsFunc(o.Files, func(f file) bool { return f.Path == path && f.Host != 0 }) {

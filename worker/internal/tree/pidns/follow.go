@@ -22,8 +22,8 @@ type follower struct {
 	paths   map[int32]string // what its watches are for
 	written map[string]bool  // the paths of its events since the last look
 	// run is a fanotify for the tree's mounts of /run. Strangers keep their pid files there too, but use other mounts.
-	run  int
-	room []byte
+	run int
+	buf []byte
 }
 
 // follow answers the order, and then corrects the pid files whenever the tree writes them, until its root has ended.
@@ -33,8 +33,8 @@ func (o order) follow() {
 		say(err)
 		return
 	}
-	w := &follower{order: o, paths: map[int32]string{}, written: map[string]bool{}, run: -1, room: make([]byte, 4096)}
-	if !o.Unseen {
+	w := &follower{order: o, paths: map[int32]string{}, written: map[string]bool{}, run: -1, buf: make([]byte, 4096)}
+	if !o.Hidden {
 		w.run = watchRun()
 	}
 	w.volumes, _ = unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC) // without it Files are polled
@@ -99,9 +99,9 @@ func (w *follower) correctFiles() (timeout int) {
 }
 
 // readVolumes notes which of Files have been written, and adds new ones. It reports whether to look at them.
-func (w *follower) readVolumes() (look bool) {
-	n, _ := unix.Read(w.volumes, w.room) // it may have no events
-	for b := w.room[:max(n, 0)]; len(b) > 0; {
+func (w *follower) readVolumes() (changed bool) {
+	n, _ := unix.Read(w.volumes, w.buf) // it may have no events
+	for b := w.buf[:max(n, 0)]; len(b) > 0; {
 		var e unix.InotifyEvent
 		_, _ = binary.Decode(b, binary.NativeEndian, &e) // the kernel has written it
 		name := string(bytes.TrimRight(b[unix.SizeofInotifyEvent:][:e.Len], "\x00"))
@@ -117,9 +117,9 @@ func (w *follower) readVolumes() (look bool) {
 		if known {
 			w.written[path] = true
 		}
-		look = look || known || e.Mask&unix.IN_Q_OVERFLOW != 0
+		changed = changed || known || e.Mask&unix.IN_Q_OVERFLOW != 0
 	}
-	return look
+	return changed
 }
 
 // watchRun returns a fanotify for writes through this namespace's mounts in /run, or -1.
@@ -139,8 +139,8 @@ func watchRun() int {
 
 // readRun corrects the pid files that processes of this namespace have written in /run.
 func (w *follower) readRun() {
-	n, _ := unix.Read(w.run, w.room) // it may have no events
-	for b := w.room[:max(n, 0)]; len(b) > 0; {
+	n, _ := unix.Read(w.run, w.buf) // it may have no events
+	for b := w.buf[:max(n, 0)]; len(b) > 0; {
 		var e unix.FanotifyEventMetadata
 		_, _ = binary.Decode(b, binary.NativeEndian, &e) // the kernel has written it
 		if b = b[e.Event_len:]; e.Fd < 0 {

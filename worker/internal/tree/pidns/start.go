@@ -159,7 +159,7 @@ type order struct {
 	Root, Last  int // pids in the namespace
 	Files       []file
 	Directories []string // on the host: the tree's own, in which it may make further pid files
-	Unseen      bool     // nobody outside reads its files
+	Hidden      bool     `json:"Unseen"` // nobody outside reads its files
 }
 
 func (n *Namespace) tell(o order) error {

@@ -32,9 +32,9 @@ func outgrows(g cgroup.Group, l Limits, pids []int) int64 {
 	return max(0, private-figure(stat, "anon "))
 }
 
-// withRoom returns the limits with that many bytes more of memory, and a sentence that says so. Under the old limit the
+// raisedBy returns the limits with that many bytes more of memory, and a sentence that says so. Under the old limit the
 // kernel would kill a process of the tree.
-func (l Limits) withRoom(bytes int64) (raised Limits, note string) {
+func (l Limits) raisedBy(bytes int64) (raised Limits, note string) {
 	limit, err := strconv.ParseInt(l["memory.max"], 10, 64)
 	if err != nil || bytes <= 0 {
 		return l, ""

@@ -71,7 +71,7 @@ func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) 
 	for _, what := range s.Left {
 		missed = append(missed, what+" was not carried")
 	}
-	limits, raised := s.Limits.withRoom(s.Outgrows)
+	limits, raised := s.Limits.raisedBy(s.Outgrows)
 	if raised != "" {
 		missed = append(missed, raised)
 	}

@@ -39,7 +39,7 @@ type listener struct {
 	files    map[key][]*File
 	stamps   map[key][]*Stamps
 	lost     uint64 // events, as last counted
-	unseen   uint64 // direct reads and writes, as last counted
+	missed   uint64 // direct reads and writes, as last counted
 	unread   uint64 // how often the ring could not be read
 }
 
@@ -189,8 +189,8 @@ func (l *listener) catchUpLocked() {
 		l.lost = lost
 		l.distrustLocked()
 	}
-	if unseen, err := l.countLostLocked(bypassed); err != nil || unseen != l.unseen {
-		l.unseen = unseen
+	if missed, err := l.countLostLocked(bypassed); err != nil || missed != l.missed {
+		l.missed = missed
 		for _, same := range l.files {
 			for _, f := range same {
 				f.bypassLocked()

@@ -52,9 +52,9 @@ func (v *Volume) probe(dir *os.File) error {
 		return errors.Join(err, f.Truncate(0))
 	}
 	for _, step := range []struct {
-		name string
-		do   func() error
-		seen func() bool
+		name    string
+		do      func() error
+		noticed func() bool
 	}{
 		{"a write", func() error { _, err := f.WriteAt([]byte{1}, probeAt); return err }, func() bool { return has(&w.dirty) }},
 		{"zeroing", allocate(unix.FALLOC_FL_ZERO_RANGE), cleared},
@@ -70,9 +70,9 @@ func (v *Volume) probe(dir *os.File) error {
 		}
 		v.listener.mu.Lock()
 		v.listener.drainLocked()
-		seen := step.seen()
+		noticed := step.noticed()
 		v.listener.mu.Unlock()
-		if !seen {
+		if !noticed {
 			return fmt.Errorf("%s was not reported", step.name)
 		}
 	}
@@ -107,9 +107,9 @@ func (v *Volume) reportsDirectWrites(dir *os.File) bool {
 		_, err := unix.Pwrite(fd, aligned, 0)
 		v.listener.mu.Lock()
 		v.listener.drainLocked()
-		seen := !w.buffered
+		noticed := !w.buffered
 		v.listener.mu.Unlock()
-		if err != nil || !seen {
+		if err != nil || !noticed {
 			return false
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// looseDirs are where programs keep single files among those of others.
-var looseDirs = []string{"/var/log", "/run", "/run/lock"}
+// sharedMemoryDirs are where programs keep single files among those of others.
+var sharedMemoryDirs = []string{"/var/log", "/run", "/run/lock"}
 
 // hostsFiles are the names of files there that tell of the host, whoever writes them.
 var hostsFiles = []string{
@@ -28,13 +28,13 @@ func IsHosts(file string) bool {
 		strings.HasPrefix(file, JavaCounters) || slices.Contains(conventional, path.Dir(path.Dir(file))) && workload.ProgramDir(file) == ""
 }
 
-// addLoose takes the single files that the tree writes in looseDirs, and its pid files there. One that others use is
+// addSharedMemory takes the single files that the tree writes in sharedMemoryDirs, and its pid files there. One that others use is
 // left to be compared on the target.
-func (s *search) addLoose(ctx context.Context) error {
+func (s *search) addSharedMemory(ctx context.Context) error {
 	var all []Dir
 	note := func(file, why string) {
-		isLoose := slices.Contains(looseDirs, path.Dir(file)) && workload.ProgramDir(file) == file && !IsHosts(file)
-		if isLoose && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
+		isSharedMemory := slices.Contains(sharedMemoryDirs, path.Dir(file)) && workload.ProgramDir(file) == file && !IsHosts(file)
+		if isSharedMemory && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
 			all = append(all, Dir{file, why})
 		}
 	}

@@ -26,8 +26,8 @@ func TestOneMemberMakesEachDirectoryAndOneSendsIt(t *testing.T) {
 		{c: ofA, dir: "/own"},
 		{dir: "/both"},
 	} {
-		if c, dir := want.c, want.dir; c.Shares(dir) != want.shares || c.Borrows(dir) != want.borrows || c.Awaits(dir) != want.awaits || !slices.Equal(c.Inside(dir), want.inside) {
-			t.Errorf("shares %t, borrows %t, awaits %t, inside %v; want %+v", c.Shares(dir), c.Borrows(dir), c.Awaits(dir), c.Inside(dir), want)
+		if c, dir := want.c, want.dir; c.Shares(dir) != want.shares || c.SentByOther(dir) != want.borrows || c.Awaits(dir) != want.awaits || !slices.Equal(c.Inside(dir), want.inside) {
+			t.Errorf("shares %t, borrows %t, awaits %t, inside %v; want %+v", c.Shares(dir), c.SentByOther(dir), c.Awaits(dir), c.Inside(dir), want)
 		}
 	}
 }

@@ -21,9 +21,9 @@ import (
 // A hardened service is restored into a sandbox that systemd has made for its seat: a process that does nothing, and is the
 // unit's main one until the tree takes its place. To the rest of this package a unit with only a seat does not run.
 
-// seated is the drop-in that makes a disarmed unit start its seat. The program comes as standard input, because the sandbox
+// placeholderText is the drop-in that makes a disarmed unit start its seat. The program comes as standard input, because the sandbox
 // may hide it or forbid executing it. If the seat dies the sandbox goes, and so must a tree in it.
-const seated = `# drover keeps this service's sandbox ready for a tree that is arriving. It removes this file when that has ended.
+const placeholderText = `# drover keeps this service's sandbox ready for a tree that is arriving. It removes this file when that has ended.
 [Unit]
 Description=%%n, kept ready by drover for a tree that is arriving
 ConditionPathExists=
@@ -35,7 +35,7 @@ NotifyAccess=main
 ExecCondition=
 ExecStartPre=
 ExecStart=
-ExecStart=` + seatCommand + ` %%n
+ExecStart=` + placeholderCommand + ` %%n
 ExecStartPost=
 ExecReload=
 StandardInput=file:%s
@@ -50,18 +50,18 @@ KillMode=control-group
 KillSignal=SIGKILL
 `
 
-// seatCommand runs the program of package pid1, for a command that cannot exist.
-const seatCommand = "/proc/self/fd/0 2147483647"
+// placeholderCommand runs the program of package pid1, for a command that cannot exist.
+const placeholderCommand = "/proc/self/fd/0 2147483647"
 
-// seatDropIn returns the path of seated. It sorts after dropIn, and does not outlast a boot.
-func seatDropIn(unit string) string {
+// placeholderDropIn returns the path of seated. It sorts after dropIn, and does not outlast a boot.
+func placeholderDropIn(unit string) string {
 	return filepath.Join("/run/systemd/system", unit+".d", "zzz-drover-seat.conf")
 }
 
-// isSeat reports whether a process is the seat of a unit.
-func isSeat(pid int, unit string) bool {
+// isPlaceholder reports whether a process is the seat of a unit.
+func isPlaceholder(pid int, unit string) bool {
 	line, _ := proc.Head(pid, "cmdline") // it may have ended
-	return strings.ReplaceAll(string(line), "\x00", " ") == seatCommand+" "+unit+" "
+	return strings.ReplaceAll(string(line), "\x00", " ") == placeholderCommand+" "+unit+" "
 }
 
 // Seat starts the seat of a disarmed unit, unless it has one, and returns its pid. program is the file of package pid1.
@@ -72,15 +72,15 @@ func (s Service) Seat(ctx context.Context, program string) (pid int, err error) 
 		return 0, err
 	}
 	defer c.Close()
-	u, err := look(ctx, c, s.Name)
-	if err != nil || u.seat != 0 {
-		return u.seat, err
+	u, err := inspectUnit(ctx, c, s.Name)
+	if err != nil || u.placeholder != 0 {
+		return u.placeholder, err
 	}
-	text := fmt.Sprintf(seated, strings.ReplaceAll(program, "%", "%%"))
+	text := fmt.Sprintf(placeholderText, strings.ReplaceAll(program, "%", "%%"))
 	if u.hasOpenFile {
 		text += "OpenFile=\n"
 	}
-	if err := writeDropIn(seatDropIn(s.Name), text); err != nil {
+	if err := writeDropIn(placeholderDropIn(s.Name), text); err != nil {
 		return 0, err
 	}
 	if err := reload(ctx, c); err != nil {
@@ -88,26 +88,26 @@ func (s Service) Seat(ctx context.Context, program string) (pid int, err error) 
 	}
 	how, err := startUnit(ctx, c, s.Name, "ignore-dependencies") // they may be sockets that the tree has
 	if err == nil {
-		u, err = look(ctx, c, s.Name)
+		u, err = inspectUnit(ctx, c, s.Name)
 	}
 	switch {
 	case err != nil:
 		return 0, err
-	case u.seat == 0:
+	case u.placeholder == 0:
 		return 0, errs.New(errs.Failed, "its start ended as %q", how).WithNext("see `journalctl -u %s` on that host", s.Name)
 	case u.watchdog == 0:
-		return u.seat, nil
+		return u.placeholder, nil
 	}
-	if err := writeDropIn(seatDropIn(s.Name), text+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
+	if err := writeDropIn(placeholderDropIn(s.Name), text+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
 		return 0, err
 	}
-	return u.seat, setWatchdog(ctx, c, s.Name, u.seat, never)
+	return u.placeholder, setWatchdog(ctx, c, s.Name, u.placeholder, never)
 }
 
 // OpenSeat returns a pidfd of the service's seat, which has that pid.
 func (s Service) OpenSeat(pid int) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
-	if err == nil && isSeat(pid, s.Name) {
+	if err == nil && isPlaceholder(pid, s.Name) {
 		return os.NewFile(uintptr(fd), "seat"), nil
 	}
 	if err == nil {
@@ -118,7 +118,7 @@ func (s Service) OpenSeat(pid int) (*os.File, error) {
 
 // Unseat undoes Seat. Unless systemd has taken a tree over, that stops the unit.
 func (s Service) Unseat(ctx context.Context) error {
-	if s.Manager != systemdName || writtenAt(seatDropIn(s.Name)).IsZero() {
+	if s.Manager != systemdName || writtenAt(placeholderDropIn(s.Name)).IsZero() {
 		return nil
 	}
 	c, err := connect(ctx)
@@ -126,16 +126,16 @@ func (s Service) Unseat(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	return errs.Wrap(unseat(ctx, c, s.Name), "end the process that has kept the sandbox of %s", s.Name)
+	return errs.Wrap(removePlaceholder(ctx, c, s.Name), "end the process that has kept the sandbox of %s", s.Name)
 }
 
-func unseat(ctx context.Context, c *dbus.Conn, name string) error {
-	path := seatDropIn(name)
+func removePlaceholder(ctx context.Context, c *dbus.Conn, name string) error {
+	path := placeholderDropIn(name)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return errs.Except(err, fs.ErrNotExist)
 	}
-	u, err := look(ctx, c, name)
+	u, err := inspectUnit(ctx, c, name)
 	switch watchdog := watchdogIn(text); {
 	case err != nil:
 	case u.main == 0:
@@ -148,7 +148,7 @@ func unseat(ctx context.Context, c *dbus.Conn, name string) error {
 		return err
 	}
 	for _, pid := range all {
-		if isSeat(pid, name) {
+		if isPlaceholder(pid, name) {
 			_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
 		}
 	}
@@ -159,25 +159,25 @@ func unseat(ctx context.Context, c *dbus.Conn, name string) error {
 	return reload(ctx, c)
 }
 
-// takeSeat makes root the main process of a unit in the place of its seat.
-func takeSeat(ctx context.Context, c *dbus.Conn, u unit, root int) error {
-	if err := notify(u.name, u.seat, fmt.Sprintf("MAINPID=%d", root)); err != nil {
+// replacePlaceholder makes root the main process of a unit in the place of its seat.
+func replacePlaceholder(ctx context.Context, c *dbus.Conn, u unit, root int) error {
+	if err := notify(u.name, u.placeholder, fmt.Sprintf("MAINPID=%d", root)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
 	for u.main != root { // systemd says nothing when it has taken a message
 		var err error
-		if u, err = look(ctx, c, u.name); err != nil {
+		if u, err = inspectUnit(ctx, c, u.name); err != nil {
 			return err
 		}
-		if u.main != root && (u.seat == 0 || !wait.Sleep(ctx, 5*time.Millisecond)) {
-			return errs.New(errs.Failed, "its main process is %d", max(u.main, u.seat)).WithNext("see `systemctl status %s`", u.name)
+		if u.main != root && (u.placeholder == 0 || !wait.Sleep(ctx, 5*time.Millisecond)) {
+			return errs.New(errs.Failed, "its main process is %d", max(u.main, u.placeholder)).WithNext("see `systemctl status %s`", u.name)
 		}
 	}
-	err := unseat(ctx, c, u.name)
+	err := removePlaceholder(ctx, c, u.name)
 	if err == nil {
-		u, err = look(ctx, c, u.name)
+		u, err = inspectUnit(ctx, c, u.name)
 	}
 	if err == nil {
 		err = u.reload.keepWorking(u.name, root)

@@ -64,7 +64,7 @@ func (m Member) meets(dir string) bool {
 	return slices.ContainsFunc(m.Dirs, func(own string) bool { return Nested(own, dir) })
 }
 
-func (c *Common) any(is func(mate, dir string) bool) bool {
+func (c *Common) any(is func(member, dir string) bool) bool {
 	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool {
 		return slices.ContainsFunc(m.Dirs, func(dir string) bool { return is(m.Name, dir) })
 	})
@@ -75,15 +75,15 @@ func (c *Common) Shares(dir string) bool {
 	return c.any(func(_, theirs string) bool { return Nested(theirs, filepath.Clean(dir)) })
 }
 
-// Borrows reports whether a mate sends the files of a directory.
-func (c *Common) Borrows(dir string) bool {
-	return c.any(func(mate, theirs string) bool { return theirs == filepath.Clean(dir) && mate < c.Own.Name })
+// SentByOther reports whether a mate sends the files of a directory.
+func (c *Common) SentByOther(dir string) bool {
+	return c.any(func(member, theirs string) bool { return theirs == filepath.Clean(dir) && member < c.Own.Name })
 }
 
 // Awaits reports whether a mate makes a directory on the target.
 func (c *Common) Awaits(dir string) bool {
 	dir = filepath.Clean(dir)
-	return c.Borrows(dir) || c.any(func(_, theirs string) bool { return theirs != dir && mounts.Below(theirs, dir) })
+	return c.SentByOther(dir) || c.any(func(_, theirs string) bool { return theirs != dir && mounts.Below(theirs, dir) })
 }
 
 // Inside returns the directories of all members that lie in dir, relative to it.

@@ -31,16 +31,16 @@ import (
 // Its further descriptors.
 const readyFD, lockFD = 3, 4
 
-func usher(d Dir, c call) int {
+func runSubreaper(d Dir, c call) int {
 	unix.CloseOnExec(readyFD)
 	unix.CloseOnExec(lockFD)
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
 	defer stop()
 	var err error
 	if r, is := d.role(); is {
-		err = d.usherPod(ctx, c, r)
+		err = d.servePod(ctx, c, r)
 	} else {
-		err = d.usherCalling(ctx, c)
+		err = d.serveContainer(ctx, c)
 	}
 	if err != nil {
 		_ = os.WriteFile(d.file(logFile), []byte(err.Error()+"\n"), 0o600) // the worker has its own error
@@ -59,23 +59,23 @@ func tellReady(err error) error {
 	return errors.Join(err, json.NewEncoder(ready).Encode(said), ready.Close())
 }
 
-// usherCalling is the usher of a container whose worker waits for it.
-func (d Dir) usherCalling(ctx context.Context, c call) error {
+// serveContainer is the usher of a container whose worker waits for it.
+func (d Dir) serveContainer(ctx context.Context, c call) error {
 	var conn *net.UnixConn
-	p, err := d.makeSeat(c)
+	p, err := d.makePlaceholder(c)
 	if err == nil {
-		conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Usher})
+		conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Subreaper})
 	}
 	if err = tellReady(err); err == nil {
-		return d.replaceSeat(ctx, p, conn)
+		return d.replacePlaceholder(ctx, p, conn)
 	} else if p.Pid != 0 {
 		_ = unix.Kill(p.Pid, unix.SIGKILL) // it is a child that has not been reaped
 	}
 	return err
 }
 
-// makeSeat has runc create the container.
-func (d Dir) makeSeat(c call) (p place, err error) {
+// makePlaceholder has runc create the container.
+func (d Dir) makePlaceholder(c call) (p place, err error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return p, err
 	}
@@ -92,12 +92,12 @@ func (d Dir) makeSeat(c call) (p place, err error) {
 	if err != nil {
 		return p, err
 	}
-	p.Usher, p.State = os.Getpid(), filepath.Join(c.flag("--root"), c[len(c)-1])
+	p.Subreaper, p.State = os.Getpid(), filepath.Join(c.flag("--root"), c[len(c)-1])
 	return p, writeJSON(d.file(placeFile), p)
 }
 
-// replaceSeat starts the CRIU that the keeper drives, and gives runc the tree once it is released.
-func (d Dir) replaceSeat(ctx context.Context, p place, conn *net.UnixConn) error {
+// replacePlaceholder starts the CRIU that the keeper drives, and gives runc the tree once it is released.
+func (d Dir) replacePlaceholder(ctx context.Context, p place, conn *net.UnixConn) error {
 	defer conn.Close()
 	var mu sync.Mutex
 	taken := true // the seat has its pid, dead or alive

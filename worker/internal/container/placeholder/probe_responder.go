@@ -19,8 +19,8 @@ import (
 // A failed liveness probe would have the kubelet kill a held source, and with it the way back. So a process of its own, the
 // sitter, answers the probes while the tree stands still. It outlasts the worker.
 
-// asSitter is the first argument of a sitter.
-const asSitter = "sitter"
+// asProbeResponder is the first argument of a sitter.
+const asProbeResponder = "sitter"
 
 // ProbeResponder says whose probes a sitter answers.
 type ProbeResponder struct {
@@ -39,7 +39,7 @@ func (s ProbeResponder) Start() error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("/proc/self/exe", asSitter, string(arg))
+	cmd := exec.Command("/proc/self/exe", asProbeResponder, string(arg))
 	cmd.Args[0], cmd.Dir, cmd.SysProcAttr = Name, "/", &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (s ProbeResponder) Start() error {
 	return nil
 }
 
-func sitter(arg string) int {
+func runProbeResponder(arg string) int {
 	var s ProbeResponder
 	if json.Unmarshal([]byte(arg), &s) != nil {
 		return 1

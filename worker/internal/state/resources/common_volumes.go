@@ -20,8 +20,8 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// A member waits at most companyTime for its mates to make their directories, and looks every companyPause.
-const companyTime, companyPause = time.Minute, 5 * time.Millisecond
+// A member waits at most membersTimeout for its mates to make their directories, and looks every membersPoll.
+const membersTimeout, membersPoll = time.Minute, 5 * time.Millisecond
 
 // PlanCommonVolumes adapts the planned volumes of an incoming tree to its company, which may be nil.
 func PlanCommonVolumes(p *records.Place, c *volumes.Common) {
@@ -58,8 +58,8 @@ func (h *Host) ReceiveCommonVolumes(ctx context.Context, r *records.Record, save
 		if v.Shared {
 			continue
 		}
-		mate := func(o records.Record) bool { return c.Shares(v.Host) && c.Has(o.Spec.Name, o.Migration) }
-		if other := h.userBesides(r.Spec.Name, v.Host, mate); other != "" {
+		isMember := func(o records.Record) bool { return c.Shares(v.Host) && c.Has(o.Spec.Name, o.Migration) }
+		if other := h.userBesides(r.Spec.Name, v.Host, isMember); other != "" {
 			return errVolumeTaken(v.Host, other)
 		}
 		if v.Inner {
@@ -79,7 +79,7 @@ func (h *Host) ReceiveCommonVolumes(ctx context.Context, r *records.Record, save
 	if err := save(); err != nil {
 		return err
 	}
-	return h.awaitMates(ctx, c)
+	return h.awaitMembers(ctx, c)
 }
 
 func readied(c volumes.Common, ready bool) *volumes.Common {
@@ -87,11 +87,11 @@ func readied(c volumes.Common, ready bool) *volumes.Common {
 	return &c
 }
 
-func (h *Host) awaitMates(ctx context.Context, c *volumes.Common) error {
-	ctx, cancel := context.WithTimeout(ctx, companyTime)
+func (h *Host) awaitMembers(ctx context.Context, c *volumes.Common) error {
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	for _, m := range c.Others {
-		if !wait.Until(ctx, companyPause, func() bool {
+		if !wait.Until(ctx, membersPoll, func() bool {
 			theirs := h.Store.Get(m.Name).Place.CommonVolumes
 			return theirs != nil && theirs.Own.Migration == m.Migration && theirs.Ready
 		}) {
@@ -146,8 +146,8 @@ func (h *Host) mayArrive(c volumes.Common) error {
 	})
 }
 
-// leaveCompany is leaveVolumes for a tree that may have moved in a company. Idempotent.
-func (h *Host) leaveCompany(s workload.Spec, p records.Place) error {
+// leaveCommonVolumes is leaveVolumes for a tree that may have moved in a company. Idempotent.
+func (h *Host) leaveCommonVolumes(s workload.Spec, p records.Place) error {
 	c := p.CommonVolumes
 	if c == nil || c.Own.Migration != h.Store.Get(s.Name).Migration {
 		return h.leaveVolumes(s, p)
