@@ -330,6 +330,8 @@ type Migration struct {
 	Copied  Copied          `json:"copied,omitzero" since:"3"` // until the freeze
 	// With are the migrations of the other members of its set, which get the same verdict.
 	With []migration.ID `json:"with,omitempty" since:"6"`
+	// Pause says where the time of Blackout went.
+	Pause Pause `json:"pause,omitzero" since:"9"`
 }
 
 // DryRun is the state of a dry run. Forecast is set when it has ended.

@@ -178,7 +178,7 @@ func (v *View) release() []Action {
 		if !v.Source.Known && v.Source.Trouble == nil { // a new leader does not know since when the source is frozen
 			return []Action{{Do: Look, Role: migration.Source}}
 		}
-		released := v.step(record.Step{Events: []migration.Event{migration.EvReleased}, Blackout: v.blackout()})
+		released := v.step(record.Step{Events: []migration.Event{migration.EvReleased}, Blackout: v.blackout(), Pause: v.pause()})
 		return append([]Action{released}, v.tellSource()...)
 	}
 	acts := []Action{{Do: Decide, Role: migration.Target, Verdict: migration.Commit, Epoch: m.Epoch + 1}}

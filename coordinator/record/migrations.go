@@ -102,6 +102,7 @@ type Step struct {
 	Answers   []api.Answer       `json:"answers,omitempty"`        // the hosts' reports to the proposer
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // freeze: by the rounds so far
+	Pause  api.Pause  `json:"pause,omitzero" since:"9"`  // released: the longest steps of Blackout
 	// Alone takes a RECLAIM for this member of a set only. The others end each by itself.
 	Alone bool `json:"alone,omitempty" since:"6,needed"`
 }
@@ -206,7 +207,7 @@ func (t Step) effect(ev migration.Event, m Migration, w Workload) (Migration, Wo
 	case migration.EvFreeze:
 		m.Predicted, m.Expected, m.Copied = t.Predicted, t.Expected, t.Copied
 	case migration.EvReleased:
-		m.Blackout = t.Blackout
+		m.Blackout, m.Pause = t.Blackout, t.Pause
 	case migration.EvConfirm, migration.EvUndone:
 		w.Migration = ""
 	}

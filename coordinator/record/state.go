@@ -205,6 +205,7 @@ type Migration struct {
 	Findings    []workerapi.Finding `json:"findings,omitempty"`
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // until the freeze
+	Pause  api.Pause  `json:"pause,omitzero" since:"9"`  // the longest steps of Blackout
 
 	// With are the migrations that share its verdict. Ballot is its freeze or its COMMIT, and Proven the end of its
 	// probation, while that waits for them.

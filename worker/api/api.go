@@ -280,6 +280,8 @@ type SessionState struct {
 	NeverRan bool `json:"never_ran,omitempty"`
 	// Filling is a target's fill progress, or nil once complete. The migration must not be confirmed before then.
 	Filling *Filling `json:"filling,omitempty"`
+	// Pause lists what this host has done while the tree was paused. It is empty after a restart of the worker.
+	Pause []PauseStep `json:"pause,omitempty" since:"9"`
 }
 
 // Filling is how much of a tree's private memory is in place, in bytes.

@@ -115,6 +115,10 @@ func (v Migration) WriteText(w io.Writer) {
 		fmt.Fprintln(w)
 		Table(w, "ROUND SCANNED CHANGED SENT WIRE TOOK", rows)
 	}
+	if rows := pauseRows(m); len(rows) > 0 {
+		fmt.Fprintln(w)
+		Table(w, "PAUSE HOST TOOK NOTE", rows)
+	}
 	for _, f := range m.Findings {
 		fmt.Fprintf(w, "%s %s on %s: %s\n", f.Shown(), f.Check, f.Host, FindingText(f))
 	}
