@@ -40,7 +40,7 @@ var oldFaults = []breakage{
 	{"a shutdown counts as the workload's own end", []edit{{restartEnds, "case e.ShuttingDown.value:", "case false:"}},
 		drawn("box", "reboot|label.workload")},
 	{"a service lacks its address after a boot", []edit{
-		{"worker/internal/workloads/next.go", "h.takeAddress(ctx, r.Spec)", "error(nil)"},
+		{"worker/internal/workloads/follow/next.go", "fo.TakeAddress(ctx, r.Spec)", "error(nil)"},
 		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
 	{"restore points hold no programs", []edit{{wholePoints, "if !c.whole.omitted && ", "if false && "}, {wholePoints, "if c.whole.omitted {", "if true {"}},

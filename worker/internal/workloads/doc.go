@@ -1,9 +1,24 @@
-// Package workloads manages the workloads of one host: it starts, adopts, stops, inspects, checkpoints and restores
-// them, lends them to migrations, and makes reservations for incoming ones.
+// Package workloads manages the workloads of one host. A workload has one process tree at a time, a stored record, and an
+// epoch: a number that the coordinators raise whenever they give the workload to a host.
 //
-// It serialises the changes of each workload, and decides their order. What depends on a workload's kind is its driver's
-// (worker/internal/driver). It never contacts another host or decides who owns a tree; it only rejects requests with an
-// outdated epoch. It implements Host, SourceTree and Reservation of worker/internal/tree.
+// Host connects the packages below this one, and passes the worker's calls on to them. Each imports only those above it:
 //
-// Start with Host. source.go and reserve.go are the source's and the target's side of a migration.
+//	registry   each workload's lock, record and status
+//	signals    signals for a tree's processes
+//	keepers    the helper process that watches each tree
+//	services   whether systemd, docker or podman may start a workload
+//	follow     the end of a tree, and the start of the next
+//	traffic    held and blocked packets; the repair of addresses and firewall rules
+//	dumps      what all dumps with CRIU share
+//	orders     start, stop, restart, update, release and remove
+//	ownership  trees whose workload belongs to another host by now
+//	restores   restoring a checkpoint or a restore point
+//	moves      the source's and the target's side of a migration
+//	capture    taking checkpoints and restore points
+//	startup    what happened while no worker ran
+//
+// What depends on a workload's kind is left to its driver (worker/internal/driver). Nothing here contacts another host or
+// decides who owns a workload; requests with an outdated epoch are only rejected.
+//
+// Start with newHost in host.go. The tests on real hosts for all of these packages are in this folder.
 package workloads

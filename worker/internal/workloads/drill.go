@@ -11,13 +11,11 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
-	"drover/worker/internal/tree/probe"
 )
 
 // A drill runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
@@ -49,7 +47,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	}()
 	own.here.DrillLog = h.here.FailedLog(name)
 	var saved *container.Saved
-	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
+	st, failed := own.restorer.RestoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
 		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
 			return err
 		}
@@ -94,7 +92,7 @@ func (h *Host) isolateSpec(m *snapshot.Manifest, id string) error {
 func (h *Host) openDrill(ctx context.Context, id string) (*Host, error) {
 	cfg := h.cfg
 	cfg.StateDir, cfg.RunDir, cfg.OnExit, cfg.parent = h.drillState(id), h.drillRun(id), nil, h.here
-	cfg.Log = h.log.With("drill", id)
+	cfg.Log = h.here.Log.With("drill", id)
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
 		return nil, err
 	}
@@ -126,33 +124,7 @@ func (h *Host) sweepDrills(ctx context.Context) {
 			err = h.endDrill(ctx, own, d.Name())
 		}
 		if err != nil {
-			h.log.Error("cannot remove a drill's leftovers; the next worker retries", "drill", d.Name(), "error", err)
+			h.here.Log.Error("cannot remove a drill's leftovers; the next worker retries", "drill", d.Name(), "error", err)
 		}
 	}
-}
-
-// Probe runs probes against a local workload, from inside its namespaces.
-func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (report workerapi.ProbeReport, err error) {
-	for _, p := range req.Probes {
-		if err := p.Check(); err != nil {
-			return report, err
-		}
-	}
-	st, err := h.Get(ctx, name)
-	if err != nil {
-		return report, err
-	}
-	all, failed := h.prober(st).Ask(ctx, req, time.Now())
-	if ctx.Err() != nil {
-		return report, ctx.Err()
-	}
-	report.Probes = all
-	if failed != nil {
-		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
-	}
-	return report, nil
-}
-
-func (h *Host) prober(st workload.Status) probe.Tree {
-	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.status(h.entry(st.Name)) }}
 }

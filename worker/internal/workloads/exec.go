@@ -3,27 +3,28 @@ package workloads
 import (
 	"context"
 	"io"
+	"time"
 
 	"drover/internal/errs"
-	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/tree/probe"
 )
 
 // Exec starts a command or a copy beside a running tree. It waits for a dump that is under way.
 func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
-	e, err := h.known(name)
+	e, err := h.registry.Listed(name)
 	if err != nil {
 		return nil, err
 	}
-	done, err := e.take(ctx)
+	done, err := e.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	r := h.record(e)
+	r := e.Record()
 	if err := r.MayChange("enter"); err != nil {
 		return nil, err
 	}
@@ -34,23 +35,34 @@ func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest)
 	if err != nil {
 		return nil, err
 	}
-	return h.execs.Start(ctx, h.ctx, execs.Tree{Name: name, Pid: r.Pid, Birth: r.Birth, Cgroup: r.Place.Cgroup, Env: env}, req)
+	return h.execs.Start(ctx, h.registry.Context(), execs.Tree{Name: name, Pid: r.Pid, Birth: r.Birth, Cgroup: r.Place.Cgroup, Env: env}, req)
 }
 
 // Execs returns the commands that are open in this host's workloads.
-func (h *Host) Execs() *execs.Set { return &h.execs }
+func (h *Host) Execs() *execs.Set { return h.execs }
 
-// quietExecs keeps a workload's commands from disturbing its checkpoint until done is called. It ends them unless the
-// tree is to go on.
-func (h *Host) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
-	if final != migration.Running {
-		return h.execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves workload %s %s", name, final))
+// Probe runs probes against a local workload, from inside its namespaces.
+func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (report workerapi.ProbeReport, err error) {
+	for _, p := range req.Probes {
+		if err := p.Check(); err != nil {
+			return report, err
+		}
 	}
-	if err := h.execs.Disconnect(ctx, name); err != nil {
-		return nil, err
+	st, err := h.Get(ctx, name)
+	if err != nil {
+		return report, err
 	}
-	return h.execs.Pause(ctx, name), nil
+	all, failed := h.prober(st).Ask(ctx, req, time.Now())
+	if ctx.Err() != nil {
+		return report, ctx.Err()
+	}
+	report.Probes = all
+	if failed != nil {
+		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
+	}
+	return report, nil
 }
 
-// errOutlived is the reason for ending the commands of a tree that is fenced.
-var errOutlived = errs.New(errs.Conflict, "the command was ended: its workload lives on another host by now")
+func (h *Host) prober(st workload.Status) probe.Tree {
+	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.registry.Entry(st.Name).Status() }}
+}

@@ -27,6 +27,7 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/registry"
 )
 
 // step is one thing a worker on a test host is told to do.
@@ -119,11 +120,11 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	case "get":
 		o.Status, err = h.Get(ctx, s.Name)
 	case "await-exit":
-		var e *entry
-		if e, err = h.known(s.Name); err == nil && e.exit != nil {
-			<-e.exit
+		var e *registry.Entry
+		if e, err = h.registry.Listed(s.Name); err == nil && e.Exited() != nil {
+			<-e.Exited()
 		}
-		o.Status = h.status(e)
+		o.Status = e.Status()
 	case "stop":
 		o.Status, err = h.Stop(ctx, s.Name, s.Signal, s.Grace)
 	case "rm":
@@ -132,7 +133,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		o.Status, err = h.Continue(ctx, s.Name, s.Epoch)
 	case "outlived":
 		err = h.Outlived(ctx, s.Name, s.Epoch)
-		o.Status = h.status(h.entry(s.Name))
+		o.Status = h.registry.Entry(s.Name).Status()
 	case "withdraw":
 		o.Status, err = h.Withdraw(ctx, s.Name, s.Epoch)
 	case "rm-copy":
@@ -211,7 +212,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 
 // leaveCheckpoint takes a checkpoint as far as its hold.
 func (h *Host) leaveCheckpoint(ctx context.Context, s step) error {
-	e, err := h.known(s.Name)
+	e, err := h.registry.Listed(s.Name)
 	if err != nil {
 		return err
 	}
@@ -222,25 +223,25 @@ func (h *Host) leaveCheckpoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	opts, err := h.dumpOptions(ctx, h.record(e))
+	opts, err := h.dumper.Options(ctx, e.Record())
 	if err != nil {
 		return err
 	}
-	k, err := h.here.Spawn(ctx, h.record(e).Spec, h.record(e).Place) // the last one may have died just now
+	k, err := h.here.Spawn(ctx, e.Record().Spec, e.Record().Place) // the last one may have died just now
 	if err != nil {
 		return err
 	}
-	_, err = k.Dump(ctx, engine.DumpRequest{Tree: h.record(e).Tree(), Options: opts, FinalState: migration.Dead, Images: dir})
+	_, err = k.Dump(ctx, engine.DumpRequest{Tree: e.Record().Tree(), Options: opts, FinalState: migration.Dead, Images: dir})
 	return err
 }
 
 // commitCheckpoint takes a checkpoint as far as its final state, which nobody notes.
 func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
-	e, err := h.known(s.Name)
+	e, err := h.registry.Listed(s.Name)
 	if err != nil {
 		return err
 	}
-	if _, err := e.take(ctx); err != nil { // and keeps it to its end
+	if _, err := e.Lock(ctx); err != nil { // and keeps it to its end
 		return err
 	}
 	dir, err := snapshot.NewDir(s.Dir)
@@ -248,12 +249,12 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 		return err
 	}
 	defer dir.Close()
-	c, options, err := h.beginCheckpoint(ctx, e, dir)
+	c, options, err := h.capturer.BeginCheckpoint(ctx, e, dir)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	hold, m, err := h.dumpCheckpoint(ctx, e, c, options, s.Final)
+	hold, m, err := h.capturer.DumpCheckpoint(ctx, e, c, options, s.Final)
 	if err != nil {
 		return err
 	}
@@ -266,8 +267,8 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 
 // leaveRestore takes a restore as far as its files; with Force the host goes down then, too, and with Keep it goes on to its hold.
 func (h *Host) leaveRestore(ctx context.Context, s step) error {
-	e := h.entry(s.Name)
-	if _, err := e.take(ctx); err != nil { // and keeps it to its end
+	e := h.registry.Entry(s.Name)
+	if _, err := e.Lock(ctx); err != nil { // and keeps it to its end
 		return err
 	}
 	dir, m, err := snapshot.Open(ctx, s.Dir, s.Key)
@@ -275,8 +276,8 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 		return err
 	}
 	defer dir.Close()
-	old := h.record(e)
-	r := records.Record{Spec: m.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: h.boot, Options: m.Options, Restoring: &records.Restoring{Before: old}}
+	old := e.Record()
+	r := records.Record{Spec: m.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: h.registry.Boot, Options: m.Options, Restoring: &records.Restoring{Before: old}}
 	if s.Force {
 		r.Boot = "an earlier one"
 	}

@@ -1,11 +1,8 @@
 package workloads
 
 import (
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"drover/internal/model/workload"
@@ -51,23 +48,6 @@ func TestAFailingStartSaysWhyAndLeavesNothing(t *testing.T) {
 	if list := alpha.do(step{Do: "list"}).List; len(list) != 0 {
 		t.Errorf("listed after it failed to start: %+v", list)
 	}
-}
-
-func TestACommandThatEndsAtOnceIsNotReportedAsRunning(t *testing.T) {
-	child := exec.CommandContext(t.Context(), "true")
-	if err := child.Run(); err != nil {
-		t.Fatal(err)
-	}
-	synctest.Test(t, func(t *testing.T) {
-		recorded := make(chan struct{})
-		time.AfterFunc(3*startGrace, func() { close(recorded) }) // a busy worker
-		if endsAtOnce(t.Context(), workload.Status{State: workload.Running, Pid: os.Getpid()}, nil) {
-			t.Error("a living tree has ended")
-		}
-		if !endsAtOnce(t.Context(), workload.Status{State: workload.Running, Pid: child.Process.Pid}, recorded) {
-			t.Error("a tree that is gone runs")
-		}
-	})
 }
 
 func TestAUserByNameKeepsTheNumbersOfItsStart(t *testing.T) {

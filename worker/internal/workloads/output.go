@@ -8,26 +8,26 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/output"
+	"drover/worker/internal/workloads/registry"
 )
 
 // Logs copies what a workload's command has written to w: the last lines of each stream or all of it, and with Follow
 // what it writes from then on, until ctx is done or the tree has ended.
 func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
-	e, err := h.known(name)
+	e, err := h.registry.Listed(name)
 	if err != nil {
 		return err
 	}
-	h.mu.Lock()
-	exit := e.exit
-	h.mu.Unlock()
-	if !h.record(e).Alive() {
+	exit := e.Exited()
+	if !e.Record().Alive() {
 		exit = nil
 	}
-	return output.Copy(ctx, name, h.store.Output(name), opts, exit, w)
+	return output.Copy(ctx, name, h.here.Store.Output(name), opts, exit, w)
 }
 
 // tendOutput periodically records and trims the output of running trees, until ctx ends.
 func (h *Host) tendOutput(ctx context.Context) {
+	var tenders registry.Table[output.Tender]
 	tick := time.NewTicker(output.TendEvery)
 	defer tick.Stop()
 	for {
@@ -35,9 +35,9 @@ func (h *Host) tendOutput(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			for _, r := range h.store.All() {
+			for _, r := range h.here.Store.All() {
 				if name := r.Spec.Name; r.Spec.Traits().OwnOutput && r.State == workload.Running {
-					h.entry(name).logs.Tend(h.store.Output(name), h.cfg.OutputLimit, now, h.log.With("workload", name))
+					tenders.Of(h.registry.Entry(name)).Tend(h.here.Store.Output(name), h.cfg.OutputLimit, now, h.here.Log.With("workload", name))
 				}
 			}
 		}

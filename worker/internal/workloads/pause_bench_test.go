@@ -21,6 +21,7 @@ import (
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/capture"
 )
 
 var pauseSizes = flag.String("pauses", "64M,256M,1G", "restore points: memory of the programs whose pauses are measured")
@@ -55,13 +56,13 @@ func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, e
 		return nil, err
 	}
 	defer taking.Close()
-	t := taking.(*taker)
+	t := taking.(*capture.Taker)
 	laps := map[string][]float64{}
 	for n := range s.Count + 1 {
 		if err := t.Begin(ctx, io.Discard, func(context.Context) bool { return false }); err != nil {
 			return nil, err
 		}
-		taken, err := t.freeze(ctx, nil, new(snapshot.Manifest))
+		taken, err := t.Freeze(ctx, nil, new(snapshot.Manifest))
 		if err != nil {
 			return nil, err
 		}

@@ -23,6 +23,7 @@ import (
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/capture"
 )
 
 // watching is a Tracking by the wp tracker.
@@ -75,7 +76,7 @@ func (h *Host) dieInPoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	t := taken.(*taker)
+	t := taken.(*capture.Taker)
 	if err := t.Begin(ctx, io.Discard, func(context.Context) bool { return false }); err != nil {
 		return err
 	}
@@ -83,7 +84,7 @@ func (h *Host) dieInPoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	options, err := h.dumpOptions(ctx, t.Record)
+	options, err := h.dumper.Options(ctx, t.Record)
 	if err != nil {
 		return err
 	}
@@ -145,7 +146,7 @@ func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *poi
 		Host: "alpha", Log: log,
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			taken, err := h.PointsOf(ctx, name, watching)
-			if t, ok := taken.(*taker); ok && fails != "" {
+			if t, ok := taken.(*capture.Taker); ok && fails != "" {
 				t.Engine = &failing{Engine: t.Engine, how: fails}
 			}
 			return taken, err

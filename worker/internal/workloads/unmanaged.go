@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/host/unmanaged"
 	"drover/worker/internal/state/records"
@@ -26,7 +28,7 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 	host := unmanaged.Host{Systemd: supervisor.Booted(), Managed: map[string]bool{}}
 	ours := []string{string(cgroup.For(h.here.Mount, ""))}
 	note := func() {
-		for _, r := range h.store.All() {
+		for _, r := range h.here.Store.All() {
 			if r.State == records.Gone {
 				continue
 			}
@@ -50,7 +52,7 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 	defer cancel()
 	if host.Systemd {
 		if host.Jobs, err = supervisor.Jobs(ctx); err != nil {
-			h.log.Warn("cannot tell systemd's jobs from its services", "error", err)
+			h.here.Log.Warn("cannot tell systemd's jobs from its services", "error", err)
 		}
 	}
 	host.Containers = map[string]string{}
@@ -62,8 +64,14 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 		}
 		names, err := m.Runner.Names(ctx)
 		if maps.Copy(host.Containers, names); err != nil {
-			h.log.Warn("cannot name the containers of a manager", "manager", m.Name, "error", err)
+			h.here.Log.Warn("cannot name the containers of a manager", "manager", m.Name, "error", err)
 		}
 	}
 	return host.Services(), nil
+}
+
+// Locate returns the status that the running tree of spec would have if it were adopted. It changes nothing.
+func (h *Host) Locate(ctx context.Context, spec workload.Spec) (workload.Status, error) {
+	t, err := drivers.For(spec).Lifecycle.Locate(ctx, h.here, spec)
+	return workload.Status{Name: spec.Name, Spec: spec, State: workload.Running, Pid: t.Pid, Cgroup: t.Cgroup}, err
 }

@@ -1,0 +1,209 @@
+package workloads
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"drover/internal/crypto/atrest"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/capture"
+	"drover/worker/internal/workloads/services"
+	"drover/worker/internal/workloads/traffic"
+)
+
+// The methods in this file pass each call on to the part that owns it.
+
+var _ tree.Host = (*Host)(nil)
+
+// Tracking makes a tracker of a tree's memory for PointsOf.
+type Tracking = capture.Tracking
+
+// Has calls [registry.Registry.Has].
+func (h *Host) Has(name string) bool { return h.registry.Has(name) }
+
+// Workloads calls [registry.Registry.List].
+func (h *Host) Workloads(context.Context) ([]workload.Status, error) { return h.registry.List(), nil }
+
+// Get calls [registry.Registry.Get].
+func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
+	return h.registry.Get(name)
+}
+
+// Brief calls [registry.Registry.Brief].
+func (h *Host) Brief(name string) workload.Status { return h.registry.Brief(name) }
+
+// Stale calls [registry.Registry.Stale].
+func (h *Host) Stale(context.Context) (map[string][]string, error) { return h.registry.Stale(), nil }
+
+// Rearm calls [services.Controller.RearmLeftBehind].
+func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+	return h.services.RearmLeftBehind(ctx, req)
+}
+
+// Data calls [services.LastChanges].
+func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
+	return services.LastChanges(ctx, dirs)
+}
+
+// Pin calls [services.Controller.Pin].
+func (h *Host) Pin(ctx context.Context, name string) error { return h.services.Pin(ctx, name) }
+
+// Unprotected calls [services.Controller.Unpin].
+func (h *Host) Unprotected(ctx context.Context, name string) error {
+	return h.services.Unpin(ctx, name)
+}
+
+// Filled calls [follow.Follower.AwaitFilled].
+func (h *Host) Filled(name string) { h.follower.AwaitFilled(name) }
+
+// OutlastLeased calls [follow.Follower.OutlastLeased].
+func (h *Host) OutlastLeased(ctx context.Context) { h.follower.OutlastLeased(ctx) }
+
+// HoldOutput calls [traffic.Outputs.Hold].
+func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
+	return h.outputs.Hold(ctx, name, hold)
+}
+
+// HoldsOutput calls [traffic.Outputs.Holds].
+func (h *Host) HoldsOutput(name string) bool { return h.outputs.Holds(name) }
+
+// KeepNetwork calls [traffic.Repairer.Start].
+func (h *Host) KeepNetwork(ctx context.Context) (stop func()) { return h.repairer.Start(ctx) }
+
+// Mute calls [traffic.Mute].
+func (h *Host) Mute(link string, names []string) (io.Closer, error) {
+	return traffic.Mute(h.here, link, names)
+}
+
+// Start calls [orders.Executor.Start].
+func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+	return h.orders.Start(ctx, spec, epoch)
+}
+
+// Stop calls [orders.Executor.Stop].
+func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
+	return h.orders.Stop(ctx, name, signal, grace)
+}
+
+// Remove calls [orders.Executor.Remove].
+func (h *Host) Remove(ctx context.Context, name string, force bool) error {
+	return h.orders.Remove(ctx, name, force)
+}
+
+// Continue calls [orders.Executor.Continue].
+func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	return h.orders.Continue(ctx, name, epoch)
+}
+
+// StartAgain calls [orders.Executor.StartAgain].
+func (h *Host) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	return h.orders.StartAgain(ctx, name, epoch)
+}
+
+// Restart calls [orders.Executor.Restart].
+func (h *Host) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
+	return h.orders.Restart(ctx, name, grace)
+}
+
+// Update calls [orders.Executor.Update].
+func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
+	return h.orders.Update(ctx, spec, epoch, grace)
+}
+
+// Release calls [orders.Executor.Release].
+func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+	return h.orders.Release(ctx, name, epoch)
+}
+
+// Outlived calls [ownership.Fencer.Superseded].
+func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch) error {
+	return h.fencer.Superseded(ctx, name, epoch)
+}
+
+// Cede calls [ownership.Fencer.Relinquish].
+func (h *Host) Cede(ctx context.Context, name string) error { return h.fencer.Relinquish(ctx, name) }
+
+// Withdraw calls [ownership.Fencer.Withdraw].
+func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	return h.fencer.Withdraw(ctx, name, epoch)
+}
+
+// RemoveCopy calls [ownership.Fencer.RemoveCopy].
+func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
+	return h.fencer.RemoveCopy(ctx, name, epoch, keepFiles)
+}
+
+// Find calls [moves.Mover.Find].
+func (h *Host) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
+	return h.mover.Find(ctx, id)
+}
+
+// Parts calls [moves.Mover.Parts].
+func (h *Host) Parts(ctx context.Context) (all []tree.Part) { return h.mover.Parts(ctx) }
+
+// Vacate calls [moves.Mover.Vacate].
+func (h *Host) Vacate(ctx context.Context, id migration.ID) error { return h.mover.Vacate(ctx, id) }
+
+// Reclaimed calls [moves.Mover.Reclaimed].
+func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
+	return h.mover.Reclaimed(ctx, id, epoch)
+}
+
+// Resign calls [moves.Mover.Resign].
+func (h *Host) Resign(ctx context.Context, id migration.ID) error { return h.mover.Resign(ctx, id) }
+
+// Acquire calls [moves.Mover.Acquire].
+func (h *Host) Acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.mover.Acquire(ctx, name, epoch, id)
+}
+
+// Reserve calls [moves.Mover.Reserve].
+func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (tree.Reservation, error) {
+	return h.mover.Reserve(ctx, inv, epoch, id, c)
+}
+
+// MayMoveCold calls [moves.Mover.MayMoveCold].
+func (h *Host) MayMoveCold(ctx context.Context, w workload.Status) error {
+	return h.mover.MayMoveCold(ctx, w)
+}
+
+// AcquireCold calls [moves.Mover.AcquireCold].
+func (h *Host) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.mover.AcquireCold(ctx, name, epoch, id)
+}
+
+// Checkpoint calls [capture.Capturer.Checkpoint].
+func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
+	return h.capturer.Checkpoint(ctx, name, dir, final)
+}
+
+// PointsOf calls [capture.Capturer.PointsOf].
+func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+	return h.capturer.PointsOf(ctx, name, tracking)
+}
+
+// BetweenPoints calls [capture.Capturer.BetweenPoints].
+func (h *Host) BetweenPoints(ctx context.Context, name string) (done func(), err error) {
+	return h.capturer.BetweenPoints(ctx, name)
+}
+
+// Restore calls [restores.Restorer.Restore].
+func (h *Host) Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error) {
+	return h.restorer.Restore(ctx, name, dir, final, epoch, key)
+}
+
+// Resume calls [restores.Restorer.Resume].
+func (h *Host) Resume(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error) {
+	return h.restorer.Resume(ctx, name, dir, final, epoch, key)
+}
+
+// StartOnFiles calls [restores.Restorer.StartOnFiles].
+func (h *Host) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
+	return h.restorer.StartOnFiles(ctx, name, req)
+}

@@ -1,0 +1,83 @@
+// Package capture takes checkpoints and restore points of a host's workloads. A checkpoint is one complete image in a
+// directory; restore points are taken again and again, and only their changes are sent to other hosts.
+//
+// The package orders the steps and holds the locks; worker/internal/snapshot writes the data. Start with checkpoint.go.
+package capture
+
+import (
+	"context"
+	"log/slog"
+
+	"drover/engine"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/dumps"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/moves"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+	"drover/worker/internal/workloads/traffic"
+)
+
+// Capturer takes checkpoints and restore points.
+type Capturer struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Services *services.Controller
+	Follower *follow.Follower
+	Outputs  *traffic.Outputs
+	Dumper   *dumps.Dumper
+	Mover    *moves.Mover
+	Execs    *execs.Set
+
+	// Find discovers the directories that a tree uses besides its volumes. It may be nil.
+	Find func(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error)
+	// Configuration outlines the files that configure a tree. It may be nil.
+	Configuration func(ctx context.Context, spec workload.Spec, t engine.Tree, unit string) (*workerapi.Configuration, error)
+	// Fit fails if this host cannot dump and restore trees.
+	Fit func() error
+	// Features returns what this host's CRIU can do.
+	Features func(context.Context) engine.Features
+
+	treeLocks registry.Table[treeLock]
+}
+
+// refreshLocked brings what a workload's record says of its container up to date, and returns the record. The caller holds e's
+// turn.
+func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
+	r := e.Record()
+	if !r.Spec.Traits().Recreated || r.State != workload.Running {
+		return r, nil
+	}
+	if err := drivers.For(r.Spec).Source.Refresh(ctx, &r); err != nil {
+		return r, err
+	}
+	return r, ca.Here.Store.Put(r)
+}
+
+// subject returns r's tree for a checkpoint or for restore points.
+func (ca *Capturer) subject(ctx context.Context, r records.Record) snapshot.Subject {
+	return snapshot.Subject{
+		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
+		Configuration: func(ctx context.Context) *workerapi.Configuration { return ca.configuration(ctx, r) },
+	}
+}
+
+// configuration outlines the files that configure r's tree. It returns nil if that fails: no restore needs them.
+func (ca *Capturer) configuration(ctx context.Context, r records.Record) *workerapi.Configuration {
+	if ca.Configuration == nil {
+		return nil
+	}
+	c, err := ca.Configuration(ctx, r.Spec, r.Tree(), r.Service.Name)
+	if err != nil {
+		ca.Log.Info("a restore will not compare the workload's configuration", "workload", r.Spec.Name, "error", err)
+		return nil
+	}
+	return c
+}

@@ -1,0 +1,178 @@
+package capture
+
+import (
+	"context"
+	"errors"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/workloads/registry"
+)
+
+// Checkpoint writes a complete image of a tree into dir, with copies of its output and private volumes as of the same
+// instant. If anything fails before the checkpoint is complete, the tree resumes.
+func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
+	var report workerapi.CheckpointReport
+	final, err := final.Resolve(migration.OpSnapshotDump)
+	if err != nil {
+		return report, err
+	}
+	e, err := ca.Registry.Listed(name)
+	if err != nil {
+		return report, err
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return report, err
+	}
+	defer done()
+	r := e.Record()
+	if err := r.MayChange("checkpoint"); err != nil {
+		return report, err
+	}
+	if r.State != workload.Running && r.State != workload.Stopped {
+		return report, errs.New(errs.Conflict, "workload %s is %s: there is no tree to checkpoint", name, r.State).WithNext("see `drover show %s`", name)
+	}
+	if err := ca.Fit(); err != nil {
+		return report, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
+	}
+	if err := r.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
+		return report, err
+	}
+	if _, err = ca.Dumper.PrepareLocked(ctx, e); err != nil {
+		return report, err
+	}
+	if r, err = ca.refreshLocked(ctx, e); err != nil {
+		return report, err
+	}
+	if err := snapshot.CheckOutsideVolumes(ca.Here, dir, r); err != nil {
+		return report, err
+	}
+	resumeExecs, err := ca.quietExecs(ctx, name, final)
+	if err != nil {
+		return report, err
+	}
+	defer resumeExecs()
+	d, err := snapshot.NewDir(dir)
+	if err != nil {
+		return report, err
+	}
+	if err := ca.Services.DisarmLocked(ctx, &r, final == migration.Dead); err != nil { // a watchdog would kill a paused tree
+		return report, errors.Join(err, d.Clear())
+	}
+	report, err = ca.checkpoint(ctx, e, r, d, final)
+	if err != nil || final == migration.Running {
+		r = e.Record()
+		r.Service.MarkReturn()
+		if r.Service.Returns {
+			err = errors.Join(err, ca.Here.Store.Put(r))
+			ca.Follower.Supervise(e)
+		}
+	}
+	return report, errs.Wrap(err, "checkpoint workload %s", name)
+}
+
+// checkpoint fills dir and closes it. If the final state is not applied, it resumes the tree and then clears dir.
+func (ca *Capturer) checkpoint(ctx context.Context, e *registry.Entry, r records.Record, dir *snapshot.Dir, final migration.FinalState) (workerapi.CheckpointReport, error) {
+	report := workerapi.CheckpointReport{Dir: dir.Path(), Final: final}
+	var hold engine.Hold
+	var m snapshot.Manifest
+	c, options, err := ca.BeginCheckpoint(ctx, e, dir)
+	if err == nil {
+		defer c.Close()
+		hold, m, err = ca.DumpCheckpoint(ctx, e, c, options, final)
+	}
+	// A tree that keeps running need not wait for the digests. Otherwise the checkpoint must be on disk first.
+	if err == nil && final == migration.Running {
+		report.Stats, err = snapshot.Commit(ctx, hold)
+	}
+	if err == nil {
+		report.Digest, report.Bytes, err = c.Seal(ctx, m)
+	}
+	mayDie := false // the hold was lost, so the tree may be dead
+	if err == nil && final != migration.Running {
+		report.Stats, err = snapshot.Commit(ctx, hold)
+		mayDie = final == migration.Dead && errors.Is(err, engine.ErrLost)
+	}
+	if err != nil {
+		over := false
+		err = errors.Join(err, ca.Dumper.Undo(context.WithoutCancel(ctx), e, func(undone bool) {
+			over = true
+			if (!undone || mayDie) && final != migration.Running { // these images may be the only copy
+				dir.Close()
+			} else if err := dir.Clear(); err != nil {
+				ca.Log.Warn("cannot clear a failed checkpoint", "workload", e.Name, "error", err)
+			}
+		}))
+		if !over { // it is cleared later, so note now which files are ours
+			err = errors.Join(err, dir.Settle())
+		}
+		return report, err
+	}
+	defer dir.Close()
+	err = ca.Dumper.RecordFinalState(ctx, e, r, final, m.KeepStopped)
+	if err == nil {
+		err = ca.Here.Keeper(e.Name).Forget(ctx)
+	}
+	if err != nil { // the final state was applied; retry recording it
+		err = ca.Dumper.Undo(context.WithoutCancel(ctx), e, func(bool) {})
+	}
+	return report, errors.Join(err, snapshot.CloseToOthers(dir))
+}
+
+// BeginCheckpoint copies the running tree's files into dir, and returns the options for its dump.
+func (ca *Capturer) BeginCheckpoint(ctx context.Context, e *registry.Entry, dir *snapshot.Dir) (c *snapshot.Checkpoint, options engine.Options, err error) {
+	r, err := ca.withFound(ctx, e.Record())
+	if errs.KindOf(err) == errs.Refused {
+		ca.Log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", err)
+	} else if err != nil {
+		return nil, options, err
+	}
+	if options, err = ca.Dumper.Options(ctx, r); err != nil {
+		return nil, options, err
+	}
+	s := ca.subject(ctx, r)
+	features, err := s.Engine.Probe(ctx)
+	if err != nil {
+		return nil, options, err
+	}
+	s.CRIU = features.Version
+	c, err = snapshot.BeginCheckpoint(ctx, s, dir)
+	return c, options, err
+}
+
+// DumpCheckpoint dumps the tree and returns its hold and manifest.
+func (ca *Capturer) DumpCheckpoint(
+	ctx context.Context, e *registry.Entry, c *snapshot.Checkpoint, options engine.Options, final migration.FinalState,
+) (hold engine.Hold, m snapshot.Manifest, err error) {
+	gate := ca.Dumper.ShutGate(c.Record, final == migration.Running || c.Record.Spec.Address == "", inflight.Bridged{})
+	defer ca.Registry.Go(gate.Open) // the frozen tree does not wait for it
+	err = c.Retry(ctx, func() (err error) {
+		if _, err = ca.Dumper.PrepareLocked(ctx, e); err == nil {
+			err = gate.Drain(ctx)
+		}
+		if err == nil {
+			hold, m, err = c.Dump(ctx, options, final)
+		}
+		return err
+	})
+	return hold, m, err
+}
+
+// quietExecs keeps a workload's commands from disturbing its checkpoint until done is called. It ends them unless the
+// tree is to go on.
+func (ca *Capturer) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
+	if final != migration.Running {
+		return ca.Execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves workload %s %s", name, final))
+	}
+	if err := ca.Execs.Disconnect(ctx, name); err != nil {
+		return nil, err
+	}
+	return ca.Execs.Pause(ctx, name), nil
+}

@@ -1,0 +1,226 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"drover/engine"
+	"drover/engine/track"
+	"drover/internal/errs"
+	"drover/internal/linux/freezer"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/registry"
+)
+
+// Tracking makes a tracker of a tree's memory, which may keep images in dir.
+type Tracking func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
+
+// Taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
+// points.Guard.Pause.
+type Taker struct {
+	*snapshot.Points
+	capturer *Capturer
+	e        *registry.Entry
+	// nextSearch is when the tree's directories are searched for again.
+	nextSearch time.Time
+}
+
+// PointsOf returns a Taker for a workload's restore points.
+func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
+	e, err := ca.Registry.Listed(name)
+	if err != nil {
+		return nil, errors.Join(err, points.ErrOver)
+	}
+	r := e.Record()
+	if err := r.MayChange("take a point of"); err != nil {
+		return nil, err
+	}
+	switch r.State {
+	case workload.Running:
+	case workload.Stopped:
+		return nil, errs.New(errs.Conflict, "workload %s is stopped: points are taken when it runs", name)
+	default:
+		return nil, errs.New(errs.Conflict, "workload %s is %s: %w", name, r.State, points.ErrOver)
+	}
+	if err := ca.Fit(); err != nil {
+		return nil, err
+	}
+	// No tracker can attach while the filler is still working on the tree.
+	_ = snapshot.FillerOf(ca.Here, name).Filled(ctx) // it fails if there is no filler
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := ca.Services.Pin(ctx, name); err != nil {
+		return nil, err
+	}
+	if err := e.WithLock(ctx, func() (err error) { r, err = ca.refreshLocked(ctx, e); return err }); err != nil {
+		return nil, err
+	}
+	if r, err = ca.withFound(ctx, r); err != nil {
+		return nil, err
+	}
+	src, err := ca.Mover.TreeOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	t, rounds := &Taker{capturer: ca, e: e}, ca.roundsDir(name)
+	var tracker track.Tracker
+	if err = os.MkdirAll(rounds, 0o700); err == nil {
+		tracker, err = tracking(ctx, "", src, rounds)
+	}
+	if err != nil {
+		err = errs.New(errs.KindOf(err), "track the memory of workload %s: %w", name, err)
+	} else {
+		t.Points, err = snapshot.NewPoints(ca.subject(ctx, r), tracker, func(ctx context.Context) (context.Context, func()) { return ca.whileThawed(ctx, e) })
+	}
+	if err != nil {
+		_ = os.RemoveAll(rounds)
+		return nil, err
+	}
+	return t, nil
+}
+
+// roundsDir returns the directory in which the tracker of a workload's restore points may keep images.
+func (ca *Capturer) roundsDir(name string) string {
+	return ca.Here.Images(".point-" + name + "-rounds")
+}
+
+// Close implements points.Taker.
+func (t *Taker) Close() {
+	t.Points.Close()
+	_ = os.RemoveAll(t.capturer.roundsDir(t.e.Name))
+}
+
+// Take implements points.Taker. Other trees do not wait for a repeated freeze, so the point then does not share their
+// instant.
+func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
+	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
+		return taken, err
+	}
+	if err := t.Begin(ctx, out, with.Ready); err != nil {
+		return taken, err
+	}
+	done, err := t.capturer.lockTree(ctx, t.e, allReaders)
+	if err != nil {
+		return taken, err
+	}
+	var m snapshot.Manifest
+	err = t.Retry(ctx, func() (err error) { taken, err = t.Freeze(ctx, with, &m); return err })
+	if done(); err == nil {
+		err = t.Send(ctx, &m, out)
+		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
+	}
+	if err == nil {
+		err = t.hasAllFound(ctx)
+	}
+	return taken, err
+}
+
+// Freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets m.
+func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
+	e := t.e
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return taken, err
+	}
+	defer done()
+	r, err := t.same(ctx)
+	if err != nil {
+		return taken, err
+	}
+	dir, err := t.NewDir()
+	if err != nil {
+		return taken, err
+	}
+	defer dir.Close()
+	options, err := t.capturer.Dumper.Options(ctx, r)
+	if err != nil {
+		with.Fail(err)
+		return taken, err
+	}
+	defer t.capturer.Execs.Pause(ctx, e.Name)()
+	resume, err := t.capturer.Outputs.PauseInputLocked(e, t.First(), &taken)
+	if err != nil {
+		return taken, err
+	}
+	defer func() { err = resume(err) }()
+	var hold engine.Hold
+	hold, *m, err = t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = at; with.Still() })
+	if err == nil {
+		taken.Time = with.Instant(ctx, taken.Time)
+	}
+	var stats engine.Stats
+	if err == nil {
+		stats, err = snapshot.Commit(ctx, hold)
+	}
+	if err == nil {
+		err = t.capturer.Here.Keeper(e.Name).Forget(ctx)
+	}
+	if err != nil {
+		with.Fail(err) // other trees may be paused, waiting for this one
+		return taken, errors.Join(err, t.capturer.Dumper.Undo(context.WithoutCancel(ctx), e, func(bool) {}))
+	}
+	taken.Pause = stats.Frozen
+	return taken, nil
+}
+
+// same returns the current record. It fails unless the taker's original tree is still running.
+func (t *Taker) same(ctx context.Context) (records.Record, error) {
+	r, err := t.capturer.Dumper.PrepareLocked(ctx, t.e)
+	if err == nil {
+		err = r.MayChange("take a point of")
+	}
+	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
+		err = errs.New(errs.Conflict, "workload %s is %s, or has another tree by now", r.Spec.Name, r.State)
+	}
+	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output needs a point for each last word
+		err = errs.New(errs.Conflict, "workload %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
+	}
+	if err == nil {
+		err = r.AddFound(t.Record.Spec.Found())
+	}
+	return r, err
+}
+
+// isStopping reports whether drover or the service manager has begun to end r's tree.
+func isStopping(ctx context.Context, r records.Record) bool {
+	if r.Stopping != "" || r.Service.Name == "" || r.Service.Disarmed {
+		return r.Stopping != ""
+	}
+	now, err := r.Service.Now(ctx)
+	return err == nil && (now.Ordered || now.Settling)
+}
+
+// errFrozen says why a restore point is not taken.
+var errFrozen = errs.New(errs.Conflict, "the tree is frozen: its lease has ended")
+
+// whileThawed returns a context that ends with errFrozen once a tree's lease has frozen it. A tracker would wait for
+// each frozen thread in turn, and meanwhile keep the hosts that store its points from taking those of the next owner.
+func (ca *Capturer) whileThawed(ctx context.Context, e *registry.Entry) (context.Context, func()) {
+	group := e.Record().Place.Cgroup
+	if _, leased := freezer.Left(group); !leased {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	check := func() {
+		if freezer.Lapsed(group) || e.Record().State == workload.Fenced {
+			cancel(errFrozen)
+		}
+	}
+	check()
+	go func() {
+		for wait.Sleep(ctx, 100*time.Millisecond) {
+			check()
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}

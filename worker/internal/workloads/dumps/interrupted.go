@@ -1,0 +1,120 @@
+package dumps
+
+import (
+	"context"
+	"errors"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/registry"
+)
+
+// A checkpoint has no verdict. If it fails or its worker dies, the tree always resumes, and undoing the dump is retried
+// until it succeeds. The dump's note (keeper.Client.Dumped) stays until then.
+
+// Undo resumes a tree after an unfinished checkpoint. It calls then once the dump is cleaned up, now
+// or later. undone is false if the final state had already been applied, and so remains. The caller may hold e's lock.
+func (du *Dumper) Undo(ctx context.Context, e *registry.Entry, then func(undone bool)) error {
+	r := e.Record()
+	if !du.Here.Keeper(e.Name).Dumped() {
+		then(true)
+		return nil
+	}
+	undone, err := du.undoOnceLocked(ctx, e)
+	if err == nil {
+		then(undone)
+		return nil
+	}
+	err = errs.New(errs.KindOf(err), "the tree may stand still; this is tried again: %w", err)
+	e.SetTrouble(err.Error())
+	du.Log.Error("a checkpoint could not be undone", "workload", e.Name, "error", err)
+	du.Registry.Go(func() {
+		du.retryUndo(e, r, then)
+	})
+	return err
+}
+
+// retryUndo retries for Undo until it succeeds or the tree exits.
+func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(undone bool)) {
+	for {
+		if !wait.Sleep(du.Registry.Context(), registry.RetryEvery) { // there is no event to wait for
+			return
+		}
+		done, err := e.Lock(du.Registry.Context())
+		if err != nil {
+			return
+		}
+		r := e.Record()
+		over := r.Pid != was.Pid || r.Birth != was.Birth || r.State != workload.Running && r.State != workload.Stopped || !du.Here.Keeper(e.Name).Dumped()
+		if !over {
+			undone, err := du.undoOnceLocked(du.Registry.Context(), e)
+			if over = err == nil; over {
+				then(undone)
+			}
+		}
+		if over {
+			e.SetTrouble("")
+		}
+		done()
+		if over {
+			return
+		}
+	}
+}
+
+// PrepareLocked cleans up an unfinished earlier dump, whose note a new one would overwrite, and fails if it cannot. It
+// returns the current record.
+func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
+	if !du.Here.Keeper(e.Name).Dumped() {
+		return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
+	}
+	_, err := du.undoOnceLocked(ctx, e)
+	return e.Record(), err
+}
+
+// undoOnceLocked makes one attempt to clean up an unfinished checkpoint. The caller holds e's lock.
+func (du *Dumper) undoOnceLocked(ctx context.Context, e *registry.Entry) (undone bool, err error) {
+	r, k := e.Record(), du.Here.Keeper(e.Name)
+	err = k.Undo(ctx, r.Tree())
+	stands := errors.Is(err, engine.ErrDecided)
+	if stands { // the final state was applied, but not recorded
+		m, unsealed := snapshot.ManifestIn(k.Images())
+		if unsealed != nil {
+			m.Final = migration.Running // other final states are applied only after sealing
+		}
+		err = du.RecordFinalState(ctx, e, r, m.Final, m.KeepStopped)
+	}
+	if err != nil {
+		return false, errs.New(errs.KindOf(err), "let workload %s go on, whose last checkpoint has failed: %w", e.Name, err)
+	}
+	du.Log.Warn("a checkpoint was interrupted", "workload", e.Name, "goes on", !stands)
+	return !stands, k.Forget(ctx)
+}
+
+// RecordFinalState records the effect of the final state. It runs before the dump's note is removed, so it can be
+// repeated after a crash. A dead tree's exit is recorded by follow.
+func (du *Dumper) RecordFinalState(ctx context.Context, e *registry.Entry, r records.Record, final migration.FinalState, stopped []int) error {
+	switch final {
+	case migration.Stopped:
+		if err := du.RecordNetworkLock(&r); err != nil {
+			return err
+		}
+		r.State, r.KeepStopped = workload.Stopped, stopped
+		return du.Here.Store.Put(r)
+	case migration.Dead:
+		r = e.Record()
+		r.Stopping = records.ByCheckpoint
+		e.KeepLocked(r)
+		if err := du.UnlockDead(ctx, du.Here.Keeper(e.Name), r); err != nil {
+			return err
+		}
+		return cgroup.Group(r.Place.Cgroup).Kill(ctx)
+	}
+	return nil
+}

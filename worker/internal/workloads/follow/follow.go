@@ -1,0 +1,134 @@
+// Package follow follows a workload from one process tree to the next: it waits for a tree's end, records the cause,
+// frees what the tree had on the host, and starts or finds the next tree.
+//
+// It only gathers facts and acts. The decisions are those of internal/model/restart. Start with Follower.Follow, then
+// next.go.
+package follow
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/keepers"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+)
+
+// Follower follows the trees of a host's workloads, each in a background task.
+type Follower struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Keepers  *keepers.Keepers
+	Services *services.Controller
+
+	// Leased reports whether this host enforces a failover lease of the workload.
+	Leased func(name string) bool
+	// OnExit is called when a tree has ended that was not being moved away. It may be nil.
+	OnExit func(workload.Status)
+
+	wakeups registry.Table[atomic.Int64] // calls of AwaitNext since its task began; 0 if none runs
+}
+
+// Follow waits for the end of e's tree and records it. A keeper that died is replaced by another one.
+func (fo *Follower) Follow(e *registry.Entry) {
+	ended := e.NewTree()
+	r := e.Record()
+	pid, birth, moves := r.Pid, r.Birth, r.Migration != ""
+	if !moves { // in a migration, the session watches the filler
+		fo.Registry.Go(func() { fo.watchFilling(e) })
+	}
+	fo.Registry.Go(func() {
+		state, err := fo.Keepers.AwaitEnd(fo.Registry.Context(), e, pid, birth)
+		if err != nil {
+			return // Close was called
+		}
+		fo.recordExit(e, pid, birth, state, ended)
+	})
+}
+
+// recordExit records a tree's exit and removes its host resources, except the output. It ignores a migration's source
+// tree, which is expected to die.
+func (fo *Follower) recordExit(e *registry.Entry, pid int, birth uint64, s keeper.State, ended chan struct{}) {
+	defer close(ended)
+	done, err := e.Lock(fo.Registry.Context())
+	if err != nil {
+		return
+	}
+	r := e.Record()
+	if r.Pid != pid || r.Birth != birth || !r.Alive() || (r.Migration != "" && r.Role == migration.Source) {
+		done()
+		return
+	}
+	fo.NoteEnd(fo.Registry.Context(), &r, s, false)
+	r.Uncleared = true
+	e.KeepLocked(r)
+	e.Filling.Store(false)
+	fo.Services.KeepDown(fo.Registry.Context(), r)
+	fo.CleanUp(fo.Registry.Context(), e, r)
+	st := e.Status()
+	done()
+	fo.Supervise(e)
+	fo.Log.Info("workload ended", "workload", e.Name, "cause", r.End.Cause, "code", r.ExitCode, "signal", r.Signal, "known", r.ExitKnown)
+	if fo.OnExit != nil {
+		fo.OnExit(st)
+	}
+}
+
+// ReplaceTreeLocked replaces old, which has no living tree, with r; begin creates the place and the tree. On failure it
+// undoes everything and restores old. The caller holds e's lock.
+func (fo *Follower) ReplaceTreeLocked(ctx context.Context, e *registry.Entry, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error) error {
+	var u resources.Undo
+	defer u.Run(ctx, fo.Log)
+	u.Add(func(context.Context) error { return fo.Here.Store.Put(old) })
+	fo.Here.RemoveStubs(old.Spec, old.Place) // of a tree that went down with its host
+	r.Place.Volumes = old.Place.Volumes      // their files are those that the last tree left
+	if err := fo.Here.Store.Put(r); err != nil {
+		return err
+	}
+	if err := begin(ctx, &r, &u); err != nil {
+		return err
+	}
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	if err := fo.Here.Store.Put(r); err != nil {
+		return err
+	}
+	if u.Keep(); r.Alive() { // else its service manager is yet to start it
+		fo.Follow(e)
+	}
+	return nil
+}
+
+// PutBack restores the record old after an incoming tree has failed. s is its service, which is rearmed if it was armed.
+func (fo *Follower) PutBack(e *registry.Entry, old records.Record, s records.Service) error {
+	if s.New {
+		old.Service = s
+		old.Service.Departs()
+	}
+	defer fo.Supervise(e)
+	return fo.Here.Store.Put(old)
+}
+
+// TakeAddress gives this host the address of a service that is about to start here, unless another machine has it.
+func (fo *Follower) TakeAddress(ctx context.Context, s workload.Spec) error {
+	a := fo.Here.Address(s)
+	for _, other := range fo.Here.Store.Others(s.Name) {
+		if other.Alive() && fo.Here.Address(other.Spec).Addr() == a.Addr() {
+			return workload.AddressTaken(s, "workload "+other.Spec.Name)
+		}
+	}
+	if who, err := a.Holder(ctx); err == nil && who != "" && who != workload.ThisHost {
+		return workload.AddressTaken(s, who)
+	}
+	if err := a.Attach(ctx, false); err != nil {
+		return err
+	}
+	return a.Publish(ctx)
+}

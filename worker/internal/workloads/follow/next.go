@@ -1,0 +1,247 @@
+package follow
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+)
+
+// Supervise rearms a service that is marked Returns, and waits for the next tree of a workload that has ended. It retries
+// in the background until it succeeds.
+func (fo *Follower) Supervise(e *registry.Entry) {
+	if fo.AwaitNext(e); !e.Record().Service.Returns {
+		return
+	}
+	fo.Registry.Go(func() {
+		fo.AwaitFilled(e.Name) // the handover replaces the keeper, which watches the filler
+		for said := ""; ; {
+			err := e.WithLock(fo.Registry.Context(), func() error { return fo.Services.RearmLocked(fo.Registry.Context(), e) })
+			if err == nil || fo.Registry.Context().Err() != nil {
+				return
+			}
+			if text := err.Error(); text != said {
+				said = text
+				fo.Log.Error("cannot give a service back to its manager yet; retrying", "workload", e.Name, "error", err, "next", errs.NextOf(err))
+			}
+			if !wait.Sleep(fo.Registry.Context(), registry.RetryEvery) { // there is no event to wait for
+				return
+			}
+		}
+	})
+}
+
+// A workload outlasts its trees. While this host may start another (records.Record.Armed), a goroutine waits for it: it
+// finds the one that the service manager starts, or starts one by the restart policy. The epoch stays.
+
+const (
+	// pollEvery is how often an ended workload is looked at. Its manager is asked that often only if there is a sign of
+	// a start, and otherwise every askEvery.
+	pollEvery = 100 * time.Millisecond
+	askEvery  = 10 * time.Second
+)
+
+// AwaitNext waits in the background for the next tree of e, if it has ended. Call it after each change that may arm it.
+func (fo *Follower) AwaitNext(e *registry.Entry) {
+	wakeups := fo.wakeups.Of(e)
+	if !e.Record().HasEnded() || fo.Here.Drill || wakeups.Add(1) > 1 {
+		return
+	}
+	fo.Registry.Go(func() {
+		for w := (&waiter{follower: fo, e: e}); ; {
+			calls := wakeups.Load()
+			if w.look(fo.Registry.Context()) && wait.Sleep(fo.Registry.Context(), w.pause()) { // managers send no event for a unit that they have unloaded
+				continue
+			}
+			if wakeups.CompareAndSwap(calls, 0) {
+				return
+			}
+		}
+	})
+}
+
+// waiter waits for one workload's next tree.
+type waiter struct {
+	follower  *Follower
+	e         *registry.Entry
+	asked     time.Time
+	now       supervisor.Now // the answer then
+	addressed time.Time      // when the host got the address for a start that is due, until that start is ordered
+	populated bool           // its cgroup, at the last look
+	fails     string         // why the last look has failed
+}
+
+// pause returns the time until the next look. podman is asked by a program, which takes a tenth of a second.
+func (w *waiter) pause() time.Duration {
+	if w.fails != "" || w.e.Record().Spec.Traits().SlowManager {
+		return 5 * pollEvery
+	}
+	return pollEvery
+}
+
+// look takes the workload one step towards its next tree, and reports whether to look again.
+func (w *waiter) look(ctx context.Context) (again bool) {
+	fo, e := w.follower, w.e
+	err := e.WithLock(ctx, func() (err error) {
+		if again, err = true, fo.HandleBootLocked(ctx, e); err != nil {
+			return err
+		}
+		r, tick := e.Record(), restart.Tick{Now: time.Now()}
+		do := r.Apply(fo.Registry.Boot, tick)
+		if do == restart.AskLease {
+			tick.Leased = restart.Is(fo.Leased(e.Name))
+			do = r.Apply(fo.Registry.Boot, tick)
+		}
+		switch do {
+		case restart.Nothing:
+			again = false
+		case restart.PollManager:
+			return w.pollManager(ctx, r)
+		case restart.StartCommand:
+			fo.StartCommandLocked(ctx, e, r)
+		}
+		return nil
+	})
+	was := w.fails
+	if w.fails = ""; err != nil && ctx.Err() == nil {
+		if w.fails = "its next tree cannot be followed: " + err.Error(); w.fails != was {
+			fo.Log.Error("cannot follow a workload's next tree; retrying", "workload", e.Name, "error", err)
+		}
+	}
+	if w.fails != was {
+		e.SetTrouble(w.fails)
+	}
+	return again
+}
+
+// HandleBootLocked decides whether a workload starts now that its host has booted. One that may have been recovered elsewhere,
+// and one that drover itself starts, asks for the record's confirmation. The caller holds e's lock.
+func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) error {
+	r := e.Record()
+	if !r.RestartState(fo.Registry.Boot).AwaitsBootDecision() {
+		return nil
+	}
+	boots := false
+	if r.Service.Name != "" {
+		ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+		defer cancel()
+		now, err := r.Service.Now(ctx)
+		if err != nil {
+			return err
+		}
+		boots = now.Boots || r.Service.Disarmed && r.Service.Boots
+	}
+	r.Apply(fo.Registry.Boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
+	e.KeepLocked(r)
+	return nil
+}
+
+// pollManager follows the tree that a service's manager has started, or notes whether one is coming.
+func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) {
+	fo, e := w.follower, w.e
+	if !w.signOfStart(r) {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	defer cancel()
+	if w.now, err = r.Service.Now(asking); err != nil {
+		return err
+	}
+	w.asked = time.Now()
+	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.Traits().Recreated}
+	for {
+		switch r.Apply(fo.Registry.Boot, event) {
+		case restart.TakeAddress:
+			if err := fo.TakeAddress(ctx, r.Spec); err != nil {
+				return err
+			}
+			r.AddressKept = fo.Registry.Boot
+			if e.KeepLocked(r); r.StartDue {
+				w.addressed = time.Now()
+				return nil // the manager's answer is out of date by now
+			}
+		case restart.AttachTree:
+			if err := fo.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+				return err
+			}
+			event.NoTree, event.Now = true, time.Now()
+		case restart.StartService:
+			w.addressed = time.Time{}
+			var failed *restart.StartFailed
+			if err := r.Service.Start(ctx); err != nil {
+				failed = &restart.StartFailed{At: time.Now().UTC(), Why: err.Error()}
+			}
+			event.Start = restart.Is(failed)
+		case restart.Save:
+			e.KeepLocked(r)
+			return nil
+		default:
+			return nil
+		}
+	}
+}
+
+// signOfStart reports whether to ask a service's manager now.
+func (w *waiter) signOfStart(r records.Record) bool {
+	group := r.Place.Cgroup
+	if w.now.Cgroup != "" {
+		group = filepath.Join(w.follower.Here.Mount, w.now.Cgroup)
+	}
+	was, since := w.populated, time.Since(w.asked)
+	w.populated = cgroup.Group(group).Populated() // it stays so if the last tree has left processes behind
+	return r.StartDue || r.End.Restarts() || w.now.Settling || w.fails != "" || since > askEvery || w.populated && (!was || since > time.Second)
+}
+
+// attachNext puts the tree that a service's manager has started under a keeper. It fails with errs.NotFound if there is
+// none. The record names the tree only afterwards, so that no clean-up after a crash can kill it.
+func (fo *Follower) attachNext(ctx context.Context, e *registry.Entry, old records.Record) error {
+	if err := fo.Here.EndKeeper(ctx, e.Name); err != nil { // of a worker that died here
+		return err
+	}
+	var u resources.Undo
+	defer u.Run(ctx, fo.Log)
+	r := old.Next(fo.Registry.Boot)
+	last := *old.End
+	if r.Last = &last; last.Cause == workload.StoppedBy && last.By != "" && time.Since(last.At) < askEvery {
+		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
+	}
+	r.Place.Foreign = old.Place.Foreign
+	if err := drivers.For(r.Spec).Lifecycle.Again(ctx, fo.Here, &r, &u); err != nil {
+		return err
+	}
+	u.Keep()
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	e.KeepLocked(r)
+	fo.Follow(e)
+	fo.Log.Info("a service has another tree", "workload", e.Name, "pid", r.Pid)
+	return nil
+}
+
+// StartCommandLocked starts the next tree of a workload that drover runs. A failure counts as a crash of that tree.
+func (fo *Follower) StartCommandLocked(ctx context.Context, e *registry.Entry, old records.Record) {
+	r := old.Next(fo.Registry.Boot)
+	r.Restoring = &records.Restoring{Before: old} // a worker that dies now must not forget the workload
+	err := fo.ReplaceTreeLocked(ctx, e, old, r, func(ctx context.Context, r *records.Record, u *resources.Undo) error {
+		defer func() { r.Restoring = nil }()
+		return drivers.For(r.Spec).Lifecycle.Again(ctx, fo.Here, r, u)
+	})
+	if err == nil {
+		fo.Log.Info("workload started again", "workload", e.Name, "pid", e.Record().Pid)
+		return
+	}
+	fo.Log.Error("a workload could not be started again", "workload", e.Name, "error", err)
+	old.Exited = time.Now().UTC()
+	old.Apply(fo.Registry.Boot, restart.StartFailed{At: old.Exited, Why: err.Error()})
+	e.KeepLocked(old)
+}

@@ -1,0 +1,115 @@
+// Package keepers makes sure that each process tree has a keeper: the helper process (worker/internal/keeper) that
+// waits for the tree's exit and runs CRIU for it, and that survives a restart of the worker. Start with AwaitEnd.
+package keepers
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/registry"
+)
+
+// Keepers watches and replaces the keepers of a host's trees.
+type Keepers struct {
+	Here *resources.Host
+	Log  *slog.Logger
+
+	quitting registry.Table[atomic.Bool] // the keeper was told to quit, so its end deserves no warning
+}
+
+// AwaitEnd returns how the tree ended, or ctx's error.
+func (ks *Keepers) AwaitEnd(ctx context.Context, e *registry.Entry, pid int, birth uint64) (keeper.State, error) {
+	for {
+		s, err := ks.Here.Keeper(e.Name).Wait(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return s, ctx.Err()
+		case err == nil && (s.Pid == pid || s.Birth == birth):
+			return s, nil
+		case err == nil:
+			return keeper.State{Exited: true}, nil // the keeper has another tree by now
+		}
+		if r := e.Record(); r.Pid != pid || r.Birth != birth { // it was released
+			return s, nil
+		}
+		if resources.GonePid(pid) || !resources.SameProcess(pid, birth) {
+			s, err := keeper.ReadState(ks.Here.KeeperDir(e.Name))
+			if err == nil && s.Exited && s.Pid == pid {
+				return s, nil
+			}
+			return keeper.State{Pid: pid, Exited: true, At: time.Now().UTC()}, nil
+		}
+		if !ks.quitting.Of(e).Swap(false) {
+			ks.Log.Warn("a keeper has died: its tree gets another", "workload", e.Name, "error", err)
+		}
+		if err := ks.Replace(ctx, e, pid, birth); err != nil {
+			ks.Log.Error("a tree has no keeper", "workload", e.Name, "error", err)
+			if !wait.Sleep(ctx, time.Second) { // there is no event to wait for
+				return s, ctx.Err()
+			}
+		}
+	}
+}
+
+// Replace starts another keeper for a tree that lives.
+func (ks *Keepers) Replace(ctx context.Context, e *registry.Entry, pid int, birth uint64) error {
+	r := e.Record()
+	k, err := ks.Here.Spawn(ctx, r.Spec, r.Place)
+	if err != nil {
+		return err
+	}
+	return k.Watch(ctx, pid, birth)
+}
+
+// ReparentToInit reparents a restored tree's root to the host's init, because a service manager sees only its own children
+// exit. It does so by replacing the keeper, which is the parent.
+func (ks *Keepers) ReparentToInit(ctx context.Context, e *registry.Entry, r records.Record) error {
+	for end := time.Now().Add(resources.EndTime); ; {
+		p, err := proc.Stat(r.Pid)
+		if err != nil || p.Parent == 1 {
+			return err
+		}
+		if err := ks.change(ctx, e, r); err != nil {
+			return err
+		}
+		if time.Now().After(end) {
+			return errs.New(errs.Timeout, "process %d has the parent %d, not the host's first process", r.Pid, p.Parent)
+		}
+	}
+}
+
+// change ends the keeper of an adopted tree, and gives it a new one.
+func (ks *Keepers) change(ctx context.Context, e *registry.Entry, r records.Record) error {
+	ks.quitting.Of(e).Store(true)
+	if err := ks.Here.QuitKeeper(ctx, e.Name); err != nil {
+		return err
+	}
+	return ks.Replace(ctx, e, r.Pid, r.Birth)
+}
+
+// UpgradeLocked replaces the keeper of a running service if it is of another release, which may not know its sandbox. The
+// caller holds e's lock.
+func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
+	r := e.Record()
+	if r.State != workload.Running || !r.Place.Foreign || r.Service.Name == "" || r.Spec.Traits().Recreated {
+		return nil
+	}
+	pid, unknown := ks.Here.Keeper(e.Name).Pid(ctx) // the dump starts one that is missing
+	theirs, gone := os.Stat(proc.Path(pid, "exe"))
+	ours, err := os.Stat(cmp.Or(ks.Here.Binary, "/proc/self/exe"))
+	if unknown != nil || gone != nil || err != nil || os.SameFile(theirs, ours) {
+		return nil //nolint:nilerr // see above
+	}
+	return errs.Wrap(ks.change(ctx, e, r), "give workload %s a keeper of this release", e.Name)
+}

@@ -1,0 +1,178 @@
+package moves
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/signals"
+)
+
+// The source of a cold move stays Migrating after its tree has ended, so nothing starts another until the verdict.
+
+const (
+	// coldPoll is how often a cold move looks at a program that stops or starts. There is no event to wait for.
+	coldPoll = 10 * time.Millisecond
+	// slowPoll is the longest interval between two checks of a program that starts.
+	slowPoll = 100 * time.Millisecond
+	// managerPoll is how often systemd is asked about a unit that stops.
+	managerPoll = 200 * time.Millisecond
+	// resumeWithin is how long a rollback waits for the next tree.
+	resumeWithin = 30 * time.Second
+)
+
+// MayMoveCold fails if a workload's tree could not be stopped and started again on this host. It changes nothing.
+func (mv *Mover) MayMoveCold(ctx context.Context, w workload.Status) error {
+	if err := w.Spec.MayStartAnew(); err != nil {
+		return err
+	}
+	r := mv.Here.Store.Get(w.Name)
+	if !r.Alive() || r.Pid != w.Pid { // it is not adopted yet
+		return nil
+	}
+	if r.State == workload.Stopped {
+		return errs.New(errs.Refused, "workload %s is stopped by a signal, and cannot shut down", w.Name).WithNext("drover continue %s", w.Name)
+	}
+	next := r.Next(mv.Registry.Boot)
+	switch {
+	case r.Service.Name != "":
+		return r.Service.MayStopAndStart(ctx)
+	case !r.Spec.Traits().Sandboxed:
+		return errs.New(errs.Refused, "no service manager of this host knows how to start workload %s", w.Name).WithNext("move it live")
+	}
+	return errs.Wrap(drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, mv.Here, &next), "it could not start again here after a rollback")
+}
+
+// AcquireCold implements tree.Host.
+func (mv *Mover) AcquireCold(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return mv.acquire(ctx, name, epoch, id, &records.Cold{})
+}
+
+// mayAcquire checks that this host can do its part in a move of r's tree. cold is nil for a live one.
+func (mv *Mover) mayAcquire(ctx context.Context, r records.Record, cold *records.Cold) error {
+	if cold == nil {
+		return mv.Fit()
+	}
+	return mv.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
+}
+
+// files lists the directories that go with the tree. A cold move takes only those that a restart would keep.
+func (src *sourceTree) files() files.List {
+	r := src.rec
+	if r.Cold != nil {
+		r.Pid = 0 // whose private directories end with it
+		r.Place.Volumes = slices.DeleteFunc(slices.Clone(r.Place.Volumes), func(v volumes.Volume) bool { return workerapi.Volatile(v.Volume) })
+	}
+	return src.driver.Inspector.Files(src.mover.Here, r)
+}
+
+// withStaying returns the discovered volumes of a move together with those that this host has and the move leaves behind.
+func (src *sourceTree) withStaying(dirs []string) []string {
+	if src.rec.Cold == nil {
+		return dirs
+	}
+	kept := src.rec.Spec.Found()
+	return slices.Concat(kept, slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return slices.Contains(kept, dir) }))
+}
+
+// change applies f to the record of the lent tree, saves that and returns it.
+func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
+	err = src.e.WithLock(ctx, func() error {
+		if r = src.e.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
+			return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)
+		}
+		if err := f(&r); err != nil {
+			return err
+		}
+		return src.mover.Here.Store.Put(r)
+	})
+	return r, err
+}
+
+// Stop implements tree.SourceProgram.
+func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
+	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() { // others may have come to depend on it during the rounds
+		if err := s.StopsAlone(ctx); err != nil {
+			return err
+		}
+	}
+	r, err := src.change(ctx, func(r *records.Record) error {
+		switch {
+		case !r.Cold.Stops.IsZero():
+		case !signals.RootLives(*r): // its restart policy decides, not this move
+			return errs.New(errs.Conflict, "its tree has ended meanwhile").WithNext("drover show %s", src.e.Name)
+		default:
+			r.ChangeCold(func(c *records.Cold) { c.Stops, c.Grace = time.Now().UTC(), grace })
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	switch unclean, err := src.shutDown(ctx, r); {
+	case err != nil:
+		return err
+	case unclean != "":
+		return errs.New(errs.Failed, "it has not stopped cleanly (%s), so its files may lack what it has acknowledged", unclean).
+			WithNext("%s; check its data, and repeat the move", r.Spec.WhereOutputIs("its host"))
+	}
+	if err := src.Fence(ctx); err != nil {
+		return err
+	}
+	_, err = src.change(ctx, func(r *records.Record) error {
+		r.ChangeCold(func(c *records.Cold) { c.Stopped = true })
+		return nil
+	})
+	return err
+}
+
+// Resume implements tree.SourceProgram.
+func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error {
+	r := src.e.Record()
+	if r.Migration != src.id || r.Role != migration.Source || r.Cold.NotBegun() {
+		return src.Return(ctx, epoch)
+	}
+	unclean, err := src.shutDown(ctx, r)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return errs.Wrap(err, "workload %s is still shutting down", src.e.Name)
+	case err != nil && signals.RootLives(r):
+		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id }) // Return saves it
+		return src.Return(ctx, epoch)
+	}
+	if err := src.settle(ctx, func(r *records.Record) error { return src.startAgain(ctx, r, epoch, unclean) }, "start again"); err != nil {
+		return err
+	}
+	began := time.Now()
+	src.mover.Follower.Supervise(src.e)
+	if r.Service.Name != "" || !src.mover.Leased(src.e.Name) { // else it starts when the record knows of its end
+		soon, cancel := context.WithTimeout(ctx, resumeWithin)
+		defer cancel()
+		src.mover.Follower.AwaitStart(soon, src.e, nil, began)
+	}
+	return nil
+}
+
+// startAgain notes that r's tree has ended, and that another is due unless the workload lives elsewhere by now. unclean
+// says what was wrong with its stop.
+func (src *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch migration.Epoch, unclean string) error {
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	abandoned := r.IsAbandoned()
+	r.Epoch = epoch
+	r.DropAdded()
+	r.Exited = time.Now().UTC()
+	r.Apply(src.mover.Registry.Boot, restart.ColdRolledBack{Now: r.Exited, StopFailure: unclean, Abandoned: abandoned})
+	return src.mover.Follower.FreeResources(ctx, *r)
+}

@@ -1,0 +1,340 @@
+package moves
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"drover/engine"
+	"drover/engine/lazy"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/hooks/treestate"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/restores"
+	"drover/worker/internal/workloads/services"
+)
+
+// reservation implements tree.Reservation.
+type reservation struct {
+	mover  *Mover
+	e      *registry.Entry
+	id     migration.ID
+	rec    records.Record
+	client *keeper.Client
+	hold   engine.Hold
+	*files.Receiver
+	arrival driver.Arrival
+	writing sync.Mutex // is held while files are written here
+}
+
+// Reserve implements tree.Host. It first removes an exited workload of the same name.
+func (mv *Mover) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (tree.Reservation, error) {
+	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
+		return nil, err
+	}
+	e := mv.Registry.Entry(inv.Spec.Name)
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	old := e.Record()
+	if old.Migration == id && old.Role == migration.Target {
+		return mv.reservationOf(ctx, e, old)
+	}
+	if err := old.NotOlder(epoch); err != nil {
+		return nil, err
+	}
+	if err := mv.Fit(); err != nil && !inv.Cold {
+		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.Name, err)
+	}
+	switch {
+	case old.State == records.Reserved:
+		return nil, errs.New(errs.Conflict, "workload %s is just moving to this host, with migration %s", e.Name, old.Migration)
+	case old.State == workload.Fenced:
+		return nil, errs.New(errs.Conflict, "workload %s left a stopped tree on this host when it moved away", e.Name).
+			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", e.Name)
+	case old.Alive():
+		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.Name, old.State).WithNext("remove it with `drover rm --force %s`", e.Name)
+	case old.State != records.Gone:
+		if err := mv.Services.RetireLocked(ctx, &old, records.ByCession); err != nil { // no rollback may arm it on these files
+			return nil, err
+		}
+		old.Stopping = records.ByCession // also if it was stopped before: its shared memory gives way
+		if err := mv.Follower.ForgetSuperseded(ctx, e, old); err != nil {
+			return nil, err
+		}
+		old = e.Record()
+	}
+	s, err := mv.reserve(ctx, e, old, inv, epoch, id, c)
+	if err != nil {
+		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.Name, err)
+	}
+	return s, nil
+}
+
+func (mv *Mover) reserve(
+	ctx context.Context, e *registry.Entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
+) (*reservation, error) {
+	old.Service.Returns = false // the service stays disarmed for the incoming tree
+	r := records.Record{
+		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: mv.Registry.Boot,
+		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
+		Began: inv.Started,
+	}
+	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles)
+	d := drivers.For(r.Spec)
+	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
+		return nil, err
+	}
+	if err := resources.MayUse(r.Place); err != nil {
+		return nil, err
+	}
+	resources.PlanCommonVolumes(&r.Place, c)
+	if !inv.Cold {
+		restores.PlanPids(mv.Log, &r, inv.HostPids())
+	} else if err := expectCold(&r, inv); err != nil {
+		return nil, err
+	}
+	var u resources.Undo
+	defer u.Run(ctx, mv.Log)
+	u.Add(func(context.Context) error {
+		return mv.Follower.PutBack(e, old, r.Service)
+	})
+	u.Add(func(ctx context.Context) error { return mv.Follower.Destroy(ctx, r, resources.MoveAway) })
+	if err := mv.Here.Store.Put(r); err != nil {
+		return nil, err
+	}
+	if r.Service.Arrives {
+		if err := cmp.Or(r.Service.Disarm(ctx), services.CheckNotRunning(ctx, r)); err != nil {
+			return nil, err
+		}
+	}
+	if err := mv.Here.ReceiveCommonVolumes(ctx, &r, func() error { return mv.Here.Store.Put(r) }); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.Store.Put(r); err != nil { // record drover's directories before filling them
+		return nil, err
+	}
+	if _, err := d.Target.Prepare(ctx, mv.Here, &r); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.AwaitPrograms(&r, inv.Mounts); err != nil {
+		return nil, err
+	}
+	mv.Here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the blackout
+	if err := mv.Here.MakeImages(e.Name); err != nil {
+		return nil, err
+	}
+	if err := mv.Here.Store.Put(r); err != nil {
+		return nil, err
+	}
+	s, err := mv.reservationOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	u.Keep()
+	return s, nil
+}
+
+func (mv *Mover) reservationOf(ctx context.Context, e *registry.Entry, r records.Record) (*reservation, error) {
+	d := drivers.For(r.Spec)
+	s := &reservation{mover: mv, e: e, id: r.Migration, rec: r, client: mv.Here.Keeper(e.Name), arrival: d.Target.Arrive(mv.Here, r)}
+	if s.Receiver = (&files.Receiver{Workload: e.Name, List: d.Inspector.Files(mv.Here, r)}); r.Spec.Traits().OwnTmpfs {
+		s.Staging = mv.Here.Staging(e.Name)
+	}
+	if _, err := mv.Here.Spawn(ctx, r.Spec, r.Place); err != nil {
+		return nil, err
+	}
+	var err error
+	if s.hold, err = s.client.HoldOf(ctx, true); err != nil {
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of workload %s: %w", e.Name, err)
+	}
+	return s, nil
+}
+
+func (s *reservation) Process() tree.TargetProcess     { return s }
+func (s *reservation) Filler() tree.Filler             { return s }
+func (s *reservation) Files() tree.TargetFiles         { return s }
+func (s *reservation) Container() tree.TargetContainer { return s }
+func (s *reservation) Program() tree.TargetProgram     { return s }
+
+func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
+func (s *reservation) Options() engine.Options { return s.arrival.Options() }
+func (s *reservation) Hold() engine.Hold       { return s.hold }
+func (s *reservation) Images() string          { return s.mover.Here.Images(s.e.Name) }
+
+// NetNS implements tree.TargetProcess.
+func (s *reservation) NetNS() string {
+	return drivers.For(s.rec.Spec).Inspector.NetNS(s.mover.Here, s.rec)
+}
+
+func (s *reservation) Engine() engine.Engine {
+	return driver.RestoreEngine(s.mover.Here, s.rec, s.arrival, s.client, nil)
+}
+
+func (s *reservation) Inherit() map[string]string {
+	if path := s.mover.Here.Address(s.rec.Spec).NetNS(); path != "" {
+		return map[string]string{treestate.NetKey: path}
+	}
+	return nil
+}
+
+// Accept implements tree.Reservation. epoch is that of the verdict.
+func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
+	done, err := s.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target {
+		return errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.id, s.e.Name)
+	}
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	if r.Cold != nil {
+		return s.acceptStarted(ctx, r, epoch)
+	}
+	first := r.State == records.Reserved
+	if first {
+		st, err := s.client.State(ctx)
+		if err != nil {
+			return err
+		}
+		if st.Pid != pid {
+			return errs.New(errs.Conflict, "the keeper of workload %s has process %d, not %d", s.e.Name, st.Pid, pid)
+		}
+		r.Epoch, r.Started = epoch, time.Now().UTC()
+		r.Runs(pid, st.Birth, stopped)
+	}
+	// Unfence before saving, because the tree is unreachable until then. After a crash both are repeated.
+	if err := s.mover.Here.Address(r.Spec).Publish(ctx); err != nil {
+		return err
+	}
+	if err := s.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	if first {
+		s.mover.Follower.Follow(s.e)
+	}
+	// The tree runs: what follows is tidying up.
+	if err := s.LeaveTmpfs(ctx); err != nil {
+		s.mover.Log.Error("files of a moved workload stay in memory if it unmounts them", "workload", s.e.Name, "error", err)
+	}
+	if err := s.mover.Here.RemoveImages(s.e.Name); err != nil {
+		s.mover.Log.Error("cannot remove a moved workload's images", "workload", s.e.Name, "error", err)
+	}
+	s.rec = r
+	return nil
+}
+
+// Alive reports whether the accepted tree's root still runs.
+func (s *reservation) Alive() (alive bool, code *int, signal int) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Pid == 0 {
+		return false, nil, 0
+	}
+	known := func(known bool, code int) *int {
+		if !known {
+			return nil
+		}
+		return &code
+	}
+	st, err := s.client.State(ctx)
+	switch {
+	case err == nil && st.Pid == r.Pid && st.Exited:
+		return false, known(st.Known, st.Code), st.Signal
+	case err == nil && st.Pid == r.Pid:
+		return true, nil, 0
+	case r.State == workload.Exited:
+		return false, known(r.ExitKnown, r.ExitCode), r.Signal
+	}
+	return resources.SameProcess(r.Pid, r.Birth) && !resources.GonePid(r.Pid), nil, 0
+}
+
+// Discard removes the reservation and its tree, even an accepted one. Idempotent.
+func (s *reservation) Discard(ctx context.Context) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	done, err := s.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target {
+		return nil
+	}
+	// From here on, the tree's death is not reported as a workload's exit.
+	if r.State = records.Reserved; r.Cold != nil {
+		r.ChangeCold(func(c *records.Cold) { c.Discarded = true })
+	}
+	if err := s.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	if err := s.mover.endStartLocked(ctx, r); err != nil {
+		return err
+	}
+	return s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway)
+}
+
+// Fills implements tree.Filler.
+func (s *reservation) Fills(ctx context.Context) error {
+	return snapshot.FillerOf(s.mover.Here, s.e.Name).Possible(ctx)
+}
+
+// Fill implements tree.Filler.
+func (s *reservation) Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error) {
+	return snapshot.FillerOf(s.mover.Here, s.e.Name).Start(ctx, s.Cgroup(), memory, eager)
+}
+
+// Filling implements tree.Filler.
+func (s *reservation) Filling() (tree.Filling, error) {
+	return snapshot.FillerOf(s.mover.Here, s.e.Name).Filling()
+}
+
+// Keep implements tree.Reservation.
+func (s *reservation) Keep(ctx context.Context) error {
+	done, err := s.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := s.e.Record()
+	if r.Migration != s.id || r.Role != migration.Target {
+		return nil
+	}
+	s.mover.Here.SweepPrograms(ctx, r)
+	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
+		return nil
+	}
+	r.Apply(s.mover.Registry.Boot, restart.MovedIn{})
+	r.Cold, r.Service.Cold = nil, false
+	if err := s.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	soon, cancel := context.WithTimeout(ctx, resources.EndTime)
+	defer cancel()
+	_ = s.mover.Services.RearmLocked(soon, s.e) // try before the migration ends; Supervise retries and logs
+	s.mover.Follower.Supervise(s.e)
+	return nil
+}

@@ -1,0 +1,77 @@
+package moves
+
+import (
+	"context"
+	"io"
+	"os"
+	"time"
+
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/tree"
+)
+
+// Features implements tree.TargetFiles.
+func (*reservation) Features() tree.FileFeatures {
+	return tree.FileFeatures{Changes: true, Reuse: true}
+}
+
+// Wanted implements tree.TargetFiles.
+func (s *reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
+
+// Update implements tree.TargetFiles.
+func (s *reservation) Update(ctx context.Context, in io.Reader) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.Receiver.Update(ctx, in)
+}
+
+// Tell implements tree.TargetFiles. It also offers what was set aside for a volume, which may hold similar files from an
+// earlier move or from a package.
+func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	begun := time.Now()
+	bytes, err := mirror.Tell(ctx, conn, func(i int) (mirror.Volume, *os.File, error) {
+		d, _ := s.List.Find(i)
+		if d.Volume == nil && d.Number != files.Root {
+			return mirror.Volume{}, nil, nil
+		}
+		v, err := d.OpenCopy()
+		if err != nil {
+			return mirror.Volume{}, nil, err
+		}
+		if d.Volume == nil {
+			return v, s.mover.Here.SimilarRoot(s.rec.Spec), nil
+		}
+		aside, err := d.Volume.OpenAside()
+		if err != nil {
+			s.mover.Log.Warn("what was set aside for a volume is not looked at", "workload", s.e.Name, "volume", d.Host, "error", err)
+		}
+		return v, aside, nil
+	})
+	if err == nil && bytes > 0 {
+		s.mover.Log.Info("files are here from before", "workload", s.e.Name, "bytes", bytes, "took", time.Since(begun))
+	}
+	return err
+}
+
+// Sync implements tree.TargetFiles.
+func (s *reservation) Sync(ctx context.Context) error {
+	if err := s.arrival.Sync(ctx); err != nil {
+		return err
+	}
+	return s.List.Sync(ctx)
+}
+
+// TakeImage implements tree.TargetContainer.
+func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
+	return s.arrival.Receive(ctx, driver.Image, conn, &s.writing)
+}
+
+// TakeRecords implements tree.TargetContainer.
+func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
+	return s.arrival.Receive(ctx, driver.Records, conn, &s.writing)
+}

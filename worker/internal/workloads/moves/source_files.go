@@ -1,0 +1,192 @@
+package moves
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"os"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/programs"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/registry"
+)
+
+// outgoing is what a migration has sent of a tree's files. It outlives the sourceTree that began it.
+type outgoing struct {
+	id     migration.ID
+	sender *files.Sender
+	whole  files.WholeSender
+	// What the target wants, besides the tree's files:
+	programs *programs.Prepared
+	root     *os.File // a root that is not the tree's own; nil if none is carried
+}
+
+// close frees it. o may be nil.
+func (o *outgoing) close() {
+	if o == nil {
+		return
+	}
+	o.sender.Close()
+	o.programs.Close()
+	if o.root != nil {
+		o.root.Close()
+	}
+}
+
+// outgoing returns this migration's, and creates it if needed.
+func (src *sourceTree) outgoing() *outgoing {
+	mv := src.mover
+	mv.mu.Lock()
+	defer mv.mu.Unlock()
+	if mv.outgoing == nil {
+		mv.outgoing = map[*registry.Entry]*outgoing{}
+	}
+	if o := mv.outgoing[src.e]; o == nil || o.id != src.id {
+		o.close()
+		mv.outgoing[src.e] = &outgoing{id: src.id, sender: files.NewSender(mv.Log.With("workload", src.e.Name))}
+	}
+	return mv.outgoing[src.e]
+}
+
+// list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
+func (src *sourceTree) list() (files.List, error) {
+	o, list := src.outgoing(), src.files().In(src.company())
+	src.mover.mu.Lock()
+	wanted, root := o.programs, o.root
+	src.mover.mu.Unlock()
+	if wanted != nil && !src.rec.Spec.Traits().OwnOutput { // only for the programs in it
+		list = append(list, files.OutputDir(src.mover.Here.Store.Output(src.e.Name)))
+	}
+	for i := range list {
+		if list[i].Number == files.Output {
+			list[i].Skip = wanted.Spare
+		}
+	}
+	if root != nil {
+		d := files.RootDir("")
+		d.Opener = func() (*os.File, error) { return files.Duplicate(root) }
+		list = append(list, d)
+	}
+	return list, cmp.Or(files.SyncShared(src.rec.Place.Volumes), wanted.Check())
+}
+
+// Features implements tree.SourceFiles.
+func (*sourceTree) Features() tree.FileFeatures {
+	return tree.FileFeatures{Changes: true, Reuse: true, Supply: true}
+}
+
+// Mirror implements tree.SourceFiles.
+func (src *sourceTree) Mirror(ctx context.Context, look mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
+	list, err := src.list()
+	if err == nil {
+		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, look, out)
+	}
+	return found, errs.Wrap(err, "carry the files of workload %s", src.e.Name)
+}
+
+// Tmpfs implements tree.SourceFiles.
+func (src *sourceTree) Tmpfs() (changed bool, err error) {
+	if !src.rec.Spec.Traits().OwnTmpfs || src.rec.Cold != nil {
+		return false, nil
+	}
+	here, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
+	if err != nil {
+		return false, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", src.e.Name, err)
+	}
+	return src.outgoing().sender.Meet(here), nil
+}
+
+// Ask implements tree.SourceFiles.
+func (src *sourceTree) Ask(ctx context.Context, lend func(need int64) int64, conn io.ReadWriter) (int64, error) {
+	list, err := src.list()
+	if err != nil {
+		return 0, err
+	}
+	return src.outgoing().sender.Ask(ctx, list, lend, conn)
+}
+
+// Carry implements tree.SourceFiles.
+func (src *sourceTree) Carry(ctx context.Context, f func(files.CarriedFile, io.Reader) error) error {
+	list, err := src.list()
+	if err != nil {
+		return errs.New(errs.KindOf(err), "carry the files of workload %s: %w", src.e.Name, err)
+	}
+	return src.outgoing().whole.Pass(ctx, src.e.Name, list, src.writers, f)
+}
+
+// Supply implements tree.SourceFiles.
+func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
+	switch t := src.rec.Spec.Traits(); {
+	case t.FromImage, w.Root && !t.Sandboxed:
+		return errs.New(errs.Invalid, "workload %s is adopted: that cannot come along with it", src.e.Name)
+	case !t.OwnOutput:
+		if err := os.MkdirAll(src.mover.Here.Store.Output(src.e.Name), 0o700); err != nil {
+			return err
+		}
+	}
+	var root *os.File
+	var prepared *programs.Prepared
+	var err error
+	if src.rec.Cold == nil {
+		prepared, err = programs.Prepare(ctx, resources.ProgramTree(src.rec), src.mover.Here.Store.Output(src.e.Name), w.Programs)
+	}
+	if err == nil && w.Root && src.rec.Place.Root == "" {
+		root, err = mounts.RootOf(src.rec.Pid)
+	}
+	if err != nil {
+		prepared.Close()
+		return errs.New(errs.KindOf(err), "take the programs of workload %s along: %w", src.e.Name, err)
+	}
+	o := src.outgoing()
+	src.mover.mu.Lock()
+	defer src.mover.mu.Unlock()
+	o.programs, o.root = prepared, root
+	return nil
+}
+
+// A directory that the doctor discovered is a volume on the source for one migration, and on the target permanently. It
+// is not mounted: the tree sees it at its host path.
+
+// AddFound implements tree.SourceFiles.
+func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
+	if dirs = src.withStaying(dirs); slices.Equal(src.rec.Spec.Found(), dirs) {
+		return nil
+	}
+	done, err := src.e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := src.e.Record()
+	if r.Migration != src.id || r.Role != migration.Source {
+		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)
+	}
+	if err := r.AddFound(dirs); err != nil {
+		return err
+	}
+	if err := src.mover.Here.Store.Put(r); err != nil {
+		return err
+	}
+	src.rec = r
+	return nil
+}
+
+// SendImage implements tree.SourceContainer.
+func (src *sourceTree) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
+	return src.driver.Source.Send(ctx, src.mover.Here, src.rec, driver.Image, conn)
+}
+
+// SendRecords implements tree.SourceContainer.
+func (src *sourceTree) SendRecords(ctx context.Context, conn io.ReadWriter) error {
+	_, err := src.driver.Source.Send(ctx, src.mover.Here, src.rec, driver.Records, conn)
+	return err
+}

@@ -1,0 +1,60 @@
+package moves
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/workloads/signals"
+)
+
+func (src *sourceTree) Fence(ctx context.Context) error {
+	return src.mover.Here.Address(src.rec.Spec).Fence(ctx)
+}
+
+// Unfence implements tree.SourceNetwork. An abandoned tree stays fenced, because its address is another host's by now.
+func (src *sourceTree) Unfence(ctx context.Context) error {
+	if src.e.Record().IsAbandoned() {
+		return nil
+	}
+	address := src.mover.Here.Address(src.rec.Spec)
+	if path := address.NetNS(); path != "" && !signals.RootLives(src.rec) {
+		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+	return address.Publish(ctx)
+}
+
+// Shut implements tree.SourceNetwork.
+func (src *sourceTree) Shut() tree.Gate {
+	return src.mover.Dumper.ShutGate(src.rec, src.rec.Spec.Address == "", inflight.Bridged{})
+}
+
+// ShutInSet implements tree.SourceNetwork.
+func (src *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate {
+	return src.mover.Dumper.ShutGate(src.rec, false, b)
+}
+
+// Committed implements tree.SourceNetwork.
+func (src *sourceTree) Committed() error { return src.driver.Source.Committed(src.rec) }
+
+// TakeBack implements tree.SourceNetwork.
+func (src *sourceTree) TakeBack() error { return src.driver.Source.TakeBack(src.rec) }
+
+// Divert implements tree.SourceNetwork.
+func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
+	addr, ok := src.rec.Spec.Routed()
+	if !ok || src.mover.Here.Router == nil {
+		return nil, nil //nolint:nilnil // its packets cannot wait
+	}
+	d, err := src.mover.Here.Router.Divert(addr, target)
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}

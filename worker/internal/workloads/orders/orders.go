@@ -1,0 +1,40 @@
+// Package orders carries out what an operator orders for a workload that stays on its host: start, stop, continue,
+// restart, update, release and remove. Start with start.go.
+package orders
+
+import (
+	"log/slog"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/dumps"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+	"drover/worker/internal/workloads/traffic"
+)
+
+// Executor carries out orders. Each method takes the workload's lock itself.
+type Executor struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Services *services.Controller
+	Follower *follow.Follower
+	Outputs  *traffic.Outputs
+	Dumper   *dumps.Dumper
+}
+
+// mayOwn refuses a change of a workload that this host does not have to itself at that epoch.
+func mayOwn(r records.Record, epoch migration.Epoch, what string) error {
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	if !r.Listed() || r.State == workload.Fenced {
+		return errs.New(errs.Conflict, "cannot %s workload %s: it is %s on this host", what, r.Spec.Name, r.State).WithNext("drover show %s", r.Spec.Name)
+	}
+	return r.MayChange(what)
+}

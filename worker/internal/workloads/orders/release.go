@@ -1,0 +1,60 @@
+package orders
+
+import (
+	"context"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+)
+
+// Release implements workerapi.Services. The files stay where they are. The host keeps the address, unless that is a
+// cluster network's, which the record will give to another.
+func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+	e, err := ex.Registry.Listed(name)
+	if err != nil {
+		return err
+	}
+	ex.Follower.AwaitFilled(name)
+	return e.WithLock(ctx, func() error {
+		r := e.Record()
+		if err := mayOwn(r, epoch, "release"); err != nil {
+			return err
+		}
+		if r.State == workload.Stopped {
+			return errs.New(errs.Conflict, "workload %s is stopped, and nobody would continue it", name).WithNext("drover continue %s", name)
+		}
+		if r, err = ex.Dumper.PrepareLocked(ctx, e); err != nil {
+			return err
+		}
+		if r.Service.Pinned {
+			if err := r.Service.Unpin(ctx); err != nil {
+				return err
+			}
+		}
+		r.Service.Pinned = false
+		r.Service.MarkReturn()
+		if err := ex.Here.Store.Put(r); err != nil {
+			return err
+		}
+		if err := ex.Services.RearmLocked(ctx, e); err != nil {
+			return err
+		}
+		if r = e.Record(); r.Spec.Network != "" {
+			if err := ex.Here.Disconnect(ctx, r.Spec); err != nil {
+				return err
+			}
+		} else if r.HasEnded() && r.Spec.Address != "" { // for the next start by hand
+			if err := ex.Follower.TakeAddress(ctx, r.Spec); err != nil {
+				ex.Log.Warn("a released service does not get its address", "workload", name, "error", err)
+			}
+		}
+		if err := ex.Here.Store.Put(r.Left(max(r.Epoch, epoch))); err != nil { // first, so that follow does not replace the keeper
+			return err
+		}
+		if err := ex.Here.EndKeeper(ctx, name); err != nil || r.Boot != ex.Registry.Boot {
+			return err
+		}
+		return ex.Here.LetGo(ctx, r.Place)
+	})
+}

@@ -1,0 +1,120 @@
+package orders
+
+import (
+	"context"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/workloads/registry"
+)
+
+// StartAgain implements workerapi.Services. A start that fails is no error: the status has the epoch, and the cause.
+func (ex *Executor) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	e, err := ex.Registry.Listed(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	began := time.Now()
+	if err := e.WithLock(ctx, func() error { return ex.startAgainLocked(ctx, e, epoch) }); err != nil {
+		return workload.Status{}, err
+	}
+	ex.Follower.Supervise(e)
+	return ex.Follower.AwaitStart(ctx, e, nil, began), nil
+}
+
+func (ex *Executor) startAgainLocked(ctx context.Context, e *registry.Entry, epoch migration.Epoch) error {
+	r := e.Record()
+	if err := mayStartAgain(r, epoch); err != nil || r.Epoch == epoch {
+		return err
+	}
+	if r.Epoch = epoch; r.Alive() {
+		return ex.Here.Store.Put(r)
+	}
+	if r.Uncleared && r.Boot == ex.Registry.Boot {
+		if err := ex.Follower.FreeResources(ctx, r); err != nil {
+			return err
+		}
+	}
+	r.Migration, r.Role, r.Uncleared = "", "", false
+	if r.Apply(ex.Registry.Boot, restart.StartOrdered{}) == restart.StartCommand {
+		ex.Follower.StartCommandLocked(ctx, e, r)
+		return nil
+	}
+	return ex.Here.Store.Put(r)
+}
+
+func mayStartAgain(r records.Record, epoch migration.Epoch) error {
+	name := r.Spec.Name
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	switch {
+	case r.State == workload.Fenced:
+		return errs.New(errs.Conflict, "workload %s has a fenced tree on this host", name).WithNext("drover continue %s lets that go on", name)
+	case !r.Listed():
+		return errs.New(errs.NotFound, "workload %s is not on this host", name)
+	case !r.Alive() && r.Service.Name == "" && !r.Spec.Traits().Sandboxed:
+		return errs.New(errs.Refused, "workload %s was adopted, and no service manager of this host knows how to start it", name).
+			WithNext("start its program by hand; then drover release %s, and adopt it again", name)
+	}
+	return r.MayChange("start")
+}
+
+// Restart implements workerapi.Services.
+func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
+	e, err := ex.Registry.Listed(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	was, began := e.Record(), time.Now()
+	if was.Spec.Traits().Sandboxed {
+		err = ex.endForRestart(ctx, e, nil, grace)
+	} else {
+		err = e.WithLock(ctx, func() error {
+			if was = e.Record(); was.State == workload.Running && (was.Service.Name == "" || was.Service.Disarmed) {
+				return errs.New(errs.Refused, "no service manager of this host has the tree of workload %s, or knows how to start it", name).
+					WithNext("drover show %s says how it was adopted", name)
+			}
+			if err := mayRestart(was); err != nil {
+				return err
+			}
+			return was.Service.Restart(ctx, grace)
+		})
+	}
+	if err != nil {
+		return workload.Status{}, err
+	}
+	return ex.Follower.AwaitStart(ctx, e, &was, began), nil
+}
+
+// endForRestart ends a command, and leaves it to AwaitNext to start it again, with the spec next unless that is nil.
+func (ex *Executor) endForRestart(ctx context.Context, e *registry.Entry, next *workload.Spec, grace time.Duration) error {
+	return ex.end(ctx, e, 0, grace, func(r *records.Record) error {
+		r.Again, r.NextSpec = true, next
+		following := r.Next(ex.Registry.Boot)
+		if err := mayRestart(*r); err != nil {
+			return err
+		}
+		if err := drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, ex.Here, &following); err != nil {
+			return err
+		}
+		return ex.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now
+	})
+}
+
+func mayRestart(r records.Record) error {
+	if err := r.MayChange("restart"); err != nil || r.State == workload.Running {
+		return err
+	}
+	return errs.New(errs.Conflict, "cannot restart workload %s: it is %s", r.Spec.Name, r.State).WithNext("drover show %s", r.Spec.Name)
+}
+
+// FinishRestart ends the tree of the record was, whose restart an earlier worker has begun.
+func (ex *Executor) FinishRestart(ctx context.Context, e *registry.Entry, was records.Record) {
+	_ = ex.end(ctx, e, 0, 0, sameTree(was)) // it may have ended meanwhile
+}

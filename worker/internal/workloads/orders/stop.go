@@ -1,0 +1,251 @@
+package orders
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/signals"
+)
+
+// Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
+// stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
+// (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
+// The workload stays listed as exited, and nothing on this host starts it again. Stop fails if it cannot promise that,
+// although the tree has ended.
+func (ex *Executor) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
+	if signal < 0 || signal > 64 {
+		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
+	}
+	e, err := ex.Registry.Listed(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	if err = ex.end(ctx, e, unix.Signal(signal), grace, forGood); err == nil && e.Unsaved() {
+		err = e.WithLock(ctx, func() error { return e.CheckStaysDownLocked() })
+	}
+	return e.Status(), err
+}
+
+// forGood is a prepare for end that cancels a restart.
+func forGood(r *records.Record) error {
+	if r.Alive() {
+		r.Again, r.NextSpec = false, nil
+	}
+	return nil
+}
+
+// end ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
+func (ex *Executor) end(ctx context.Context, e *registry.Entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error) error {
+	r, exit, err := ex.signal(ctx, e, cmp.Or(sig, unix.SIGTERM), prepare)
+	if err != nil || exit == nil {
+		return err
+	}
+	if grace = cmp.Or(grace, 10*time.Second); r.State != workload.Running {
+		grace = 0
+	}
+	ctx = context.WithoutCancel(ctx) // it gets no restore points and no restart until it has ended
+	if !follow.ClosedWithin(ctx, exit, grace) {
+		if err := ex.kill(ctx, e, r); err != nil {
+			return err
+		}
+	}
+	if !follow.ClosedWithin(ctx, exit, resources.EndTime) {
+		return errs.New(errs.Timeout, "workload %s has not ended after SIGKILL", e.Name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
+	}
+	return nil
+}
+
+// sameTree returns a prepare for end that refuses once the tree of was has ended.
+func sameTree(was records.Record) func(*records.Record) error {
+	return func(r *records.Record) error {
+		if !r.Alive() || r.Pid != was.Pid || r.Birth != was.Birth {
+			return errs.New(errs.Conflict, "that tree of workload %s has ended", r.Spec.Name)
+		}
+		return nil
+	}
+}
+
+// signal sends the first signal; exit is nil if the tree has ended already.
+func (ex *Executor) signal(ctx context.Context, e *registry.Entry, sig unix.Signal, prepare func(*records.Record) error) (r records.Record, exit <-chan struct{}, err error) {
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return r, nil, err
+	}
+	defer done()
+	r = e.Record()
+	if err := r.MayChange("stop"); err != nil {
+		return r, nil, err
+	}
+	if err := prepare(&r); err != nil {
+		return r, nil, err
+	}
+	if r.HasEnded() {
+		return r, nil, ex.stopEnded(ctx, r)
+	}
+	if !r.Alive() {
+		return r, nil, nil
+	}
+	r.Stopping = records.ByOrder
+	if e.KeepLocked(r); r.Service.Name != "" {
+		if err := ex.Services.DisarmLocked(ctx, &r, true); err != nil {
+			r.Stopping = ""
+			r.Service.MarkReturn()
+			e.KeepLocked(r)
+			ex.Follower.Supervise(e)
+			return r, nil, err
+		}
+		ex.Services.BlockStarts(r)
+	}
+	ex.Outputs.SetStopping(e, r.OutputHeld && r.State == workload.Running)
+	if err := signals.SendToRoot(r, sig); err != nil {
+		return r, nil, err
+	}
+	return r, e.Exited(), nil
+}
+
+// stopEnded cancels the restart of a workload whose tree has ended. A crash then counts as dealt with.
+func (ex *Executor) stopEnded(ctx context.Context, r records.Record) error {
+	r.Apply(ex.Registry.Boot, restart.StopOrdered{Now: time.Now().UTC()})
+	return ex.Services.RetireLocked(ctx, &r, records.ByOrder)
+}
+
+// kill ends what is left of a tree.
+func (ex *Executor) kill(ctx context.Context, e *registry.Entry, was records.Record) error {
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := e.Record()
+	if r.Pid != was.Pid || r.Birth != was.Birth {
+		return nil // ended, or another tree by now
+	}
+	if err := r.MayChange("stop"); err != nil {
+		return err
+	}
+	for _, t := range drivers.For(r.Spec).Inspector.Trees(r) {
+		err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
+	}
+	return err
+}
+
+// Remove removes an exited workload and its output; force stops it first. Volumes stay. Its service is rearmed here,
+// and on no host that it has left. An unknown name is errs.NotFound.
+func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
+	e, err := ex.Registry.Listed(name)
+	if err != nil {
+		ex.dropFailedLog(name) // a restore that has failed leaves nothing else
+		return err
+	}
+	if force && (e.Record().Alive() || !e.Unsaved()) { // on a full disk, removing its output makes room for its record
+		if err := ex.end(ctx, e, unix.SIGKILL, time.Millisecond, forGood); err != nil {
+			return err
+		}
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := e.Record()
+	if err := r.MayChange("remove"); err != nil {
+		return err
+	}
+	if r.Alive() {
+		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).WithNext("stop it with `drover stop %s`, or remove it with --force", name)
+	}
+	r.Service.MarkReturn()
+	if err := ex.Here.DropRootsAside(name); err != nil {
+		return err
+	}
+	if err := ex.Follower.Forget(ctx, e, r, resources.DropOutput); err != nil {
+		return err
+	}
+	ex.dropFailedLog(name)
+	if err := ex.Services.RearmLocked(ctx, e); err != nil {
+		ex.Follower.Supervise(e)
+	}
+	return nil
+}
+
+func (ex *Executor) dropFailedLog(name string) {
+	if filepath.Base(name) == name {
+		_ = os.Remove(ex.Here.FailedLog(name))               // most have none
+		_ = os.Remove(filepath.Dir(ex.Here.FailedLog(name))) // unless others have one
+	}
+}
+
+// Continue resumes a stopped tree. epoch is the one at which the cluster's record names this host as the owner. A tree
+// that a migration left fenced continues only at a newer epoch.
+func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	e, err := ex.Registry.Listed(name)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer done()
+	r := e.Record()
+	if err := mayContinue(r, epoch); err != nil {
+		return e.Status(), err
+	}
+	group := cgroup.Group(r.Place.Cgroup)
+	if r.State == workload.Fenced && !r.Spec.HasOwnNetwork() { // it has given its address up
+		if err := ex.Here.Address(r.Spec).Attach(ctx, true); err != nil {
+			return e.Status(), err
+		}
+	}
+	if err := ex.Here.Keeper(name).Continue(ctx, r.Tree(), r.KeepStopped); err != nil {
+		return e.Status(), errs.New(errs.KindOf(err), "continue workload %s: %w", name, err)
+	}
+	if err := ex.Here.Address(r.Spec).Publish(ctx); err != nil {
+		return e.Status(), err
+	}
+	if err := group.Thaw(ctx); err != nil {
+		return e.Status(), err
+	}
+	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
+	r.StopPending = false // somebody has found that it serves
+	r.Service.MarkReturn()
+	if err := ex.Here.Store.Put(r); err != nil {
+		return e.Status(), err
+	}
+	ex.Follower.Supervise(e)
+	return e.Status(), nil
+}
+
+func mayContinue(r records.Record, epoch migration.Epoch) error {
+	name := r.Spec.Name
+	if err := r.MayChange("continue"); err != nil {
+		return err
+	}
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	switch {
+	case !r.Alive():
+		return errs.New(errs.Conflict, "workload %s has %s: there is nothing to continue", name, r.State).WithNext("see `drover show %s`", name)
+	case r.State == workload.Fenced && epoch == r.Epoch:
+		return errs.New(errs.Refused, "workload %s has moved to another host: continuing it here would make two of it", name).
+			WithNext("drover help continue says how it can be given back to this host")
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package ownership
+
+import (
+	"context"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/registry"
+)
+
+// RemoveCopy removes the local remains of a workload that another host owns at epoch: a fenced tree, an exited one, or
+// one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless KeepFiles is set. It
+// fails with errs.Conflict if this is the current copy, and with errs.NotFound if there is none.
+func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
+	e, err := fe.Registry.Listed(name)
+	if err != nil {
+		return err
+	}
+	if err := fe.killAbandoned(ctx, e, epoch); err != nil {
+		return err
+	}
+	exit, err := fe.killCopy(ctx, e, epoch)
+	if err != nil {
+		return err
+	}
+	if exit != nil && !follow.ClosedWithin(ctx, exit, resources.EndTime) {
+		return errs.New(errs.Timeout, "the copy of workload %s has not ended after SIGKILL", name)
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := e.Record()
+	if err := isCopy(r, epoch); err != nil {
+		return err
+	}
+	if r.Alive() {
+		return errs.New(errs.Conflict, "workload %s is %s on this host again", name, r.State)
+	}
+	if err := drivers.For(r.Spec).Guard.Relinquish(r); err != nil {
+		return err
+	}
+	r.Epoch = epoch
+	if keepFiles {
+		return fe.Follower.ForgetSuperseded(ctx, e, r)
+	}
+	return fe.Follower.Forget(ctx, e, r, resources.MoveAway)
+}
+
+// killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.
+func (fe *Fencer) killCopy(ctx context.Context, e *registry.Entry, epoch migration.Epoch) (exit <-chan struct{}, err error) {
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	r := e.Record()
+	if err := isCopy(r, epoch); err != nil || !r.Alive() {
+		return nil, err
+	}
+	return e.Exited(), cgroup.Group(r.Place.Cgroup).Kill(ctx)
+}
+
+// isCopy checks that r is only a leftover of a workload that another host owns at epoch.
+func isCopy(r records.Record, epoch migration.Epoch) error {
+	name := r.Spec.Name
+	if !r.Listed() { // changed since the call to known
+		return errs.New(errs.NotFound, "workload %s is not on this host", name)
+	}
+	if err := r.MayChange("remove the copy of"); err != nil {
+		return err
+	}
+	if err := r.NotOlder(epoch); err != nil {
+		return err
+	}
+	if r.Alive() && r.State != workload.Fenced && r.Epoch == epoch {
+		return errs.New(errs.Conflict, "workload %s is %s here and no copy", name, r.State).WithNext("drover stop %s, then drover rm %s", name, name)
+	}
+	return nil
+}

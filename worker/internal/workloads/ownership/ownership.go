@@ -1,0 +1,145 @@
+// Package ownership keeps a host from running a workload that belongs to another host by now.
+//
+// The coordinators raise a workload's epoch whenever they give it to a host, so a tree of an older epoch is a stale
+// copy. Such a tree is fenced: it is frozen and loses its address, but is killed only on request. Start with
+// Fencer.Superseded.
+package ownership
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+)
+
+// Fencer acts on the news that a workload is no longer this host's.
+type Fencer struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Services *services.Controller
+	Follower *follow.Follower
+	Execs    *execs.Set
+}
+
+// errSuperseded is the reason for ending the commands of a tree that is fenced.
+var errSuperseded = errs.New(errs.Conflict, "the command was ended: its workload lives on another host by now")
+
+// Superseded fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
+// freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
+// migration's source is abandoned. A tree at epoch or later is left alone.
+func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
+	e, err := fe.Registry.Listed(name)
+	if err != nil {
+		return err
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := e.Record()
+	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
+		return fe.Services.RetireLocked(ctx, &r, records.ByCession)
+	}
+	if r.Epoch < epoch && r.IsSource() {
+		return fe.abandonLocked(ctx, e, r)
+	}
+	if r.Epoch >= epoch || r.State != workload.Running && r.State != workload.Stopped {
+		return nil
+	}
+	fe.Execs.Kill(name, errSuperseded)
+	group := cgroup.Group(r.Place.Cgroup)
+	if r.State == workload.Running {
+		r.KeepStopped = resources.StoppedIn(r.Pids())
+	}
+	if err := group.Freeze(ctx); err != nil {
+		return err
+	}
+	if err := fe.Here.Address(r.Spec).Withdraw(ctx); err != nil {
+		return err
+	}
+	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
+	if err := fe.Here.Store.Put(r); err != nil {
+		return err
+	}
+	fe.Log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
+		"next", "drover rm "+name+" --host with this host's name removes it")
+	return errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false)) // else a watchdog would end the tree, and start another
+}
+
+// Relinquish keeps this host from starting a workload that has ended here and is about to be restored on another host. It
+// refuses if the workload runs again, or its manager is starting it.
+func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
+	e, err := fe.Registry.Listed(name)
+	if err != nil {
+		return err
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := e.Record()
+	switch {
+	case r.HasEnded():
+	case r.State == workload.Running, r.State == workload.Stopped:
+		return errs.New(errs.Conflict, "workload %s runs there again: a restored copy would be a second one", name).
+			WithNext("keep it; or stop it with `drover stop %s`, and repeat the command", name)
+	default:
+		return nil
+	}
+	now := r
+	drivers.For(r.Spec).Guard.Renew(ctx, fe.Here, &now)
+	if err := services.CheckNotRunning(ctx, now); err != nil {
+		return err
+	}
+	return fe.Services.RetireLocked(ctx, &r, records.ByCession)
+}
+
+// Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits for
+// an order in progress. If the order was carried out, that stands and the status has its epoch. Otherwise it will be
+// rejected as outdated.
+func (fe *Fencer) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
+	if err := workload.ValidName("workload", name); err != nil {
+		return workload.Status{}, err
+	}
+	e := fe.Registry.Entry(name)
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer done()
+	r := e.Record()
+	switch {
+	case r.Epoch > epoch, r.Epoch == epoch && r.State != records.Gone:
+	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped): // its supervisor was quicker
+		r.Epoch = epoch
+		if err := fe.Here.Store.Put(r); err != nil {
+			return workload.Status{}, err
+		}
+	case r.State == records.Reserved, r.Alive() && r.State != workload.Fenced: // no other tree is started beside it
+	default:
+		if r.Armed(fe.Registry.Boot) && r.Epoch+1 < epoch { // it has missed an epoch, and the new one would hide that
+			if err := fe.Services.RetireLocked(ctx, &r, records.ByCession); err != nil {
+				return workload.Status{}, err
+			}
+		}
+		r.Epoch = epoch + 1
+		if err := fe.Here.Store.Put(r); err != nil {
+			return workload.Status{}, err
+		}
+	}
+	return e.Status(), nil
+}

@@ -1,0 +1,53 @@
+package registry
+
+import (
+	"drover/internal/errs"
+	"drover/internal/wait"
+	"drover/worker/internal/state/records"
+)
+
+// KeepLocked makes r the workload's record even if it cannot be saved, and retries that in the background. Until then the host
+// promises nothing that rests on r: see mayStart. The caller holds e's lock.
+func (e *Entry) KeepLocked(r records.Record) {
+	err := e.reg.here.Store.Keep(r)
+	if err == nil || e.unsaved.Swap(true) {
+		return
+	}
+	e.reg.here.Log.Error("a workload's state could not be saved; retrying", "workload", e.Name, "error", err)
+	e.reg.Go(func() {
+		for saved := false; !saved && wait.Sleep(e.reg.Context(), RetryEvery); { // there is no event to wait for
+			_ = e.WithLock(e.reg.Context(), func() error {
+				saved = e.saveLocked() == nil
+				e.unsaved.Store(!saved)
+				return nil
+			})
+		}
+	})
+}
+
+// saveLocked returns nil once e's record is on the disk. The caller holds e's lock.
+func (e *Entry) saveLocked() error {
+	if _, is := e.reg.here.Store.Unsaved(e.Name); !is {
+		return nil
+	}
+	return e.reg.here.Store.Put(e.Record())
+}
+
+// mayStart reports whether this worker, or the next one, may start r's ended workload without a new epoch.
+func (reg *Registry) mayStart(r records.Record) bool {
+	onDisk, unsaved := reg.here.Store.Unsaved(r.Spec.Name)
+	return r.Armed(reg.Boot) || unsaved && onDisk.MayStart(reg.Boot)
+}
+
+// CheckStaysDownLocked fails while the next worker would start a workload that this one has stopped. The caller holds e's lock.
+func (e *Entry) CheckStaysDownLocked() error {
+	err := e.saveLocked()
+	if onDisk, _ := e.reg.here.Store.Unsaved(e.Name); err == nil || !onDisk.MayStart(e.reg.Boot) {
+		return nil
+	}
+	return errs.New(errs.Failed, "workload %s has ended, but may start again until its host has saved that: %w", e.Name, err).
+		WithNext("make room in %s on that host, and repeat the command", e.reg.here.Store.Dir())
+}
+
+// Unsaved reports whether KeepLocked is still trying to save the record.
+func (e *Entry) Unsaved() bool { return e.unsaved.Load() }

@@ -1,0 +1,26 @@
+package restores
+
+import (
+	"log/slog"
+
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/tree/pidns"
+	"drover/worker/internal/tree/pids"
+)
+
+// PlanPids gives an incoming tree a pid namespace if one of its pids is taken. Else it keeps new processes, including
+// the keeper and CRIU, from taking them.
+func PlanPids(log *slog.Logger, r *records.Record, wanted []int) {
+	if len(wanted) == 0 {
+		return
+	}
+	here, err := pids.Read()
+	if len(here.Taken(wanted)) > 0 && here.FitInNamespace(wanted) {
+		r.Place.PidCounter = pidns.Counter(wanted)
+	} else if err == nil {
+		err = here.Avoid(wanted)
+	}
+	if err != nil {
+		log.Warn("new processes may take an incoming tree's pids", "error", err)
+	}
+}

@@ -1,0 +1,179 @@
+// Package restores brings a workload back from a checkpoint or a restore point, with its memory or only with its files.
+// It keeps the workload's record and service in step; worker/internal/snapshot reads the data. Start with
+// Restorer.RestoreAs.
+package restores
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"drover/engine"
+	"drover/internal/crypto/atrest"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+)
+
+// Restorer restores workloads on this host.
+type Restorer struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Services *services.Controller
+	Follower *follow.Follower
+
+	// Reconfigured says how this host's configuration files differ from those of a restored tree. It may be nil.
+	Reconfigured func(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) ([]string, error)
+	// Features returns what this host's CRIU can do.
+	Features func(context.Context) engine.Features
+	// RestoresLazily reports whether this host's CRIU can let a tree run before all of its memory is there.
+	RestoresLazily func(context.Context) bool
+}
+
+// Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set
+// aside.
+func (rs *Restorer) Restore(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+) (workload.Status, error) {
+	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error { return m.IsOf(name, "checkpoint "+dir) })
+}
+
+// RestoreAs is Restore with a hook, as, that checks or changes the manifest.
+func (rs *Restorer) RestoreAs(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret, as func(*snapshot.Manifest) error,
+) (workload.Status, error) {
+	final, err := final.Resolve(migration.OpRestore)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	if err := workload.ValidName("workload", name); err != nil {
+		return workload.Status{}, err
+	}
+	e := rs.Registry.Entry(name)
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer done()
+	old := e.Record()
+	if err := old.NotOlder(epoch); err != nil {
+		return workload.Status{}, err
+	}
+	if old.Alive() || old.State == records.Reserved {
+		return e.Status(), errs.New(errs.Conflict, "workload %s is on this host, %s", name, old.State).WithNext("stop it with `drover stop %s`", name)
+	}
+	images, m, err := snapshot.Open(ctx, dir, key)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer images.Close()
+	if err := as(&m); err != nil {
+		return workload.Status{}, err
+	}
+	if err := m.RestorableBy(rs.Features(ctx)); err != nil && !m.FilesOnly {
+		return workload.Status{}, workerapi.Unrestorable(err)
+	}
+	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
+		return workload.Status{}, err
+	}
+	if err := services.CheckNotRunning(ctx, old); err != nil {
+		return workload.Status{}, err
+	}
+	r := records.Record{
+		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: rs.Registry.Boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
+	}
+	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
+		PlanPids(rs.Log, &r, images.Pids())
+	}
+	var installed resources.Undo
+	defer installed.Run(ctx, rs.Log)
+	if err := drivers.For(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
+		return workload.Status{}, errs.Wrap(err, "restore workload %s from %s", name, dir)
+	}
+	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
+	if c := m.Setup.Container; c != nil {
+		service.Container = &c.Needs
+	}
+	if err := drivers.For(r.Spec).Target.ExpectService(ctx, rs.Here, &r, service); err != nil {
+		return workload.Status{}, err
+	}
+	if err := mayStartAfresh(r); err != nil && m.FilesOnly {
+		return workload.Status{}, err
+	}
+	disarmed := r.Service
+	r.Service.Arrives, r.Service.New = false, false // no migration will end
+	if old.Listed() {                               // a restore that fails leaves it ended, at an epoch that its owner may not know
+		if disarmed.New = false; r.Service.Name != "" {
+			old.Service = r.Service
+		}
+		if err := rs.Services.RetireLocked(ctx, &old, records.ByCession); err != nil {
+			return workload.Status{}, err
+		}
+	}
+	if len(m.Copies) > 0 {
+		r.Restoring = &records.Restoring{Before: old}
+	}
+	if m.HasRoot() {
+		r.Place.Root = rs.Here.Store.Root(name)
+	}
+	var notes []string
+	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) (err error) {
+		if err := rs.Services.DisarmIdleLocked(ctx, r); err != nil {
+			return err
+		}
+		x := snapshot.Restoration{Host: rs.Here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
+		if m.FilesOnly {
+			err = rs.startAfresh(ctx, x, r, u)
+		} else {
+			err = x.Run(ctx, r, u, final)
+		}
+		if err != nil {
+			return err
+		}
+		notes, r.Restoring = r.Notes, nil
+		r.Service.MarkReturn()
+		return nil
+	}
+	e.Filling.Store(m.Point && !m.FilesOnly)
+	if err := rs.Follower.ReplaceTreeLocked(ctx, e, old, r, begin); err != nil {
+		e.Filling.Store(false)
+		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
+	}
+	installed.Keep()
+	rs.Follower.Supervise(e)
+	st := e.Status()
+	st.Notes = slices.Concat(notes, rs.reconfigured(ctx, m))
+	return st, nil
+}
+
+// Resume restores a workload with its TCP connections, from a point that covers all output that was released.
+func (rs *Restorer) Resume(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+) (workload.Status, error) {
+	return rs.RestoreAs(ctx, name, dir, final, epoch, key, func(m *snapshot.Manifest) error {
+		m.Options.ClosedTCP = false
+		return m.IsOf(name, "restore point "+dir)
+	})
+}
+
+// reconfigured returns notes on how this host's configuration differs from that of a restored tree.
+func (rs *Restorer) reconfigured(ctx context.Context, m snapshot.Manifest) []string {
+	if rs.Reconfigured == nil || m.Setup.Configuration == nil {
+		return nil
+	}
+	notes, err := rs.Reconfigured(ctx, m.Spec, m.Unit, m.Setup.Configuration)
+	if err != nil {
+		return []string{"its configuration was not compared with this host's: " + err.Error()}
+	}
+	return notes
+}

@@ -1,0 +1,64 @@
+// Package services controls whether systemd, docker or podman may start an adopted workload on this host. A disarmed
+// service cannot start at all, for example while it is frozen or lives on another host. A pinned one cannot start after
+// the next boot. Rearming gives it back to its manager.
+//
+// The package keeps the workload's record in step with what worker/internal/supervisor does to the manager. Start with
+// disarm.go; guard.go repairs what other programs undo.
+package services
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/wait"
+	"drover/worker/internal/host/drift"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/supervisor"
+	"drover/worker/internal/workloads/keepers"
+	"drover/worker/internal/workloads/registry"
+)
+
+// Controller disarms, pins and rearms the services of a host's workloads.
+type Controller struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Keepers  *keepers.Keepers
+
+	// Drift runs periodic checks, and reports what they cannot repair. It may be nil.
+	Drift *drift.Board
+}
+
+// AskTimeout bounds a question to a service manager.
+const AskTimeout = 5 * time.Second
+
+// StatusAfterExit asks a service's manager, once that has noticed the exit of r's tree.
+func StatusAfterExit(ctx context.Context, r records.Record) (supervisor.Now, error) {
+	for {
+		now, err := r.Service.Now(ctx)
+		if err != nil || now.Main != r.Pid || !wait.Sleep(ctx, 10*time.Millisecond) { // there is no event to wait for
+			return now, cmp.Or(err, ctx.Err())
+		}
+	}
+}
+
+// CheckNotRunning fails if the manager of r's service runs it or is starting it.
+func CheckNotRunning(ctx context.Context, r records.Record) error {
+	if r.Service.Name == "" {
+		return nil
+	}
+	runs, err := r.Service.Runs(ctx)
+	if err != nil || !runs {
+		return err
+	}
+	stop := "systemctl stop " + r.Service.Name
+	if r.HasEnded() {
+		stop = "drover stop " + r.Spec.Name
+	}
+	return errs.New(errs.Conflict, "%s runs on this host, or is being started: a restored copy of workload %s would be a second one", r.Service, r.Spec.Name).
+		WithNext("stop it with `%s`, and repeat the command", stop)
+}

@@ -1,0 +1,88 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	"drover/worker/internal/files"
+	"drover/worker/internal/keeper"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/registry"
+)
+
+// reconcileStarting resolves a start that a crash interrupted. A tree that was already started or restored is kept.
+func (rc *Reconciler) reconcileStarting(ctx context.Context, e *registry.Entry, r records.Record) error {
+	s, err := rc.Here.Keeper(e.Name).State(ctx)
+	if err == nil && s.Pid != 0 && !s.Exited {
+		if err := rc.letRun(ctx, r); !errors.Is(err, engine.ErrLost) {
+			return errors.Join(err, rc.keepStarted(e, r, s))
+		}
+	}
+	if r.Restoring != nil {
+		return rc.undoRestore(ctx, e, r)
+	}
+	if !r.Spec.Traits().Sandboxed {
+		return rc.forgetAdopted(ctx, e, r)
+	}
+	if r.Place.Cgroup == "" && files.Exists(string(rc.Here.KeeperDir(e.Name))) { // the first release recorded its place later
+		r.Place.Cgroup = string(cgroup.For(rc.Here.Mount, r.Spec.Name))
+	}
+	return rc.Follower.Forget(ctx, e, r, resources.DropOutput)
+}
+
+// letRun releases a restored tree that a dead worker left held.
+func (rc *Reconciler) letRun(ctx context.Context, r records.Record) error {
+	k := rc.Here.Keeper(r.Spec.Name)
+	hold, err := k.HoldOf(ctx, true)
+	if err != nil || hold == nil {
+		return err
+	}
+	if err := snapshot.CommitVouched(ctx, hold); err != nil {
+		return err
+	}
+	return errors.Join(k.Forget(ctx), snapshot.Reach(ctx, rc.Here, r))
+}
+
+// keepStarted records a running tree whose worker died before recording it.
+func (rc *Reconciler) keepStarted(e *registry.Entry, r records.Record, s keeper.State) (err error) {
+	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
+	r.Started, r.Began = time.Now().UTC(), time.Time{}
+	r.Service.MarkReturn()
+	if r.Place.Cgroup == "" { // the record was written before its place was known
+		if r.Place, err = rc.Here.Plan(r.Spec, false, r.Place); err != nil {
+			return err
+		}
+	}
+	if err := rc.Here.Store.Put(r); err != nil {
+		return err
+	}
+	rc.Follower.Follow(e)
+	return nil
+}
+
+// forgetAdopted abandons an interrupted adoption. The tree keeps running in its current cgroup.
+func (rc *Reconciler) forgetAdopted(ctx context.Context, e *registry.Entry, r records.Record) error {
+	if err := rc.Here.EndKeeper(ctx, e.Name); err != nil {
+		return err
+	}
+	return rc.Here.Store.Put(r.Left(r.Epoch))
+}
+
+// undoRestore undoes a restore whose worker has died.
+func (rc *Reconciler) undoRestore(ctx context.Context, e *registry.Entry, r records.Record) error {
+	if r.Boot != rc.Registry.Boot {
+		r.Spec.Address = "" // released by the reboot, and possibly reused
+	}
+	if err := errors.Join(rc.Follower.Destroy(ctx, r, resources.KeepFiles), snapshot.TakeFilesBack(rc.Here, r)); err != nil {
+		return errs.New(errs.KindOf(err), "undo the restore of workload %s: %w", e.Name, err)
+	}
+	rc.Log.Warn("a restore was interrupted: the workload's files are as before", "workload", e.Name)
+	return rc.Here.Store.Put(r.Restoring.Before)
+}

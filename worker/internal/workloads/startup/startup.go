@@ -1,0 +1,127 @@
+// Package startup brings the records of a host's workloads up to date when a worker starts. While no worker ran, trees
+// may have ended, the host may have booted and drover may have been upgraded; and the last worker may have died in the
+// middle of a change. Start with Reconciler.Run.
+package startup
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"drover/internal/model/restart"
+	"drover/internal/model/workload"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/dumps"
+	"drover/worker/internal/workloads/follow"
+	"drover/worker/internal/workloads/orders"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+)
+
+// Reconciler compares the stored records with what is on the host.
+type Reconciler struct {
+	Here     *resources.Host
+	Log      *slog.Logger
+	Registry *registry.Registry
+	Services *services.Controller
+	Follower *follow.Follower
+	Dumper   *dumps.Dumper
+	Orders   *orders.Executor
+}
+
+// Run upgrades and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot be
+// determined is only logged, so that it does not keep the worker from serving the others.
+func (rc *Reconciler) Run(ctx context.Context) error {
+	if !rc.Here.Drill {
+		rc.updateDropIns(ctx)
+	}
+	for _, r := range rc.Here.Store.All() {
+		if err := rc.upgrade(ctx, r); err != nil {
+			return err
+		}
+	}
+	for _, r := range rc.Here.Store.All() {
+		e := rc.Registry.Entry(r.Spec.Name)
+		if err := e.WithLock(ctx, func() error { return rc.reconcileLocked(ctx, e) }); err != nil {
+			rc.Log.Error("cannot determine a workload's state", "workload", r.Spec.Name, "error", err)
+		}
+	}
+	return nil
+}
+
+// reconcileLocked updates a workload's record at worker start with what happened in the meantime.
+func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) error {
+	rc.afterSoftRebootLocked(ctx, e)
+	r := rc.checkServiceLocked(ctx, e)
+	defer rc.Follower.Supervise(e)
+	defer func() { _ = rc.Follower.HandleBootLocked(ctx, e) }() // before the first heartbeat; AwaitNext retries
+	switch {
+	case r.HasEnded() && r.Uncleared && r.Boot == rc.Registry.Boot: // the last worker died before clear
+		rc.Follower.CleanUp(ctx, e, r)
+		return nil
+	case r.State == records.Gone, r.State == workload.Exited, r.State == workload.Lost:
+		return nil
+	case r.Boot != rc.Registry.Boot && r.Restoring != nil:
+		return rc.undoRestore(ctx, e, r)
+	case r.Boot != rc.Registry.Boot && r.State == records.Reserved:
+		return rc.Follower.Forget(ctx, e, r, resources.MoveAway)
+	case r.Boot != rc.Registry.Boot:
+		r.Apply(rc.Registry.Boot, restart.LostInReboot{Now: time.Now().UTC(), Abandoned: r.IsAbandoned()})
+		r.Pid = 0 // the rest stays, because its migration may still call Vacate
+		rc.Log.Error("a workload was lost when its host went down", "workload", e.Name)
+		e.KeepLocked(r)
+		return nil
+	case r.State == workload.Starting:
+		return rc.reconcileStarting(ctx, e, r)
+	case r.State == records.Reserved: // the recovered session asks its keeper
+		return nil
+	}
+	if err := rc.finishInterrupted(ctx, e, r); err != nil {
+		return err
+	}
+	rc.Follower.Follow(e)
+	return rc.claimUnitLocked(ctx, e)
+}
+
+// checkServiceLocked makes a record and its service agree again, because a worker may have died between changing the one and
+// the other. It returns the record. The caller holds e's lock.
+func (rc *Reconciler) checkServiceLocked(ctx context.Context, e *registry.Entry) records.Record {
+	r := e.Record()
+	s := r.Service
+	if s.Name == "" || !r.Listed() {
+		return r
+	}
+	switch do := r.Apply(rc.Registry.Boot, restart.ServiceInspected{HasPin: s.HasPin(), HasDropIn: s.HasDropIn()}); do {
+	case restart.Save:
+		e.KeepLocked(r)
+	case restart.Disarm, restart.DisarmAndStop:
+		ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+		defer cancel()
+		err := s.Disarm(ctx)
+		if err == nil && do == restart.DisarmAndStop {
+			err = s.Stop(ctx)
+		}
+		if err != nil { // it counts as armed
+			rc.Log.Error("a service could not be disarmed", "workload", e.Name, "error", err)
+			r.Service.MarkReturn()
+			e.KeepLocked(r)
+		}
+	}
+	return r
+}
+
+// finishInterrupted deals with a checkpoint, restart or stop of r's tree during which the last worker died.
+func (rc *Reconciler) finishInterrupted(ctx context.Context, e *registry.Entry, r records.Record) error {
+	if (r.State == workload.Running || r.State == workload.Stopped) && rc.Here.Keeper(e.Name).Dumped() {
+		_ = rc.Dumper.Undo(ctx, e, func(bool) {}) // leave the images for inspection
+		return nil
+	}
+	switch r.Apply(rc.Registry.Boot, restart.WorkerRestarted{TreeLives: !resources.GonePid(r.Pid)}) {
+	case restart.FinishRestart:
+		rc.Registry.Go(func() { rc.Orders.FinishRestart(rc.Registry.Context(), e, r) })
+	case restart.Save:
+		return rc.Here.Store.Put(r)
+	}
+	return nil
+}

@@ -1,0 +1,61 @@
+// Package traffic blocks and delays the packets of a host's workloads, and repairs their addresses and firewall rules
+// when another program removes them. Start with Outputs and Repairer.
+package traffic
+
+import (
+	"errors"
+	"io"
+	"net/netip"
+
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/routed"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+)
+
+// Barrier returns what keeps the clients of r's program out.
+func Barrier(here *resources.Host, r records.Record) inflight.Barrier {
+	a := here.Address(r.Spec)
+	b := inflight.Barrier{Workload: r.Spec.Name, NetNS: a.NetNS(), Address: a.Addr()}
+	for _, l := range r.Cold.Blocked {
+		addr, _ := netip.ParseAddr(l.Address) // none is any
+		at := netip.AddrPortFrom(addr, uint16(l.Port))
+		if l.IsUDP() {
+			b.UDP = append(b.UDP, at)
+		} else {
+			b.TCP = append(b.TCP, at)
+		}
+	}
+	return b
+}
+
+// Mute drops what the named workloads send out of a link of this host, until the result is closed.
+func Mute(here *resources.Host, link string, names []string) (io.Closer, error) {
+	var senders []network.Sender
+	tunnelled := false
+	for _, name := range names {
+		if r := here.Store.Get(name); r.Listed() { // else it has gone meanwhile
+			senders = append(senders, here.Address(r.Spec).Senders(r.Place.Cgroup)...)
+			tunnelled = tunnelled || r.Spec.Network != ""
+		}
+	}
+	muted, err := network.Mute(link, senders)
+	if err != nil || !tunnelled {
+		return muted, err
+	}
+	inside, err := network.Mute(routed.TunnelLink, senders) // on the link, the tunnel's packets are all the host's
+	if err != nil {
+		return nil, errors.Join(err, muted.Close())
+	}
+	return closers{muted, inside}, nil
+}
+
+type closers []io.Closer
+
+func (all closers) Close() (err error) {
+	for _, c := range all {
+		err = errors.Join(err, c.Close())
+	}
+	return err
+}

@@ -1,0 +1,175 @@
+package traffic
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"drover/worker/internal/network/heldoutput"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/registry"
+)
+
+// Outputs holds back the packets that a workload sends until a restore point covers them, so that a failover loses
+// nothing that a client has been told.
+type Outputs struct {
+	Here     *resources.Host
+	Registry *registry.Registry
+
+	held registry.Table[heldOutput]
+}
+
+// heldOutput is the state of a workload whose packets wait for restore points (docs/failover.md#held-output).
+type heldOutput struct {
+	mu       sync.Mutex
+	wanted   bool               // by the last order
+	stopping bool               // an operator ends the tree: its last packets go out without a point
+	queue    *heldoutput.Buffer // nil before this worker's first point with connections
+}
+
+// close ends the holding by this process. With flush the packets that wait are sent, else discarded.
+func (o *heldOutput) close(flush bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.queue != nil {
+		if flush {
+			o.queue.Flush()
+		}
+		o.queue.Close()
+	}
+	o.queue = nil
+}
+
+func (o *heldOutput) want(wanted bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.wanted = wanted
+}
+
+func (o *heldOutput) isWanted() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.wanted
+}
+
+func (o *heldOutput) isOpen() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.queue != nil
+}
+
+// setStopping sets whether an operator ends the tree, and returns the value before.
+func (o *heldOutput) setStopping(stopping bool) (was bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	was, o.stopping = o.stopping, stopping
+	return was
+}
+
+func (o *heldOutput) open(netns string) (_ *heldoutput.Buffer, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.queue == nil {
+		o.queue, err = heldoutput.Open(netns)
+	}
+	return o.queue, err
+}
+
+// Hold sets whether a workload's output waits for restore points. Turning it on takes effect with a later point;
+// turning it off takes effect at once.
+func (ou *Outputs) Hold(ctx context.Context, name string, hold bool) error {
+	e, unknown := ou.Registry.Listed(name)
+	if unknown != nil {
+		return nil // it has no output here
+	}
+	if hold {
+		if err := e.Record().Spec.MayHoldOutput(); err != nil {
+			return err
+		}
+		if err := heldoutput.Probe(); err != nil {
+			return err
+		}
+		ou.held.Of(e).want(true)
+		return nil
+	}
+	if !ou.Holds(name) {
+		return nil
+	}
+	done, err := e.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	ou.held.Of(e).want(false)
+	return ou.ReleaseLocked(e)
+}
+
+// Holds reports whether a workload's output is held, or is about to be.
+func (ou *Outputs) Holds(name string) bool {
+	e, err := ou.Registry.Listed(name)
+	return err == nil && (ou.held.Of(e).isWanted() || e.Record().OutputHeld)
+}
+
+// ReleaseLocked lets a workload's output pass. The caller has e's lock.
+func (ou *Outputs) ReleaseLocked(e *registry.Entry) error {
+	r := e.Record()
+	if !r.OutputHeld {
+		return nil
+	}
+	if err := heldoutput.Remove(ou.Here.Address(r.Spec).NetNS()); err != nil {
+		return err
+	}
+	ou.held.Of(e).close(true)
+	r.OutputHeld = false
+	return ou.Here.Store.Put(r)
+}
+
+// End frees the queue of a network namespace that is about to be deleted.
+func (ou *Outputs) End(name string) {
+	o := ou.held.Of(ou.Registry.Entry(name))
+	o.want(false)
+	o.close(o.setStopping(false))
+}
+
+// DropAll discards all output that waits. The rules stay for the next worker.
+func (ou *Outputs) DropAll() {
+	for _, o := range ou.held.All() {
+		o.close(false)
+	}
+}
+
+// PauseInputLocked prepares a dump with connections, if the output is to be held, and notes in taken.Output what that dump
+// covers. The caller has the lock, and passes the dump's result through resume.
+func (ou *Outputs) PauseInputLocked(e *registry.Entry, first bool, taken *points.Taken) (resume func(error) error, err error) {
+	r := e.Record()
+	begins := !r.OutputHeld
+	// Clients need not wait while all of the memory is sent for the first time.
+	if !ou.held.Of(e).isWanted() || begins && first {
+		return func(err error) error { return err }, nil
+	}
+	if r.OutputHeld = true; begins {
+		if err := ou.Here.Store.Put(r); err != nil {
+			return nil, err
+		}
+	}
+	undo := func(err error) error { // a tree whose connections cannot be dumped is not cut off for that
+		if err != nil && begins {
+			return errors.Join(err, ou.ReleaseLocked(e))
+		}
+		return err
+	}
+	p, err := ou.held.Of(e).open(ou.Here.Address(r.Spec).NetNS())
+	if err != nil {
+		return nil, undo(err)
+	}
+	covered := p.Pause()
+	taken.Output = &points.HeldOutput{Release: func() { p.Release(covered) }, Waiting: p.Waiting()}
+	return func(err error) error {
+		p.Resume()
+		return undo(err)
+	}, nil
+}
+
+// SetStopping sets whether an operator is ending e's tree. Its last packets then go out without a restore point.
+func (ou *Outputs) SetStopping(e *registry.Entry, stopping bool) { ou.held.Of(e).setStopping(stopping) }

@@ -1,0 +1,46 @@
+package workloads
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"drover/internal/model/workload"
+	"drover/worker/internal/state/records"
+)
+
+func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	store, err := records.OpenStore(t.TempDir())
+	must(err)
+	h := newHost(Config{Log: slog.New(slog.DiscardHandler), RunDir: t.TempDir()}, store, "")
+	defer h.Close()
+	r := records.Record{Spec: workload.Spec{Name: "db", Kind: workload.Run, Restart: workload.Always}, State: workload.Running, Boot: h.registry.Boot}
+	must(store.Put(r))
+	home, aside := store.Home("db"), filepath.Join(store.Dir(), "aside")
+	must(os.Rename(home, aside))
+	must(os.WriteFile(home, nil, 0o600)) // nothing can be saved below a file
+
+	e := h.registry.Entry("db")
+	r.State, r.Stopping, r.End = workload.Exited, records.ByOrder, &workload.End{Cause: workload.StoppedBy}
+	must(e.WithLock(t.Context(), func() error { e.KeepLocked(r); return nil }))
+	st, err := h.Stop(t.Context(), "db", 0, 0)
+	if ceded := h.Cede(t.Context(), "db"); err == nil || ceded == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
+		t.Errorf("unsaved, the stop says %v, the cession %v, and the status %+v", err, ceded, st)
+	}
+
+	must(os.Remove(home))
+	must(os.Rename(aside, home))
+	must(h.Cede(t.Context(), "db"))
+	next, err := records.OpenStore(store.Dir())
+	must(err)
+	if st = e.Status(); st.Restartable || st.Trouble != "" || next.Get("db").MayStart(h.registry.Boot) {
+		t.Errorf("saved, its status is %+v, and the next worker reads %+v", st, next.Get("db"))
+	}
+}
