@@ -85,7 +85,7 @@ func OpenWorkloadsHost(ctx context.Context, cfg WorkloadsConfig) (*WorkloadsHost
 func (c WorkloadsConfig) live() workloads.Config {
 	return workloads.Config{
 		StateDir: c.StateDir, RunDir: c.RunDir, CRIU: c.CRIU, Binary: c.Binary, Debug: c.Debug,
-		OutputLimit: c.OutputLimit, Look: c.Look, Frozen: c.Frozen, Wants: c.Wants, Find: c.Find, Vacant: c.Vacant,
+		OutputLimit: c.OutputLimit, Inspect: c.Look, Frozen: c.Frozen, Wants: c.Wants, Find: c.Find, Vacant: c.Vacant,
 		Configuration: c.Configuration, Reconfigured: c.Reconfigured, Fit: c.Fit, Listening: c.Listening,
 		Features: c.Features, Prober: c.Prober, Router: c.Router, Leased: c.Leased, OnExit: c.OnExit, Log: c.Log,
 	}

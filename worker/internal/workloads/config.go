@@ -24,9 +24,9 @@ type Config struct {
 	// OutputLimit is how many bytes of each of a workload's two streams are kept; 0 is all.
 	OutputLimit int64
 
-	// Look finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
+	// Inspect finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
 	// nil takes the options that are safe for any tree.
-	Look func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
+	Inspect func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
 	// Frozen checks a tree while it is dumped. held says that it will exist while its copy is restored. It may be nil.
 	Frozen func(spec workload.Spec, t engine.Tree, held bool) error
 	// Wants returns the programs or root that this host lacks for an incoming tree. It may be nil.

@@ -128,7 +128,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Outputs: h.outputs, Drift: cfg.Drift,
 	}
 	h.dumper = &dumps.Dumper{
-		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Inspect: cfg.Look, Frozen: cfg.Frozen,
+		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Inspect: cfg.Inspect, Frozen: cfg.Frozen,
 		Features: cfg.features,
 	}
 	h.orders = &orders.Executor{
