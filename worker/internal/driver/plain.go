@@ -20,23 +20,11 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// PlainLifecycle is the default Lifecycle, for one tree without a container manager. A driver adds Attach and Again.
+// These defaults suit a workload of one tree without a container manager. A driver uses each as it is, or embeds it and
+// replaces the methods that differ.
+
+// PlainLifecycle is the default Lifecycle. A driver adds Attach and Again.
 type PlainLifecycle struct{}
-
-// PlainInspector is the default Inspector, for one tree without a container manager.
-type PlainInspector struct{}
-
-// PlainGuard is the default Guard, for one tree without a container manager.
-type PlainGuard struct{}
-
-// PlainSource is the default Source, for one tree without a container manager.
-type PlainSource struct{}
-
-// PlainTarget is the default Target, for one tree without a container manager. A driver adds Expect.
-type PlainTarget struct{}
-
-// PlainStorer is the default Storer, for one tree without a container manager.
-type PlainStorer struct{}
 
 // CheckAgain implements Lifecycle.
 func (PlainLifecycle) CheckAgain(context.Context, *resources.Host, *records.Record) error { return nil }
@@ -45,6 +33,14 @@ func (PlainLifecycle) CheckAgain(context.Context, *resources.Host, *records.Reco
 func (PlainLifecycle) Locate(_ context.Context, _ *resources.Host, s workload.Spec) (engine.Tree, error) {
 	return engine.Tree{}, errs.New(errs.Invalid, "workload %s is not adopted, so there is no tree before it starts", s.Name)
 }
+
+// Remove implements Lifecycle.
+func (PlainLifecycle) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+	return h.TearDown(ctx, r.Spec, r.Place, fate, nil)
+}
+
+// PlainInspector is the default Inspector.
+type PlainInspector struct{}
 
 // Trees implements Inspector.
 func (PlainInspector) Trees(r records.Record) []engine.Tree { return []engine.Tree{r.Tree()} }
@@ -67,21 +63,34 @@ func (PlainInspector) NetNS(h *resources.Host, r records.Record) string {
 	return h.Address(r.Spec).NetNS()
 }
 
-// Remove implements Lifecycle.
-func (PlainLifecycle) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
-	return h.TearDown(ctx, r.Spec, r.Place, fate, nil)
-}
-
 // Examine implements Inspector.
 func (PlainInspector) Examine(context.Context, workload.Status) (*container.Report, error) {
 	return nil, nil
 }
 
-// Refresh implements Source.
-func (PlainSource) Refresh(context.Context, *records.Record) error { return nil }
+// PlainGuard is the default Guard.
+type PlainGuard struct{}
 
 // BlockStarts implements Guard.
 func (PlainGuard) BlockStarts(records.Record) error { return nil }
+
+// Retire implements Guard.
+func (PlainGuard) Retire(context.Context, records.Record) error { return nil }
+
+// Relinquish implements Guard.
+func (PlainGuard) Relinquish(records.Record) error { return nil }
+
+// Guarded implements Guard.
+func (PlainGuard) Guarded(records.Record) *container.Container { return nil }
+
+// Renew implements Guard.
+func (PlainGuard) Renew(context.Context, *resources.Host, *records.Record) {}
+
+// PlainSource is the default Source.
+type PlainSource struct{}
+
+// Refresh implements Source.
+func (PlainSource) Refresh(context.Context, *records.Record) error { return nil }
 
 // Send implements Source.
 func (PlainSource) Send(context.Context, *resources.Host, records.Record, Stage, io.ReadWriter) (bool, error) {
@@ -96,18 +105,14 @@ func (PlainSource) External(context.Context, *resources.Host, records.Record) ([
 // DumpHooks implements Source.
 func (PlainSource) DumpHooks(*resources.Host, records.Record) []hooks.Dump { return nil }
 
-// Setup implements Storer.
-func (PlainStorer) Setup(context.Context, *resources.Host, records.Record) (Setup, error) {
-	return Setup{}, nil
-}
+// Committed implements Source.
+func (PlainSource) Committed(records.Record) error { return nil }
 
-// SaveImage implements Storer.
-func (PlainStorer) SaveImage(context.Context, records.Record, io.Writer) error { return nil }
+// TakeBack implements Source.
+func (PlainSource) TakeBack(records.Record) error { return nil }
 
-// Install implements Storer.
-func (PlainStorer) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {
-	return nil
-}
+// PlainTarget is the default Target. A driver adds Expect.
+type PlainTarget struct{}
 
 // Check implements Target.
 func (PlainTarget) Check(context.Context, workerapi.Inventory) ([]container.Finding, error) {
@@ -135,7 +140,23 @@ func (PlainTarget) Launch(ctx context.Context, h *resources.Host, r *records.Rec
 // Arrive implements Target.
 func (PlainTarget) Arrive(h *resources.Host, r records.Record) Arrival { return PlainArrival{h, r} }
 
-// PlainArrival is the Arrival of Plain.
+// PlainStorer is the default Storer.
+type PlainStorer struct{}
+
+// Setup implements Storer.
+func (PlainStorer) Setup(context.Context, *resources.Host, records.Record) (Setup, error) {
+	return Setup{}, nil
+}
+
+// SaveImage implements Storer.
+func (PlainStorer) SaveImage(context.Context, records.Record, io.Writer) error { return nil }
+
+// Install implements Storer.
+func (PlainStorer) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {
+	return nil
+}
+
+// PlainArrival is the default Arrival, which PlainTarget returns.
 type PlainArrival struct {
 	Host   *resources.Host
 	Record records.Record
@@ -167,28 +188,11 @@ func (PlainArrival) Settle(context.Context) error { return nil }
 // Sync implements Arrival.
 func (PlainArrival) Sync(context.Context) error { return nil }
 
-// StagedTmpfs returns the external mounts for every tmpfs that may come, because it is not known yet which do.
+// StagedTmpfs returns CRIU's external mounts for as many tmpfs mounts as a tree may have. A restore starts before the
+// target knows which of them the tree has.
 func (a PlainArrival) StagedTmpfs() (external []string) {
 	for n := range tmpfs.Most {
 		external = append(external, "mnt["+files.TmpfsKey(n)+"]:"+tmpfs.Path(a.Host.TmpfsDir(a.Record.Spec.Name), n))
 	}
 	return external
 }
-
-// Retire implements Guard.
-func (PlainGuard) Retire(context.Context, records.Record) error { return nil }
-
-// Relinquish implements Guard.
-func (PlainGuard) Relinquish(records.Record) error { return nil }
-
-// Guarded implements Guard.
-func (PlainGuard) Guarded(records.Record) *container.Container { return nil }
-
-// Renew implements Guard.
-func (PlainGuard) Renew(context.Context, *resources.Host, *records.Record) {}
-
-// Committed implements Source.
-func (PlainSource) Committed(records.Record) error { return nil }
-
-// TakeBack implements Source.
-func (PlainSource) TakeBack(records.Record) error { return nil }

@@ -24,7 +24,7 @@ type Stored struct {
 	Unit string // the service that the tree was
 	// FilesOnly says that the workload is to start afresh, without its processes.
 	FilesOnly bool
-	// Image writes a container's image, as Source.SaveImage did.
+	// Image writes a container's image, as Storer.SaveImage did.
 	Image func(to io.Writer) error
 	// Has reports whether the directory with that number was stored.
 	Has func(number int) bool

@@ -29,7 +29,7 @@ func HasVolumes(pid int, all []volumes.Volume) error {
 	if len(all) == 0 {
 		return nil
 	}
-	seen, err := mounts.Of(strconv.Itoa(pid))
+	mounted, err := mounts.Of(strconv.Itoa(pid))
 	if err != nil {
 		return errs.New(errs.Failed, "look at the mounts of the tree that was rebuilt: %w", err)
 	}
@@ -40,7 +40,7 @@ func HasVolumes(pid int, all []volumes.Volume) error {
 	defer unix.Close(root)
 	for _, v := range all {
 		here := 0
-		for _, m := range seen {
+		for _, m := range mounted {
 			if m.Mountpoint == filepath.Clean(v.Inside) {
 				here++
 			}

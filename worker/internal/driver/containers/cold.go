@@ -23,7 +23,7 @@ func (s *arrival) Settle(ctx context.Context) error {
 // createEnded makes the manager create r's container without a tree.
 func (s *arrival) createEnded(ctx context.Context, r *records.Record, exported container.Records) error {
 	return s.withRecords(exported, func() error {
-		c, err := managerOf(r.Spec).Restorer.Create(ctx, *r.Place.Container, exported, standIn(s.Host, r.Spec.Name))
+		c, err := managerOf(r.Spec).Restorer.Create(ctx, *r.Place.Container, exported, shimDir(s.Host, r.Spec.Name))
 		if err != nil {
 			return err
 		}

@@ -1,5 +1,6 @@
-// Package containers is the driver of docker's and podman's containers. This file adopts and dumps one, send.go sends its
-// image and its records, and target.go restores it. restore.go does both for checkpoints and restore points.
+// Package containers is the driver of docker's and podman's containers. This file adopts and removes a container. In a
+// move, send.go sends its image and the manager's records of it, and target.go has the target's manager create it from
+// those. restore.go does the same for checkpoints and restore points. hooks.go has the steps around CRIU.
 package containers
 
 import (
@@ -63,16 +64,17 @@ func containerService(s workload.Spec, c *workerapi.Container) supervisor.Servic
 	return supervisor.Service{Manager: manager, Name: c.ID, Unit: c.Unit.Name}
 }
 
-func standIn(h *resources.Host, name string) criushim.Dir {
+// shimDir returns the directory of a workload's CRIU shim: the program that podman's runtime runs in place of CRIU.
+func shimDir(h *resources.Host, name string) criushim.Dir {
 	return criushim.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
 }
 
-// makeStandIn makes the directory of r's stand-in, if its manager is the one that needs it.
-func makeStandIn(h *resources.Host, r records.Record) error {
+// makeShim creates shimDir if r is a container of podman's. The other managers need no shim.
+func makeShim(h *resources.Host, r records.Record) error {
 	if manager, _ := r.Spec.Container(); manager != workload.Podman {
 		return nil
 	}
-	return standIn(h, r.Spec.Name).Make(h.CRIU)
+	return shimDir(h, r.Spec.Name).Make(h.CRIU)
 }
 
 // Attach implements driver.Lifecycle. It refuses a container that could not even move cold.
@@ -142,7 +144,7 @@ func find(ctx context.Context, h *resources.Host, s workload.Spec, name string) 
 	return c, report, process.MayAdopt(h, c.Pid, ps)
 }
 
-// watch makes a container r's tree.
+// watch records a running container as r's tree, and puts it under a keeper.
 func watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, c container.Container, report container.Report) error {
 	c.Unit = report.Needs.Unit
 	r.Service = records.Service{Service: containerService(r.Spec, &report.Needs)}
@@ -238,7 +240,8 @@ func (guard) Retire(ctx context.Context, r records.Record) error {
 	return err
 }
 
-// Guarded implements driver.Guard. A pod's container is barred only while it moves, in a directory that is the kubelet's.
+// Guarded implements driver.Guard. It leaves out the containers of pods, whose starts are blocked only during a move,
+// in a directory of the kubelet's.
 func (guard) Guarded(r records.Record) *container.Container {
 	if c := r.Place.Container; c != nil && c.Pod == nil && !r.Service.IsUnit() && c.ID == r.Service.Name {
 		return c
@@ -254,8 +257,8 @@ func (guard) Relinquish(r records.Record) error {
 	return startguard.RetireDefinitions(*r.Place.Container)
 }
 
-// Renew implements driver.Guard for a container of the same name, as Again does. The caller's next call notices a manager that
-// does not answer.
+// Renew implements driver.Guard. Like Again, it accepts a new container of the same name. If the manager does not
+// answer, r stays as it is, and the caller's next request to the manager fails.
 func (guard) Renew(ctx context.Context, h *resources.Host, r *records.Record) {
 	was := r.Place.Container
 	if was == nil || r.Service.Unit != "" {
@@ -283,7 +286,7 @@ func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, 
 		return err
 	}
 	if fate == resources.MoveAway || p.Container.IsPlanned() {
-		if err := managerOf(s).Mover.Remove(ctx, *p.Container, standIn(h, s.Name)); err != nil {
+		if err := managerOf(s).Mover.Remove(ctx, *p.Container, shimDir(h, s.Name)); err != nil {
 			return err
 		}
 		if p.Cgroup != "" { // a runtime whose restore has failed leaves it
@@ -302,5 +305,5 @@ func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, 
 			return err
 		}
 	}
-	return errors.Join(p.Container.RemoveStaging(), os.RemoveAll(string(standIn(h, s.Name))))
+	return errors.Join(p.Container.RemoveStaging(), os.RemoveAll(string(shimDir(h, s.Name))))
 }

@@ -19,9 +19,9 @@ import (
 
 // Setup implements driver.Storer.
 func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (driver.Setup, error) {
-	c, dir := *r.Place.Container, standIn(h, r.Spec.Name)
+	c, dir := *r.Place.Container, shimDir(h, r.Spec.Name)
 	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec.WithFound(nil))
-	if err := cmp.Or(err, container.Refusal(report.Remarks), makeStandIn(h, r)); err != nil {
+	if err := cmp.Or(err, container.Refusal(report.Remarks), makeShim(h, r)); err != nil {
 		return driver.Setup{}, err
 	}
 	saved := &container.Saved{Needs: report.Needs}
@@ -46,7 +46,7 @@ func (storer) Install(ctx context.Context, h *resources.Host, r *records.Record,
 	}
 	var found []container.Finding
 	refusal := func(needs workerapi.Container) (err error) {
-		found, err = target{}.Check(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
+		found, err = target{}.Check(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: withReplaced(h, *r, needs)})
 		return cmp.Or(err, container.Refusal(found))
 	}
 	afresh := from.Container.Needs // without what only the processes depend on
@@ -58,17 +58,17 @@ func (storer) Install(ctx context.Context, h *resources.Host, r *records.Record,
 	} else if err := refusal(from.Container.Needs); err != nil {
 		return cmp.Or(refusal(afresh), workerapi.Unrestorable(err))
 	}
-	for _, remark := range found {
-		if remark.Mend != "" {
-			r.Notes = append(r.Notes, remark.Detail+"  → "+remark.Mend)
+	for _, finding := range found {
+		if finding.Mend != "" {
+			r.Notes = append(r.Notes, finding.Detail+"  → "+finding.Mend)
 		}
 	}
 	return from.LoadImage(ctx, managerOf(r.Spec).Images)
 }
 
-// givingWay returns needs with the containers of this host that a restore replaces: the same one, and the workload's
-// last.
-func givingWay(h *resources.Host, r records.Record, needs workerapi.Container) *workerapi.Container {
+// withReplaced returns a copy of needs that lists the containers of this host which a restore replaces: one with the
+// stored container's id, and the last one that the workload had here.
+func withReplaced(h *resources.Host, r records.Record, needs workerapi.Container) *workerapi.Container {
 	needs.Replaces = []string{needs.ID}
 	was := h.Store.Get(r.Spec.Name)
 	if was.Restoring != nil {
@@ -85,7 +85,7 @@ func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.R
 	if inv.Container == nil {
 		return nil
 	}
-	inv.Spec, inv.Container = r.Spec, givingWay(h, *r, *inv.Container)
+	inv.Spec, inv.Container = r.Spec, withReplaced(h, *r, *inv.Container)
 	return expectContainer(ctx, h, r, inv)
 }
 
@@ -111,15 +111,15 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 
 // Recreate implements Arrival. The manager creates the container from its records, and waits for the tree.
 func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.Undo, from driver.Stored) error {
-	h, m, c, dir := s.Host, managerOf(r.Spec), *r.Place.Container, standIn(s.Host, r.Spec.Name)
-	if err := errors.Join(c.MakeStaging(), makeStandIn(h, *r)); err != nil {
+	h, m, c, dir := s.Host, managerOf(r.Spec), *r.Place.Container, shimDir(s.Host, r.Spec.Name)
+	if err := errors.Join(c.MakeStaging(), makeShim(h, *r)); err != nil {
 		return err
 	}
 	u.Add(func(context.Context) error { return c.RemoveStaging() })
 	if err := from.Fill(ctx, staged(c)); err != nil {
 		return err
 	}
-	old := givingWay(h, *r, from.Container.Needs).Replaces
+	old := withReplaced(h, *r, from.Container.Needs).Replaces
 	if c.Replaces != "" {
 		old = append(old, c.Replaces)
 	}

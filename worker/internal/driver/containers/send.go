@@ -41,8 +41,8 @@ func sendImage(ctx context.Context, r records.Record, conn io.ReadWriter) (sent 
 
 // sendRecords returns once the target's manager has made the container from them, and waits for its tree.
 func sendRecords(ctx context.Context, h *resources.Host, r records.Record, conn io.ReadWriter) error {
-	dir := standIn(h, r.Spec.Name) // kept as long as the tree: a leftover runtime must not find the real CRIU
-	if err := makeStandIn(h, r); err != nil {
+	dir := shimDir(h, r.Spec.Name) // kept as long as the tree: a leftover runtime must not find the real CRIU
+	if err := makeShim(h, r); err != nil {
 		return err
 	}
 	exported, err := managerOf(r.Spec).Mover.Export(ctx, *r.Place.Container, dir)

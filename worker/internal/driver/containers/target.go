@@ -56,7 +56,7 @@ func (target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return &arrival{driver.PlainArrival{Host: h, Record: r}, newImporter()}
 }
 
-// arrival is the Arrival of a container. Its engine starts a restore only after the records have come.
+// arrival is the driver.Arrival of a container. Its restore starts only after the manager's records have been received.
 type arrival struct {
 	driver.PlainArrival
 	importer *importer
@@ -124,7 +124,7 @@ func (s *arrival) create(ctx context.Context, r *records.Record, exported contai
 				return err
 			}
 		}
-		a, err = managerOf(s.Record.Spec).Mover.Import(ctx, *s.Record.Place.Container, exported, standIn(s.Host, s.Record.Spec.Name))
+		a, err = managerOf(s.Record.Spec).Mover.Import(ctx, *s.Record.Place.Container, exported, shimDir(s.Host, s.Record.Spec.Name))
 		return err
 	})
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *arrival) withRecords(exported container.Records, create func() error) e
 	if err := s.Host.NoteUnit(s.Record.Spec.Name, exported.Unit); err != nil {
 		return err
 	}
-	if err := makeStandIn(s.Host, s.Record); err != nil {
+	if err := makeShim(s.Host, s.Record); err != nil {
 		return err
 	}
 	for _, volume := range s.Record.Spec.Found() { // a manager fills an empty one from the image
@@ -162,8 +162,8 @@ func (s *arrival) withRecords(exported container.Records, create func() error) e
 	return create()
 }
 
-// importer passes an imported container, whose manager is waiting, to the restore. A manager waits for one restore
-// only.
+// importer passes a newly created container from Receive to the restore, which runs in another goroutine. The
+// container's runtime waits for one restore only.
 type importer struct {
 	once    sync.Once
 	arrived chan *container.Arrival

@@ -28,7 +28,7 @@ import (
 )
 
 // makeContainer provides what a container's manager would: its root, the mounts of its bundle, and its streams. The
-// manager only lends the image's layers.
+// manager only provides the image's layers.
 func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Record, from driver.Stored) error {
 	name, _ := r.Spec.Container()
 	m, own := managers.For(name).Images, filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
@@ -69,7 +69,8 @@ func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Recor
 	})
 }
 
-// provide returns the path of what takes a mount's place. It may make that at spare.
+// provide returns the path that a drill mounts in place of one of the container's mounts. If that has to be created, it
+// is created at spare.
 func provide(m container.SavedMount, r records.Record, spare string) (string, error) {
 	switch m.Kind {
 	case container.OwnCgroup:

@@ -1,5 +1,6 @@
-// Package drill is the driver of the copies that drills make of adopted trees and containers. No manager knows such a
-// copy, and it changes no file of its host. The mounts for that are made in its keeper's namespace, and end with it.
+// Package drill is the driver for drills of adopted trees and containers. A drill tests a restore point by running an
+// isolated copy of the workload. No service or container manager knows the copy, and it changes no file of its host:
+// its writes go to overlays, which are mounted in its keeper's namespace and end with the keeper.
 package drill
 
 import (

@@ -26,11 +26,12 @@ import (
 	"drover/worker/internal/tree/sandbox"
 )
 
-// makeHost turns the keeper's mount namespace into a likeness of this host, for a tree that has no namespace of its
-// own. Each file system has a layer that takes the writes, and the copies of the volumes are at their paths.
+// makeHost turns the keeper's mount namespace into a copy-on-write view of this host, for a tree that has no mount
+// namespace of its own. Each file system gets an overlay that takes the writes, and the copies of the volumes are
+// mounted at the paths of the originals.
 func (a *arrival) makeHost(keeper int, r records.Record, private files.List) error {
 	h := a.Host
-	seen, err := h.Sees(workload.Spec{Kind: workload.Run, Tmp: workload.Hosts})
+	mounted, err := h.Sees(workload.Spec{Kind: workload.Run, Tmp: workload.Hosts})
 	if err != nil {
 		return err
 	}
@@ -47,7 +48,7 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List) err
 		for _, path := range []string{"/proc", "/sys", "/dev"} {
 			w.bind(path, path)
 		}
-		for _, path := range append(seen, "/dev/shm", "/etc/hosts") {
+		for _, path := range append(mounted, "/dev/shm", "/etc/hosts") {
 			w.cover(path)
 		}
 		for _, d := range private {
@@ -92,7 +93,7 @@ func outerFirst(all []volumes.Volume) []volumes.Volume {
 type world struct {
 	root, layers string
 	made         int             // entries in layers
-	sunk         map[string]bool // paths of outlets
+	sunk         map[string]bool // the log sockets that sink has replaced
 	err          error
 }
 
@@ -104,7 +105,7 @@ func (w *world) spare() string {
 
 // cover shows one of the host's mounts through a layer.
 func (w *world) cover(path string) {
-	if _, err := os.Stat(path); w.err != nil || err != nil { // one that cannot be looked at is of no use to the tree
+	if _, err := os.Stat(path); w.err != nil || err != nil { // one that cannot be read is of no use to the tree
 		return
 	}
 	var at string
@@ -166,8 +167,8 @@ func (w *world) create(path string, isDir bool) error {
 	return unix.Mknodat(int(parent.Fd()), filepath.Base(path), unix.S_IFREG|0o644, 0)
 }
 
-// sink stands in for a service of the host that the tree is connected to, such as its journal. It discards what it
-// gets, until the drill ends.
+// sink replaces a log socket of the host that the tree is connected to, such as the journal's, with one that discards
+// everything until the drill ends.
 func (w *world) sink(h *resources.Host, o engine.Outlet) {
 	if w.err != nil || !filepath.IsAbs(o.Path) || w.sunk[o.Path] {
 		return

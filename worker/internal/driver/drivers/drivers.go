@@ -23,8 +23,8 @@ var all = []driver.Driver{
 	hostmemory.Decorate(process.Driver()),
 }
 
-// For returns a workload's driver. Of one that is gone only the name is known, and any driver can remove its
-// remains.
+// For returns a workload's driver. The spec of a removed workload has only a name; it gets the last driver, since any
+// can clean up after it.
 func For(s workload.Spec) driver.Driver {
 	for _, d := range all {
 		if d.Drives(s) {

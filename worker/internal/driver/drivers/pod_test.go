@@ -51,20 +51,20 @@ func TestThePodDriverKeepsTheContract(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if seat, err := kube.Inspect(t.Context(), next+".main"); err != nil || seat.Pid != 0 {
-		t.Fatalf("a seat counts as process %d: %v", seat.Pid, err)
+	if idle, err := kube.Inspect(t.Context(), next+".main"); err != nil || idle.Pid != 0 {
+		t.Fatalf("a placeholder counts as process %d: %v", idle.Pid, err)
 	}
 
-	t.Log("a pod is barred until the last of its containers is rearmed")
-	mate, hosts := source, source.Pod.Dir+"/etc-hosts"
-	mate.Name, mate.Home = "mate", source.Pod.Dir+"/drover/mate"
+	t.Log("a pod cannot start until the last of its containers is rearmed")
+	member, hosts := source, source.Pod.Dir+"/etc-hosts"
+	member.Name, member.Home = "mate", source.Pod.Dir+"/drover/mate"
 	rearm := func(c container.Container) error { _, err := kube.Rearm(t.Context(), c.Home); return err }
 	for i, step := range []struct {
-		do     func(container.Container) error
-		on     container.Container
-		barred bool
-	}{{kube.BlockStarts, source, true}, {kube.BlockStarts, mate, true}, {rearm, source, true}, {rearm, source, true}, {rearm, mate, false}, {kube.BlockStarts, source, true}} {
-		if err := step.do(step.on); err != nil || (os.WriteFile(hosts, nil, 0o644) != nil) != step.barred {
+		do      func(container.Container) error
+		on      container.Container
+		blocked bool
+	}{{kube.BlockStarts, source, true}, {kube.BlockStarts, member, true}, {rearm, source, true}, {rearm, source, true}, {rearm, member, false}, {kube.BlockStarts, source, true}} {
+		if err := step.do(step.on); err != nil || (os.WriteFile(hosts, nil, 0o644) != nil) != step.blocked {
 			t.Fatalf("step %d: %v", i, err)
 		}
 	}

@@ -1,5 +1,6 @@
-// Package hostmemory adds to a driver the shared memory that its trees keep among their host's: System V segments, which the
-// engine dumps and restores (package sysv), and files (package loose). Neither ends with a tree, so a ledger lists them.
+// Package hostmemory makes a driver carry the shared memory that an adopted tree has in its host's namespaces: System V
+// segments, which the engine dumps and restores (package sysv), and files in /dev/shm or /tmp (package shmfiles). The
+// kernel frees neither when the tree ends, so a ledger lists what drover may remove. Start with Decorate.
 package hostmemory
 
 import (
@@ -39,7 +40,8 @@ type (
 	target    struct{ driver.Target }
 )
 
-// FilesOf returns the loose files of a tree, whose first process is root. One with mounts of its own making has none.
+// FilesOf returns the shared-memory files of the tree whose first process is root. A tree that has made its own mount
+// namespace has none on the host.
 func FilesOf(spec workload.Spec, root int, pids []int) []shmfiles.File {
 	all := shmfiles.Of(spec, pids)
 	if len(all) > 0 && proc.Namespace(root, "mnt") != proc.Namespace(proc.ThisThread, "mnt") && !pidns.Has(root) && !sandbox.Of(root).FitsPlaceholder(pids) {

@@ -16,14 +16,14 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// ledger lists what a workload's last dump or restore on this host has had of the host's memory. Nothing else is ever
-// removed. Like that memory, it ends with a reboot.
+// ledger lists the host's segments and shared-memory files that belonged to a workload at its last dump or restore
+// here. drover removes no others. It is stored in the run directory, so a reboot clears it along with the memory.
 type ledger struct {
 	Root     int             `json:"root,omitempty"` // of the tree; a later one may not want what this one has left
 	Birth    uint64          `json:"birth,omitempty"`
 	Segments []sysv.Segment  `json:"segments,omitempty"`
 	Files    []shmfiles.File `json:"files,omitempty"`
-	Dirs     []string        `json:"dirs,omitempty"` // that a restore has made for those
+	Dirs     []string        `json:"dirs,omitempty"` // directories that a restore has made for Files
 }
 
 func ledgerPath(h *resources.Host, name string) string {
@@ -54,7 +54,7 @@ func (l ledger) save(h *resources.Host, name string) error {
 	return errs.WrapAs(errs.Failed, err, "note which shared memory it has")
 }
 
-// existing returns those of its segments that are still there, as they are now.
+// existing returns the current state of the ledger's segments that still exist.
 func (l ledger) existing() ([]sysv.Segment, error) {
 	if len(l.Segments) == 0 {
 		return nil, nil
@@ -63,12 +63,13 @@ func (l ledger) existing() ([]sysv.Segment, error) {
 	return slices.DeleteFunc(all, func(s sysv.Segment) bool { return !slices.ContainsFunc(l.Segments, s.Is) }), err
 }
 
-// lives reports whether its tree still runs, as one does that was released.
+// lives reports whether the ledger's tree still runs, as it does after `drover release`.
 func (l ledger) lives() bool {
 	return l.Root != 0 && !resources.GonePid(l.Root) && resources.SameProcess(l.Root, l.Birth)
 }
 
-// Left is what an earlier tree of a workload has left on this host. It gives way when the workload comes back.
+// Left is the shared memory that an earlier tree of a workload has left on this host. It is removed when the workload
+// comes back.
 type Left struct {
 	Segments []sysv.Segment
 	Files    []shmfiles.File
@@ -87,7 +88,7 @@ func LeftBy(runDir, name string) (left Left, err error) {
 	return left, errors.Join(err1, err2)
 }
 
-// Has reports whether the file at a path is among them.
+// Has reports whether the file at a path is one of l.Files.
 func (l Left) Has(path string) bool {
 	f, there := shmfiles.At(path)
 	return there && slices.ContainsFunc(l.Files, func(own shmfiles.File) bool { return own.ID == f.ID })

@@ -22,7 +22,7 @@ import (
 // relayedFile has the entries of the connection tracker that a container's relays have replaced. It is in Container.Home.
 const relayedFile = "relayed.json"
 
-// relaying is held while those of any container change.
+// relaying is locked while the relays of any container change.
 var relaying sync.Mutex
 
 // relay passes the connections in a dump's images on to the replacement, which drops their packets until COMMIT.
@@ -56,7 +56,8 @@ func relay(r records.Record, images string) error {
 	return network.AddFlows(relays)
 }
 
-// plan returns the flows that take the place of was, and gives each end its new peer. towards returns this host's address.
+// plan returns the connection tracker's entries that replace was, and sets the new peer of each of the ends. next are
+// the replacement pod's addresses. towards returns the address from which this host reaches another.
 func plan(ends []image.End, was []network.Flow, next []netip.Addr, towards func(netip.Addr) (netip.Addr, error)) (relays []network.Flow, err error) {
 	own, taken := map[netip.Addr]netip.Addr{}, map[netip.AddrPort]int{}
 	for i, e := range ends {

@@ -1,7 +1,8 @@
-// Package pod is the driver of the containers of Kubernetes' pods. Each is a workload for one move, and those of a pod are a
-// set. They move as docker's do, into a replacement pod that the kubelet has created with seats; see package seat.
+// Package pod is the driver of the containers of Kubernetes pods. Each container is a workload for the duration of one
+// move, and the containers of a pod move together, as a set. The kubelet creates a replacement pod on the target, with
+// an idle placeholder process in each container, and the restored trees replace those; see package placeholder.
 //
-// This file has what differs from package containers. images.go carries what a pod has besides its containers, and
+// This file has what differs from package containers. hooks.go carries what a pod has besides its containers, and
 // connections.go resets or relays its connections.
 package pod
 
@@ -48,7 +49,7 @@ type (
 	target    struct{ driver.Target }
 )
 
-// byHome names r's service by its directory, which outlasts the container and a boot.
+// byHome names r's service after Container.Home, a directory that outlasts the container and a reboot. It returns err.
 func byHome(r *records.Record, err error) error {
 	if c := r.Place.Container; c != nil {
 		r.Service.Name = c.Home
@@ -66,7 +67,8 @@ func (d lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Reco
 	return byHome(r, d.Lifecycle.Again(ctx, h, r, u))
 }
 
-// Renew implements driver.Guard. A pod's bar holds for every container of that name.
+// Renew implements driver.Guard. There is nothing to do: a pod's starts are blocked by the container's name, not its
+// id.
 func (guard) Renew(context.Context, *resources.Host, *records.Record) {}
 
 // Files implements driver.Inspector. The first container adds the pod's directories, which the target receives in place.

@@ -212,7 +212,7 @@ func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 	return Watch(ctx, h, r, u, root)
 }
 
-// Watch gives the tree of that root its address and its keeper.
+// Watch attaches the workload's address, and starts a keeper for the running tree whose first process is root.
 func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, root int) error {
 	u.Add(func(ctx context.Context) error { return h.EndKeeper(ctx, r.Spec.Name) })
 	if r.Last == nil { // else the host keeps it for the service
@@ -356,8 +356,8 @@ func gather(root int, group cgroup.Group) error {
 	if err := group.Make(); err != nil {
 		return err
 	}
-	const looks = 100 // a tree that forks faster than it can be moved
-	for range looks {
+	const maxScans = 100 // a tree that forks faster than it can be moved
+	for range maxScans {
 		ps, err := resources.ReadProcesses()
 		if err != nil {
 			return err

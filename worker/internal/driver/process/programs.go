@@ -12,8 +12,9 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// An adopted tree has no output, so that directory only brings the programs that the target lacks. The restore opens them
-// there, and then deletes them. To the tree that is like an upgrade beneath it, and the next one starts with the host's.
+// drover does not capture an adopted tree's output, so its output directory is free to carry the executables and
+// libraries that the target lacks. The restore opens them there, and then deletes them. The tree is left as after a
+// package upgrade: it keeps the deleted files mapped, and its next start uses the host's own.
 
 func expectPrograms(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
 	if h.Wants == nil {

@@ -19,8 +19,9 @@ import (
 	"drover/worker/internal/tree/sandbox"
 )
 
-// The tree of a hardened service is restored into a sandbox that the target's systemd makes for a seat; see package
-// supervisor. Its private directories go with it.
+// CRIU cannot rebuild the sandbox of a hardened service (PrivateTmp=, ProtectSystem= and so on). So the target's
+// systemd starts the unit with a placeholder, an idle process, and the tree is restored into the placeholder's
+// namespaces; see package supervisor. The sandbox's private directories are copied with the tree.
 
 // privateDirs lists the directories that the sandbox of a process has for itself.
 func privateDirs(pid int) (all files.List) {
@@ -36,8 +37,9 @@ func privateDirs(pid int) (all files.List) {
 	return all
 }
 
-// makeSeat has systemd start the seat of r's service. It then leaves the unit's cgroup, which is to have only the tree.
-func makeSeat(ctx context.Context, h *resources.Host, r *records.Record) (err error) {
+// startPlaceholder has systemd start the placeholder of r's service. It then moves the placeholder out of the unit's cgroup,
+// which must contain only the tree.
+func startPlaceholder(ctx context.Context, h *resources.Host, r *records.Record) (err error) {
 	program := filepath.Join(h.Store.Home(r.Spec.Name), "seat")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(program), 0o700), durable.ReplaceShared(program, pid1.Program(), 0o755)); err != nil {
 		return err

@@ -40,7 +40,7 @@ func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Recor
 	if err != nil || !r.Options.Seated {
 		return k, err
 	}
-	return k, makeSeat(ctx, h, r)
+	return k, startPlaceholder(ctx, h, r)
 }
 
 // Remove implements driver.Lifecycle.

@@ -9,7 +9,7 @@ import (
 // MostDeleted is the size of the largest deleted file that goes into the images, which are in memory.
 const MostDeleted = 1 << 30
 
-// SafeOptions are those that cost nothing where they are not needed.
+// SafeOptions are the CRIU options that every dump gets, because they cost nothing if the tree does not need them.
 var SafeOptions = engine.Options{TCPEstablished: true, FileLocks: true, LinkRemap: true, GhostLimit: MostDeleted}
 
 // WithSafe adds SafeOptions, because the tree may come to need them between the inspection and the dump.
@@ -22,7 +22,7 @@ func WithSafe(o engine.Options) engine.Options {
 // OutputKey is CRIU's name for the external mount of a tree's output.
 const OutputKey = "drover-output"
 
-// VolumeKey returns the key of volume i.
+// VolumeKey returns CRIU's name for the external mount of volume i.
 func VolumeKey(i int) string { return "drover-volume-" + strconv.Itoa(i) }
 
 // NetKey is CRIU's name for a tree's network namespace, which drover makes on each host.

@@ -24,11 +24,11 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// podImage lies among the images, and has a rest.
+// podImage is the file among the images that holds a podState.
 const podImage = "drover-pod.img"
 
-// rest is what a container of a pod needs besides its tree and its directories.
-type rest struct {
+// podState is what a container of a pod needs besides its tree and its directories.
+type podState struct {
 	Log []byte `json:"log,omitempty"`
 	// Versions are files of ConfigMaps, Secrets and the like, by where their volumes are mounted. The kubelet keeps those in
 	// a directory that is named by the time, so the replacement lacks the paths that the tree has open.
@@ -39,7 +39,7 @@ type rest struct {
 // asks for that.
 func dumpPod(r records.Record) hooks.Dump {
 	c := *r.Place.Container
-	var saved rest
+	var saved podState
 	return hooks.Dump{
 		Name: hooks.Pod,
 		WhileFrozen: func(engine.DumpRequest) (err error) {
@@ -101,7 +101,7 @@ func flushClaims(r records.Record) error {
 // versionPrefix begins the name of the directory that has one version of a volume's files.
 const versionPrefix = "..2"
 
-// openVersions returns rest.Versions for the volumes in which the processes have something open, or may watch something.
+// openVersions returns podState.Versions for the volumes in which the processes have something open, or may watch something.
 func openVersions(c container.Container, pids []int) (map[string][]container.HostFile, error) {
 	var used []string
 	watches := false
@@ -210,7 +210,7 @@ func restorePod(r records.Record) hooks.Restore {
 			return network.Silence(c.NetNS())
 		},
 		ImagesReady: func(req engine.RestoreRequest) error {
-			var saved rest
+			var saved podState
 			text, err := os.ReadFile(filepath.Join(files.Through(req.Images), podImage))
 			if err == nil {
 				err = json.Unmarshal(text, &saved)
