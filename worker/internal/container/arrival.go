@@ -26,8 +26,8 @@ import (
 	"drover/worker/internal/network"
 )
 
-// The rounds begin long before the target's manager has made the container. So the writable layer and the log are
-// received in a staging directory on the manager's disk, and put in place by renaming.
+// A move begins to copy files long before the target's manager has made the container. So the writable layer and the
+// log are received in a staging directory on the manager's disk, and put in place by renaming.
 
 // Parts of the staging directory.
 const (
@@ -67,14 +67,17 @@ func (c Container) MakeAside(store string) (string, error) {
 	return aside, os.Mkdir(aside, 0o700)
 }
 
-// Arrival is a container whose runtime waits for its tree.
+// Arrival is a container that the manager on a move's target has created, and whose runtime waits for CRIU to restore
+// the process tree. Call Place before the restore, Placed before the tree runs, and Close at the end.
 type Arrival struct {
-	// Root and Inherit are for the engine.RestoreRequest.
+	// Root is the container's root directory, and Inherit has its pipes and namespaces by CRIU's names. Both go into
+	// the engine.RestoreRequest.
 	Root    string
 	Inherit map[string]*os.File
-	// Addresses are those in its own network.
+	// Addresses are the IP addresses in the container's network namespace. There are none if it uses the host's
+	// network.
 	Addresses []netip.Prefix
-	// Renumbered has those that take the place of the source's.
+	// Renumbered maps the addresses that the container had on the source to those that replace them.
 	Renumbered map[netip.Addr]netip.Addr
 
 	c     Container
@@ -148,7 +151,8 @@ func (a *Arrival) External(cgroup string) (all []string) {
 	return all
 }
 
-// openNetwork opens the namespace that the manager has made, and sets what a runtime sets only at a start.
+// openNetwork opens the network namespace that the manager has made, and drops stale conntrack entries of its
+// addresses. It also applies the container's net.* sysctls, which a runtime sets at a start but not at a restore.
 func (a *Arrival) openNetwork() (err error) {
 	path := a.netns
 	if path == "" {
@@ -173,7 +177,8 @@ func (a *Arrival) openNetwork() (err error) {
 	})
 }
 
-// openStore opens the manager's directory, and refuses a root that the staged layer cannot become part of.
+// openStore opens the manager's storage directory. It refuses a container whose root is no overlay on that file system,
+// because the staged layer could not be renamed into it.
 func (a *Arrival) openStore() error {
 	fd, err := mounts.Bare(a.c.Store)
 	if err != nil {
@@ -192,7 +197,8 @@ func (a *Arrival) inStore(path string) string {
 	return fmt.Sprintf("/proc/self/fd/%d%s", a.store.Fd(), strings.TrimPrefix(path, a.c.Store))
 }
 
-// RenameInStore renames a path of a manager's directory, whatever the manager has mounted in that.
+// RenameInStore renames a file or directory below store, a manager's storage directory. It works in a clone of the
+// mount without submounts, because rename(2) cannot cross the mounts that a manager makes there.
 func RenameInStore(store, from, to string) error {
 	fd, err := mounts.Bare(store)
 	if err != nil {
@@ -220,7 +226,8 @@ func (a *Arrival) Placed() error {
 	return errs.WrapAs(errs.Failed, <-a.replayed, "give docker the container's last output")
 }
 
-// replayLog writes through descriptors of its own: those that the tree inherits must not get a deadline's flag.
+// replayLog writes the source's last log lines to the container's stdout and stderr. It opens the pipes a second time,
+// because a write deadline needs O_NONBLOCK, which the descriptors that the tree inherits must not get.
 func (a *Arrival) replayLog() error {
 	const within = 10 * time.Second
 	to := [3]io.Writer{1: io.Discard, 2: io.Discard}
@@ -242,8 +249,9 @@ func (a *Arrival) replayLog() error {
 	return a.replay(to[1], to[2])
 }
 
-// placeLayer replaces what is in the upper directory. The overlay is mounted, but nothing is open in it, and
-// reconfiguring it makes the kernel forget every name that it has looked up. Mounting it anew would wait for the disk.
+// placeLayer replaces the content of the overlay's upper directory by the staged layer. The overlay is mounted, but
+// nothing is open in it, and reconfiguring it makes the kernel forget every name that it has looked up. Mounting it
+// anew would wait for the disk.
 func (a *Arrival) placeLayer() error {
 	staged, root := a.c.Staged(StagedLayer), a.cfg.Root.Path
 	for _, move := range [][2]string{{a.c.Layer, a.c.Staged(stagedTrash)}, {staged, a.c.Layer}} {
@@ -270,8 +278,9 @@ func (a *Arrival) placeLayer() error {
 	return errors.Join(unix.Chown(root, int(top.Uid), int(top.Gid)), unix.Chmod(root, top.Mode&0o7777))
 }
 
-// placeLog copies the staged log into the file that the monitor has open, and makes that file the staged one. So only
-// a log that was rotated since is copied again in the freeze.
+// placeLog copies the staged log into the log file that the container's monitor has open, and then hard-links that file
+// into the staging directory, so that later updates arrive in place. Only a log that was rotated meanwhile has to be
+// copied again while the tree is frozen.
 func (a *Arrival) placeLog() error {
 	if a.replay != nil {
 		return nil

@@ -34,17 +34,21 @@ type Config struct {
 	}
 }
 
+// Mount is a mount in a Config.
 type Mount struct {
 	Destination, Type, Source string
 	Options                   []string
 }
 
+// Has reports whether the mount has any of the options.
 func (m Mount) Has(options ...string) bool {
 	return slices.ContainsFunc(m.Options, func(o string) bool { return slices.Contains(options, o) })
 }
 
+// IsBind reports whether it is a bind mount.
 func (m Mount) IsBind() bool { return m.Type == "bind" || m.Has("bind", "rbind") }
 
+// Config reads the container's config.json. The root's path in the result is absolute.
 func (c Container) Config() (cfg Config, err error) {
 	b, err := os.ReadFile(filepath.Join(c.Bundle, "config.json"))
 	if err == nil {
@@ -59,7 +63,8 @@ func (c Container) Config() (cfg Config, err error) {
 	return cfg, nil
 }
 
-// Binds returns what the container has mounted of its host, or only what it may write, by the paths in the container.
+// Binds maps the container's bind mount points to their sources on the host. If writable is set, it leaves out the
+// read-only mounts.
 func (c Container) Binds(writable bool) (map[string]string, error) {
 	cfg, err := c.Config()
 	all := map[string]string{}
@@ -77,8 +82,8 @@ func (c Container) Environment() ([]string, error) {
 	return cfg.Process.Env, err
 }
 
-// Namespace reports whether the container has another namespace of that kind than its host, and which one it has
-// joined.
+// Namespace reports whether the container has a namespace of that kind apart from the host's. path names the existing
+// namespace that it joins, and is empty if the runtime creates a new one.
 func (cfg Config) Namespace(kind string) (path string, has bool) {
 	for _, ns := range cfg.Linux.Namespaces {
 		if ns.Type == kind {
@@ -108,8 +113,9 @@ func mountKey(destination string) string {
 	return fmt.Sprintf("container-%.12x", sha256.Sum256([]byte(destination)))
 }
 
-// ProvidedMounts returns the mounts that each host provides itself: by their paths in the container, what this host mounts
-// there. /dev/shm is none of them: it moves as the tree's other file systems in memory do.
+// ProvidedMounts returns the mounts that each host provides itself, and that a dump therefore leaves out. It maps their
+// paths in the container to their sources on this host. /dev/shm is not among them: it moves like the tree's other
+// tmpfs mounts.
 func (c Container) ProvidedMounts(cfg Config, cgroup string) map[string]string {
 	all := map[string]string{}
 	for _, m := range cfg.Mounts {
@@ -128,10 +134,11 @@ func (c Container) ProvidedMounts(cfg Config, cgroup string) map[string]string {
 	return all
 }
 
-// emptyDir hides directories from a container that has come here.
+// emptyDir returns an empty directory, which is mounted over the masked directories of a restored container.
 func (c Container) emptyDir() string { return filepath.Join(c.Bundle, "drover-empty") }
 
-// External returns what a dump of the running container leaves to the target (engine.Options.External).
+// External returns CRIU's --external arguments for a dump of the running container: the mounts and the network
+// namespace that the target's manager provides.
 func (c Container) External() (all []string, err error) {
 	cfg, err := c.Config()
 	if err != nil {
@@ -154,7 +161,7 @@ func (c Container) External() (all []string, err error) {
 
 // NetNS returns the path of the running container's network namespace, "" if it is in the host's.
 func (c Container) NetNS() string {
-	if c.Pod != nil { // its own process may be a seat, which ends
+	if c.Pod != nil { // its own process may be a placeholder, which ends
 		if c.Pid = c.Pod.Pid; c.Pod.Namespace("net") == "" {
 			return ""
 		}
@@ -182,10 +189,11 @@ func (c Container) Resolve(path string) string {
 	return strings.TrimSuffix(path, " (deleted)")
 }
 
+// SecretFile returns the path of the container's copy of a podman secret.
 func (c Container) SecretFile(name string) string { return filepath.Join(c.Bundle, "secrets", name) }
 
-// SecretsIn returns the paths at which secrets are mounted in a directory of the container, relative to that. podman
-// mounts an empty one at /run/secrets, and the runtime makes the mount points only at a start.
+// SecretsIn returns the paths at which secrets are mounted in a directory of the container, relative to that directory.
+// podman mounts an empty directory at /run/secrets, and the runtime makes the mount points only at a start.
 func (c Container) SecretsIn(cfg Config, dir string) (all []string) {
 	for _, m := range cfg.Mounts {
 		if at, below := strings.CutPrefix(m.Destination, dir+"/"); below && filepath.Dir(m.Source) == filepath.Dir(c.SecretFile("any")) {

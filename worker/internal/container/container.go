@@ -69,17 +69,19 @@ type Container struct {
 	Brought []string `json:"brought_secrets,omitempty"`
 	// HostFiles has a digest for each HostFile that this host did not have, by its path, and "" for a directory.
 	HostFiles map[string]string `json:"host_files,omitempty"`
-	// Planned is its ID until a manager that chooses ids has created it. Replaces is the container that gives way to it.
+	// Planned is a made-up id, which serves as ID until a manager that chooses ids (docker) has created the container.
+	// Replaces is the id of a stopped container of this host that has to be removed first.
 	Planned  string `json:"planned,omitempty"`
 	Replaces string `json:"-"`
-	// Cgroup is below the mount point, and set once such a manager has created it.
+	// Cgroup is the container's cgroup, relative to the cgroup mount. docker and kube set it once the container exists.
 	Cgroup string `json:"-"`
 }
 
-// IsPlanned reports whether c has an ID that only stands for the one which its manager will choose.
+// IsPlanned reports whether c still has its made-up id, because the manager has not created it yet.
 func (c Container) IsPlanned() bool { return c.Planned != "" && c.ID == c.Planned }
 
-// Keep gives what Inspect has returned what only drover knows of the container, or of the one before it.
+// Keep copies the fields that only drover knows from an earlier description into c, which comes fresh from
+// Runner.Inspect.
 func (c *Container) Keep(was Container) {
 	c.Store, c.Made, c.Brought, c.HostFiles, c.Planned, c.Unit = was.Store, was.Made, was.Brought, was.HostFiles, was.Planned, was.Unit
 }
@@ -123,15 +125,15 @@ func LivesIn(pid int, id string) bool {
 type Pod struct {
 	UID string `json:"uid"`
 	Dir string `json:"dir"` // the kubelet's
-	// Sandbox is the id of the container that has its namespaces, and Pid that one's process.
+	// Sandbox is the id of the pause container, which holds the pod's namespaces. Pid is the pause process.
 	Sandbox string `json:"sandbox"`
 	Pid     int    `json:"pid"`
 	Logs    string `json:"logs"` // the directory of this container's
-	// Dirs are its /dev/shm and its emptyDirs.
+	// Dirs are the host's paths of the pod's /dev/shm and of its emptyDir volumes.
 	Dirs []string `json:"dirs,omitempty"`
 }
 
-// Namespace returns the path of one of those that its containers have in common, or "" if the sandbox has ended.
+// Namespace returns the path of one of the pod's namespaces, such as "net", or "" if the sandbox has ended.
 func (p Pod) Namespace(kind string) string {
 	if !LivesIn(p.Pid, p.Sandbox) {
 		return ""

@@ -28,7 +28,7 @@ const (
 	AwaySuffix = Retired + ".away"
 )
 
-// BlockPath returns the path that is a directory while the container is barred.
+// BlockPath returns the path of a file that the manager needs for each start. A directory there blocks the starts.
 func (c Container) BlockPath() string {
 	if c.Manager == workload.Docker {
 		return filepath.Join(c.Home, dockerBlockName)
@@ -45,7 +45,8 @@ func (c Container) IsBlocked() bool {
 	return len(notes) > 0
 }
 
-// MountSource returns where the source of a mount is now.
+// MountSource returns the current path of a bind mount's source, which is renamed if a directory blocks starts in its
+// place.
 func (c Container) MountSource(source string) string {
 	if source == filepath.Join(c.Home, dockerBlockName) && IsDir(source) {
 		return source + AsideSuffix
@@ -80,11 +81,13 @@ func MakeMountPoints(dir string, paths []string) error {
 	return err
 }
 
+// IsDir reports whether path is a directory. It follows no link.
 func IsDir(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && info.IsDir()
 }
 
+// Exists reports whether anything may be at path: an error other than ENOENT counts as yes. It follows no link.
 func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)

@@ -24,13 +24,14 @@ type Records struct {
 // Streams name the pipes of a container's standard input, output and error, as "pipe:[4711]"; "" for none.
 type Streams [3]string
 
-// Secret is one of a container's secrets on its way.
+// Secret is the content of a podman secret that is sent with a container.
 type Secret struct {
 	Stored  []byte `json:"stored"`            // as podman has it
 	Mounted []byte `json:"mounted,omitempty"` // the container's copy, which may be older
 }
 
-// HostFile is a file of a container's host that comes along, or a directory above one.
+// HostFile is a file outside the container that is sent with it, such as a compose file, or a directory above such a
+// file.
 type HostFile struct {
 	Path    string      `json:"path"`
 	Mode    fs.FileMode `json:"mode"`
@@ -67,8 +68,10 @@ func IsSecretName(name string) bool {
 	return filepath.IsLocal(name) && filepath.Base(name) == name && name != "." && !strings.HasPrefix(name, "-")
 }
 
+// IsHostPath reports whether a HostFile may have that path: an absolute and clean one.
 func IsHostPath(path string) bool { return filepath.IsAbs(path) && filepath.Clean(path) == path }
 
+// RestartPolicy is a restart policy as docker and podman describe it.
 type RestartPolicy struct {
 	Name              string
 	MaximumRetryCount int

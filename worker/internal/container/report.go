@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Report is what Examine has found.
+// Report is the result of Mover.Examine.
 type Report struct {
 	Needs   workerapi.Container
 	Volumes []string // the directories of its named volumes, sorted
@@ -18,11 +18,12 @@ type Report struct {
 
 	Neighbours []Neighbour
 	Mates      []Peer
-	// Renumbered says that it gets another address on a target, so its connections with other workloads cannot move.
+	// Renumbered says that the container gets another address on a target, so its connections with other workloads
+	// cannot move.
 	Renumbered bool
 }
 
-// Peer is another running container that belongs on one host with a container.
+// Peer is another running container that should stay on the same host as the examined one.
 type Peer struct {
 	ID, Name string
 	Why      string // what both do
@@ -38,24 +39,28 @@ type Bind struct {
 	Carried      bool
 }
 
-// Finding is a finding for the doctor. Without a Mend it only informs.
+// Finding is one result of a check, as `drover doctor` shows it. Detail says what was found, and the field Mend how to
+// fix it. A finding without a fix only informs.
 type Finding struct {
 	Refuses      bool
 	Detail, Mend string
 	Live         bool // it refuses only what needs a dump
 }
 
+// Findings collects the results of checks.
 type Findings []Finding
 
+// Refuse adds a finding that prevents the move. fix says what the user can do about it.
 func (r *Findings) Refuse(fix, format string, args ...any) {
 	*r = append(*r, Finding{Refuses: true, Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
+// Note adds a finding that does not prevent the move. fix may be empty.
 func (r *Findings) Note(fix, format string, args ...any) {
 	*r = append(*r, Finding{Detail: fmt.Sprintf(format, args...), Mend: fix})
 }
 
-// OnlyLive returns the remarks as ones that do not refuse a cold move.
+// OnlyLive marks the findings as ones that do not refuse a cold move, and returns them.
 func (r Findings) OnlyLive() Findings {
 	for i := range r {
 		r[i].Live = true
@@ -63,12 +68,12 @@ func (r Findings) OnlyLive() Findings {
 	return r
 }
 
-// ColdRefusal is Refusal for what needs no dump.
+// ColdRefusal is like Refusal, but ignores the findings that only prevent a CRIU dump.
 func ColdRefusal(all []Finding) error {
 	return Refusal(slices.DeleteFunc(slices.Clone(all), func(r Finding) bool { return r.Live }))
 }
 
-// Refusal returns the first remark that refuses as an error, nil if none does.
+// Refusal returns the first finding that refuses as an error, nil if none does.
 func Refusal(all []Finding) error {
 	for _, r := range all {
 		if r.Refuses {

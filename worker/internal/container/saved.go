@@ -14,11 +14,12 @@ import (
 type Saved struct {
 	Needs   workerapi.Container `json:"needs"`
 	Records Records             `json:"records"`
-	// Mounts are those that its manager provides. A drill, which has no manager, makes them from this.
+	// Mounts are the mounts that the container's manager provides. A drill, which is a trial restore without a manager,
+	// recreates them from this list.
 	Mounts []SavedMount `json:"mounts,omitempty"`
 }
 
-// SavedMount is a mount that the images of a container leave out.
+// SavedMount is a mount that the CRIU images of a container leave out.
 type SavedMount struct {
 	Key  string    `json:"key"`
 	Kind MountKind `json:"kind"`

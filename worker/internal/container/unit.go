@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// A container may belong to a unit of systemd, as Quadlet's do: its monitor is the unit's main process. This package
+// A container may belong to a unit of systemd, as Quadlet's do: its monitor is the unit's main process. Package podman
 // puts the monitor into the unit's cgroup on the target. Package supervisor deals with systemd.
 
 // QuadletDir holds the administrator's Quadlet files.
@@ -33,8 +33,8 @@ var (
 	restartPolicy = regexp.MustCompile(`^(|always|unless-stopped|on-failure(:\d{1,9})?)$`)
 )
 
-// UnitOf returns the unit of a monitor that is in that cgroup, the zero value for none. podman's own units start the
-// containers of others.
+// UnitOf returns the systemd service of a container whose monitor is in that cgroup, or the zero value. podman.service
+// and podman-restart.service do not count: they start containers on behalf of others.
 func UnitOf(group string) workerapi.ContainerUnit {
 	m := unitCgroup.FindStringSubmatch(group)
 	if m == nil || m[2] == "podman.service" || m[2] == "podman-restart.service" {

@@ -29,7 +29,7 @@ const (
 	// Tmp and VarTmp are the directories of sandbox.Private.
 	Tmp    = Root + 5
 	VarTmp = Root + 6
-	// HostShm and LooseTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package loose).
+	// HostShm and HostTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package shmfiles).
 	HostShm = Root + 20
 	HostTmp = Root + 21
 	// FirstOfPod is a pod's /dev/shm. Its emptyDirs follow.
@@ -45,7 +45,7 @@ type Dir struct {
 	// Skip selects the paths that are not the workload's. It may be nil.
 	Skip   func(path string) bool
 	Picked bool // see mirror.Volume
-	// Opener opens it. If it is nil, Host is opened.
+	// Opener opens the directory. If Opener is nil, Host is opened.
 	Opener func() (*os.File, error)
 	// Volume is nil unless it is one of the spec's volumes.
 	Volume *volumes.Volume
@@ -102,7 +102,8 @@ func (l List) Distinct() List {
 	return slices.DeleteFunc(slices.Clone(l), func(d Dir) bool { return d.again })
 }
 
-// In leaves the files that other members of a company send to them. c may be nil.
+// In changes the list to skip the files of common volumes that other members of the set send, and returns it. c may be
+// nil.
 func (l List) In(c *volumes.Common) List {
 	for i, d := range l {
 		if d.Volume != nil && c.Shares(d.Host) {

@@ -24,7 +24,7 @@ type Sender struct {
 // NewSender returns a sender whose first pass sends everything.
 func NewSender(log *slog.Logger) *Sender { return &Sender{source: mirror.NewSource(), log: log} }
 
-// Close frees its watches and descriptors. s may be nil.
+// Close frees the sender's watches and descriptors. s may be nil.
 func (s *Sender) Close() {
 	if s != nil {
 		s.source.Close()

@@ -25,7 +25,7 @@ type inMemory struct {
 	all   []carriedTmpfs
 }
 
-// carriedTmpfs is one such mount. Its index in the list is its number.
+// carriedTmpfs is a tmpfs mount whose files move with the tree. Its index in the list is its number.
 type carriedTmpfs struct {
 	tmpfs.Mount
 	dir     *os.File // nil once it is unmounted

@@ -86,7 +86,7 @@ func (c containers) awaitMonitor(ctx context.Context, id string) error {
 	}
 }
 
-// handOver makes the monitor of a running container the main process of its unit, unless it is that.
+// handOver makes the monitor of a running container the main process of its unit, unless it already is.
 func (c containers) handOver(ctx context.Context, found container.Container) error {
 	s := systemd{monitor: true}
 	if main, _, err := s.Runs(ctx, c.unit); err != nil || main == found.Monitor {
@@ -145,7 +145,7 @@ func (c containers) Stop(ctx context.Context, id string) error {
 		return systemd{}.Stop(ctx, c.unit)
 	}
 	err := c.Runner.Stop(ctx, id)
-	if _, runs, unknown := c.Runs(ctx, id); err != nil && unknown == nil && !runs { // podman cannot clean up after a barred one
+	if _, runs, unknown := c.Runs(ctx, id); err != nil && unknown == nil && !runs { // podman cannot clean up while starts are blocked
 		return nil
 	}
 	return err

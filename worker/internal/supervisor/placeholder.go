@@ -18,11 +18,13 @@ import (
 	"drover/internal/wait"
 )
 
-// A hardened service is restored into a sandbox that systemd has made for its seat: a process that does nothing, and is the
-// unit's main one until the tree takes its place. To the rest of this package a unit with only a seat does not run.
+// A hardened service has to be restored into the sandbox that systemd makes for it. So drover has systemd start the
+// unit with a placeholder: a process that does nothing, and is the unit's main process until the restored tree takes
+// its place. To the rest of this package, a unit with only a placeholder does not run.
 
-// placeholderText is the drop-in that makes a disarmed unit start its seat. The program comes as standard input, because the sandbox
-// may hide it or forbid executing it. If the seat dies the sandbox goes, and so must a tree in it.
+// placeholderText is the drop-in that makes a disarmed unit start its placeholder. The program comes as standard input,
+// because the sandbox may hide it or forbid executing it. If the placeholder dies the sandbox goes, and so must a tree
+// in it.
 const placeholderText = `# drover keeps this service's sandbox ready for a tree that is arriving. It removes this file when that has ended.
 [Unit]
 Description=%%n, kept ready by drover for a tree that is arriving
@@ -53,18 +55,20 @@ KillSignal=SIGKILL
 // placeholderCommand runs the program of package pid1, for a command that cannot exist.
 const placeholderCommand = "/proc/self/fd/0 2147483647"
 
-// placeholderDropIn returns the path of seated. It sorts after dropIn, and does not outlast a boot.
+// placeholderDropIn returns the path of the drop-in with placeholderText. It sorts after dropIn, and does not outlast a
+// boot.
 func placeholderDropIn(unit string) string {
 	return filepath.Join("/run/systemd/system", unit+".d", "zzz-drover-seat.conf")
 }
 
-// isPlaceholder reports whether a process is the seat of a unit.
+// isPlaceholder reports whether a process is the placeholder of a unit.
 func isPlaceholder(pid int, unit string) bool {
 	line, _ := proc.Head(pid, "cmdline") // it may have ended
 	return strings.ReplaceAll(string(line), "\x00", " ") == placeholderCommand+" "+unit+" "
 }
 
-// Seat starts the seat of a disarmed unit, unless it has one, and returns its pid. program is the file of package pid1.
+// Seat starts the placeholder of a disarmed unit, unless it has one, and returns its pid. program is the file of
+// package pid1.
 func (s Service) Seat(ctx context.Context, program string) (pid int, err error) {
 	defer func() { err = errs.Wrap(err, "have systemd make the sandbox of %s", s.Name) }()
 	c, err := connect(ctx)
@@ -104,7 +108,7 @@ func (s Service) Seat(ctx context.Context, program string) (pid int, err error) 
 	return u.placeholder, setWatchdog(ctx, c, s.Name, u.placeholder, never)
 }
 
-// OpenSeat returns a pidfd of the service's seat, which has that pid.
+// OpenSeat returns a pidfd of the service's placeholder, which has that pid.
 func (s Service) OpenSeat(pid int) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == nil && isPlaceholder(pid, s.Name) {
@@ -116,7 +120,7 @@ func (s Service) OpenSeat(pid int) (*os.File, error) {
 	return nil, errs.New(errs.Failed, "%s has been stopped while it was kept ready for the tree", s).WithNext("try again")
 }
 
-// Unseat undoes Seat. Unless systemd has taken a tree over, that stops the unit.
+// Unseat removes the placeholder and its drop-in. Unless systemd has taken a tree over, that stops the unit.
 func (s Service) Unseat(ctx context.Context) error {
 	if s.Manager != systemdName || writtenAt(placeholderDropIn(s.Name)).IsZero() {
 		return nil
@@ -159,7 +163,7 @@ func removePlaceholder(ctx context.Context, c *dbus.Conn, name string) error {
 	return reload(ctx, c)
 }
 
-// replacePlaceholder makes root the main process of a unit in the place of its seat.
+// replacePlaceholder makes root the main process of a unit in the place of its placeholder.
 func replacePlaceholder(ctx context.Context, c *dbus.Conn, u unit, root int) error {
 	if err := notify(u.name, u.placeholder, fmt.Sprintf("MAINPID=%d", root)); err != nil {
 		return err

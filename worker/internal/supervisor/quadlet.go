@@ -132,7 +132,7 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 	return r, err
 }
 
-// checkSource judges the unit of a container with that monitor on its source.
+// checkSource checks the unit of a running container before a move. monitor is the pid of the container's conmon.
 func (q quadlet) checkSource(monitor int) (all []container.Finding) {
 	add := func(applies, refuses bool, fix, what string, names ...string) {
 		if applies {
@@ -162,7 +162,7 @@ func CheckContainer(ctx context.Context, in *workerapi.Container) (all []contain
 	return all, err
 }
 
-// checkTarget does that for this host's unit of the name.
+// checkTarget checks whether this host's unit of the same name can take an incoming container over.
 func (q quadlet) checkTarget(in *workerapi.Container) container.Finding {
 	const install = "install the unit here, as it is on the source, and leave it stopped"
 	switch name := in.Unit.Name; {

@@ -36,13 +36,13 @@ var sandboxes = []struct{ setting, off string }{
 	{"PrivatePIDs", "no"},
 }
 
-// unseated are those of them with which no tree can be restored into a seat's sandbox.
-var unseated = []string{"RootDirectory=", "RootImage=", "TemporaryFileSystem=", "PrivateNetwork=no", "PrivatePIDs=no"}
+// noPlaceholder lists the sandbox settings with which no tree can be restored into a placeholder's sandbox.
+var noPlaceholder = []string{"RootDirectory=", "RootImage=", "TemporaryFileSystem=", "PrivateNetwork=no", "PrivatePIDs=no"}
 
-// Unseated returns the lines of Sandbox that a tree needs if it cannot have a seat: those that may be the cause, or else
-// all.
+// Unseated returns the lines of Sandbox that a tree needs if it cannot have a placeholder: those that may be the cause,
+// or else all.
 func (w Watch) Unseated() []string {
-	if causes := slices.DeleteFunc(slices.Clone(w.Sandbox), func(line string) bool { return !slices.Contains(unseated, line) }); len(causes) > 0 {
+	if causes := slices.DeleteFunc(slices.Clone(w.Sandbox), func(line string) bool { return !slices.Contains(noPlaceholder, line) }); len(causes) > 0 {
 		return causes
 	}
 	return w.Sandbox

@@ -22,7 +22,8 @@ import (
 type Stopping struct {
 	Signal unix.Signal   // that asks its program to stop
 	Limit  time.Duration // its own time for the stop, 0 if it has none
-	// Busy says that the manager is stopping it, and gives up by itself. GaveUp says that it has done so, or has finished.
+	// Busy says that the manager is stopping the service, and has a timeout of its own. GaveUp says that the timeout
+	// has passed, or the stop has finished.
 	Busy, GaveUp bool
 
 	bySignal  bool   // the manager would do nothing but send Signal to the main process

@@ -248,7 +248,7 @@ type unit struct {
 	waits   bool   // for RestartSec=
 	remains bool   // active without a process, by RemainAfterExit=
 	hasJob  bool
-	// leftFirst says that it left the active state before its main process ended, so somebody has stopped it.
+	// leftFirst says that the unit left the active state before its main process ended, so somebody has stopped it.
 	leftFirst   bool
 	began       time.Time
 	restarts    uint32 // by Restart=, since somebody last started it
@@ -256,7 +256,7 @@ type unit struct {
 	wantedBy    []string
 	file        string
 	main        int
-	placeholder int // the main process, if that is a seat; the unit then counts as inactive
+	placeholder int // the main process, if that is a placeholder; the unit then counts as inactive
 	group       string
 	restart     string
 	watchdog    uint64 // µs, 0 if there is none

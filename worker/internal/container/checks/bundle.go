@@ -9,7 +9,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// CheckBundle refuses what the bundle and the mounts of the running container show, and notes its masks.
+// CheckBundle refuses namespaces, devices, hooks and mounts that a move cannot reproduce. It reads them from the OCI
+// bundle and from the running container's mount table. It also adds the masked paths to the report.
 func (e *Source) CheckBundle() (found container.Findings, err error) {
 	c, cfg, r := e.Container, e.Config, &e.Report
 	for _, kind := range []string{"pid", "ipc", "uts", "mount", "cgroup"} {
@@ -54,8 +55,9 @@ func (e *Source) CheckBundle() (found container.Findings, err error) {
 	return found, nil
 }
 
-// propagates reports whether a mount with those optional fields is tied to the host's. docker makes slaves of a container's
-// root and volumes. They do no harm until something gets mounted in them, which its manager then does not know.
+// propagates reports whether a mount receives mount events from the host, given the optional fields of its line in
+// mountinfo. Slave mounts count only for podman, because docker makes every container's root and volumes slaves. That
+// is harmless until something is mounted in them, and CheckBundle refuses such a mount separately.
 func propagates(c container.Container, optional string) bool {
 	return strings.Contains(optional, "shared:") || optional != "" && c.Manager == ""
 }

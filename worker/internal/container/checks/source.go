@@ -112,13 +112,15 @@ func SizeOf(ctx context.Context, path string) (int64, error) {
 	return mirror.Size(ctx, mirror.Volume{Dir: dir, Skip: func(string) bool { return false }})
 }
 
+// NotePorts warns if the container publishes ports, and the workload has no address that moves with it.
 func (e *Source) NotePorts() {
 	if len(e.Report.Needs.Ports) > 0 && e.Spec.Address == "" {
 		e.Note("adopt it with --address, and have clients use that", "its published ports will be at the target's address")
 	}
 }
 
-// CheckBinds sorts what the container has mounted of its host. Only its user can say whose a writable directory is.
+// CheckBinds adds the container's bind mounts to the report, and says of each whether its files move along. It refuses
+// a writable mount that the spec does not list as a volume, because only the user knows who owns those files.
 func (e *Source) CheckBinds() {
 	spec := e.Spec.WithFound(e.Report.Volumes)
 	for _, m := range e.Config.Mounts {
@@ -149,9 +151,12 @@ func (e *Source) CheckBinds() {
 	}
 }
 
+// FixNetwork is the advice for a container whose network cannot move.
 const FixNetwork = "start it in a bridge network with published ports, or with --network host; adopt it with --address"
 
-// NetworkIsLocal refuses a network that reaches beyond its host. A manager sets the target's side up before the freeze.
+// NetworkIsLocal refuses a container network that reaches beyond its host, such as a macvlan or a bridge with a
+// physical port. The target's manager sets up its side while the source still runs, so both would answer for one
+// address.
 func NetworkIsLocal(name, driver, link string, unmanaged bool) (found container.Findings) {
 	open := driver != "bridge" || unmanaged
 	if bridge, err := netlink.LinkByName(link); err == nil {

@@ -15,7 +15,7 @@ import (
 	"drover/worker/internal/container"
 )
 
-// AsRefusal turns an error that has advice into a remark.
+// AsRefusal turns an error that has advice into a finding that refuses the move. Any other error is returned as it is.
 func AsRefusal(err error) ([]container.Finding, error) {
 	if next := errs.NextOf(err); next != "" {
 		return []container.Finding{{Refuses: true, Detail: err.Error(), Mend: next}}, nil
@@ -23,7 +23,7 @@ func AsRefusal(err error) ([]container.Finding, error) {
 	return nil, err
 }
 
-// SameSetup compares a manager's settings with the source's.
+// SameSetup refuses each setting of a manager that differs between this host and the source.
 func SameSetup(manager string, here map[string]string, inv workerapi.Inventory) (found container.Findings) {
 	for _, what := range slices.Sorted(maps.Keys(here)) {
 		if there := inv.Container.Setup; there != nil && here[what] != there[what] {
@@ -33,7 +33,8 @@ func SameSetup(manager string, here map[string]string, inv workerapi.Inventory) 
 	return found
 }
 
-// HostProvides looks for what the container takes from whatever host it is on.
+// HostProvides refuses a container if this host lacks the sources of its bind mounts or its AppArmor profile, or
+// differs from the source in which masked paths exist.
 func HostProvides(c *workerapi.Container) (found container.Findings) {
 	for _, path := range c.Paths {
 		if _, err := os.Stat(path); err != nil {
@@ -55,7 +56,8 @@ func HostProvides(c *workerapi.Container) (found container.Findings) {
 	return found
 }
 
-// ImageFits reports whether the image must be copied, and checks the room for it and the writable layer.
+// ImageFits notes whether the image must be copied, and refuses the container if store lacks the disk space for the
+// image and the writable layer.
 func ImageFits(ctx context.Context, m container.Images, c *workerapi.Container, store string) (found container.Findings, err error) {
 	has, err := m.HasImage(ctx, c.Image)
 	if err != nil {
@@ -69,7 +71,7 @@ func ImageFits(ctx context.Context, m container.Images, c *workerapi.Container, 
 	return append(found, DiskSpace(store, need)...), nil
 }
 
-// DiskSpace refuses a disk that lacks that many bytes.
+// DiskSpace refuses a move if the file system of store has fewer than need bytes free.
 func DiskSpace(store string, need int64) (found container.Findings) {
 	var disk unix.Statfs_t
 	if unix.Statfs(store, &disk) == nil && int64(disk.Bavail)*disk.Bsize < need {

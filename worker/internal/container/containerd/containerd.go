@@ -24,6 +24,7 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
+// Socket is where the host's containerd listens.
 const Socket = "/run/containerd/containerd.sock"
 
 // ListenerOf returns the process that listens at a unix socket, or 0.
@@ -40,7 +41,7 @@ func ListenerOf(socket string) int {
 	return int(peer.Pid)
 }
 
-// RootAt returns the directory of the containerd at a socket, or "".
+// RootAt returns the data directory of the containerd that listens at a socket, or "".
 func RootAt(socket string) string {
 	for d := range proc.Descriptors(ListenerOf(socket)) {
 		file, _ := os.Readlink(d.Path()) // it may have been closed
@@ -83,7 +84,8 @@ func RuncStreams(c container.Container) (s container.Streams, err error) {
 	return s, errs.WrapAs(errs.Failed, err, "read what runc knows of container %.12s", c.ID)
 }
 
-// How long AwaitLog waits for dockerd to read, and for dockerd or the shim to rest. Other containers may keep them busy.
+// AwaitLog waits up to readsWithin for the pipes to be drained, and up to restsWithin for their reader to become idle.
+// The second limit is short, because other containers may keep the reader busy.
 const readsWithin, restsWithin = time.Second, 20 * time.Millisecond
 
 // AwaitLog waits until what a frozen container has written has passed through its shim into its log. daemon returns the pid

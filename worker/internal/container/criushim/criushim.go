@@ -1,8 +1,10 @@
-// Package criushim is the program that a container's runtime finds first in its PATH under the name criu: drover itself.
+// Package criushim is the program that a container's runtime finds first in its PATH under the name criu: drover
+// itself.
 //
 // Asked for a dump, it reports success and touches nothing, so that the container's manager exports its records. Asked
-// for a restore, it waits for drover, starts the CRIU that the keeper drives, and names the tree to the runtime once
-// the verdict has released it. Without drover it fails. Only questions about versions and features reach the real CRIU.
+// for a restore, it waits for drover, starts the real CRIU for the workload's keeper process to control, and reports
+// the restored tree to the runtime once the move is committed. Without drover it fails. Only questions about versions
+// and features reach the real CRIU.
 //
 // Main is the program; Dir is the worker's side.
 package criushim
@@ -26,7 +28,7 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Name is the name under which drover's program is the stand-in.
+// Name is the argv[0] under which drover's executable acts as the CRIU shim.
 const Name = "criu"
 
 // mostRequest bounds a runtime's request.
@@ -102,7 +104,7 @@ func restore(dir Dir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp,
 	return &rpc.CriuRestoreResp{Pid: new(int32(pid))}, nil
 }
 
-// Call tells the worker that waits in Await of a restore.
+// Call connects to the worker that waits in Await, and tells it that a runtime has asked for a restore.
 func (d Dir) Call(req Request) (conn *net.UnixConn, err error) {
 	if err := d.atSocket(func(a *net.UnixAddr) (err error) {
 		conn, err = net.DialUnix(a.Net, nil, a)

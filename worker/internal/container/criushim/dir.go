@@ -14,23 +14,23 @@ import (
 	"drover/internal/errs"
 )
 
-// Dir is a directory, 0700, that has the stand-in and its socket. It goes first in the PATH of a container's manager.
+// Dir is a directory, 0700, that has the CRIU shim and its socket. It goes first in the PATH of a container's manager.
 type Dir string
 
-// Request describes the restore that a runtime asked the stand-in for.
+// Request describes the restore that a runtime asked the CRIU shim for.
 type Request struct {
 	Root    string // where the runtime has mounted the container's root
 	Runtime int    // its pid; it has the container's standard streams
 }
 
-// Terms are the worker's answer. After them the socket is an engine.Launcher.
+// Terms are the worker's answer to a Request. Afterwards the same socket serves as an engine.Launcher.
 type Terms struct {
 	Manager int // pid of the command that waits for the runtime; its death cancels the restore
 }
 
 func (d Dir) real() string { return filepath.Join(string(d), "real-criu") }
 
-// Make makes the directory anew. criu is the real one, "" looks in PATH.
+// Make creates the directory, and replaces an earlier one. criu is the path of the real CRIU, or "" to search PATH.
 func (d Dir) Make(criu string) error {
 	own, err := os.Executable()
 	if err == nil {
@@ -49,7 +49,8 @@ func (d Dir) Make(criu string) error {
 	return nil
 }
 
-// atSocket calls f with the socket's address. That leads through a descriptor: it may have 107 bytes at most.
+// atSocket calls f with the socket's address. An address may have at most 107 bytes, so it leads through a descriptor
+// of the directory.
 func (d Dir) atSocket(f func(*net.UnixAddr) error) error {
 	dir, err := os.Open(string(d))
 	if err != nil {
@@ -59,7 +60,7 @@ func (d Dir) atSocket(f func(*net.UnixAddr) error) error {
 	return f(&net.UnixAddr{Net: "unixpacket", Name: fmt.Sprintf("/proc/self/fd/%d/socket", dir.Fd())})
 }
 
-// Await calls start, which makes a runtime restore a container, and returns once its stand-in is waiting. Closing the
+// Await calls start, which makes a runtime restore a container, and returns once the CRIU shim is waiting. Closing the
 // connection fails that restore.
 func (d Dir) Await(ctx context.Context, start func() error) (conn *net.UnixConn, req Request, err error) {
 	err = d.atSocket(func(a *net.UnixAddr) error {

@@ -57,7 +57,7 @@ func projectFiles(labels map[string]string, mounted []dockerMount) []string {
 	return slices.Compact(all)
 }
 
-// hostFiles returns those of projectFiles that can come along.
+// hostFiles returns the files of the container's compose project that are copied to a target: the small regular ones.
 func (i dockerContainer) hostFiles() []string {
 	return slices.DeleteFunc(projectFiles(i.Config.Labels, i.Mounts), func(path string) bool {
 		info, err := os.Stat(startguard.CurrentPath(path))
@@ -65,7 +65,8 @@ func (i dockerContainer) hostFiles() []string {
 	})
 }
 
-// fileSum tells whether two hosts have the same file. The container's origin keeps it from being looked up.
+// fileSum returns a digest by which two hosts compare a file. It is salted with the container's first id, so that a
+// secret cannot be looked up by its digest.
 func fileSum(origin string, content []byte) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(append([]byte(origin), content...)))
 }

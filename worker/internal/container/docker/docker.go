@@ -100,12 +100,13 @@ func (e dockerEndpoint) addresses() []netip.Prefix {
 func (i dockerContainer) name() string   { return strings.TrimPrefix(i.Name, "/") }
 func (i dockerContainer) origin() string { return cmp.Or(i.HostConfig.Annotations[originNote], i.ID) }
 
-// bridges returns the names of its networks, unless it has the host's or none.
+// bridges returns the sorted names of the container's networks, without "host" and "none".
 func (i dockerContainer) bridges() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(i.NetworkSettings.Networks)), func(name string) bool { return name == "host" || name == "none" })
 }
 
-// lives reports whether its first process does. docker goes on saying so if the shim has not seen it end.
+// lives reports whether the container's first process is alive. docker's own state says "running" also after an exit
+// that the shim has missed.
 func (i dockerContainer) lives() bool { return container.LivesIn(i.State.Pid, i.ID) }
 
 func containerAt(name string, more ...string) string {
@@ -203,7 +204,7 @@ func (d manager) Names(ctx context.Context) (map[string]string, error) {
 	return names, err
 }
 
-// find is inspect, with the directory in which drover's notes go with the container.
+// find returns docker's description of a container, and the Container that follows from it.
 func (d manager) find(ctx context.Context, id string) (i dockerContainer, c container.Container, err error) {
 	if i, err = d.inspect(ctx, id); err == nil {
 		c, err = d.container(ctx, i)
@@ -245,7 +246,8 @@ func (d manager) Rearm(ctx context.Context, id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// A dockerd that follows one which has died stops the containers as a user would, and starts them again by their policies.
+	// After a crash, the next dockerd stops the containers as a user would, and starts them again by their policies.
+	// Such a stop is not the user's.
 	if note, err := os.Stat(filepath.Join(c.Home, startguard.PolicyNote)); err == nil {
 		began := dockerapi.Began()
 		c.StoppedByUser = c.StoppedByUser && !(began.After(note.ModTime()) && c.Finished.After(began))
@@ -338,8 +340,8 @@ func (d manager) LoadImage(ctx context.Context, id string, from io.Reader) error
 	return checks.ImageLoaded(ctx, d, id)
 }
 
-// BlockStarts implements container.Runner.
+// BlockStarts implements container.Runner. docker has no option to refuse a start, but each start writes a file.
 func (manager) BlockStarts(c container.Container) error { return startguard.BlockFile(c.BlockPath()) }
 
-// unblock undoes Bar, and what Pin has done at a boot.
+// unblock undoes BlockStarts, and the block that startguard.Pin sets up at a boot.
 func (manager) unblock(c container.Container) error { return startguard.UnblockFile(c.BlockPath()) }

@@ -12,7 +12,8 @@ import (
 	"drover/worker/internal/container/oci"
 )
 
-// Layers implements container.Images. It unpacks the image, because containerd's store lends no layers.
+// Layers implements container.Images. It unpacks the image, because containerd's store does not expose the directories
+// of its layers.
 func (d manager) Layers(ctx context.Context, image, spare string) ([]string, error) {
 	archive, root, init := filepath.Join(spare, "image.tar"), filepath.Join(spare, "root"), filepath.Join(spare, "init")
 	defer os.Remove(archive)

@@ -40,7 +40,7 @@ func logFiles(dir string) []string {
 		ageB, _ := logAge(b)
 		return ageB - ageA
 	})
-	// While dockerd compresses a file, there are both.
+	// While dockerd compresses a file, it exists with and without .gz.
 	return slices.CompactFunc(all, func(a, b string) bool { return strings.TrimSuffix(a, ".gz") == strings.TrimSuffix(b, ".gz") })
 }
 
@@ -72,7 +72,8 @@ func copyFile(from, to string) error {
 	return writeFrom(to, f)
 }
 
-// jsonLog says how much of a staged log a container has.
+// jsonLog remembers how much of the source's log, as received in the staging directory, was copied to the new
+// container.
 type jsonLog struct {
 	staged string
 	// head is the first line of the newest file that had one, which finds that file after a rotation. size is how much of

@@ -75,7 +75,8 @@ func (d manager) export(ctx context.Context, c container.Container) (r container
 	return r, all.is.HostConfig.RestartPolicy.String(), errors.Join(err, errors.Join(unread[:]...))
 }
 
-// nameImage returns the name by which to create a container. Its image gets the name that it had, unless another has that.
+// nameImage returns the image reference with which to create the container. It tags the image with the name that it had
+// on the source. If another image has that name here, it returns the id instead.
 func (d manager) nameImage(ctx context.Context, id, name string) (string, error) {
 	has, err := d.image(ctx, name)
 	switch id = "sha256:" + id; {
@@ -123,7 +124,9 @@ func (d manager) Import(ctx context.Context, c container.Container, r container.
 	return d.startPlaceholder(ctx, c, r, false)
 }
 
-// startPlaceholder creates a container and starts it, which only makes its seat.
+// startPlaceholder creates a container with drover's runtime and starts it. The start runs no program: it only creates
+// the placeholder process that the restored tree replaces. afresh says that no tree will come, so the container may get
+// other addresses.
 func (d manager) startPlaceholder(ctx context.Context, planned container.Container, r container.Records, afresh bool) (*container.Arrival, error) {
 	from, err := parseRecords(r)
 	if err != nil {
@@ -174,7 +177,7 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	return created.Open(conn, req.Runtime, created.Container.Monitor, r.Streams)
 }
 
-// renumbered returns the addresses that a container has in place of those that it had.
+// renumbered maps a container's addresses on the source to its addresses here, where the two differ.
 func renumbered(was, is dockerContainer) map[netip.Addr]netip.Addr {
 	all := map[netip.Addr]netip.Addr{}
 	for name, now := range is.NetworkSettings.Networks {
@@ -185,7 +188,8 @@ func renumbered(was, is dockerContainer) map[netip.Addr]netip.Addr {
 	return all
 }
 
-// Create implements container.Restorer by a seat that gets no tree.
+// Create implements container.Restorer by starting a placeholder, putting the files in place, and letting the
+// placeholder end.
 func (d manager) Create(ctx context.Context, planned container.Container, r container.Records, _ criushim.Dir) (container.Container, error) {
 	a, err := d.startPlaceholder(ctx, planned, r, true)
 	if err != nil {

@@ -20,8 +20,9 @@ import (
 	"drover/worker/internal/network"
 )
 
-// A container keeps its addresses, so the target needs its networks with the source's subnets. drover creates those that
-// are missing, and removes them with their last container. docker's default network grants no wish for an address.
+// A container keeps its addresses, so the target needs its networks with the source's subnets. drover creates those
+// that are missing, and removes them with their last container. In docker's default network a container cannot choose
+// its address.
 
 const (
 	defaultBridge = "bridge"
@@ -31,7 +32,7 @@ const (
 // networking is held while this worker changes networks, and until a container uses those that it has made.
 var networking sync.Mutex
 
-// dockerNetwork is a network as docker describes it, and as it takes an order to create one.
+// dockerNetwork is a network in docker's API, both in the answer of inspect and in the request to create one.
 type dockerNetwork struct {
 	Name, Driver                     string
 	EnableIPv6, Internal, Attachable bool
@@ -77,7 +78,7 @@ func (n dockerNetwork) takes(addresses []netip.Prefix, gateways []netip.Addr) bo
 	})
 }
 
-// dockerHost is what a host has that an incoming container's networks have to fit in with.
+// dockerHost holds this host's networks, containers and own addresses, with which an incoming container may conflict.
 type dockerHost struct {
 	networks   []dockerNetwork
 	containers []dockerListed
@@ -172,9 +173,12 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 	return found, nil
 }
 
-// joinLocked makes the networks of an incoming container, and returns its links to them as docker's create takes them.
-// refused says that docker has refused a wish for an address. It grants one only in a network that was created with its
-// subnet, and does not say whether one was. So those that no container uses are then created anew.
+// joinLocked creates the networks of an incoming container, and returns the EndpointsConfig for docker's create call.
+// The caller holds the lock networking.
+//
+// refused says that docker has rejected a fixed address in an earlier attempt. docker accepts one only in a network
+// that was created with an explicit subnet, and does not tell which networks were. So the unused ones are then
+// recreated.
 func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh, refused bool) (map[string]object, error) {
 	h, err := d.host(ctx)
 	if err != nil {
@@ -215,7 +219,7 @@ func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh, refuse
 	return links, nil
 }
 
-// refusesWish reports whether docker has refused a container's wish for an address.
+// refusesWish reports whether err says that docker does not let a container choose its address in a network.
 func refusesWish(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "user configured subnets")
 }

@@ -16,15 +16,15 @@ import (
 	"drover/worker/internal/container/placeholder"
 )
 
-// dockerFile is the one of Records.Files that has dockerRecords.
+// dockerFile is the key in Records.Files under which the dockerRecords are stored.
 const dockerFile = "docker.json"
 
-// dockerRecords describe a container in docker's own words.
+// dockerRecords describe a container and its networks in the JSON of docker's API.
 type dockerRecords struct {
 	Container json.RawMessage `json:"container"`
 	Networks  []dockerNetwork `json:"networks,omitempty"`
 
-	// Two readings of Container.
+	// Container is decoded twice: is has the fields that drover reads, and raw keeps all options, also unknown ones.
 	is  dockerContainer
 	raw struct {
 		Config, HostConfig object
@@ -32,6 +32,7 @@ type dockerRecords struct {
 	}
 }
 
+// parseRecords decodes docker's part of a container's records.
 func parseRecords(r container.Records) (d dockerRecords, err error) {
 	if err = json.Unmarshal(r.Files[dockerFile], &d); err == nil {
 		err = errors.Join(json.Unmarshal(d.Container, &d.is), json.Unmarshal(d.Container, &d.raw))
@@ -42,7 +43,8 @@ func parseRecords(r container.Records) (d dockerRecords, err error) {
 	return d, errs.WrapAs(errs.Invalid, err, "read the container's records")
 }
 
-// order returns what docker's create takes: the source's options, with what docker has chosen there made explicit.
+// order returns the body of docker's create call. It has the source's options, with drover's runtime and without a
+// restart policy. Ports and volume names that docker has chosen on the source become explicit.
 func (r dockerRecords) order(c container.Container, image string, links map[string]object) object {
 	config, host := maps.Clone(r.raw.Config), maps.Clone(r.raw.HostConfig)
 	notes := maps.Collect(maps.All(r.is.HostConfig.Annotations))

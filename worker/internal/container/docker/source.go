@@ -18,7 +18,7 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// examination is one look at a container on its source.
+// examination is the state of one call of Examine.
 type examination struct {
 	manager
 	checks.Source
@@ -44,7 +44,7 @@ func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	return e.Run(ctx, e.process, e.setup, e.volumes, e.networks, e.project)
 }
 
-// check judges the options that the container was made with.
+// check refuses the options of the container that a move cannot keep.
 func (i dockerContainer) check() (found container.Findings) {
 	h := i.HostConfig
 	joins := func(mode string) bool { return strings.HasPrefix(mode, "container:") }
@@ -76,7 +76,7 @@ func mayChangeNetwork(capability string) bool {
 	return slices.Contains([]string{"ALL", "NET_ADMIN"}, strings.TrimPrefix(strings.ToUpper(capability), "CAP_"))
 }
 
-// process looks at the container's first process, its shim, and who shares its namespaces.
+// process checks the container's first process, its shim, and who shares its namespaces.
 func (e *examination) process(context.Context) (err error) {
 	if shim, err := proc.Stat(e.Container.Monitor); err != nil || !strings.HasPrefix(shim.Comm, "containerd-shim") {
 		e.Refuse("docker restart "+e.Container.Name, "the shim of container %s has died", e.Container.Name)
@@ -97,7 +97,7 @@ func (e *examination) process(context.Context) (err error) {
 	return err
 }
 
-// setup looks at docker itself, and weighs the image and the writable layer.
+// setup checks docker itself, and measures the image and the writable layer.
 func (e *examination) setup(ctx context.Context) error {
 	info, err := e.info(ctx)
 	if err != nil {

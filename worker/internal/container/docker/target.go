@@ -39,7 +39,7 @@ func (i dockerInfo) setup() map[string]string {
 	return map[string]string{"storage driver": i.Driver, "data-root": i.DockerRootDir}
 }
 
-// unfit says why this docker can move no container.
+// unfit returns the reasons, if any, why this host's docker cannot take part in any move.
 func (i dockerInfo) unfit() (found container.Findings) {
 	var major int
 	if _, _ = fmt.Sscanf(i.ServerVersion, "%d.", &major); major < 25 {
@@ -106,8 +106,8 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	return slices.Concat(found, names, networks, image), err
 }
 
-// checkNames refuses a container whose name or named volumes are another one's here. old is the id of the container that
-// gives way to it, or "".
+// checkNames refuses a container whose name or named volumes are in use on this host. old is the id of the stopped
+// container that the incoming one replaces, or "".
 func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info dockerInfo) (old string, found container.Findings, err error) {
 	c := inv.Container
 	switch other, err := d.inspect(ctx, c.Name); {

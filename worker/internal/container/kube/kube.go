@@ -50,7 +50,7 @@ type task struct {
 	pid int // 0 unless its first process lives
 }
 
-// tasks returns those of this host's that is chooses, the living ones first.
+// tasks returns this host's tasks for which the function is returns true, the running ones first.
 func tasks(is func(task) bool) (all []task) {
 	entries, _ := os.ReadDir(kubeBundles) // a host without pods has none
 	for _, e := range entries {
@@ -73,7 +73,8 @@ func firstOf(id string) int {
 	return 0
 }
 
-// Inspect implements container.Runner. The name may also be a Container.Home. A seat counts as a container that does not run.
+// Inspect implements container.Runner. The name may also be a Container.Home. A container that has only a placeholder
+// process counts as not running.
 func (manager) Inspect(_ context.Context, name string) (container.Container, error) {
 	found := tasks(func(t task) bool {
 		return t.Says("container-name") != "" && slices.Contains([]string{t.id, t.Says("sandbox-uid") + "." + t.Says("container-name"), string(t.Dir())}, name)
@@ -93,7 +94,7 @@ func (manager) Inspect(_ context.Context, name string) (container.Container, err
 	return c, nil
 }
 
-// container returns the task with its pod, and without its process.
+// container describes the task and its pod. It leaves Pid and Monitor unset.
 func (t task) container() container.Container {
 	c := container.Container{
 		Manager: workload.Kube, ID: t.id, Name: t.Says("container-name"), Runtime: "runc", Bundle: filepath.Join(kubeBundles, t.id),
@@ -115,7 +116,7 @@ const emptyDirs = "kubernetes.io~empty-dir"
 
 func podDirOf(home string) string { return filepath.Dir(filepath.Dir(home)) }
 
-// PodContainers returns the running containers of a container's pod, with itself, by name.
+// PodContainers returns the running containers of c's pod, including c, sorted by name.
 func PodContainers(c container.Container) (all []container.Container) {
 	for _, t := range tasks(func(t task) bool { return t.Says("sandbox-uid") == c.Pod.UID && t.Says("container-name") != "" }) {
 		if group, err := cgroup.Of(strconv.Itoa(t.pid)); t.pid != 0 && err == nil {
@@ -126,11 +127,12 @@ func PodContainers(c container.Container) (all []container.Container) {
 	return all
 }
 
-// The kubelet writes a pod's etc-hosts before it starts any of its containers, and gives up if it cannot (makeHostsMount in
-// pkg/kubelet/kubelet_pods.go). So the bar is a directory in its place. It has a note for each container that must not start.
+// blocksMu guards the directories that block starts. The kubelet writes a pod's file etc-hosts before it starts any of
+// the pod's containers, and gives up if it cannot (makeHostsMount in pkg/kubelet/kubelet_pods.go). So drover puts a
+// directory in its place, with one file for each container that must not start.
 var blocksMu sync.Mutex
 
-// BlockNote returns the file that exists while a container of a pod is barred.
+// BlockNote returns the file that exists while the starts of a pod's container are blocked.
 func BlockNote(c container.Container) string {
 	return filepath.Join(blockPath(c.Home), c.Name+".barred")
 }
@@ -147,7 +149,8 @@ func (manager) BlockStarts(c container.Container) error {
 	return errors.Join(durable.Write(BlockNote(c), nil), durable.Sync(blockPath(c.Home)))
 }
 
-// Rearm implements container.Runner for a Container.Home. It lets a replacement pod start its containers as usual.
+// Rearm implements container.Runner, but takes a Container.Home in place of an id. The pod's block is lifted with that
+// of its last container. A replacement pod starts its containers as usual from then on.
 func (manager) Rearm(_ context.Context, home string) (string, error) {
 	blocksMu.Lock()
 	defer blocksMu.Unlock()
@@ -180,7 +183,7 @@ func (manager) Remove(_ context.Context, c container.Container, _ criushim.Dir) 
 	return errors.Join(os.MkdirAll(c.Home, 0o700), durable.Write(filepath.Join(c.Home, placeholder.Gone), nil), durable.Sync(c.Home))
 }
 
-// Disarm implements container.Runner. The kubelet has no policy to change: Bar does it all.
+// Disarm implements container.Runner. The kubelet has no policy to change: BlockStarts does it all.
 func (manager) Disarm(context.Context, string) error { return nil }
 
 // Start implements container.Runner. The kubelet does that by itself.

@@ -19,9 +19,9 @@ import (
 	"drover/worker/internal/container/containerd"
 )
 
-// containerd appends the output of a pod's container to N.log, where N counts its restarts, and the kubelet renames that when
-// it is full. `kubectl logs` shows only that file. Its lines go with the container's records, and the last ones with the
-// images.
+// containerd appends the output of a pod's container to N.log, where N counts its restarts, and the kubelet renames
+// that when it is full. `kubectl logs` shows only that file. Its lines go with the container's records, and the last
+// ones with CRIU's images.
 
 // mostLog is how many bytes of a log move at once. It is the kubelet's default size.
 const mostLog = 10 << 20

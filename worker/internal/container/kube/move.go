@@ -85,7 +85,8 @@ func measurePodDirs(ctx context.Context, e *checks.Source) error {
 	return nil
 }
 
-// checkBinds sorts what the container has mounted of its node. drover-kube has judged the pod's volumes.
+// checkBinds adds the container's bind mounts to the report. It refuses none, because drover-kube has checked the pod's
+// volumes.
 func checkBinds(e *checks.Source) {
 	for _, m := range e.Config.Mounts {
 		if !m.IsBind() {
@@ -113,7 +114,7 @@ func checkPeers(e *checks.Source) {
 	}
 }
 
-// SystemVUsers returns the names of those of PodMates that have System V memory attached.
+// SystemVUsers returns the names of the containers among members that have System V memory attached.
 func SystemVUsers(members []container.Container) (names []string) {
 	mount, _ := cgroup.Mount() // without it no container runs
 	for _, c := range members {
@@ -149,7 +150,8 @@ func (k manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	return slices.Concat(found, checks.SameSetup("the pod", setupOf(c.Pod), inv), checks.DiskSpace(c.Store, inv.Container.LayerBytes)), nil
 }
 
-// Plan implements container.Mover. It returns the container of the replacement pod, whose seat waits.
+// Plan implements container.Mover. It returns the container of the replacement pod, whose placeholder process waits for
+// the tree.
 func (manager) Plan(_ context.Context, inv workerapi.Inventory) (container.Container, error) {
 	_, name := inv.Spec.PodContainer()
 	t, err := waitingPlaceholder(inv.Spec.Pod.Next, name)
@@ -165,6 +167,7 @@ func (manager) Plan(_ context.Context, inv workerapi.Inventory) (container.Conta
 	return c, err
 }
 
+// waitingPlaceholder returns the named container of the replacement pod with that UID, if it still waits for its tree.
 func waitingPlaceholder(uid, name string) (task, error) {
 	found := tasks(func(t task) bool { return t.Says("sandbox-uid") == uid && t.Says("container-name") == name })
 	if len(found) == 0 || found[0].pid == 0 || !found[0].Dir().HasPlaceholder(found[0].id) || !found[0].Dir().Waits() {

@@ -110,7 +110,7 @@ func unpackLayer(ctx context.Context, blob io.Reader, want digest.Digest, root s
 	return nil
 }
 
-// manifest returns that of the image with the tag, for this host's platform.
+// manifest returns the manifest of the image with the tag, for this host's platform.
 func (l *layout) manifest(ctx context.Context, tag string) (m v1.Manifest, err error) {
 	r, err := l.open(v1.ImageIndexFile)
 	if err != nil {

@@ -21,8 +21,8 @@ const (
 	opaque   = ".wh..wh..opq" // all in its directory
 )
 
-// layer is one that is being applied. Links on the way to a name are followed as the tree will, within the root. The
-// name itself is never followed.
+// layer is an image layer that is being applied. Links on the way to a name are followed as the tree will, within the
+// root. The name itself is never followed.
 type layer struct {
 	root int
 	left *Limits
@@ -110,7 +110,7 @@ func (l *layer) open(dir string) (fd int, err error) {
 	return fd, err
 }
 
-// directory opens one, and makes it if the archive has left it out.
+// directory opens a directory of the root, and makes it if the archive has left it out.
 func (l *layer) directory(name string) (int, error) {
 	fd, err := l.open(name)
 	if !errors.Is(err, unix.ENOENT) || name == "." {

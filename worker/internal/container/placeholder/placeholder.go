@@ -1,13 +1,14 @@
 // Package placeholder lets containerd's shim manage a restored tree.
 //
 // The shim learns a container's pid when `runc create` returns, and waits for that pid ever after. So runc creates the
-// container as usual. Its first process, the seat, is never started, and CRIU restores the tree at the seat's pid.
+// container as usual. Its first process, the placeholder, is never started, and CRIU restores the tree at the
+// placeholder's pid.
 //
-// A container that is to get a tree names drover's Runtime, and a Dir in its Annotation. While that directory exists, the
-// calls of runc go to Main. Afterwards two short scripts pass them to runc, so the container does not need drover.
+// A container that is to get a tree names drover's Runtime, and a Dir in its Annotation. While that directory exists,
+// the calls of runc go to Main. Afterwards two short scripts pass them to runc, so the container does not need drover.
 //
-// This file is the worker's side, wrapper.go takes the place of runc, and usher.go is the parent of the seat and of CRIU.
-// pod.go has what differs for a pod, and sitter.go answers the probes of a pod that is leaving.
+// This file is the worker's side, wrapper.go takes the place of runc, and subreaper.go is the parent of the placeholder
+// and of CRIU. pod.go has what differs for a pod, and probe_responder.go answers the probes of a pod that is leaving.
 package placeholder
 
 import (
@@ -33,7 +34,7 @@ const (
 	Runtime = "io.containerd.drover.v2"
 	// Annotation has the path of a container's Dir.
 	Annotation = "drover.seat"
-	// Name is the name under which drover's program is the wrapper.
+	// Name is the argv[0] under which drover's executable acts as the wrapper of runc.
 	Name = "drover-seat"
 )
 
@@ -86,17 +87,17 @@ func (d Dir) file(name string) string { return filepath.Join(string(d), name) }
 // Files of a Dir.
 const (
 	ticketFile = "ticket"    // the first create takes it
-	lockFile   = "usher"     // the usher holds its lock
+	lockFile   = "usher"     // the subreaper holds its lock
 	placeFile  = "seat.json" // a place
 	runsFile   = "runs"      // runc knows the tree
 	logFile    = "usher.log"
 )
 
-// place is what the usher knows of its container.
+// place has the pids and paths of a container with a placeholder. The subreaper writes it.
 type place struct {
 	Subreaper int    `json:"Usher"`
-	Pid       int    // of the placeholder
-	State     string // runc's directory for it
+	Pid       int    `json:"Pid"`   // of the placeholder
+	State     string `json:"State"` // runc's directory for the container
 }
 
 func (d Dir) place() (p place, err error) {
@@ -104,7 +105,7 @@ func (d Dir) place() (p place, err error) {
 	return p, err
 }
 
-// Prepare lets one start of the container make a seat.
+// Prepare installs drover's runtime, and allows one start of the container, which creates the placeholder.
 func (d Dir) Prepare() error {
 	own, err := os.Executable()
 	if err == nil {
@@ -116,13 +117,13 @@ func (d Dir) Prepare() error {
 	return errs.WrapAs(errs.Failed, err, "set up drover's runtime for docker")
 }
 
-// Pid returns the pid of the seat, and so of the tree.
+// Pid returns the pid of the placeholder, which the root of the restored tree takes over.
 func (d Dir) Pid() (int, error) {
 	p, err := d.place()
 	return p.Pid, err
 }
 
-// subreaperLives reports whether the usher lives.
+// subreaperLives reports whether the subreaper still holds its lock.
 func (d Dir) subreaperLives() bool {
 	lock, err := os.Open(d.file(lockFile))
 	if err != nil {
@@ -132,7 +133,7 @@ func (d Dir) subreaperLives() bool {
 	return errors.Is(unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }
 
-// Await waits until the usher has ended, if there is one.
+// Await waits until the subreaper has ended, if there is one.
 func (d Dir) Await(ctx context.Context) error {
 	if !wait.Until(ctx, 5*time.Millisecond, func() bool { return !d.subreaperLives() }) {
 		return errs.New(errs.Timeout, "the process that waits for the container's tree has not ended").WithNext("see who has %s open", d.file(lockFile))
@@ -140,8 +141,8 @@ func (d Dir) Await(ctx context.Context) error {
 	return nil
 }
 
-// Settle makes sure that runc knows a released tree, even if the usher has died before it could see to that. It does
-// nothing if the directory is gone.
+// Settle makes sure that runc's state names the restored tree, even if the subreaper has died before it could write
+// that. It does nothing if the directory is gone.
 func (d Dir) Settle(ctx context.Context) error {
 	if err := d.Await(ctx); err != nil || d.runs() {
 		return err

@@ -26,9 +26,9 @@ import (
 	"drover/worker/internal/container/probes"
 )
 
-// The kubelet creates a replacement pod before a worker knows of its move, so the wrapper makes each container's Dir itself,
-// in the kubelet's directory for the pod. The usher waits until the worker calls, and answers the probes meanwhile. The
-// script workload.PodRuntime calls the wrapper until the pod has Arrived.
+// The kubelet creates a replacement pod before a worker knows of its move, so the wrapper makes each container's Dir
+// itself, in the kubelet's directory for the pod. The subreaper waits until the worker calls, and answers the probes
+// meanwhile. The script workload.PodRuntime calls the wrapper until the pod has Arrived.
 
 const (
 	// asPod is the first argument of the wrapper of a pod's containers.
@@ -44,13 +44,13 @@ type Bundle struct {
 	Mounts      []struct{ Destination, Source string }
 }
 
-// ReadBundle reads the one in a directory.
+// ReadBundle reads the config.json of the bundle in a directory.
 func ReadBundle(dir string) (b Bundle, err error) {
 	err = readJSON(filepath.Join(dir, "config.json"), &b)
 	return b, err
 }
 
-// Says returns what containerd has noted, such as "sandbox-uid".
+// Says returns one of containerd's CRI annotations, such as "sandbox-uid".
 func (b Bundle) Says(what string) string { return b.Annotations["io.kubernetes.cri."+what] }
 
 // Source returns what is mounted at a path, or "".
@@ -63,7 +63,8 @@ func (b Bundle) Source(destination string) string {
 	return ""
 }
 
-// Dir returns the container's, or "" unless the kubelet gives it its /etc/hosts.
+// Dir returns the container's Dir. It is derived from the source of /etc/hosts, and is "" unless the kubelet provides
+// that file.
 func (b Bundle) Dir() Dir {
 	uid, name := workload.SplitPodContainer(b.Says("sandbox-uid") + "." + b.Says("container-name"))
 	pod, is := strings.CutSuffix(b.Source("/etc/hosts"), "/etc-hosts")
@@ -73,7 +74,7 @@ func (b Bundle) Dir() Dir {
 	return Dir(filepath.Join(pod, "drover", name))
 }
 
-// role is what the usher of a pod's container has to do.
+// role is what the subreaper of a pod's container has to do.
 type role struct {
 	ID     string // of the container
 	Shim   int
@@ -89,13 +90,14 @@ func (d Dir) role() (r role, is bool) {
 // IsReplacement reports whether the wrapper has made the Dir, for a container of a replacement pod.
 func (d Dir) IsReplacement() bool { return unix.Access(d.file(roleFile), unix.F_OK) == nil }
 
-// HasPlaceholder reports whether the container with that id was created as a seat, and has not got its tree.
+// HasPlaceholder reports whether the container with that id was created with a placeholder process, and has not got its
+// tree.
 func (d Dir) HasPlaceholder(id string) bool {
 	r, is := d.role()
 	return is && r.ID == id && !d.runs()
 }
 
-// Waits reports whether the seat can still get a tree.
+// Waits reports whether a restored tree can still replace the placeholder.
 func (d Dir) Waits() bool { return d.subreaperLives() }
 
 // answerPod is Dir.answer for any container of a replacement pod.
@@ -127,7 +129,8 @@ func answerPod(c call) (done bool, err error) {
 	return d.answer(c)
 }
 
-// create makes the Dir of a container that is being created. That works once.
+// create makes the Dir of a container that is being created. A second attempt fails, because it could start a second
+// copy of the program.
 func (d Dir) create(b Bundle, id string) error {
 	var all workload.Replacement
 	if d == "" || json.Unmarshal([]byte(b.Annotations[workload.PodAnnotation]), &all) != nil || len(all.Seats) == 0 {
@@ -158,7 +161,7 @@ func (c call) fakeExec(p workload.Probes) error {
 	return os.WriteFile(c.flag("--pid-file"), []byte(strconv.Itoa(cmd.Process.Pid)), 0o600)
 }
 
-// call wakes an usher that waits.
+// call wakes the subreaper that waits in servePod.
 func (d Dir) call() error {
 	p, err := d.place()
 	if err != nil || !d.subreaperLives() {
@@ -167,7 +170,7 @@ func (d Dir) call() error {
 	return unix.Kill(p.Subreaper, unix.SIGUSR1)
 }
 
-// Connect calls the usher of a pod's container, and returns its connection, as criushim.Dir.Await does.
+// Connect wakes the subreaper of a pod's container, and returns its connection, as criushim.Dir.Await does.
 func (d Dir) Connect(ctx context.Context) (*net.UnixConn, criushim.Request, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -184,7 +187,8 @@ func (d Dir) Admit() error {
 	return errors.Join(durable.Write(filepath.Join(pod, Arrived), nil), durable.Sync(pod), durable.Sync(filepath.Dir(pod)))
 }
 
-// servePod is the usher of a pod's container.
+// servePod is the subreaper's work for a pod's container. It creates the placeholder, and answers the kubelet's probes
+// until it is woken. Then it has the tree restored, or lets an init container exit with code 0.
 func (d Dir) servePod(ctx context.Context, c call, r role) error {
 	called := make(chan os.Signal, 1)
 	signal.Notify(called, unix.SIGUSR1)

@@ -16,21 +16,22 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// A failed liveness probe would have the kubelet kill a held source, and with it the way back. So a process of its own, the
-// sitter, answers the probes while the tree stands still. It outlasts the worker.
+// If a liveness probe failed while a pod is frozen on its source, the kubelet would kill the container, and the move
+// could no longer be rolled back. So a separate process, the probe responder, answers the probes while the tree is
+// frozen or traced. It keeps running if the worker dies.
 
-// asProbeResponder is the first argument of a sitter.
+// asProbeResponder is the first argument that makes Main run a probe responder.
 const asProbeResponder = "sitter"
 
-// ProbeResponder says whose probes a sitter answers.
+// ProbeResponder describes the container whose probes are to be answered.
 type ProbeResponder struct {
 	Pid    int
 	Cgroup string
-	While  string // the sitter ends when this file or the tree is gone
+	While  string // the responder ends when this file or the tree is gone
 	Probes workload.Probes
 }
 
-// Start starts the sitter, unless there is one.
+// Start starts the responder's process, which exits at once if the container already has one.
 func (s ProbeResponder) Start() error {
 	if len(s.Probes.Ports) == 0 { // the kubelet does not count an exec that a frozen cgroup refuses
 		return nil
@@ -48,6 +49,7 @@ func (s ProbeResponder) Start() error {
 	return nil
 }
 
+// runProbeResponder is the main function of the responder. arg is a ProbeResponder in JSON. It returns the exit code.
 func runProbeResponder(arg string) int {
 	var s ProbeResponder
 	if json.Unmarshal([]byte(arg), &s) != nil {

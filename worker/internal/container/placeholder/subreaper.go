@@ -25,12 +25,15 @@ import (
 	"drover/worker/internal/container/criushim"
 )
 
-// The usher is a subreaper, so the shim does not see the seat die. When it exits, its children fall to the shim: the
-// tree, or a dead process with the seat's pid. Its standard streams are the container's, and it writes nothing to them.
+// The subreaper (PR_SET_CHILD_SUBREAPER) is a process between containerd's shim and the placeholder. It reaps the
+// placeholder, so the shim does not see that die. When the subreaper exits, the shim inherits its children: the
+// restored tree, or else a dead process with the placeholder's pid. Its standard streams are the container's, and it
+// writes nothing to them.
 
-// Its further descriptors.
+// The subreaper inherits a pipe to the wrapper as readyFD, and the locked lockFile as lockFD.
 const readyFD, lockFD = 3, 4
 
+// runSubreaper is the main function of the subreaper. It returns the exit code.
 func runSubreaper(d Dir, c call) int {
 	unix.CloseOnExec(readyFD)
 	unix.CloseOnExec(lockFD)
@@ -49,7 +52,7 @@ func runSubreaper(d Dir, c call) int {
 	return 0
 }
 
-// tellReady tells the wrapper whether the container has a seat, and returns why not.
+// tellReady tells the wrapper whether the placeholder was created. It returns err, joined with any error of its own.
 func tellReady(err error) error {
 	said := ""
 	if err != nil {
@@ -59,7 +62,7 @@ func tellReady(err error) error {
 	return errors.Join(err, json.NewEncoder(ready).Encode(said), ready.Close())
 }
 
-// serveContainer is the usher of a container whose worker waits for it.
+// serveContainer is the subreaper's work for a docker container, whose worker already waits in criushim.Dir.Await.
 func (d Dir) serveContainer(ctx context.Context, c call) error {
 	var conn *net.UnixConn
 	p, err := d.makePlaceholder(c)
@@ -96,11 +99,12 @@ func (d Dir) makePlaceholder(c call) (p place, err error) {
 	return p, writeJSON(d.file(placeFile), p)
 }
 
-// replacePlaceholder starts the CRIU that the keeper drives, and gives runc the tree once it is released.
+// replacePlaceholder starts CRIU, under the control of the workload's keeper, to restore the tree at the placeholder's
+// pid. Once the tree runs, it updates runc's state. If the restore fails, the shim sees a container that was killed.
 func (d Dir) replacePlaceholder(ctx context.Context, p place, conn *net.UnixConn) error {
 	defer conn.Close()
 	var mu sync.Mutex
-	taken := true // the seat has its pid, dead or alive
+	taken := true // the placeholder has its pid, dead or alive
 	locked := func(f func()) func() {
 		return func() {
 			mu.Lock()
@@ -136,8 +140,9 @@ func reap(child int) {
 	}
 }
 
-// tellRunc changes runc's private files, which know a container by its pid and start time, and as only created while it
-// has a fifo. They are alike from runc 1.1 to 1.5.
+// tellRunc makes runc take the restored tree for the running container. runc identifies a container by its pid and
+// start time in state.json, and counts it as not yet started while exec.fifo exists. These private files are alike from
+// runc 1.1 to 1.5.
 func (d Dir) tellRunc(p place) error {
 	file := filepath.Join(p.State, "state.json")
 	var state map[string]json.RawMessage

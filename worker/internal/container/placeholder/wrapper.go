@@ -35,7 +35,7 @@ func (c call) flag(name string) string {
 	return ""
 }
 
-// id returns the container that it is about, or "".
+// id returns the container id among the arguments, or "".
 func (c call) id() string {
 	const length = 64
 	if i := slices.IndexFunc(c, func(arg string) bool { return len(arg) == length && strings.Trim(arg, "0123456789abcdef") == "" }); i >= 0 {
@@ -44,10 +44,10 @@ func (c call) id() string {
 	return ""
 }
 
-// runc returns the program that the wrapper stands for.
+// runc returns the name or path of the real runc.
 func runc() string { return cmp.Or(os.Getenv("DROVER_RUNC"), "runc") }
 
-// fail tells the shim why, which reports the last error in runc's log.
+// fail appends an error to runc's log, from which the shim reports it, and returns the exit code.
 func (c call) fail(why error) int {
 	log, err := os.OpenFile(c.flag("--log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -59,7 +59,7 @@ func (c call) fail(why error) int {
 	return 1
 }
 
-// asSubreaper is the first argument of an usher.
+// asSubreaper is the first argument that makes Main run a subreaper.
 const asSubreaper = "usher"
 
 // Main takes the place of runc for a container whose Dir exists. args are that directory and runc's arguments. It returns
@@ -95,7 +95,7 @@ var (
 	errSecondCopy = errors.New("this container is moving here, and a start would make a second copy")
 )
 
-// answer carries out a call, or prepares for runc to do so.
+// answer handles one call of runc. If done is false, the caller then passes the call on to the real runc.
 func (d Dir) answer(c call) (done bool, err error) {
 	switch c.verb() {
 	case "create":
@@ -105,7 +105,7 @@ func (d Dir) answer(c call) (done bool, err error) {
 			err = errNoTree
 		}
 		return true, err
-	case "exec": // runc would run it beside the seat
+	case "exec": // runc would run it beside the placeholder
 		if err = d.Await(context.Background()); err == nil && !d.runs() && unix.Access(string(d), unix.F_OK) == nil {
 			err = errNoTree
 		}
@@ -115,7 +115,7 @@ func (d Dir) answer(c call) (done bool, err error) {
 	return false, err
 }
 
-// startSubreaper returns once the container has a seat.
+// startSubreaper starts the subreaper, and returns once that has created the placeholder.
 func (d Dir) startSubreaper(c call) error {
 	if err := os.Remove(d.file(ticketFile)); err != nil {
 		return errSecondCopy
@@ -150,11 +150,11 @@ func (d Dir) startSubreaper(c call) error {
 	return nil
 }
 
-// cancelRestore ends a restore that is under way. If the usher has died, it lets the shim see the container end.
+// cancelRestore ends a restore that is under way. If the subreaper has died, it lets the shim see the container end.
 func (d Dir) cancelRestore() error {
 	p, err := d.place()
 	if err != nil {
-		return nil //nolint:nilerr // there has never been a seat
+		return nil //nolint:nilerr // there has never been a placeholder
 	}
 	if d.subreaperLives() {
 		_ = unix.Kill(p.Subreaper, unix.SIGTERM) // it may have ended

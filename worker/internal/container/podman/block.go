@@ -11,7 +11,9 @@ import (
 	"drover/worker/internal/container/startguard"
 )
 
-// BlockStarts implements container.Runner.
+// BlockStarts implements container.Runner. podman has no option to refuse a start. But each start first removes the
+// previous conmon's files, so BlockStarts replaces one of them with a directory that is not empty. The directory survives
+// a reboot, and is removed with the container.
 func (manager) BlockStarts(c container.Container) error {
 	dir := c.BlockPath()
 	if !container.IsDir(c.BlockPath()) {
@@ -25,7 +27,7 @@ func (manager) BlockStarts(c container.Container) error {
 	return errors.Join(startguard.ExplainBlock(dir), durable.Sync(c.Bundle))
 }
 
-// unblock undoes Bar. podman could not clean up after a container that has ended meanwhile, and does that now.
+// unblock undoes BlockStarts. podman could not clean up after a container that has ended meanwhile, and does that now.
 func (p manager) unblock(ctx context.Context, c container.Container) error {
 	if !container.IsDir(c.BlockPath()) {
 		return nil

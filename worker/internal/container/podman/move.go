@@ -61,7 +61,7 @@ func (p manager) Export(ctx context.Context, c container.Container, dir criushim
 	return r, cmp.Or(err, startguard.StillDisarmed(policy))
 }
 
-// export gets a container's records by a checkpoint that the stand-in leaves empty. policy is the restart policy that
+// export gets a container's records by a checkpoint that the CRIU shim leaves empty. policy is the restart policy that
 // they have, or "" if the container is disarmed or has none.
 func (p manager) export(ctx context.Context, c container.Container, dir criushim.Dir) (r container.Records, policy string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, podmanTime)
@@ -201,7 +201,7 @@ func (p manager) Import(ctx context.Context, c container.Container, r container.
 	if err := errors.Join(p.labelVolumes(ctx, c, r), p.makeSecrets(ctx, r), writeRecords(archive, r.Files)); err != nil {
 		return nil, err
 	}
-	// It outlives this worker, as the hold does. It ends when the stand-in does.
+	// The command must survive this worker, as the restore does. It ends when the CRIU shim does.
 	cmd := p.command(context.WithoutCancel(ctx), dir, "container", "restore", "--ignore-rootfs", "--ignore-volumes", "--import="+archive)
 	group, err := inUnit(cmd, c.Unit)
 	if err != nil {
@@ -297,7 +297,7 @@ func (p manager) Remove(ctx context.Context, c container.Container, dir criushim
 		return err
 	}
 	if err := p.ask(ctx, nil, "container", "rm", "--force", "--ignore", "--time=0", c.ID); err != nil {
-		if _, still := p.Inspect(ctx, c.ID); !container.IsMissing(still) { // it complains of the bar or a dead monitor, and removes it
+		if _, still := p.Inspect(ctx, c.ID); !container.IsMissing(still) { // it complains of the block or a dead monitor, and removes it
 			return err
 		}
 	}
@@ -313,8 +313,8 @@ func (p manager) Remove(ctx context.Context, c container.Container, dir criushim
 	return p.removeSecrets(ctx, c)
 }
 
-// monitorStreams finds them at the container's monitor, which has made them in this order. The first process may have closed
-// its own.
+// monitorStreams finds the pipes of a container's stdin, stdout and stderr among the descriptors of conmon, which has
+// made them in this order. The container's first process may have closed its own ends.
 func monitorStreams(c container.Container) (s container.Streams, err error) {
 	first, err := proc.Stat(c.Pid)
 	if err != nil {

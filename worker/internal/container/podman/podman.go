@@ -46,8 +46,8 @@ const healthNote = "drover-health-interval"
 // podmanTime bounds a command that moves no image. It may have to wait for the lock of another container's cut-over.
 const podmanTime = time.Minute
 
-// command prepares a command of podman. With a dir it finds the stand-in. It gets none of systemd's variables, by which
-// it would leave a container's monitor in the worker's service.
+// command prepares a podman command. A dir that is not empty goes first in PATH, so that the runtime finds the CRIU
+// shim. The command gets none of systemd's variables, because podman would then leave conmon in the worker's cgroup.
 func (manager) command(ctx context.Context, dir criushim.Dir, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "podman", args...)
 	cmd.Env = []string{"PATH=" + strings.TrimPrefix(string(dir)+":"+os.Getenv("PATH"), ":"), "HOME=" + cmp.Or(os.Getenv("HOME"), "/root")}

@@ -20,9 +20,9 @@ import (
 	"drover/worker/internal/container"
 )
 
-// podman copies a mounted secret into the container's bundle when it makes the container, and looks up one in a variable
-// at each start. So the target needs a secret of that name. It gets the source's if it has none, and keeps its own
-// otherwise; the container's copy comes along either way.
+// podman copies a mounted secret into the container's bundle when it makes the container, and looks up a secret that is
+// passed in an environment variable at each start. So the target needs a secret of that name. It gets the source's if
+// it has none, and keeps its own otherwise; the container's copy comes along either way.
 
 // secretUse is what podman's descriptions of a container say of its secrets.
 type secretUse struct {
@@ -30,7 +30,8 @@ type secretUse struct {
 	CreateCommand []string
 }
 
-// names returns the names of the container's secrets. An option of the container's own command may add a false one.
+// names returns the names of the container's secrets. It may list too many, if the program in the container has a
+// --secret option too.
 func (u secretUse) names() (all []string) {
 	for _, s := range u.Secrets {
 		all = append(all, s.Name)
@@ -86,13 +87,14 @@ func (p manager) secretsOf(ctx context.Context, c container.Container, u secretU
 	return all, nil
 }
 
-// secretSum tells whether two hosts have the same secret. It is of the text that podman shows of it.
+// secretSum returns a digest by which two hosts compare a secret. Invalid UTF-8 is replaced first, as it is in podman's
+// output.
 func secretSum(id string, content []byte) string {
 	sum := sha256.Sum256([]byte(id + string([]rune(string(content)))))
 	return hex.EncodeToString(sum[:16])
 }
 
-// secrets lists those of the container.
+// secrets adds the digests of the container's secrets to the report.
 func (e *examination) secrets(ctx context.Context) error {
 	all, err := e.secretsOf(ctx, e.Container, e.is.Config.secretUse)
 	if len(all) > 0 {
@@ -104,7 +106,8 @@ func (e *examination) secrets(ctx context.Context) error {
 	return err
 }
 
-// compareSecrets returns the secrets of an incoming container that this host lacks, and those of which it has another.
+// compareSecrets returns the secrets of an incoming container that this host lacks, and those that have other content
+// here.
 func (p manager) compareSecrets(ctx context.Context, c *workerapi.Container) (lacking, other []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Secrets)) {
 		if !container.IsSecretName(name) {
@@ -156,7 +159,8 @@ func (p manager) makeSecrets(ctx context.Context, r container.Records) error {
 	return nil
 }
 
-// keepSecrets gives an imported container the copies that it had. The files keep their owners and modes.
+// keepSecrets gives a newly created container the mounted secrets that it had on the source. The files keep their
+// owners and modes.
 func keepSecrets(c container.Container, cfg container.Config, r container.Records) (err error) {
 	for _, m := range cfg.Mounts {
 		if m.IsBind() && strings.Contains(m.Source, c.ID) {

@@ -17,7 +17,7 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// examination is one look at a container on its source.
+// examination is the state of one call of Examine.
 type examination struct {
 	manager
 	checks.Source
@@ -40,7 +40,7 @@ func (p manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	return e.Run(ctx, e.process, e.setup, e.neighbours, e.volumes, e.secrets, e.networks)
 }
 
-// check judges the options that the container was made with.
+// check refuses the options of the container that a move cannot keep.
 func (i podmanContainer) check() (found container.Findings) {
 	action, log := i.Config.HealthcheckOnFailureAction, i.HostConfig.LogConfig
 	found = checks.Apply(i.Name, []checks.Rule{
@@ -74,7 +74,7 @@ func (i podmanContainer) check() (found container.Findings) {
 	return found
 }
 
-// process looks at the container's first process and its monitor.
+// process checks the container's first process and its monitor.
 func (e *examination) process(context.Context) error {
 	first, err := proc.Stat(e.Container.Pid)
 	if err != nil {
@@ -108,7 +108,7 @@ func (e *examination) unit() {
 	}
 }
 
-// setup looks at podman itself, and weighs the image and the writable layer.
+// setup checks podman itself, and measures the image and the writable layer.
 func (e *examination) setup(ctx context.Context) error {
 	info, err := e.info(ctx)
 	if err != nil {

@@ -49,7 +49,7 @@ func (i podmanInfo) setup() map[string]string {
 	}
 }
 
-// unfit says why this podman can move no container of that runtime.
+// unfit returns the reasons, if any, why this host's podman cannot move containers that use the runtime.
 func (i podmanInfo) unfit(ctx context.Context, runtime string) (found container.Findings) {
 	var major, minor int
 	if _, _ = fmt.Sscanf(i.Version.Version, "%d.%d", &major, &minor); major < 5 || major == 5 && minor < 4 {
@@ -112,7 +112,8 @@ func (n podmanNetwork) check() container.Findings {
 	return checks.NetworkIsLocal(n.Name, n.Driver, n.Bridge, n.Options.Mode == "unmanaged")
 }
 
-// differences compares a network with the source's. They refuse a container that is tied to other workloads.
+// differences compares a network with the source's. A difference refuses a container that is tied to other workloads,
+// and is only a warning otherwise.
 func (n podmanNetwork) differences(inv workerapi.Inventory, info podmanInfo) (found container.Findings) {
 	say := found.Note
 	if slices.ContainsFunc(inv.Findings, func(f workerapi.Finding) bool { return f.Check == workerapi.CheckSet }) {
@@ -157,7 +158,7 @@ func (p manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	return found, nil
 }
 
-// checkNames refuses a container whose id, name or named volumes are another one's here.
+// checkNames refuses a container whose id, name or named volumes are in use on this host.
 func (p manager) checkNames(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found container.Findings, err error) {
 	c := inv.Container
 	for _, name := range []string{c.ID, c.Name} {

@@ -134,7 +134,7 @@ type buffered struct {
 
 func (c buffered) Read(b []byte) (int, error) { return c.in.Read(b) }
 
-// certificate returns one that nobody trusts. The kubelet does not check it.
+// certificate returns a TLS certificate that nobody trusts. The kubelet does not check it.
 var certificate = sync.OnceValues(func() (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -17,7 +17,8 @@ const blockText = "drover moves this container, and keeps it from being started 
 // ExplainBlock writes a README for the host's administrator into a directory that blocks starts.
 func ExplainBlock(dir string) error { return WriteNote(dir, "README", blockText) }
 
-// BlockFile puts a directory in the place of a file.
+// BlockFile atomically puts a directory in the place of a file, so that writing the file fails. The file stays under
+// another name, because a running container may have it mounted.
 func BlockFile(path string) error {
 	aside := path + container.AsideSuffix
 	if container.IsDir(path) {
@@ -33,7 +34,7 @@ func BlockFile(path string) error {
 	return errors.Join(err, durable.Sync(filepath.Dir(path)))
 }
 
-// UnblockFile undoes barWith.
+// UnblockFile undoes BlockFile, also one that a crash has interrupted.
 func UnblockFile(path string) error {
 	aside := path + container.AsideSuffix
 	if info, err := os.Lstat(aside); err == nil && !info.IsDir() && container.IsDir(path) {

@@ -14,9 +14,9 @@ import (
 	"drover/worker/internal/container"
 )
 
-// A bar goes with its container, so `docker compose down` and `up` would start a second copy on the old volumes. While a
-// container may run on another host, its compose files are therefore retired: they get a suffix. A directory beside each
-// names the containers that are away, and the file returns with the last of them.
+// What blocks starts is removed with its container, so `docker compose down` and `up` would start a second copy on the
+// old volumes. While a container may run on another host, its compose files are therefore retired: they get a suffix. A
+// directory beside each names the containers that are away, and the file returns with the last of them.
 
 // RetireDefinitions retires the container's compose files.
 func RetireDefinitions(c container.Container) (err error) {
@@ -56,7 +56,7 @@ func RestoreDefinitions(c container.Container) error {
 	return nil
 }
 
-// CurrentPath returns where a file of the host is now.
+// CurrentPath returns the path of a file, with the suffix container.Retired if the file is retired.
 func CurrentPath(path string) string {
 	if !container.Exists(path) && container.Exists(path+container.Retired) {
 		return path + container.Retired

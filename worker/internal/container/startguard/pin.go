@@ -14,7 +14,8 @@ import (
 	"drover/worker/internal/container"
 )
 
-// pinRulesText bars a container at each boot, before its manager or anybody else can start it (tmpfiles.d(5)).
+// pinRulesText blocks a container's starts at each boot, before its manager or anybody else can start it
+// (tmpfiles.d(5)).
 const pinRulesText = `# drover keeps restore points of this container. If this host goes down, it may be recovered on another one, so after a
 # boot it starts here only when the cluster has confirmed that. drover start WORKLOAD asks for it.
 # If drover is gone, remove this file and the directory that it names.
@@ -25,7 +26,7 @@ f! %[2]s 0600 - - - see %[3]s
 
 func pinFile(id string) string { return "/etc/tmpfiles.d/drover-" + id + ".conf" }
 
-// Pin keeps a container from being started after the host's next boot, until Manager.Rearm.
+// Pin keeps a container from being started after the host's next boot, until container.Runner.Rearm.
 func Pin(c container.Container) error {
 	if HasPin(c.ID) {
 		return nil

@@ -22,12 +22,13 @@ import (
 // PolicyNote is the name of the note that has the restart policy of a disarmed container.
 const PolicyNote = "drover-restart-policy"
 
-// WriteNote returns when one of them is on the disk.
+// WriteNote durably writes a note: a small file in a manager's directory for a container, which says what Rearm has to
+// do. The manager removes it with the container.
 func WriteNote(dir, name, text string) error {
 	return durable.Write(filepath.Join(dir, name), []byte(text))
 }
 
-// ReadNote returns its text, "" if there is none.
+// ReadNote returns the text of a note, or "" if there is none.
 func ReadNote(dir, name string) (string, error) {
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -36,7 +37,8 @@ func ReadNote(dir, name string) (string, error) {
 	return string(b), err
 }
 
-// RestorePolicy sets the restart policy that is noted in a directory, and returns what Rearm does.
+// RestorePolicy calls set with the restart policy in dir's PolicyNote, and removes the note. It returns the policy that
+// now applies: "always", "on-failure" or "no".
 func RestorePolicy(dir string, stoppedByUser bool, set func(policy string) error) (string, error) {
 	policy, err := ReadNote(dir, PolicyNote)
 	if err != nil || policy == "" {

@@ -56,7 +56,7 @@ func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 	return a, err
 }
 
-// attributesOfOpen returns those of an open file, whatever has its name by now.
+// attributesOfOpen returns the attributes of an open file, whatever has its name by now.
 func attributesOfOpen(f *os.File, st *unix.Stat_t) (*Attributes, error) {
 	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
 	var err error

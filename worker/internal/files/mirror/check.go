@@ -78,7 +78,7 @@ func inParallel(ctx context.Context, n int, do func(i int) error) error {
 
 const mostParallel = 16
 
-// Check checks one piece. One that the Inventory no longer has is in order.
+// Check checks one piece. A piece that the Inventory no longer has passes.
 func (c Checker) Check(p Piece) error {
 	it := c.Inventory.items[p.item]
 	if it == nil {
@@ -227,7 +227,7 @@ func (c Checker) names(it *item) error {
 	return nil
 }
 
-// segments checks those of a file that which returns.
+// segments checks the segments of a file that the function which selects.
 func (c Checker) segments(it *item, which func(*atrest.File) ([]int64, error)) error {
 	flags, each := 0, func(int64, []byte) error { return nil }
 	switch c.Reading {

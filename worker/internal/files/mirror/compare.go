@@ -31,7 +31,7 @@ type comparer struct {
 	budget   int // further digests allowed; negative if some were dropped
 	longest  File
 	again    bool // the file will be looked at again
-	sharedFD bool // the file is a filelock.File that is borrowed
+	sharedFD bool // the file is read through a descriptor that is shared with the tree (filelock.File)
 	waiting  int  // buffers that have a piece
 
 	names     int // that were looked at
@@ -40,7 +40,7 @@ type comparer struct {
 	listening time.Duration
 }
 
-// piece is one chunk being looked at.
+// piece is one chunk being compared.
 type piece struct {
 	number int64
 	from   int // the part of the chunk that has data, on block boundaries but for the file's end

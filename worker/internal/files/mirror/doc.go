@@ -11,7 +11,7 @@
 //
 // Content is tracked by inode, so a renamed or hard-linked file is not sent again. Holes stay holes. Owners, modes,
 // times, extended attributes (including ACLs, capabilities and labels), fifos and device nodes are copied; sockets are
-// not. Setting an entry's attributes is called dressing it.
+// not.
 //
 // A file on which the tree has a write lease is read through the tree's own descriptor (leased.go).
 //
@@ -20,9 +20,9 @@
 // An encrypted copy can have an Inventory, which follows what Apply does and later shows whether the copy is still that
 // (inventory.go, check.go). Unpack makes a plain copy of an encrypted one.
 //
-// A source needs 16 bytes of memory per 4 KiB of data, up to MostMemory and what Look.Lend grants; files beyond that
-// are sent whole when they change. It also needs a few hundred bytes per name and a few 1 MiB buffers. Apply needs one
-// such buffer.
+// A source needs 16 bytes of memory per 4 KiB of data, up to MostMemory and what PassOptions.Lend grants; files beyond
+// that are sent whole when they change. It also needs a few hundred bytes per name and a few 1 MiB buffers. Apply needs
+// one such buffer.
 //
 // Start with source.go and apply.go; record.go defines the stream. Before the first pass, ask.go and tell.go find the
 // files that the target already has.

@@ -35,8 +35,8 @@ func (v *volume) entry(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// shut makes a directory of the copy private until its content is complete and it is dressed. Its new owner, mode or
-// ACL may exclude users who could enter it before.
+// shut makes a directory of the copy private until its content is complete and its attributes are set. Its new owner,
+// mode or ACL may exclude users who could enter it before.
 func (v *volume) shut(path string) error {
 	return v.say(record{Do: doSetAttributes, Path: path, Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}})
 }
@@ -69,13 +69,13 @@ func (v *volume) top(e *entry) error {
 	return v.shut(".")
 }
 
-// directory dresses a directory after all that is in it, so that its times stay.
+// directory sets a directory's attributes after all its entries are written, so that its times stay.
 func (v *volume) directory(e *entry) error {
 	n, now := v.names[e.path], e.statKey()
 	if n.statKey == now && !v.stirred[e.path] && (v.opts.When == Again || !n.young) {
 		return nil
 	}
-	n.statKey = statKey{} // if it is away just now, the next pass dresses it
+	n.statKey = statKey{} // if it is away just now, the next pass sets its attributes
 	a, err := v.attributes(e)
 	if err != nil {
 		return vanished(err)

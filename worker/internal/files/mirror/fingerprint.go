@@ -142,7 +142,7 @@ func (f *fingerprint) content(ctx context.Context, e *entry) error {
 
 var zeros [block]byte
 
-// Size returns how much room the files of a directory take, holes not counted.
+// Size returns how much disk space the files of a directory take, holes not counted.
 func Size(ctx context.Context, v Volume) (bytes int64, err error) {
 	all, err := scan(ctx, v.Dir, v.Skip)
 	met := map[inode]bool{}

@@ -37,7 +37,7 @@ type item struct {
 	in      map[string]*item // of a directory
 	leads   string           // a link's target or a node's device
 	attrSum [16]byte         // digest of the owner, the mode and the extended attributes
-	dated   bool             // it was not changed since it was dressed
+	dated   bool             // it was not changed since its attributes were set
 	mtime   int64            // in seconds: some file systems keep no more
 	size    int64
 	sums    atrest.Sums
@@ -63,7 +63,7 @@ func (it *item) path() string {
 	return it.names[0].path()
 }
 
-// NewInventory returns that of an empty directory.
+// NewInventory returns the inventory of an empty directory.
 func NewInventory() *Inventory {
 	top := &item{number: topItem, kind: unix.S_IFDIR, in: map[string]*item{}}
 	return &Inventory{items: map[uint64]*item{topItem: top}, last: topItem, touched: map[*item]struct{}{}, resummed: map[Piece]struct{}{}}

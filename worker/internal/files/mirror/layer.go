@@ -18,7 +18,7 @@ const Layer = "layer"
 // host.
 var layerMarks = []string{"trusted.overlay.opaque", "trusted.overlay.redirect", "trusted.overlay.metacopy"}
 
-// addMarks adds them to a record that dresses something.
+// addMarks adds overlayfs's own extended attributes to a record that sets attributes.
 func (v *volume) addMarks(r record) error {
 	s, err := inParent(v.dir, r.Path, 0)
 	if err != nil {
@@ -68,7 +68,7 @@ func renameMarks(a *Attributes, inLayer bool) {
 	}
 }
 
-// dropMarks removes them, before something is dressed anew.
+// dropMarks removes overlayfs's own extended attributes, before an entry's attributes are set again.
 func dropMarks(s spot) error {
 	for _, name := range layerMarks {
 		if err := unix.Lremovexattr(s.path(), name); err != nil && !errors.Is(err, unix.ENODATA) {

@@ -11,7 +11,7 @@ func AttributesAt(dir int, name string, st *unix.Stat_t) (*Attributes, error) {
 	return attributesOf(spot{dir, name}, st)
 }
 
-// DressAt gives the attributes to a name in an open directory.
+// DressAt sets the attributes on a name in an open directory.
 func (a *Attributes) DressAt(dir int, name string) error { return a.setOn(spot{dir, name}) }
 
 // Extent returns the next range of whole blocks of a file that is no hole, for atrest.File.Extent.

@@ -111,7 +111,8 @@ func TestAttributesAreCarried(t *testing.T) {
 	p.equal("changed attributes")
 }
 
-// TestACopyIsNobodyElsesUntilAllIsThere: its own directory is dressed last, and closed again if the tree goes on.
+// TestACopyIsNobodyElsesUntilAllIsThere: its own directory gets its attributes last, and closed again if the tree goes
+// on.
 func TestACopyIsNobodyElsesUntilAllIsThere(t *testing.T) {
 	p := dirPair(t)
 	p.sh("echo 1 > file; chmod 755 .; chown 33 .")

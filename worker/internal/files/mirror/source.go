@@ -325,7 +325,8 @@ func (v *volume) sweep() {
 	}
 }
 
-// growth is how many digests are borrowed for what programs write while the files are read: those of a GiB.
+// growth is the number of digests for which memory is reserved in case programs write while the files are read: enough
+// for one GiB.
 const growth = 1 << 30 / block
 
 // reserveMemory finds out how many digests may be kept once all files have been read.

@@ -39,7 +39,7 @@ type Kept struct {
 type Carrier struct {
 	// OwnRoot says that the tree's root is copied anyway.
 	OwnRoot bool
-	// FromInside is engine.Options.Seated.
+	// FromInside says that the tree is restored into a sandbox that systemd has made; see engine.Options.FromInside.
 	FromInside bool
 
 	tree     Tree

@@ -89,7 +89,7 @@ func (p *Plan) write(s store) error {
 	return os.Rename(s.path(partFile), s.path(planFile))
 }
 
-// names returns those of the plan's copies.
+// names returns the file names of the plan's copies.
 func (p *Plan) names() map[string]bool {
 	names := map[string]bool{}
 	for _, c := range p.Named {

@@ -25,7 +25,7 @@ import (
 // Memory is the directory of shm_open(3) and sem_open(3).
 const Memory = "/dev/shm"
 
-// places are the directories, in the order of their numbers from files.Loose on.
+// places are the directories, in the order of their numbers from files.HostShm on.
 var places = []string{Memory, "/tmp"}
 
 // ID identifies a file on its host.

@@ -19,7 +19,8 @@ import (
 // Staging is where a workload's files arrive: beside their final names, in directories that only root can enter.
 type Staging struct {
 	Workload string
-	// Root is that of a drill's likeness of this host, whose files give way. It is "" for the host itself.
+	// Root is the root directory of a drill's private view of this host, in which existing files may be replaced. It is
+	// "" for the host itself.
 	Root string
 }
 
@@ -112,7 +113,7 @@ func (s Staging) Put(f File) error {
 	return errs.WrapAs(errs.Failed, err, "give the tree its %s", f.Path)
 }
 
-// Aside is the advice for a file that has the name of a tree's.
+// Aside returns the advice for a file of this host that has the same name as a file of an incoming tree.
 func Aside(file string) string {
 	return "choose another host; or, if no program there needs it, rename it: mv -n " + workload.ShellWord(file) + " " + workload.ShellWord(file+".old")
 }

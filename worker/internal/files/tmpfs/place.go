@@ -26,7 +26,7 @@ type Place struct {
 // Path returns the mount point of tmpfs n.
 func Path(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }
 
-// Open opens tmpfs n. If fresh is set it first creates it, with spare room that Limit later removes.
+// Open opens tmpfs n. If fresh is set it first creates it, with spare space that Limit later removes.
 func (p Place) Open(n int, k Kind, fresh bool) (dir *os.File, err error) {
 	options, ok := known(k.Options)
 	if !ok || n < 0 || n >= Most || strings.ContainsRune(k.Source, 0) {

@@ -30,20 +30,21 @@ func MemberOf(s workload.Spec, id migration.ID) Member {
 	return m
 }
 
-// Common is what a member of a set knows of those with which it has volumes in common. Their volumes are treated as
-// those of one workload: the outermost sets aside what the target has, and each file is sent by the innermost. Of
-// several members with the same directory, the first by name does both.
+// Common describes the volumes that a workload has in common with other members of its set, which move together with
+// it. Their volumes are treated as those of one workload: the outermost sets aside what the target has, and each file
+// is sent by the innermost. Of several members with the same directory, the first by name does both.
 //
-// Paths are compared as text, so that both hosts come to the same result. A nil Company has nothing in common.
+// Paths are compared as text, so that both hosts come to the same result. A nil Common has nothing in common.
 type Common struct {
 	Set    migration.ID `json:"set"` // the least of the set's migrations
 	Own    Member       `json:"own"`
 	Others []Member     `json:"mates"`
-	// Ready says that the target has made the outermost of its directories, and all in them.
+	// Ready says that the target has made the outermost of the workload's directories, and the other members'
+	// directories in them.
 	Ready bool `json:"ready,omitempty"`
 }
 
-// NewCommon returns own's company among the other members of its set, or nil.
+// NewCommon returns what own has in common with the other members of its set, or nil if their volumes do not overlap.
 func NewCommon(own Member, others []Member) *Common {
 	c := &Common{Set: own.Migration, Own: own}
 	for _, m := range others {
@@ -70,17 +71,17 @@ func (c *Common) any(is func(member, dir string) bool) bool {
 	})
 }
 
-// Shares reports whether a mate has a directory, one in it or one around it.
+// Shares reports whether another member has dir as a volume, or a directory in it or above it.
 func (c *Common) Shares(dir string) bool {
 	return c.any(func(_, theirs string) bool { return Nested(theirs, filepath.Clean(dir)) })
 }
 
-// SentByOther reports whether a mate sends the files of a directory.
+// SentByOther reports whether another member sends the files of a directory.
 func (c *Common) SentByOther(dir string) bool {
 	return c.any(func(member, theirs string) bool { return theirs == filepath.Clean(dir) && member < c.Own.Name })
 }
 
-// Awaits reports whether a mate makes a directory on the target.
+// Awaits reports whether another member makes a directory on the target.
 func (c *Common) Awaits(dir string) bool {
 	dir = filepath.Clean(dir)
 	return c.SentByOther(dir) || c.any(func(_, theirs string) bool { return theirs != dir && mounts.Below(theirs, dir) })
@@ -101,7 +102,7 @@ func (c *Common) Inside(dir string) (paths []string) {
 	return paths
 }
 
-// Has reports whether a workload is a mate, and still in that move.
+// Has reports whether a workload is one of the other members, and still in that move.
 func (c *Common) Has(name string, id migration.ID) bool {
 	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool { return m.Name == name && m.Migration == id })
 }

@@ -15,8 +15,8 @@ type Cold struct {
 	// Grace is how long the program may take to stop, 0 for the default. Told says that it has got the order.
 	Grace time.Duration `json:"grace_ns,omitempty"`
 	Told  bool          `json:"told,omitempty"`
-	// Deaf says that it has no handler for its stop signal, and was spared only for being pid 1. SIGKILL took the place of
-	// that signal.
+	// Deaf says that the program has no handler for its stop signal, and was spared only for being pid 1. SIGKILL took
+	// the place of that signal.
 	Deaf bool `json:"deaf,omitempty"`
 
 	// Blocked are the ports that the target's barrier closes, and Probed those that the program is to listen on. They differ

@@ -25,9 +25,9 @@ type Between struct {
 	Probation bool `json:"probation,omitempty"`
 	// Delay is how long the restart policy waits after End.
 	Delay time.Duration `json:"delay_ns,omitempty"`
-	// StartDue says that the service manager has yet to be told to start it.
+	// StartDue says that the service manager has yet to be told to start the service.
 	StartDue bool `json:"start_due,omitempty"`
-	// Asks says that it is to start once the record confirms this host as its owner.
+	// Asks says that the workload is to start once the cluster's record confirms this host as its owner.
 	Asks bool `json:"asks,omitempty"`
 	// Settled is the last boot at which it was decided whether to start it.
 	Settled string `json:"settled,omitempty"`

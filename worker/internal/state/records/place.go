@@ -17,7 +17,7 @@ type Place struct {
 	Cgroup string `json:"cgroup,omitempty"` // absolute
 	// Foreign says that the cgroup is an adopted tree's own, which drover did not make and does not remove.
 	Foreign bool `json:"foreign,omitempty"`
-	// HasPlaceholder says that the process in it only waits to give way to the arriving tree.
+	// HasPlaceholder says that the cgroup has only a placeholder process, which the arriving tree will replace.
 	HasPlaceholder bool             `json:"-"`
 	Volumes        []volumes.Volume `json:"volumes,omitempty"`
 	// CommonVolumes is set if the tree has volumes in common with others that move with it. It counts only in that migration.

@@ -18,11 +18,13 @@ type Service struct {
 	// is restored.
 	Arrives bool `json:"arrives,omitempty"`
 	New     bool `json:"new,omitempty"` // it was not disarmed before the tree came
-	// Pinned says that no boot starts it, because the workload has restore points.
+	// Pinned says that no boot starts the service, because the workload has restore points.
 	Pinned bool `json:"pinned,omitempty"`
-	// Boots says that a boot started it where it last ran under its manager. So will this host's, after the handover.
+	// Boots says that the service was enabled at boot on the host where it last ran under its manager. It is enabled
+	// here too, once this host's manager has taken the tree over.
 	Boots bool `json:"boots,omitempty"`
-	// Cold says that it is disarmed for a cold move. Enables says that Boots applies although this host has started it.
+	// Cold says that the service is disarmed for a cold move. Enables says that Boots applies although this host has
+	// started it.
 	Cold    bool `json:"cold,omitempty"`
 	Enables bool `json:"enables,omitempty"`
 	// Data are the directories that the workload had when it left.

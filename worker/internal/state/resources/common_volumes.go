@@ -20,10 +20,12 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// A member waits at most membersTimeout for its mates to make their directories, and looks every membersPoll.
+// A member of a set waits at most membersTimeout for the other members to make their directories, and checks every
+// membersPoll.
 const membersTimeout, membersPoll = time.Minute, 5 * time.Millisecond
 
-// PlanCommonVolumes adapts the planned volumes of an incoming tree to its company, which may be nil.
+// PlanCommonVolumes marks those planned volumes of an incoming tree whose directories another member of its set makes.
+// c is nil if the tree has no volumes in common with others.
 func PlanCommonVolumes(p *records.Place, c *volumes.Common) {
 	p.CommonVolumes = c
 	for i, v := range p.Volumes {
@@ -44,8 +46,8 @@ func CheckCommonVolumes(p records.Place) error {
 	return nil
 }
 
-// ReceiveCommonVolumes is ReceiveVolumes for a tree that may have a company. It returns when the mates have made their
-// directories too.
+// ReceiveCommonVolumes is ReceiveVolumes for a tree that may have volumes in common with other members of its set. It
+// returns when those members have made their directories too.
 func (h *Host) ReceiveCommonVolumes(ctx context.Context, r *records.Record, save func() error) error {
 	c := r.Place.CommonVolumes
 	if c == nil {
@@ -101,8 +103,8 @@ func (h *Host) awaitMembers(ctx context.Context, c *volumes.Common) error {
 	return nil
 }
 
-// departure is a member that has left this host, or whose arrival was undone, while a mate still had their volumes. The
-// last of the set to go cleans up for all. If one stays, so do the files.
+// departure is a member of a set that has left this host, or whose arrival was undone, while another member still had
+// their common volumes. The last of the set to go cleans up for all. If one stays, so do the files.
 type departure struct {
 	Set       migration.ID  `json:"set"`
 	Workload  string        `json:"workload"`
@@ -136,7 +138,7 @@ func (h *Host) changeDepartures(f func([]departure) ([]departure, error)) error 
 	return durable.Replace(h.departureList(), text)
 }
 
-// mayArrive refuses a member that has been here and left in the same move. It would set its mates' files aside.
+// mayArrive refuses a member that has been here and left in the same move. It would set the other members' files aside.
 func (h *Host) mayArrive(c volumes.Common) error {
 	return h.changeDepartures(func(all []departure) ([]departure, error) {
 		if slices.ContainsFunc(all, func(d departure) bool { return d.Migration == c.Own.Migration }) {
@@ -146,13 +148,14 @@ func (h *Host) mayArrive(c volumes.Common) error {
 	})
 }
 
-// leaveCommonVolumes is leaveVolumes for a tree that may have moved in a company. Idempotent.
+// leaveCommonVolumes is leaveVolumes for a tree that may have volumes in common with other members of its set.
+// Idempotent.
 func (h *Host) leaveCommonVolumes(s workload.Spec, p records.Place) error {
 	c := p.CommonVolumes
 	if c == nil || c.Own.Migration != h.Store.Get(s.Name).Migration {
 		return h.leaveVolumes(s, p)
 	}
-	h.Store.Change(s.Name, func(r *records.Record) { r.Place.CommonVolumes = readied(*c, false) }) // first: a mate that is not seen below must not go on
+	h.Store.Change(s.Name, func(r *records.Record) { r.Place.CommonVolumes = readied(*c, false) }) // first: a member that is missed below must not go on
 	own, d := records.Place{Made: p.Made}, departure{c.Set, s.Name, c.Own.Migration, records.Place{Made: p.Made}}
 	for _, v := range p.Volumes {
 		if !v.Shared && c.Shares(v.Host) {

@@ -90,7 +90,8 @@ func overlay(dir string, lower ...string) (at string, err error) {
 	if err := errors.Join(err, os.MkdirAll(at, 0o755), os.MkdirAll(upper, 0o755), os.MkdirAll(work, 0o755)); err != nil {
 		return "", err
 	}
-	// Options have a page of room, which the paths of an image's layers can exceed. Those of descriptors are short.
+	// Mount options must fit into one page, which the paths of an image's layers can exceed. Paths of descriptors are
+	// short.
 	var short []string
 	for _, path := range lower {
 		f, err := os.OpenFile(path, unix.O_PATH|unix.O_DIRECTORY, 0)

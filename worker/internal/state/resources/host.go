@@ -39,7 +39,8 @@ type Host struct {
 	Router *routed.Router // nil if the host has no cluster networks
 	// Hidden are the worker's directories, whose mounts trees do not see.
 	Hidden []string
-	// Peers groups this Host with those of the worker's drills. Drill says that it is one of those.
+	// Peers groups the worker's own Host with the Hosts of its drills (trial restores). Drill says that this Host is a
+	// drill's.
 	Peers *Peers
 	Drill bool
 	// DrillLog is the FailedLog of the workload that is drilled, which outlasts the drill's directories.
@@ -59,7 +60,7 @@ type Host struct {
 	Barriers  inflight.Barriers
 
 	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
-	departures sync.Mutex // guards the list of members that have left their company
+	departures sync.Mutex // guards the list of set members that have left their common volumes
 }
 
 // NetNSDir returns the directory of the workloads' network namespaces.

@@ -53,8 +53,8 @@ func (h *Host) makeMountPoints(s workload.Spec, p *records.Place) error {
 	return nil
 }
 
-// removeMountPoints removes the directories that were made for the workload's volumes, if they are empty and nobody
-// else's.
+// removeMountPoints removes the directories that were made for the workload's volumes, if they are empty and no other
+// workload uses them.
 func (h *Host) removeMountPoints(s workload.Spec, p records.Place) error {
 	if len(p.Points) == 0 {
 		return nil
@@ -119,7 +119,7 @@ func (n *Peers) Join(h *records.Store) {
 	n.all = append(n.all, h)
 }
 
-// Leave removes them again.
+// Leave removes the workloads of a store.
 func (n *Peers) Leave(h *records.Store) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -82,7 +82,8 @@ const (
 	MoveAway               // it moved: also remove volumes that drover created or received
 )
 
-// TearDown kills a tree and then removes its host resources. own, which may be nil, removes its driver's. Idempotent.
+// TearDown kills a tree and then removes its host resources. own, which may be nil, removes what the tree's driver has
+// added. Idempotent.
 func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, fate Fate, own func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, EndTime)
 	defer cancel()
@@ -135,8 +136,8 @@ func (h *Host) LetGo(ctx context.Context, p records.Place) error {
 	return nil
 }
 
-// RemoveMade removes the directories that drover has made in the host's file system, if they are empty and nobody
-// else's.
+// RemoveMade removes the directories that drover has made in the host's file system, if they are empty and no other
+// workload uses them.
 func (h *Host) RemoveMade(name string, p records.Place) {
 	for _, dir := range slices.Backward(p.Made) {
 		if !h.mountsAt(name, dir) {

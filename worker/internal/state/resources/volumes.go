@@ -82,7 +82,8 @@ func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 	return nil
 }
 
-// Awaited returns the place from which to plan an incoming workload's. files are those of its volumes that are single files.
+// Awaited returns the place to pass to Plan as the earlier one of an incoming workload. files are the workload's
+// volumes that are single files.
 func Awaited(files []string) (p records.Place) {
 	for _, file := range files {
 		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: file}, File: true})
@@ -190,7 +191,7 @@ func leaveVolume(p records.Place, v volumes.Volume) error {
 		return volumes.RemoveAll(v.Staged)
 	case v.Brought:
 		return v.PutBack()
-	case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name a stranger
+	case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name an unrelated process
 		return v.RemoveFamily()
 	case slices.Contains(p.Made, v.Host):
 		return volumes.RemoveAll(v.Host)

@@ -94,7 +94,7 @@ func reap() (int, error) {
 	}
 }
 
-// fork makes this process a reaper, and starts the command's.
+// fork makes this process a reaper, and starts the command as its child.
 func (p plan) fork() (pid int, err error) {
 	if err := errors.Join(
 		unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), // the tree can see this process, which has the host's root

@@ -60,7 +60,7 @@ func (s *Set) Start(ctx, life context.Context, t Tree, req workerapi.ExecRequest
 	return client, nil
 }
 
-// admit starts a session's processes, unless its workload is barred.
+// admit starts a session's processes, unless commands are blocked for its workload.
 func (s *Set) admit(one *session) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

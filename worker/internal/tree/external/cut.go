@@ -33,9 +33,9 @@ type Policy struct {
 	// may be restored on this host, with its TCP connections.
 	Leaves  bool
 	Address netip.Addr
-	// OwnNetwork says that its network comes along.
+	// OwnNetwork says that the tree has a network namespace, which moves with it.
 	OwnNetwork bool
-	// NAT is set if that network is behind its host's, and connections may be reset.
+	// NAT is set if the tree's network is behind its host's NAT, and connections may be reset.
 	NAT NAT
 }
 
@@ -132,10 +132,10 @@ func cutPairs(images string, all []image.End, p Policy) (others []image.End, err
 	return others, image.Cut(images, paired)
 }
 
-// Connections are those that Cut has taken out of a dump.
+// Connections are the connections that Cut has taken out of a dump.
 type Connections []end
 
-// Read returns them from its images.
+// Read returns the connections that Cut has taken out of the dump in the directory images.
 func Read(images string) (all Connections, err error) {
 	f, err := os.Open(filepath.Join(images, cutImage))
 	if err == nil {
@@ -148,7 +148,7 @@ func Read(images string) (all Connections, err error) {
 	return all, nil
 }
 
-// TCP returns those that are TCP connections.
+// TCP returns only the TCP connections.
 func (all Connections) TCP() (tcp []image.Connection) {
 	for _, e := range all {
 		if e.Transport == image.TCP {

@@ -26,7 +26,8 @@ type Service struct {
 	Optional bool
 }
 
-// Services lists them. The log is none of them: see engine.Outlet, and package pid1.
+// Services lists the host's services that drover knows. Log sockets are not among them: the engine reconnects those
+// (see also package pid1).
 var Services = []Service{
 	{
 		Name: "SSSD", Unit: "sssd", Caches: []string{"/var/lib/sss/mc/"},

@@ -24,7 +24,7 @@ type Arrived struct {
 	queues map[uint32][][]byte // by inode
 }
 
-// Load reads that from a tree's images.
+// Load reads a tree's Unix connections, and their queued data, from its images.
 func Load(images string) (a Arrived, err error) {
 	if a.Ends, err = Read(images); err == nil && len(a.Ends) > 0 {
 		a.queues, err = image.Queues(images)
@@ -35,8 +35,8 @@ func Load(images string) (a Arrived, err error) {
 // Sockets are the new ends of connections, by the inodes of the old ones.
 type Sockets map[uint32]*os.File
 
-// Connect makes the connections of a set in its network. None of its trees may be restored before, because
-// their abstract names must be free. Each tree's restore closes its own ends (Sockets.Lend).
+// Connect makes the connections of a set in its network. None of its trees may be restored before, because their
+// abstract names must be free. Each tree's restore closes its own ends (Sockets.Pass).
 func Connect(trees []Arrived) (made Sockets, err error) {
 	ends, queues := map[uint32]End{}, map[uint32][][]byte{}
 	for _, t := range trees {

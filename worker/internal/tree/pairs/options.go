@@ -24,7 +24,7 @@ var kept = []int{
 // forced names the options that set a buffer's size beyond the host's limit. The kernel doubles their value.
 var forced = map[int]int{unix.SO_SNDBUF: unix.SO_SNDBUFFORCE, unix.SO_RCVBUF: unix.SO_RCVBUFFORCE}
 
-// option returns the value of an option, which is at most room bytes long.
+// option returns the value of an option, which is at most capacity bytes long.
 func option(fd, name, capacity int) ([]byte, error) {
 	value, size := make([]byte, capacity), uint32(capacity)
 	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, uintptr(name), uintptr(unsafe.Pointer(&value[0])), uintptr(unsafe.Pointer(&size)), 0)

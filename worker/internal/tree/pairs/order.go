@@ -42,7 +42,7 @@ func (o *Order) AwaitAccepted(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, acceptTime)
 	defer cancel()
 	wait.Until(ctx, time.Millisecond, func() bool {
-		now, _ := list(o.netns) // the look at the frozen trees decides
+		now, _ := list(o.netns) // the inspection of the frozen trees decides
 		return !slices.ContainsFunc(o.noted, func(w waiting) bool { return len(now[w.listener].Waiting) > 0 })
 	})
 }

@@ -5,5 +5,5 @@
 // service manager can be the parent.
 //
 // Inside, the tree has the pids that it always had. Everybody outside sees others, and the number in a pid file would
-// lead them to a stranger. So those files get the host's pids.
+// lead them to an unrelated process. So those files get the host's pids.
 package pidns

@@ -30,11 +30,11 @@ const (
 	largest = 4096 // bytes of a pid file
 	// A search for pid files is part of the pause. It ends so deep below a volume, or after so many entries or directories.
 	deepest, mostEntries, mostDirectories = 4, 4000, 100
-	// rereads is the one whose server reads it again, and stops if it finds another pid.
+	// rereads is the pid file whose server reads it again, and stops if it finds another pid.
 	rereads = "postmaster.pid"
 )
 
-// names matches those of pid files. The content alone would not do: a file of data may begin with the same number.
+// names matches the names of pid files. The content alone would not do: a file of data may begin with the same number.
 var names = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)(^|[-_.])pid(file|\.txt)?$|.\.pid\.|^\.s\.PGSQL\.\d+\.lock$|^mongod\.lock$`)
 })
@@ -70,7 +70,7 @@ func search(volumes []string) (found, read []string) {
 	return slices.Compact(slices.Sorted(slices.Values(found))), read
 }
 
-// entries reads some entries of a directory. One large directory leaves room for the others.
+// entries reads some entries of a directory. One large directory must not use up the budget of the others.
 func entries(dir string, left int) (_ []os.DirEntry, ok bool) {
 	d, err := os.OpenFile(dir, unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {

@@ -20,8 +20,9 @@ type follower struct {
 	order
 	volumes int              // inotify, for Files and Directories: whoever writes there does it for the tree
 	paths   map[int32]string // what its watches are for
-	written map[string]bool  // the paths of its events since the last look
-	// run is a fanotify for the tree's mounts of /run. Strangers keep their pid files there too, but use other mounts.
+	written map[string]bool  // the paths of its events since the last check
+	// run is a fanotify for the tree's mounts of /run. Other programs keep their pid files there too, but use other
+	// mounts.
 	run int
 	buf []byte
 }

@@ -14,13 +14,13 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// Some services repeat their pid to systemd at each reload, as MAINPID= of sd_notify(3). systemd believes root, and would
-// then supervise and stop a stranger. So the tree finds a socket of the init in the place of systemd's, and the init passes
-// the messages on with the host's pids.
+// Some services repeat their pid to systemd at each reload, as MAINPID= of sd_notify(3). systemd believes root, and
+// would then supervise and stop an unrelated process. So the tree finds a socket of the init in the place of systemd's,
+// and the init passes the messages on with the host's pids.
 
 const notifySocket = "/run/systemd/notify"
 
-// listenForNotes makes that socket at a path.
+// listenForNotes makes the init's notification socket at a path.
 func listenForNotes(path string) (*os.File, error) {
 	_ = os.Remove(path) // of an earlier tree
 	dir, err := os.Open(filepath.Dir(path))

@@ -16,7 +16,7 @@ const (
 	someFor = 5 * time.Second
 )
 
-// Ports judges whether a program that is starting listens as its last tree did.
+// Ports checks whether a program that is starting listens as its last tree did.
 type Ports struct {
 	all, fixed []workerapi.Listener
 	since      time.Time // it has listened on some fixed port, or has run without any

@@ -199,7 +199,7 @@ func (l *listener) catchUpLocked() {
 	}
 }
 
-// countLostLocked counts the events for which the ring had no room, and those of these kinds for which the kernel did
+// countLostLocked counts the events that did not fit into the ring, and those of these kinds for which the kernel did
 // not run the program.
 func (l *listener) countLostLocked(kinds ...int32) (lost uint64, err error) {
 	if err := l.overflows.Lookup(uint32(0), &lost); err != nil {

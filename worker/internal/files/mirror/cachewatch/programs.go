@@ -78,7 +78,8 @@ var ofFileSystem = map[int64][]tracepoint{
 // assembler writes programs for the running kernel, whose BTF gives the offsets of fields.
 type assembler struct{ *kerneltypes.Types }
 
-// program returns one that puts an event into ring if the file is in files. If the ring is full it counts up lost.
+// program returns a BPF program that puts an event into ring if the file is in files. If the ring is full it counts up
+// lost.
 func (a *assembler) program(t tracepoint, files, ring, lost *ebpf.Map) asm.Instructions {
 	const argument, inode = asm.R6, asm.R7
 	findInode := asm.Instructions{asm.Mov.Reg(asm.R0, argument)}
