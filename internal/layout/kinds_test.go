@@ -5,31 +5,78 @@ import (
 	"go/token"
 	"go/types"
 	"regexp"
+	"slices"
 	"testing"
 )
 
-// kindTest matches the ways to ask what kind a workload is.
-var kindTest = regexp.MustCompile(`[!=]= workload\.(Run|Adopt|Podman)$|\.IsContainer\(\)$|\.Place\.Container$|\.Find\.(Unit|Container) [!=]= `)
+// knowKinds lists the code that may ask what kind a workload is.
+var knowKinds = []string{
+	"internal/model/workload", // it validates a spec, and derives the traits
+	"worker/internal/driver",  // they are the kinds
+}
+
+// knowManagers lists the code that may ask which manager a container has.
+var knowManagers = append([]string{
+	"worker/internal/container",    // they are the managers
+	"worker/container/released.go", // their released API
+	"cmd/drover-kube",              // it has only pods
+}, knowKinds...)
+
+var (
+	// kindTest matches the ways to ask what kind a workload is.
+	kindTest = regexp.MustCompile(`[!=]= workload\.(Run|Adopt)$|\.IsContainer\(\)$|\.Imported$|\.Place\.Container$|\.Find\.(Unit|Container) [!=]= `)
+	// managerTest matches the ways to ask whether a container is docker's, podman's or a pod's.
+	managerTest = regexp.MustCompile(`[!=]= (workload\.(Docker|Podman|Kube)|"(docker|podman|kube)")$|\.Pod [!=]= nil$|\.PodContainer\(\)$`)
+	// managerName matches the name of a manager, and the import of its package.
+	managerName = regexp.MustCompile(`^workload\.(Docker|Podman|Kube)$|^"drover/worker/internal/container/(docker|dockerapi|podman|kube)"$`)
+	// containerTest matches the trait that only says "is a container", also through a variable with the usual names.
+	containerTest = regexp.MustCompile(`(\.Traits\(\)|^t|\btraits)\.Container$`)
+)
 
 func TestOnlyDriversAskForAWorkloadsKind(t *testing.T) {
-	may := []string{
-		"internal/model/workload", // it validates a spec, and derives the traits
-		"worker/internal/driver",  // they are the kinds, and the managers that those need
+	for _, found := range matching(t, kindTest, knowKinds) {
+		t.Errorf("%s: ask for a trait, or give the drivers a method", found)
 	}
-	eachNode(t, may, func(at token.Position, n ast.Node) {
+}
+
+func TestNoGeneralCodeAsksForAContainersManager(t *testing.T) {
+	// These tell the user who has started a process that is no workload. They name a manager, and do not branch on it.
+	mayName := append(slices.Clone(knowManagers), "worker/internal/host/unmanaged", "worker/internal/supervisor/known.go")
+	for _, found := range slices.Concat(matching(t, managerTest, knowManagers), matching(t, managerName, mayName)) {
+		t.Errorf("%s: ask for a trait, or add what differs to container.Manager", found)
+	}
+}
+
+func TestFewerThanFivePlacesAskWhetherAWorkloadIsAContainer(t *testing.T) {
+	if found := matching(t, containerTest, knowManagers); len(found) >= 5 {
+		t.Errorf("ask for the trait that names the reason in one of these: %q", found)
+	}
+}
+
+// matching returns the places and texts of the product's expressions that match a pattern. A case of a switch counts as a
+// comparison.
+func matching(t *testing.T, pattern *regexp.Regexp, except []string) (found []string) {
+	t.Helper()
+	eachNode(t, except, func(at token.Position, n ast.Node) {
 		var asked []ast.Expr
 		switch n := n.(type) {
 		case *ast.BinaryExpr, *ast.CallExpr, *ast.SelectorExpr:
 			asked = []ast.Expr{n.(ast.Expr)}
+		case *ast.ImportSpec:
+			asked = []ast.Expr{n.Path}
 		case *ast.CaseClause:
 			for _, value := range n.List {
 				asked = append(asked, &ast.BinaryExpr{X: ast.NewIdent("kind"), Op: token.EQL, Y: value})
 			}
 		}
 		for _, e := range asked {
-			if text := types.ExprString(e); kindTest.MatchString(text) {
-				t.Errorf("%s has %s: ask for a trait, or give the drivers a method", at, text)
+			if b, ok := e.(*ast.BinaryExpr); ok && (b.Op == token.LAND || b.Op == token.LOR) {
+				continue // its operands are visited, and would count twice
+			}
+			if text := types.ExprString(e); pattern.MatchString(text) {
+				found = append(found, at.String()+" has "+text)
 			}
 		}
 	})
+	return found
 }
