@@ -25,7 +25,7 @@ var readProcThemselves = []string{
 	"internal/linux/proc",
 	"engine/internal/vmflags",                       // it writes smaps, from the bytes of maps
 	"engine/criu/accounts.go",                       // it hands smaps to CRIU unparsed
-	"worker/internal/doctor/crowds.go",              // it takes the size of the directory fd
+	"worker/internal/doctor/volumes/crowds.go",      // it takes the size of the directory fd
 	"worker/internal/session/sessiontest/engine.go", // it names a descriptor of its own
 }
 

@@ -18,7 +18,7 @@ var (
 	Frozen        = doctor.Frozen
 	Lacking       = doctor.Lacking
 	Listening     = doctor.Listening
-	Look          = doctor.Look
+	Look          = doctor.DumpOptions
 	Reconfigured  = doctor.Reconfigured
 	Vacant        = doctor.Vacant
 	Wants         = doctor.Wants

@@ -34,7 +34,7 @@ func (a *Agent) makeParts() error {
 	var mayMoveCold func(context.Context, workload.Status) error
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
-			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.Look, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
+			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
 			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
 			Listening: doctor.Listening, Router: a.router, Drift: a.drift,

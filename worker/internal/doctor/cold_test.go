@@ -41,6 +41,8 @@ func checksInSource(t *testing.T) []string {
 		return ok && slices.Contains(names, id.Name)
 	}
 	paths, _ := filepath.Glob("*.go")
+	topics, _ := filepath.Glob("*/*.go")
+	paths = append(paths, topics...)
 	for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 		if err != nil {
@@ -49,15 +51,15 @@ func checksInSource(t *testing.T) []string {
 		ast.Inspect(file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.CallExpr:
-				if named(n.Fun, "ok", "flag", "no", "warn", "resettable", "say", "each") && len(n.Args) > 1 {
+				if named(n.Fun, "OK", "Flag", "Refuse", "Warn", "Resettable", "say", "RefuseEach") && len(n.Args) > 1 {
 					add(n.Args[0])
 				}
 			case *ast.CompositeLit:
-				if named(n.Type, "hindrance", "Finding") && len(n.Elts) > 0 {
+				if named(n.Type, "Blocker", "Finding") && len(n.Elts) > 0 {
 					add(n.Elts[0])
 				}
 			case *ast.ValueSpec:
-				if strings.HasPrefix(n.Names[0].Name, "check") && len(n.Values) > 0 {
+				if strings.HasSuffix(strings.ToLower(n.Names[0].Name), "check") && len(n.Values) > 0 {
 					add(n.Values[0])
 				}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/compat"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/host/mounts"
 )
 
@@ -58,7 +59,7 @@ func TestAFileOfTheSameSizeIsNotTakenForTheSame(t *testing.T) {
 		inv := inspect(t, tree, adopted())
 		inv.Spec.Rootfs = root
 		got := ""
-		for _, f := range judge(t, inv) {
+		for _, f := range targetFindings(t, inv) {
 			if f.Check == "files" && strings.HasPrefix(f.Detail, path+" ") {
 				got += f.Verdict + " " + f.Detail
 			}
@@ -89,7 +90,7 @@ func TestAnOlderSourceIsNotTakenForAWrongOne(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := judge(t, first)
+	list := targetFindings(t, first)
 	f, _ := find(list, "files", workerapi.Go)
 	if no, wrong := find(list, "files", workerapi.NoGo); wrong || f.Grade != workerapi.Warning || !strings.Contains(f.Detail, "alpha or a coordinator runs an older release") ||
 		!strings.Contains(f.Detail, filepath.Join(dir, "ledger")) {
@@ -114,7 +115,7 @@ func TestWhereAFileComesFromIsTheSameUnderAllItsNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	origin := func(name string) *workerapi.Origin {
-		o, ok := originOf("/", m, filepath.Join(top, name))
+		o, ok := base.OriginOf("/", m, filepath.Join(top, name))
 		if !ok || o.Type != "tmpfs" || o.Source != "nas:/x" {
 			t.Fatalf("%s comes from %+v, %v", name, o, ok)
 		}
@@ -124,10 +125,10 @@ func TestWhereAFileComesFromIsTheSameUnderAllItsNames(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(top, "srv/a/file"), []byte("later"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if !sameFile(before, origin("inside/file"), true) {
+	if !base.SameFile(before, origin("inside/file"), true) {
 		t.Errorf("%+v and %+v are one file", before, origin("inside/file"))
 	}
-	if sameFile(before, origin("srv/b/file"), true) {
+	if base.SameFile(before, origin("srv/b/file"), true) {
 		t.Errorf("%+v and %+v are two files", before, origin("srv/b/file"))
 	}
 }

@@ -12,11 +12,12 @@ import (
 
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/volumes"
 )
 
 func init() {
 	deeds["crowd"] = func() (err error) {
-		for i := 0; i < mostOfNeighbour && err == nil; i++ {
+		for i := 0; i < volumes.MostOfNeighbour && err == nil; i++ {
 			_, err = unix.Dup(0)
 		}
 		return err

@@ -1,16 +1,27 @@
-// Package doctor checks in advance whether a tree can move. Doctor.Inspect examines it on the source and lists what a
-// target needs and what cannot be dumped. Doctor.Judge examines the target. Neither changes anything or disturbs the
-// tree.
+// Package doctor checks in advance whether a workload's process tree can move. Doctor.Inspect examines the tree on its
+// current host, the source, and returns an inventory: what a target needs, and what cannot be dumped. Doctor.Judge
+// compares an inventory with a target. Neither changes anything or disturbs the tree.
 //
-// Gathering and judging are separate. The facts about the source (type seen), the target (place) and a volume's
-// directory (volumeFacts) are plain data, and the judges (judge_*.go) are pure and table-tested. Each finding is GO,
-// possibly with a warning; GO-WITH-FLAG, for which drover sets the flag in Inventory.Options; or NO-GO, with a fix.
+// Each finding is GO, possibly with a warning; GO-WITH-FLAG, for which drover sets a CRIU option in Inventory.Options;
+// or NO-GO, with a fix. A check is no guarantee, since the tree may open another file a moment later. The restore then
+// fails while the source is still held, and the migration is rolled back.
 //
-// Some states keep CRIU from dumping a tree, but are normal for a moment. They are findings only if they last
-// (lasting*.go).
+// This package sets the order, and the checks are in one package for each topic:
 //
-// A check is no guarantee, since the tree may open another file a moment later. The restore then fails while the source
-// is still held, and the migration is rolled back.
+//	processes    namespaces, sessions, pids, users, cgroup limits
+//	descriptors  anonymous inodes, inotify, devices, terminals, file locks
+//	files        open and mapped files, programs, mounts, the root directory
+//	volumes      the directories that move with a workload
+//	sockets      TCP connections, unix sockets, pipes
+//	network      the address, ports, the network namespace
+//	ipc          shared memory, message queues, semaphores
+//	memory       how much memory the tree needs, and of which kinds
+//	services     systemd units, configuration, the host's daemons
+//	sets         workloads that must move together
+//	machine      CPU, kernel, CRIU, the worker's capabilities
 //
-// Start at doctor.go.
+// Package base has what they share. Most topics gather facts in a type Source or Target, and turn them into findings in
+// separate Check methods. To add a check, write it in its topic and call it from checks.go.
+//
+// Start with checks.go, which lists the checks.
 package doctor

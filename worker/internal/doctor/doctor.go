@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -10,13 +9,13 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/digest"
-	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/doctor/files"
+	"drover/worker/internal/doctor/machine"
+	"drover/worker/internal/doctor/network"
+	"drover/worker/internal/doctor/processes"
 	"drover/worker/internal/network/peers"
-	treeresources "drover/worker/internal/state/resources"
-	"drover/worker/internal/tree/cgroup"
-	"drover/worker/internal/tree/execs"
-	"drover/worker/internal/tree/memory"
 )
 
 // Doctor checks this host and its workloads. All fields but Peers and MayMoveCold must be set.
@@ -44,11 +43,11 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		return workerapi.Inventory{}, errs.New(errs.NotFound, "there is no workload %s on %s", name, facts.Name).WithNext("list them with `drover workloads`")
 	}
 	w := all[i]
-	if w.Pid == 0 || !alive(w.State) {
+	if w.Pid == 0 || !base.Alive(w.State) {
 		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s is %s: it has no tree to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
 	}
-	if lacksMainThread(w.Pid) { // /proc shows nothing of such a process
-		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, endedMainThread.detail).WithNext("%s", endedMainThread.fix)
+	if processes.LacksMainThread(w.Pid) { // /proc shows nothing of such a process
+		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, processes.EndedMainThread.Detail).WithNext("%s", processes.EndedMainThread.Fix)
 	}
 	inv, err := d.inspect(ctx, w, all, facts)
 	if isEnding(w.Pid) { // errors and findings then say only that parts of it were gone
@@ -59,94 +58,23 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 
 // isEnding reports whether a process has ended, or is so far with it that it has left its namespaces. The first process
 // of a pid namespace waits for all others after that.
-func isEnding(pid int) bool { return proc.Namespace(pid, "mnt") == "" && !lacksMainThread(pid) }
-
-// inspect returns the inventory of a workload that has a tree. all are this host's workloads.
-func (d Doctor) inspect(ctx context.Context, w workload.Status, all []workload.Status, facts workerapi.HostFacts) (workerapi.Inventory, error) {
-	name := w.Name
-	l, err := lookAndFind(ctx, w, all, facts)
-	if err != nil {
-		return workerapi.Inventory{}, err
-	}
-	if err := l.lasting(ctx); err != nil {
-		return workerapi.Inventory{}, err
-	}
-	l.watches()
-	l.databases(ctx, (&treeresources.Host{RunDir: d.RunDir}).Keeper(name))
-	l.inv.Started = w.Started
-	l.inv.Paused, l.inv.KeepStopped = w.State == workload.Stopped, w.KeepStopped
-	m := memory.Of(l.pids())
-	l.inv.RSS, l.inv.Distinct = m.Apart, m.Distinct
-	if l.hasOwnMounts() {
-		l.inv.RSS += tmpfs.Used(w.Pid)
-	}
-	if err := l.needs(ctx); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look at the memory of workload %s", name)
-	}
-	if err := l.contents(ctx, d.Digests); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "read the files of workload %s", name)
-	}
-	if err := l.root(ctx, w); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look at the root of workload %s", name)
-	}
-	if err := l.manager(ctx, w); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look for the service manager of workload %s", name)
-	}
-	if err := l.configuration(ctx); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look at the configuration of workload %s", name)
-	}
-	if err := l.settings(w); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look at the settings of workload %s", name)
-	}
-	if err := l.network(w); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look at the network of workload %s", name)
-	}
-	if err := l.set(ctx, cmp.Or(d.Peers, &peers.Finder{}), w, all); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look for the workloads that %s talks to", name)
-	}
-	if l.accounts(); l.container != nil {
-		l.asOnHost()
-	}
-	if err := l.sharers(w); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look who shares the memory of workload %s", name)
-	}
-	if err := l.volumes(ctx, w, all); err != nil {
-		return workerapi.Inventory{}, errs.Wrap(err, "look at the volumes of workload %s", name)
-	}
-	l.inv.ColdFindings = d.coldFindings(ctx, w, facts.Name)
-	return l.inv, nil
+func isEnding(pid int) bool {
+	return proc.Namespace(pid, "mnt") == "" && !processes.LacksMainThread(pid)
 }
 
-// volumes checks what else on this host uses the workload's volumes.
-func (l *inspection) volumes(ctx context.Context, w workload.Status, here []workload.Status) error {
-	pids, _ := cgroup.Group(w.Cgroup).Pids()
-	for _, pid := range pids {
-		l.in[pid] = true
+// inspect returns the inventory of a workload that has a tree. here lists this host's workloads.
+func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (workerapi.Inventory, error) {
+	in, err := inspectWithVolumes(ctx, w, here, facts)
+	if err == nil {
+		err = d.checkSource(ctx, in, w, here)
 	}
-	unsearched, theirs := crowded(w.Name, here)
-	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return theirs[pid] || l.belongs(pid) || execs.Has(w.Name, pid) })
 	if err != nil {
-		return err
+		return workerapi.Inventory{}, err
 	}
-	if err := l.judgeCommonVolumes(all, here); err != nil {
-		return err
-	}
-	f := &findings{host: l.inv.Host, list: l.inv.Findings}
-	judgeSourceVolumes(f, all)
-	l.singleFiles(f)
-	if len(all) > 0 && len(unsearched) > 0 {
-		f.ok("volumes", "not checked whether these workloads write to its volumes, because they have too many descriptors: %s", some(unsearched))
-	}
-	l.inv.Findings = f.list
-	for _, v := range all {
-		if v.origin != nil {
-			if l.inv.Carried == nil {
-				l.inv.Carried = map[string]workerapi.Origin{}
-			}
-			l.inv.Carried[v.dir] = *v.origin
-		}
-	}
-	return nil
+	inv := in.tree.Inventory()
+	inv.Started, inv.Paused, inv.KeepStopped = w.Started, w.State == workload.Stopped, w.KeepStopped
+	inv.ColdFindings = d.coldFindings(ctx, w, facts.Name)
+	return inv, nil
 }
 
 // Judge checks whether this host can take a tree with that inventory.
@@ -155,19 +83,14 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	if err != nil {
 		return nil, err
 	}
-	if takesRoot(inv) {
-		inv.Files = beyondRoot(inv)
+	if files.TakesRoot(inv) {
+		inv.Files = files.BeyondRoot(inv)
 	}
-	p, err := survey(ctx, inv, facts, all, d.Digests)
+	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
 	if err != nil {
 		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
 	}
-	first, err := judgeContainer(ctx, inv, facts.Name)
-	if first = append(first, d.judgeTunnel(ctx, inv, facts.Name)...); inv.Cold {
-		return append(first, judgeCold(inv, p)...), err
-	}
-	first = append(first, judgeOwnNetwork(inv, facts.Name)...)
-	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name, d.RunDir)), err
+	return d.checkTarget(ctx, inv, dst)
 }
 
 // host returns what this host says of its workloads and of itself.
@@ -180,17 +103,37 @@ func (d Doctor) host(ctx context.Context) ([]workload.Status, workerapi.HostFact
 	return all, facts, err
 }
 
-// alive reports whether a workload in that state has a tree on its host.
-func alive(s workload.State) bool {
-	return s != workload.Exited && s != workload.Lost
-}
-
-// Look inspects a tree before a dump. It returns the dump options, and the pids (in the tree's namespace) of processes
+// DumpOptions inspects a tree before a dump. It returns the dump options, and the pids (in the tree's namespace) of processes
 // stopped by a signal.
-func Look(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error) {
-	l, err := lookAt(ctx, t, spec, 0, workerapi.HostFacts{})
+func DumpOptions(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error) {
+	in, err := inspectTree(ctx, t, spec, 0, workerapi.HostFacts{})
 	if err != nil {
 		return engine.Options{}, nil, err
 	}
-	return l.inv.Options, l.inv.StoppedPids, nil
+	return in.tree.Inv.Options, in.tree.Inv.StoppedPids, nil
+}
+
+// coldFindings says whether this host could stop a workload for a cold move, and start it again after a rollback.
+func (d Doctor) coldFindings(ctx context.Context, w workload.Status, host string) []workerapi.Finding {
+	f, err := &base.Findings{Host: host}, w.Spec.MayStartAnew()
+	if d.MayMoveCold != nil {
+		err = d.MayMoveCold(ctx, w)
+	}
+	if err != nil {
+		f.Refuse(workerapi.CheckCold, errs.NextOf(err), "%s", err)
+	} else {
+		f.OK(workerapi.CheckCold, "it is stopped here and started on the target: its memory and its connections do not move")
+	}
+	return f.List
+}
+
+// Lacking lists the required capabilities that this process cannot pass to CRIU, each with the reason why it is needed.
+func Lacking() []string { return machine.Lacking() }
+
+// Listening returns the listeners in the network namespace of a process, or in the host's for pid 0.
+func Listening(pid int) []workerapi.Listener { return network.Listening(pid) }
+
+// Wants returns the programs or the root that this host needs from a tree's source, or nil if it needs none.
+func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (*workerapi.Wanted, error) {
+	return files.Wants(ctx, inv, digests)
 }

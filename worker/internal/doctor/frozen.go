@@ -1,19 +1,15 @@
 package doctor
 
 import (
-	"os"
 	"slices"
-	"strings"
-
-	"github.com/moby/sys/mountinfo"
 
 	"drover/engine"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/processes"
 )
 
 // Frozen fails if a tree that is being dumped has what CRIU dumps without an error, but does not bring back. The tree
@@ -25,66 +21,29 @@ func Frozen(spec workload.Spec, t engine.Tree, held bool) error {
 
 // frozen is Frozen on a machine whose restores can, or cannot, inject calls.
 func frozen(spec workload.Spec, t engine.Tree, held, injects bool) error {
-	l := newInspection(spec)
-	if err := l.frozenProcesses(t); err != nil || len(l.procs) == 0 { // the dump tells of a tree that is gone
+	in := newInspection(spec)
+	if err := in.processes.ListFrozen(t); err != nil || len(in.tree.Procs) == 0 { // the dump tells of a tree that is gone
 		return err
 	}
-	f := &findings{}
-	judgeStrays(f, l.seen)
-	if p, found := l.inLostSession(); found {
-		_ = p.complete() // only for its pid in the message
-		f.no(lostSession.check, lostSession.fix, "process %s %s", p.has(""), lostSession.detail)
+	f := &base.Findings{}
+	in.processes.CheckOrphans(f)
+	if p, found := processes.InLostSession(in.tree); found {
+		_ = p.Complete() // only for its pid in the message
+		f.Refuse(processes.LostSession.Check, processes.LostSession.Fix, "process %s %s", p.Has(""), processes.LostSession.Detail)
 	}
-	l.frozenSemaphores(f)
-	if held = held && l.seesSharedStorage(); held || !injects {
-		l.injects = injects
-		for i := range l.procs {
-			l.frozenLocks(&l.procs[i])
+	in.ipc.CheckFrozen(f)
+	if held = held && in.locks.MayReachOtherHosts(); held || !injects {
+		in.tree.CanInject = injects
+		for i := range in.tree.Procs {
+			in.locks.NoteFrozen(&in.tree.Procs[i])
 		}
 		if held {
-			judgeLocks(f, l.seen)
+			in.locks.CheckUnmovable(f)
 		}
-		judgeFragile(f, l.seen)
+		in.tree.CheckInjection(f)
 	}
-	if i := slices.IndexFunc(f.list, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo }); i >= 0 {
-		return errs.New(errs.Refused, "%s: %w", f.list[i].Detail, engine.ErrMoment).WithNext("%s", f.list[i].Mend)
+	if i := slices.IndexFunc(f.List, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo }); i >= 0 {
+		return errs.New(errs.Refused, "%s: %w", f.List[i].Detail, engine.ErrMoment).WithNext("%s", f.List[i].Mend)
 	}
 	return nil
-}
-
-// frozenProcesses lists the tree from its cgroup. It searches all of /proc only to confirm a suspicion, because the
-// cgroup omits zombies.
-func (l *inspection) frozenProcesses(t engine.Tree) error {
-	pids, err := cgroup.Group(t.Cgroup).Pids()
-	if err != nil {
-		return err
-	}
-	if l.procs, err = treeAmong(t.Pid, pids); err != nil || len(l.procs) == len(pids) && misplaced(l.procs) == 0 {
-		return err
-	}
-	l.strays(t)
-	l.procs, err = treeOf(t.Pid)
-	return err
-}
-
-// seesSharedStorage reports whether other hosts could see a lock of the tree.
-func (l *inspection) seesSharedStorage() bool {
-	return slices.ContainsFunc(l.spec.Volumes, func(v workload.Volume) bool { return v.Shared }) ||
-		slices.ContainsFunc(l.tableOf(&l.procs[0]), func(m *mountinfo.Info) bool { return slices.Contains(distributed, m.FSType) })
-}
-
-// frozenLocks notes a process's locks and semaphores. It opens none of its files.
-func (l *inspection) frozenLocks(p *process) {
-	p.parseStatus(proc.StatusHead(p.pid))
-	fds, _ := proc.DescriptorNames(p.pid) // a zombie has none
-	locked := len(l.locked)
-	for _, fd := range fds {
-		path, _ := os.Readlink(proc.Path(p.pid, "fd/"+fd))
-		if strings.HasPrefix(path, "/") || path == "anon_inode:[eventfd]" {
-			l.noteLocks(p, path, fdinfo(p.pid, fd))
-		}
-	}
-	if len(l.locked) > locked && !l.injects {
-		_ = proc.EachMapping(p.pid, func(m proc.Mapping) { l.noteMapped(p, m.Path) }) // it fails if the process has ended
-	}
 }

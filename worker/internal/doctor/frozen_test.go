@@ -14,6 +14,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/model/workload"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/processes"
 )
 
 func init() {
@@ -35,9 +37,9 @@ func init() {
 // inGroup gives a tree a directory that lists it and others, as its cgroup would.
 func inGroup(t *testing.T, tree engine.Tree, others ...int) engine.Tree {
 	t.Helper()
-	procs, err := treeOf(tree.Pid)
+	procs, err := base.TreeOf(tree.Pid)
 	for _, p := range procs {
-		others = append(others, p.pid)
+		others = append(others, p.Pid)
 	}
 	tree.Cgroup = t.TempDir()
 	if err := errors.Join(err, os.WriteFile(filepath.Join(tree.Cgroup, "cgroup.procs"), []byte(strings.Trim(fmt.Sprint(others), "[]")), 0o600)); err != nil {
@@ -54,7 +56,7 @@ func TestADumpFailsIfItsTreeWouldNotComeBack(t *testing.T) {
 	}{
 		"an ordinary tree":                  {deeds: "child,lock,mapped,posix lock,semaphore", held: true},
 		"a process outside the tree":        {deeds: "nothing", others: []int{os.Getpid()}, want: "would stay behind"},
-		"a lost session":                    {deeds: "orphan below a subreaper", want: lostSession.detail},
+		"a lost session":                    {deeds: "orphan below a subreaper", want: processes.LostSession.Detail},
 		"a shared lock in a move":           {deeds: "lock", shared: true, held: true, want: "other hosts see too"},
 		"a shared lock in a checkpoint":     {deeds: "lock", shared: true},
 		"a plain lock without injection":    {deeds: "posix lock,eventfd", withoutInject: true},

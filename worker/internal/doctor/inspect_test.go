@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"debug/elf"
 	"errors"
 	"fmt"
 	"net"
@@ -19,6 +18,7 @@ import (
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
 )
 
 // find is the first finding of that check and verdict.
@@ -108,11 +108,11 @@ func TestWhatNeedsAnOptionGetsIt(t *testing.T) {
 
 func TestATreeInAnothersSessionNeedsShellJob(t *testing.T) {
 	shell, _ := victim(t, "child") // leads a session, and its child is in it
-	all, err := treeOf(shell.Pid)
+	all, err := base.TreeOf(shell.Pid)
 	if err != nil || len(all) != 2 {
 		t.Fatalf("the shell and its job: %+v, %v", all, err)
 	}
-	job := engine.Tree{Pid: all[1].pid}
+	job := engine.Tree{Pid: all[1].Pid}
 	inv := inspect(t, job, adopted())
 	if f, ok := find(inv.Findings, "terminal", workerapi.GoWithFlag); !ok || f.Flag != "--shell-job" || !inv.Options.ShellJob {
 		t.Errorf("options %+v, %+v", inv.Options, f)
@@ -294,30 +294,8 @@ func TestATreeThatIsGoneSaysSo(t *testing.T) {
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}
-	_, err := lookAt(t.Context(), engine.Tree{Pid: cmd.Process.Pid}, adopted(), 1, here)
+	_, err := inspectTree(t.Context(), engine.Tree{Pid: cmd.Process.Pid}, adopted(), 1, here)
 	if !errors.Is(err, engine.ErrGone) || errs.KindOf(err) != errs.NotFound {
 		t.Errorf("got %v", err)
-	}
-}
-
-func TestTheBuildIDIsTheOneInTheFile(t *testing.T) {
-	path, err := exec.LookPath("cat")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := elf.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	note, err := f.Section(".note.gnu.build-id").Data() // 16 bytes of header, then the id
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := readBuildID(nil, path), fmt.Sprintf("%x", note[16:]); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	if got := readBuildID(nil, "/etc/passwd"); got != "" {
-		t.Errorf("a text file has build-id %q", got)
 	}
 }

@@ -15,6 +15,8 @@ import (
 
 	"drover/engine"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/ipc"
 )
 
 func init() {
@@ -33,7 +35,7 @@ func init() {
 			return errors.Join(err, errnoOrNil(errno))
 		},
 		"undo lock":  func() error { return lockInChild(0x1000) }, // SEM_UNDO
-		"as init":    func() error { return os.WriteFile("/proc/self/comm", []byte(initName), 0) },
+		"as init":    func() error { return os.WriteFile("/proc/self/comm", []byte(ipc.InitName), 0) },
 		"plain lock": func() error { return lockInChild(0) },
 	})
 }
@@ -88,25 +90,13 @@ func TestANotificationAndALockWithUndoAreNoGo(t *testing.T) {
 	t.Parallel()
 	tree, _ := victim(t, "notify,undo lock", withOwnIPC)
 	got := noGoDetails(inspect(t, tree, adopted()))
-	for _, h := range []*hindrance{awaitsNotice, holdsUndo} {
-		if !slices.ContainsFunc(got, func(detail string) bool { return strings.Contains(detail, h.detail) }) {
-			t.Errorf("no finding that it %s, among %q", h.detail, got)
+	for _, h := range []*base.Blocker{ipc.AwaitsNotice, ipc.HoldsUndo} {
+		if !slices.ContainsFunc(got, func(detail string) bool { return strings.Contains(detail, h.Detail) }) {
+			t.Errorf("no finding that it %s, among %q", h.Detail, got)
 		}
 	}
 	if err := Frozen(adopted(), inGroup(t, tree), false); !errors.Is(err, engine.ErrMoment) {
 		t.Errorf("a dump gets %v", err)
-	}
-}
-
-// A root is never taken for the holder of a lock, so a child in its place would hide one.
-func TestTheRootIsTheFirstOfATreesProcesses(t *testing.T) {
-	l := newInspection(adopted())
-	l.procs = []process{{pid: 500}}
-	for pid := range 1000 {
-		l.in[pid+1] = true
-	}
-	if pids := l.pids(); pids[0] != 500 || len(slices.Compact(slices.Sorted(slices.Values(pids)))) != 1000 {
-		t.Errorf("the processes are %v", pids)
 	}
 }
 
@@ -115,7 +105,7 @@ func TestTheWarningOfUndoNamesTheProgramAndNotItsInit(t *testing.T) {
 	tree, _ := victim(t, "undo lock,as init", withOwnIPC)
 	all := inspect(t, tree, adopted()).Findings
 	i := slices.IndexFunc(all, func(f workerapi.Finding) bool { return f.Check == "semaphores" && f.Grade == workerapi.Warning })
-	if i < 0 || strings.Contains(all[i].Detail, initName) {
+	if i < 0 || strings.Contains(all[i].Detail, ipc.InitName) {
 		t.Errorf("%+v", all)
 	}
 }

@@ -10,31 +10,26 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/machine"
+	"drover/worker/internal/doctor/memory"
+	"drover/worker/internal/doctor/processes"
 )
 
-func TestAShadowStackIsReadFromAThreadsStatus(t *testing.T) {
-	for status, want := range map[string]bool{
-		"Threads:\t1\nx86_Thread_features:\tshstk wrss \nx86_Thread_features_locked:\tshstk wrss \n": true,
-		"Threads:\t1\nx86_Thread_features:\t\nx86_Thread_features_locked:\tshstk \n":                 false,
-		"Threads:\t1\n": false,
-	} {
-		if got := hasShadowStack(proc.Fields(status)); got != want {
-			t.Errorf("%v of %q", got, status)
-		}
-	}
-}
-
 func TestATreeWithShadowStacksIsGo(t *testing.T) {
-	o, all := judgeSource(tree(), seen{shadowStacks: []owner{{7, "sh", ""}}, caps: setOf(neededNames()...)})
+	in := newInspection(adopted())
+	in.tree.Inv, in.processes.ShadowStacks = tree(), []base.Owner{{Pid: 7, Comm: "sh", What: ""}}
+	o, all := in.checkDump(machine.CapabilitySet(machine.NeededCapabilities()...))
 	if f, ok := find(all, "memory", workerapi.Go); !ok || !o.ShadowStack || !strings.Contains(f.Detail, "process 7 (sh)") {
 		t.Errorf("options %+v, %+v", o, all)
 	}
 }
 
 func TestSharedCodeThatCannotBeHelpedIsNoGo(t *testing.T) {
-	_, all := judgeSource(tree(), seen{sharedCode: []owner{{7, "php", ""}}, caps: setOf(neededNames()...)})
+	in := newInspection(adopted())
+	in.tree.Inv, in.processes.SharedCode = tree(), []base.Owner{{Pid: 7, Comm: "php", What: ""}}
+	_, all := in.checkDump(machine.CapabilitySet(machine.NeededCapabilities()...))
 	if f, no := find(all, "processes", workerapi.NoGo); !no || !strings.Contains(f.Detail, "process 7 (php)") || !strings.Contains(f.Mend, "opcache.jit_buffer_size=0") {
 		t.Errorf("%+v", all)
 	}
@@ -60,7 +55,7 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 	release := kernelOf(t)
 	for kind, flag := range map[string]uintptr{workerapi.Droppable: unix.MAP_DROPPABLE, "": unix.MAP_PRIVATE} {
 		at, _, e := unix.Syscall6(unix.SYS_MMAP, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|flag, ^uintptr(0), 0)
-		if older(release, "6.11") && kind != "" {
+		if machine.Older(release, "6.11") && kind != "" {
 			if e == 0 {
 				t.Errorf("Linux %s has droppable memory", release)
 			}
@@ -69,22 +64,24 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 		if e != 0 {
 			t.Fatal(e)
 		}
-		l := &inspection{procs: []process{{pid: os.Getpid(), rss: 1 << 20}}}
+		in := newInspection(adopted())
+		in.tree.Procs = []base.Process{{Pid: os.Getpid(), RSS: 1 << 20}}
 		if kind == "" { // Go maps such memory for its first random number
-			l.procs[0].pid = beforeItsFirstInstruction(t)
+			in.tree.Procs[0].Pid = beforeItsFirstInstruction(t)
 		}
-		l.inv.Engine.Kernel = release
-		if err := l.needs(t.Context()); err != nil || slices.Contains(l.inv.Needs, workerapi.Droppable) != (kind != "") {
-			t.Errorf("with %q: %v, %v", kind, l.inv.Needs, err)
+		in.tree.Inv.Engine.Kernel = release
+		if err := memory.FindKernelFeatures(t.Context(), in.tree); err != nil || slices.Contains(in.tree.Inv.Needs, workerapi.Droppable) != (kind != "") {
+			t.Errorf("with %q: %v, %v", kind, in.tree.Inv.Needs, err)
 		}
 		if _, _, e := unix.Syscall(unix.SYS_MUNMAP, at, 4096, 0); e != 0 {
 			t.Fatal(e)
 		}
 	}
-	l := &inspection{procs: []process{{pid: os.Getpid(), rss: mostWalked + 1}}}
-	l.inv.Engine.Kernel = "6.18"
-	if err := l.needs(t.Context()); err != nil || len(l.inv.Needs) != 2 {
-		t.Errorf("a tree that is too large to be looked through needs %v, %v", l.inv.Needs, err)
+	in := newInspection(adopted())
+	in.tree.Procs = []base.Process{{Pid: os.Getpid(), RSS: memory.MostWalked + 1}}
+	in.tree.Inv.Engine.Kernel = "6.18"
+	if err := memory.FindKernelFeatures(t.Context(), in.tree); err != nil || len(in.tree.Inv.Needs) != 2 {
+		t.Errorf("a tree that is too large to be looked through needs %v, %v", in.tree.Inv.Needs, err)
 	}
 }
 
@@ -99,16 +96,16 @@ func kernelOf(t *testing.T) string {
 
 func TestOnlyATracerThatStaysIsAHindrance(t *testing.T) {
 	for _, stays := range []bool{false, true} {
-		p := process{pid: beforeItsFirstInstruction(t), tracer: unix.Gettid()}
-		l := &inspection{suspected: map[*hindrance]int{}}
-		l.suspectProcess(&p)
+		p := base.Process{Pid: beforeItsFirstInstruction(t), Tracer: unix.Gettid()}
+		in := newInspection(adopted())
+		processes.SuspectProcess(in.tree, &p)
 		if !stays {
-			if err := unix.PtraceDetach(p.pid); err != nil {
+			if err := unix.PtraceDetach(p.Pid); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := l.lasting(t.Context()); err != nil || (len(l.inv.Findings) > 0) != stays {
-			t.Errorf("the tracer stays: %t; the findings are %+v: %v", stays, l.inv.Findings, err)
+		if err := in.confirmBlockers(t.Context()); err != nil || (len(in.tree.Findings.List) > 0) != stays {
+			t.Errorf("the tracer stays: %t; the findings are %+v: %v", stays, in.tree.Findings.List, err)
 		}
 	}
 }

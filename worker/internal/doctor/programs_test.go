@@ -7,6 +7,8 @@ import (
 	"drover/internal/compat"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/files"
 )
 
 func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
@@ -20,11 +22,11 @@ func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
 		{workload.Adopt, 1 << 30, "files", workerapi.NoGo, "or start the workload with `drover run NAME"},
 	} {
 		program := workerapi.File{Path: "/opt/app", Mode: 0o100755, Size: 9, Program: c.kind == workload.Run}
-		f := &findings{}
-		judgeFiles(f, workerapi.Inventory{Format: 6, Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}},
-			place{facts: workerapi.HostFacts{DiskFree: c.free}})
-		if got, ok := find(f.list, c.check, c.verdict); !ok || !strings.Contains(got.Detail+got.Mend, c.says) {
-			t.Errorf("%+v: %+v", c, f.list)
+		f := &base.Findings{}
+		dst := files.Target{DiskFree: c.free}
+		dst.CheckFiles(f, workerapi.Inventory{Format: 6, Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}})
+		if got, ok := find(f.List, c.check, c.verdict); !ok || !strings.Contains(got.Detail+got.Mend, c.says) {
+			t.Errorf("%+v: %+v", c, f.List)
 		}
 	}
 }

@@ -1,9 +1,13 @@
 package doctor
 
 import (
+	"path/filepath"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
 )
 
 func TestATerminalThatIsTakenOnTheTargetKeepsTheTree(t *testing.T) {
@@ -14,10 +18,11 @@ func TestATerminalThatIsTakenOnTheTargetKeepsTheTree(t *testing.T) {
 	defer master.Close()
 	defer slave.Close()
 	for name, taken := range map[string]bool{slave.Name(): true, "/dev/pts/1000000": false} {
-		l := newInspection(adopted())
-		l.masters[name] = true
-		l.lookAtTerminals()
-		if _, refused := find(judge(t, l.inv), "terminal", workerapi.NoGo); refused != taken {
+		in := newInspection(adopted())
+		ptmx := unix.Stat_t{Rdev: unix.Mkdev(5, 2)}
+		in.devices.Note(&base.Process{}, "", "/dev/ptmx", "tty-index:\t"+filepath.Base(name)+"\n", ptmx)
+		in.devices.FindTerminals()
+		if _, refused := find(targetFindings(t, in.tree.Inv), "terminal", workerapi.NoGo); refused != taken {
 			t.Errorf("with %s it is refused: %v", name, refused)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/routes"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
 )
 
 // Tunnel is the part of routed.Router that tries a network.
@@ -15,21 +16,19 @@ type Tunnel interface {
 	Narrow(routes.Network) string
 }
 
-// judgeTunnel tries the way that the packets of a workload in a cluster network will take.
-func (d Doctor) judgeTunnel(ctx context.Context, inv workerapi.Inventory, host string) []workerapi.Finding {
+// checkTunnel tries the way that the packets of a workload in a cluster network will take.
+func (d Doctor) checkTunnel(ctx context.Context, f *base.Findings, inv workerapi.Inventory) {
 	addr, ok := inv.Spec.Routed()
 	if !ok {
-		return nil
+		return
 	}
-	f := &findings{host: host}
 	if d.Tunnel == nil {
-		f.no("address", "choose another target", "this worker has no networks")
+		f.Refuse("address", "choose another target", "this worker has no networks")
 	} else if n, err := d.Tunnel.Probe(ctx, addr, inv.Host); err != nil {
-		f.no("address", errs.NextOf(err), "%v", err)
+		f.Refuse("address", errs.NextOf(err), "%v", err)
 	} else if why := d.Tunnel.Narrow(n); why != "" {
-		f.warn("address", "raise the link's MTU", "%s", why)
+		f.Warn("address", "raise the link's MTU", "%s", why)
 	} else {
-		f.ok("address", "%s is in network %s, and packets of %d bytes pass to and from %s", addr, n.Name, n.MTU, inv.Host)
+		f.OK("address", "%s is in network %s, and packets of %d bytes pass to and from %s", addr, n.Name, n.MTU, inv.Host)
 	}
-	return f.list
 }

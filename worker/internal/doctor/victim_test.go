@@ -24,6 +24,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/internal/testwait"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/digest"
 	"drover/worker/internal/keeper"
 )
@@ -299,9 +300,9 @@ func victim(t *testing.T, what string, change ...func(*exec.Cmd)) (engine.Tree, 
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		tree, _ := treeOf(cmd.Process.Pid)
+		tree, _ := base.TreeOf(cmd.Process.Pid)
 		for _, p := range tree {
-			_ = unix.Kill(p.pid, unix.SIGKILL)
+			_ = unix.Kill(p.Pid, unix.SIGKILL)
 		}
 		_ = cmd.Wait()
 	})

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/volumes"
 )
 
 // mount mounts something until the test ends.
@@ -73,7 +75,7 @@ func TestTwoWorkloadsOnOneDirectoryAreSeenByWhatTheirPathsLeadTo(t *testing.T) {
 			t.Errorf("source, the other one's at %s: want it to be named %v, got %q", other, want, no)
 		}
 		inv.Host = "omega"
-		if no := said(judge(t, inv, neighbour(other)), workerapi.NoGo, ""); strings.Contains(no, "web2 (running)") != want {
+		if no := said(targetFindings(t, inv, neighbour(other)), workerapi.NoGo, ""); strings.Contains(no, "web2 (running)") != want {
 			t.Errorf("target, the other one's at %s: want it to be named %v, got %q", other, want, no)
 		}
 	}
@@ -94,7 +96,7 @@ func TestFileSystemsBelowAVolumeAreNamed(t *testing.T) {
 	wal := filepath.Join(dir, "wal")
 	mount(t, "none", wal, "ramfs", 0)
 	inv := inspect(t, tree, carried(dir))
-	for where, list := range map[string][]workerapi.Finding{"source": inv.Findings, "target": judge(t, inv)} {
+	for where, list := range map[string][]workerapi.Finding{"source": inv.Findings, "target": targetFindings(t, inv)} {
 		if no := said(list, workerapi.NoGo, ""); !strings.Contains(no, wal+" (ramfs)") {
 			t.Errorf("%s: got %q", where, no)
 		}
@@ -103,7 +105,7 @@ func TestFileSystemsBelowAVolumeAreNamed(t *testing.T) {
 	if no := said(both.Findings, workerapi.NoGo, ""); no != "" {
 		t.Errorf("it is a volume of the workload itself: %q", no)
 	}
-	if no := said(judge(t, both), workerapi.NoGo, ""); !strings.Contains(no, wal+" (ramfs)") {
+	if no := said(targetFindings(t, both), workerapi.NoGo, ""); !strings.Contains(no, wal+" (ramfs)") {
 		t.Errorf("it is a volume of its own, and in the way of the other: %q", no)
 	}
 }
@@ -111,7 +113,7 @@ func TestFileSystemsBelowAVolumeAreNamed(t *testing.T) {
 func TestWhatATargetHasInAVolumesDirectoryIsCounted(t *testing.T) {
 	dir := t.TempDir()
 	inv := tree(func(i *workerapi.Inventory) { i.Spec, i.Files = carried(dir), nil })
-	if list := judge(t, inv); said(list, workerapi.Go, workerapi.Warning) != "" {
+	if list := targetFindings(t, inv); said(list, workerapi.Go, workerapi.Warning) != "" {
 		t.Errorf("an empty directory: %+v", list)
 	}
 	for _, name := range []string{"lost+found/1", "a/b/c", "d"} {
@@ -123,23 +125,23 @@ func TestWhatATargetHasInAVolumesDirectoryIsCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := said(judge(t, inv), workerapi.Go, workerapi.Warning); !strings.Contains(got, dir+" holds 4 files and directories, 10 bytes here") {
+	if got := said(targetFindings(t, inv), workerapi.Go, workerapi.Warning); !strings.Contains(got, dir+" holds 4 files and directories, 10 bytes here") {
 		t.Errorf("got %q", got)
 	}
 	many := filepath.Join(dir, "many")
 	if err := os.Mkdir(many, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for i := range maxCounted {
+	for i := range volumes.MaxCounted {
 		if err := os.Symlink("x", filepath.Join(many, fmt.Sprint(i))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := said(judge(t, inv), workerapi.Go, workerapi.Warning); !strings.Contains(got, "holds more than 10000 files and directories") {
+	if got := said(targetFindings(t, inv), workerapi.Go, workerapi.Warning); !strings.Contains(got, "holds more than 10000 files and directories") {
 		t.Errorf("got %q", got)
 	}
 	inv.Spec = carried(filepath.Join(dir, "d"))
-	if no := said(judge(t, inv), workerapi.NoGo, ""); !strings.Contains(no, "d is not a directory here") {
+	if no := said(targetFindings(t, inv), workerapi.NoGo, ""); !strings.Contains(no, "d is not a directory here") {
 		t.Errorf("a file: %q", no)
 	}
 }
@@ -166,11 +168,30 @@ func TestWhoUsesAVolumesDirectoryIsFoundWhateverItCallsIt(t *testing.T) {
 		if got := said(inv.Findings, workerapi.Go, workerapi.Warning); strings.Contains(got, process) != c.writes {
 			t.Errorf("%s: it writes there: %v; the source says %q", c.what, c.writes, got)
 		}
-		if no := said(judge(t, inv), workerapi.NoGo, ""); !strings.Contains(no, "in use here by "+process) {
+		if no := said(targetFindings(t, inv), workerapi.NoGo, ""); !strings.Contains(no, "in use here by "+process) {
 			t.Errorf("%s: the target says %q", c.what, no)
 		}
 		if own := inspect(t, user, carried(dir)); said(own.Findings, workerapi.Go, workerapi.Warning) != "" {
 			t.Errorf("%s: the tree is taken for a stranger: %+v", c.what, own.Findings)
+		}
+	}
+}
+
+func TestAVolumeBehindALinkThatOthersMayChangeIsRefused(t *testing.T) {
+	tree, _ := victim(t, "nothing")
+	dir := t.TempDir()
+	home, real := filepath.Join(dir, "home"), filepath.Join(dir, "real")
+	if err := errors.Join(os.MkdirAll(filepath.Join(real, "db"), 0o755), os.Mkdir(home, 0o755), os.Symlink(real, filepath.Join(home, "current")),
+		os.Mkdir(filepath.Join(home, "db"), 0o755), os.Chown(home, 65534, 65534)); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{"current/db": true, "current/new/db": true, "db": false, "new/db": false} {
+		inv := inspect(t, tree, carried(filepath.Join(home, path)))
+		inv.Host = "omega"
+		for where, list := range map[string][]workerapi.Finding{"source": inv.Findings, "target": targetFindings(t, inv)} {
+			if no := said(list, workerapi.NoGo, ""); strings.Contains(no, "is a link") != want {
+				t.Errorf("%s, %s: got %q", path, where, no)
+			}
 		}
 	}
 }

@@ -1,0 +1,107 @@
+package base
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	workerapi "drover/worker/api"
+)
+
+// Mebibyte is the unit in which findings state sizes.
+const Mebibyte = 1 << 20
+
+// NamesInDetail is how many names a finding lists before it abbreviates.
+const NamesInDetail = 5
+
+const ContainerCheck = "container"
+
+// Findings collects one host's findings.
+type Findings struct {
+	Host string
+	List []workerapi.Finding
+}
+
+func (f *Findings) OK(check, format string, args ...any) {
+	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.Go, Detail: fmt.Sprintf(format, args...)})
+}
+
+func (f *Findings) Flag(check, flag, format string, args ...any) {
+	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.GoWithFlag, Flag: flag, Detail: fmt.Sprintf(format, args...)})
+}
+
+func (f *Findings) Refuse(check, fix, format string, args ...any) {
+	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})
+}
+
+// Warn adds a warning, which does not prevent the move.
+func (f *Findings) Warn(check, fix, format string, args ...any) {
+	f.List = append(f.List, workerapi.Finding{
+		Check: check, Host: f.Host, Verdict: workerapi.Go, Grade: workerapi.Warning, Mend: fix, Detail: fmt.Sprintf(format, args...),
+	})
+}
+
+// OnlyLive marks the latest finding as one that does not concern a cold move.
+func (f *Findings) OnlyLive() { f.List[len(f.List)-1].Live = true }
+
+// Resettable adds a NO-GO that a user can overrule with --reset-connections.
+func (f *Findings) Resettable(check string, inv workerapi.Inventory, otherwise, format string, args ...any) {
+	spec := inv.Spec
+	spec.Name = inv.Workload
+	fix := fmt.Sprintf("if the programs connect again by themselves, %s, or give that flag to one move; otherwise %s", spec.UpdateWith("--reset-connections"), otherwise)
+	f.Refuse(check, fix, format, args...)
+	f.List[len(f.List)-1].Resettable = true
+}
+
+// RefuseEach adds a refusal for each distinct Owner.What in list. format receives that value and the processes that have
+// it. The advice is the value's entry in fixes, or else otherwise.
+func (f *Findings) RefuseEach(check string, list []Owner, fixes map[string]string, otherwise, format string) {
+	for _, group := range ByWhat(list) {
+		what := group[0].What
+		f.Refuse(check, cmp.Or(fixes[what], otherwise), format, what, Who(group))
+	}
+}
+
+// Owner is a process that has something.
+type Owner struct {
+	Pid  int // inside the tree
+	Comm string
+	What string
+}
+
+func (o Owner) String() string { return fmt.Sprintf("%d (%s)", o.Pid, o.Comm) }
+
+// Who names the first few of many processes: "process 12 (redis-server)", "processes 12 (sh), 13 (tee)".
+func Who(list []Owner) string {
+	var names []string
+	for _, o := range list {
+		if name := o.String(); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 1 {
+		return "process " + names[0]
+	}
+	return "processes " + Some(names)
+}
+
+func Some(names []string) string {
+	if len(names) > NamesInDetail {
+		return strings.Join(names[:NamesInDetail], ", ") + ", …"
+	}
+	return strings.Join(names, ", ")
+}
+
+// ByWhat groups owners by what they have, in the order of what.
+func ByWhat(list []Owner) (groups [][]Owner) {
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, func(a, b Owner) int { return strings.Compare(a.What, b.What) })
+	for i, o := range list {
+		if i == 0 || o.What != list[i-1].What {
+			groups = append(groups, nil)
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], o)
+	}
+	return groups
+}

@@ -1,0 +1,161 @@
+package base
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/engine"
+	"drover/engine/track/inject"
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/tree/sandbox"
+)
+
+// Bounds of an inventory: it goes over the wire and a hostile tree must not make it endless.
+const (
+	MaxProcesses = 4096
+	MaxFiles     = 10_000
+	MaxListeners = 10_000
+)
+
+// Tree is what all topics share while they inspect one process tree on its current host: the tree's description, and
+// the results so far. Only one goroutine uses it.
+type Tree struct {
+	Spec      workload.Spec
+	Procs     []Process         // the root first, and parents before their children
+	Members   map[int]bool      // the host's pids of the tree's processes, including some that were forked after Procs was read
+	Container *container.Report // what the container manager says; nil if it was not asked or this is no container
+	Sandbox   sandbox.Sandbox   // the service's systemd sandbox; zero unless UsesPlaceholder
+
+	HasKernelThread bool
+	IsService       bool // the tree is in the cgroup of a systemd service
+	// UsesPlaceholder is true for a hardened service. The target's systemd builds the sandbox around a placeholder
+	// process, and the tree is restored into that sandbox.
+	UsesPlaceholder bool
+	// InGivenPidNS is true if an earlier restore has put the tree into a pid namespace because its pids were taken.
+	InGivenPidNS bool
+	// CanInject is true if a restore on this architecture can make the tree's processes issue system calls.
+	CanInject bool
+
+	Inv      workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
+	Findings Findings
+	Suspects Suspects
+
+	tables       map[string]mounts.Table // the cache of MountsOf, by mount namespace
+	unrestorable []Owner                 // recorded by NeedsInjection
+}
+
+// NewTree returns a Tree whose processes are not yet listed.
+func NewTree(spec workload.Spec) *Tree {
+	return &Tree{
+		Spec: spec, Members: map[int]bool{}, CanInject: inject.Supported,
+		Suspects: Suspects{counts: map[*Blocker]int{}}, tables: map[string]mounts.Table{},
+	}
+}
+
+// Inventory returns the inventory with the findings so far.
+func (tree *Tree) Inventory() workerapi.Inventory {
+	inv := tree.Inv
+	inv.Findings = tree.Findings.List
+	return inv
+}
+
+// ListProcesses fills Procs and Members. It fails with engine.ErrGone if the root has exited.
+func (tree *Tree) ListProcesses(root int) (err error) {
+	if tree.Procs, err = TreeOf(root); err != nil {
+		return err
+	}
+	if len(tree.Procs) == 0 {
+		return errs.New(errs.NotFound, "%w", engine.ErrGone)
+	}
+	for _, p := range tree.Procs {
+		tree.Members[p.Pid] = true
+	}
+	return nil
+}
+
+// Pids returns the tree's processes, as this host sees them. The root comes first.
+func (tree *Tree) Pids() []int {
+	pids := slices.Sorted(maps.Keys(tree.Members))
+	if i := slices.IndexFunc(pids, func(pid int) bool { return len(tree.Procs) > 0 && pid == tree.Procs[0].Pid }); i > 0 {
+		pids[0], pids[i] = pids[i], pids[0]
+	}
+	return pids
+}
+
+// CurrentProcs returns the processes that the tree has by now. A tree that is gone has none.
+func (tree *Tree) CurrentProcs() []Process {
+	procs, _ := TreeOf(tree.Procs[0].Pid)
+	return procs
+}
+
+// Belongs reports whether a process is in the tree, which forks while it is looked at. One that has ended counts as in
+// it, because it does not stay behind either.
+func (tree *Tree) Belongs(pid int) bool {
+	return tree.Members[pid] || len(tree.Procs) > 0 && descends(pid, tree.Procs[0].Pid) || !IsLiving(pid)
+}
+
+// ReadSandbox notes whether an adopted tree is a service, and has a sandbox that another host can make for it.
+func (tree *Tree) ReadSandbox(t engine.Tree) {
+	if !tree.Spec.Traits().MayBeService {
+		return
+	}
+	tree.IsService = strings.HasSuffix(t.Cgroup, ".service")
+	var living []int
+	for _, p := range tree.Procs {
+		if proc.Namespace(p.Pid, "mnt") != "" {
+			living = append(living, p.Pid)
+		}
+	}
+	if s := sandbox.Of(t.Pid); tree.IsService && s.FitsPlaceholder(living) {
+		tree.Sandbox, tree.UsesPlaceholder = s, true
+	}
+}
+
+// HasOwnMounts reports whether the images describe the tree's mounts.
+func (tree *Tree) HasOwnMounts() bool {
+	return tree.Inv.OwnMountNS && !tree.UsesPlaceholder && !tree.InGivenPidNS
+}
+
+// MountsOf returns the mounts of a process's namespace, nil if it has ended.
+func (tree *Tree) MountsOf(p *Process) mounts.Table {
+	ns := proc.Namespace(p.Pid, "mnt")
+	if tree.tables[ns] == nil {
+		tree.tables[ns], _ = mounts.Of(strconv.Itoa(p.Pid))
+	}
+	return tree.tables[ns]
+}
+
+// HostPath returns where the host has a file of the container that does not move with it; "" for one that does.
+func (tree *Tree) HostPath(path string) string {
+	in := container.Bind{Carried: true}
+	for _, b := range tree.Container.Binds {
+		if len(b.Inside) > len(in.Inside) && mounts.Below(b.Inside, path) {
+			in = b
+		}
+	}
+	if in.Carried {
+		return ""
+	}
+	return in.Host + strings.TrimPrefix(path, in.Inside)
+}
+
+func (tree *Tree) NeedsInjection(o Owner) {
+	if !tree.CanInject {
+		tree.unrestorable = append(tree.unrestorable, o)
+	}
+}
+
+// CheckInjection refuses a tree with state that needs injected system calls, where those are not supported.
+func (tree *Tree) CheckInjection(f *Findings) {
+	if len(tree.unrestorable) > 0 {
+		f.Refuse("descriptors", "stop the workload and start it on the other host",
+			"process %s would lose %s, which drover restores only on x86-64", tree.unrestorable[0], tree.unrestorable[0].What)
+	}
+}

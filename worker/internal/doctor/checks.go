@@ -1,0 +1,176 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/descriptors"
+	"drover/worker/internal/doctor/files"
+	"drover/worker/internal/doctor/ipc"
+	"drover/worker/internal/doctor/machine"
+	"drover/worker/internal/doctor/memory"
+	"drover/worker/internal/doctor/network"
+	"drover/worker/internal/doctor/processes"
+	"drover/worker/internal/doctor/services"
+	"drover/worker/internal/doctor/sets"
+	"drover/worker/internal/doctor/volumes"
+	"drover/worker/internal/network/peers"
+	treeresources "drover/worker/internal/state/resources"
+)
+
+// This file lists the checks in the order in which users see their findings. The order matters, because a refused move
+// prints only the first fix.
+
+// checkDump checks whether CRIU can dump the surveyed tree, and returns the options that it needs for that. caps is the
+// worker's bounding set.
+func (in *inspection) checkDump(caps uint64) (engine.Options, []workerapi.Finding) {
+	tree := in.tree
+	f := &base.Findings{Host: tree.Inv.Host}
+	o := engine.Options{
+		Outlets: in.sockets.LogSockets, Tuns: len(in.devices.Tuns) > 0,
+		Service: tree.IsService, Seated: tree.UsesPlaceholder, PidNS: tree.InGivenPidNS,
+	}
+	machine.CheckWorker(f, caps)
+	in.processes.Check(f)
+	in.anonymous.Check(f)
+	in.sockets.CheckFamilies(f)
+	in.devices.Check(f)
+	in.sockets.CheckPipes(f)
+	in.sockets.Unix.CheckPeers(f)
+	if refused := in.devices.CheckTerminals(f); !refused {
+		in.processes.CheckSession(f, &o)
+	}
+	in.sockets.CheckTCP(f, &o)
+	in.sockets.Unix.CheckResettable(f, tree.Inv)
+	in.ipc.CheckHostMemory(f, &o)
+	in.ipc.CheckObjects(f, &o)
+	in.files.CheckDeleted(f, &o)
+	o.GhostLimit = max(o.GhostLimit, in.files.CheckPrograms(f))
+	in.anonymous.CheckDroppedEvents(f)
+	tree.CheckInjection(f)
+	in.locks.Check(f, &o)
+	in.processes.CheckShadowStacks(f, &o)
+	if len(f.List) == 0 {
+		f.OK("tree", "%d processes: nothing in the way of a dump", len(tree.Inv.Processes))
+	}
+	return o, f.List
+}
+
+// checkSource runs the checks that a move needs on its source beyond checkDump, and completes the inventory. here lists
+// this host's workloads.
+func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Status, here []workload.Status) error {
+	tree := in.tree
+	if err := in.confirmBlockers(ctx); err != nil {
+		return err
+	}
+	descriptors.CheckWatches(tree)
+	in.files.CheckDatabases(ctx, (&treeresources.Host{RunDir: d.RunDir}).Keeper(w.Name))
+	memory.Measure(tree)
+	memory.CheckReservations(tree)
+	descriptors.CheckTailCommands(tree)
+	if err := memory.FindKernelFeatures(ctx, tree); err != nil {
+		return errs.Wrap(err, "look at the memory of workload %s", w.Name)
+	}
+	if err := in.files.Digest(ctx, d.Digests); err != nil {
+		return errs.Wrap(err, "read the files of workload %s", w.Name)
+	}
+	if err := files.MeasureRoot(ctx, tree, w); err != nil {
+		return errs.Wrap(err, "look at the root of workload %s", w.Name)
+	}
+	if err := services.InspectManager(ctx, tree, w, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
+		return errs.Wrap(err, "look for the service manager of workload %s", w.Name)
+	}
+	if err := services.InspectConfiguration(ctx, tree); err != nil {
+		return errs.Wrap(err, "look at the configuration of workload %s", w.Name)
+	}
+	if err := processes.InspectSettings(tree, w); err != nil {
+		return errs.Wrap(err, "look at the settings of workload %s", w.Name)
+	}
+	if err := network.Inspect(tree, w, in.devices.Tuns); err != nil {
+		return errs.Wrap(err, "look at the network of workload %s", w.Name)
+	}
+	if err := sets.Inspect(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
+		return errs.Wrap(err, "look for the workloads that %s talks to", w.Name)
+	}
+	processes.RecordAccounts(tree)
+	if tree.Container != nil {
+		in.asOnHost()
+	}
+	if err := in.ipc.CheckSharers(w); err != nil {
+		return errs.Wrap(err, "look who shares the memory of workload %s", w.Name)
+	}
+	return errs.Wrap(volumes.Inspect(ctx, tree, w, here), "look at the volumes of workload %s", w.Name)
+}
+
+// checkTarget runs all checks on a target. The checks that it calls directly query the host themselves. If the container
+// manager cannot be asked, it returns that error along with the other findings.
+func (d Doctor) checkTarget(ctx context.Context, inv workerapi.Inventory, dst target) ([]workerapi.Finding, error) {
+	f := &base.Findings{Host: dst.machine.Facts.Name}
+	err := checkContainer(ctx, f, inv)
+	d.checkTunnel(ctx, f, inv)
+	if inv.Cold {
+		return append(f.List, checkColdTarget(inv, dst)...), err
+	}
+	network.CheckNamespace(f, inv)
+	f.List = append(f.List, checkLiveTarget(inv, dst)...)
+	ipc.CheckTarget(f, inv, d.RunDir)
+	return f.List, err
+}
+
+// checkLiveTarget checks whether the host that dst describes can restore the running tree.
+func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
+	f := &base.Findings{Host: dst.machine.Facts.Name}
+	dst.machine.CheckName(f, inv)
+	dst.machine.CheckVersions(f, inv)
+	dst.machine.CheckCPU(f, inv)
+	memory.CheckFree(f, inv, dst.machine.Facts)
+	dst.volumes.CheckDisks(f, inv)
+	dst.files.CheckRoot(f, inv)
+	dst.files.CheckDirectories(f, inv)
+	dst.volumes.Check(f, inv)
+	dst.files.CheckMounts(f, inv)
+	dst.sockets.CheckPaths(f)
+	dst.files.CheckFiles(f, inv)
+	dst.processes.CheckPids(f, inv)
+	descriptors.CheckTakenTerminals(f, dst.terminals)
+	dst.network.Check(f, inv)
+	dst.processes.CheckUsers(f, inv)
+	dst.processes.CheckAccounts(f, inv, dst.services.HasUnit())
+	dst.processes.CheckSettings(f, inv, dst.services.HasUnit(), dst.machine.Caps)
+	services.CheckUnit(f, inv, dst.services.Unit)
+	services.CheckHardening(f, inv, dst.services.Unit)
+	dst.services.CheckConfiguration(f, inv)
+	dst.sockets.CheckLogSockets(f, inv)
+	services.CheckHostServices(f, inv, services.Provides)
+	machine.CheckWorker(f, dst.machine.Caps)
+	dst.machine.CheckCapabilities(f, inv)
+	return f.List
+}
+
+// checkColdTarget checks whether the host that dst describes can take a cold move, in which the workload is stopped, its
+// files are copied, and it is started anew.
+func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
+	f := &base.Findings{Host: dst.machine.Facts.Name}
+	dst.machine.CheckName(f, inv)
+	memory.CheckFreeForStart(f, inv, dst.machine.Facts)
+	dst.volumes.CheckDisks(f, inv)
+	dst.files.CheckRoot(f, inv)
+	dst.files.CheckDirectories(f, inv)
+	dst.volumes.Check(f, inv)
+	dst.files.CheckMounts(f, inv)
+	dst.sockets.CheckPaths(f)
+	dst.files.CheckFilesForStart(f, inv)
+	dst.network.Check(f, inv)
+	dst.processes.CheckAccounts(f, inv, dst.services.HasUnit())
+	services.CheckUnitForStart(f, inv, dst.services.Unit)
+	services.CheckHardening(f, inv, dst.services.Unit)
+	dst.services.CheckConfiguration(f, inv)
+	machine.CheckWorker(f, dst.machine.Caps)
+	return f.List
+}

@@ -1,0 +1,96 @@
+package descriptors
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/proc"
+	"drover/internal/linux/watches"
+	"drover/worker/internal/doctor/base"
+)
+
+var unreadEvents = &base.Blocker{
+	Check:  "inotify",
+	Detail: "does not read its inotify events, which a move would lose",
+	Fix:    "try again when it has read them",
+}
+
+// NoteInotify looks whether events wait in an inotify queue.
+func (src *Anonymous) NoteInotify(p *base.Process, fd string) {
+	number, _ := strconv.Atoi(fd)
+	switch waits := func() bool { return watches.Unread(p.Pid, number) }; {
+	case !waits():
+	case watches.SeesReads(p.Pid, number):
+		src.droppedEvents = append(src.droppedEvents, p.Has(""))
+	default:
+		src.tree.Suspects.Add(unreadEvents, p.Has(""), waits)
+	}
+}
+
+// CheckDroppedEvents warns of queued inotify events that a move loses.
+func (src *Anonymous) CheckDroppedEvents(f *base.Findings) {
+	if len(src.droppedEvents) > 0 {
+		f.Warn("inotify", "move it when it has read them, if they matter",
+			"process %s has inotify events that it has not read, and loses them; drover's own reads of its files may be among them", src.droppedEvents[0])
+	}
+}
+
+// CheckWatches refuses a tree that watches a file on overlayfs whose path is not found.
+func CheckWatches(tree *base.Tree) {
+	if tree.Container != nil && len(WatchersOfRoot(tree)) > 0 {
+		return // it is refused already
+	}
+	f := &tree.Findings
+	for _, w := range watches.OnOverlays(tree.Procs[0].Pid, tree.Pids()) {
+		if i := slices.IndexFunc(tree.Procs, func(p base.Process) bool { return p.Pid == w.Pid }); w.Path == "" && i >= 0 {
+			f.Refuse("descriptors", "put what it watches on a volume that is not on overlayfs",
+				"process %s watches a file on overlayfs that CRIU cannot find", tree.Procs[i].Has(""))
+			break
+		}
+	}
+}
+
+// WatchersOfRoot lists who watches a file of the container's overlay, which has no file handles that CRIU could open.
+func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
+	var root unix.Stat_t
+	if unix.Stat(proc.Path(tree.Procs[0].Pid, "root"), &root) != nil {
+		return nil // it has ended
+	}
+	device := fmt.Sprintf(" sdev:%x mask:", unix.Major(root.Dev)<<20|unix.Minor(root.Dev))
+	for _, p := range tree.Procs {
+		fds, _ := proc.DescriptorNames(p.Pid) // one that has ended has none
+		if slices.ContainsFunc(fds, func(fd string) bool { return strings.Contains(base.FDInfo(p.Pid, fd), device) }) {
+			all = append(all, p.Has(""))
+		}
+	}
+	return all
+}
+
+// CheckTailCommands reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also on the
+// source, and GNU tail exits. If tail is the root, or keeps a container's start script alive, the tree would be lost.
+func CheckTailCommands(tree *base.Tree) {
+	f := &tree.Findings
+	for i, p := range tree.Procs {
+		if p.Comm != "tail" {
+			continue
+		}
+		fds, _ := proc.DescriptorNames(p.Pid) // one that has ended has none
+		if !slices.ContainsFunc(fds, func(fd string) bool {
+			kind, _ := os.Readlink(proc.Path(p.Pid, "fd/"+fd))
+			return kind == "anon_inode:inotify"
+		}) {
+			continue
+		}
+		say := f.Warn
+		if i == 0 || tree.Spec.Traits().Container {
+			say = f.Refuse
+		}
+		say("processes", "start it as `tail ---disable-inotify`, with three dashes",
+			"process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back", p.Has(""))
+	}
+}

@@ -1,0 +1,144 @@
+package descriptors
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+
+	"drover/engine"
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/host/mounts"
+)
+
+// Locks collects the facts about a tree's file locks, leases and eventfd semaphores.
+type Locks struct {
+	tree   *base.Tree
+	held   []base.Owner // all locks and leases; What is the path
+	shared []base.Owner // exclusive locks that other hosts see too, as on NFS; What is the path
+	leases []base.Owner // leases that a move would break; What is the path and the reason
+	posix  map[lockedFile]bool
+}
+
+// NewLocks returns an empty collection for a tree.
+func NewLocks(tree *base.Tree) *Locks { return &Locks{tree: tree, posix: map[lockedFile]bool{}} }
+
+// lockedFile is a file on which a process has a POSIX lock.
+type lockedFile struct {
+	pid  int
+	path string
+}
+
+// locksIn reports whether a descriptor's fdinfo lists a lock.
+func locksIn(info string) bool {
+	return strings.HasPrefix(info, "lock:") || strings.Contains(info, "\nlock:")
+}
+
+// NoteDescriptor notes a descriptor's locks, and what CRIU would lose of it unless the target's engine repairs that.
+func (src *Locks) NoteDescriptor(p *base.Process, path, info string) {
+	if locksIn(info) {
+		src.lock(p, path, info)
+	}
+	if strings.Contains(info, ": POSIX ") {
+		src.posix[lockedFile{p.Pid, path}] = true
+	}
+	if strings.Contains(info, "eventfd-semaphore: 1") {
+		src.tree.Inv.Semaphores = true
+		src.tree.NeedsInjection(p.Has("an eventfd semaphore"))
+	}
+}
+
+// NoteMapping is noteLocks for a mapping, after the descriptors of its process.
+func (src *Locks) NoteMapping(p *base.Process, path string) {
+	if src.posix[lockedFile{p.Pid, path}] {
+		src.tree.Inv.MappedLocks = true
+		src.tree.NeedsInjection(p.Has("its locks on " + path))
+	}
+}
+
+// lock notes a descriptor that holds a lock or a lease.
+func (src *Locks) lock(p *base.Process, path, info string) {
+	src.held = append(src.held, p.Has(path))
+	held := filelock.Parse(strings.NewReader(info))
+	if v, _ := base.VolumeOf(src.tree.Spec, path); held.Exclusive && locksReachOthers(src.tree.MountsOf(p), proc.Fields(info).Int("mnt_id"), v.Shared) {
+		src.shared = append(src.shared, p.Has(path))
+	}
+}
+
+// localLocks are the options of NFS and SMB mounts with which a lock stays on its host.
+var localLocks = []string{"nolock", "local_lock=all", "nobrl"}
+
+// locksReachOthers reports whether other hosts see a lock on a file of that mount. vouched is true on a :shared volume.
+func locksReachOthers(t mounts.Table, mount int, vouched bool) bool {
+	for _, m := range t {
+		if m.ID == mount {
+			local := slices.ContainsFunc(strings.Split(m.VFSOptions, ","), func(o string) bool { return slices.Contains(localLocks, o) })
+			return !local && (vouched || slices.Contains(base.Distributed, m.FSType))
+		}
+	}
+	return vouched
+}
+
+// FindLeases finds the write leases that a move would break.
+func (src *Locks) FindLeases() {
+	if len(src.held) == 0 {
+		return
+	}
+	pids := src.tree.Pids()
+	for _, lease := range filelock.Leases(pids) {
+		why := lease.Undumpable(pids)
+		if v, ok := base.VolumeOf(src.tree.Spec, lease.Path); why == "" && ok && !v.Shared {
+			why = lease.Unreadable()
+		}
+		if i := slices.IndexFunc(src.tree.Procs, func(p base.Process) bool { return p.Pid == lease.Pid }); why != "" && i >= 0 {
+			src.leases = append(src.leases, src.tree.Procs[i].Has(lease.Path+", because "+why))
+		}
+	}
+}
+
+// CheckUnmovable refuses the locks and leases that cannot be taken on a target while the source is held.
+func (src *Locks) CheckUnmovable(f *base.Findings) {
+	if len(src.shared) > 0 {
+		f.Refuse("shared locks", "put the file on a volume that moves with the tree, or stop the workload and start it on the other host",
+			"process %s has locked %s, which other hosts see too: the target cannot take that lock while the source is held",
+			src.shared[0], src.shared[0].What)
+	}
+	if len(src.leases) > 0 {
+		f.Refuse("locks", filelock.LeaseFix, "a move would break the write lease of process %s on %s", src.leases[0], src.leases[0].What)
+	}
+}
+
+// NoteFrozen notes a process's locks and semaphores. It opens none of its files.
+func (src *Locks) NoteFrozen(p *base.Process) {
+	p.ParseStatus(proc.StatusHead(p.Pid))
+	fds, _ := proc.DescriptorNames(p.Pid) // a zombie has none
+	locked := len(src.posix)
+	for _, fd := range fds {
+		path, _ := os.Readlink(proc.Path(p.Pid, "fd/"+fd))
+		if strings.HasPrefix(path, "/") || path == "anon_inode:[eventfd]" {
+			src.NoteDescriptor(p, path, base.FDInfo(p.Pid, fd))
+		}
+	}
+	if len(src.posix) > locked && !src.tree.CanInject {
+		_ = proc.EachMapping(p.Pid, func(m proc.Mapping) { src.NoteMapping(p, m.Path) }) // it fails if the process has ended
+	}
+}
+
+// MayReachOtherHosts reports whether other hosts could see a lock of the tree.
+func (src *Locks) MayReachOtherHosts() bool {
+	return slices.ContainsFunc(src.tree.Spec.Volumes, func(v workload.Volume) bool { return v.Shared }) ||
+		slices.ContainsFunc(src.tree.MountsOf(&src.tree.Procs[0]), func(m *mountinfo.Info) bool { return slices.Contains(base.Distributed, m.FSType) })
+}
+
+// Check refuses the locks that cannot move, and sets CRIU's --file-locks if the tree holds any lock.
+func (src *Locks) Check(f *base.Findings, o *engine.Options) {
+	src.CheckUnmovable(f)
+	if len(src.held) > 0 {
+		o.FileLocks = true
+		f.Flag("locks", "--file-locks", "file locks are held by %s", base.Who(src.held))
+	}
+}

@@ -1,0 +1,180 @@
+package files
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/proc"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/digest"
+	"drover/worker/internal/files/programs"
+	"drover/worker/internal/host/mounts"
+)
+
+// markPrograms marks the program files that can be copied, and notes those that are already copies or were deleted.
+func (src *Source) markPrograms() error {
+	t := programs.Tree{Spec: src.tree.Spec, Pid: src.tree.Procs[0].Pid, Pids: src.tree.Pids()}
+	if !src.tree.Spec.Traits().Sandboxed || !src.tree.Inv.OwnMountNS {
+		src.markAdoptedPrograms(t)
+		return nil
+	}
+	seen, err := mounts.Of(strconv.Itoa(t.Pid))
+	if err != nil {
+		return err
+	}
+	bound := programs.Bound(seen)
+	src.tree.Inv.Copies = src.tree.Inv.Copies || len(bound) > 0
+	if !t.OneNamespace() {
+		src.copiesStuck = src.tree.Inv.Copies
+		return nil
+	}
+	for path := range bound { // it may not be running just now
+		var st unix.Stat_t
+		if link := proc.Path(t.Pid, "root") + path; unix.Stat(link, &st) == nil {
+			src.keep(link, path, st, Opening{Mapped: true})
+		}
+	}
+	for path, f := range src.files {
+		_, inVolume := base.VolumeOf(src.tree.Spec, path)
+		m, _ := seen.At(path)
+		f.Bound = bound[path] != ""
+		f.Program = f.Bound || !inVolume && isProgram(f) && m != nil && m.Mountpoint != path
+		f.InPoints = f.Program
+		src.files[path] = f
+	}
+	src.namelessPrograms(t)
+	return nil
+}
+
+// markAdoptedPrograms is programs for a tree whose mounts are not drover's. It has the copies as deleted files.
+func (src *Source) markAdoptedPrograms(t programs.Tree) {
+	lends := !src.tree.HasOwnMounts() && src.tree.Spec.Traits().Restarts && t.OneNamespace()
+	for path, f := range src.files {
+		_, inVolume := base.VolumeOf(src.tree.Spec, path)
+		f.InPoints = !src.tree.HasOwnMounts() && !inVolume && isProgram(f)
+		f.Lent = f.InPoints && lends
+		src.files[path] = f
+	}
+	if lends {
+		src.namelessPrograms(t)
+		src.tree.Inv.Lends, src.tree.Inv.Copies = src.tree.Inv.Copies, false
+	}
+}
+
+// comesWith reports whether a file is copied if the target's differs.
+func comesWith(f workerapi.File) bool { return f.Program || f.Lent }
+
+func isProgram(f workerapi.File) bool { return !f.Append && programs.Is(f.Path, f.Mode, f.Size) }
+
+// namelessPrograms notes which of the files that have lost their names are programs.
+func (src *Source) namelessPrograms(t programs.Tree) {
+	if len(src.deleted)+len(src.unlinked) == 0 {
+		return
+	}
+	for _, n := range t.Use().Nameless {
+		if n.Path != programs.Detached && len(src.tree.Inv.Nameless) < base.MaxFiles {
+			src.tree.Inv.Nameless = append(src.tree.Inv.Nameless, n.Path)
+		}
+	}
+	slices.Sort(src.tree.Inv.Nameless)
+	comes := func(f deletedFile) bool { return slices.Contains(src.tree.Inv.Nameless, f.path) }
+	for _, f := range src.deleted {
+		if comes(f) {
+			src.largestProgram = max(src.largestProgram, f.size)
+		}
+	}
+	src.tree.Inv.Copies = src.tree.Inv.Copies || src.largestProgram > ghostMost || slices.ContainsFunc(src.unlinked, comes)
+	src.deleted, src.unlinked = slices.DeleteFunc(src.deleted, comes), slices.DeleteFunc(src.unlinked, comes)
+}
+
+// isCopy reports whether an open file is a copy that has come along, and that covers no path.
+func (src *Source) isCopy(path string, st unix.Stat_t) bool {
+	return src.tree.Spec.Traits().Sandboxed && st.Mode&unix.S_IFMT == unix.S_IFREG &&
+		(path == programs.Detached || mounts.Below(programs.Inside, path))
+}
+
+// CheckPrograms reports the programs that are copied to any target. It returns the ghost limit for when CRIU must
+// save them instead: in a checkpoint, or for an older target.
+func (src *Source) CheckPrograms(f *base.Findings) (ghostLimit uint32) {
+	if src.copiesStuck {
+		f.Refuse("files", "start it anew, with this host's programs", "it has programs of another host, and several mount namespaces")
+	}
+	if len(src.tree.Inv.Nameless) > 0 {
+		f.OK("files", "programs and libraries that were replaced or deleted here come along: %s", base.Some(src.tree.Inv.Nameless))
+	}
+	if src.largestProgram <= ghostDefault {
+		return 0
+	}
+	return uint32((min(src.largestProgram, ghostMost) + base.Mebibyte) / base.Mebibyte * base.Mebibyte)
+}
+
+// lacking returns the tree's programs that this host does not have as they are on the source, and their size.
+func (dst *Target) lacking(inv workerapi.Inventory) (paths []string, bytes int64) {
+	for _, want := range inv.Files {
+		have, here := dst.Files[want.Path]
+		if c := compare(inv, want, have, here); comesWith(want) && (c.differs != "" || c.unread) {
+			paths, bytes = append(paths, want.Path), bytes+want.Size
+		}
+	}
+	return paths, bytes
+}
+
+// checkPrograms says which programs come along to this host, and returns their paths.
+func (dst *Target) checkPrograms(f *base.Findings, inv workerapi.Inventory) []string {
+	paths, bytes := dst.lacking(inv)
+	if len(paths) > 0 && dst.hasRoomFor(f, "its programs and libraries", bytes) {
+		f.OK("files", "programs and libraries that differ or lack here come along (%d, %d MiB): %s",
+			len(paths), (bytes+base.Mebibyte-1)/base.Mebibyte, base.Some(paths))
+	}
+	return paths
+}
+
+// hasRoomFor refuses what does not fit into the worker's state directory.
+func (dst *Target) hasRoomFor(f *base.Findings, what string, bytes int64) bool {
+	fits := dst.DiskFree >= bytes+base.DiskReserve
+	if !fits {
+		f.Refuse("disk", "free some there", "%d MiB free in the worker's state directory, %d MiB are needed for %s",
+			dst.DiskFree/base.Mebibyte, (bytes+base.DiskReserve)/base.Mebibyte, what)
+	}
+	return fits
+}
+
+// orRun returns the alternative fix for a differing program of an adopted tree.
+func orRun(inv workerapi.Inventory, want workerapi.File) string {
+	if inv.Spec.Traits().Sandboxed || !isProgram(want) {
+		return ""
+	}
+	if inv.Format < 6 {
+		return ", or upgrade drover on " + inv.Host + ", so that programs come along"
+	}
+	return ", or start the workload with `drover run NAME -- COMMAND`: programs do not come along with a tree that has made mounts of its own"
+}
+
+// Wants returns the programs or root that this host needs from a tree's source, or nil. It agrees with Judge.
+func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (w *workerapi.Wanted, err error) {
+	if TakesRoot(inv) {
+		w = &workerapi.Wanted{Root: true}
+		for _, f := range inv.Files {
+			if f.Bound && !inv.Cold { // the root has another file beneath it
+				w.Programs = append(w.Programs, f.Path)
+			}
+		}
+		return w, nil
+	}
+	if inv.Cold {
+		return nil, nil
+	}
+	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !comesWith(f) })
+	dst := Target{Files: map[string]workerapi.File{}, Dirs: map[string]bool{}}
+	if err := dst.inspectFiles(ctx, inv, digests); err != nil {
+		return nil, err
+	}
+	if paths, _ := dst.lacking(inv); len(paths)+len(inv.Nameless) > 0 || inv.Copies || inv.Lends {
+		w = &workerapi.Wanted{Programs: paths}
+	}
+	return w, nil
+}

@@ -1,0 +1,67 @@
+package files
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/host/mounts"
+)
+
+// MeasureRoot measures the tree's root if it can be copied. The host's own root and network file systems cannot.
+func MeasureRoot(ctx context.Context, tree *base.Tree, w workload.Status) error {
+	if tree.Spec.Rootfs == "" {
+		return nil
+	}
+	path := mounts.Resolve(cmp.Or(w.Root, tree.Spec.Rootfs))
+	seen, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	if m, ok := seen.At(path); w.Root == "" && (path == "/" || ok && slices.Contains(base.Distributed, m.FSType)) {
+		return nil
+	}
+	dir, err := mounts.RootOf(w.Pid)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	tree.Inv.Root, tree.Inv.OwnRoot = &workerapi.Root{}, w.Root != ""
+	tree.Inv.Root.Bytes, err = mirror.Size(ctx, mirror.Volume{Dir: dir, Skip: func(string) bool { return false }})
+	return err
+}
+
+// TakesRoot reports whether the tree's root is copied to this host. It is not if volume discovery is off, the tree has
+// no private root, and this host has that directory with content.
+func TakesRoot(inv workerapi.Inventory) bool {
+	if inv.Root == nil || inv.Spec.Rootfs == "" {
+		return false
+	}
+	here, _ := os.ReadDir(inv.Spec.Rootfs)
+	return inv.OwnRoot || inv.Spec.FindVolumes || len(here) == 0
+}
+
+// BeyondRoot returns the tree's files that a host must have although the root comes along.
+func BeyondRoot(inv workerapi.Inventory) []workerapi.File {
+	return slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool {
+		_, inVolume := base.VolumeOf(inv.Spec, f.Path)
+		return !inVolume
+	})
+}
+
+// CheckRoot says which root the tree will have here.
+func (dst *Target) CheckRoot(f *base.Findings, inv workerapi.Inventory) {
+	switch {
+	case inv.Root == nil:
+	case !dst.getsRoot:
+		f.Warn("root", "move this host's directory away, and the tree's root comes along",
+			"it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
+	case dst.hasRoomFor(f, "its root", inv.Root.Bytes):
+		f.OK("root", "%s comes along with what the tree has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/base.Mebibyte)
+	}
+}

@@ -1,0 +1,244 @@
+package files
+
+import (
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/mqueue"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/sqlite"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/services"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/tree/external"
+)
+
+// Source collects the files that a tree has open or mapped on its current host.
+type Source struct {
+	tree           *base.Tree
+	isSharedMemory func(unix.Stat_t) bool // see NewSource
+	opener         *filelock.Opener       // opens the tree's files without breaking its leases
+
+	files     map[string]workerapi.File // the files that a target must have, by path
+	links     map[string]link           // how to reach each entry of files through /proc
+	buildIDs  map[base.Inode]string     // the cache of buildID
+	databases []database
+
+	hostMounts, treeMounts mounts.Table     // nil unless the tree sees its host's mounts
+	uncovered              map[onMount]bool // the files that SuspectCovered has already examined
+
+	deleted    []deletedFile       // in use, with no name left
+	unlinked   []deletedFile       // opened under a name that was removed, while another hard link remains
+	deletedIno map[base.Inode]bool // the inodes in deleted and unlinked
+
+	copiesStuck    bool  // an earlier move has brought programs along, and they cannot move again
+	largestProgram int64 // the size in bytes of the largest deleted program
+}
+
+// NewSource returns an empty Source for a tree. isSharedMemory recognises files, such as those in /dev/shm, that move as
+// the tree's shared memory, so that a target need not have them.
+func NewSource(tree *base.Tree, isSharedMemory func(unix.Stat_t) bool) *Source {
+	return &Source{
+		tree: tree, isSharedMemory: isSharedMemory, opener: filelock.Sparing(tree.Pids),
+		files: map[string]workerapi.File{}, links: map[string]link{}, buildIDs: map[base.Inode]string{},
+		uncovered: map[onMount]bool{}, deletedIno: map[base.Inode]bool{},
+	}
+}
+
+// Finish writes the collected files and their mounts to the inventory. Call it after all processes have been walked.
+func (src *Source) Finish() error {
+	if err := src.markPrograms(); err != nil {
+		return err
+	}
+	inv := &src.tree.Inv
+	for _, f := range src.files {
+		if !src.closed(f) {
+			inv.Files = append(inv.Files, f)
+		}
+	}
+	inv.Mounts = src.usedMounts()
+	slices.SortFunc(inv.Files, func(a, b workerapi.File) int { return strings.Compare(a.Path, b.Path) })
+	return nil
+}
+
+// NoteDescriptor records an open file, directory or FIFO. link is the descriptor's path in /proc, and flags are the
+// flags of open(2).
+func (src *Source) NoteDescriptor(p *base.Process, link, path string, st unix.Stat_t, flags int) {
+	if base.IsWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(src.opener, link, st.Size) {
+		src.databases = append(src.databases, database{p.Has(path), sqlite.OpensWith(flags)})
+	}
+	src.Note(p, link, path, st, Opening{Writes: base.IsWritable(flags), Appends: flags&unix.O_APPEND != 0})
+}
+
+// Opening describes how a process has opened a file.
+type Opening struct {
+	Mapped  bool
+	Writes  bool // or may write, through this descriptor or mapping
+	Appends bool // whenever it writes
+}
+
+// Note notes a file that is open or mapped, at most once.
+func (src *Source) Note(p *base.Process, name, path string, st unix.Stat_t, how Opening) {
+	if unnamed(path) || src.isHostCache(path, st, how) {
+		return
+	}
+	if src.isCopy(path, st) {
+		src.tree.Inv.Copies = true
+		return
+	}
+	src.SuspectCovered(p, name, path)
+	if gone, ok := strings.CutSuffix(path, base.DeletedMark); ok && !src.exists(p, path, st) {
+		src.noteDeleted(p, name, gone, st)
+		return
+	}
+	if !src.comesAlong(name, path) && !src.isSharedMemory(st) {
+		src.keep(name, path, st, how)
+	}
+}
+
+// keep puts a file into the inventory.
+func (src *Source) keep(name, path string, st unix.Stat_t, how Opening) {
+	f, known := src.files[path]
+	if !known && len(src.files) >= base.MaxFiles {
+		src.tree.Inv.Truncated = true
+		return
+	}
+	f.Path, f.Mode = path, st.Mode
+	if st.Mode&unix.S_IFMT == unix.S_IFREG {
+		f.Size = st.Size
+	}
+	if how.Writes {
+		f.Grows = how.Appends && (f.Grows || !f.Append)
+	}
+	f.Mapped, f.Append = f.Mapped || how.Mapped, f.Append || how.Writes
+	if how.Mapped {
+		f.BuildID = src.buildID(name, st)
+	}
+	src.files[path], src.links[path] = f, link{name, base.Inode{Dev: st.Dev, Ino: st.Ino}, known}
+}
+
+// closed reports whether a file that the tree was only reading has been closed since. The target need not match such a
+// file, for example /etc/hostname.
+func (src *Source) closed(f workerapi.File) bool {
+	at := src.links[f.Path]
+	if f.Mapped || f.Append || at.more {
+		return false
+	}
+	var st unix.Stat_t
+	return unix.Stat(at.name, &st) != nil || base.Inode{Dev: st.Dev, Ino: st.Ino} != at.id
+}
+
+// unnamed reports whether a path is one of the kernel's for memory that never had a name.
+func unnamed(path string) bool {
+	for _, p := range []string{"/memfd:", "/dev/zero", "/anon_hugepage", "/[aio]", "/drm", "/i915"} {
+		if strings.HasPrefix(path, p) {
+			return true
+		}
+	}
+	return false
+}
+
+// exists reports whether path really names the file, since a real name may end in " (deleted)".
+func (src *Source) exists(p *base.Process, path string, st unix.Stat_t) bool {
+	var now unix.Stat_t
+	return unix.Stat(proc.Path(p.Pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
+}
+
+// comesAlong reports whether the target need not have a file: it is on a volume that is carried, CRIU carries it with a
+// mount of the tree's own, or the kernel makes it.
+func (src *Source) comesAlong(link, path string) bool {
+	if src.tree.Container != nil {
+		return src.tree.HostPath(path) == ""
+	}
+	if v, ok := base.VolumeOf(src.tree.Spec, path); ok {
+		return !v.Shared
+	}
+	if src.tree.Sandbox.Carries(path) {
+		return true
+	}
+	var fs unix.Statfs_t
+	if unix.Statfs(link, &fs) != nil {
+		return true // gone
+	}
+	switch uint32(fs.Type) {
+	case unix.PROC_SUPER_MAGIC, unix.SYSFS_MAGIC, unix.DEVPTS_SUPER_MAGIC, unix.CGROUP2_SUPER_MAGIC, unix.CGROUP_SUPER_MAGIC,
+		unix.NSFS_MAGIC, mqueue.Magic, unix.DEBUGFS_MAGIC, unix.TRACEFS_MAGIC, unix.SECURITYFS_MAGIC, unix.BPF_FS_MAGIC:
+		return true
+	case unix.TMPFS_MAGIC:
+		return src.tree.HasOwnMounts() && !onRoot(link, src.tree.Procs[0].Pid) && !src.onHost(link)
+	}
+	// A started tree's output is mounted below its /dev and carried.
+	return src.tree.Spec.Traits().Sandboxed && strings.HasPrefix(path, "/dev/")
+}
+
+// onRoot reports whether a file is on the file system of the tree's root, which drover mounts and does not carry.
+func onRoot(link string, root int) bool {
+	var a, b unix.Stat_t
+	return unix.Stat(link, &a) == nil && unix.Stat(proc.Path(root, "root"), &b) == nil && a.Dev == b.Dev
+}
+
+func (src *Source) NoteWorkingDirectory(p *base.Process) {
+	link := proc.Path(p.Pid, "cwd")
+	path, err := os.Readlink(link)
+	var st unix.Stat_t
+	if err == nil && unix.Stat(link, &st) == nil {
+		src.Note(p, link, path, st, Opening{})
+	}
+}
+
+// isHostCache reports whether a file that the tree only reads is the cache of a service, which the target need not have.
+func (src *Source) isHostCache(path string, st unix.Stat_t, how Opening) bool {
+	s, is := external.OfCache(src.tree.Spec, path)
+	if is = is && !how.Writes && st.Mode&unix.S_IFMT == unix.S_IFREG; is {
+		services.NoteUse(src.tree, s)
+	}
+	return is
+}
+
+// NoteUnixSocket notes the directory of a unix socket that has a path: it is made anew on the target.
+func (src *Source) NoteUnixSocket(fd int) {
+	sa, err := unix.Getsockname(fd)
+	a, ok := sa.(*unix.SockaddrUnix)
+	if err != nil || !ok || !strings.HasPrefix(a.Name, "/") {
+		return
+	}
+	dir := inRootOf(src.tree.Procs[0].Pid, path.Dir(a.Name)) // /var/run/postgresql is in the volume /run/postgresql
+	at := proc.Path(src.tree.Procs[0].Pid, "root") + dir
+	var st unix.Stat_t
+	if unix.Stat(at, &st) != nil || src.comesAlong(at, dir) {
+		return
+	}
+	if _, known := src.files[dir]; !known && len(src.files) < base.MaxFiles {
+		src.files[dir] = workerapi.File{Path: dir, Mode: st.Mode}
+	}
+	src.links[dir] = link{name: at, id: base.Inode{Dev: st.Dev, Ino: st.Ino}, more: true}
+	if len(src.tree.Inv.Sockets) < base.MaxFiles {
+		src.tree.Inv.Sockets = append(src.tree.Inv.Sockets, a.Name)
+	}
+}
+
+// inRootOf returns a path without symbolic links, which it follows as a process would. A path that leads nowhere stays
+// as it is.
+func inRootOf(pid int, name string) string {
+	root, err := unix.Open(proc.Path(pid, "root"), unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return name
+	}
+	defer unix.Close(root)
+	fd, err := unix.Openat2(root, name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+	if err != nil {
+		return name
+	}
+	defer unix.Close(fd)
+	if to, err := os.Readlink(osfile.FDPath(fd)); err == nil {
+		return to
+	}
+	return name
+}

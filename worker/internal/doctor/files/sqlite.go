@@ -1,0 +1,69 @@
+package files
+
+import (
+	"context"
+	"slices"
+
+	"drover/internal/linux/filelock"
+	"drover/internal/linux/sqlite"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/keeper"
+)
+
+// isSQLite reports whether an open file is a database of SQLite. link leads to it, size is its own.
+func isSQLite(o *filelock.Opener, link string, size int64) bool {
+	if size == 0 || size%512 != 0 { // it consists of pages
+		return false
+	}
+	f, err := o.Open(link)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	head := make([]byte, len(sqlite.Magic))
+	_, err = f.ReadAt(head, 0)
+	return err == nil && string(head) == sqlite.Magic
+}
+
+// database is an SQLite database that is open for writing.
+type database struct {
+	base.Owner      // what: the path
+	known      bool // its SQLite is one whose records a restore can renumber
+}
+
+// renumberingFormat is the first format whose keepers renumber SQLite's records.
+const renumberingFormat = 9
+
+// CheckDatabases warns of the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not work
+// within a process, so SQLite coordinates a process's connections by the device and inode that each has seen.
+func (src *Source) CheckDatabases(ctx context.Context, k *keeper.Client) {
+	all := src.databases
+	if len(all) == 0 {
+		return
+	}
+	f := &src.tree.Findings
+	cause := "Its keeper is of an older release"
+	if format, err := k.Format(ctx); err != nil || format >= renumberingFormat { // a move starts a keeper that is missing
+		cause = "Its SQLite seems older than 3.31"
+		if all = slices.DeleteFunc(slices.Clone(all), func(d database) bool { return d.known }); len(all) == 0 {
+			_, paths := whoAndWhat(src.databases)
+			f.OK("sqlite", "SQLite is told the new inodes of its open databases: %s", paths)
+			return
+		}
+	}
+	processes, paths := whoAndWhat(all)
+	f.Warn("sqlite", "move it while it has the database closed, or with --mode cold",
+		"%s has databases of SQLite open: %s. %s, so it will not learn of their new inodes. An old and a new connection then do not see each other's locks and may damage a database. Without WAL mode, an old connection can no longer write",
+		processes, paths, cause)
+}
+
+func whoAndWhat(all []database) (processes, paths string) {
+	var owners []base.Owner
+	var names []string
+	for _, d := range all {
+		if owners = append(owners, d.Owner); !slices.Contains(names, d.What) {
+			names = append(names, d.What)
+		}
+	}
+	return base.Who(owners), base.Some(names)
+}

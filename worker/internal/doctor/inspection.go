@@ -1,0 +1,136 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"drover/engine"
+	"drover/internal/compat"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/descriptors"
+	"drover/worker/internal/doctor/files"
+	"drover/worker/internal/doctor/ipc"
+	"drover/worker/internal/doctor/machine"
+	"drover/worker/internal/doctor/network"
+	"drover/worker/internal/doctor/processes"
+	"drover/worker/internal/doctor/sockets"
+	"drover/worker/internal/doctor/volumes"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files/discover"
+)
+
+// inspection is one inspection of a tree on its current host. Each topic collects its own facts.
+type inspection struct {
+	tree      *base.Tree
+	processes *processes.Source
+	anonymous *descriptors.Anonymous
+	devices   *descriptors.Devices
+	locks     *descriptors.Locks
+	ipc       *ipc.Source
+	files     *files.Source
+	sockets   *sockets.Source
+}
+
+func newInspection(spec workload.Spec) *inspection {
+	tree := base.NewTree(spec)
+	in := &inspection{
+		tree: tree, processes: processes.NewSource(tree), ipc: ipc.NewSource(tree),
+		anonymous: descriptors.NewAnonymous(tree), devices: descriptors.NewDevices(tree), locks: descriptors.NewLocks(tree),
+	}
+	in.files = files.NewSource(tree, in.ipc.HasFile)
+	in.sockets = sockets.NewSource(tree, in.files)
+	return in
+}
+
+// inspectTree inspects and judges just the tree. facts are this host's. Processes and files that disappear meanwhile are
+// omitted; if the root does, the error is engine.ErrGone.
+func inspectTree(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migration.Epoch, facts workerapi.HostFacts) (*inspection, error) {
+	in := newInspection(spec)
+	if err := in.survey(ctx, t, epoch, facts); err != nil {
+		return nil, err
+	}
+	in.tree.Inv.Options, in.tree.Findings.List = in.checkDump(machine.OwnCapabilities())
+	return in, nil
+}
+
+// inspectWithVolumes inspects a workload's tree together with its discovered volumes. here lists this host's workloads.
+func inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
+	if report, err := drivers.For(w.Spec).Inspector.Examine(ctx, w); err != nil {
+		return nil, err
+	} else if report != nil {
+		return inspectContainer(ctx, w, report, facts)
+	}
+	t := engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}
+	in, err := inspectTree(ctx, t, w.Spec, w.Epoch, facts)
+	if err != nil || !volumes.Discovers(w.Spec) {
+		return in, err
+	}
+	var found discover.Result
+	kept := w.Spec.Found()
+	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
+		if found, err = volumes.FindForMove(ctx, in.tree, w, here); err != nil {
+			return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
+		}
+	}
+	if len(found.Taken) > 0 {
+		if in, err = inspectTree(ctx, t, w.Spec.WithFound(slices.Concat(kept, discover.Paths(found.Taken))), w.Epoch, facts); err != nil {
+			return nil, err
+		}
+	}
+	if err := volumes.RecordFound(ctx, in.tree, w, here, found); err != nil {
+		return nil, err
+	}
+	return in, nil
+}
+
+// survey starts the inventory and gathers the facts about the tree. It adds no findings.
+func (in *inspection) survey(ctx context.Context, t engine.Tree, epoch migration.Epoch, facts workerapi.HostFacts) error {
+	spec := in.tree.Spec
+	in.tree.Findings.Host = facts.Name
+	in.tree.Inv = workerapi.Inventory{
+		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: machine.ReadCPU(), Format: compat.Format,
+	}
+	return errs.Wrap(in.gather(ctx, t), "look at workload %s (pid %d)", spec.Name, t.Pid)
+}
+
+// gather lets each topic collect its facts. The steps after the walk work on what the walk has recorded.
+func (in *inspection) gather(ctx context.Context, t engine.Tree) error {
+	if err := in.tree.ListProcesses(t.Pid); err != nil {
+		return err
+	}
+	in.processes.ReadNamespaces(t.Pid)
+	in.tree.ReadSandbox(t)
+	if err := errors.Join(in.files.ReadMounts(t.Pid), in.ipc.InspectHostMemory(t.Pid)); err != nil {
+		return err
+	}
+	if err := in.walk(ctx, t.Pid); err != nil {
+		return err
+	}
+	in.processes.FindOrphans(t)
+	network.RecordMAC(in.tree)
+	if err := in.sockets.Inspect(ctx); err != nil {
+		return err
+	}
+	in.sockets.FindOtherEnds()
+	in.devices.FindTerminals()
+	in.locks.FindLeases()
+	if err := in.ipc.InspectObjects(t.Pid); err != nil {
+		return err
+	}
+	if err := volumes.Weigh(ctx, in.tree); err != nil {
+		return err
+	}
+	return in.files.Finish()
+}
+
+// confirmBlockers refuses the states that CRIU cannot dump and that do not go away within a few seconds.
+func (in *inspection) confirmBlockers(ctx context.Context) error {
+	processes.SuspectSessions(in.tree)
+	processes.SuspectSharing(in.tree)
+	return in.tree.Suspects.Confirm(ctx, &in.tree.Findings)
+}

@@ -1,0 +1,3 @@
+// Package ipc checks a tree's shared memory (memory.go), and its message queues and semaphores (objects.go). Start with
+// source.go.
+package ipc

@@ -1,0 +1,29 @@
+package ipc
+
+import (
+	"strings"
+
+	"drover/worker/internal/doctor/base"
+)
+
+// Source collects the facts about a tree's shared memory, message queues and semaphores on its current host.
+type Source struct {
+	tree       *base.Tree
+	shm        []base.Owner // mappings of System V segments
+	openQueues []openQueue
+	memory     hostMemory // set by InspectHostMemory
+	objects    ipcState   // set by InspectObjects
+}
+
+// NewSource returns an empty Source for a tree.
+func NewSource(tree *base.Tree) *Source { return &Source{tree: tree} }
+
+// NoteSegment records a mapping of a System V segment. path is its name in /proc/PID/maps.
+func (src *Source) NoteSegment(p *base.Process, path string) {
+	src.shm = append(src.shm, p.Has(strings.TrimSuffix(path, base.DeletedMark)))
+}
+
+// NoteQueue records a descriptor of a POSIX message queue. link is the descriptor's path in /proc, and path its target.
+func (src *Source) NoteQueue(p *base.Process, link, path string) {
+	src.openQueues = append(src.openQueues, openQueue{p.Has(strings.TrimSuffix(path, base.DeletedMark)), link})
+}

@@ -1,0 +1,43 @@
+package machine
+
+import (
+	"slices"
+
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+)
+
+// Target describes the host to which a tree may move.
+type Target struct {
+	Facts     workerapi.HostFacts
+	Workloads []workload.Status // the workloads that the host already has
+	CPU       workerapi.CPU
+	Caps      uint64 // the worker's bounding set: the capabilities that it can pass on
+}
+
+// InspectTarget describes this host.
+func InspectTarget(facts workerapi.HostFacts, workloads []workload.Status) Target {
+	return Target{Facts: facts, Workloads: workloads, CPU: ReadCPU(), Caps: OwnCapabilities()}
+}
+
+// stateOf returns the state of this host's workload of that name.
+func (dst *Target) stateOf(name string) (workload.State, bool) {
+	i := slices.IndexFunc(dst.Workloads, func(w workload.Status) bool { return w.Name == name })
+	if i < 0 {
+		return "", false
+	}
+	return dst.Workloads[i].State, true
+}
+
+func (dst *Target) CheckName(f *base.Findings, inv workerapi.Inventory) {
+	state, known := dst.stateOf(inv.Workload)
+	switch {
+	case inv.Host == dst.Facts.Name:
+		f.Refuse("name", "choose another target", "%s is on this host already", inv.Workload)
+	case known && base.Alive(state):
+		f.Refuse("name", "drover rm "+inv.Workload+" --host "+dst.Facts.Name+", if it is a leftover", "a workload of that name is %s here", state)
+	default:
+		f.OK("name", "no workload of that name lives here")
+	}
+}

@@ -1,0 +1,50 @@
+package memory
+
+import (
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/tree/memory"
+)
+
+// Measure records in the inventory how much memory a tree uses. That includes its own tmpfs mounts.
+func Measure(tree *base.Tree) {
+	m := memory.Of(tree.Pids())
+	tree.Inv.RSS, tree.Inv.Distinct = m.Apart, m.Distinct
+	if tree.HasOwnMounts() {
+		tree.Inv.RSS += tmpfs.Used(tree.Procs[0].Pid)
+	}
+}
+
+// CheckFree checks that there is enough memory for the tree.
+func CheckFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
+	need := workload.MemoryNeed(inv.Memory())
+	_, disk, ok := facts.Room().Split(inv.Memory())
+	lean := !ok && facts.Lean && inv.Engine.LazyPages
+	if lean {
+		need = workload.LeanNeed(inv.Memory())
+	}
+	switch {
+	case lean && facts.Room().FitsLean(inv.Memory()):
+		f.OK("memory", "%d MiB free, %d MiB needed: the store is given back while the tree is filled in, which rules out --fill held",
+			facts.MemoryFree/base.Mebibyte, need/base.Mebibyte)
+	case !ok && facts.Stores != nil:
+		f.Refuse("memory", "free some, raise the target's store_memory, allow or free room for store_spill, or choose another target",
+			"%d MiB free, %d MiB of it for stores and %d MiB of a disk; %d MiB needed, %d MiB of it for the store", facts.MemoryFree/base.Mebibyte,
+			facts.Stores.Memory/base.Mebibyte, facts.Stores.Spill/base.Mebibyte, need/base.Mebibyte, workload.StoreNeed(inv.Memory())/base.Mebibyte)
+	case !ok:
+		f.Refuse("memory", "free some, or choose another target", "%d MiB free, %d MiB needed", facts.MemoryFree/base.Mebibyte, need/base.Mebibyte)
+	case disk > 0:
+		f.OK("memory", "%d MiB free, %d MiB needed, %d MiB of it on a disk, encrypted", facts.MemoryFree/base.Mebibyte, need/base.Mebibyte, disk/base.Mebibyte)
+	default:
+		f.OK("memory", "%d MiB free, %d MiB needed", facts.MemoryFree/base.Mebibyte, need/base.Mebibyte)
+	}
+}
+
+// CheckFreeForStart warns, for a cold move, if the target has less memory free than the workload uses now.
+func CheckFreeForStart(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
+	if used := inv.Memory().Distinct; used > facts.MemoryFree {
+		f.Warn("memory", "free some, or choose another target", "%d MiB free, and it uses %d MiB on %s", facts.MemoryFree/base.Mebibyte, used/base.Mebibyte, inv.Host)
+	}
+}

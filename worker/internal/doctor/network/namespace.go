@@ -1,0 +1,93 @@
+package network
+
+import (
+	"encoding/json"
+	"net/netip"
+	"strings"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/network/netstate"
+	"drover/worker/internal/network/sockets"
+)
+
+const networkCheck = "network"
+
+// mostOutline bounds what a target is given to try, in bytes. Beyond it, only the source tries.
+const mostOutline = 1 << 20
+
+// Inspect looks at what the tree has set in its network namespace, and at its multicast groups.
+func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
+	f := &tree.Findings
+	pids := tree.Pids()
+	multicast, err := sockets.ReadMulticast(pids)
+	if len(multicast) > 0 {
+		tree.Inv.NetworkSettings = append(tree.Inv.NetworkSettings, "multicast groups and options")
+	}
+	if len(tuns) > 0 && !tree.Inv.OwnNetNS {
+		f.Refuse(networkCheck, "start it with `drover run NAME --address ADDRESS -- COMMAND`, which gives it a network of its own",
+			"a tun device in the host's network cannot move: %s", base.Who(tuns))
+	}
+	if t := tree.Spec.Traits(); err != nil || !tree.Inv.OwnNetNS || t.GivenNetwork || !t.Sandboxed && tree.Container == nil { // CRIU dumps any other namespace
+		return err
+	}
+	var own netip.Addr
+	if address, ok := base.PrefixOf(tree.Spec); ok && tree.Container == nil {
+		own = address.Addr()
+	}
+	ns := proc.Path(w.Pid, "ns/net")
+	s, err := netstate.Read(ns, own, pids)
+	if err != nil {
+		return err
+	}
+	if has, err := netstate.HasIPsec(ns); err != nil {
+		return err
+	} else if has {
+		s.Stuck = append(s.Stuck, "IPsec policies")
+	}
+	if len(s.Stuck) > 0 {
+		f.Refuse(networkCheck, netstate.Unstick, "its network has what cannot be carried: %s", base.Some(s.Stuck))
+		return nil
+	}
+	return carriedNetwork(tree, f, s, own)
+}
+
+// carriedNetwork tries whether a namespace that the workload has changed can be made again, and asks the same of the target.
+func carriedNetwork(tree *base.Tree, f *base.Findings, s *netstate.State, own netip.Addr) error {
+	tuned, err := s.Tuned()
+	if len(tuned) > 0 && tree.Container == nil { // its manager sets some on every host
+		tree.Inv.NetworkSettings = append(tree.Inv.NetworkSettings, "sysctls")
+	}
+	added := s.Added(own)
+	if err != nil || len(added) == 0 {
+		return err
+	}
+	if _, err := s.Try(); err != nil {
+		f.Refuse(networkCheck, netstate.Unstick, "its network cannot be made again: %v", err)
+		return nil
+	}
+	f.OK(networkCheck, "its own %s come along", strings.Join(added, ", "))
+	if tree.Inv.Network, err = json.Marshal(s.Outline()); len(tree.Inv.Network) > mostOutline {
+		tree.Inv.Network = []byte("{}")
+	}
+	return err
+}
+
+// CheckNamespace tries whether this host's kernel takes what the tree has set in its network namespace.
+func CheckNamespace(f *base.Findings, inv workerapi.Inventory) {
+	if len(inv.Network) == 0 {
+		return
+	}
+	var s netstate.State
+	err := json.Unmarshal(inv.Network, &s)
+	if err == nil {
+		_, err = s.Try()
+	}
+	if err != nil {
+		f.Refuse(networkCheck, "load the kernel module that it needs, or choose a target with the kernel of "+inv.Host, "%v", err)
+	} else {
+		f.OK(networkCheck, "this kernel takes what the tree has set in its network")
+	}
+}

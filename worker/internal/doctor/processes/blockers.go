@@ -1,0 +1,85 @@
+package processes
+
+import (
+	"strconv"
+
+	"drover/internal/linux/proc"
+	"drover/worker/internal/doctor/base"
+)
+
+var (
+	EndedMainThread = &base.Blocker{
+		Check:  "processes",
+		Detail: "runs on after its main thread has ended, which CRIU cannot dump",
+		Fix:    "let its main thread wait for the others instead of calling pthread_exit",
+	}
+	InVfork = &base.Blocker{
+		Check:  "processes",
+		Detail: "cannot be stopped while it waits in vfork for process ",
+		Fix:    "try again when that child has started its program or ended",
+	}
+	PendingTrap = &base.Blocker{
+		Check:  "processes",
+		Detail: "has blocked a pending SIGTRAP, which CRIU cannot dump",
+		Fix:    "try again when it has taken the signal",
+	}
+	// drover itself traces a process for a moment, for a tracker or a restore point.
+	Traced = &base.Blocker{
+		Check:  "processes",
+		Detail: "is traced by process ",
+		Fix:    "detach the debugger",
+	}
+	FromMemory = &base.Blocker{
+		Check:  "processes",
+		Detail: "runs its program from a memfd, which CRIU cannot restore",
+		Fix:    "start that program from a file, or move it with --mode cold",
+	}
+	OtherClock = &base.Blocker{
+		Check:  "namespaces",
+		Detail: "has made a time namespace for its children, which CRIU cannot dump",
+		Fix:    "run it without time namespaces of its own",
+	}
+)
+
+// SuspectProcess looks for hindrances in a process's threads.
+func SuspectProcess(tree *base.Tree, p *base.Process) {
+	if p.State == "Z" {
+		if len(p.TIDs) > 1 {
+			tree.Suspects.Add(EndedMainThread, p.Has(""), func() bool { return LacksMainThread(p.Pid) })
+		}
+		return
+	}
+	if p.Tracer != 0 {
+		tree.Suspects.Add(Traced, p.Has(strconv.Itoa(p.Tracer)), func() bool { return proc.Status(p.Pid).Int("TracerPid") == p.Tracer })
+	}
+	for _, tid := range p.Trapped {
+		tree.Suspects.Add(PendingTrap, p.Has(""), func() bool { return base.HasPendingTrap(proc.ThreadStatus(p.Pid, tid)) })
+	}
+	for _, tid := range p.Blocked {
+		for _, child := range tree.Procs {
+			waits := func() bool {
+				return base.IsBlocked(proc.ThreadStatus(p.Pid, tid)) && proc.SharesMemory(p.Pid, child.Pid)
+			}
+			if child.Parent == p.Pid && waits() {
+				inside := proc.Status(child.Pid).Last("NSpid")
+				tree.Suspects.Add(InVfork, p.Has(strconv.Itoa(inside)), waits)
+			}
+		}
+	}
+	if proc.RunsMemfd(p.Pid) {
+		tree.Suspects.Add(FromMemory, p.Has(""), func() bool { return proc.RunsMemfd(p.Pid) })
+	}
+	if hasOtherClock(p.Pid) {
+		tree.Suspects.Add(OtherClock, p.Has(""), func() bool { return hasOtherClock(p.Pid) })
+	}
+}
+
+func LacksMainThread(pid int) bool {
+	p, err := proc.Stat(pid)
+	return err == nil && p.Zombie() && p.Threads > 1
+}
+
+func hasOtherClock(pid int) bool {
+	own, next := proc.Namespace(pid, "time"), proc.Namespace(pid, "time_for_children")
+	return own != next && own != "" && next != ""
+}

@@ -1,0 +1,66 @@
+package processes
+
+import (
+	"slices"
+
+	"drover/worker/internal/doctor/base"
+)
+
+var LostSession = &base.Blocker{
+	Check:  "session",
+	Detail: "is in a session that CRIU cannot rebuild, because none of its ancestors leads it",
+	Fix:    "start it with setsid, or end it",
+}
+
+// SuspectSessions looks for processes that a restore could not put back into their sessions.
+func SuspectSessions(tree *base.Tree) {
+	if p, found := InLostSession(tree); found {
+		tree.Suspects.Add(LostSession, p.Has(""), func() bool {
+			now, _ := base.TreeOf(tree.Procs[0].Pid) // a tree that is gone has no sessions
+			return misplaced(now) != 0
+		})
+	}
+}
+
+func InLostSession(tree *base.Tree) (*base.Process, bool) {
+	pid := misplaced(tree.Procs)
+	if i := slices.IndexFunc(tree.Procs, func(p base.Process) bool { return p.Pid == pid }); i >= 0 {
+		return &tree.Procs[i], true
+	}
+	return nil, false
+}
+
+// misplaced returns a process that CRIU would restore in another session than its own, or 0. procs begin with the root,
+// and parents precede their children.
+//
+// A process can only lead a session or inherit it. CRIU forks a child either before or after its parent's setsid.
+// Only for the root's children does it go further: it forks them from their session's leader or, if that has ended,
+// from a stand-in (prepare_pstree_ids in criu/pstree.c).
+func misplaced(procs []base.Process) int {
+	byPid := map[int]base.Process{}
+	for _, p := range procs {
+		byPid[p.Pid] = p
+	}
+	born := map[int]int{} // the session in which a process must be forked, for the sake of a descendant
+	for _, p := range procs[min(1, len(procs)):] {
+		root := procs[0]
+		if p.Session == p.Pid || p.Session == byPid[p.Parent].Session || p.Parent == root.Pid {
+			continue
+		}
+		at := byPid[p.Parent]
+		for steps := 0; at.Pid != p.Session; steps++ {
+			session, known := born[at.Pid]
+			leads := at.Session == at.Pid
+			if at.Pid == root.Pid || steps > len(procs) || known && session != p.Session || !leads && at.Session != p.Session {
+				return p.Pid
+			}
+			born[at.Pid] = p.Session
+			if leader, lives := byPid[at.Session]; at.Parent == root.Pid && !leads && lives {
+				at = leader
+			} else {
+				at = byPid[at.Parent]
+			}
+		}
+	}
+	return 0
+}

@@ -1,0 +1,139 @@
+package processes
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/settings"
+)
+
+const settingsCheck = "settings"
+
+// InspectSettings looks at the limits of the tree's cgroup and at what was set on its threads.
+func InspectSettings(tree *base.Tree, w workload.Status) error {
+	if w.Cgroup == "" {
+		return nil
+	}
+	s, err := settings.Read(cgroup.Group(w.Cgroup))
+	if err != nil {
+		return err
+	}
+	s.Left = append(s.Left, settings.Around(cgroup.Group(w.Cgroup), w.Pid)...)
+	f := &tree.Findings
+	tree.Inv.Settings = checkSourceSettings(f, s)
+	if lost := settings.Uncarried(cgroup.Group(w.Cgroup)); len(lost) > 0 {
+		f.Warn(settingsCheck, "set cpuset.mems or cpu.uclamp.* of its cgroup instead", "a rebuilt tree does not have its %s", base.Some(lost))
+	}
+	return nil
+}
+
+// checkSourceSettings says which settings no target can get, and returns what a target is asked for.
+func checkSourceSettings(f *base.Findings, s *settings.Settings) workerapi.Settings {
+	asked := workerapi.Settings{Outgrows: s.Outgrows}
+	if len(s.Limits) > 0 {
+		asked.Limits = s.Limits
+	}
+	var deadline []string
+	for _, tid := range slices.Sorted(maps.Keys(s.Threads)) {
+		t := s.Threads[tid]
+		if t.Processors != "" && !slices.Contains(asked.Pinned, string(t.Processors)) {
+			asked.Pinned = append(asked.Pinned, string(t.Processors))
+		}
+		asked.IOPriority = asked.IOPriority || t.IO != 0
+		asked.LeastOOM = min(asked.LeastOOM, t.OOM)
+		if t.Schedule.Policy == unix.SCHED_DEADLINE {
+			deadline = append(deadline, strconv.Itoa(tid))
+		}
+	}
+	if len(deadline) > 0 {
+		f.Refuse(settingsCheck, "give it another policy for the move, with chrt",
+			"thread %s runs under SCHED_DEADLINE, which CRIU cannot restore", base.Some(deadline))
+	}
+	if len(s.Left) > 0 {
+		f.Warn(settingsCheck, "set them on the target, if they are wanted there",
+			"limits on devices, and of other cgroups than the tree's own, stay on this host: %s", base.Some(s.Left))
+	}
+	return asked
+}
+
+// resources are what a target offers for a tree's settings.
+type resources struct {
+	controllers       []string
+	processors, nodes settings.List
+}
+
+func readResources() resources {
+	mount, _ := cgroup.Mount() // a worker does not start without one
+	root := cgroup.Group(mount)
+	return resources{settings.Controllers(root), settings.Offered(root), settings.Nodes(root)}
+}
+
+// CheckSettings says which of the tree's settings it keeps on this host.
+func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasUnit bool, caps uint64) {
+	s := inv.Settings
+	if hasUnit {
+		checkUnitLimits(f, inv)
+	} else {
+		checkLimits(f, inv, dst.resources)
+	}
+	if s.Outgrows > 0 {
+		f.Refuse(settingsCheck, "raise memory.max of its cgroup by that much, on "+inv.Host+" (MemoryMax= of a unit, on both hosts)",
+			"the rebuilt tree would take %d MiB more and be above its memory.max=%s: what its processes share since a fork "+
+				"becomes each one's own, and nothing stays swapped out", (s.Outgrows+base.Mebibyte-1)/base.Mebibyte, s.Limits["memory.max"])
+	}
+	have := dst.resources.processors
+	lacking := slices.DeleteFunc(slices.Clone(s.Pinned), func(l string) bool { return have.Covers(settings.List(l)) })
+	if len(lacking) > 0 {
+		f.Warn(settingsCheck, "bind them anew after the move, with taskset",
+			"threads are bound to processors %s, and this host has %s: they will run on any", base.Some(lacking), have)
+	} else if len(s.Pinned) > 0 {
+		f.OK(settingsCheck, "threads stay bound to processors %s", base.Some(s.Pinned))
+	}
+	if s.LeastOOM < 0 && caps&(1<<unix.CAP_SYS_RESOURCE) == 0 {
+		f.Warn(settingsCheck, "give the worker CAP_SYS_RESOURCE",
+			"a process has the OOM score %d, which the worker here may not be allowed to set", s.LeastOOM)
+	}
+}
+
+// checkLimits says which limits a cgroup of drover's can have here. It refuses to lose one that --limit has asked for.
+func checkLimits(f *base.Findings, inv workerapi.Inventory, r resources) {
+	asked, kept := settings.Asked(inv.Spec.Limits), settings.Limits{}
+	for _, file := range slices.Sorted(maps.Keys(inv.Settings.Limits)) {
+		value, controller := inv.Settings.Limits[file], settings.Controller(file)
+		have, isSet := map[string]settings.List{"cpuset.cpus": r.processors, "cpuset.mems": r.nodes}[file]
+		say := f.Warn
+		if asked[file] != "" {
+			say = f.Refuse
+		}
+		switch {
+		case controller != "" && !slices.Contains(r.controllers, controller):
+			say(settingsCheck, settings.FixControllers, "%s=%s would be lost: cgroup v2 has no %s controller here", file, value, controller)
+		case isSet && !have.Covers(settings.List(value)):
+			say(settingsCheck, "set it anew after the move", "%s=%s would be lost: this host has %s", file, value, cmp.Or(have, "none"))
+		default:
+			kept[file] = value
+		}
+	}
+	if len(kept) > 0 {
+		f.OK(settingsCheck, "the limits come along: %s", kept)
+	}
+}
+
+// checkUnitLimits names the limits of a service that the unit on this host replaces. systemd gives each a pids.max.
+func checkUnitLimits(f *base.Findings, inv workerapi.Inventory) {
+	const detail = "the limits of %s here take the place of those on %s: %s"
+	switch l := settings.Limits(inv.Settings.Limits); {
+	case len(l) == 1 && l["pids.max"] != "":
+		f.OK(settingsCheck, detail, inv.Unit, inv.Host, l)
+	case len(l) > 0:
+		f.Warn(settingsCheck, "compare `systemctl cat "+inv.Unit+"` on both hosts", detail, inv.Unit, inv.Host, l)
+	}
+}

@@ -1,0 +1,53 @@
+package processes
+
+import (
+	"slices"
+	"strconv"
+
+	"drover/internal/linux/proc"
+	"drover/worker/internal/doctor/base"
+)
+
+// CRIU dumps processes that share their descriptors, but none that share one of these without being threads.
+var SharedParts = []struct {
+	part proc.Part
+	*base.Blocker
+}{
+	{proc.Memory, &base.Blocker{
+		Check:  "processes",
+		Detail: "is no thread, and has its whole memory (CLONE_VM) in common with process ",
+		Fix:    "try again when one of the two has ended, or move it with --mode cold",
+	}},
+	{proc.Directories, &base.Blocker{
+		Check:  "processes",
+		Detail: "is no thread, and has its working directory and umask (CLONE_FS) in common with process ",
+		Fix:    "try again when one of the two has ended, or move it with --mode cold",
+	}},
+}
+
+// SuspectSharing looks for two processes that have in common what only threads may.
+func SuspectSharing(tree *base.Tree) {
+	for _, s := range SharedParts {
+		a, b, found := Sharing(tree.Procs, s.part)
+		if !found || tree.Suspects.Count(InVfork) > 0 { // that is the better reason
+			continue
+		}
+		tree.Suspects.Add(s.Blocker, b.Has(strconv.Itoa(a.InnerPid)), base.Recurs(func() bool {
+			_, _, found := Sharing(tree.CurrentProcs(), s.part)
+			return found
+		}))
+	}
+}
+
+// Sharing returns two processes that have a part in common, the ancestor first.
+func Sharing(procs []base.Process, part proc.Part) (a, b base.Process, found bool) {
+	procs = slices.DeleteFunc(slices.Clone(procs), func(p base.Process) bool { return p.State == "Z" || p.Kernel }) // they have no parts
+	slices.SortStableFunc(procs, func(a, b base.Process) int { order, _ := proc.Compare(a.Pid, b.Pid, part); return order })
+	for i := 1; i < len(procs); i++ {
+		a, b = procs[i-1], procs[i]
+		if order, known := proc.Compare(a.Pid, b.Pid, part); known && order == 0 && base.IsLiving(a.Pid) && base.IsLiving(b.Pid) {
+			return a, b, true
+		}
+	}
+	return a, b, false
+}

@@ -1,0 +1,165 @@
+package processes
+
+import (
+	"drover/engine"
+	"drover/engine/track/inject"
+	"drover/internal/linux/proc"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/pidns"
+)
+
+// Source collects the facts about a tree's processes on the host where they run.
+type Source struct {
+	Orphans      []base.Owner // processes in the tree's cgroup that do not descend from its root
+	ShadowStacks []base.Owner // processes that use an x86 shadow stack
+	SharedCode   []base.Owner // recorded by NoteSharedCode
+
+	tree        *base.Tree
+	nested      []base.Owner // processes in another namespace than the root's; What is the namespace's type
+	leadOutside []base.Owner // processes whose session leader is outside their pid namespace
+	foreignLead bool         // some process's session leader is outside the tree
+}
+
+// NewSource returns an empty Source for a tree.
+func NewSource(tree *base.Tree) *Source { return &Source{tree: tree} }
+
+// Note adds a process to the inventory. walk is true if the caller should go on to its descriptors and mappings: it is
+// false for a zombie, a kernel thread, and a process for which the inventory has no space.
+func (src *Source) Note(p *base.Process) (walk bool, err error) {
+	if p.Kernel {
+		src.tree.HasKernelThread = true
+		return false, nil
+	}
+	if err := p.Complete(); err != nil {
+		return false, err
+	}
+	if len(src.tree.Inv.Processes) >= base.MaxProcesses {
+		src.tree.Inv.Truncated = true
+		return false, nil
+	}
+	src.tree.Inv.Processes = append(src.tree.Inv.Processes, workerapi.Process{
+		Pid: p.InnerPid, Host: p.Pid, TIDs: p.TIDs, UID: p.UID, State: p.State, Comm: p.Comm, Caps: p.Caps, Bounds: p.Bounds,
+	})
+	if p.State == "T" {
+		src.tree.Inv.StoppedPids = append(src.tree.Inv.StoppedPids, p.InnerPid)
+	}
+	if p.ShadowStack {
+		src.ShadowStacks = append(src.ShadowStacks, p.Has(""))
+	}
+	switch {
+	case p.InnerSession == 0:
+		src.leadOutside = append(src.leadOutside, p.Has(""))
+	case !src.tree.Members[p.Session]:
+		src.foreignLead = true
+	}
+	SuspectProcess(src.tree, p)
+	return p.State != "Z", nil
+}
+
+// NoteSharedCode records a process whose first executable mapping is shared and read-only, unless drover can work
+// around that on this architecture. CRIU writes its own code into that mapping to take control of the process.
+func (src *Source) NoteSharedCode(p *base.Process) {
+	if _, needed := inject.NeedsFoothold(p.Pid); needed && !inject.Supported {
+		src.SharedCode = append(src.SharedCode, p.Has(""))
+	}
+}
+
+// ReadNamespaces says which namespaces of the root are its own, not the worker's.
+func (src *Source) ReadNamespaces(root int) {
+	// Not proc.Self: that is the first thread, which somebody may have left in another namespace.
+	own := func(kind string) bool { return proc.Namespace(root, kind) != proc.Namespace(proc.ThisThread, kind) }
+	src.tree.Inv.OwnPidNS, src.tree.Inv.OwnNetNS, src.tree.Inv.OwnIPCNS, src.tree.Inv.OwnMountNS = own("pid"), own("net"), own("ipc"), own("mnt")
+	if src.tree.InGivenPidNS = pidns.Has(root); src.tree.InGivenPidNS { // it does not move with the tree
+		src.tree.Inv.OwnPidNS = false
+	}
+	for _, p := range src.tree.Procs[1:] {
+		for _, kind := range []string{"pid", "user", "time", "ipc", "uts", "cgroup"} {
+			if ns := proc.Namespace(p.Pid, kind); ns != "" && ns != proc.Namespace(root, kind) {
+				src.nested = append(src.nested, base.Owner{Pid: p.Pid, Comm: p.Comm, What: kind})
+			}
+		}
+	}
+}
+
+// FindOrphans finds processes in the tree's cgroup that do not descend from its root. A move would leave them behind and
+// kill them.
+func (src *Source) FindOrphans(t engine.Tree) {
+	if t.Cgroup == "" {
+		return
+	}
+	pids, _ := cgroup.Group(t.Cgroup).Pids()
+	now, err := base.TreeOf(t.Pid) // it may have grown since
+	if err != nil {
+		return
+	}
+	for _, p := range now {
+		src.tree.Members[p.Pid] = true
+	}
+	for _, pid := range pids {
+		if pid != 0 && !src.tree.Members[pid] && base.IsLiving(pid) {
+			src.Orphans = append(src.Orphans, base.Owner{Pid: pid, Comm: base.CommOf(pid), What: ""})
+		}
+	}
+}
+
+// ListFrozen lists the tree from its cgroup. It searches all of /proc only to confirm a suspicion, because the
+// cgroup omits zombies.
+func (src *Source) ListFrozen(t engine.Tree) error {
+	pids, err := cgroup.Group(t.Cgroup).Pids()
+	if err != nil {
+		return err
+	}
+	if src.tree.Procs, err = base.TreeAmong(t.Pid, pids); err != nil || len(src.tree.Procs) == len(pids) && misplaced(src.tree.Procs) == 0 {
+		return err
+	}
+	src.FindOrphans(t)
+	src.tree.Procs, err = base.TreeOf(t.Pid)
+	return err
+}
+
+func (src *Source) Check(f *base.Findings) {
+	if src.tree.HasKernelThread {
+		f.Refuse("processes", "choose a user process", "it is a kernel thread")
+	}
+	if src.tree.Inv.Truncated {
+		f.Refuse("processes", "move its parts as workloads of their own", "the tree has more processes, files or ports than can be looked at (%d, %d, %d)",
+			base.MaxProcesses, base.MaxFiles, base.MaxListeners)
+	}
+	src.CheckOrphans(f)
+	for _, n := range src.nested {
+		f.Refuse("namespaces", "run it without "+n.What+" namespaces of its own", "process %s lives in a %s namespace below the tree's own", n, n.What)
+		break
+	}
+	if len(src.SharedCode) > 0 {
+		f.Refuse("processes", engine.SharedCodeMend, "its first executable memory is shared and read-only, where CRIU cannot begin: %s", base.Who(src.SharedCode))
+	}
+}
+
+func (src *Source) CheckOrphans(f *base.Findings) {
+	if len(src.Orphans) > 0 {
+		f.Refuse("processes", "start it in its own pid namespace with `drover run NAME -- COMMAND`, or adopt a root that is the parent of all",
+			"not below the tree's root, and would stay behind: %s", base.Who(src.Orphans))
+	}
+}
+
+// CheckSession refuses a session that began outside the tree's pid namespace, and sets CRIU's --shell-job if only the
+// session's leader is outside the tree.
+func (src *Source) CheckSession(f *base.Findings, o *engine.Options) {
+	switch {
+	case len(src.leadOutside) > 0:
+		f.Refuse("session", "start it with `drover run NAME -- COMMAND` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", base.Who(src.leadOutside))
+	case src.foreignLead && !src.tree.Inv.OwnPidNS:
+		o.ShellJob = true
+		f.Flag("terminal", "--shell-job", "the leader of its session is not in the tree")
+	}
+}
+
+// CheckShadowStacks makes CRIU, rather than drover, transfer the memory of a tree that uses shadow stacks.
+func (src *Source) CheckShadowStacks(f *base.Findings, o *engine.Options) {
+	if len(src.ShadowStacks) > 0 {
+		o.ShadowStack = true
+		f.OK("memory", "all of it goes through images, which takes longer in the freeze: a shadow stack is used by %s", base.Who(src.ShadowStacks))
+	}
+}

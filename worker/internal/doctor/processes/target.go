@@ -1,0 +1,68 @@
+package processes
+
+import (
+	"slices"
+	"strconv"
+
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/tree/pids"
+)
+
+// Target holds what a target host offers a tree's processes.
+type Target struct {
+	TakenPids map[int]string // the tree's pids that are in use here, with the name of the process that has each
+	Users     map[int]bool   // the uids in the /etc/passwd that the tree would see here
+
+	givesPids    bool // a new pid namespace could give the tree all of its pids
+	freePidsFrom int  // a pid that is followed by many free ones
+	resources    resources
+	accounts     hostAccounts
+}
+
+// InspectTarget reads this host's pids, users and cgroup controllers.
+func InspectTarget(inv workerapi.Inventory) (Target, error) {
+	dst := Target{Users: map[int]bool{}}
+	if err := dst.inspectPids(inv); err != nil {
+		return dst, err
+	}
+	dst.inspectUsers(inv)
+	dst.resources, dst.accounts = readResources(), readAccounts()
+	return dst, nil
+}
+
+// inspectPids finds which of the tree's pids are taken. Threads have pids too, on both hosts.
+func (dst *Target) inspectPids(inv workerapi.Inventory) error {
+	if inv.OwnPidNS {
+		return nil
+	}
+	here, err := pids.Read()
+	dst.TakenPids, dst.freePidsFrom = here.Taken(inv.HostPids()), here.Roomy()
+	dst.givesPids = here.FitInNamespace(inv.HostPids())
+	return err
+}
+
+func (dst *Target) CheckPids(f *base.Findings, inv workerapi.Inventory) {
+	if inv.OwnPidNS {
+		f.OK("pids", "the tree has its own pid namespace")
+		return
+	}
+	var taken []string
+	for pid, by := range dst.TakenPids {
+		taken = append(taken, strconv.Itoa(pid)+" ("+by+")")
+	}
+	slices.Sort(taken)
+	fix := "end those processes, choose another target, or start the tree with `drover run NAME -- COMMAND`, which gives it its own pids"
+	if inv.Unit != "" {
+		fix = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(dst.freePidsFrom) +
+			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host
+	}
+	switch {
+	case len(taken) > 0 && dst.givesPids:
+		f.OK("pids", "the tree gets a pid namespace, because these are taken here: %s", base.Some(taken))
+	case len(taken) > 0:
+		f.Refuse("pids", fix, "taken here: %s", base.Some(taken))
+	default:
+		f.OK("pids", "none of the tree's pids is taken here")
+	}
+}

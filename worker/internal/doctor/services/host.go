@@ -1,0 +1,50 @@
+package services
+
+import (
+	"slices"
+
+	"drover/internal/linux/socktab"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/network"
+	"drover/worker/internal/tree/external"
+)
+
+// NoteUse notes that the tree is tied to a service of this host.
+func NoteUse(tree *base.Tree, s external.Service) {
+	tree.Inv.CutsServices = true
+	if !slices.Contains(tree.Inv.HostServices, s.Name) && Provides(s) {
+		tree.Inv.HostServices = append(tree.Inv.HostServices, s.Name)
+	}
+}
+
+// Provides reports whether a service listens on this host.
+func Provides(s external.Service) bool {
+	if s.Port != 0 {
+		at := workerapi.Listener{Proto: "tcp", Address: "127.0.0.1", Port: int(s.Port)}
+		return slices.ContainsFunc(network.Listening(0), func(have workerapi.Listener) bool { return network.Clash(at, have) })
+	}
+	all, _ := socktab.ListUnix() // without a list, nothing is known to listen
+	for _, socket := range all {
+		if slices.Contains(s.Sockets, socket.Name) && socket.Peer == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckHostServices says on the target whether the tree will find the services that it uses.
+func CheckHostServices(f *base.Findings, inv workerapi.Inventory, here func(external.Service) bool) {
+	for _, name := range inv.HostServices {
+		switch s, known := external.Named(name); {
+		case !known:
+			f.Refuse("host services", "upgrade drover here", "the tree uses its host's %s, which this release does not know", name)
+		case here(s):
+			f.OK("host services", "the tree connects anew to this host's %s", name)
+		case s.Optional:
+			f.Warn("host services", "start it here: systemctl start "+s.Unit, "the tree uses its host's %s, and will do without it here", name)
+		default:
+			f.Refuse("host services", "start it here: systemctl start "+s.Unit, "the tree uses its host's %s, which does not run here", name)
+		}
+	}
+}

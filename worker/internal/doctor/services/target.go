@@ -1,0 +1,26 @@
+package services
+
+import (
+	"context"
+
+	workerapi "drover/worker/api"
+	"drover/worker/internal/supervisor"
+)
+
+// Target holds what a target host has of a tree's systemd unit and configuration.
+type Target struct {
+	Unit supervisor.Offer // the state of the unit with the same name here
+
+	configuration workerapi.Configuration // this host's files at the paths of the source's configuration
+}
+
+// InspectTarget asks this host's systemd for the inventory's unit, and reads the configuration files.
+func InspectTarget(ctx context.Context, inv workerapi.Inventory) (dst Target, err error) {
+	if dst.Unit, err = supervisor.Systemd(inv.Unit).Offer(ctx); err == nil {
+		err = dst.inspectConfiguration(ctx, inv)
+	}
+	return dst, err
+}
+
+// HasUnit reports whether this host's systemd has the tree's unit, and so can take the tree over.
+func (dst *Target) HasUnit() bool { return dst.Unit.Cgroup != "" }

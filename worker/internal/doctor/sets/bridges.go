@@ -1,0 +1,61 @@
+package sets
+
+import (
+	"maps"
+	"slices"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/network/peers"
+)
+
+// onBridges returns the containers that have networks of their own.
+func onBridges(here []workload.Status) (all []peers.Workload) {
+	for _, w := range here {
+		if w.Spec.Traits().Bridged && proc.Namespace(w.Pid, "net") != proc.Namespace(proc.ThisThread, "net") {
+			address, _ := base.PrefixOf(w.Spec)
+			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Address: address.Addr(), NetNS: proc.Path(w.Pid, "ns/net")})
+		}
+	}
+	return all
+}
+
+// networkTies ties a container to the workloads that can look it up by name, because those may connect at any time, and to
+// its mates. It warns of the other containers in its networks.
+func (set *search) networkTies(all ties, name string, here []workload.Status) {
+	if set.tree.Container == nil {
+		return
+	}
+	workloads := map[string]string{}
+	for _, w := range here {
+		if w.Spec.Traits().Bridged {
+			workloads[container.IDIn(w.Cgroup)] = w.Name
+		}
+	}
+	for _, n := range set.tree.Container.Neighbours {
+		if other := workloads[n.ID]; other != "" && slices.Contains(set.tree.Container.Needs.Resolving, n.Network) {
+			all.add(other, "%s and %s find each other by name in network %s", min(name, other), max(name, other), n.Network)
+		}
+	}
+	f := &set.tree.Findings
+	for _, m := range set.tree.Container.Mates {
+		switch other := workloads[m.ID]; {
+		case other != "":
+			all.add(other, "%s and %s %s", min(name, other), max(name, other), m.Why)
+		case m.Needed:
+			f.Refuse(base.ContainerCheck, "adopt that one too, so that both move together", "it and container %s, which is no workload, %s", m.Name, m.Why)
+		}
+	}
+	loose := map[string][]string{} // by network
+	for _, n := range set.tree.Container.Neighbours {
+		if all[workloads[n.ID]] == nil {
+			loose[n.Network] = append(loose[n.Network], n.Name)
+		}
+	}
+	for _, network := range slices.Sorted(maps.Keys(loose)) {
+		f.Warn(base.ContainerCheck, "adopt those that need it, and move them along with --with",
+			"other containers in network %s lose it if they stay on this host: %s", network, base.Some(slices.Sorted(slices.Values(loose[network]))))
+	}
+}

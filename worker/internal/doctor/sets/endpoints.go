@@ -1,0 +1,39 @@
+package sets
+
+import (
+	"os"
+	"path"
+	"strings"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/doctor/internal/configuration"
+	"drover/worker/internal/files/discover"
+)
+
+// mostNaming is how many of a tree's processes are asked for their settings. Later ones are mostly copies.
+const mostNaming = 16
+
+// endpointsOf returns the local endpoints that a tree's command lines, variables and configuration name.
+func endpointsOf(w workload.Status) []string {
+	var programs, words []string
+	var p configuration.Program
+	pids := proc.Tree(w.Pid, w.Cgroup)
+	for _, pid := range pids[:min(len(pids), mostNaming)] {
+		if program, err := os.Readlink(proc.Path(pid, "exe")); err == nil {
+			programs = append(programs, path.Base(strings.TrimSuffix(program, " (deleted)")))
+		}
+		args, _ := os.ReadFile(proc.Path(pid, "cmdline")) // a process that has ended names nothing
+		variables, _ := os.ReadFile(proc.Path(pid, "environ"))
+		words = append(words, string(args), string(variables))
+		for _, word := range strings.FieldsFunc(string(args), func(r rune) bool { return r == 0 || r == ' ' || r == '=' }) {
+			if strings.HasPrefix(word, "/etc/") {
+				p.Args = append(p.Args, word)
+			}
+		}
+	}
+	if p.Names = append(discover.NamesOf(programs), w.Spec.Find.Unit); w.Spec.Traits().OwnRoot {
+		p = configuration.Program{} // it does not read the host's files
+	}
+	return configuration.Host{Moves: func(string) bool { return false }}.Endpoints(p, words)
+}

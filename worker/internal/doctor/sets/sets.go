@@ -1,0 +1,157 @@
+package sets
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/sockets"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/network/peers"
+)
+
+// ties says how a tree depends on other workloads, or they on it: some words for each, by workload.
+type ties map[string][]string
+
+func (t ties) add(other, format string, args ...any) {
+	if how := fmt.Sprintf(format, args...); !slices.Contains(t[other], how) {
+		t[other] = append(t[other], how)
+	}
+}
+
+// search is one search for the workloads to which a tree is tied.
+type search struct {
+	tree    *base.Tree
+	sockets *sockets.Source
+}
+
+// Inspect finds the workloads that have to stay on one host with the workload w, and adds a warning for each. A refusal
+// of connections that survive if such a workload moves along is marked with its name. here lists this host's workloads.
+func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder *peers.Finder, w workload.Status, here []workload.Status) error {
+	set := search{tree, socks}
+	here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool {
+		return o.Pid == 0 || !base.Alive(o.State) || o.State == workload.Fenced
+	})
+	all := ties{}
+	set.unixTies(all, w.Name, here)
+	if !set.tree.Inv.OwnNetNS || set.tree.Container != nil {
+		neighbours := inHostNetwork(here)
+		found, err := finder.Find(ctx, append(onBridges(here), neighbours...))
+		if err != nil {
+			return err
+		}
+		loopbackTies(all, w.Name, found.Ties)
+		set.splitConnections(all, found)
+		set.checkClientsLeft(found.Ties, len(neighbours) > 1)
+	}
+	set.networkTies(all, w.Name, here)
+	f := &set.tree.Findings
+	for _, other := range slices.Sorted(maps.Keys(all)) {
+		slices.Sort(all[other])
+		f.Warn(workerapi.CheckSet, "move both to the same host", "%s", base.Some(all[other]))
+		f.List[len(f.List)-1].With = other
+	}
+	return nil
+}
+
+func inHostNetwork(here []workload.Status) (all []peers.Workload) {
+	for _, w := range here {
+		if proc.Namespace(w.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
+			address, _ := base.PrefixOf(w.Spec)
+			all = append(all, peers.Workload{
+				Name: w.Name, Epoch: w.Epoch, Pid: w.Pid, Cgroup: w.Cgroup, Address: address.Addr(),
+				Names: func() []string { return endpointsOf(w) },
+			})
+		}
+	}
+	return all
+}
+
+func loopbackTies(all ties, name string, found []peers.Tie) {
+	for _, t := range found {
+		other := t.Owner
+		if t.Owner == name {
+			other = t.User
+		} else if t.User != name {
+			continue
+		}
+		switch {
+		case t.Path != "":
+			all.add(other, "%s talks to %s at %s", t.User, t.Owner, t.Path)
+		case t.At.Port() == 0:
+			all.add(other, "%s uses %s, the address of %s", t.User, t.At.Addr(), t.Owner)
+		default:
+			all.add(other, "%s talks to %s at %s", t.User, t.Owner, t.At)
+		}
+	}
+}
+
+// splitConnections gives the connections that survive if other workloads move along a finding of their own.
+func (set *search) splitConnections(all ties, found *peers.Found) {
+	needs := map[string][]sockets.Connection{} // by workload; "" for the rest
+	for _, c := range set.sockets.Connections {
+		other := found.Needs(set.tree.Spec.Name, peers.Ends{Local: c.Local, Remote: c.Remote})
+		if needs[other] = append(needs[other], c); other != "" && all[other] == nil {
+			all.add(other, "%s has a connection from %s to %s that needs %s", set.tree.Spec.Name, c.Local, c.Remote, other)
+		}
+	}
+	if len(needs[""]) == len(set.sockets.Connections) || set.tree.Container != nil && set.tree.Container.Renumbered {
+		return
+	}
+	for _, was := range set.sockets.TCPRefusals(set.sockets.Connections) {
+		set.tree.Findings.List = slices.DeleteFunc(set.tree.Findings.List, func(f workerapi.Finding) bool { return f == was })
+	}
+	for _, other := range slices.Sorted(maps.Keys(needs)) {
+		set.addNeeding(other, set.sockets.TCPRefusals(needs[other]))
+	}
+}
+
+// addNeeding adds objections that are none if another workload moves along. With "" they stay as they are.
+func (set *search) addNeeding(other string, objections []workerapi.Finding) {
+	for _, f := range objections {
+		if f.With = other; other != "" {
+			f.Mend = "move it together with " + other + ", by --with"
+		}
+		set.tree.Findings.List = append(set.tree.Findings.List, f)
+	}
+}
+
+// unixTies finds the workloads that have the other end of one of the tree's unix sockets. Connections that survive if
+// that workload moves along get a finding of their own.
+func (set *search) unixTies(all ties, name string, here []workload.Status) {
+	needs := map[string]*sockets.UnixConnections{} // by workload; "" for the rest
+	of := func(o base.Owner) *sockets.UnixConnections {
+		end, other := set.sockets.OtherEnds[o], ""
+		if i := slices.IndexFunc(here, func(w workload.Status) bool { return w.Name != name && mounts.Below(w.Cgroup, end.Cgroup) }); i >= 0 {
+			all.add(here[i].Name, "%s and %s talk over a unix socket", min(name, here[i].Name), max(name, here[i].Name))
+			if end.Joins {
+				other = here[i].Name
+			}
+		}
+		if needs[other] == nil {
+			needs[other] = &sockets.UnixConnections{}
+		}
+		return needs[other]
+	}
+	for _, o := range set.sockets.Unix.Peers {
+		s := of(o)
+		s.Peers = append(s.Peers, o)
+	}
+	for _, o := range set.sockets.Unix.Resettable {
+		s := of(o)
+		s.Resettable = append(s.Resettable, o)
+	}
+	if len(needs) == 0 || len(needs) == 1 && needs[""] != nil {
+		return
+	}
+	was := set.sockets.Unix.Refusals(set.tree.Inv)
+	set.tree.Findings.List = slices.DeleteFunc(set.tree.Findings.List, func(f workerapi.Finding) bool { return slices.Contains(was, f) })
+	for _, other := range slices.Sorted(maps.Keys(needs)) {
+		set.addNeeding(other, needs[other].Refusals(set.tree.Inv))
+	}
+}

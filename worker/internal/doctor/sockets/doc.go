@@ -1,0 +1,3 @@
+// Package sockets checks a tree's sockets and pipes: whether CRIU can dump them, and whether their other ends survive a
+// move. Start with source.go.
+package sockets

@@ -1,0 +1,60 @@
+package sockets
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/supervisor"
+)
+
+// logPaths are where a host's journal listens for datagrams, as syslog(3) and sd_journal_send(3) send them.
+var logPaths = []string{"/run/systemd/journal/dev-log", "/run/systemd/journal/socket", "/dev/log"}
+
+// noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only trees
+// in the host's own namespaces are sure to find the same service at the same path on another host.
+func (src *Source) noteLogSocket(ctx context.Context, name string, pid, fd int) {
+	if src.tree.Spec.Traits().Sandboxed {
+		return
+	}
+	sa, err := unix.Getpeername(fd)
+	a, ok := sa.(*unix.SockaddrUnix)
+	if err != nil || !ok {
+		return
+	}
+	o := engine.Outlet{Inode: inodeOf(name), Path: a.Name}
+	switch {
+	case a.Name == supervisor.JournalStream:
+		o.Greeting = supervisor.JournalGreeting(ctx, pid)
+	case !slices.Contains(logPaths, a.Name):
+		return
+	}
+	src.LogSockets = append(src.LogSockets, o)
+}
+
+// CheckLogSockets says on the target where the tree's log will go.
+func (dst *Target) CheckLogSockets(f *base.Findings, inv workerapi.Inventory) {
+	var missing []string
+	for _, o := range inv.Options.Outlets {
+		if !dst.logSockets[o.Path] && !slices.Contains(missing, o.Path) {
+			missing = append(missing, o.Path)
+		}
+	}
+	switch {
+	case len(missing) > 0:
+		f.Refuse("journal", "start the log service here: systemctl start systemd-journald", "the tree logs to %s, and nothing listens there on this host", strings.Join(missing, ", "))
+	case len(inv.Options.Outlets) > 0:
+		f.OK("journal", "from its first instruction here on, the tree logs to this host's journal")
+	}
+}
+
+func isSocket(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&os.ModeSocket != 0
+}

@@ -1,0 +1,115 @@
+package sockets
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/wait"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/tree/execs"
+)
+
+// pipeEnds says which ends of a pipe the tree has.
+type pipeEnds struct {
+	base.Owner
+	reads, writes bool
+	host, fd      int // a descriptor of it, in a process as this host sees it
+}
+
+func (src *Source) NotePipe(p *base.Process, fd, name, info string) {
+	ends, known := src.pipes[name]
+	if !known {
+		ends.Owner, ends.host = p.Has(name), p.Pid
+		ends.fd, _ = strconv.Atoi(fd)
+	}
+	mode := base.FlagsIn(info) & unix.O_ACCMODE
+	ends.reads = ends.reads || mode != unix.O_WRONLY
+	ends.writes = ends.writes || mode != unix.O_RDONLY
+	src.pipes[name] = ends
+}
+
+// FindOtherEnds finds pipes and unix sockets whose other end is held outside the tree. CRIU refuses such a socket,
+// and restores such a pipe with that end closed, which causes SIGPIPE or EOF. An end that is already closed does not
+// matter.
+func (src *Source) FindOtherEnds() {
+	wanted := map[string]base.Owner{}
+	for name, ends := range src.pipes {
+		if ends.reads != ends.writes && !ends.otherIsClosed() {
+			wanted[name] = ends.Owner
+		}
+	}
+	maps.Copy(wanted, src.peers)
+	if len(wanted) == 0 {
+		return
+	}
+	pids, _ := proc.All()
+	self := os.Getpid() // it has duplicates of the descriptors that it looks at just now, for another workload
+	for _, pid := range append(slices.DeleteFunc(pids, func(pid int) bool { return pid == self }), self) {
+		if src.tree.Members[pid] || len(wanted) == 0 {
+			continue
+		}
+		for d := range proc.Descriptors(pid) {
+			name := d.Object()
+			o, ours := wanted[name]
+			if !ours || src.tree.Belongs(pid) || execs.Has(src.tree.Spec.Name, pid) || pid == self && !lasts(d, name) {
+				continue
+			}
+			delete(wanted, name)
+			address := o.What
+			o.What = "process " + strconv.Itoa(pid) + " (" + base.CommOf(pid) + ")"
+			switch {
+			case strings.HasPrefix(name, "pipe:"):
+				src.cutPipes = append(src.cutPipes, o)
+			case address != "":
+				o.What = "with " + o.What + " at " + strconv.Quote(address)
+				src.Unix.Resettable = append(src.Unix.Resettable, o)
+				src.noteOtherEnd(o, name, pid)
+			default:
+				src.Unix.Peers = append(src.Unix.Peers, o)
+				src.noteOtherEnd(o, name, pid)
+			}
+		}
+	}
+}
+
+// lasts reports whether a descriptor of the worker is more than a duplicate that it has for a moment.
+func lasts(d proc.Descriptor, object string) bool {
+	wait.For(50 * time.Millisecond)
+	return d.Object() == object
+}
+
+// otherIsClosed reports whether nobody has the end that the tree lacks, which saves looking through the host for it.
+func (e pipeEnds) otherIsClosed() bool {
+	fd, err := osfile.DuplicateFrom(e.host, e.fd)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	state := []unix.PollFd{{Fd: int32(fd)}}
+	_, err = unix.Poll(state, 0)
+	return err == nil && state[0].Revents&(unix.POLLHUP|unix.POLLERR) != 0
+}
+
+// IgnorePipesTo forgets the pipes whose other end a given process holds. It is for a container's monitor, whose
+// counterpart on the target takes its place.
+func (src *Source) IgnorePipesTo(pid int) {
+	src.cutPipes = slices.DeleteFunc(src.cutPipes, func(o base.Owner) bool {
+		return strings.HasPrefix(o.What, fmt.Sprintf("process %d ", pid))
+	})
+}
+
+// CheckPipes refuses a tree with a pipe whose other end stays on this host.
+func (src *Source) CheckPipes(f *base.Findings) {
+	if len(src.cutPipes) > 0 {
+		f.Refuse("pipes", "start it with its output in files, or adopt the tree's common parent", "the other end of a pipe of %s stays behind, with %s", base.Who(src.cutPipes[:1]), src.cutPipes[0].What)
+	}
+}

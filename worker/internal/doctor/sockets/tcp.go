@@ -1,0 +1,194 @@
+package sockets
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"drover/engine"
+	"drover/engine/image"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/services"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/external"
+)
+
+// Connection is an established TCP connection of the tree.
+type Connection struct {
+	base.Owner
+	Local, Remote netip.AddrPort
+}
+
+// findRelayed takes the connections that this host can relay from those that the tree needs to take along.
+func (src *Source) findRelayed() error {
+	addr, ok := src.tree.Spec.Routed()
+	if !ok || src.tree.Inv.OwnNetNS {
+		return nil
+	}
+	var all []image.Connection
+	for _, c := range src.Connections {
+		all = append(all, image.Connection{Local: c.Local, Peer: c.Remote})
+	}
+	can, err := external.Relayable(addr, all)
+	src.Connections = slices.DeleteFunc(src.Connections, func(c Connection) bool {
+		is := can[image.Connection{Local: c.Local, Peer: c.Remote}]
+		if c.What = fmt.Sprintf("from %s to %s", c.Local, c.Remote); is {
+			src.relayed = append(src.relayed, c.Owner)
+		}
+		return is
+	})
+	return err
+}
+
+// checkRelayed warns that this host stays in the way of these connections.
+func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []base.Owner) {
+	if len(all) == 0 {
+		return
+	}
+	var ends []string
+	for _, o := range all {
+		ends = append(ends, o.What)
+	}
+	addr, _ := inv.Spec.Routed()
+	f.Warn("tcp", fmt.Sprintf("let its clients use %s: after the move, this host's address takes no new connections for it", addr),
+		"connections at this host's address go on through this host, which must not stop while they last: %s", base.Some(ends))
+}
+
+// keepAdvice says how a tree in its host's network could keep connections that end when it leaves.
+func keepAdvice(inv workerapi.Inventory, bound []Connection) string {
+	address, has := base.PrefixOf(inv.Spec)
+	addr, inNetwork := inv.Spec.Routed()
+	remote := func(like func(netip.Addr) bool) bool {
+		return slices.ContainsFunc(bound, func(c Connection) bool {
+			return c.Local.Addr().IsGlobalUnicast() && c.Remote.Addr() != c.Local.Addr() && like(c.Local.Addr())
+		})
+	}
+	switch {
+	case inNetwork && remote(func(a netip.Addr) bool { return a.Is4() != addr.Is4() }):
+		return "put it into a cluster network of their IP version, or close the connections"
+	case inNetwork:
+		return fmt.Sprintf("have both ends use its address %s, or close the connections: a host relays only those with other machines that its firewall does not translate", addr)
+	case has:
+		return fmt.Sprintf("have both ends use its address %s, or close the connections", address.Addr())
+	case remote(netip.Addr.IsValid):
+		return "put it into a cluster network with --network, and those with other machines go on through this host; " +
+			"or give it an --address, and let its peers use that; or close the connections"
+	}
+	return "give the workload an address of its own with --address or --network, and let its peers use that; or close the connections"
+}
+
+// dropServicePorts takes the TCP connections with the host's services from those that the tree needs.
+func (src *Source) dropServicePorts() {
+	if src.tree.Inv.OwnNetNS {
+		return
+	}
+	accepted := map[netip.AddrPort]bool{} // the clients of a service that is part of the tree
+	for _, c := range src.Connections {
+		if _, is := external.AtPort(c.Local); is {
+			accepted[c.Remote] = true
+		}
+	}
+	src.Connections = slices.DeleteFunc(src.Connections, func(c Connection) bool {
+		s, is := external.AtPort(c.Remote)
+		if is = is && !accepted[c.Local]; is {
+			services.NoteUse(src.tree, s)
+		}
+		return is
+	})
+}
+
+// CheckTCP reports which of the tree's established TCP connections survive a move, and refuses the others.
+func (src *Source) CheckTCP(f *base.Findings, o *engine.Options) {
+	checkConnections(f, o, src.tree.Inv, src.Connections, src.relayed)
+}
+
+// CheckNAT reads the host's conntrack entries for a container with its own network namespace, and refuses the
+// connections that depend on the host's address.
+func (src *Source) CheckNAT(f *base.Findings) (err error) {
+	if !src.tree.Inv.OwnNetNS {
+		return nil
+	}
+	if address, ok := base.PrefixOf(src.tree.Spec); ok {
+		if src.flows, err = network.Flows(address.Addr()); err != nil {
+			return err
+		}
+	}
+	checkForwarded(f, src.tree.Inv, src.Connections, src.flows)
+	return nil
+}
+
+// checkConnections checks established TCP connections. One survives if both ends keep their addresses, or if this
+// host relays it.
+func checkConnections(f *base.Findings, o *engine.Options, inv workerapi.Inventory, all []Connection, relayed []base.Owner) {
+	if len(all)+len(relayed) == 0 {
+		return
+	}
+	o.TCPEstablished = true
+	checkRelayed(f, inv, relayed)
+	address, _ := base.PrefixOf(inv.Spec)
+	inTree := func(c Connection) bool {
+		return slices.ContainsFunc(all, func(d Connection) bool { return d.Local == c.Remote && d.Remote == c.Local })
+	}
+	var bound []Connection
+	var owners []base.Owner
+	for _, c := range all {
+		if !inv.OwnNetNS && c.Local.Addr() != address.Addr() && !(c.Local.Addr().IsLoopback() && inTree(c)) {
+			c.What = fmt.Sprintf("from %s to %s", c.Local, c.Remote)
+			bound, owners = append(bound, c), append(owners, c.Owner)
+		}
+	}
+	if moving := len(all) - len(bound); moving > 0 {
+		f.Flag("tcp", "--tcp-established", "established connections that move with it: %d", moving)
+	}
+	checkStaying(f, inv, "tcp", owners, keepAdvice(inv, bound))
+}
+
+// checkForwarded refuses the connections of a container behind NAT that depend on its host's own address.
+func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []Connection, flows []network.Flow) {
+	if inv.Spec.Relays() {
+		return
+	}
+	nat := external.NewNAT(flows)
+	var bound []base.Owner
+	for _, c := range all {
+		if c.What = fmt.Sprintf("from %s to %s", c.Local, c.Remote); nat.Binds(c.Local, c.Remote) {
+			bound = append(bound, c.Owner)
+		}
+	}
+	checkStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at the workload's --address")
+}
+
+// TCPRefusals returns the objections to a move of the tree alone that these connections raise.
+func (src *Source) TCPRefusals(connections []Connection) []workerapi.Finding {
+	f := &base.Findings{Host: src.tree.Inv.Host}
+	if src.tree.Inv.OwnNetNS {
+		checkForwarded(f, src.tree.Inv, connections, src.flows)
+	}
+	checkConnections(f, &engine.Options{}, src.tree.Inv, connections, nil)
+	return slices.DeleteFunc(f.List, func(f workerapi.Finding) bool { return f.Verdict != workerapi.NoGo })
+}
+
+// listedConnections is how many connections a finding lists.
+const listedConnections = 20
+
+// checkStaying refuses connections that cannot move, and lists them. otherwise is the advice for a program that does not
+// connect again.
+func checkStaying(f *base.Findings, inv workerapi.Inventory, check string, all []base.Owner, otherwise string) {
+	if len(all) == 0 {
+		return
+	}
+	var list []string
+	for _, o := range all[:min(len(all), listedConnections)] {
+		list = append(list, fmt.Sprintf("process %s %s", o, o.What))
+	}
+	if more := len(all) - len(list); more > 0 {
+		list = append(list, fmt.Sprintf("and %d more", more))
+	}
+	count := fmt.Sprintf("%d connections end", len(all))
+	if len(all) == 1 {
+		count = "1 connection ends"
+	}
+	f.Resettable(check, inv, otherwise, "%s when it leaves this host: %s", count, strings.Join(list, "; "))
+}

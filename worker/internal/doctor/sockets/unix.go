@@ -1,0 +1,105 @@
+package sockets
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/services"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/external"
+)
+
+// UnixConnections lists connected unix sockets of a tree whose other ends are outside the tree.
+type UnixConnections struct {
+	Peers      []base.Owner // socket pairs and datagram sockets; What is the other process
+	Resettable []base.Owner // streams with an address, which a program could connect again; What is the process and address
+}
+
+// findPeers finds the other ends of the tree's connected unix sockets.
+func (src *Source) findPeers() error {
+	all, err := src.unixSockets()
+	for own, s := range all {
+		mine, ok := src.sockets[base.SocketName(own)]
+		other := base.SocketName(s.Peer)
+		outlet := slices.ContainsFunc(src.LogSockets, func(o engine.Outlet) bool { return o.Inode == own })
+		if _, inTree := src.sockets[other]; ok && !inTree && s.Peer != 0 && !outlet && !src.isToService(all[s.Peer]) {
+			if !s.Datagram { // nobody could connect a socket pair again
+				mine.What = cmp.Or(all[s.Peer].Name, s.Name)
+			}
+			src.peers[other], src.datagrams[other] = mine.Owner, s.Datagram
+		}
+	}
+	src.suspectUnix(all)
+	switch {
+	case err == nil, errs.KindOf(err) == errs.NotFound:
+		return nil // sockets came or went while they were listed: those of the tree that matter stay
+	}
+	return errs.New(errs.Failed, "list unix sockets: %w", err)
+}
+
+// unixSockets lists the unix sockets of the tree's network namespace.
+func (src *Source) unixSockets() (all map[uint32]socktab.Unix, err error) {
+	ns := ""
+	if src.tree.Inv.OwnNetNS {
+		ns = proc.Path(src.tree.Procs[0].Pid, "ns/net")
+	}
+	err = network.Within(ns, func() error {
+		all, err = socktab.ListUnix()
+		return err
+	})
+	return all, err
+}
+
+// isToService reports whether a unix socket of the tree with that peer outside it will be connected anew.
+func (src *Source) isToService(peer socktab.Unix) bool {
+	service, is := external.AtPath(peer.Name)
+	if is {
+		services.NoteUse(src.tree, service)
+	}
+	return is
+}
+
+// OtherEnd says who has the other end of one of the tree's unix sockets.
+type OtherEnd struct {
+	Cgroup string // absolute
+	// joins says that a set can take the connection along; see package pairs.
+	Joins bool
+}
+
+// noteOtherEnd notes that process pid has the socket of that name, which is the peer of o's.
+func (src *Source) noteOtherEnd(o base.Owner, name string, pid int) {
+	mount, _ := cgroup.Mount()
+	group, err := cgroup.Of(strconv.Itoa(pid))
+	if err != nil {
+		return // it has ended
+	}
+	beside := (!src.tree.Inv.OwnNetNS || src.tree.Spec.Traits().SetNetwork) && proc.Namespace(pid, "net") == proc.Namespace(src.tree.Procs[0].Pid, "net")
+	src.OtherEnds[o] = OtherEnd{mount + group, src.tree.CanInject && beside && !src.datagrams[name]}
+}
+
+// Refusals returns the objections to a move of the tree alone that its unix connections raise.
+func (c UnixConnections) Refusals(inv workerapi.Inventory) []workerapi.Finding {
+	f := &base.Findings{Host: inv.Host}
+	c.CheckPeers(f)
+	c.CheckResettable(f, inv)
+	return f.List
+}
+
+func (c UnixConnections) CheckPeers(f *base.Findings) {
+	if len(c.Peers) > 0 {
+		f.Refuse("sockets", "close the connection (a log or a bus, mostly) before the move, or adopt the tree's common parent",
+			"the other end of a unix socket of %s stays behind, with %s", base.Who(c.Peers[:1]), c.Peers[0].What)
+	}
+}
+
+func (c UnixConnections) CheckResettable(f *base.Findings, inv workerapi.Inventory) {
+	checkStaying(f, inv, "sockets", c.Resettable, "close them before the move, or adopt the tree's common parent")
+}

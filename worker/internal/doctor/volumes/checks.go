@@ -1,0 +1,109 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+)
+
+// checkSourceVolumes says what would go wrong with the files of the workload's volumes when they leave this host.
+func checkSourceVolumes(f *base.Findings, all []volumeFacts) {
+	for _, v := range all {
+		checkReach(f, v)
+		checkOverlaps(f, v)
+		var writers []base.Owner
+		for _, u := range v.users {
+			if u.writes {
+				writers = append(writers, u.Owner)
+			}
+		}
+		if len(writers) > 0 {
+			f.Warn("volumes", "stop it before the move, or run it as part of the workload",
+				"volume %s is also written by %s, which stays here: the first file is %s", v.dir, base.Who(writers), writers[0].What)
+		}
+	}
+}
+
+// checkTargetVolumes says what the workload's volumes would meet in their directories on this host.
+func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeFacts) {
+	for _, v := range all {
+		switch isFile := slices.Contains(inv.SingleFiles, v.dir); {
+		case v.notDir && !isFile:
+			f.Refuse("volumes", "move it away", "%s is not a directory here", v.dir)
+			continue
+		case v.isDir && isFile:
+			f.Refuse("volumes", "move it away", "%s is a directory here, and a file on %s", v.dir, inv.Host)
+			continue
+		}
+		if there, ok := inv.Carried[v.dir]; ok && base.SameFile(&there, v.origin, false) {
+			f.Refuse("volumes", "start the workload with this volume marked :shared: then nothing is carried",
+				"%s is the very same directory on both hosts, from %s: it cannot be carried into itself", v.dir, there.Source)
+			continue
+		}
+		checkReach(f, v)
+		checkOverlaps(f, v)
+		checkOwnMounts(f, v)
+		if len(v.users) > 0 {
+			f.Refuse("volumes", "stop it, or choose another target", "the directory of volume %s is in use here by %s: %s",
+				v.dir, base.Who(ownersOf(v.users)), v.users[0].What)
+		}
+		if v.content.entries > 0 {
+			f.Warn("volumes", "", "%s holds %s here: they are set aside while the workload is here, and come back when it leaves", v.dir, v.content)
+		}
+	}
+}
+
+// checkReach refuses a volume that is the host's own, or lies behind a link which others than root may change.
+func checkReach(f *base.Findings, v volumeFacts) {
+	if v.forbidden != nil {
+		f.Refuse("volumes", errs.NextOf(v.forbidden), "volume %s: %s", v.dir, v.forbidden)
+	}
+}
+
+// checkOverlaps looks for what shares a volume's directory on one host.
+func checkOverlaps(f *base.Findings, v volumeFacts) {
+	if len(v.others) > 0 {
+		f.Refuse("volumes", "give each workload a directory of its own, or mark the volume :shared if every host sees the same files; remove a workload that has ended",
+			"the directory of volume %s also has a volume of workload %s", v.dir, base.Some(v.others))
+	}
+	if len(v.mounts) > 0 {
+		f.Refuse("volumes", "mount it elsewhere, or unmount it",
+			"below volume %s another file system is mounted, which the workload does not see: %s", v.dir, base.Some(v.mounts))
+	}
+}
+
+// checkOwnMounts refuses a target where a volume of the workload is a mount point in another one: that cannot be set
+// aside.
+func checkOwnMounts(f *base.Findings, v volumeFacts) {
+	if len(v.own) > 0 {
+		f.Refuse("volumes", "mount it elsewhere, beside the other volume", "volume %s cannot be set aside, because another one is mounted in it here: %s", v.dir, base.Some(v.own))
+	}
+}
+
+func ownersOf(uses []use) (all []base.Owner) {
+	for _, u := range uses {
+		all = append(all, u.Owner)
+	}
+	return all
+}
+
+// String returns text like "12 files and directories, 3 MiB", prefixed with "more than" if counting was cut short.
+func (e extent) String() string {
+	text := strconv.Itoa(e.entries) + " files and directories, "
+	if e.entries == 1 {
+		text = "1 file or directory, "
+	}
+	if e.bytes < base.Mebibyte {
+		text += strconv.FormatInt(e.bytes, 10) + " bytes"
+	} else {
+		text += fmt.Sprintf("%d MiB", e.bytes/base.Mebibyte)
+	}
+	if e.more {
+		return "more than " + text
+	}
+	return text
+}

@@ -1,0 +1,99 @@
+package volumes
+
+import (
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
+)
+
+// sharersOf returns the other workloads with which a directory could move in a set; see volumes.Common.
+func sharersOf(name, dir string, here []workload.Status, m mounts.Table) (all []workload.Status) {
+	plain := func(dir string) bool { return mounts.Resolve(dir) == filepath.Clean(dir) && !volumes.IsFile(dir) }
+	for _, w := range here {
+		hinders := func(v workload.Volume) bool {
+			one := w.Spec
+			one.Volumes = []workload.Volume{v}
+			mountedIn := v.Inside != v.Host && mounts.Below(dir, filepath.Join("/", w.Spec.Rootfs, v.Inside))
+			return volumes.Meets(m, one, dir) && (v.Shared || mountedIn || !plain(v.Host) || !volumes.Nested(filepath.Clean(v.Host), filepath.Clean(dir)))
+		}
+		if w.Name != name && mayMove(w) && volumes.Meets(m, w.Spec, dir) && plain(dir) && !slices.ContainsFunc(w.Spec.Volumes, hinders) {
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+// mayMove reports whether a workload has a tree that is this host's.
+func mayMove(w workload.Status) bool {
+	return w.Pid != 0 && w.Cgroup != "" && base.Alive(w.State) && w.State != workload.Fenced
+}
+
+// besides returns the workloads and the uses that are not those of the sharers.
+func besides(sharers, here []workload.Status, uses []use) ([]workload.Status, []use) {
+	for _, w := range sharers {
+		here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool { return o.Name == w.Name })
+		stranger := base.Outside(w)
+		uses = slices.DeleteFunc(uses, func(u use) bool { return !stranger(u.Pid) })
+	}
+	return here, uses
+}
+
+// commonFIFO returns a named pipe that both these processes and a workload have open, or "".
+func commonFIFO(pids []int, w workload.Status) string {
+	fifos := func(pids []int) map[base.Inode]string {
+		all := map[base.Inode]string{}
+		for d := range proc.Descriptors(pids...) {
+			var st unix.Stat_t
+			if d.Object() == "" && unix.Fstatat(d.Dir, d.Name, &st, 0) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+				all[base.Inode{Dev: st.Dev, Ino: st.Ino}] = d.Target()
+			}
+		}
+		return all
+	}
+	theirs := fifos(proc.InCgroup(w.Cgroup))
+	for id, path := range fifos(pids) {
+		if theirs[id] != "" {
+			return path
+		}
+	}
+	return ""
+}
+
+// checkCommonVolumes ties the tree to the workloads with which it has a volume in common, and takes them out of the facts.
+func checkCommonVolumes(tree *base.Tree, all []volumeFacts, here []workload.Status) error {
+	m, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	for i, v := range all {
+		sharers := sharersOf(tree.Spec.Name, v.dir, here, m)
+		var rest []workload.Status
+		rest, all[i].users = besides(sharers, here, v.users)
+		all[i].others = neighbours(tree.Spec.Name, v.dir, rest, m)
+		for _, w := range sharers {
+			f := &base.Findings{Host: tree.Inv.Host}
+			f.Warn(workerapi.CheckSet, "move both to the same host", "%s and %s have a volume in common", min(tree.Spec.Name, w.Name), max(tree.Spec.Name, w.Name))
+			f.Refuse("volumes", "move it together with "+w.Name+", by --with", "the directory of volume %s also has a volume of workload %s", v.dir, w.Name)
+			for i := range f.List {
+				f.List[i].With = w.Name
+			}
+			if fifo := commonFIFO(tree.Pids(), w); fifo != "" {
+				f.Refuse("pipes", "close it in one of them before the move", "workload %s has the FIFO %s open too, whose data would arrive twice", w.Name, fifo)
+			}
+			for _, finding := range f.List {
+				if !slices.Contains(tree.Findings.List, finding) {
+					tree.Findings.List = append(tree.Findings.List, finding)
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,46 @@
+package volumes
+
+import (
+	"os"
+	"slices"
+
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// MostOfNeighbour is how many descriptors of another workload are looked through for a mere warning. Each takes the
+// kernel about 5 µs.
+const MostOfNeighbour = 2000
+
+// crowded returns the names and processes of the other workloads that have more descriptors than that.
+func crowded(name string, here []workload.Status) (names []string, pids map[int]bool) {
+	pids = map[int]bool{}
+	for _, w := range here {
+		if w.Name == name || w.Cgroup == "" {
+			continue
+		}
+		members, _ := cgroup.Group(w.Cgroup).Pids() // one that has ended has none
+		var descriptors int64
+		for _, pid := range members {
+			if info, err := os.Stat(proc.Path(pid, "fd")); err == nil {
+				descriptors += info.Size() // their number since Linux 6.2, and 0 before
+			}
+		}
+		if descriptors > MostOfNeighbour {
+			names = append(names, w.Name)
+			for _, pid := range members {
+				pids[pid] = true
+			}
+		}
+	}
+	return names, pids
+}
+
+// anyExists reports whether one of the paths leads somewhere. Otherwise nobody can be using them.
+func anyExists(paths []string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool {
+		_, err := os.Lstat(path)
+		return !os.IsNotExist(err)
+	})
+}

@@ -1,0 +1,260 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/supervisor"
+)
+
+// Discovers reports whether volume discovery applies to a workload.
+func Discovers(s workload.Spec) bool {
+	return s.FindVolumes && (!s.Traits().Sandboxed || s.SeesMounts())
+}
+
+// FindForMove is findVolumes. If the tree could not move without a directory in which another workload has a volume, it
+// takes that too. The two then move only together.
+func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) (discover.Result, error) {
+	alone, err := findVolumes(ctx, tree, w, here, tolerance{})
+	if err != nil || !alone.Splits {
+		return alone, err
+	}
+	if found, err := findVolumes(ctx, tree, w, here, tolerance{members: true}); err != nil || !found.Splits {
+		return found, err
+	}
+	return alone, nil
+}
+
+// RecordFound adds a workload's discovered directories to the inventory and reports on them: those that an earlier move
+// has brought to this host, and those in found, the result of FindForMove.
+func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, found discover.Result) error {
+	kept := w.Spec.Found()
+	var all []workerapi.FoundVolume
+	for _, dir := range kept {
+		all = append(all, workerapi.FoundVolume{Dir: dir})
+	}
+	for _, d := range found.Taken {
+		all = append(all, workerapi.FoundVolume{Dir: d.Path, New: true})
+	}
+	users, err := foreignUsers(ctx, kept, base.Outside(w))
+	if err != nil {
+		return err
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	for i, dir := range kept {
+		_, users[i] = besides(sharersOf(w.Name, dir, here, host), here, users[i])
+	}
+	f := &tree.Findings
+	checkKept(f, kept, users)
+	checkFound(f, tree.Inv, found)
+	tree.Inv.Found = all
+	return nil
+}
+
+// FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
+// new ones. It fails with errs.Refused if the tree needs files that cannot be included.
+func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) ([]string, error) {
+	found, err := findVolumes(ctx, tree, w, here, tolerance{readers: true})
+	if err != nil {
+		return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
+	}
+	if found.Splits {
+		d := found.Doubts[0]
+		return nil, errs.New(errs.Refused, "drover is not sure of %s, and so copies no directory by itself: %s", d.Path, d.Why).
+			WithNext("%s", nameVolumes(w.Spec, discover.Paths(found.Doubts)))
+	}
+	return slices.Concat(w.Spec.Found(), discover.Paths(found.Taken)), nil
+}
+
+// tolerance says which other users do not keep a directory from becoming a volume.
+type tolerance struct {
+	readers bool // processes that do not write there
+	members bool // workloads that could move together with this one, as a set
+}
+
+// findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not
+// count.
+func findVolumes(
+	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, allow tolerance,
+) (discover.Result, error) {
+	host, err := mounts.Own()
+	if err != nil {
+		return discover.Result{}, err
+	}
+	t := Holdings(tree)
+	if w.Spec.Traits().Restarts {
+		watch, err := supervisor.Of(ctx, w.Pid)
+		if err != nil && errs.KindOf(err) != errs.Refused {
+			return discover.Result{}, err
+		}
+		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
+		t.PidFile = mounts.Resolve(watch.PidFile) // older units have it in /var/run
+	}
+	if !tree.Inv.OwnPidNS {
+		t.Pids = tree.Pids()
+	}
+	return discover.Find(ctx, t, discover.Host{
+		Wrote: wrote,
+		Local: func(dir string) bool {
+			m, ok := host.At(dir)
+			return seesOurs(w.Pid, dir) && ok && !slices.Contains(base.Distributed, m.FSType)
+		},
+		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) {
+			return obstacles(ctx, tree, dirs, w, here, host, allow)
+		},
+	})
+}
+
+// Holdings lists what the tree has outside its volumes.
+func Holdings(tree *base.Tree) discover.Tree {
+	t := discover.Tree{Names: []string{tree.Spec.Name}, Kept: tree.Spec.Found(), Sockets: resolved(tree.Inv.Sockets)}
+	for _, v := range tree.Spec.Volumes {
+		t.Volumes = append(t.Volumes, v.Inside)
+		if v.Host != v.Inside {
+			t.Volumes = append(t.Volumes, v.Host)
+		}
+	}
+	for _, f := range tree.Inv.Files {
+		if f.Append && f.Mode&unix.S_IFMT == unix.S_IFREG {
+			t.Writes = append(t.Writes, f.Path)
+			if f.Size > 0 {
+				t.Filled = append(t.Filled, f.Path)
+			}
+		}
+	}
+	words := slices.Clone(tree.Spec.Command) // a program may have overwritten its own
+	for _, p := range tree.Procs {
+		if p.TTY != 0 || p.InnerPid == 0 { // an interactive process's directory means nothing; or it has exited
+			continue
+		}
+		t.Programs, t.Users = append(t.Programs, p.Comm), append(t.Users, p.UID)
+		if cwd, err := os.Readlink(proc.Path(p.Pid, "cwd")); err == nil {
+			t.Cwds = append(t.Cwds, cwd)
+		}
+		line, _ := proc.Head(p.Pid, "cmdline")
+		words = append(words, strings.Split(string(line), "\x00")...)
+	}
+	for i, word := range words {
+		if _, value, ok := strings.Cut(word, "="); ok && !filepath.IsAbs(word) {
+			words[i] = value
+		}
+	}
+	t.Args, t.Cwds = resolved(words), resolved(t.Cwds)
+	return t
+}
+
+// resolved returns the absolute paths among words that lead somewhere, without symbolic links, sorted and each once.
+func resolved(words []string) (paths []string) {
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(words))) {
+		if !filepath.IsAbs(word) {
+			continue
+		}
+		if path, err := filepath.EvalSymlinks(word); err == nil {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// obstacles says for each directory why it cannot leave this host with w; "" if it can.
+func obstacles(
+	ctx context.Context, tree *base.Tree, dirs []string, w workload.Status, here []workload.Status, host mounts.Table, allow tolerance,
+) ([]string, error) {
+	users, err := foreignUsers(ctx, dirs, base.Outside(w))
+	if err != nil {
+		return nil, err
+	}
+	why := make([]string, len(dirs))
+	for i, dir := range dirs {
+		users[i] = slices.DeleteFunc(users[i], func(u use) bool { return allow.readers && !u.writes })
+		rest := here
+		if allow.members {
+			rest, users[i] = besides(sharersOf(w.Name, dir, here, host), here, users[i])
+		}
+		switch others, below := neighbours(w.Name, dir, rest, host), host.Under(dir); {
+		case len(users[i]) > 0:
+			why[i] = "it is also used by " + base.Who(ownersOf(users[i]))
+		case len(others) > 0:
+			why[i] = "it has a volume of workload " + base.Some(others)
+		case len(below) > 0:
+			why[i] = below[0].Mountpoint + " is mounted in it"
+		}
+	}
+	return why, nil
+}
+
+// checkKept names the directories that have come to this host with the tree. They are removed when it leaves, so nobody
+// else may write there. users are the other processes in each.
+func checkKept(f *base.Findings, kept []string, users [][]use) {
+	for i, dir := range kept {
+		if writers := slices.DeleteFunc(users[i], func(u use) bool { return !u.writes }); len(writers) > 0 {
+			f.Refuse("volumes", "stop it before the move", "%s leaves with the workload, and is also used by %s", dir, base.Who(ownersOf(writers)))
+		} else {
+			f.OK("volumes", "%s moves along: it came here with the workload", dir)
+		}
+	}
+}
+
+// checkFound reports which directories move along, or why none does. A doubt refuses the move if it would separate the
+// tree from its files. Otherwise only the named volumes move, provided that the target has the tree's open files.
+func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
+	for _, d := range r.Taken {
+		f.OK("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/base.Mebibyte, d.Why)
+	}
+	for _, d := range r.Left {
+		f.Warn("volumes", "see that the target has what the workload needs of it, or "+inv.Spec.AgainWith([]string{d.Path}),
+			"%s stays here: %s", d.Path, d.Why)
+	}
+	say := f.Warn
+	if r.Splits {
+		say = f.Refuse
+	}
+	for _, d := range r.Doubts {
+		say("volumes", nameVolumes(inv.Spec, discover.Paths(r.Doubts)), "drover is not sure of %s, and so takes no directory by itself: %s", d.Path, d.Why)
+	}
+}
+
+// nameVolumes tells how directories become volumes of a workload.
+func nameVolumes(s workload.Spec, dirs []string) string {
+	const onlyNamed = "; with --no-find-volumes it takes only the volumes that you name"
+	if i := slices.IndexFunc(dirs, discover.IsSystem); i >= 0 {
+		return dirs[i] + " belongs to the host and cannot move: have the program keep its files in a directory of its own, such as " +
+			discover.OwnDir(dirs[i], s.Name) + onlyNamed
+	}
+	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
+}
+
+// checkFoundHere refuses a target on which a volume that was found cannot take its directory's place.
+func checkFoundHere(f *base.Findings, inv workerapi.Inventory, all []foundFacts) {
+	for _, v := range all {
+		quiet := slices.DeleteFunc(v.users, func(u use) bool { return u.What != v.dir }) // judgeTargetVolumes names the others
+		switch {
+		case len(quiet) > 0:
+			f.Refuse("volumes", "stop it, or choose another target", "%s comes with the workload, and is used here by %s", v.dir, base.Who(ownersOf(quiet)))
+		case v.remote:
+			f.Refuse("volumes", "choose another target, or "+inv.Spec.AgainWith([]string{v.dir}),
+				"%s comes with the workload, and is on a file system here that other hosts may use", v.dir)
+		case inv.Spec.Traits().Sandboxed && !mounts.Below(v.mount, cmp.Or(base.MountOf(inv, v.dir), "/")):
+			// The tree is rebuilt with the source's mounts, and would open the files beneath this one.
+			f.Refuse("volumes", inv.Spec.AgainWith([]string{v.dir}), "%s comes with the workload, and %s is a file system of its own here, but not on %s",
+				v.dir, v.mount, inv.Host)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/linux/owned"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
+)
+
+// volumeFacts is what a host has at the directory of a volume whose files are carried: plain data for
+// judgeSourceVolumes and judgeTargetVolumes.
+type volumeFacts struct {
+	dir       string
+	forbidden error             // why the worker will not go there
+	disk      disk              // that its files lie or will lie on
+	notDir    bool              // something that is no directory stands there
+	isDir     bool              // a directory does
+	others    []string          // this host's other workloads that have a volume there, above it or below it
+	mounts    []string          // file systems that are mounted below it, with their type
+	own       []string          // those of them that are volumes of the workload themselves
+	inner     bool              // it lies in another volume of the workload
+	users     []use             // processes of neither the tree nor a workload of its name
+	content   extent            // of a target only
+	origin    *workerapi.Origin // of one that other hosts may see too
+}
+
+// inspectVolumes looks at the directories of the volumes that are carried with the workload. here are the workloads of
+// this host; mine says whether a process belongs to the workload.
+func inspectVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeFacts, error) {
+	var all []volumeFacts
+	var dirs []string
+	m, err := mounts.Own()
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range spec.Volumes {
+		if v.Shared {
+			continue
+		}
+		path := mounts.Resolve(v.Host)
+		s := volumeFacts{dir: v.Host, inner: volumes.IsInner(v, spec.Volumes), others: neighbours(spec.Name, path, here, m)}
+		s.forbidden, s.disk = cmp.Or(volumes.MayReplace(v.Host), owned.Reachable(filepath.Dir(v.Host))), diskOf(path)
+		if o, ok := base.OriginOf("/", m, path); ok && base.IsDistributed(&o) {
+			s.origin = &o
+		}
+		for _, below := range m.Under(path) {
+			name := below.Mountpoint + " (" + below.FSType + ")"
+			if isVolume(spec, below.Mountpoint) {
+				s.own = append(s.own, name)
+			} else {
+				s.mounts = append(s.mounts, name)
+			}
+		}
+		info, err := os.Lstat(v.Host)
+		s.notDir, s.isDir = err == nil && !info.IsDir(), err == nil && info.IsDir()
+		all, dirs = append(all, s), append(dirs, v.Host)
+	}
+	if !anyMember(dirs) {
+		return all, nil
+	}
+	uses, err := usersOfVolumes(ctx, m, dirs, func(pid int) bool { return !mine(pid) })
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		all[i].users = uses[i]
+	}
+	return all, nil
+}
+
+// measureVolumes counts what is in the directories.
+func measureVolumes(ctx context.Context, all []volumeFacts) error {
+	for i := range all {
+		if all[i].inner {
+			continue // it is counted with the outer one
+		}
+		var err error
+		if all[i].content, err = measure(ctx, mounts.Resolve(all[i].dir)); err != nil {
+			return errs.Wrap(err, "look at what is in %s", all[i].dir)
+		}
+	}
+	return nil
+}
+
+// neighbours returns the other workloads whose volumes overlap dir. Exited ones count, because their files are still
+// there.
+func neighbours(name, dir string, here []workload.Status, m mounts.Table) (names []string) {
+	for _, w := range here {
+		if w.Name != name && volumes.Meets(m, w.Spec, dir) {
+			names = append(names, w.Name+" ("+string(w.State)+")")
+		}
+	}
+	return names
+}
+
+// isVolume reports whether a path is the directory of one of the workload's volumes.
+func isVolume(spec workload.Spec, path string) bool {
+	return slices.ContainsFunc(spec.Volumes, func(v workload.Volume) bool { return mounts.Resolve(v.Host) == path })
+}
+
+// extent is how much is in a directory.
+type extent struct {
+	entries int
+	bytes   int64
+	more    bool // counting stopped early
+}
+
+// MaxCounted bounds the counting of what a directory holds.
+const MaxCounted = 10_000
+
+// measure counts what is below a directory, except drover's own entries. A missing directory is empty.
+func measure(ctx context.Context, top string) (e extent, err error) {
+	for _, member := range volumes.Members(top) {
+		if info, err := os.Lstat(member); err == nil && !info.IsDir() {
+			e.entries, e.bytes = e.entries+1, e.bytes+info.Size()
+		}
+	}
+	dirs := []string{top}
+	for len(dirs) > 0 && !e.more && err == nil {
+		dir := dirs[len(dirs)-1]
+		dirs = dirs[:len(dirs)-1]
+		var below []string
+		below, err = e.count(ctx, dir, dir == top)
+		dirs = append(dirs, below...)
+	}
+	return e, err
+}
+
+// count adds what is in one directory, and returns the directories in it.
+func (e *extent) count(ctx context.Context, dir string, isTop bool) (below []string, err error) {
+	d, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, ignoreGone(err)
+	}
+	defer d.Close()
+	for {
+		const atOnce = 1000
+		entries, err := d.ReadDir(atOnce)
+		for _, entry := range entries {
+			if isTop && volumes.Own(entry.Name()) {
+				continue
+			}
+			if e.entries == MaxCounted {
+				e.more = true
+				return nil, nil
+			}
+			e.entries++
+			if entry.IsDir() {
+				below = append(below, filepath.Join(dir, entry.Name()))
+			} else if info, err := entry.Info(); err == nil {
+				e.bytes += info.Size()
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return below, ctx.Err()
+		}
+		if err != nil {
+			return below, ignoreGone(err)
+		}
+	}
+}
+
+// ignoreGone returns no error for a directory that is not there, or is none.
+func ignoreGone(err error) error {
+	return errs.Except(err, fs.ErrNotExist, unix.ENOTDIR)
+}

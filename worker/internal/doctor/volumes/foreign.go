@@ -1,0 +1,92 @@
+package volumes
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+
+	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/host/mounts"
+)
+
+// foreignUsers is like usersOf, but also finds users with no open file in the directory: processes with a socket bound
+// there, and programs known to open files there briefly.
+func foreignUsers(ctx context.Context, dirs []string, which func(pid int) bool) ([][]use, error) {
+	if !anyMember(dirs) {
+		return make([][]use, len(dirs)), nil
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return nil, err
+	}
+	var pids []int
+	found, err := usersOfVolumes(ctx, host, dirs, func(pid int) bool {
+		if !which(pid) {
+			return false
+		}
+		pids = append(pids, pid)
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	bound := map[string]map[string]string{} // by network namespace
+	for _, pid := range pids {
+		ns := proc.Namespace(pid, "net")
+		if ns != "" && bound[ns] == nil {
+			bound[ns] = socketsIn(pid, dirs)
+		}
+		comm, sockets := base.CommOf(pid), heldOf(pid, bound[ns])
+		for i, dir := range dirs {
+			listens := slices.ContainsFunc(sockets, func(s string) bool { return mounts.Below(dir, s) })
+			if (listens || discover.Visits(comm, dir)) && seesOurs(pid, dir) {
+				found[i] = append(found[i], use{base.Owner{Pid: pid, Comm: comm, What: dir}, true})
+			}
+		}
+	}
+	return found, ctx.Err()
+}
+
+// socketsIn returns the paths of the unix sockets in these directories, by "socket:[inode]", that the network namespace
+// of a process has; nil if the process has ended.
+func socketsIn(pid int, dirs []string) map[string]string {
+	bound, err := socktab.BoundUnix(pid)
+	if err != nil {
+		return nil
+	}
+	found := map[string]string{}
+	for _, s := range bound {
+		if !strings.HasPrefix(s.Name, "/") {
+			continue
+		}
+		path := mounts.Resolve(s.Name)
+		if slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, path) }) {
+			found[base.SocketName(s.Inode)] = path
+		}
+	}
+	return found
+}
+
+// heldOf returns the paths of those of the sockets that a process has.
+func heldOf(pid int, sockets map[string]string) (paths []string) {
+	if len(sockets) == 0 {
+		return nil
+	}
+	for d := range proc.Descriptors(pid) {
+		if path := sockets[d.Object()]; path != "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// seesOurs reports whether a process has this host's directory at that path.
+func seesOurs(pid int, dir string) bool {
+	ours, err1 := os.Stat(dir)
+	its, err2 := os.Stat(proc.Path(pid, "root") + dir)
+	return err1 == nil && err2 == nil && os.SameFile(ours, its)
+}

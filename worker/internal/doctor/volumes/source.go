@@ -1,0 +1,123 @@
+package volumes
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
+)
+
+// Weigh records in the inventory how many bytes a move copies for each volume, and in total.
+func Weigh(ctx context.Context, tree *base.Tree) (err error) {
+	if tree.Inv.Weights, err = weigh(ctx, tree.Spec); err != nil {
+		return err
+	}
+	for _, bytes := range tree.Inv.Weights {
+		tree.Inv.Dirty += bytes
+	}
+	return nil
+}
+
+// Inspect checks what else on this host uses the workload's volumes.
+func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) error {
+	pids, _ := cgroup.Group(w.Cgroup).Pids()
+	for _, pid := range pids {
+		tree.Members[pid] = true
+	}
+	unsearched, theirs := crowded(w.Name, here)
+	all, err := inspectVolumes(ctx, tree.Spec, here, func(pid int) bool { return theirs[pid] || tree.Belongs(pid) || execs.Has(w.Name, pid) })
+	if err != nil {
+		return err
+	}
+	if err := checkCommonVolumes(tree, all, here); err != nil {
+		return err
+	}
+	f := &tree.Findings
+	checkSourceVolumes(f, all)
+	checkSingleFiles(tree, f)
+	if len(all) > 0 && len(unsearched) > 0 {
+		f.OK("volumes", "not checked whether these workloads write to its volumes, because they have too many descriptors: %s", base.Some(unsearched))
+	}
+	for _, v := range all {
+		if v.origin != nil {
+			if tree.Inv.Carried == nil {
+				tree.Inv.Carried = map[string]workerapi.Origin{}
+			}
+			tree.Inv.Carried[v.dir] = *v.origin
+		}
+	}
+	return nil
+}
+
+// checkSingleFiles lists the volumes that are single files, and refuses those that could not be mounted as they are now.
+func checkSingleFiles(tree *base.Tree, f *base.Findings) {
+	root := tree.Procs[0].Pid
+	for _, v := range tree.Spec.Volumes {
+		if v.Shared || !volumes.IsFile(v.Host) {
+			continue
+		}
+		tree.Inv.SingleFiles = append(tree.Inv.SingleFiles, v.Host)
+		switch {
+		case tree.UsesPlaceholder:
+			seen, _ := mounts.Of(strconv.Itoa(root)) // a tree that has ended has none
+			if m, ok := seen.At(v.Inside); ok && m.Mountpoint == v.Inside {
+				f.Refuse("volumes", "have the unit name the directory that it is in, in ReadWritePaths= and the like",
+					"the sandbox has a mount for the file %s, which another host cannot make before the file is there", v.Host)
+				f.OnlyLive()
+			}
+		case tree.Spec.Traits().Sandboxed && !v.Found:
+			ours, err1 := os.Stat(v.Host)
+			if its, err2 := os.Stat(proc.Path(root, "root") + v.Inside); err1 != nil || err2 != nil || !os.SameFile(ours, its) {
+				f.Refuse("volumes", "drover restart "+tree.Spec.Name, "%s was replaced on this host, and the workload still has the earlier file at %s", v.Host, v.Inside)
+				f.OnlyLive()
+			}
+		}
+	}
+}
+
+// weigh returns the bytes to copy for each volume, by directory. Holes do not count, and hard links count once.
+func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
+	weights := map[string]int64{}
+	for _, v := range spec.Volumes {
+		if v.Shared || volumes.IsInner(v, spec.Volumes) {
+			continue
+		}
+		counted := map[base.Inode]bool{}
+		add := func(path string, d fs.DirEntry, err error) error {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			var st unix.Stat_t
+			if err != nil || !d.Type().IsRegular() || unix.Lstat(path, &st) != nil {
+				return nil //nolint:nilerr // what cannot be read now is found when it is carried
+			}
+			if counted[base.Inode{Dev: st.Dev, Ino: st.Ino}] {
+				return nil
+			}
+			if st.Nlink > 1 {
+				counted[base.Inode{Dev: st.Dev, Ino: st.Ino}] = true
+			}
+			weights[v.Host] += min(st.Size, st.Blocks*512)
+			return nil
+		}
+		for _, member := range volumes.Members(v.Host) {
+			if err := filepath.WalkDir(member, add); err != nil {
+				return nil, errs.Wrap(err, "add up volume %s", v.Host)
+			}
+		}
+	}
+	return weights, nil
+}

@@ -1,0 +1,102 @@
+package volumes
+
+import (
+	"context"
+	"os"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// Target holds what a target host has at the directories that a workload's volumes would take.
+type Target struct {
+	volumes []volumeFacts // for each volume whose files are copied
+	found   []foundFacts  // further facts for the volumes that drover has discovered
+}
+
+// CheckDisks checks for free space on each file system that will hold volumes.
+func (dst *Target) CheckDisks(f *base.Findings, inv workerapi.Inventory) {
+	checkDisks(f, inv, dst.volumes)
+}
+
+// Check reports what is in the way of the volumes on this host.
+func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
+	checkTargetVolumes(f, inv, dst.volumes)
+	checkFoundHere(f, inv, dst.found)
+}
+
+// InspectTarget looks at the directories that the workload's volumes would take. What a workload of its name has left
+// here is replaced.
+func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload.Status) (dst Target, err error) {
+	replaced := map[int]bool{os.Getpid(): true} // the worker may be measuring the directory for another check
+	for _, w := range here {
+		if w.Name == inv.Workload && w.Cgroup != "" {
+			members, _ := cgroup.Group(w.Cgroup).Pids()
+			for _, pid := range members {
+				replaced[pid] = true
+			}
+		}
+	}
+	if dst.volumes, err = inspectVolumes(ctx, inv.Spec, here, func(pid int) bool { return replaced[pid] }); err != nil {
+		return dst, err
+	}
+	if err := dst.inspectFound(ctx, inv); err != nil {
+		return dst, err
+	}
+	return dst, measureVolumes(ctx, dst.volumes)
+}
+
+// foundFacts is what a target has at the directory of a volume that was found.
+type foundFacts struct {
+	dir    string
+	users  []use
+	mount  string // that the directory is in, or would be
+	remote bool   // other hosts may have that mount too
+}
+
+// inspectFound looks at the directories that volumes which were found would take.
+func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory) error {
+	dirs := inv.Spec.Found()
+	if len(dirs) == 0 {
+		return nil
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	users, err := foreignUsers(ctx, dirs, base.Outside(workload.Status{}))
+	if err != nil {
+		return err
+	}
+	for i, dir := range dirs {
+		s := foundFacts{dir: dir, users: users[i], mount: "/"}
+		if m, ok := host.At(mounts.Resolve(dir)); ok {
+			s.mount = m.Mountpoint
+			s.remote = slices.Contains(base.Distributed, m.FSType)
+		}
+		dst.found = append(dst.found, s)
+	}
+	return nil
+}
+
+// Vacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.
+func Vacant(ctx context.Context, dir string) error {
+	var dst Target
+	if err := dst.inspectFound(ctx, workerapi.Inventory{Spec: workload.Spec{}.WithFound([]string{dir})}); err != nil {
+		return err
+	}
+	switch v := dst.found[0]; {
+	case len(v.users) > 0:
+		return errs.New(errs.Conflict, "%s comes with the workload, and is used here by %s", dir, base.Who(ownersOf(v.users))).
+			WithNext("stop it, or choose another host")
+	case v.remote:
+		return errs.New(errs.Conflict, "%s comes with the workload, and is on a file system here that other hosts may use", dir).
+			WithNext("choose another host")
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package doctor
+
+import (
+	"context"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/linux/injected"
+	"drover/internal/linux/mqueue"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/descriptors"
+	"drover/worker/internal/doctor/files"
+	"drover/worker/internal/doctor/sockets"
+)
+
+// walk reads each process's descriptors and mappings from /proc, once, and hands each to the topic that it concerns.
+// It skips processes that exit meanwhile, and fails with engine.ErrGone if the root does.
+func (in *inspection) walk(ctx context.Context, root int) error {
+	for i := range in.tree.Procs {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		p := &in.tree.Procs[i]
+		switch err := in.process(p); {
+		case base.IsGone(err) && p.Pid != root:
+		case base.IsGone(err):
+			return errs.New(errs.NotFound, "%w: %w", engine.ErrGone, err)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// process looks at one process: itself, its descriptors, its mappings.
+func (in *inspection) process(p *base.Process) error {
+	if walk, err := in.processes.Note(p); !walk {
+		return err
+	}
+	if err := in.descriptors(p); err != nil {
+		return err
+	}
+	if err := in.mappings(p); err != nil {
+		return err
+	}
+	in.processes.NoteSharedCode(p)
+	in.files.NoteWorkingDirectory(p)
+	return nil
+}
+
+// descriptors looks at what a process has open.
+func (in *inspection) descriptors(p *base.Process) error {
+	fds, err := proc.DescriptorNames(p.Pid)
+	if err != nil {
+		return err
+	}
+	for _, fd := range fds {
+		link := proc.Path(p.Pid, "fd/"+fd)
+		path, err := os.Readlink(link)
+		if err != nil {
+			continue // closed meanwhile
+		}
+		info := base.FDInfo(p.Pid, fd)
+		in.locks.NoteDescriptor(p, path, info)
+		in.descriptor(p, fd, link, path, info)
+	}
+	return nil
+}
+
+func (in *inspection) descriptor(p *base.Process, fd, link, path, info string) {
+	kind, _, _ := strings.Cut(path, ":")
+	switch {
+	case descriptors.SuspectPathOnly(in.tree, p, link, path, info):
+	case kind == "socket":
+		in.sockets.NoteSocket(p, fd, path)
+	case kind == "pipe":
+		in.sockets.NotePipe(p, fd, path, info)
+		descriptors.SuspectPackets(in.tree, p, info)
+	case path == "anon_inode:[pidfd]":
+		descriptors.SuspectPidfd(in.tree, p, fd, info)
+	case path == "anon_inode:inotify":
+		in.anonymous.NoteInotify(p, fd)
+	case kind == "anon_inode":
+		if n, _ := strconv.Atoi(fd); !injected.Is(p.Pid, n, path) { // the dump closes what drover has left
+			in.anonymous.Note(p, path)
+		}
+	case strings.HasPrefix(path, "/") && path != "/dev/mqueue" && base.IsOn(link, mqueue.Magic):
+		in.ipc.NoteQueue(p, link, path)
+	case strings.HasPrefix(path, "/"):
+		in.opened(p, link, path, info)
+	}
+}
+
+// opened looks at a descriptor of something that has or had a path.
+func (in *inspection) opened(p *base.Process, link, path, info string) {
+	var st unix.Stat_t
+	if unix.Stat(link, &st) != nil {
+		return // closed meanwhile
+	}
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFCHR, unix.S_IFBLK:
+		in.files.SuspectCovered(p, link, path)
+		in.devices.Note(p, link, path, info, st)
+	case unix.S_IFREG, unix.S_IFDIR, unix.S_IFIFO:
+		flags := base.FlagsIn(info)
+		if st.Mode&unix.S_IFMT == unix.S_IFIFO {
+			descriptors.SuspectPackets(in.tree, p, info)
+		}
+		in.files.NoteDescriptor(p, link, path, st, flags)
+	}
+}
+
+// mappings inspects a process's mapped files. It goes through map_files, which leads to the mapped inode even if the
+// path has changed.
+func (in *inspection) mappings(p *base.Process) error {
+	return proc.EachMapping(p.Pid, func(m proc.Mapping) {
+		path := m.Path
+		switch {
+		case strings.HasPrefix(path, "/SYSV"):
+			in.ipc.NoteSegment(p, path)
+		case strings.HasPrefix(path, "/secretmem"):
+			in.anonymous.Note(p, "secretmem")
+		case strings.HasPrefix(path, "/dmabuf"):
+			in.anonymous.Note(p, "dmabuf")
+		case strings.HasPrefix(path, "anon_inode:"):
+			in.anonymous.Note(p, path)
+		case sockets.IsMappedTCP(p.Pid, m):
+			in.sockets.SuspectMappedTCP(p)
+		case strings.HasPrefix(path, "/"):
+			link := proc.Path(p.Pid, "map_files/"+m.Span())
+			var st unix.Stat_t
+			if unix.Stat(link, &st) != nil {
+				return // unmapped meanwhile
+			}
+			switch st.Mode & unix.S_IFMT {
+			case unix.S_IFREG:
+				in.locks.NoteMapping(p, path)
+				in.files.Note(p, link, path, st, files.Opening{Mapped: true, Writes: m.WritesFile()})
+			case unix.S_IFCHR, unix.S_IFBLK:
+				in.files.SuspectCovered(p, link, path)
+				in.devices.Note(p, link, path, "", st)
+			}
+		}
+	})
+}
