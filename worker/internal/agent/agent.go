@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -14,15 +13,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	coordinatorapi "drover/coordinator/api"
-	"drover/engine"
 	"drover/engine/track"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/generation"
-	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 	"drover/transfer/link"
-	workerapi "drover/worker/api"
 	"drover/worker/internal/backups"
 	"drover/worker/internal/doctor"
 	"drover/worker/internal/host/boot"
@@ -37,107 +32,19 @@ import (
 	"drover/worker/internal/session/hostmem"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree"
-	"drover/worker/internal/workloads"
 	"drover/worker/journal"
 	"drover/worker/uplink"
 )
 
-// Version is reported in HostFacts. The main package sets it.
-var Version = "dev"
-
-// Config is what a worker is started with.
-type Config struct {
-	Name         string // the host's
-	Listen       string // "[address]:port" of the SSH port
-	Advertise    string // host:port at which the others reach it; "" is Listen
-	StateDir     string // journal, workload records, output; survives a reboot
-	RunDir       string // sockets, images and namespaces; lost in a reboot
-	Identity     *pki.Identity
-	Coordinators []string // host:port
-	// MemoryLimit is the most memory promised to incoming trees at once, in bytes; 0 is what the host has.
-	MemoryLimit int64
-	// StoreMemory caps the total bytes of memory for incoming trees' page stores; 0 means all free memory. StoreSpill
-	// is a directory on disk for what does not fit; if it is "", such trees are refused.
-	StoreMemory int64
-	StoreSpill  string
-	// KeepStore is how long the page cache keeps a workload that moved away or whose move here failed; 0 disables it.
-	KeepStore time.Duration
-	// OutputLimit is how many bytes of each of a workload's two streams are kept; 0 is all.
-	OutputLimit int64
-	// PointsLimit caps the disk bytes for other hosts' restore points; 0 allows all but a reserve.
-	PointsLimit int64
-	// VerifyEvery is the period within which each stored point is read, and VerifyShare the part of the time that may
-	// take, up to 1. 0 stands for a day, and for a tenth.
-	VerifyEvery time.Duration
-	VerifyShare float64
-	// OffsiteCredentials is the file with the endpoints and keys of the buckets for off-site points.
-	OffsiteCredentials string
-	// CopyCPU caps the CPU use of copying while a tree runs, in percent of all CPUs; 0 is no limit. CopyNice is the
-	// worker's nice value meanwhile, 0 to 19.
-	CopyCPU  int
-	CopyNice int
-	CRIU     string // path of criu, "" looks in PATH
-	Log      *slog.Logger
-
-	// RefuseCommands makes the host refuse maintenance commands.
-	RefuseCommands bool
-	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.
-	Watchdog string
-
-	Network NetworkSettings
-
-	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
-	SaveIdentity func(*pki.Identity) error
-
-	// Parts replace what New would make itself; tests use them.
-	Parts Parts
-}
-
-// Parts are a worker's replaceable components. A nil field gets the real implementation.
-type Parts struct {
-	Workloads Workloads
-	Doctor    Doctor
-	Engine    engine.Engine // only used for Probe
-	Tracker   func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
-	Dial      link.DialFunc
-	Listener  func(address string) (net.Listener, error)
-	// Images prepares the in-memory image directory; nil mounts a tmpfs if needed.
-	Images func(dir string, limit int64) (release func() error, err error)
-}
-
-// Workloads is what a worker needs of its host's workloads, besides what sessions do.
-type Workloads interface {
-	tree.Host
-	workloadCalls
-	SetAside() ([]workerapi.SetAside, error)
-	Outlived(ctx context.Context, name string, epoch migration.Epoch) error
-	// Mute drops what the named workloads send out of a link, until the result is closed.
-	Mute(link string, names []string) (io.Closer, error)
-	Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error)
-	Filled(name string)
-	Brief(name string) workload.Status
-	TimedFence(workload.Status) (network.TimedFence, error)
-	Unprotected(ctx context.Context, name string) error
-	outputHolder
-	PointsOf(ctx context.Context, name string, tracking workloads.Tracking) (points.Taker, error)
-	Close()
-}
-
-// Doctor checks whether trees can move and whether this host can take them.
-type Doctor interface {
-	Inspect(ctx context.Context, name string) (workerapi.Inventory, error)
-	Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error)
-}
-
-// Agent is a worker. It implements workerapi.Worker.
+// Agent is a worker. It implements workerapi.Worker; service adds the other calls of the API.
 type Agent struct {
 	workloadCalls
-	doctorCalls
 	*session.Registry
 
 	cfg          Config
 	log          *slog.Logger
 	workloads    Workloads
+	doctor       Doctor
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal
@@ -161,13 +68,8 @@ type Agent struct {
 	addresses    network.Prober
 	router       *routed.Router
 	drift        *drift.Board
-	strangers    map[string]bool
+	unowned      map[string]bool // local trees that the record does not assign to this host; each is logged once
 }
-
-// doctorCalls is an alias under which Doctor is embedded to serve the API.
-type doctorCalls = Doctor
-
-var _ workerapi.Worker = (*Agent)(nil)
 
 // New prepares a worker's directories, journal and workloads, but does not serve yet. The caller must call Run, which
 // also releases those resources.
@@ -175,7 +77,7 @@ func New(cfg Config) (*Agent, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
+	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), unowned: map[string]bool{}}
 	a.drift = &drift.Board{Log: a.log}
 	a.boot = boot.Current(cfg.RunDir, a.log)
 	a.warden = quarantine.New(warded{a}, a.log)
@@ -186,38 +88,6 @@ func New(cfg Config) (*Agent, error) {
 		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.release())
 	}
 	return a, nil
-}
-
-func (c *Config) check() error {
-	if c.Log == nil {
-		c.Log = slog.Default()
-	}
-	if c.Advertise == "" {
-		c.Advertise = c.Listen
-	}
-	if err := workload.ValidName("host", c.Name); err != nil {
-		return err
-	}
-	for what, v := range map[string]string{"address to listen at": c.Listen, "state directory": c.StateDir, "run directory": c.RunDir} {
-		if v == "" {
-			return errs.New(errs.Invalid, "worker %s has no %s", c.Name, what)
-		}
-	}
-	switch {
-	case c.Identity == nil || c.Identity.HostCert == nil:
-		return errs.New(errs.Invalid, "worker %s has no identity", c.Name).WithNext("let it join first: drover join TOKEN --name %s", c.Name)
-	case c.Identity.Role != pki.RoleWorker || c.Identity.Name != c.Name:
-		return errs.New(errs.Invalid, "worker %s was given the identity of %s", c.Name, c.Identity.Principal())
-	case len(c.Coordinators) == 0:
-		return errs.New(errs.Invalid, "worker %s knows no coordinator", c.Name)
-	case c.MemoryLimit < 0:
-		return errs.New(errs.Invalid, "worker %s: a memory limit of %d bytes is not possible", c.Name, c.MemoryLimit)
-	case c.StoreMemory < 0:
-		return errs.New(errs.Invalid, "worker %s: %d bytes of memory for stores are not possible", c.Name, c.StoreMemory)
-	case c.KeepStore < 0:
-		return errs.New(errs.Invalid, "worker %s: stores cannot be kept for %s", c.Name, c.KeepStore)
-	}
-	return c.Identity.Genuine()
 }
 
 func (a *Agent) prepare() (err error) {
@@ -302,8 +172,8 @@ func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
 // clean shutdown.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.release()) }()
-	defer a.renewLeases(ctx)() // they run out however long the rest takes
-	defer a.keepNetwork(ctx)()
+	defer a.renewLeases(ctx)() // first, because leases expire however long the recovery takes
+	defer a.workloads.KeepNetwork(ctx)()
 	if err := a.Recover(ctx, a.past); err != nil {
 		return err
 	}

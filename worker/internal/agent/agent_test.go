@@ -179,7 +179,7 @@ func TestATreeThatLivesElsewhereByNowIsFenced(t *testing.T) {
 	c.record.outdated = map[string]migration.Epoch{name: 7}
 	c.coordinate()
 	c.work("alpha")
-	if got := <-c.outlived; got != name+" at 7" {
+	if got := <-c.superseded; got != name+" at 7" {
 		t.Errorf("fenced was %s", got)
 	}
 }

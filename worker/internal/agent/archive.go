@@ -6,14 +6,26 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/snapshot/browse"
-	"drover/worker/internal/snapshot/points"
 )
 
-// archive implements workerapi.Archive.
-type archive struct{ *points.Store }
+func (s service) CheckOffsite(ctx context.Context, name, target string) error {
+	return s.kept.CheckOffsite(ctx, name, target)
+}
 
-func (a archive) PointFiles(ctx context.Context, name string, from workerapi.PointRef, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
-	point, release, err := a.Content(ctx, name, from)
+func (s service) OffsitePoints(ctx context.Context, name, target string) ([]workerapi.OffsitePoint, error) {
+	return s.kept.OffsitePoints(ctx, name, target)
+}
+
+func (s service) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) error {
+	return s.kept.FetchPoint(ctx, name, from, progress)
+}
+
+func (s service) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
+	return s.kept.VerifyOffsite(ctx, name, at, progress)
+}
+
+func (s service) PointFiles(ctx context.Context, name string, from workerapi.PointRef, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
+	point, release, err := s.kept.Content(ctx, name, from)
 	if err != nil {
 		return err
 	}

@@ -2,34 +2,14 @@ package agent
 
 import (
 	"context"
-	"io"
-	"time"
 
-	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
-// workloadCalls is the part of workerapi.Worker that package workloads implements directly.
-type workloadCalls interface {
-	Workloads(ctx context.Context) ([]workload.Status, error)
-	Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
-	Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error)
-	Remove(ctx context.Context, name string, force bool) error
-	RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error
-	Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
-	Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error
-	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error)
-	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error)
-	Cede(ctx context.Context, name string) error
-	Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
-	Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (workerapi.ProbeReport, error)
-}
-
 // Open implements workerapi.Worker. Like Checkpoint it waits for the engine's first probe here, so that it does not do
-// so while holding the workload's turn.
+// so while holding the workload's lock.
 func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.SessionState, error) {
 	if err := a.engine.await(ctx); err != nil {
 		return workerapi.SessionState{}, errs.New(errs.KindOf(err), "open migration %s: %w", req.Migration, err)
@@ -56,4 +36,9 @@ func (a *Agent) Checkpoint(ctx context.Context, name, dir string, final migratio
 		return workerapi.CheckpointReport{}, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
 	}
 	return a.workloadCalls.Checkpoint(ctx, name, dir, final)
+}
+
+// Cede implements workerapi.Worker.
+func (a *Agent) Cede(ctx context.Context, name string) error {
+	return a.workloads.Relinquish(ctx, name)
 }

@@ -27,6 +27,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/session/sessiontest"
 	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/execs"
 	"drover/worker/internal/workloads"
 )
 
@@ -38,16 +39,16 @@ const (
 
 // cluster is a coordinator and workers on a network in memory, with real SSH between them and model trees on them.
 type cluster struct {
-	t         *testing.T
-	authority *pki.Authority
-	network   *transfertest.Network
-	world     *sessiontest.World
-	hosts     map[string]*host
-	record    *record
-	pool      *link.Pool // the coordinator's
-	saveTo    func(*pki.Identity) error
-	engine    engine.Engine // the workers'
-	outlived  chan string   // workloads that a worker was told to fence, with their epochs
+	t          *testing.T
+	authority  *pki.Authority
+	network    *transfertest.Network
+	world      *sessiontest.World
+	hosts      map[string]*host
+	record     *record
+	pool       *link.Pool // the coordinator's
+	saveTo     func(*pki.Identity) error
+	engine     engine.Engine // the workers'
+	superseded chan string   // workloads that a worker was told to fence, with their epochs
 }
 
 // host is a worker's host, which stays when the worker is restarted.
@@ -124,7 +125,7 @@ func newCluster(t *testing.T) *cluster {
 	}
 	c := &cluster{
 		t: t, authority: authority, network: transfertest.NewNetwork(), world: sessiontest.NewWorld(), hosts: map[string]*host{},
-		record: &record{beats: map[string]coordinatorapi.Heartbeat{}}, engine: noEngine{}, outlived: make(chan string, 100),
+		record: &record{beats: map[string]coordinatorapi.Heartbeat{}}, engine: noEngine{}, superseded: make(chan string, 100),
 	}
 	c.pool = link.NewPool(c.identity(pki.Coordinator("c1")), link.WithDial(c.network.From("c1")))
 	t.Cleanup(func() { c.pool.Close() })
@@ -172,12 +173,16 @@ func (c *cluster) coordinateAt(address string) (stop func()) {
 	return stop
 }
 
+// unmodelled supplies the methods that no test calls.
+type unmodelled struct{ allWorkloads }
+
+type allWorkloads = Workloads
+
 // model is a host's workloads in the world, as far as these tests need them.
 type model struct {
 	*sessiontest.Host
-	workloadCalls
-	outputHolder
-	outlived chan string
+	unmodelled
+	superseded chan string
 }
 
 func (m model) Workloads(context.Context) ([]workload.Status, error) {
@@ -186,15 +191,15 @@ func (m model) Workloads(context.Context) ([]workload.Status, error) {
 func (m model) SetAside() ([]workerapi.SetAside, error) { return nil, nil }
 func (model) Unprotected(context.Context, string) error { return nil }
 
-func (model) Cede(context.Context, string) error { return nil }
+func (model) Relinquish(context.Context, string) error { return nil }
 
 func (model) HoldOutput(context.Context, string, bool) error { return nil }
 func (model) HoldsOutput(string) bool                        { return false }
 
 func (model) Mute(string, []string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-func (m model) Outlived(_ context.Context, name string, epoch migration.Epoch) error {
-	m.outlived <- fmt.Sprintf("%s at %d", name, epoch)
+func (m model) Superseded(_ context.Context, name string, epoch migration.Epoch) error {
+	m.superseded <- fmt.Sprintf("%s at %d", name, epoch)
 	return nil
 }
 func (m model) PointsOf(context.Context, string, workloads.Tracking) (points.Taker, error) {
@@ -215,6 +220,13 @@ func (model) TimedFence(workload.Status) (network.TimedFence, error) {
 }
 func (m model) Close() {}
 
+func (model) BetweenPoints(context.Context, string) (func(), error) { return func() {}, nil }
+func (model) Execs() *execs.Set                                     { return &execs.Set{} }
+func (model) Has(string) bool                                       { return true }
+func (model) KeepNetwork(context.Context) func()                    { return func() {} }
+func (model) OutlastLeased(context.Context)                         {}
+func (model) Pin(context.Context, string) error                     { return nil }
+
 type noEngine struct{ engine.Engine }
 
 func (noEngine) Probe(context.Context) (engine.Features, error) {
@@ -228,7 +240,7 @@ func (c *cluster) config(h *host) Config {
 		Name: h.name, Listen: h.name + ":7202", StateDir: h.state, RunDir: h.run, Identity: h.identity,
 		Coordinators: []string{"c0:7201", "c1:7201"}, Log: slog.New(slog.DiscardHandler), SaveIdentity: c.saveTo,
 		Parts: Parts{
-			Workloads: model{Host: h.trees, outlived: c.outlived}, Doctor: noDoctor{}, Engine: c.engine, Tracker: sessiontest.Tracker,
+			Workloads: model{Host: h.trees, superseded: c.superseded}, Doctor: noDoctor{}, Engine: c.engine, Tracker: sessiontest.Tracker,
 			Dial: c.network.From(h.name), Listener: func(a string) (net.Listener, error) { return c.network.Listen(a) },
 			Images: func(string, int64) (func() error, error) { return func() error { return nil }, nil },
 		},

@@ -7,7 +7,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// directed takes the coordinators' addresses from a leader that does not hear this host.
+// directed takes the coordinators' addresses from a leader that gets no heartbeats from this host.
 func (a *Agent) directed(_ *http.Request, in workerapi.Directions) (rpc.None, error) {
 	a.learnAddresses(in.Coordinators)
 	return rpc.None{}, nil

@@ -15,8 +15,6 @@ import (
 	"drover/worker/internal/snapshot"
 )
 
-var _ workerapi.Disasters = (*Agent)(nil)
-
 // surveyOf returns what this host has of the workloads that wanted selects, with at most so many wrapped keys of each.
 func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, keys int) (out workerapi.Survey, err error) {
 	out.Generation, out.Key = a.generation.Newest(), pki.Format(a.certs.Identity().Signer.PublicKey())
@@ -42,14 +40,14 @@ func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, key
 // damaged or for another recovery key.
 const mostWrapped = 64
 
-// Remains implements workerapi.Disasters.
+// Remains implements workerapi.Calls.
 func (a *Agent) Remains(ctx context.Context, name string) (out workerapi.Remains, err error) {
 	out.Survey, err = a.surveyOf(ctx, func(has string) bool { return has == name }, mostWrapped)
 	out.Frozen = slices.ContainsFunc(out.Workloads, func(st workload.Status) bool { return st.Cgroup != "" && freezer.Lapsed(st.Cgroup) })
 	return out, err
 }
 
-// PointSpec implements workerapi.Disasters.
+// PointSpec implements workerapi.Calls.
 func (a *Agent) PointSpec(ctx context.Context, name string, key atrest.Secret) (workload.Spec, error) {
 	var first error
 	for _, p := range a.kept.Points(name) {
@@ -79,7 +77,7 @@ func (a *Agent) specOf(ctx context.Context, p workerapi.Point, key atrest.Secret
 	return m.Spec, nil
 }
 
-// StoreBackup implements workerapi.Disasters.
+// StoreBackup implements workerapi.Calls.
 func (a *Agent) StoreBackup(_ context.Context, piece workerapi.BackupPiece) (string, error) {
 	return a.backups.Add(piece)
 }

@@ -7,16 +7,7 @@ import (
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/tree/execs"
-	"drover/worker/internal/workloads"
 )
-
-func (a *Agent) execs() *execs.Set {
-	if h, ok := a.workloads.(*workloads.Host); ok {
-		return h.Execs()
-	}
-	return &execs.Set{}
-}
 
 // endExecs ends the commands of a workload that is about to move, and refuses new ones until lift is called. From then
 // on the workload's state refuses them. A dry run leaves them alone.
@@ -24,14 +15,14 @@ func (a *Agent) endExecs(ctx context.Context, req workerapi.OpenRequest) (lift f
 	if req.DryRun {
 		return func() {}, nil
 	}
-	return a.execs().Block(ctx, req.Spec.Name, errs.New(errs.Conflict,
+	return a.workloads.Execs().Block(ctx, req.Spec.Name, errs.New(errs.Conflict,
 		"workload %s is moving to %s, which ends the commands and copies in it", req.Spec.Name, req.Target.Host).
 		WithNext("repeat it after the move: drover watch %s", req.Migration))
 }
 
 // execFindings returns a warning for each command that is open in a workload.
 func (a *Agent) execFindings(name string) (all []workerapi.Finding) {
-	for _, open := range a.execs().List(name) {
+	for _, open := range a.workloads.Execs().List(name) {
 		all = append(all, workerapi.Finding{
 			Check: "exec", Host: a.cfg.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
 			Detail: fmt.Sprintf("%s has had %s open in it for %s; a move ends that", open.By, open.What, time.Since(open.Since).Round(time.Second)),

@@ -31,7 +31,7 @@ func (a *Agent) knownHost(ctx context.Context) (workerapi.HostFacts, error) {
 // Host implements workerapi.Worker. It waits only briefly for the engine, because a silent host is declared lost along
 // with its trees.
 func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
-	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: Version, Format: compat.Format, CPUs: runtime.NumCPU(), Started: a.started}
+	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: a.cfg.Version(), Format: compat.Format, CPUs: runtime.NumCPU(), Started: a.started}
 	f.Booted = booted()
 	can := a.engine.soon(ctx)
 	if f.Engine = can.Features; can.err != nil {
@@ -42,17 +42,17 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	if f.MemoryTotal, _, err = memory(); err != nil {
 		return f, err
 	}
-	room, err := a.Room()
+	capacity, err := a.Room()
 	if err != nil {
 		return f, err
 	}
-	f.MemoryFree, f.Kept = max(0, room.Memory), a.Kept()
+	f.MemoryFree, f.Kept = max(0, capacity.Memory), a.Kept()
 	f.Lean = f.Engine.LazyPages && a.cfg.MemoryLimit == 0
 	f.Bridges, f.Pods = true, unix.Access(workload.PodRuntime, unix.X_OK) == nil
 	f.Tunnel, f.Routes = a.router.Report()
 	f.Problems = a.drift.All()
 	if a.cfg.StoreMemory > 0 || a.cfg.StoreSpill != "" {
-		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, room.Store), Spill: room.Spill}
+		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, capacity.Store), Spill: capacity.Spill}
 	}
 	id := a.certs.Identity()
 	f.CertificateUntil, f.Trusts, f.SignedBy = id.Expires(), id.Trust.Fingerprints(), ssh.FingerprintSHA256(id.UserCert.SignatureKey)

@@ -60,7 +60,7 @@ func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	a.router.Take(reply.Routes, reply.Cordoned)
 	a.compare(here, reply.Epochs)
 	for name, epoch := range reply.Outdated {
-		a.outlived(ctx, name, epoch)
+		a.superseded(ctx, name, epoch)
 	}
 	a.LimitHost(reply.Bandwidth)
 	a.Forget(reply.Forget...)
@@ -83,11 +83,11 @@ func (a *Agent) followKeys(ctx context.Context, reply coordinatorapi.HeartbeatRe
 	return a.certs.Follow(ctx, trust, signing)
 }
 
-// outlived fences a local tree whose workload was given to another host at epoch, while this host was presumed dead.
-func (a *Agent) outlived(ctx context.Context, name string, epoch migration.Epoch) {
+// superseded fences a local tree whose workload was given to another host at epoch, while this host was presumed dead.
+func (a *Agent) superseded(ctx context.Context, name string, epoch migration.Epoch) {
 	ctx, cancel := context.WithTimeout(ctx, uplink.BeatTimeout)
 	defer cancel()
-	if err := a.workloads.Outlived(ctx, name, epoch); err != nil {
+	if err := a.workloads.Superseded(ctx, name, epoch); err != nil {
 		a.log.Error("a tree lives here and on another host, and could not be fenced yet", "workload", name, "error", err)
 	}
 }
@@ -96,15 +96,15 @@ func (a *Agent) outlived(ctx context.Context, name string, epoch migration.Epoch
 // have been lost with its coordinators.
 func (a *Agent) compare(here []workload.Status, owned map[string]migration.Epoch) {
 	for _, w := range here {
-		strange := false
+		isUnowned := false
 		switch w.State {
 		case workload.Running, workload.Stopped:
 			e, ok := owned[w.Name]
-			strange = !ok || e > w.Epoch
+			isUnowned = !ok || e > w.Epoch
 		}
-		if strange && !a.strangers[w.Name] {
+		if isUnowned && !a.unowned[w.Name] {
 			a.log.Error("a tree lives here that the record does not give to this host", "workload", w.Name, "epoch", w.Epoch, "owned", owned[w.Name])
 		}
-		a.strangers[w.Name] = strange
+		a.unowned[w.Name] = isUnowned
 	}
 }

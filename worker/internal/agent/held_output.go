@@ -1,39 +1,11 @@
 package agent
 
 import (
-	"context"
 	"errors"
 
 	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
-	"drover/internal/model/migration"
-	"drover/internal/model/workload"
-	workerapi "drover/worker/api"
-	"drover/worker/internal/workloads"
 )
-
-// outputHolder is the part of Workloads that holds output, and restores connections.
-type outputHolder interface {
-	HoldOutput(ctx context.Context, name string, hold bool) error
-	HoldsOutput(name string) bool
-	Resume(
-		ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
-	) (workload.Status, error)
-}
-
-// Inspect implements workerapi.Worker. It looks at the tree between two restore points.
-func (a *Agent) Inspect(ctx context.Context, name string) (workerapi.Inventory, error) {
-	if h, takesPoints := a.workloads.(*workloads.Host); takesPoints {
-		done, err := h.BetweenPoints(ctx, name)
-		if err != nil {
-			return workerapi.Inventory{}, err
-		}
-		defer done()
-	}
-	inv, err := a.doctorCalls.Inspect(ctx, name)
-	inv.Findings = append(inv.Findings, a.execFindings(name)...)
-	return inv, err
-}
 
 // errNotNewest says that a point that was to be resumed has been followed by another.
 var errNotNewest = errors.New("it is no longer the newest")

@@ -13,7 +13,6 @@ import (
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/leases"
 	"drover/worker/internal/network"
-	"drover/worker/internal/workloads"
 )
 
 // openLeases takes over the leases of this host's trees.
@@ -36,9 +35,7 @@ func (a *Agent) renewLeases(ctx context.Context) (stop func()) {
 		a.leases.Run(ctx)
 	}()
 	return func() {
-		if h, own := a.workloads.(*workloads.Host); own {
-			h.OutlastLeased(ctx)
-		}
+		a.workloads.OutlastLeased(ctx)
 		cancel()
 		<-done
 	}

@@ -49,12 +49,12 @@ func (a *Agent) makeParts() error {
 		a.workloads, mayMoveCold = h, h.MayMoveCold
 	}
 	a.workloadCalls = a.workloads
-	a.doctorCalls = p.Doctor
-	if a.doctorCalls == nil {
-		a.doctorCalls = doctor.Doctor{
+	a.doctor = p.Doctor
+	if a.doctor == nil {
+		a.doctor = DoctorOf(doctor.Doctor{
 			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
 			Tunnel: a.router,
-		}
+		})
 	}
 	return nil
 }

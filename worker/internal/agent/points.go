@@ -17,7 +17,6 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot/points"
-	"drover/worker/internal/workloads"
 )
 
 // openPoints opens the store for the restore points of other hosts.
@@ -39,10 +38,7 @@ func (a *Agent) newGuard() *points.Guard {
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			return a.workloads.PointsOf(ctx, name, a.tracker)
 		},
-		Gone: func(name string) bool {
-			h, own := a.workloads.(*workloads.Host)
-			return own && !h.Has(name)
-		},
+		Gone: func(name string) bool { return !a.workloads.Has(name) },
 		Dial: a.dialPoints,
 	})
 }
@@ -57,8 +53,8 @@ func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection
 	if err := a.workloads.HoldOutput(ctx, name, p.Hold != 0); err != nil {
 		return err
 	}
-	if h, own := a.workloads.(*workloads.Host); own && a.guard.Status(name) == nil { // points of earlier trees may exist already
-		if err := h.Pin(ctx, name); err != nil {
+	if a.guard.Status(name) == nil { // points of earlier trees may exist already
+		if err := a.workloads.Pin(ctx, name); err != nil {
 			return err
 		}
 	}

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// patience is how long a probe may take before the engine counts as hung. The CRIU engine times out after 10 s by
+	// probeTimeout is how long a probe may take before the engine counts as hung. The CRIU engine times out after 10 s by
 	// itself.
-	patience = 15 * time.Second
+	probeTimeout = 15 * time.Second
 	// askAgain is the interval for probing again while a feature is missing. CRIU may have been installed since, or
 	// have been too busy.
 	askAgain = time.Minute
@@ -112,7 +112,7 @@ func (p *prober) soon(ctx context.Context) answer {
 	return p.now()
 }
 
-// await waits for the first answer about the installed CRIU, for little more than patience.
+// await waits for the first answer about the installed CRIU, for little more than probeTimeout.
 func (p *prober) await(ctx context.Context) error {
 	p.now()
 	p.mu.Lock()
@@ -128,7 +128,7 @@ func (p *prober) await(ctx context.Context) error {
 
 // ask runs one probe. No other starts until it returns, however long that takes.
 func (p *prober) ask() {
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, probeTimeout)
 	defer cancel()
 	said := make(chan answer, 1)
 	go func() {
@@ -138,8 +138,8 @@ func (p *prober) ask() {
 	select {
 	case a := <-said:
 		p.keep(a, true)
-	case <-time.After(patience + time.Second): // a working engine has noticed ctx by then
-		p.keep(answer{Features: engine.Features{Engine: "criu"}, err: errs.New(errs.Unavailable, "CRIU has not said within %s what it can do: it hangs", patience).
+	case <-time.After(probeTimeout + time.Second): // a working engine has noticed ctx by then
+		p.keep(answer{Features: engine.Features{Engine: "criu"}, err: errs.New(errs.Unavailable, "CRIU has not said within %s what it can do: it hangs", probeTimeout).
 			WithNext("see what `criu check` says on this host, and what state it is in")}, false)
 		select {
 		case a := <-said:

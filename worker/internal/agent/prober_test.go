@@ -64,7 +64,7 @@ func TestAnEngineThatHangsIsAskedOnceAndHeardLate(t *testing.T) {
 			t.Errorf("at once: %v", a.fit())
 		}
 		began := time.Now()
-		if err := p.await(t.Context()); err != nil || time.Since(began) > patience+time.Second {
+		if err := p.await(t.Context()); err != nil || time.Since(began) > probeTimeout+time.Second {
 			t.Errorf("waited %s: %v", time.Since(began), err)
 		}
 		for range 5 {

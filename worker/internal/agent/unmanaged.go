@@ -11,19 +11,20 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/doctor"
 	"drover/worker/internal/driver/process"
 )
 
-var _ workerapi.Discoverer = services{}
+// inspectionsAtOnce is how many trees ExamineAll inspects at a time. An inspection mostly waits.
+const inspectionsAtOnce = 4
 
-// looksAtOnce is how many trees ExamineAll looks at together. A look mostly waits.
-const looksAtOnce = 4
-
-func (s services) ExamineAll(ctx context.Context, specs []workload.Spec, f func(workerapi.Examined) error) error {
-	d, own := s.a.doctorCalls.(doctor.Doctor)
-	if !own {
-		return errs.New(errs.Unavailable, "this worker's doctor looks only at workloads")
+func (s service) ExamineAll(ctx context.Context, specs []workload.Spec, f func(workerapi.Examined) error) error {
+	var trees []workload.Status
+	d, err := s.doctor.WithTrees(func(ctx context.Context) ([]workload.Status, error) {
+		here, err := s.workloads.Workloads(ctx)
+		return slices.Concat(trees, here), err
+	})
+	if err != nil {
+		return err
 	}
 	var sending sync.Mutex
 	send := func(name string, inv workerapi.Inventory, err error) error {
@@ -35,26 +36,21 @@ func (s services) ExamineAll(ctx context.Context, specs []workload.Spec, f func(
 		defer sending.Unlock()
 		return f(out)
 	}
-	var trees []workload.Status
 	for _, spec := range specs {
-		st, err := s.Locate(ctx, spec)
+		st, err := s.workloads.Locate(ctx, spec)
 		if err == nil || errors.Is(err, process.ErrSharedGroup) {
 			trees = append(trees, st)
 		} else if err := send(spec.Name, workerapi.Inventory{}, err); err != nil {
 			return err
 		}
 	}
-	d.Workloads = func(ctx context.Context) ([]workload.Status, error) {
-		here, err := s.Workloads(ctx)
-		return slices.Concat(trees, here), err
-	}
-	var looks errgroup.Group
-	looks.SetLimit(looksAtOnce)
+	var inspections errgroup.Group
+	inspections.SetLimit(inspectionsAtOnce)
 	for _, st := range trees {
-		looks.Go(func() error {
+		inspections.Go(func() error {
 			inv, err := d.Inspect(ctx, st.Name)
 			return send(st.Name, inv, err)
 		})
 	}
-	return looks.Wait()
+	return inspections.Wait()
 }

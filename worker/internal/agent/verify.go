@@ -9,15 +9,13 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// What Config.VerifyEvery and Config.VerifyShare are if they are 0.
+// Defaults of Config.VerifyEvery and Config.VerifyShare.
 const (
 	defaultVerifyEvery = 24 * time.Hour
 	defaultVerifyShare = 0.1
 )
 
-var _ workerapi.Verifier = (*Agent)(nil)
-
-// VerifyPoints implements workerapi.Verifier.
+// VerifyPoints implements workerapi.Calls.
 func (a *Agent) VerifyPoints(ctx context.Context, name string, req workerapi.VerifyRequest) (out workerapi.Verified, err error) {
 	if req.Renew {
 		a.guard.Hurry(name)
@@ -31,7 +29,8 @@ func (a *Agent) VerifyPoints(ctx context.Context, name string, req workerapi.Ver
 	return out, err
 }
 
-// suspectUnfilled has the point in dir verified if the filler that read it, and has ended, has failed.
+// suspectUnfilled marks the restore point in dir for verification if the filler, the process that loads a restored
+// tree's memory from it, has failed.
 func (a *Agent) suspectUnfilled(name, dir string) {
 	var st workload.Status
 	ctx, cancel := context.WithTimeout(context.Background(), endsWithin)

@@ -1,3 +1,3 @@
 // Package released holds frozen copies of released interfaces, and the adapters between them and the live ones. Only the
-// deprecated public packages import it. Start with tree.go.
+// public packages import it. Start with tree.go.
 package released

@@ -102,8 +102,10 @@ func (h *WorkloadsHost) BetweenPoints(ctx context.Context, name string) (done fu
 // Brief calls [workloads.Host.Brief].
 func (h *WorkloadsHost) Brief(name string) workload.Status { return h.host.Brief(name) }
 
-// Cede calls [workloads.Host.Cede].
-func (h *WorkloadsHost) Cede(ctx context.Context, name string) error { return h.host.Cede(ctx, name) }
+// Cede calls [workloads.Host.Relinquish].
+func (h *WorkloadsHost) Cede(ctx context.Context, name string) error {
+	return h.host.Relinquish(ctx, name)
+}
 
 // Checkpoint calls [workloads.Host.Checkpoint].
 func (h *WorkloadsHost) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
@@ -175,9 +177,9 @@ func (h *WorkloadsHost) Mute(link string, names []string) (io.Closer, error) {
 	return h.host.Mute(link, names)
 }
 
-// Outlived calls [workloads.Host.Outlived].
+// Outlived calls [workloads.Host.Superseded].
 func (h *WorkloadsHost) Outlived(ctx context.Context, name string, epoch migration.Epoch) error {
-	return h.host.Outlived(ctx, name, epoch)
+	return h.host.Superseded(ctx, name, epoch)
 }
 
 // Pin calls [workloads.Host.Pin].

@@ -121,13 +121,15 @@ func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) 
 	return h.orders.Release(ctx, name, epoch)
 }
 
-// Outlived calls [ownership.Fencer.Superseded].
-func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch) error {
+// Superseded calls [ownership.Fencer.Superseded].
+func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoch) error {
 	return h.fencer.Superseded(ctx, name, epoch)
 }
 
-// Cede calls [ownership.Fencer.Relinquish].
-func (h *Host) Cede(ctx context.Context, name string) error { return h.fencer.Relinquish(ctx, name) }
+// Relinquish calls [ownership.Fencer.Relinquish].
+func (h *Host) Relinquish(ctx context.Context, name string) error {
+	return h.fencer.Relinquish(ctx, name)
+}
 
 // Withdraw calls [ownership.Fencer.Withdraw].
 func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {

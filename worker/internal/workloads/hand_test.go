@@ -132,7 +132,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	case "continue":
 		o.Status, err = h.Continue(ctx, s.Name, s.Epoch)
 	case "outlived":
-		err = h.Outlived(ctx, s.Name, s.Epoch)
+		err = h.Superseded(ctx, s.Name, s.Epoch)
 		o.Status = h.registry.Entry(s.Name).Status()
 	case "withdraw":
 		o.Status, err = h.Withdraw(ctx, s.Name, s.Epoch)

@@ -31,13 +31,13 @@ func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
 	r.State, r.Stopping, r.End = workload.Exited, records.ByOrder, &workload.End{Cause: workload.StoppedBy}
 	must(e.WithLock(t.Context(), func() error { e.KeepLocked(r); return nil }))
 	st, err := h.Stop(t.Context(), "db", 0, 0)
-	if ceded := h.Cede(t.Context(), "db"); err == nil || ceded == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
+	if ceded := h.Relinquish(t.Context(), "db"); err == nil || ceded == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
 		t.Errorf("unsaved, the stop says %v, the cession %v, and the status %+v", err, ceded, st)
 	}
 
 	must(os.Remove(home))
 	must(os.Rename(aside, home))
-	must(h.Cede(t.Context(), "db"))
+	must(h.Relinquish(t.Context(), "db"))
 	next, err := records.OpenStore(store.Dir())
 	must(err)
 	if st = e.Status(); st.Restartable || st.Trouble != "" || next.Get("db").MayStart(h.registry.Boot) {

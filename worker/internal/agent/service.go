@@ -1,0 +1,75 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/internal/rpc"
+	workerapi "drover/worker/api"
+)
+
+// service implements workerapi.Calls. It inherits the calls of Agent, and new calls become methods of it.
+type service struct {
+	rpc.Seal
+	*Agent
+}
+
+// served returns the calls that the API serves.
+func (a *Agent) served() workerapi.Calls {
+	all := service{Agent: a}
+	if wrap := a.cfg.Parts.WrapAPI; wrap != nil {
+		return wrap(all)
+	}
+	return all
+}
+
+// Update also has a restore point taken with the new spec within seconds.
+func (s service) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
+	began := time.Now()
+	st, err := s.workloads.Update(ctx, spec, epoch, grace)
+	if err == nil && (!spec.Traits().Sandboxed || st.Started.After(began)) {
+		err = s.guard.Unprotect(ctx, spec.Name) // the leader repeats its order, which begins with a point
+	} else if err == nil {
+		s.guard.Hurry(spec.Name)
+	}
+	return st, err
+}
+
+// StartOnFiles keeps the restore point unchanged while it is in use.
+func (s service) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
+	dir, release, err := s.kept.Use(req.Dir, req.Key)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer release()
+	if err := s.endFenced(ctx, name, req.Epoch); err != nil {
+		return workload.Status{}, err
+	}
+	req.Dir = dir
+	return s.workloads.StartOnFiles(ctx, name, req)
+}
+
+// Release first detaches the tracker of restore points.
+func (s service) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+	if err := s.guard.Unprotect(ctx, name); err != nil {
+		return err
+	}
+	return s.workloads.Release(ctx, name, epoch)
+}
+
+func (s service) Examine(ctx context.Context, spec workload.Spec) (workerapi.Inventory, error) {
+	var st workload.Status
+	d, err := s.doctor.WithTrees(func(ctx context.Context) ([]workload.Status, error) {
+		here, err := s.workloads.Workloads(ctx)
+		return append([]workload.Status{st}, here...), err
+	})
+	if err != nil {
+		return workerapi.Inventory{}, err
+	}
+	if st, err = s.workloads.Locate(ctx, spec); err != nil {
+		return workerapi.Inventory{}, err
+	}
+	return d.Inspect(ctx, spec.Name)
+}
