@@ -19,23 +19,24 @@ var (
 	fillingNow = &workerapi.Filling{Done: 1, All: 2}
 )
 
-// do is what an op does to a host: worker/internal/session's acts, worker/internal/workloads' places, the keeper and CRIU, as far as the protocol sees them.
+// do is what an op does to a host: worker/internal/session's acts, worker/internal/workloads' places, the keeper and
+// CRIU, as far as the protocol sees them.
 func (h *host) do(t *task, op rules.Op) error {
 	s := t.s
 	switch {
 	case op == rules.WriteFrozen:
 		r, err := op.Record(s.Migration, rules.Frozen{At: s.FrozenAt})
-		h.flush()
-		h.late = &r
+		h.journal.flush()
+		h.journal.late = &r
 		return err
 	case op == rules.AwaitFrozen:
-		h.flush()
-		if h.full {
+		h.journal.flush()
+		if h.journal.full {
 			return errFull
 		}
 		return nil
 	case op.Writes():
-		return h.record(s, op)
+		return h.journal.writeOp(s, op)
 	case op.Tells():
 		if op == rules.TellReleased {
 			s.settledBy = true
@@ -53,7 +54,7 @@ func (h *host) do(t *task, op rules.Op) error {
 		}
 	case rules.DropImages:
 		if h.w.services && s.Role == migration.Target && h.mine(s) && !s.Nothing {
-			h.apply(restart.MovedIn{})
+			h.follower.apply(restart.MovedIn{})
 		}
 	case rules.AwaitWork, rules.NoteDead, rules.StopCopying, rules.Connect, rules.SendRest:
 	case rules.Deny:
@@ -72,26 +73,6 @@ func (h *host) do(t *task, op rules.Op) error {
 	return nil
 }
 
-// record writes an op's record, with what worker/internal/session puts into it.
-func (h *host) record(s *session, op rules.Op) error {
-	var data any
-	switch op {
-	case rules.WriteOpen:
-		data = s.req
-	case rules.WriteVerdict, rules.WriteRuled:
-		data = s.ruling
-	case rules.WriteEnded:
-		data = rules.Ruling{Verdict: migration.Abort, Epoch: s.req.Epoch}
-	case rules.WriteHeld:
-		data = rules.Held{Pid: 1}
-	}
-	r, err := op.Record(s.Migration, data)
-	if err != nil {
-		return err
-	}
-	return h.write(r)
-}
-
 // mine says whether the place is that session's.
 func (h *host) mine(s *session) bool { return h.place.id == s.Migration && h.place.role == s.Role }
 
@@ -103,9 +84,9 @@ func (h *host) actSource(s *session, op rules.Op) error {
 	}
 	switch op {
 	case rules.Lend:
-		return h.lend(s)
+		return h.acquire(s)
 	case rules.Disarm:
-		if h.armed = false; h.mine(s) && !h.disarm(false) {
+		if h.armed = false; h.mine(s) && !h.follower.disarm(false) {
 			return errBroken
 		}
 	case rules.Copy:
@@ -116,7 +97,7 @@ func (h *host) actSource(s *session, op rules.Op) error {
 			return errs.New(errs.Failed, "round: %w", engine.ErrGone)
 		case s.Step != workerapi.StepReady:
 			s.Step = workerapi.StepReady
-			h.w.tell(s)
+			h.w.net.tell(s)
 			return errAgain
 		}
 	case rules.Dump:
@@ -127,7 +108,7 @@ func (h *host) actSource(s *session, op rules.Op) error {
 			return errs.New(errs.Aborted, "cancelled")
 		case !s.sent:
 			s.sent = true
-			h.w.send(&message{kind: lastWord, to: h.w.hostOf(s.req.Target.Host), id: s.Migration})
+			h.w.net.send(&message{kind: lastWord, to: h.w.hostOf(s.req.Target.Host), id: s.Migration})
 			return errAgain
 		}
 	case rules.AnswerNo:
@@ -152,8 +133,8 @@ func (h *host) actSource(s *session, op rules.Op) error {
 	return nil
 }
 
-// lend is workloads' Lend.
-func (h *host) lend(s *session) error {
+// acquire is workloads' Acquire.
+func (h *host) acquire(s *session) error {
 	p := &h.place
 	switch {
 	case s.req.Epoch < p.epoch:
@@ -179,7 +160,7 @@ func (h *host) dump(s *session, t *tree) error {
 	}
 	s.Frozen(h.clock())
 	t.fenced = true
-	if h.w.chance(h.w.faults) { // CRIU undoes it
+	if h.w.chance(h.w.inject.perOp) { // CRIU undoes it
 		h.w.hit(dumpUndone)
 		s.Frozen(zero)
 		return errBroken
@@ -218,7 +199,7 @@ func (h *host) giveBack(s *session, t *tree) error {
 	if h.armed = !h.masked && (h.armed || t.service || s.Nothing); s.Nothing { // workloads' Resign
 		if h.w.services {
 			p.epoch = max(p.epoch, epoch)
-			h.apply(restart.RolledBack{})
+			h.follower.apply(restart.RolledBack{})
 		}
 		return nil
 	}
@@ -227,8 +208,8 @@ func (h *host) giveBack(s *session, t *tree) error {
 	}
 	p.state, p.id, p.role, p.epoch, p.hold = running, "", "", epoch, nil
 	t.fenced, t.frozen = false, false
-	if h.service.RequestRearm(); h.w.services && !t.alive {
-		h.ended(true)
+	if h.follower.service.RequestRearm(); h.w.services && !t.alive {
+		h.follower.ended(true)
 	}
 	h.bury()
 	return nil
@@ -272,7 +253,7 @@ func (h *host) leave(s *session, t *tree) {
 func (h *host) vacate(epoch migration.Epoch) {
 	h.place = place{state: gone, epoch: epoch}
 	h.disk.gives()
-	h.service.CancelMoveIn()
+	h.follower.service.CancelMoveIn()
 }
 
 func (h *host) actTarget(s *session, op rules.Op) error {
@@ -291,7 +272,7 @@ func (h *host) actTarget(s *session, op rules.Op) error {
 		h.disk.files, h.disk.safe = true, false
 		src := h.w.hostOf(s.req.Source.Host)
 		h.disk.version = src.disk.version
-		h.w.send(&message{kind: received, to: src, id: s.Migration, boot: src.lives})
+		h.w.net.send(&message{kind: received, to: src, id: s.Migration, boot: src.lives})
 	case rules.Restore:
 		if s.cancelled || !p.keeper || p.tree != nil {
 			return errBroken
@@ -337,9 +318,9 @@ func (h *host) reserve(s *session) error {
 		return errs.New(errs.Conflict, "out of date")
 	case p.state == running || p.state == migrating || p.state == reserved || p.state == fenced:
 		return errs.New(errs.Conflict, "there is a tree here")
-	case h.w.services && p.state == exited && !h.retire(restart.Relinquished):
+	case h.w.services && p.state == exited && !h.follower.retire(restart.Relinquished):
 		return errBroken
-	case !h.expect():
+	case !h.follower.expect():
 		return errs.New(errs.Conflict, "its unit runs here")
 	}
 	h.disk.receives()

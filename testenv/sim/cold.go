@@ -13,8 +13,8 @@ import (
 	"drover/worker/session/rules"
 )
 
-// This file is what worker/internal/workloads does in a cold move of a service. A program's files change when it stops, and when
-// clients reach it. What it writes behind the barrier nobody was promised.
+// This file is what worker/internal/workloads does in a cold move of a service. A program's files change when it stops,
+// and when clients reach it. What it writes behind the barrier nobody was promised.
 
 // coldPart is records.Cold.
 type coldPart struct{ cold, stops, starts bool }
@@ -110,7 +110,7 @@ func (h *host) resume(s *session) error {
 	}
 	h.shutDownTree()
 	p.state, p.id, p.role, p.epoch, p.coldPart = exited, "", "", epoch, coldPart{}
-	h.apply(restart.ColdRolledBack{Now: h.stamp()})
+	h.follower.apply(restart.ColdRolledBack{Now: h.stamp()})
 	return nil
 }
 
@@ -127,7 +127,7 @@ func (h *host) startBehindBarrier() error {
 		return errNoStart
 	}
 	if err := safety.StartsOnNewest(h.name, h.disk.version, w.newest); err != nil && !h.wrongly && w.state.Workloads[name].Owner == h.name {
-		w.breaks("%v", err)
+		w.check.breaks("%v", err)
 	}
 	if t := (&tree{alive: true, filled: true}); w.isUnit {
 		h.unit.tree = t
@@ -137,13 +137,13 @@ func (h *host) startBehindBarrier() error {
 	return nil
 }
 
-// checkReclaimedCold checks that going back to the source's files loses nothing.
-func (w *world) checkReclaimedCold(source *host) {
+// coldReclaim checks that going back to the source's files loses nothing.
+func (ck *checker) coldReclaim(source *host) {
 	if source.burnt {
 		return
 	}
-	if err := safety.StartsOnNewest(source.name, source.disk.version, w.newest); err != nil {
-		w.breaks("RECLAIM of a cold move: %v", err)
+	if err := safety.StartsOnNewest(source.name, source.disk.version, ck.w.newest); err != nil {
+		ck.breaks("RECLAIM of a cold move: %v", err)
 	}
 }
 

@@ -10,15 +10,15 @@ import (
 
 // event is something that can happen now.
 type event struct {
-	message int // its place in the net, if task and look are nil
+	message int // its place in the net, if task and run are nil
 	task    *task
-	look    func()
+	run     func()
 }
 
 // events lists what can happen: messages that can arrive, ops that can be done, what a watcher sees.
 func (w *world) events() []event {
 	all := w.runnable[:0]
-	for i := range w.net {
+	for i := range w.net.queue {
 		all = append(all, event{message: i})
 	}
 	for _, h := range w.hosts {
@@ -26,11 +26,11 @@ func (w *world) events() []event {
 			continue
 		}
 		if h.store.next != settled {
-			all = append(all, event{look: h.store.goOn})
+			all = append(all, event{run: h.store.goOn})
 		}
 		if w.services {
-			if f := h.chore(); f != nil {
-				all = append(all, event{look: f})
+			if f := h.follower.chore(); f != nil {
+				all = append(all, event{run: f})
 			}
 		}
 		for _, s := range h.sessions {
@@ -42,7 +42,7 @@ func (w *world) events() []event {
 			}
 			if s.act == nil && s.opened && h.ready {
 				if f := h.sees(s); f != nil {
-					all = append(all, event{look: f})
+					all = append(all, event{run: f})
 				}
 			}
 		}
@@ -55,12 +55,12 @@ func (w *world) do(e event) {
 	switch {
 	case e.task != nil:
 		e.task.step()
-	case e.look != nil:
-		e.look()
+	case e.run != nil:
+		e.run()
 	default:
-		m := w.net[e.message]
-		w.net = append(w.net[:e.message], w.net[e.message+1:]...)
-		w.deliver(m)
+		m := w.net.queue[e.message]
+		w.net.queue = append(w.net.queue[:e.message], w.net.queue[e.message+1:]...)
+		w.net.deliver(m)
 	}
 }
 
@@ -85,7 +85,7 @@ func (h *host) sees(s *session) func() {
 		return func() {
 			if signal == 0 && (code == nil || *code == 0) {
 				h.passed(s, code, 0)
-				h.w.tell(s)
+				h.w.net.tell(s)
 				return
 			}
 			h.watch(s, rules.Program{rules.Kill}, func() { h.passed(s, code, signal) })
@@ -95,7 +95,7 @@ func (h *host) sees(s *session) func() {
 	case s.Filling != nil && (s.Gone || t != nil && t.filled):
 		return func() {
 			s.Filling = nil
-			h.w.tell(s)
+			h.w.net.tell(s)
 		}
 	case s.Filling != nil && t != nil && !t.filled && t.filler && !t.asleep:
 		return func() { t.filled, t.filler = true, false }
@@ -137,7 +137,7 @@ func (h *host) watch(s *session, p rules.Program, then func()) {
 		if then != nil {
 			then()
 		}
-		h.w.tell(s)
+		h.w.net.tell(s)
 	}}
 }
 
@@ -153,8 +153,8 @@ func (w *world) news(h *host) {
 	}
 }
 
-// strays ends sessions that a host still has of migrations that are over, as coordinator's endStrays.
-func (w *world) strays(h *host) {
+// endOrphans ends sessions that a host still has of migrations that are over, as the coordinator does.
+func (w *world) endOrphans(h *host) {
 	for _, s := range h.sessions {
 		m, ok := w.state.Migrations[s.Migration]
 		if !ok || !m.Phase.Final() || s.Ended() || s.act != nil || !s.opened {
@@ -169,7 +169,7 @@ func (w *world) strays(h *host) {
 				h.decide(s, nil, a.Verdict, a.Epoch)
 			}
 			if s.act != nil {
-				w.say(w.lead.name(), "%s: %s a stray session on %s", m.ID, a.Do, h.name)
+				w.say(w.lead.name(), "%s: %s an orphaned session on %s", m.ID, a.Do, h.name)
 				break
 			}
 		}
@@ -195,7 +195,7 @@ func (w *world) askVerdicts(h *host) {
 			if m.Verdict() == migration.Reclaim { // as the agent reads the reply
 				phase = migration.Reclaimed
 			}
-			w.send(&message{kind: learn, to: h, id: s.Migration, phase: phase})
+			w.net.send(&message{kind: learn, to: h, id: s.Migration, phase: phase})
 		}
 	}
 }

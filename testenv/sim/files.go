@@ -7,7 +7,8 @@ import (
 	"drover/worker/session/rules"
 )
 
-// disk is what a host's disk has in the place of the workload's volume. What setting aside does step by step, worker/internal/files/volumes tests.
+// disk is what a host's disk has in the place of the workload's volume. What setting aside does step by step,
+// worker/internal/files/volumes tests.
 type disk struct {
 	files bool // the workload's, all of them
 	safe  bool // they have been written to the disk
@@ -34,7 +35,8 @@ func (h *host) unsynced(s *session) bool {
 	return s.Role == migration.Target && s.Step == workerapi.StepReleased && h.mine(s) && h.disk.files && !h.disk.safe
 }
 
-// owns says whether the workload has a place on the host. Of a tree that has died with the host its migration's verdict says so.
+// owns says whether the workload has a place on the host. Of a tree that has died with the host its migration's verdict
+// says so.
 func (h *host) owns() bool {
 	p := &h.place
 	m, moved := h.w.state.Migrations[p.id]
@@ -50,17 +52,17 @@ func (h *host) owns() bool {
 	return m.Verdict() != migration.Commit || final == migration.Stopped
 }
 
-func (w *world) disks() (all [3]safety.Disk) {
-	for i, h := range w.hosts {
+func (ck *checker) disks() (all [3]safety.Disk) {
+	for i, h := range ck.w.hosts {
 		all[i] = safety.Disk{Host: h.name, Files: h.disk.files && h.disk.safe, Aside: h.disk.aside, Owns: h.owns()}
 	}
 	return all
 }
 
 // checkFiles holds what the disks have to the rule of every instant.
-func (w *world) checkFiles() {
-	d := w.disks()
-	for i, h := range w.hosts {
+func (ck *checker) checkFiles() {
+	d := ck.disks()
+	for i, h := range ck.w.hosts {
 		if h.burnt {
 			return // it has taken its disk along
 		}
@@ -69,6 +71,6 @@ func (w *world) checkFiles() {
 		}
 	}
 	if err := safety.FilesKept(d[:]); err != nil {
-		w.breaks("%v", err)
+		ck.breaks("%v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestSchedulesThatOnceBrokeAPromise replays the tapes in testdata: what each shows is how the code behaved that it was found in, broken on purpose
-// or not. On the code as it is no rule may be broken.
+// TestSchedulesThatOnceBrokeAPromise replays the tapes in testdata: what each shows is how the code behaved that it was
+// found in, broken on purpose or not. On the code as it is no rule may be broken.
 func TestSchedulesThatOnceBrokeAPromise(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

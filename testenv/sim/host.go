@@ -8,7 +8,6 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/restart"
 	workerapi "drover/worker/api"
-	"drover/worker/journal"
 	"drover/worker/session/rules"
 )
 
@@ -95,7 +94,7 @@ type host struct {
 
 	// In the schedules of a service, these replace armed and masked.
 	unit        unit
-	service     restart.Service
+	follower    follower
 	shutsDown   bool
 	declaredOff bool // somebody has done so, rightly or not
 
@@ -110,58 +109,18 @@ type host struct {
 	wrongly bool   // somebody has said that it is off, and its tree lives; not heard of since
 	line    int    // of that tree
 
-	journal []journal.Record
-	late    *journal.Record // being written beside other things
-	torn    []byte          // an unfinished line at the end
-	full    bool            // the disk is: the journal takes nothing until the worker starts again
+	journal journalFile
 
-	worker   bool
-	ready    bool // it has taken up its sessions
-	lives    int  // of the worker
-	sessions []*session
-	pasts    []*rules.Past // to be taken up
-	seen     migration.Epoch
-	most     migration.Epoch // that its place has had
+	worker      bool
+	ready       bool // it has taken up its sessions
+	lives       int  // of the worker
+	sessions    []*session
+	pasts       []*rules.Past   // to be taken up
+	newestEpoch migration.Epoch // that its worker has been told
+	most        migration.Epoch // that its place has had
 }
 
 func (h *host) clock() time.Time { return begin.Add(h.w.now + h.skew) }
-
-// write appends a record; it is on the disk when this returns nil.
-func (h *host) write(r journal.Record) error {
-	h.flush()
-	if h.full {
-		return errFull
-	}
-	r.Seq, r.Time = uint64(len(h.journal))+1, h.clock()
-	h.journal = append(h.journal, r)
-	return nil
-}
-
-// flush ends a write that was under way: the journal is one file, with one writer.
-func (h *host) flush() {
-	if r := h.late; r != nil {
-		h.late = nil
-		if !h.full {
-			r.Seq, r.Time = uint64(len(h.journal))+1, h.clock()
-			h.journal = append(h.journal, *r)
-		}
-	}
-}
-
-// tear leaves the beginning of a record at the journal's end, as a crash within a write does.
-func (h *host) tear(r journal.Record) {
-	r.Seq, r.Time = uint64(len(h.journal))+1, h.clock()
-	line, err := journal.Encode(r)
-	if err != nil {
-		return
-	}
-	n := h.w.draw(len(line)) // at 0 nothing was written
-	h.torn = line[:n]
-	if n > 0 && h.w.draw(2) == 1 {
-		h.torn = append(append([]byte(nil), line[:n]...), '\n') // blocks reach a disk in any order
-	}
-	h.w.say(h.name, "%d bytes of %q are in the journal", n, r.Step)
-}
 
 // workerDies ends the worker; what the keeper and the kernel have stays.
 func (h *host) workerDies() {
@@ -170,20 +129,20 @@ func (h *host) workerDies() {
 	}
 	for _, s := range h.sessions {
 		if s.act != nil { // who waits for it hears that the connection has broken
-			h.w.answer(s.act.answer, nil, errs.New(errs.Unavailable, "host %s has gone away", h.name))
+			h.w.net.answer(s.act.answer, nil, errs.New(errs.Unavailable, "host %s has gone away", h.name))
 		}
 	}
-	h.worker, h.ready, h.sessions, h.pasts, h.full, h.guard = false, false, nil, nil, false, nil
+	h.worker, h.ready, h.sessions, h.pasts, h.journal.full, h.guard = false, false, nil, nil, false, nil
 	h.lives++
-	if r := h.late; r != nil {
+	if r := h.journal.late; r != nil {
 		switch h.w.draw(3) {
 		case 0:
-			h.flush()
+			h.journal.flush()
 		case 1:
-			h.late = nil
-			h.tear(*r)
+			h.journal.late = nil
+			h.journal.tear(*r)
 		default:
-			h.late = nil
+			h.journal.late = nil
 		}
 	}
 }
@@ -191,13 +150,13 @@ func (h *host) workerDies() {
 // goesDown takes the host and all that lives on it.
 func (h *host) goesDown() {
 	h.workerDies()
-	h.w.excuseLoss(h)
+	h.w.check.excuseLoss(h)
 	h.up = false
 	h.place.tree, h.place.keeper, h.place.mute, h.place.hold = nil, false, false, nil
 	h.disk.cut()
-	for i := len(h.w.net) - 1; i >= 0 && h.w.services; i-- { // their connections break
-		if m := h.w.net[i]; m.kind == order && m.to == h && !m.start.withdraws {
-			h.w.drop(i)
+	for i := len(h.w.net.queue) - 1; i >= 0 && h.w.services; i-- { // their connections break
+		if m := h.w.net.queue[i]; m.kind == order && m.to == h && !m.start.withdraws {
+			h.w.net.drop(i)
 		}
 	}
 	h.shutsDown, h.unit = false, unit{enabled: h.unit.enabled, disarmed: h.unit.disarmed, pinned: h.unit.pinned}
@@ -218,41 +177,23 @@ func (h *host) workerStarts() {
 	h.lives++
 	h.w.say(h.name, "the worker starts, boot %d", h.boot)
 	h.reconcile()
-	h.seen = 0
-	records, err := h.load()
+	h.newestEpoch = 0
+	records, err := h.journal.load()
 	if err == nil {
 		h.pasts, err = rules.Replay(records)
 	}
 	if err != nil {
-		h.w.breaks("the journal of %s cannot be read: %v", h.name, err)
+		h.w.check.breaks("the journal of %s cannot be read: %v", h.name, err)
 		return
 	}
 	h.takeUpNext()
 }
 
-// load reads the journal as a worker does that starts.
-func (h *host) load() ([]journal.Record, error) {
-	if len(h.torn) == 0 {
-		return h.journal, nil
-	}
-	var raw []byte
-	for _, r := range h.journal {
-		line, err := journal.Encode(r)
-		if err != nil {
-			return nil, err
-		}
-		raw = append(raw, line...)
-	}
-	got, err := journal.Parse(append(raw, h.torn...))
-	h.torn, h.journal = nil, got.Records
-	return got.Records, err
-}
-
-// reconcile is worker/internal/workloads' look at what became of the workload meanwhile.
+// reconcile is what a starting worker does about the workload, as in worker/internal/workloads/startup.
 func (h *host) reconcile() {
 	p := &h.place
 	if h.w.services {
-		h.reconcileService()
+		h.follower.reconcileService()
 	}
 	switch {
 	case p.state == gone || p.state == "" || p.state == exited:
@@ -275,7 +216,7 @@ func (h *host) takeUpNext() {
 	p := h.pasts[0]
 	h.pasts = h.pasts[1:]
 	s := &session{Session: rules.New(p.Req), h: h, req: p.Req, heard: -100}
-	h.seen = max(h.seen, p.Req.Epoch, p.Ruling.Epoch)
+	h.newestEpoch = max(h.newestEpoch, p.Req.Epoch, p.Ruling.Epoch)
 	h.sessions = append(h.sessions, s)
 	if h.finds(p) && h.place.mute {
 		h.w.hitHost(keeperMute, h)
@@ -328,7 +269,7 @@ func (h *host) tookUp(t *task) {
 			t.s.again = t.first
 		}
 		t.s.Done(rules.TellFailed, t.s.ruling.Verdict)
-		h.w.tell(t.s)
+		h.w.net.tell(t.s)
 	}
 	t.s.opened, t.s.waits = true, nil
 	t.then()
@@ -337,7 +278,8 @@ func (h *host) tookUp(t *task) {
 	}
 }
 
-// takeUpAgain takes up sessions whose keepers did not answer, and tries again what has failed when one was taken up, as worker/internal/session's untilOver.
+// takeUpAgain takes up sessions whose keepers did not answer, and tries again what has failed when one was taken up, as
+// worker/internal/session's untilOver.
 func (h *host) takeUpAgain() {
 	if !h.serves() {
 		return
@@ -359,8 +301,8 @@ func (h *host) takeUpAgain() {
 	}
 }
 
-// findUnknown is worker/internal/session's: it gives a session to what is lent to a migration, or reserved for it, that has none here, because its opening could not
-// be undone.
+// findUnknown is worker/internal/session's: it gives a session to what is acquired by a migration, or reserved for it,
+// that has none here, because its opening could not be undone.
 func (h *host) findUnknown() {
 	p := &h.place
 	if !h.serves() || p.state != migrating && p.state != reserved || h.session(p.id) != nil {
@@ -383,7 +325,7 @@ func (h *host) findUnknown() {
 	}
 	r, err := u.Record()
 	if err == nil {
-		err = h.write(r)
+		err = h.journal.write(r)
 	}
 	if err != nil {
 		return
@@ -401,14 +343,31 @@ func (w *world) heartbeat(h *host) {
 	}
 	l := w.lead
 	l.boots[h.index] = strconv.Itoa(h.boot)
-	outlived := w.protected && l.hear(h)
+	superseded := w.protected && l.hear(h)
 	moves := h.place.state == migrating // such a tree is left alone until its session has ended; a later reply is about it
 	if w.news(h); w.services {
 		w.hearService(h)
 	}
-	w.strays(h)
+	w.endOrphans(h)
 	w.settleStart(h)
-	if w.protected && !w.chance(w.faults) && !moves {
-		h.replied(outlived)
+	if w.protected && !w.chance(w.inject.perOp) && !moves {
+		h.replied(superseded)
 	}
+}
+
+// stamp returns a time that no other end has.
+func (h *host) stamp() time.Time {
+	h.w.ids++
+	return h.clock().Add(time.Duration(h.w.ids))
+}
+
+// survives lets the worker die between two steps.
+func (h *host) survives(what string) bool {
+	if !h.w.chance(4 * h.w.inject.perOp) {
+		return true
+	}
+	h.w.cover.turn(diedHalfway)
+	h.w.say(h.name, "the worker dies before it %s", what)
+	h.workerDies()
+	return false
 }

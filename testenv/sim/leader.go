@@ -14,21 +14,21 @@ import (
 
 // leader is a coordinator that leads, or that has been deposed and does not know it.
 type leader struct {
-	w       *world
-	id      int
-	skew    time.Duration
-	state   *record.State // the log's own; a deposed leader's ends where it was deposed
-	gone    bool          // it has died, or learned that another leads
-	boots   [3]string     // as hosts have said
-	drivers []*driver
-	starts  bool // it has the workload restored, or asks what came of that
-	since   time.Duration
-	heard   [3]heard // of hosts, for a protected workload
-	hosts   map[string]protect.Host
-	status  map[string]workload.Status
-	orders  map[string]protect.Order // that the workload's host has taken
-	looks   time.Duration            // next at what hosts are to be told of points
-	pauses  [4]time.Duration         // before which a host is not told again to drop points; the last is for the order to take them
+	w           *world
+	id          int
+	skew        time.Duration
+	state       *record.State // the log's own; a deposed leader's ends where it was deposed
+	gone        bool          // it has died, or learned that another leads
+	boots       [3]string     // as hosts have said
+	drivers     []*driver
+	starts      bool // it has the workload restored, or asks what came of that
+	since       time.Duration
+	heard       [3]heard // of hosts, for a protected workload
+	hosts       map[string]protect.Host
+	status      map[string]workload.Status
+	orders      map[string]protect.Order // that the workload's host has taken
+	nextProtect time.Duration            // when it next decides what hosts are told about restore points
+	pauses      [4]time.Duration         // before which a host is not told again to drop points; the last is for the order to take them
 }
 
 // driver is one migration's, as drive.driver.
@@ -100,7 +100,7 @@ func (l *leader) driver(id migration.ID) *driver {
 // act starts what drive.Next asks for and is not under way.
 func (d *driver) act() {
 	l, w := d.lead, d.lead.w
-	if l.gone || d.over || w.broken != nil {
+	if l.gone || d.over || w.check.broken != nil {
 		return
 	}
 	if !d.view.Refresh(l.state, d.id, l.boot, l.clock()) || d.view.Migration.Phase.Final() {
@@ -112,7 +112,7 @@ func (d *driver) act() {
 next:
 	for _, a := range drive.Next(d.view) {
 		if a.Do == drive.Wake {
-			continue // time passes when nothing else happens, and everybody looks then
+			continue // time passes when nothing else happens, and everybody acts then
 		}
 		for _, b := range wanted[:n] {
 			if a.Slot() == b.Slot() {
@@ -161,7 +161,7 @@ func (d *driver) start(s *slot, a drive.Action) {
 	}
 	s.busy, s.doing, s.call, s.retry = true, a, w.ids, 0
 	if a.Do == drive.Record {
-		w.send(&message{kind: propose, from: d, action: a, call: w.ids})
+		w.net.send(&message{kind: propose, from: d, action: a, call: w.ids})
 		return
 	}
 	host := d.view.Source.Host
@@ -169,7 +169,7 @@ func (d *driver) start(s *slot, a drive.Action) {
 		host = d.view.Target.Host
 	}
 	w.say(d.lead.name(), "%s: %s%s %s", d.id, a.Do, verdictOf(a), host)
-	w.send(&message{kind: call, from: d, to: w.hostOf(host), id: d.id, action: a, call: w.ids})
+	w.net.send(&message{kind: call, from: d, to: w.hostOf(host), id: d.id, action: a, call: w.ids})
 }
 
 func verdictOf(a drive.Action) string {
@@ -199,19 +199,19 @@ func (d *driver) answered(m *message) {
 	d.act()
 }
 
-// apply appends a change to the log, by a leader; the record's promises are looked at.
+// apply appends a change to the log, by a leader; the record's promises are checked.
 func (w *world) apply(l *leader, c record.Change) error {
 	cmd, err := record.NewCommand(w.next(), l.clock(), "sim", w.state.FormatNow(), c)
 	if err != nil {
 		return err
 	}
 	before := w.state.Workloads[name]
-	verdicts := w.verdicts()
+	verdicts := w.check.verdicts()
 	if err := w.state.Apply(w.state.Index+1, cmd); err != nil {
 		return err
 	}
-	w.checkRecord(before, verdicts)
-	w.checkCopies()
+	w.check.afterChange(before, verdicts)
+	w.check.instant()
 	return nil
 }
 
@@ -224,12 +224,12 @@ func (w *world) take(m *message) {
 		answer.err = errs.New(errs.Unavailable, "another leads")
 	default:
 		answer.err = w.append(d, m.action.Change)
-		if answer.err == nil && w.chance(w.faults) {
+		if answer.err == nil && w.chance(w.inject.perOp) {
 			answer.err = errs.New(errs.Timeout, "whether it was taken is not known")
 			w.hit(lostProposal)
 		}
 	}
-	w.send(answer)
+	w.net.send(answer)
 	if answer.err == nil || errs.KindOf(answer.err) == errs.Timeout {
 		w.lead.act()
 	}
@@ -262,15 +262,16 @@ func (w *world) append(d *driver, c record.Change) error {
 	return err
 }
 
-// depose makes another coordinator the leader. The old one may have died, or go on for a while as if nothing had happened.
+// depose makes another coordinator the leader. The old one may have died, or go on for a while as if nothing had
+// happened.
 func (w *world) depose(dies bool) {
 	old := w.lead
 	if w.protected && old.starts {
 		w.cover.try(leaderChanged)
 	}
-	for i := 0; i < len(w.net); i++ { // a proposal that was under way is in the log before the next leader acts, or never
-		if m := w.net[i]; m.kind == propose && m.from.lead == old && w.draw(2) == 1 {
-			w.net = append(w.net[:i], w.net[i+1:]...)
+	for i := 0; i < len(w.net.queue); i++ { // a proposal that was under way is in the log before the next leader acts, or never
+		if m := w.net.queue[i]; m.kind == propose && m.from.lead == old && w.draw(2) == 1 {
+			w.net.queue = append(w.net.queue[:i], w.net.queue[i+1:]...)
 			i--
 			if w.append(m.from, m.action.Change) == nil {
 				w.hit(lateProposal)

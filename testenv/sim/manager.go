@@ -21,7 +21,7 @@ type unit struct {
 	tree      *tree
 }
 
-// notice lets the manager see the end of its tree. It needs no worker, so every look at the unit begins with it.
+// notice lets the manager see the end of its tree. It needs no worker, so every use of the unit begins with it.
 func (u *unit) notice() {
 	if t := u.tree; t != nil && !t.alive {
 		u.tree, u.scheduled = nil, !u.disarmed && t.signal != int(syscall.SIGTERM)
@@ -73,11 +73,11 @@ func (h *host) startUnit() bool {
 		return false
 	}
 	if t := h.place.tree; t != nil && t.alive {
-		h.w.breaks("systemd starts a second copy on %s", h.name)
+		h.w.check.breaks("systemd starts a second copy on %s", h.name)
 	}
 	h.w.say(h.name, "systemd starts a tree")
 	u.scheduled, u.tree = false, h.newTree()
-	h.w.checkCopies()
+	h.w.check.instant()
 	return true
 }
 
@@ -113,7 +113,7 @@ func (h *host) newTree() *tree {
 	w := h.w
 	if !h.wrongly {
 		if err := safety.StartsOnNewest(h.name, h.disk.version, w.newest); err != nil {
-			w.breaks("%v", err)
+			w.check.breaks("%v", err)
 		}
 		h.writes()
 	}

@@ -47,17 +47,23 @@ type message struct {
 	do, lost func() // of an errand
 }
 
-func (w *world) send(m *message) { w.net = append(w.net, m) }
+// network carries the messages between leaders, hosts and the log, and may lose, repeat or reorder them.
+type network struct {
+	w     *world
+	queue []*message // under way, the oldest first
+}
+
+func (nw *network) send(m *message) { nw.queue = append(nw.queue, m) }
 
 // drop loses a message: who waits for an answer gets an error in the end.
-func (w *world) drop(i int) {
-	m := w.net[i]
-	w.net = append(w.net[:i], w.net[i+1:]...)
+func (nw *network) drop(i int) {
+	m := nw.queue[i]
+	nw.queue = append(nw.queue[:i], nw.queue[i+1:]...)
 	switch m.kind {
 	case call, propose, reply:
-		w.send(&message{kind: reply, from: m.from, action: m.action, call: m.call, err: errs.New(errs.Timeout, "no answer")})
+		nw.send(&message{kind: reply, from: m.from, action: m.action, call: m.call, err: errs.New(errs.Timeout, "no answer")})
 	case order, ordered:
-		m.start.lost(w)
+		m.start.lost(nw.w)
 	case errand:
 		if m.lost != nil {
 			m.lost()
@@ -70,14 +76,14 @@ func (k kind) String() string {
 }
 
 // deliver lets a message arrive.
-func (w *world) deliver(m *message) {
+func (nw *network) deliver(m *message) {
 	switch m.kind {
 	case call:
 		m.to.called(m)
 	case reply:
 		m.from.answered(m)
 	case propose:
-		w.take(m)
+		nw.w.take(m)
 	case told:
 		if d := m.from; !d.lead.gone && !d.over {
 			if m.action.Role == migration.Source {
@@ -100,7 +106,7 @@ func (w *world) deliver(m *message) {
 	case order:
 		m.to.ordered(m.start)
 	case ordered:
-		m.start.answered(w)
+		m.start.answered(nw.w)
 	case sent:
 		m.to.keep(m.point)
 	case tell:
@@ -111,18 +117,18 @@ func (w *world) deliver(m *message) {
 }
 
 // answer sends what came of a call.
-func (w *world) answer(m *message, st *workerapi.SessionState, err error) {
+func (nw *network) answer(m *message, st *workerapi.SessionState, err error) {
 	if m == nil || m.from == nil {
 		return
 	}
 	if m.kind == learn {
 		return
 	}
-	w.send(&message{kind: reply, from: m.from, action: m.action, call: m.call, state: st, err: err})
+	nw.send(&message{kind: reply, from: m.from, action: m.action, call: m.call, state: st, err: err})
 }
 
 // tell sends a session's state to the leaders that follow it.
-func (w *world) tell(s *session) {
+func (nw *network) tell(s *session) {
 	tellOne := func(l *leader) {
 		d := l.driver(s.Migration)
 		if d == nil || l.gone {
@@ -136,10 +142,47 @@ func (w *world) tell(s *session) {
 			return
 		}
 		st := s.SessionState
-		w.send(&message{kind: told, from: d, action: drive.Action{Role: s.Role}, state: &st})
+		nw.send(&message{kind: told, from: d, action: drive.Action{Role: s.Role}, state: &st})
 	}
-	tellOne(w.lead)
-	for _, l := range w.old {
+	tellOne(nw.w.lead)
+	for _, l := range nw.w.old {
 		tellOne(l)
 	}
 }
+
+// loseOne drops or repeats a message.
+func (nw *network) loseOne() {
+	w := nw.w
+	if len(nw.queue) == 0 {
+		return
+	}
+	i := w.draw(len(nw.queue))
+	m := nw.queue[i]
+	if w.draw(3) == 1 {
+		if m.kind != propose { // a command that comes twice has one id, and acts once: record's own test
+			again := *m
+			nw.send(&again)
+			w.hit(repeated)
+			w.say("", "%s of %s is repeated", m.kind, m.action.Do)
+		}
+		return
+	}
+	w.hit(dropped)
+	w.say("", "%s of %s is lost", m.kind, m.action.Do)
+	nw.drop(i)
+}
+
+// reorder lets a message arrive before older ones.
+func (nw *network) reorder() {
+	if len(nw.queue) < 2 {
+		return
+	}
+	i := 1 + nw.w.draw(len(nw.queue)-1)
+	m := nw.queue[i]
+	nw.queue = append(nw.queue[:i], nw.queue[i+1:]...)
+	nw.w.hit(reordered)
+	nw.deliver(m)
+}
+
+// errand sends a call whose content is do. lost is called instead if the call is dropped, and may be nil.
+func (nw *network) errand(do, lost func()) { nw.send(&message{kind: errand, do: do, lost: lost}) }

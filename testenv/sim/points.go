@@ -26,11 +26,12 @@ type point struct {
 	at     time.Duration // when, in truth
 }
 
-// line is what trees do from a start to the next recovery. Points of another line that are newer than the one it was started from are of a past that was
-// given up.
+// line is what trees do from a start to the next recovery. Points of another line that are newer than the one it was
+// started from are of a past that was given up.
 type line struct{ parent, from int }
 
-// store is what a host keeps of the workload's points, as worker/internal/snapshot/points' Store: two sides, of which the older one becomes the next point.
+// store is what a host keeps of the workload's points, as worker/internal/snapshot/points' Store: two sides, of which
+// the older one becomes the next point.
 type store struct {
 	sides [2]side
 	next  stage // what is to be done yet with the newest point
@@ -105,7 +106,7 @@ func (h *host) takePoint() {
 	case p.state != running && p.state != migrating:
 		h.guard = nil
 		return
-	case p.state == migrating || !p.tree.runs() || !h.pin():
+	case p.state == migrating || !p.tree.runs() || !h.follower.pin():
 		return
 	}
 	w.made++
@@ -116,12 +117,13 @@ func (h *host) takePoint() {
 	g.next = w.now + g.order.Every
 	for _, to := range g.order.To {
 		if !h.apart {
-			w.send(&message{kind: sent, to: w.hostOf(to.Host), point: taken})
+			w.net.send(&message{kind: sent, to: w.hostOf(to.Host), point: taken})
 		}
 	}
 }
 
-// keep takes in a point. One that comes late has lost its connection, and so has one that was not there whole when its source went down.
+// keep takes in a point. One that comes late has lost its connection, and so has one that was not there whole when its
+// source went down.
 func (h *host) keep(p *point) {
 	w, s := h.w, &h.store
 	if !h.serves() || !w.hostOf(p.source).up {
@@ -157,8 +159,8 @@ type heard struct {
 	kept   []workerapi.KeptPoints
 }
 
-// hear takes in a heartbeat. outlived says that the host's tree must not run.
-func (l *leader) hear(h *host) (outlived bool) {
+// hear takes in a heartbeat. superseded says that the host's tree must not run.
+func (l *leader) hear(h *host) (superseded bool) {
 	h.bury()
 	now := heard{ever: true, at: l.w.now, status: h.status()}
 	if g := h.guard; g != nil {
@@ -217,10 +219,10 @@ func (l *leader) view() protect.View {
 // protect has hosts told each second which points to take and to keep, as coordinator's protectWorkloads.
 func (l *leader) protect() {
 	w := l.w
-	if w.now < l.looks {
+	if w.now < l.nextProtect {
 		return
 	}
-	l.looks = w.now + time.Second
+	l.nextProtect = w.now + time.Second
 	v := l.view()
 	if v.Early() {
 		return
@@ -228,7 +230,7 @@ func (l *leader) protect() {
 	actions, _ := protect.Next(v)
 	for _, a := range actions {
 		if a.Do == protect.Note {
-			_ = w.apply(l, a.Change) // the next look decides anew
+			_ = w.apply(l, a.Change) // the next round decides anew
 			continue
 		}
 		h := w.hostOf(a.Host)
@@ -247,11 +249,11 @@ func (l *leader) protect() {
 		if a.Change != nil && w.apply(l, a.Change) != nil {
 			continue
 		}
-		w.send(&message{kind: tell, to: h, lead: l, order: &a, number: l.checkOrder(a)})
+		w.net.send(&message{kind: tell, to: h, lead: l, order: &a, number: l.checkOrder(a)})
 	}
 }
 
-// checkOrder looks at an order to take points, and returns its number.
+// checkOrder checks an order to take points, and returns its number.
 func (l *leader) checkOrder(a protect.Action) uint64 {
 	recorded := l.w.state.Workloads[name].Points
 	var hosts []string
@@ -260,7 +262,7 @@ func (l *leader) checkOrder(a protect.Action) uint64 {
 	}
 	for _, to := range a.Order.Hosts() {
 		if err := safety.Recorded(hosts, to); err != nil {
-			l.w.breaks("%v", err)
+			l.w.check.breaks("%v", err)
 		}
 	}
 	if recorded == nil {
@@ -282,7 +284,7 @@ func (h *host) told(m *message) {
 		}
 		w.say(h.name, "is told to take points at epoch %s", m.order.Order.Epoch)
 		h.guard = &guard{order: m.order.Order, number: m.number, next: w.now}
-		if !w.chance(w.faults) { // else the answer is lost
+		if !w.chance(w.inject.perOp) { // else the answer is lost
 			m.lead.orders[name], m.lead.pauses[len(w.hosts)] = m.order.Order, 0
 		}
 	case protect.Drop:
@@ -321,7 +323,7 @@ func (w *world) stands(p *point) bool {
 	return false
 }
 
-// checkDrop looks at an order to drop a host's points, by what the leader knows of hosts.
+// checkDrop checks an order to drop a host's points, by what the leader knows of hosts.
 func (l *leader) checkDrop(h *host) {
 	w := l.w
 	before := w.points(func(h *host) bool { return l.silentFor(h) == 0 })
@@ -342,7 +344,7 @@ func (l *leader) checkDrop(h *host) {
 		err = safety.LastOutlives(before, now, retention.Grace(true))
 	}
 	if err != nil {
-		w.breaks("%v", err)
+		w.check.breaks("%v", err)
 	}
 }
 
@@ -350,8 +352,8 @@ func (w *world) anyBurnt() bool {
 	return slices.ContainsFunc(w.hosts, func(h *host) bool { return h.burnt })
 }
 
-// checkStranger looks at what a leader would do whose record lacks the workload, as after the loss of all coordinators.
-func (l *leader) checkStranger() error {
+// checkUnknown checks what a leader would do whose record lacks the workload, as after the loss of all coordinators.
+func (l *leader) checkUnknown() error {
 	if !l.w.protected {
 		return nil
 	}
@@ -412,6 +414,6 @@ func (w *world) protection() {
 		h.armed, h.masked = false, true
 	}
 	w.hosts[0].place.tree.service = false
-	w.stir = max(w.stir, 60)
+	w.inject.perStep = max(w.inject.perStep, 60)
 	w.cover.protected++
 }

@@ -16,7 +16,8 @@ import (
 func (h *host) heeds() bool { return h.serves() && !h.cut }
 
 // disaster is what befalls hosts of a protected workload, and what people do about it.
-func (w *world) disaster() {
+func (in *injector) disaster() {
+	w := in.w
 	h := w.hosts[w.draw(3)]
 	if w.draw(2) == 1 {
 		h = w.hostOf(w.state.Workloads[name].Owner)
@@ -27,11 +28,11 @@ func (w *world) disaster() {
 	case 1:
 		if h.up {
 			w.cover.try(hostRebooted)
-			w.hostDies(h)
+			in.hostDies(h)
 			w.notice()
 		}
 	case 2:
-		w.burn(h)
+		in.burn(h)
 	case 3:
 		if h.serves() {
 			h.cut, h.apart = true, w.draw(3) > 0
@@ -61,13 +62,15 @@ func (w *world) notice() {
 
 // wait lets that much time pass, in which hosts are heard of.
 func (w *world) wait(d time.Duration) {
-	for end := w.now + d; w.now < end && w.broken == nil; {
+	for end := w.now + d; w.now < end && w.check.broken == nil; {
 		w.pass(time.Second)
 	}
 }
 
-// burn takes a host for good, with its disk. It may not have a part in a migration: docs/internals/protocol.md says what becomes of those.
-func (w *world) burn(h *host) {
+// burn takes a host for good, with its disk. It may not have a part in a migration: docs/internals/protocol.md says
+// what becomes of those.
+func (in *injector) burn(h *host) {
+	w := in.w
 	for _, other := range w.hosts {
 		for _, s := range other.sessions {
 			if !s.Ended() {
@@ -81,11 +84,11 @@ func (w *world) burn(h *host) {
 	if !h.up || w.state.Workloads[name].Migration != "" {
 		return
 	}
-	w.hostDies(h)
+	in.hostDies(h)
 	w.cover.try(hostBurnt)
 	w.say(h.name, "will not come back")
-	h.burnt, h.journal, h.torn, h.store, h.disk, h.place, h.wrongly = true, nil, nil, store{}, disk{}, place{}, false
-	h.unit, h.service = unit{}, restart.Service{}
+	h.burnt, h.journal.records, h.journal.torn, h.store, h.disk, h.place, h.wrongly = true, nil, nil, store{}, disk{}, place{}, false
+	h.unit, h.follower.service = unit{}, restart.Service{}
 }
 
 // operatorRecovers is drover recover, of a workload that is lost or may be.
@@ -93,7 +96,7 @@ func (w *world) operatorRecovers() {
 	wl, l := w.state.Workloads[name], w.lead
 	owner := w.hostOf(wl.Owner)
 	silent := w.silent(wl.Owner)
-	if l.starts || w.finished {
+	if l.starts || w.check.finished {
 		return
 	}
 	var o api.RecoverOptions
@@ -128,25 +131,25 @@ func (w *world) operatorRecovers() {
 		w.say("operator", "accepts the older point on %s", from.Host)
 		o.Point = from.Time
 	}
-	if w.checkChoice(from, !o.Point.IsZero()); w.broken != nil {
+	if w.check.chosenPoint(from, !o.Point.IsZero()); w.check.broken != nil {
 		return
 	}
 	vouched := proof == protect.Vouched
 	w.takeFrom(wl, w.hostOf(from.Host), func() { w.recoverFrom(wl, from, known, o, vouched) })
 }
 
-// checkChoice looks at the point that a recovery has chosen.
-func (w *world) checkChoice(from api.Point, named bool) {
-	h := w.hostOf(from.Host)
+// chosenPoint checks the point that a recovery has chosen.
+func (ck *checker) chosenPoint(from api.Point, named bool) {
+	h := ck.w.hostOf(from.Host)
 	p := h.store.sides[slices.Index([]string{"a", "b"}, from.Dir)].point
-	if err := safety.NoNewerUnheard(h.observed(p, true), w.points(w.lead.reaches), named); err != nil {
-		w.breaks("%v", err)
+	if err := safety.NoNewerUnheard(h.observed(p, true), ck.w.points(ck.w.lead.reaches), named); err != nil {
+		ck.breaks("%v", err)
 	}
 }
 
 // recoverFrom records a recovery and orders its restore. known is the newest point that a host has reported.
 func (w *world) recoverFrom(wl record.Workload, from api.Point, known int, o api.RecoverOptions, vouched bool) {
-	l, owner, copies := w.lead, w.hostOf(wl.Owner), w.copies()
+	l, owner, copies := w.lead, w.hostOf(wl.Owner), w.check.copies()
 	change := record.WorkloadRecover{Name: name, Epoch: wl.Epoch, To: from.Host, Point: from.Time, PointEpoch: from.Epoch, Asked: !o.Point.IsZero()}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
@@ -160,7 +163,7 @@ func (w *world) recoverFrom(wl record.Workload, from api.Point, known int, o api
 	}
 	stays := w.services && from.Host == wl.Owner // that host refuses if its supervisor was faster
 	if err := safety.ProvenDead(copies.list(), wl.Owner, vouched || owner.wrongly); err != nil && !stays {
-		w.breaks("%v", err)
+		w.check.breaks("%v", err)
 	}
 	if owner.declaredOff = owner.declaredOff || vouched; vouched && !owner.up {
 		w.cover.try(wordTrue)
@@ -174,11 +177,11 @@ func (w *world) recoverFrom(wl record.Workload, from api.Point, known int, o api
 	w.say("operator", "recovers the workload from %s on %s at epoch %d, on a word: %t", wl.Owner, from.Host, wl.Epoch+1, vouched)
 	l.starts = true
 	message := &message{kind: order, to: w.hostOf(from.Host), start: &start{lead: l, to: w.hostOf(from.Host), epoch: wl.Epoch + 1, from: from.Dir, known: known}}
-	w.send(message)
+	w.net.send(message)
 	if w.chance(100) {
 		w.cover.try(recoveryRepeated)
 		again := *message
-		w.send(&again)
+		w.net.send(&again)
 	}
 }
 
@@ -196,7 +199,8 @@ func (l *leader) newestPoint() *api.NewestPoint {
 	return out
 }
 
-// mayStart is coordinator's noOther: hosts that answer have no tree that lives, and the one that is to start it has not even a stopped one.
+// mayStart is coordinator's noOther: hosts that answer have no tree that lives, and the one that is to start it has not
+// even a stopped one.
 func (w *world) mayStart(target *host) bool {
 	for _, h := range w.hosts {
 		if p := &h.place; h.heeds() && p.state != gone && p.state != "" && p.state != exited && (p.state != fenced || h == target) {
@@ -217,7 +221,7 @@ func (h *host) restoreFrom(s *start) bool {
 		return false
 	}
 	if err := safety.NotBefore(p.made, s.known); err != nil {
-		w.breaks("%v", err)
+		w.check.breaks("%v", err)
 	}
 	w.lines = append(w.lines, line{parent: p.line, from: p.made})
 	w.line = len(w.lines) - 1
@@ -226,31 +230,31 @@ func (h *host) restoreFrom(s *start) bool {
 }
 
 // replied is what a host does about the reply to its heartbeat.
-func (h *host) replied(outlived bool) {
+func (h *host) replied(superseded bool) {
 	w, t := h.w, h.place.tree
 	wl := w.state.Workloads[name]
-	if outlived && h.place.state == running { // worker/internal/workloads' Outlived
+	if superseded && h.place.state == running { // worker/internal/workloads' Superseded
 		if w.services && wl.Owner == h.name && !h.declaredOff {
-			w.breaks("%s fences the tree of its own service, and nobody has declared it off", h.name)
+			w.check.breaks("%s fences the tree of its own service, and nobody has declared it off", h.name)
 		}
 		w.cover.try(treeFenced)
 		w.say(h.name, "fences its tree: the workload is %s's", w.state.Workloads[name].Owner)
 		h.place.state, h.place.id, h.place.role, h.place.hold = fenced, "", "", nil
 		t.frozen, t.fenced = true, true
 	}
-	if m := w.state.Migrations[wl.Migration]; w.services && (outlived && !h.outlived() || h.wrongly && m.Target == h.name) {
+	if m := w.state.Migrations[wl.Migration]; w.services && (superseded && !h.follower.superseded() || h.wrongly && m.Target == h.name) {
 		return // a later reply is about it
 	}
 	h.wrongly = false
-	c := w.copies()
+	c := w.check.copies()
 	if err := safety.Yields(c.list(), h.name, w.state.Workloads[name].Owner); err != nil {
-		w.breaks("%v", err)
+		w.check.breaks("%v", err)
 	}
 }
 
 // wrongly lists hosts that somebody has wrongly said to be off, and that have not been heard of since.
-func (w *world) wrongly() (all []string) {
-	for _, h := range w.hosts {
+func (ck *checker) wrongly() (all []string) {
+	for _, h := range ck.w.hosts {
 		if h.wrongly {
 			all = append(all, h.name)
 		}
@@ -271,8 +275,8 @@ func (w *world) protect() {
 	}
 }
 
-// operatorTidies is what people do about what is left of a workload: they let a tree go on whose host was taken for dead for nothing, remove one that
-// lives elsewhere, and remove a host that will not come back.
+// operatorTidies is what people do about what is left of a workload: they let a tree go on whose host was taken for
+// dead for nothing, remove one that lives elsewhere, and remove a host that will not come back.
 func (w *world) operatorTidies() {
 	wl := w.state.Workloads[name]
 	owner := w.hostOf(wl.Owner)
@@ -282,7 +286,7 @@ func (w *world) operatorTidies() {
 	if wl.Ended() && owner.heeds() && owner.place.state == fenced && w.apply(w.lead, record.WorkloadRaise{Name: name, Epoch: wl.Epoch, Owner: owner.name}) == nil {
 		w.say("operator", "lets the tree on %s go on", owner.name)
 		w.lead.starts = true
-		w.send(&message{kind: order, to: owner, start: &start{lead: w.lead, to: owner, epoch: wl.Epoch + 1, continues: true}})
+		w.net.send(&message{kind: order, to: owner, start: &start{lead: w.lead, to: owner, epoch: wl.Epoch + 1, continues: true}})
 		return
 	}
 	for _, h := range w.hosts {
@@ -301,10 +305,10 @@ func (w *world) operatorTidies() {
 }
 
 // recoverable says whether the workload does not live and could be started from a point.
-func (w *world) recoverable() error {
-	if !w.protected {
+func (ck *checker) recoverable() error {
+	if !ck.w.protected {
 		return nil
 	}
-	c := w.copies()
-	return safety.Recovered(c.list(), w.points(func(h *host) bool { return h.up }), w.finished)
+	c := ck.copies()
+	return safety.Recovered(c.list(), ck.w.points(func(h *host) bool { return h.up }), ck.finished)
 }

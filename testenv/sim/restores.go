@@ -8,8 +8,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// start is an order to restore the workload, as coordinator's order and settle: the record has given it to the host before. One that withdraws asks what
-// came of an earlier one, and has it refused if it still comes.
+// start is an order to restore the workload, as coordinator's order and settle: the record has given it to the host
+// before. One that withdraws asks what came of an earlier one, and has it refused if it still comes.
 type start struct {
 	lead      *leader
 	to        *host
@@ -53,7 +53,7 @@ func (w *world) restoreOn(wl record.Workload, h *host) {
 	w.hit(restored)
 	w.say("operator", "restores the workload on %s at epoch %d", h.name, wl.Epoch+1)
 	l.starts = true
-	w.send(&message{kind: order, to: h, start: &start{lead: l, to: h, epoch: wl.Epoch + 1}})
+	w.net.send(&message{kind: order, to: h, start: &start{lead: l, to: h, epoch: wl.Epoch + 1}})
 }
 
 // ordered is an order's arrival: worker/internal/workloads' Restore and Withdraw, and the answer.
@@ -65,7 +65,7 @@ func (h *host) ordered(s *start) {
 	}
 	if s.from != "" && w.chance(60) {
 		w.cover.try(pointHostDied)
-		w.hostDies(h)
+		w.inject.hostDies(h)
 		s.lost(w)
 		return
 	}
@@ -75,21 +75,21 @@ func (h *host) ordered(s *start) {
 		w.cover.turn(startWithdrawn)
 		p.epoch = s.epoch
 	case s.withdraws:
-		if w.services && h.restartState().Armed() && p.epoch+1 < s.epoch && !h.retire(restart.Relinquished) { // it was not the last owner
+		if w.services && h.follower.restartState().Armed() && p.epoch+1 < s.epoch && !h.follower.retire(restart.Relinquished) { // it was not the last owner
 			break
 		}
 		if (p.epoch < s.epoch || p.epoch == s.epoch && p.state == gone) && (!alive || p.state == fenced) {
 			p.epoch = s.epoch + 1
 		}
 	case s.again:
-		s.failed = !h.startAgain(s.epoch)
+		s.failed = !h.follower.startAgain(s.epoch)
 	case s.continues && p.state == fenced && s.epoch > p.epoch:
-		h.service.RequestRearm()
+		h.follower.service.RequestRearm()
 		h.writes()
 		p.state, p.epoch, p.tree.frozen, p.tree.fenced, p.tree.stopped = running, s.epoch, false, false, false
 		w.cover.try(treeContinued)
 		w.say(h.name, "lets its tree go on at epoch %d", s.epoch)
-	case alive || s.continues || s.epoch < p.epoch || w.services && !h.prepareRestore() || w.chance(300) || s.from != "" && !h.restoreFrom(s):
+	case alive || s.continues || s.epoch < p.epoch || w.services && !h.follower.prepareRestore() || w.chance(300) || s.from != "" && !h.restoreFrom(s):
 		s.failed = true
 		w.hit(restoreRefused)
 		if s.from != "" {
@@ -99,8 +99,8 @@ func (h *host) ordered(s *start) {
 	default:
 		*p = place{state: running, epoch: s.epoch, boot: h.boot, keeper: true, tree: &tree{alive: true, filled: true}}
 		h.disk.files, h.disk.safe = true, true // those that it finds there are its own from now on
-		h.restored()
-		w.excuse, w.finished = "", false // it lives again, as it was asked to
+		h.follower.restored()
+		w.check.excuse, w.check.finished = "", false // it lives again, as it was asked to
 		w.say(h.name, "restores the workload at epoch %d", s.epoch)
 	}
 	if !h.worker {
@@ -108,11 +108,12 @@ func (h *host) ordered(s *start) {
 		return
 	}
 	s.said = h.status()
-	w.checkCopies()
-	w.send(&message{kind: ordered, start: s})
+	w.check.instant()
+	w.net.send(&message{kind: ordered, start: s})
 }
 
-// answered takes in what came of an order. One that was refused is withdrawn, too: what the record is told must be the end of it.
+// answered takes in what came of an order. One that was refused is withdrawn, too: what the record is told must be the
+// end of it.
 func (s *start) answered(w *world) {
 	wl := w.state.Workloads[name]
 	switch {
@@ -149,7 +150,7 @@ func (s *start) lost(w *world) {
 
 // ask withdraws an order of which nobody knows what came, or that was refused.
 func (s *start) ask(w *world) {
-	w.send(&message{kind: order, to: s.to, start: &start{lead: s.lead, to: s.to, epoch: s.epoch, withdraws: true}})
+	w.net.send(&message{kind: order, to: s.to, start: &start{lead: s.lead, to: s.to, epoch: s.epoch, withdraws: true}})
 }
 
 // settleStart is coordinator's settleStarts, on a host's heartbeat.
@@ -170,7 +171,7 @@ func (h *host) status() workload.Status {
 	}
 	st := workload.Status{Name: name, Epoch: h.place.epoch, State: h.place.shown()}
 	if h.w.services {
-		h.describe(&st)
+		h.follower.describe(&st)
 	}
 	return st
 }

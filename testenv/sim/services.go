@@ -34,7 +34,7 @@ func (w *world) serviceProfile() {
 func (w *world) serviceTurn() {
 	h := w.hostOf(w.state.Workloads[name].Owner)
 	if w.state.Workloads[name].Life == record.Starting && w.draw(2) == 1 { // the new owner is given up before it has answered
-		w.hostDies(h)
+		w.inject.hostDies(h)
 		for n := 0; w.lead.starts && n < 10; n++ {
 			w.progress()
 		}
@@ -65,7 +65,7 @@ func (w *world) serviceTurn() {
 	case 10:
 		w.operatorRestores()
 	default:
-		w.hostDies(h)
+		w.inject.hostDies(h)
 		h.workerStarts()
 	}
 }
@@ -111,7 +111,7 @@ func (w *world) actOnEnd(h *host) {
 	if !h.serves() || h.place.state != running || h.place.tree.alive {
 		return
 	}
-	h.recordExit()
+	h.follower.recordExit()
 	if w.heartbeat(h); w.draw(2) == 1 {
 		h.cut, h.apart = true, true
 		w.say(h.name, "is cut off")
@@ -135,17 +135,14 @@ func (w *world) shutDown(h *host) {
 	}
 }
 
-// errand sends a call whose content is do. lost is called instead if the call is dropped, and may be nil.
-func (w *world) errand(do, lost func()) { w.send(&message{kind: errand, do: do, lost: lost}) }
-
 // hearService lets the leader act on a service's status: at once, and perhaps again when that is out of date.
 func (w *world) hearService(h *host) {
 	st, l := h.status(), w.lead
 	w.confirmStart(h, st)
-	if !w.chance(w.faults) && (st.End == nil || !w.chance(200)) {
+	if !w.chance(w.inject.perOp) && (st.End == nil || !w.chance(200)) {
 		return
 	}
-	w.errand(func() {
+	w.net.errand(func() {
 		if wl := w.state.Workloads[name]; l == w.lead && wl.Owner == h.name {
 			if change := life.News(wl, st, l.clock()); change != nil && w.apply(l, change) == nil {
 				w.cover.turn(lateNews)
@@ -174,7 +171,7 @@ func (w *world) startOnOwner() bool {
 	h := w.hostOf(wl.Owner)
 	w.say(l.name(), "has %s start the workload at epoch %d", h.name, wl.Epoch+1)
 	l.starts = true
-	w.send(&message{kind: order, to: h, start: &start{lead: l, to: h, epoch: wl.Epoch + 1, again: true}})
+	w.net.send(&message{kind: order, to: h, start: &start{lead: l, to: h, epoch: wl.Epoch + 1, again: true}})
 	return true
 }
 
@@ -193,11 +190,11 @@ func (w *world) operatorStops(again bool) {
 	case again:
 		w.cover.turn(restartedByHand)
 		w.say("operator", "restarts the workload on %s", h.name)
-		h.restart()
+		h.follower.restart()
 	default:
 		w.cover.turn(stoppedByHand)
 		w.say("operator", "stops the workload on %s", h.name)
-		h.stop()
+		h.follower.stop()
 	}
 }
 
@@ -215,8 +212,8 @@ func (w *world) silent(host string) bool {
 	return member && w.lead.silentFor(w.hostOf(host)) > 0
 }
 
-// takeFrom calls give, which gives the workload to the host to, once its owner has ceded it. A silent owner is not
-// asked: the caller has a proof or a word.
+// takeFrom calls give, which gives the workload to the host to, once its owner has relinquished it. A silent owner is
+// not asked: the caller has a proof or a word.
 func (w *world) takeFrom(wl record.Workload, to *host, give func()) {
 	owner, l := w.hostOf(wl.Owner), w.lead
 	_, member := w.state.Hosts[wl.Owner]
@@ -226,50 +223,50 @@ func (w *world) takeFrom(wl record.Workload, to *host, give func()) {
 	}
 	l.starts = true
 	answered := false
-	end := func(ceded bool) {
+	end := func(relinquished bool) {
 		if answered {
 			return
 		}
-		if answered, l.starts = true, false; !ceded || l != w.lead {
+		if answered, l.starts = true, false; !relinquished || l != w.lead {
 			w.say(l.name(), "does not take the workload from %s", owner.name)
 			return
 		}
 		give()
 	}
-	w.errand(func() {
-		ceded := owner.heeds() && owner.cede()
-		w.errand(func() { end(ceded) }, func() { end(false) })
+	w.net.errand(func() {
+		relinquished := owner.heeds() && owner.follower.relinquish()
+		w.net.errand(func() { end(relinquished) }, func() { end(false) })
 	}, func() { end(false) })
 }
 
-// checkStarts holds a service to the rules of every instant. The owner may fall silent at any time, so an end that would
-// then be a proof must be one that it cannot undo.
-func (w *world) checkStarts(wrongly []string) {
-	wl, able := w.state.Workloads[name], w.able()
+// checkStarts holds a service to the rules of every instant. The owner may fall silent at any time, so an end that
+// would then be a proof must be one that it cannot undo.
+func (ck *checker) checkStarts(wrongly []string) {
+	wl, able := ck.w.state.Workloads[name], ck.able()
 	if err := safety.OnlyOwnerStarts(able, wl.Owner, wrongly); err != nil {
-		w.breaks("%v", err)
+		ck.breaks("%v", err)
 	}
 	if !wl.Ended() || len(able) == 0 {
 		return
 	}
 	if proof, err := protect.ProofOf(wl, true, ""); err == nil && proof == protect.Ended {
 		if err := safety.EndStands(able, wl.Owner); err != nil {
-			w.breaks("%v", err)
+			ck.breaks("%v", err)
 		}
 	}
 }
 
 // able lists the hosts that can start the service without an order, now or at their next boot.
-func (w *world) able() (hosts []string) {
-	for _, h := range w.hosts {
-		if h.unit.notice(); h.unit.free() || h.unit.scheduled && !h.shutsDown || !w.isUnit && h.up && h.restartState().Armed() && !h.place.restart.InProbation {
+func (ck *checker) able() (hosts []string) {
+	for _, h := range ck.w.hosts {
+		if h.unit.notice(); h.unit.free() || h.unit.scheduled && !h.shutsDown || !ck.w.isUnit && h.up && h.follower.restartState().Armed() && !h.place.restart.InProbation {
 			hosts = append(hosts, h.name)
 		}
 	}
 	return hosts
 }
 
-// tendService is what people do once all is mended. They start what they have stopped, and nothing else. It reports
+// tendService is what people do once all is fixed. They start what they have stopped, and nothing else. It reports
 // whether the service has no host, so that it takes a recovery.
 func (w *world) tendService() (homeless bool) {
 	if p := &w.hostOf(w.state.Workloads[name].Owner).place; p.rests && p.state == exited {
@@ -287,7 +284,8 @@ func (w *world) home() *host {
 }
 
 // serves holds a service to the rule for the end of a schedule.
-func (w *world) serves() error {
+func (ck *checker) serves() error {
+	w := ck.w
 	wl, h := w.state.Workloads[name], w.home()
 	if !w.services || h == nil {
 		return nil
@@ -307,11 +305,11 @@ func (w *world) removeService() {
 	if h == nil {
 		return
 	}
-	h.stop()
-	h.recordExit()
-	h.service.RequestRearm()
-	if h.place = (place{state: gone, epoch: h.place.epoch}); h.service.RearmDue {
-		h.rearm()
+	h.follower.stop()
+	h.follower.recordExit()
+	h.follower.service.RequestRearm()
+	if h.place = (place{state: gone, epoch: h.place.epoch}); h.follower.service.RearmDue {
+		h.follower.rearm()
 	}
 	after := w.state.Clone()
 	remove, err := record.NewCommand(w.next(), w.lead.clock(), "sim", after.FormatNow(), record.WorkloadRemove{Name: name, Epoch: wl.Epoch})
@@ -320,18 +318,18 @@ func (w *world) removeService() {
 	}
 	left, found := after.FilesFor(wl.Spec)
 	if err != nil || !found {
-		w.breaks("the record forgets the files of a workload that is removed: %v", err)
+		w.check.breaks("the record forgets the files of a workload that is removed: %v", err)
 		return
 	}
 	if err := safety.StartsOnNewest(left.Host, w.hostOf(left.Host).disk.version, w.newest); err != nil {
-		w.breaks("a run after rm: %v", err)
+		w.check.breaks("a run after rm: %v", err)
 	}
 	for _, other := range w.hosts {
 		other.unit.token = false
 		other.bootUnit()
 	}
 	if w.isUnit && h.unit.tree == nil {
-		w.breaks("%s cannot start its unit after rm", h.name)
+		w.check.breaks("%s cannot start its unit after rm", h.name)
 	}
 	if slices.ContainsFunc(w.hosts, func(o *host) bool { return o.unit.enabled && o.unit.disarmed }) {
 		w.cover.turn(removedWithFormer)

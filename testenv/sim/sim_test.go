@@ -22,7 +22,7 @@ func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a schedule leaves nothing but garbage: this saves a third
 	cover, failure := Run(*firstSeed, *schedules)
 	if failure != nil {
-		t.Fatal(failure) // keep it in testdata, once it is mended
+		t.Fatal(failure) // keep it in testdata, once it is fixed
 	}
 	if *schedules >= fewest {
 		for _, m := range cover.NeverTried() {

@@ -31,8 +31,8 @@ const (
 	stoppedByHand
 	restartedByHand
 	reclaimedAfterBoot
-	ceded
-	cedeRefused
+	relinquished
+	relinquishRefused
 	armedAndSilent
 	formerDisarmed
 	filesUnsure
@@ -63,8 +63,8 @@ var turnNames = [turns]string{
 	stoppedByHand:          "somebody stops it",
 	restartedByHand:        "somebody restarts it",
 	reclaimedAfterBoot:     "a source that has rebooted gets the workload back",
-	ceded:                  "an armed owner cedes",
-	cedeRefused:            "an owner refuses to cede",
+	relinquished:           "an armed owner relinquishes",
+	relinquishRefused:      "an owner refuses to relinquish",
 	armedAndSilent:         "an armed owner is silent, and keeps the workload",
 	formerDisarmed:         "a host that is back disarms itself",
 	filesUnsure:            "a new owner is declared off before it has answered",

@@ -77,7 +77,7 @@ func (h *host) session(id migration.ID) *session {
 func (h *host) called(m *message) {
 	w := h.w
 	if !h.heeds() {
-		w.answer(m, nil, errs.New(errs.Unavailable, "host %s does not answer", h.name))
+		w.net.answer(m, nil, errs.New(errs.Unavailable, "host %s does not answer", h.name))
 		return
 	}
 	if m.action.Do == drive.Open {
@@ -87,13 +87,13 @@ func (h *host) called(m *message) {
 	s := h.session(m.id)
 	switch {
 	case s == nil:
-		w.answer(m, nil, errs.New(errs.NotFound, "%s has no session of %s", h.name, m.id))
+		w.net.answer(m, nil, errs.New(errs.NotFound, "%s has no session of %s", h.name, m.id))
 		return
 	case s.waits != nil:
-		w.answer(m, nil, errs.New(errs.Unavailable, "%s cannot be taken up yet: its keeper does not answer", m.id))
+		w.net.answer(m, nil, errs.New(errs.Unavailable, "%s cannot be taken up yet: its keeper does not answer", m.id))
 		return
 	case !s.opened:
-		w.answer(m, nil, errs.New(errs.Timeout, "it is just being opened"))
+		w.net.answer(m, nil, errs.New(errs.Timeout, "it is just being opened"))
 		return
 	}
 	s.heard = int(w.now / tick)
@@ -101,16 +101,16 @@ func (h *host) called(m *message) {
 	case drive.CutOver:
 		err := s.CutOver(m.action.Epoch)
 		s.mayFreeze = s.mayFreeze || err == nil
-		w.answer(m, nil, err)
+		w.net.answer(m, nil, err)
 	case drive.Decide:
 		h.decide(s, m, m.action.Verdict, m.action.Epoch)
 	case drive.Confirm:
 		h.confirm(s, m, m.action.Epoch)
 	default:
 		if t := h.place.tree; s.Role == migration.Target && s.now().Alive && t != nil && !t.alive {
-			w.unseen = s.Migration
+			w.check.crashHidden = s.Migration
 		}
-		w.answer(m, s.now(), nil)
+		w.net.answer(m, s.now(), nil)
 	}
 }
 
@@ -134,10 +134,10 @@ func (h *host) open(m *message) {
 	}
 	if s := h.session(m.id); s != nil {
 		if !s.opened {
-			w.answer(m, nil, errs.New(errs.Timeout, "it is just being opened"))
+			w.net.answer(m, nil, errs.New(errs.Timeout, "it is just being opened"))
 			return
 		}
-		w.answer(m, s.now(), nil)
+		w.net.answer(m, s.now(), nil)
 		return
 	}
 	var busy migration.ID
@@ -146,13 +146,13 @@ func (h *host) open(m *message) {
 			busy = s.Migration
 		}
 	}
-	if err := rules.MayOpen(req, strconv.Itoa(h.boot), h.seen, busy); err != nil {
-		w.answer(m, nil, err)
+	if err := rules.MayOpen(req, strconv.Itoa(h.boot), h.newestEpoch, busy); err != nil {
+		w.net.answer(m, nil, err)
 		return
 	}
 	s := &session{Session: rules.New(req), h: h, req: req, heard: int(w.now / tick)}
 	h.sessions = append(h.sessions, s)
-	h.seen = max(h.seen, req.Epoch)
+	h.newestEpoch = max(h.newestEpoch, req.Epoch)
 	s.act = &task{s: s, what: opening, prog: rules.Opening(req.Role), answer: m}
 }
 
@@ -160,12 +160,12 @@ func (h *host) open(m *message) {
 func (h *host) decide(s *session, m *message, v migration.Verdict, epoch migration.Epoch) {
 	w := h.w
 	if s.act != nil {
-		w.answer(m, nil, errs.New(errs.Timeout, "it is acting"))
+		w.net.answer(m, nil, errs.New(errs.Timeout, "it is acting"))
 		return
 	}
 	p, err := s.Decide(v, epoch)
 	if err != nil || len(p) == 0 {
-		w.answer(m, s.now(), err)
+		w.net.answer(m, s.now(), err)
 		return
 	}
 	s.ruling = rules.Ruling{Verdict: v, Epoch: epoch}
@@ -175,12 +175,12 @@ func (h *host) decide(s *session, m *message, v migration.Verdict, epoch migrati
 func (h *host) confirm(s *session, m *message, epoch migration.Epoch) {
 	w := h.w
 	if s.act != nil {
-		w.answer(m, nil, errs.New(errs.Timeout, "it is acting"))
+		w.net.answer(m, nil, errs.New(errs.Timeout, "it is acting"))
 		return
 	}
 	p, err := s.Confirm(epoch)
 	if err != nil || len(p) == 0 {
-		w.answer(m, s.now(), err)
+		w.net.answer(m, s.now(), err)
 		return
 	}
 	s.act = &task{s: s, what: confirming, prog: p, answer: m}
@@ -210,12 +210,12 @@ func (t *task) step() {
 	s, h := t.s, t.s.h
 	op := t.prog[t.pc]
 	life := h.lives
-	if h.w.atOp(t, op) || h.lives != life {
+	if h.w.inject.atOp(t, op) || h.lives != life {
 		return // its worker is no more
 	}
 	s.Begin(op)
-	before := h.w.copies()
-	err := h.w.failing(op)
+	before := h.w.check.copies()
+	err := h.w.inject.failing(op)
 	if err == nil {
 		err = h.do(t, op)
 	}
@@ -226,9 +226,9 @@ func (t *task) step() {
 		s.Done(op, s.ruling.Verdict)
 	}
 	h.w.say(h.name+" "+string(s.Role), "%s%s", op, said(err))
-	h.w.checkOp(s, op, err, before)
+	h.w.check.afterOp(s, op, err, before)
 	if op.Tells() && err == nil {
-		h.w.tell(s)
+		h.w.net.tell(s)
 	}
 	t.advance(op, err)
 }
@@ -277,7 +277,7 @@ func (t *task) next() bool {
 		s.act = nil
 		if t.err != nil {
 			h.forget(s)
-			h.w.answer(t.answer, nil, t.err)
+			h.w.net.answer(t.answer, nil, t.err)
 			return false
 		}
 		s.opened = true
@@ -285,14 +285,14 @@ func (t *task) next() bool {
 		if s.Role == migration.Source {
 			s.work.prog = rules.Copying
 		}
-		h.w.answer(t.answer, s.now(), nil)
+		h.w.net.answer(t.answer, s.now(), nil)
 	case deciding, confirming:
 		s.act = nil
 		if t.err == nil {
-			h.seen = max(h.seen, s.ruling.Epoch)
-			h.w.answer(t.answer, s.now(), nil)
+			h.newestEpoch = max(h.newestEpoch, s.ruling.Epoch)
+			h.w.net.answer(t.answer, s.now(), nil)
 		} else {
-			h.w.answer(t.answer, nil, t.err)
+			h.w.net.answer(t.answer, nil, t.err)
 		}
 	case takingUp:
 		s.act = nil

@@ -20,9 +20,9 @@ const name = "w"
 
 // bounds of a schedule
 const (
-	mostChaos   = 400  // steps while things go wrong
-	mostMending = 4000 // steps until all must have ended
-	tick        = 500 * time.Millisecond
+	mostChaos = 400  // steps while things go wrong
+	mostCalm  = 4000 // steps until all must have ended
+	tick      = 500 * time.Millisecond
 )
 
 var begin = time.Unix(1_000_000_000, 0).UTC()
@@ -42,19 +42,14 @@ type world struct {
 	hosts  []*host
 	lead   *leader
 	old    []*leader // deposed, and not aware of it
-	net    []*message
-	faults int // per mille, of an op
-	stir   int // per mille, of a step in which somebody strikes
+	net    network
+	inject injector
+	check  checker
 	mix    int // per mille, of a step in which not the oldest of what can happen does
 
 	moves    int // migrations begun
 	mostMove int
 	options  workerapi.MoveOptions
-	held     map[migration.ID]bool // targets that have said so
-	unseen   migration.ID          // whose target was asked, and said that the tree lives, when it had crashed and the host had not seen it yet
-	excuse   string                // why there may be no copy any more
-	finished bool                  // the tree has ended by itself, its work is done
-	broken   error                 // the first rule that was broken
 	runnable []event
 
 	protected bool   // the workload is; what follows is for that
@@ -84,9 +79,11 @@ func spec() workload.Spec {
 
 // newWorld makes a world in which nothing has happened.
 func newWorld(c choices, cover *Coverage, tracing bool) *world {
-	w := &world{choices: c, cover: cover, tracing: tracing, state: basis.Clone(), held: map[migration.ID]bool{}}
+	w := &world{choices: c, cover: cover, tracing: tracing, state: basis.Clone()}
+	w.net.w, w.inject.w, w.check = w, w, checker{w: w, held: map[migration.ID]bool{}}
 	for i, n := range []string{"a", "b", "c"} {
 		h := &host{w: w, name: n, up: true, worker: true, ready: true, boot: 1, index: i}
+		h.journal.h, h.follower.h = h, h
 		w.hosts = append(w.hosts, h)
 	}
 	a := w.hosts[0]
@@ -107,37 +104,37 @@ func byTape(tape []uint16, v variety) choices {
 	return choices{variety: v, tape: tape, replay: true}
 }
 
-// run is a whole schedule: chaos, then mending. It ends at the first rule that is broken.
+// run is a whole schedule: chaos, then all faults are fixed. It ends at the first rule that is broken.
 func (w *world) run() error {
 	if w.profile(); !w.services || w.cold || w.draw(2) == 1 {
 		w.admit()
 	}
 	for range 1 + w.draw(mostChaos) {
-		if w.broken != nil {
-			return w.broken
+		if w.check.broken != nil {
+			return w.check.broken
 		}
 		w.chaos()
 	}
-	w.mend()
-	for range mostMending {
-		if w.broken != nil || w.settled() {
+	w.inject.fixAll()
+	for range mostCalm {
+		if w.check.broken != nil || w.check.settled() {
 			break
 		}
 		w.progress()
 	}
-	if w.broken == nil {
-		w.broken = w.verdict()
+	if w.check.broken == nil {
+		w.check.broken = w.check.atEnd()
 	}
-	if w.broken == nil && w.services {
+	if w.check.broken == nil && w.services {
 		w.removeService()
 	}
-	return w.broken
+	return w.check.broken
 }
 
 // profile draws what kind of schedule this is.
 func (w *world) profile() {
-	w.faults = []int{0, 0, 5, 10, 20, 50}[w.draw(6)]
-	w.stir = []int{0, 10, 25, 60, 120, 300}[w.draw(6)]
+	w.inject.perOp = []int{0, 0, 5, 10, 20, 50}[w.draw(6)]
+	w.inject.perStep = []int{0, 10, 25, 60, 120, 300}[w.draw(6)]
 	w.mix = []int{0, 50, 300, 1000}[w.draw(4)]
 	kind := w.draw(8)
 	w.mostMove = 1 + kind%3
@@ -169,8 +166,8 @@ func (w *world) chaos() {
 	if w.moves < w.mostMove && w.state.Workloads[name].Migration == "" && w.draw(4) == 3 && (!w.services || w.draw(10) == 1) {
 		w.admit()
 	}
-	if !w.chance(w.stir) {
-		w.comeBack(5)
+	if !w.chance(w.inject.perStep) {
+		w.inject.comeBack(5)
 		w.progress()
 		return
 	}
@@ -179,22 +176,23 @@ func (w *world) chaos() {
 		return
 	}
 	if w.protected && w.draw(2) == 1 {
-		w.disaster()
+		w.inject.disaster()
 		return
 	}
 	switch w.draw(5) {
 	case 0:
-		w.reorder()
+		w.net.reorder()
 	case 1, 2:
-		w.strike()
+		w.inject.strike()
 	case 3:
-		w.talk()
+		w.inject.talk()
 	default:
-		w.upset()
+		w.inject.upset()
 	}
 }
 
-// progress lets one thing happen: of those that can, any while there is chaos, else the oldest. When nothing can, time passes.
+// progress lets one thing happen: of those that can, any while there is chaos, else the oldest. When nothing can, time
+// passes.
 func (w *world) progress() {
 	events := w.events()
 	if len(events) == 0 {
@@ -208,7 +206,7 @@ func (w *world) progress() {
 	w.do(events[i])
 }
 
-// pass lets time pass, and those who look at clocks look.
+// pass lets time pass, and those act who wait for a time.
 func (w *world) pass(d time.Duration) {
 	w.now += d
 	for _, h := range w.hosts {
@@ -257,7 +255,7 @@ func (w *world) admit() {
 	w.moves++
 	w.jumped = false
 	if w.place(owner).whole() {
-		w.excuse = "" // it lives
+		w.check.excuse = "" // it lives
 	}
 	for _, h := range w.hosts {
 		h.struck, h.fell = false, false

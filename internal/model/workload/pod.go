@@ -53,8 +53,8 @@ func (p Probes) Has(args []string) bool {
 
 // Replacement tells a node what to do with the containers of a pod that replaces another.
 type Replacement struct {
-	// Seats are those that get a tree, by name. The others are init containers, which end at once.
-	Seats map[string]Probes `json:"seats"`
+	// Placeholders are the containers that get a tree, by name. The others are init containers, which end at once.
+	Placeholders map[string]Probes `json:"seats"`
 }
 
 var podContainer = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9a-f-]{32,36}\.[a-z0-9][a-z0-9-]{0,62}$`) })

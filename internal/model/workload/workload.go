@@ -190,7 +190,7 @@ type Status struct {
 	// Stale names programs and libraries that the tree maps, and that its host has replaced or has in another version. An
 	// older worker reports none.
 	Stale []string `json:"stale,omitempty" since:"7"`
-	// Notes are the host's remarks on a workload that it has just started.
+	// Notes are the host's findings about a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }
 

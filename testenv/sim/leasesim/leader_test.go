@@ -65,7 +65,7 @@ func (l *leader) tick() {
 		return
 	}
 	to := w.hosts[w.IntN(len(w.hosts))]
-	if to.name == l.sees.Owner || !to.talks() || expiry == nil && !w.cedes(l.sees) {
+	if to.name == l.sees.Owner || !to.talks() || expiry == nil && !w.relinquishes(l.sees) {
 		return
 	}
 	l.busy = true

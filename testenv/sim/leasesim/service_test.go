@@ -22,7 +22,7 @@ var (
 func TestAServiceUnderALeaseRunsOnOneHost(t *testing.T) {
 	runAll(t, max(*schedules/4, 300), []workload.Spec{unit, command}, serviceFaults, "restarted under its lease", "restarted while the worker hangs",
 		"restarted after the lease's end", "command waits for the release", "command restarted", "started after a boot", "start refused",
-		"ceded", "cession refused", "armed and silent", "recovered by hand", "disarmed when it is back", "recovered", "frozen")
+		"relinquished", "relinquishing refused", "armed and silent", "recovered by hand", "disarmed when it is back", "recovered", "frozen")
 }
 
 // service is what a host has of a workload beyond the status of its last tree. A unit is pinned, as it is protected.
@@ -132,9 +132,9 @@ func (h *host) withdraw(epoch migration.Epoch) {
 	}
 }
 
-// cedes reports whether the owner lets another host have a workload that has ended. One that does not answer does so
+// relinquishes reports whether the owner lets another host have a workload that has ended. One that does not answer does so
 // only if the record knows that it cannot restart it.
-func (w *world) cedes(sees record.Workload) bool {
+func (w *world) relinquishes(sees record.Workload) bool {
 	h := w.host(sees.Owner)
 	switch {
 	case !w.isService():
@@ -144,10 +144,10 @@ func (w *world) cedes(sees record.Workload) bool {
 			return false
 		}
 	case h.tree.State == workload.Running || h.next || h.restartAt != 0:
-		w.note(h.name, "cession refused")
+		w.note(h.name, "relinquishing refused")
 		return false
 	default:
-		w.note(h.name, "ceded")
+		w.note(h.name, "relinquished")
 		h.retire()
 	}
 	return true
@@ -206,7 +206,7 @@ var serviceFaults = []fault{
 	{"quick reboot", func(w *world, h *host, _ time.Duration) { h.reset(w.now + w.upTo(w.length)) }},
 	{"drover recover", func(w *world, _ *host, _ time.Duration) {
 		sees, to := w.workload(), w.hosts[w.IntN(len(w.hosts))]
-		if !sees.Ended() || to.name == sees.Owner || !to.talks() || !w.cedes(sees) {
+		if !sees.Ended() || to.name == sees.Owner || !to.talks() || !w.relinquishes(sees) {
 			return
 		}
 		w.later(2, func() {

@@ -107,7 +107,7 @@ func (w *world) run() string {
 		w.step()
 		w.check()
 	}
-	return w.judge()
+	return w.checkEnd()
 }
 
 func (w *world) ended() bool {
@@ -257,8 +257,8 @@ func (w *world) check() {
 	}
 }
 
-// judge looks at the end: all run on one host, unless they were killed there.
-func (w *world) judge() (end string) {
+// checkEnd checks the end: all run on one host, unless they were killed there.
+func (w *world) checkEnd() (end string) {
 	end = string(w.state.Migrations["web"].Verdict())
 	for _, m := range w.members {
 		at, role := w.state.Migrations[m.id], migration.Source

@@ -28,9 +28,9 @@ func Replacement(p *core.Pod, m Move, unfit []string) *core.Pod {
 	r.Namespace, r.GenerateName, r.Labels, r.Annotations = p.Namespace, p.GenerateName, maps.Collect(maps.All(p.Labels)), maps.Collect(maps.All(p.Annotations))
 	maps.DeleteFunc(r.Annotations, func(name, _ string) bool { return isAboutOnePod(name) })
 	delete(r.Labels, hashLabel)
-	all := workload.Replacement{Seats: map[string]workload.Probes{}}
+	all := workload.Replacement{Placeholders: map[string]workload.Probes{}}
 	for _, c := range Running(p) {
-		all.Seats[c.Name] = probesOf(c)
+		all.Placeholders[c.Name] = probesOf(c)
 	}
 	r.Labels[RoleLabel], r.Annotations[workload.PodAnnotation] = string(Arriving), Text(all)
 	r.Annotations[ArrivalNote] = Text(Arrival{Request: m.Request, Replaces: p.UID})

@@ -133,7 +133,7 @@ func answerPod(c call) (done bool, err error) {
 // copy of the program.
 func (d Dir) create(b Bundle, id string) error {
 	var all workload.Replacement
-	if d == "" || json.Unmarshal([]byte(b.Annotations[workload.PodAnnotation]), &all) != nil || len(all.Seats) == 0 {
+	if d == "" || json.Unmarshal([]byte(b.Annotations[workload.PodAnnotation]), &all) != nil || len(all.Placeholders) == 0 {
 		return errors.New("this pod has drover's runtime class, but no tree has come for it on this node: delete it")
 	}
 	if err := os.MkdirAll(filepath.Dir(string(d)), 0o700); err != nil {
@@ -144,7 +144,7 @@ func (d Dir) create(b Bundle, id string) error {
 	} else if err != nil {
 		return err
 	}
-	asked, getsTree := all.Seats[filepath.Base(string(d))]
+	asked, getsTree := all.Placeholders[filepath.Base(string(d))]
 	return errors.Join(writeJSON(d.file(roleFile), role{id, os.Getppid(), !getsTree, asked}), os.WriteFile(d.file(ticketFile), nil, 0o600))
 }
 
