@@ -42,7 +42,7 @@ func adopted(name string, f workload.Find) workload.Spec {
 func TestAnAdoptedTreeIsWatchedCheckpointedAndMoved(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	pid := alpha.startPlain("count")
 	spec := adopted("count", workload.Find{Pid: pid})
 	spec.Address = "10.77.0.50/24"
@@ -103,7 +103,7 @@ func TestWhatCannotMoveIsNotAdopted(t *testing.T) {
 	keeper := alpha.number("pgrep -f '[d]rover keeper run /run/drover/keepers/run'")
 	child := alpha.number("pgrep -P " + itoa(pid))
 	sleep := alpha.number("pgrep -x sleep")
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	for _, c := range []struct {
 		why  string
 		find workload.Find

@@ -68,7 +68,7 @@ func nothingLeft(t *testing.T, bed *host.Bed, earlier host.Snapshot) {
 	}
 }
 
-func lookOf(t *testing.T, bed *host.Bed) host.Snapshot {
+func snapshotOf(t *testing.T, bed *host.Bed) host.Snapshot {
 	t.Helper()
 	s, err := bed.Snapshot(t.Context())
 	if err != nil {

@@ -17,12 +17,12 @@ import (
 	"drover/worker/internal/workloads/traffic"
 )
 
+// Tracking makes a tracker of a tree's memory for PointsOf.
+type Tracking = capture.Tracking
+
 // The methods in this file pass each call on to the part that owns it.
 
 var _ tree.Host = (*Host)(nil)
-
-// Tracking makes a tracker of a tree's memory for PointsOf.
-type Tracking = capture.Tracking
 
 // Has calls [registry.Registry.Has].
 func (h *Host) Has(name string) bool { return h.registry.Has(name) }

@@ -11,7 +11,7 @@ import (
 func TestEveryFinalStateOfACheckpointAndARestore(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	alpha.waitCount("counter")
 	out := "/var/lib/drover/workloads/counter/output/stdout"
@@ -82,7 +82,7 @@ func TestABadCheckpointIsRefusedAndChangesNothing(t *testing.T) {
 	}
 	alpha.do(step{Do: "checkpoint", Name: "w", Dir: "/root/empty"})
 	alpha.do(step{Do: "rm", Name: "w", Force: true})
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	for why, c := range map[string]struct{ damage, says string }{
 		"a page changed":       {"printf x | dd of=$d/pages-1.img bs=1 seek=100 conv=notrunc 2>/dev/null", "pages-1.img has been changed"},
 		"an image cut short":   {"truncate -s -1 $d/core-1.img", "core-1.img has been changed"},

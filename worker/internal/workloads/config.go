@@ -43,7 +43,7 @@ type Config struct {
 	Fit func() error
 	// Listening returns the listeners in the network of a process, or in the host's for 0. Cold moves need it.
 	Listening func(pid int) []workerapi.Listener
-	// Features returns those of this host's CRIU. It may be nil.
+	// Features returns what this host's CRIU can do. It may be nil.
 	Features func(context.Context) engine.Features
 	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.
 	Prober *network.Prober
@@ -57,10 +57,10 @@ type Config struct {
 	OnExit func(workload.Status)
 	Log    *slog.Logger
 
-	parent *resources.Host // for a drill, those of the worker's own Host
+	parent *resources.Host // set for a drill's Host: the resources of the worker's own Host
 }
 
-// features returns those of this host's CRIU, or none if they are unknown.
+// features returns what this host's CRIU can do, or nothing if that is unknown.
 func (c Config) features(ctx context.Context) engine.Features {
 	if c.Features == nil {
 		return engine.Features{}

@@ -1,7 +1,8 @@
-// Package workloads manages the workloads of one host. A workload has one process tree at a time, a stored record, and an
-// epoch: a number that the coordinators raise whenever they give the workload to a host.
+// Package workloads manages the workloads of one host. A workload has one process tree at a time, a stored record, and
+// an epoch: a number that the coordinators raise whenever they give the workload to a host.
 //
-// Host connects the packages below this one, and passes the worker's calls on to them. Each imports only those above it:
+// Host connects the packages below this one, and passes the worker's calls on to them. Each imports only those listed
+// before it:
 //
 //	registry   each workload's lock, record and status
 //	signals    signals for a tree's processes
@@ -17,8 +18,8 @@
 //	capture    taking checkpoints and restore points
 //	startup    what happened while no worker ran
 //
-// What depends on a workload's kind is left to its driver (worker/internal/driver). Nothing here contacts another host or
-// decides who owns a workload; requests with an outdated epoch are only rejected.
+// What depends on a workload's kind is left to its driver (worker/internal/driver). Nothing here contacts another host
+// or decides who owns a workload; requests with an outdated epoch are only rejected.
 //
 // Start with newHost in host.go. The tests on real hosts for all of these packages are in this folder.
 package workloads

@@ -18,7 +18,8 @@ import (
 	"drover/worker/internal/snapshot"
 )
 
-// A drill runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
+// A drill is a trial recovery: it shows that a restore point works, while the real workload runs on.
+// It runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
 // for a real workload. If the worker dies, the next one removes the drill's remains.
 
 func (h *Host) drillState(id string) string { return filepath.Join(h.cfg.StateDir, "drills", id) }

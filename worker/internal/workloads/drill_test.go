@@ -30,7 +30,7 @@ while True:
 func TestADrillTouchesNothing(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.sh("mkdir /srv/www; echo hello > /srv/www/greeting")
 	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{
 		Name: "www", Kind: workload.Run, Command: []string{"python3", "-c", www},
@@ -40,7 +40,7 @@ func TestADrillTouchesNothing(t *testing.T) {
 	key := atrest.NewSecret()
 	point := alpha.do(step{Do: "points", Name: "www", Epoch: 1, Dir: "/root/points", Count: 1, Grace: time.Second, Key: key}).Point
 	alpha.sh("echo changed > /srv/www/greeting")
-	living := lookOf(t, bed)
+	living := snapshotOf(t, bed)
 	report := alpha.do(step{Do: "drill", Name: "www", Drill: workerapi.DrillRequest{Dir: point.Dir, Key: key, Probes: []workerapi.Probe{
 		{TCP: "8080"}, {HTTP: "8080/greeting"}, {Command: []string{"sh", "-c", "cat /www/greeting; echo drilled > /www/greeting && echo drilled > /srv/www/greeting"}},
 	}}}).Drill
@@ -72,7 +72,7 @@ func TestADrillTouchesNothing(t *testing.T) {
 func TestAWorkloadIsProbedWhereItRuns(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.sh("mkdir /srv/www; echo hello > /srv/www/greeting")
 	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{
 		Name: "www", Kind: workload.Run, Command: []string{"python3", "-c", www},

@@ -13,17 +13,18 @@ import (
 	"drover/worker/internal/tree/probe"
 )
 
-// Exec starts a command or a copy beside a running tree. It waits for a dump that is under way.
+// Exec starts a command (`drover exec`) or a file copy (`drover cp`) in the namespaces of a running tree. It waits for
+// a dump that is under way.
 func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
 	e, err := h.registry.Listed(name)
 	if err != nil {
 		return nil, err
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := r.MayChange("enter"); err != nil {
 		return nil, err
@@ -63,6 +64,7 @@ func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeReques
 	return report, nil
 }
 
+// prober returns the target for probes of the workload with the status st.
 func (h *Host) prober(st workload.Status) probe.Tree {
 	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.registry.Entry(st.Name).Status() }}
 }

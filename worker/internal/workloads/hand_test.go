@@ -131,7 +131,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		err = h.Remove(ctx, s.Name, s.Force)
 	case "continue":
 		o.Status, err = h.Continue(ctx, s.Name, s.Epoch)
-	case "outlived":
+	case "superseded":
 		err = h.Superseded(ctx, s.Name, s.Epoch)
 		o.Status = h.registry.Entry(s.Name).Status()
 	case "withdraw":
@@ -160,8 +160,8 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		err = h.leaveCheckpoint(ctx, s)
 	case "commit-checkpoint":
 		err = h.commitCheckpoint(ctx, s)
-	case "mend":
-		o.Status, err = h.mend(ctx, s)
+	case "fix":
+		o.Status, err = h.fix(ctx, s)
 	case "restore":
 		o.Status, err = h.Restore(ctx, s.Name, s.Dir, s.Final, s.Epoch, s.Key)
 		if err == nil && s.Fails == "filler" {
@@ -297,8 +297,8 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	return err
 }
 
-// mend takes away what is mounted at s.Dir, which is in the way of letting a tree go on, and waits until it does. The status is that of before.
-func (h *Host) mend(ctx context.Context, s step) (workload.Status, error) {
+// fix takes away what is mounted at s.Dir, which is in the way of letting a tree go on, and waits until it does. The status is that of before.
+func (h *Host) fix(ctx context.Context, s step) (workload.Status, error) {
 	before, err := h.Get(ctx, s.Name)
 	if err != nil {
 		return before, err

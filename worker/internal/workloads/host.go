@@ -166,10 +166,11 @@ func (h *Host) Close() {
 	h.outputs.DropAll()
 }
 
-// SetAside lists, sorted by path, the directories that hold the content which volumes replaced.
+// SetAside lists, sorted by path, the directories that hold files which were moved out of the way of an incoming
+// volume.
 func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.Asides.List() }
 
-// TimedFence returns the fence for a tree's lease, not yet raised.
+// TimedFence returns the firewall rule that cuts a tree off when its failover lease runs out. The caller installs it.
 func (h *Host) TimedFence(st workload.Status) (f network.TimedFence, err error) {
 	return h.here.Address(st.Spec).Timed(st.Cgroup)
 }

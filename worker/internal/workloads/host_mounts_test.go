@@ -11,8 +11,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// looker says what it finds at each path, again and again, and keeps a file of the host's disk open and its own in /tmp.
-const looker = `
+// reporter says what it finds at each path, again and again, and keeps a file of the host's disk open and its own in /tmp.
+const reporter = `
 cd /srv/disk
 echo kept > /tmp/own; exec 3< /srv/disk/open 4< /tmp/own
 while :; do
@@ -28,15 +28,15 @@ func TestATreeSeesTheFileSystemsOfItsHost(t *testing.T) {
 		s.sh("mkdir -p /srv/disk /srv/other; mount -t tmpfs disk /srv/disk; echo same > /srv/disk/open; touch -d @1 /srv/disk/open; for d in /run /tmp /srv/disk; do echo " + s.Name + " > $d/mark; done")
 	}
 	beta.sh("mount -t tmpfs other /srv/other; echo beta > /srv/other/mark")
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := workload.Spec{
-		Name: "looker", Kind: workload.Run, Command: []string{"sh", "-ec", looker}, Run: workload.Hosts, Init: true,
-		Volumes: []workload.Volume{{Host: "/srv/looker", Inside: "/data"}, {Host: "/srv/below", Inside: "/run/below/it"}},
+		Name: "reporter", Kind: workload.Run, Command: []string{"sh", "-ec", reporter}, Run: workload.Hosts, Init: true,
+		Volumes: []workload.Volume{{Host: "/srv/reporter", Inside: "/data"}, {Host: "/srv/below", Inside: "/run/below/it"}},
 	}
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 	sees := func(s site, want string) {
 		t.Helper()
-		s.until("[ \"$(cat /srv/looker/seen | tr '\\n' ' ')\" = '" + want + "' ]")
+		s.until("[ \"$(cat /srv/reporter/seen | tr '\\n' ' ')\" = '" + want + "' ]")
 	}
 	const here = "/run/mark: alpha /srv/disk/mark: alpha /tmp/own: kept "
 	sees(alpha, here)
@@ -49,7 +49,7 @@ func TestATreeSeesTheFileSystemsOfItsHost(t *testing.T) {
 		move(t, spec, leg.from, leg.to, step{Epoch: migration.Epoch(1 + i), Migration: migration.ID("m" + itoa(i)), Final: migration.Dead})
 		sees(leg.to, leg.want)
 	}
-	alpha.do(step{Do: "rm", Name: "looker", Force: true})
+	alpha.do(step{Do: "rm", Name: "reporter", Force: true})
 	nothingLeft(t, bed, before)
 }
 
@@ -65,7 +65,7 @@ while True: time.sleep(0.05)
 func TestTreesAreTakenBackWithTheFileSystemsOfTheirHost(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.sh("mkdir -p /srv/disk; mount -t tmpfs disk /srv/disk")
 	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{
 		Name: "binder", Kind: workload.Run, Command: []string{"python3", "-c", binder}, Tmp: workload.Own, Run: workload.Hosts,

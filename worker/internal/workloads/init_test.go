@@ -17,7 +17,7 @@ func underInit(name, script string) workload.Spec {
 func TestACommandUnderAnInitEndsAsIfItWereAlone(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	for _, c := range []struct {
 		script       string
 		stop         bool // by SIGTERM, else it ends by itself
@@ -57,7 +57,7 @@ func TestACommandUnderAnInitEndsAsIfItWereAlone(t *testing.T) {
 func TestAnInitReapsOrphansBeforeAndAfterAMove(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	// A process that forgets its grandchildren.
 	spec := underInit("orphans", "while :; do (sleep 0.01 & echo $!); sleep 0.01; done")
 	spec.User = "33:33"

@@ -32,7 +32,7 @@ func TestAConnectionOutlivesTheDeathOfWhoHeldIt(t *testing.T) {
 	alpha, gamma := sites[0], sites[1]
 	for what, address := range map[string]string{"a network of its own": "10.77.0.50", "its host's network": "10.77.0.1"} {
 		t.Run(what, func(t *testing.T) {
-			before := lookOf(t, bed)
+			before := snapshotOf(t, bed)
 			spec := workload.Spec{
 				Name: "redis", Kind: workload.Run, Dir: "/data",
 				Command: []string{"redis-server", "--bind", "0.0.0.0", "--protected-mode", "no", "--save", ""},
@@ -76,7 +76,7 @@ func TestAConnectionOutlivesTheDeathOfWhoHeldIt(t *testing.T) {
 func TestACheckpointThatNobodyEndsLetsItsTreeGoOn(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	for _, c := range []struct {
 		dead string
@@ -110,7 +110,7 @@ func TestACheckpointThatNobodyEndsLetsItsTreeGoOn(t *testing.T) {
 func TestACheckpointThatCannotBeUndoneIsTriedAgain(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	alpha.waitCount("counter")
 	alpha.do(step{Do: "leave-checkpoint", Name: "counter", Dir: "/root/left"})
@@ -123,8 +123,8 @@ func TestACheckpointThatCannotBeUndoneIsTriedAgain(t *testing.T) {
 	if o := alpha.try(step{Do: "checkpoint", Name: "counter", Dir: "/root/next"}); !strings.Contains(o.Error, "last checkpoint has failed") {
 		t.Errorf("another checkpoint: %+v", o)
 	}
-	if s := alpha.do(step{Do: "mend", Name: "counter", Dir: freezer}).Status; s.Trouble == "" {
-		t.Error("it has no trouble after two workers that could not mend it")
+	if s := alpha.do(step{Do: "fix", Name: "counter", Dir: freezer}).Status; s.Trouble == "" {
+		t.Error("it has no trouble after two workers that could not fix it")
 	}
 	// A keeper that was started meanwhile has the mount in a namespace of its own.
 	alpha.sh("nsenter -m -t $(" + of("counter", keeperOf) + ") umount " + freezer + " 2>/dev/null; rm -rf /run/mount")
@@ -140,7 +140,7 @@ func TestACheckpointThatCannotBeUndoneIsTriedAgain(t *testing.T) {
 func TestAHalfRestoredTreeIsSwept(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := counterSpec("counter")
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 	alpha.waitCount("counter")

@@ -12,7 +12,7 @@ func TestAFailingStartSaysWhyAndLeavesNothing(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha := sites[0]
 	alpha.sh("echo hello > /srv/file; mkdir /srv/empty; mkfifo /srv/pipe")
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	with := func(f func(*workload.Spec)) workload.Spec { s := sleeper("w"); f(&s); return s }
 	for _, c := range []struct {
 		why  string
@@ -97,7 +97,7 @@ func TestATreeHasAWorldOfItsOwn(t *testing.T) {
 func TestStopKillsWhatDoesNotHeedTheSignal(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.do(step{Do: "start", Spec: sleeper("deaf"), Epoch: 1}) // pid 1 of a namespace: SIGTERM without a handler is not delivered
 	if s := alpha.do(step{Do: "stop", Name: "deaf", Grace: 100 * time.Millisecond}).Status; s.State != workload.Exited || s.Signal != 9 || s.ExitCode != nil {
 		t.Errorf("stopped as %+v", s)
@@ -146,7 +146,7 @@ func TestAStartIsIdempotentByNameSpecAndEpoch(t *testing.T) {
 func TestATreeOutlivesItsKeeperAndItsEndIsStillRecorded(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := sleeper("w")
 	spec.Command = []string{"python3", "-c", "import signal,sys,time; signal.signal(signal.SIGTERM, lambda *_: sys.exit(4)); print('ready', flush=True)\nwhile True: time.sleep(9)"}
 	was := alpha.do(step{Do: "start", Spec: spec, Epoch: 1}).Status
@@ -180,7 +180,7 @@ func TestATreesEndWithoutAWorkerIsFoundLater(t *testing.T) {
 func TestWhatStandsForATreeThatEndedIsCleared(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := adopted("w", workload.Find{Pid: alpha.startPlain("w")})
 	spec.Address = "10.77.0.50/24"
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})

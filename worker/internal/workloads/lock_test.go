@@ -25,7 +25,7 @@ func (s site) locks() string { return s.sh("nft list tables | grep -c CRIU- || t
 func TestATreeThatIsStoppedHasOneLock(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "gamma")
 	alpha, gamma := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	stopped := func(do, dir string) {
 		t.Helper()
 		alpha.do(step{Do: do, Name: "redis", Dir: "/root/" + dir, Final: migration.Stopped})

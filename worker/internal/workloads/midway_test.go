@@ -63,7 +63,7 @@ func (s site) goesOn(name string) {
 func TestADumpIsSeenThroughWhoseWorkerHasDied(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.startLarge("counter")
 
 	for _, back := range []string{"before the dump is over", "after it"} {
@@ -101,7 +101,7 @@ func TestADumpIsSeenThroughWhoseWorkerHasDied(t *testing.T) {
 func TestTheImagesStayOfATreeThatMayDie(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.startLarge("counter")
 	worker := alpha.begin(step{Do: "checkpoint", Name: "counter", Dir: "/root/dead", Final: migration.Dead})
 	// CRIU stands still from its hold on, while the images are sealed, and has not read yet that it may go on when the keeper dies.

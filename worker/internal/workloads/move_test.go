@@ -56,7 +56,7 @@ func inSequence(t testing.TB, log string) {
 func TestAMovedTreeGoesOnWhereItWas(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := counterSpec("counter")
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 	alpha.waitCount("counter")
@@ -113,7 +113,7 @@ print("requests", n, "longest", round(longest, 3), flush=True)
 func TestAConnectionOutlivesTheMoveOfItsAddress(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta", "gamma")
 	alpha, beta, gamma := sites[0], sites[1], sites[2]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := workload.Spec{
 		Name: "redis", Kind: workload.Run, Address: "10.77.0.50/24", Dir: "/data",
 		Command: []string{"redis-server", "--bind", "0.0.0.0", "--protected-mode", "no", "--save", ""},
@@ -147,7 +147,7 @@ func (s site) awaitMore(file string) {
 func TestAnAbortedMoveLeavesTheSourceAsItWas(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := counterSpec("counter")
 	spec.Address = "10.77.0.50/24"
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
@@ -157,7 +157,7 @@ func TestAnAbortedMoveLeavesTheSourceAsItWas(t *testing.T) {
 		t.Errorf("a tree that is being moved could be stopped: %+v", o)
 	}
 	if o := alpha.try(step{Do: "hold", Name: "counter", Epoch: 1, Migration: "m2"}); o.Kind != "conflict" {
-		t.Errorf("a tree was lent twice: %+v", o)
+		t.Errorf("a tree was acquired twice: %+v", o)
 	}
 	copyMoved(t, alpha, beta)
 	beta.do(step{Do: "receive", Spec: spec, Epoch: 1, Migration: "m1"})
@@ -176,7 +176,7 @@ func TestAnAbortedMoveLeavesTheSourceAsItWas(t *testing.T) {
 func TestASourceLeftStoppedStaysFencedUntilItOwnsTheWorkloadAgain(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := counterSpec("counter")
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 	alpha.waitCount("counter")
@@ -207,7 +207,7 @@ func TestASourceLeftStoppedStaysFencedUntilItOwnsTheWorkloadAgain(t *testing.T) 
 func TestACopyIsRemovedAndTheWorkloadIsNot(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := counterSpec("counter")
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 	alpha.waitCount("counter")

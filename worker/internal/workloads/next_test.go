@@ -9,7 +9,7 @@ import (
 
 func TestAHostThatHasLostAWorkloadDoesNotRestartIt(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
-	alpha, before := sites[0], lookOf(t, bed)
+	alpha, before := sites[0], snapshotOf(t, bed)
 	start := func(name string) (kill func()) {
 		spec := sleeper(name)
 		spec.Restart, spec.Command[0] = workload.Always, "/root/sleep"
@@ -26,7 +26,7 @@ func TestAHostThatHasLostAWorkloadDoesNotRestartIt(t *testing.T) {
 	}
 
 	kill := start("fenced")
-	alpha.do(step{Do: "outlived", Name: "fenced", Epoch: 2})
+	alpha.do(step{Do: "superseded", Name: "fenced", Epoch: 2})
 	if kill(); ended("fenced").End.Armed {
 		t.Error("a fenced tree that has died may be started again")
 	}

@@ -30,7 +30,7 @@ for top, _, names in os.walk(sys.argv[2]):
 func TestAnEncryptedPointSaysNothingAndIsRestored(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	const word = "xyzzy-plugh"
 	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{
 		Name: "vault", Kind: workload.Run, Volumes: []workload.Volume{{Host: "/srv/vault", Inside: "/data"}}, Env: []string{"WORD=" + word},

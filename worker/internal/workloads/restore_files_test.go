@@ -30,7 +30,7 @@ func (s site) countedOnce(file string) {
 func TestARestoreTakesItsFilesBackToTheCheckpoint(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	const file = "/srv/sums/results"
 	const output = "/var/lib/drover/workloads/sums/output/stdout"
 	alpha.sh("mkdir -p /srv/sums/sub; head -c 5000000 /dev/urandom > /srv/sums/sub/data; ln /srv/sums/sub/data /srv/sums/hard; ln -s /etc/passwd /srv/sums/link")

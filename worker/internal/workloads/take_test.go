@@ -167,7 +167,7 @@ func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *poi
 func TestATreeGoesOnFromARestorePoint(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	alpha.waitCount("counter")
 	took := alpha.do(step{Do: "points", Name: "counter", Epoch: 1, Dir: "/root/points", Count: 5, Grace: 300 * time.Millisecond})

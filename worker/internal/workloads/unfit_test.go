@@ -24,11 +24,11 @@ func TestAHostThatIsNotFitRefusesBeforeItTouchesAnything(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "checkpoint")
 	id := migration.ID("0123456789abcdef")
 	_, checkpointed := h.Checkpoint(t.Context(), "w", dir, migration.Running)
-	_, lent := h.Acquire(t.Context(), "w", 2, id)
+	_, acquired := h.Acquire(t.Context(), "w", 2, id)
 	came := spec
 	came.Name = "v"
 	_, reserved := h.Reserve(t.Context(), workerapi.Inventory{Workload: "v", Spec: came}, 2, id, nil)
-	for what, err := range map[string]error{"checkpoint": checkpointed, "move away": lent, "move here": reserved} {
+	for what, err := range map[string]error{"checkpoint": checkpointed, "move away": acquired, "move here": reserved} {
 		if !errors.Is(err, old) {
 			t.Errorf("%s: %v", what, err)
 		}

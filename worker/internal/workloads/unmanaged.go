@@ -20,10 +20,11 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// managersWithin is how long Unmanaged waits for systemd and the container managers. Without them it lists more, under plainer names.
+// managersWithin is how long Unmanaged waits for systemd and the container managers. Without their answers it also
+// lists one-off jobs, and cannot name containers.
 const managersWithin = 5 * time.Second
 
-// Unmanaged implements workerapi.Discoverer.
+// Unmanaged lists the services and containers that run on this host and are not drover's workloads.
 func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error) {
 	host := unmanaged.Host{Systemd: supervisor.Booted(), Managed: map[string]bool{}}
 	ours := []string{string(cgroup.For(h.here.Mount, ""))}

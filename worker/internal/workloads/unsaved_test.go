@@ -31,8 +31,8 @@ func TestAStopCountsOnlyWhenItIsOnTheDisk(t *testing.T) {
 	r.State, r.Stopping, r.End = workload.Exited, records.ByOrder, &workload.End{Cause: workload.StoppedBy}
 	must(e.WithLock(t.Context(), func() error { e.KeepLocked(r); return nil }))
 	st, err := h.Stop(t.Context(), "db", 0, 0)
-	if ceded := h.Relinquish(t.Context(), "db"); err == nil || ceded == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
-		t.Errorf("unsaved, the stop says %v, the cession %v, and the status %+v", err, ceded, st)
+	if relinquished := h.Relinquish(t.Context(), "db"); err == nil || relinquished == nil || !st.Restartable || !st.End.Armed || st.Trouble == "" {
+		t.Errorf("unsaved, the stop says %v, relinquishing %v, and the status %+v", err, relinquished, st)
 	}
 
 	must(os.Remove(home))

@@ -116,7 +116,7 @@ func TestAVolumeBelowAnotherMountOfTheHostMoves(t *testing.T) {
 	for _, s := range sites {
 		s.sh("mountpoint -q /run && mkdir -p /run/app && " + bare) // the host has an empty directory of that name there
 	}
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := counterSpec("counter")
 	spec.Volumes[0].Inside = "/run/app/data"
 	spec.Command[4] = strings.ReplaceAll(counter, "/data", "/run/app/data")

@@ -10,7 +10,7 @@ import (
 func TestAnOrderThatWasWithdrawnIsRefusedWhenItComes(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	if s := alpha.do(step{Do: "withdraw", Name: "w", Epoch: 1}).Status; s.Epoch == 1 {
 		t.Errorf("an order that never came was carried out: %+v", s)
 	}

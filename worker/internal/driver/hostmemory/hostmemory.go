@@ -69,7 +69,7 @@ func (d lifecycle) Remove(ctx context.Context, h *resources.Host, r records.Reco
 	switch name := r.Spec.Name; {
 	case err != nil || r.Spec.Traits().Apart:
 		return err
-	case fate == resources.MoveAway || r.State == workload.Starting || r.Stopping == records.ByCheckpoint || r.Stopping == records.ByCession:
+	case fate == resources.MoveAway || r.State == workload.Starting || r.Stopping == records.ByCheckpoint || r.Stopping == records.Relinquished:
 		return errors.Join(shmfiles.Staging{Workload: name}.Clear(), sweep(h, name, r.Pid))
 	case fate == resources.DropOutput:
 		return ledger{}.save(h, name)

@@ -42,7 +42,7 @@ type Between struct {
 const (
 	ByOrder      = restart.ByOrder
 	ByCheckpoint = restart.ByCheckpoint
-	ByCession    = restart.Relinquished // another host gets the workload
+	Relinquished = restart.Relinquished // another host gets the workload
 )
 
 // GiveUp notes that the workload of a tree that has ended lives elsewhere, so that no other follows here.

@@ -13,8 +13,9 @@ import (
 // allReaders is the weight of a dump for a restore point, which excludes every inspection.
 const allReaders = math.MaxInt32
 
-// BetweenPoints waits until no restore point is being dumped of a workload, and delays the next until done is called.
-// During a dump the tree is traced and has CRIU's code in it, and the doctor would refuse to move it.
+// BetweenPoints waits until no restore point of a workload is being dumped, and delays the next dump until done is
+// called. It is for the checks before a move: during a dump the tree is traced and has CRIU's code in it, so they would
+// refuse it.
 func (ca *Capturer) BetweenPoints(ctx context.Context, name string) (done func(), err error) {
 	e, unknown := ca.Registry.Listed(name)
 	if unknown != nil {

@@ -48,8 +48,7 @@ type Capturer struct {
 	treeLocks registry.Table[treeLock]
 }
 
-// refreshLocked brings what a workload's record says of its container up to date, and returns the record. The caller holds e's
-// turn.
+// refreshLocked asks a container's manager for its present settings, stores them in the record, and returns the record.
 func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
 	r := e.Record()
 	if !r.Spec.Traits().Recreated || r.State != workload.Running {
@@ -61,7 +60,7 @@ func (ca *Capturer) refreshLocked(ctx context.Context, e *registry.Entry) (recor
 	return r, ca.Here.Store.Put(r)
 }
 
-// subject returns r's tree for a checkpoint or for restore points.
+// subject collects what package snapshot needs to capture r's tree.
 func (ca *Capturer) subject(ctx context.Context, r records.Record) snapshot.Subject {
 	return snapshot.Subject{
 		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,

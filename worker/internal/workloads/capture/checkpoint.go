@@ -27,11 +27,11 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 	if err != nil {
 		return report, err
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return report, err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := r.MayChange("checkpoint"); err != nil {
 		return report, err
@@ -78,7 +78,8 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 	return report, errs.Wrap(err, "checkpoint workload %s", name)
 }
 
-// checkpoint fills dir and closes it. If the final state is not applied, it resumes the tree and then clears dir.
+// checkpoint fills dir, applies the final state (the tree runs on, stays stopped or is killed) and closes dir. If it
+// fails before the final state is applied, it resumes the tree and then clears dir.
 func (ca *Capturer) checkpoint(ctx context.Context, e *registry.Entry, r records.Record, dir *snapshot.Dir, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	report := workerapi.CheckpointReport{Dir: dir.Path(), Final: final}
 	var hold engine.Hold
@@ -95,7 +96,7 @@ func (ca *Capturer) checkpoint(ctx context.Context, e *registry.Entry, r records
 	if err == nil {
 		report.Digest, report.Bytes, err = c.Seal(ctx, m)
 	}
-	mayDie := false // the hold was lost, so the tree may be dead
+	mayDie := false // CRIU's answer to the commit was lost, so the tree may be dead
 	if err == nil && final != migration.Running {
 		report.Stats, err = snapshot.Commit(ctx, hold)
 		mayDie = final == migration.Dead && errors.Is(err, engine.ErrLost)
@@ -126,7 +127,8 @@ func (ca *Capturer) checkpoint(ctx context.Context, e *registry.Entry, r records
 	return report, errors.Join(err, snapshot.CloseToOthers(dir))
 }
 
-// BeginCheckpoint copies the running tree's files into dir, and returns the options for its dump.
+// BeginCheckpoint is the first step of Checkpoint. It copies the running tree's files into dir, and returns the options
+// for its dump. The caller holds e's lock.
 func (ca *Capturer) BeginCheckpoint(ctx context.Context, e *registry.Entry, dir *snapshot.Dir) (c *snapshot.Checkpoint, options engine.Options, err error) {
 	r, err := ca.withFound(ctx, e.Record())
 	if errs.KindOf(err) == errs.Refused {
@@ -147,7 +149,8 @@ func (ca *Capturer) BeginCheckpoint(ctx context.Context, e *registry.Entry, dir 
 	return c, options, err
 }
 
-// DumpCheckpoint dumps the tree and returns its hold and manifest.
+// DumpCheckpoint is the second step of Checkpoint. It dumps the tree, which stays frozen until the caller commits or
+// aborts the hold. The caller holds e's lock.
 func (ca *Capturer) DumpCheckpoint(
 	ctx context.Context, e *registry.Entry, c *snapshot.Checkpoint, options engine.Options, final migration.FinalState,
 ) (hold engine.Hold, m snapshot.Manifest, err error) {
@@ -165,8 +168,8 @@ func (ca *Capturer) DumpCheckpoint(
 	return hold, m, err
 }
 
-// quietExecs keeps a workload's commands from disturbing its checkpoint until done is called. It ends them unless the
-// tree is to go on.
+// quietExecs keeps the commands that `drover exec` runs in a workload from disturbing its checkpoint, until done is
+// called. It pauses them if the tree is to go on, and otherwise ends them.
 func (ca *Capturer) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
 	if final != migration.Running {
 		return ca.Execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves workload %s %s", name, final))

@@ -12,7 +12,8 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// Checkpoints and restore points include a tree's discovered directories, and their manifests list them as volumes. The
+// A found directory is one that a program uses although nobody has named it as a volume, such as /var/lib/mysql.
+// Checkpoints and restore points include a tree's found directories, and their manifests list them as volumes. The
 // running tree's record does not, so the directories still belong to the host.
 
 // withFound returns r with its tree's currently discovered directories. Do not store the result.
@@ -57,9 +58,9 @@ const (
 	searchWithin = 10 * time.Second
 )
 
-// hasAllFound rejects the restore point just taken if the tree has started using more directories. The next taker
+// checkFound rejects the restore point just taken if the tree has started using more directories. The next taker
 // includes them.
-func (t *Taker) hasAllFound(ctx context.Context) error {
+func (t *Taker) checkFound(ctx context.Context) error {
 	begun, had := time.Now(), t.Record
 	if begun.Before(t.nextSearch) || had.Spec.Traits().NamedVolumes { // a running container gets no more volumes
 		return nil

@@ -54,7 +54,7 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := ca.Fit(); err != nil {
 		return nil, err
 	}
-	// No tracker can attach while the filler is still working on the tree.
+	// No tracker can attach while a lazy restore is still filling in the tree's memory.
 	_ = snapshot.FillerOf(ca.Here, name).Filled(ctx) // it fails if there is no filler
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -100,8 +100,8 @@ func (t *Taker) Close() {
 	_ = os.RemoveAll(t.capturer.roundsDir(t.e.Name))
 }
 
-// Take implements points.Taker. Other trees do not wait for a repeated freeze, so the point then does not share their
-// instant.
+// Take implements points.Taker. with freezes the members of a set at one instant. If this tree's freeze has to be
+// repeated, the others do not wait, and its point is of a later instant.
 func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
 	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
 		return taken, err
@@ -120,19 +120,20 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
 	}
 	if err == nil {
-		err = t.hasAllFound(ctx)
+		err = t.checkFound(ctx)
 	}
 	return taken, err
 }
 
-// Freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets m.
+// Freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets
+// m.
 func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
 	e := t.e
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return taken, err
 	}
-	defer done()
+	defer unlock()
 	r, err := t.same(ctx)
 	if err != nil {
 		return taken, err
@@ -182,7 +183,7 @@ func (t *Taker) same(ctx context.Context) (records.Record, error) {
 	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
 		err = errs.New(errs.Conflict, "workload %s is %s, or has another tree by now", r.Spec.Name, r.State)
 	}
-	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output needs a point for each last word
+	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output is released only by points, even in a shutdown
 		err = errs.New(errs.Conflict, "workload %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
 	}
 	if err == nil {
@@ -203,8 +204,9 @@ func isStopping(ctx context.Context, r records.Record) bool {
 // errFrozen says why a restore point is not taken.
 var errFrozen = errs.New(errs.Conflict, "the tree is frozen: its lease has ended")
 
-// whileThawed returns a context that ends with errFrozen once a tree's lease has frozen it. A tracker would wait for
-// each frozen thread in turn, and meanwhile keep the hosts that store its points from taking those of the next owner.
+// whileThawed returns a context that ends with errFrozen once the tree is frozen because its failover lease has run
+// out. A memory tracker would otherwise wait for each frozen thread in turn. Meanwhile the hosts that store the
+// workload's points could not accept any from its next owner.
 func (ca *Capturer) whileThawed(ctx context.Context, e *registry.Entry) (context.Context, func()) {
 	group := e.Record().Place.Cgroup
 	if _, leased := freezer.Left(group); !leased {

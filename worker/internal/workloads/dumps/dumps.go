@@ -45,11 +45,11 @@ type Dumper struct {
 func (du *Dumper) Options(ctx context.Context, r records.Record) (engine.Options, error) {
 	opts := treestate.SafeOptions
 	if du.Inspect != nil && !resources.GonePid(r.Pid) {
-		looked, _, err := du.Inspect(ctx, r.Spec, r.Tree())
+		inspected, _, err := du.Inspect(ctx, r.Spec, r.Tree())
 		if err != nil {
-			return opts, errs.New(errs.KindOf(err), "look at workload %s: %w", r.Spec.Name, err)
+			return opts, errs.New(errs.KindOf(err), "inspect workload %s: %w", r.Spec.Name, err)
 		}
-		opts = treestate.WithSafe(looked)
+		opts = treestate.WithSafe(inspected)
 	}
 	opts.NoRing = r.Spec.Traits().Sandboxed && r.Spec.NoIOUring && du.mayHideFilter(ctx, r)
 	external, err := drivers.For(r.Spec).Source.External(ctx, du.Here, r)
@@ -66,8 +66,8 @@ func (du *Dumper) Engine(k *keeper.Client, r records.Record) engine.Engine {
 	return drivers.For(r.Spec).DumpEngine(du.Here, r, k, check)
 }
 
-// RecordNetworkLock notes the network lock of a dump that left the tree stopped, and removes the lock of any earlier
-// such dump. A dump that is undone removes only its own lock.
+// RecordNetworkLock notes in r the network lock of a dump that left the tree stopped, and removes the lock of any
+// earlier such dump. A network lock is the set of firewall rules that drop the packets of dumped TCP connections.
 func (du *Dumper) RecordNetworkLock(r *records.Record) error {
 	lock := du.Here.Keeper(r.Spec.Name).NetworkLock()
 	if lock == "" || lock == r.Place.Lock { // this was done before
@@ -96,8 +96,8 @@ func (du *Dumper) UnlockDead(ctx context.Context, k *keeper.Client, r records.Re
 	return du.Here.RemoveLock(r.Spec, lock)
 }
 
-// ShutGate holds back new connections to r's tree; stays sets inflight.Tree.Stays. If that fails, the tree is dumped
-// without a gate, which most trees do not need.
+// ShutGate holds back new connections to r's tree, so that none is half open at the freeze. stays says that the tree's
+// address does not move with it. If that fails, the tree is dumped without a gate, which most trees do not need.
 func (du *Dumper) ShutGate(r records.Record, stays bool, b inflight.Bridged) *inflight.Gate {
 	netns := drivers.For(r.Spec).Inspector.NetNS(du.Here, r)
 	stays = stays && (netns == "" || r.Spec.HasOwnNetwork()) // the address in a manager's namespace moves with the tree
@@ -127,7 +127,8 @@ func (du *Dumper) mayHideFilter(ctx context.Context, r records.Record) bool {
 	return true
 }
 
-// testedKeeper says that the keeper of a tree was tested with a version of CRIU. It saves a probe at each restore point.
+// testedKeeper says that the keeper of a tree was tested with a version of CRIU. It saves a probe at each restore
+// point.
 type testedKeeper struct {
 	criu  string
 	pid   int

@@ -15,8 +15,9 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// A checkpoint has no verdict. If it fails or its worker dies, the tree always resumes, and undoing the dump is retried
-// until it succeeds. The dump's note (keeper.Client.Dumped) stays until then.
+// Unlike a move, a checkpoint needs no decision of the coordinators. If it fails or its worker dies, the tree always
+// resumes, and undoing the dump is retried until it succeeds. The marker file of the dump (keeper.Client.Dumped) stays
+// until then.
 
 // Undo resumes a tree after an unfinished checkpoint. It calls then once the dump is cleaned up, now
 // or later. undone is false if the final state had already been applied, and so remains. The caller may hold e's lock.
@@ -46,7 +47,7 @@ func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(und
 		if !wait.Sleep(du.Registry.Context(), registry.RetryEvery) { // there is no event to wait for
 			return
 		}
-		done, err := e.Lock(du.Registry.Context())
+		unlock, err := e.Lock(du.Registry.Context())
 		if err != nil {
 			return
 		}
@@ -61,15 +62,15 @@ func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(und
 		if over {
 			e.SetTrouble("")
 		}
-		done()
+		unlock()
 		if over {
 			return
 		}
 	}
 }
 
-// PrepareLocked cleans up an unfinished earlier dump, whose note a new one would overwrite, and fails if it cannot. It
-// returns the current record.
+// PrepareLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
+// marker file a new one would overwrite. If there is none, it replaces a keeper of another release.
 func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
 	if !du.Here.Keeper(e.Name).Dumped() {
 		return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
@@ -82,8 +83,8 @@ func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry) (records
 func (du *Dumper) undoOnceLocked(ctx context.Context, e *registry.Entry) (undone bool, err error) {
 	r, k := e.Record(), du.Here.Keeper(e.Name)
 	err = k.Undo(ctx, r.Tree())
-	stands := errors.Is(err, engine.ErrDecided)
-	if stands { // the final state was applied, but not recorded
+	applied := errors.Is(err, engine.ErrDecided)
+	if applied { // the final state was applied, but not recorded
 		m, unsealed := snapshot.ManifestIn(k.Images())
 		if unsealed != nil {
 			m.Final = migration.Running // other final states are applied only after sealing
@@ -93,12 +94,12 @@ func (du *Dumper) undoOnceLocked(ctx context.Context, e *registry.Entry) (undone
 	if err != nil {
 		return false, errs.New(errs.KindOf(err), "let workload %s go on, whose last checkpoint has failed: %w", e.Name, err)
 	}
-	du.Log.Warn("a checkpoint was interrupted", "workload", e.Name, "goes on", !stands)
-	return !stands, k.Forget(ctx)
+	du.Log.Warn("a checkpoint was interrupted", "workload", e.Name, "goes on", !applied)
+	return !applied, k.Forget(ctx)
 }
 
-// RecordFinalState records the effect of the final state. It runs before the dump's note is removed, so it can be
-// repeated after a crash. A dead tree's exit is recorded by follow.
+// RecordFinalState records that a checkpoint has left the tree stopped or dead. It runs before the dump's marker file
+// is removed, so it is repeated after a crash. A dead tree's exit is recorded by package follow.
 func (du *Dumper) RecordFinalState(ctx context.Context, e *registry.Entry, r records.Record, final migration.FinalState, stopped []int) error {
 	switch final {
 	case migration.Stopped:

@@ -21,8 +21,9 @@ const (
 	recordWithin = 5 * time.Second
 )
 
-// AwaitStart returns a workload's status once it has a tree other than that of was, or none is coming any more, or one
-// has failed since began.
+// AwaitStart waits for the outcome of a start that was ordered at began, and returns the workload's status. It returns
+// once there is a new tree, the start has failed, or no tree is coming any more. was is the record of the tree to be
+// replaced, or nil.
 func (fo *Follower) AwaitStart(ctx context.Context, e *registry.Entry, was *records.Record, began time.Time) workload.Status {
 	ctx, cancel := context.WithTimeout(ctx, startsWithin)
 	defer cancel()
@@ -36,7 +37,8 @@ func (fo *Follower) AwaitStart(ctx context.Context, e *registry.Entry, was *reco
 	}
 }
 
-// AfterGrace returns st, the status of a workload that was just started, or that of its end if the command ends at once.
+// AfterGrace returns st, the status of a workload that was just started. If its command ends within startGrace, it
+// returns the status after that end instead.
 func (fo *Follower) AfterGrace(ctx context.Context, e *registry.Entry, st workload.Status) workload.Status {
 	exit := e.Exited()
 	if !st.Spec.Traits().Restarts && endsAtOnce(ctx, st, exit) {

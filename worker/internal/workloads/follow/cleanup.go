@@ -10,8 +10,8 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// CleanUp removes an exited tree's host resources and records that. The next worker retries after a failure.
-func (fo *Follower) CleanUp(ctx context.Context, e *registry.Entry, r records.Record) {
+// CleanUpLocked removes an exited tree's host resources and records that. The next worker retries after a failure.
+func (fo *Follower) CleanUpLocked(ctx context.Context, e *registry.Entry, r records.Record) {
 	if err := fo.FreeResources(ctx, r); err != nil {
 		fo.Log.Error("cannot clean up after an exited workload", "workload", e.Name, "error", err)
 		return
@@ -20,8 +20,8 @@ func (fo *Follower) CleanUp(ctx context.Context, e *registry.Entry, r records.Re
 	e.KeepLocked(r)
 }
 
-// FreeResources removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root are
-// left running until the workload is removed.
+// FreeResources removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root
+// are left running until the workload is removed.
 func (fo *Follower) FreeResources(ctx context.Context, r records.Record) error {
 	if r.LeaveCgroup(); r.AddressKept == fo.Registry.Boot {
 		r.Spec.Address = ""
@@ -35,12 +35,13 @@ func (fo *Follower) FreeResources(ctx context.Context, r records.Record) error {
 	return fo.Destroy(ctx, r, resources.KeepFiles)
 }
 
-// Destroy kills r's tree and removes what it has on this host.
+// Destroy kills r's tree and removes what it has on this host. fate says what becomes of its files. The record stays.
 func (fo *Follower) Destroy(ctx context.Context, r records.Record, fate resources.Fate) error {
 	return drivers.For(r.Spec).Lifecycle.Remove(ctx, fo.Here, r, fate)
 }
 
-// Forget removes everything of a workload except its epoch.
+// Forget is Destroy, and also reduces the record to the epoch, by which the host rejects late orders. The caller holds
+// e's lock.
 func (fo *Follower) Forget(ctx context.Context, e *registry.Entry, r records.Record, fate resources.Fate) error {
 	if r.HasEnded() {
 		if r.LeaveCgroup(); r.AddressKept != fo.Registry.Boot && (!r.Uncleared || r.Boot != fo.Registry.Boot) {
@@ -61,7 +62,8 @@ func (fo *Follower) Forget(ctx context.Context, e *registry.Entry, r records.Rec
 	return err
 }
 
-// ForgetSuperseded forgets an ended tree whose files no other host has received, and keeps those.
+// ForgetSuperseded is Forget for an ended workload that another host has recovered. It keeps the files, which may be
+// newer than that host's.
 func (fo *Follower) ForgetSuperseded(ctx context.Context, e *registry.Entry, r records.Record) error {
 	if err := fo.Here.SetRootAside(r); err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 // shuttingDown is replaced by tests.
 var shuttingDown = supervisor.ShuttingDown
 
-// NoteEnd notes in r that its tree has exited, and why. Call it before the tree's cgroup and keeper are removed. inRollback
-// is restart.TreeEnded.InRollback.
+// NoteEnd notes in r that its tree has exited, and why. Call it before the tree's cgroup and keeper are removed.
+// inRollback is restart.TreeEnded.InRollback.
 func (fo *Follower) NoteEnd(ctx context.Context, r *records.Record, s keeper.State, inRollback bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), services.AskTimeout) // a shutdown ends the worker and the tree at once
 	defer cancel()

@@ -37,7 +37,8 @@ type Follower struct {
 	wakeups registry.Table[atomic.Int64] // calls of AwaitNext since its task began; 0 if none runs
 }
 
-// Follow waits for the end of e's tree and records it. A keeper that died is replaced by another one.
+// Follow starts a background task that waits for the end of e's present tree and records it. Call it once for each
+// tree.
 func (fo *Follower) Follow(e *registry.Entry) {
 	ended := e.NewTree()
 	r := e.Record()
@@ -58,13 +59,13 @@ func (fo *Follower) Follow(e *registry.Entry) {
 // tree, which is expected to die.
 func (fo *Follower) recordExit(e *registry.Entry, pid int, birth uint64, s keeper.State, ended chan struct{}) {
 	defer close(ended)
-	done, err := e.Lock(fo.Registry.Context())
+	unlock, err := e.Lock(fo.Registry.Context())
 	if err != nil {
 		return
 	}
 	r := e.Record()
 	if r.Pid != pid || r.Birth != birth || !r.Alive() || (r.Migration != "" && r.Role == migration.Source) {
-		done()
+		unlock()
 		return
 	}
 	fo.NoteEnd(fo.Registry.Context(), &r, s, false)
@@ -72,9 +73,9 @@ func (fo *Follower) recordExit(e *registry.Entry, pid int, birth uint64, s keepe
 	e.KeepLocked(r)
 	e.Filling.Store(false)
 	fo.Services.KeepDown(fo.Registry.Context(), r)
-	fo.CleanUp(fo.Registry.Context(), e, r)
+	fo.CleanUpLocked(fo.Registry.Context(), e, r)
 	st := e.Status()
-	done()
+	unlock()
 	fo.Supervise(e)
 	fo.Log.Info("workload ended", "workload", e.Name, "cause", r.End.Cause, "code", r.ExitCode, "signal", r.Signal, "known", r.ExitKnown)
 	if fo.OnExit != nil {
@@ -82,8 +83,8 @@ func (fo *Follower) recordExit(e *registry.Entry, pid int, birth uint64, s keepe
 	}
 }
 
-// ReplaceTreeLocked replaces old, which has no living tree, with r; begin creates the place and the tree. On failure it
-// undoes everything and restores old. The caller holds e's lock.
+// ReplaceTreeLocked replaces the record old, which has no living tree, with r, and follows the new tree. begin creates
+// that tree with its cgroup and mounts. On failure everything is undone, and old is the record again.
 func (fo *Follower) ReplaceTreeLocked(ctx context.Context, e *registry.Entry, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error) error {
 	var u resources.Undo
 	defer u.Run(ctx, fo.Log)
@@ -106,7 +107,8 @@ func (fo *Follower) ReplaceTreeLocked(ctx context.Context, e *registry.Entry, ol
 	return nil
 }
 
-// PutBack restores the record old after an incoming tree has failed. s is its service, which is rearmed if it was armed.
+// PutBack restores the record old after an incoming tree has failed. s is its service, which is rearmed if it was
+// armed.
 func (fo *Follower) PutBack(e *registry.Entry, old records.Record, s records.Service) error {
 	if s.New {
 		old.Service = s

@@ -18,14 +18,15 @@ import (
 	"drover/worker/internal/workloads/services"
 )
 
-// Supervise rearms a service that is marked Returns, and waits for the next tree of a workload that has ended. It retries
-// in the background until it succeeds.
+// Supervise puts a workload back under normal supervision; call it after any change of its record. In the background it
+// rearms a service that is marked records.Service.Returns, retrying until that succeeds, and waits for the next tree of
+// a workload that has ended.
 func (fo *Follower) Supervise(e *registry.Entry) {
 	if fo.AwaitNext(e); !e.Record().Service.Returns {
 		return
 	}
 	fo.Registry.Go(func() {
-		fo.AwaitFilled(e.Name) // the handover replaces the keeper, which watches the filler
+		fo.AwaitFilled(e.Name) // rearming may replace the keeper, which watches the filler
 		for said := ""; ; {
 			err := e.WithLock(fo.Registry.Context(), func() error { return fo.Services.RearmLocked(fo.Registry.Context(), e) })
 			if err == nil || fo.Registry.Context().Err() != nil {
@@ -46,13 +47,14 @@ func (fo *Follower) Supervise(e *registry.Entry) {
 // finds the one that the service manager starts, or starts one by the restart policy. The epoch stays.
 
 const (
-	// pollEvery is how often an ended workload is looked at. Its manager is asked that often only if there is a sign of
+	// pollEvery is how often an ended workload is checked. Its manager is asked that often only if there is a sign of
 	// a start, and otherwise every askEvery.
 	pollEvery = 100 * time.Millisecond
 	askEvery  = 10 * time.Second
 )
 
-// AwaitNext waits in the background for the next tree of e, if it has ended. Call it after each change that may arm it.
+// AwaitNext waits in the background for the next tree of e, if the last one has ended. Call it after each change that
+// may allow a start. At most one task runs for a workload; a call makes that task check once more before it ends.
 func (fo *Follower) AwaitNext(e *registry.Entry) {
 	wakeups := fo.wakeups.Of(e)
 	if !e.Record().HasEnded() || fo.Here.Drill || wakeups.Add(1) > 1 {
@@ -61,7 +63,7 @@ func (fo *Follower) AwaitNext(e *registry.Entry) {
 	fo.Registry.Go(func() {
 		for w := (&waiter{follower: fo, e: e}); ; {
 			calls := wakeups.Load()
-			if w.look(fo.Registry.Context()) && wait.Sleep(fo.Registry.Context(), w.pause()) { // managers send no event for a unit that they have unloaded
+			if w.poll(fo.Registry.Context()) && wait.Sleep(fo.Registry.Context(), w.pause()) { // managers send no event for a unit that they have unloaded
 				continue
 			}
 			if wakeups.CompareAndSwap(calls, 0) {
@@ -76,13 +78,14 @@ type waiter struct {
 	follower  *Follower
 	e         *registry.Entry
 	asked     time.Time
-	now       supervisor.Now // the answer then
+	now       supervisor.Now // what the service manager answered at the time asked
 	addressed time.Time      // when the host got the address for a start that is due, until that start is ordered
-	populated bool           // its cgroup, at the last look
-	fails     string         // why the last look has failed
+	populated bool           // the service's cgroup had processes at the last poll
+	fails     string         // why the last poll has failed
 }
 
-// pause returns the time until the next look. podman is asked by a program, which takes a tenth of a second.
+// pause returns the time until the next poll. It is longer after a failure, and for containers: asking podman takes a
+// tenth of a second.
 func (w *waiter) pause() time.Duration {
 	if w.fails != "" || w.e.Record().Spec.Traits().SlowManager {
 		return 5 * pollEvery
@@ -90,8 +93,8 @@ func (w *waiter) pause() time.Duration {
 	return pollEvery
 }
 
-// look takes the workload one step towards its next tree, and reports whether to look again.
-func (w *waiter) look(ctx context.Context) (again bool) {
+// poll takes the workload one step towards its next tree, and reports whether to poll again.
+func (w *waiter) poll(ctx context.Context) (again bool) {
 	fo, e := w.follower, w.e
 	err := e.WithLock(ctx, func() (err error) {
 		if again, err = true, fo.HandleBootLocked(ctx, e); err != nil {
@@ -125,8 +128,7 @@ func (w *waiter) look(ctx context.Context) (again bool) {
 	return again
 }
 
-// HandleBootLocked decides whether a workload starts now that its host has booted. One that may have been recovered elsewhere,
-// and one that drover itself starts, asks for the record's confirmation. The caller holds e's lock.
+// HandleBootLocked decides, once in each boot, whether an ended workload starts again; see restart.HostBooted.
 func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
 	if !r.RestartState(fo.Registry.Boot).AwaitsBootDecision() {
@@ -192,7 +194,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 	}
 }
 
-// signOfStart reports whether to ask a service's manager now.
+// signOfStart reports whether the service may be starting, so that it is worth asking its manager now.
 func (w *waiter) signOfStart(r records.Record) bool {
 	group := r.Place.Cgroup
 	if w.now.Cgroup != "" {
@@ -206,7 +208,7 @@ func (w *waiter) signOfStart(r records.Record) bool {
 // attachNext puts the tree that a service's manager has started under a keeper. It fails with errs.NotFound if there is
 // none. The record names the tree only afterwards, so that no clean-up after a crash can kill it.
 func (fo *Follower) attachNext(ctx context.Context, e *registry.Entry, old records.Record) error {
-	if err := fo.Here.EndKeeper(ctx, e.Name); err != nil { // of a worker that died here
+	if err := fo.Here.EndKeeper(ctx, e.Name); err != nil { // the last worker may have died after starting one
 		return err
 	}
 	var u resources.Undo

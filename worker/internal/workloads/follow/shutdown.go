@@ -19,8 +19,9 @@ import (
 // shutdownWithin is how long a worker holds up a shutdown. systemd would kill it after 90 s.
 const shutdownWithin = 80 * time.Second
 
-// OutlastLeased returns at once unless the host is shutting down. It then waits for the trees that have leases, which the
-// caller goes on renewing: the end of a lease would freeze a program while it saves its data.
+// OutlastLeased returns at once unless the host is shutting down. It then waits for the end of the trees that have
+// failover leases, which the caller goes on renewing. A lease that ran out would freeze its program while that saves
+// its data.
 func (fo *Follower) OutlastLeased(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, shutdownWithin)
 	defer cancel()

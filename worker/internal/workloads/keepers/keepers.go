@@ -28,7 +28,8 @@ type Keepers struct {
 	quitting registry.Table[atomic.Bool] // the keeper was told to quit, so its end deserves no warning
 }
 
-// AwaitEnd returns how the tree ended, or ctx's error.
+// AwaitEnd waits for the end of a tree, and returns how it ended, or ctx's error. It replaces a keeper that dies
+// meanwhile. pid and birth, the start time, identify the tree's root.
 func (ks *Keepers) AwaitEnd(ctx context.Context, e *registry.Entry, pid int, birth uint64) (keeper.State, error) {
 	for {
 		s, err := ks.Here.Keeper(e.Name).Wait(ctx)
@@ -40,7 +41,7 @@ func (ks *Keepers) AwaitEnd(ctx context.Context, e *registry.Entry, pid int, bir
 		case err == nil:
 			return keeper.State{Exited: true}, nil // the keeper has another tree by now
 		}
-		if r := e.Record(); r.Pid != pid || r.Birth != birth { // it was released
+		if r := e.Record(); r.Pid != pid || r.Birth != birth { // drover no longer manages that tree
 			return s, nil
 		}
 		if resources.GonePid(pid) || !resources.SameProcess(pid, birth) {
@@ -72,8 +73,8 @@ func (ks *Keepers) Replace(ctx context.Context, e *registry.Entry, pid int, birt
 	return k.Watch(ctx, pid, birth)
 }
 
-// ReparentToInit reparents a restored tree's root to the host's init, because a service manager sees only its own children
-// exit. It does so by replacing the keeper, which is the parent.
+// ReparentToInit reparents a restored tree's root to the host's init, because a service manager sees only its own
+// children exit. It does so by replacing the keeper, which is the parent.
 func (ks *Keepers) ReparentToInit(ctx context.Context, e *registry.Entry, r records.Record) error {
 	for end := time.Now().Add(resources.EndTime); ; {
 		p, err := proc.Stat(r.Pid)
@@ -98,8 +99,8 @@ func (ks *Keepers) change(ctx context.Context, e *registry.Entry, r records.Reco
 	return ks.Replace(ctx, e, r.Pid, r.Birth)
 }
 
-// UpgradeLocked replaces the keeper of a running service if it is of another release, which may not know its sandbox. The
-// caller holds e's lock.
+// UpgradeLocked replaces the keeper of a running service if it runs another release of drover, which may be unable to
+// dump the service's systemd sandbox.
 func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
 	if r.State != workload.Running || !r.Place.Foreign || r.Service.Name == "" || r.Spec.Traits().Recreated {

@@ -21,7 +21,7 @@ import (
 // The source of a cold move stays Migrating after its tree has ended, so nothing starts another until the verdict.
 
 const (
-	// coldPoll is how often a cold move looks at a program that stops or starts. There is no event to wait for.
+	// coldPoll is how often a cold move checks a program that stops or starts. There is no event to wait for.
 	coldPoll = 10 * time.Millisecond
 	// slowPoll is the longest interval between two checks of a program that starts.
 	slowPoll = 100 * time.Millisecond
@@ -70,13 +70,14 @@ func (mv *Mover) mayAcquire(ctx context.Context, r records.Record, cold *records
 func (src *sourceTree) files() files.List {
 	r := src.rec
 	if r.Cold != nil {
-		r.Pid = 0 // whose private directories end with it
+		r.Pid = 0 // leaves out the process's private directories, which end with it
 		r.Place.Volumes = slices.DeleteFunc(slices.Clone(r.Place.Volumes), func(v volumes.Volume) bool { return workerapi.Volatile(v.Volume) })
 	}
 	return src.driver.Inspector.Files(src.mover.Here, r)
 }
 
-// withStaying returns the discovered volumes of a move together with those that this host has and the move leaves behind.
+// withStaying returns the discovered volumes of a move together with those that this host has and the move leaves
+// behind.
 func (src *sourceTree) withStaying(dirs []string) []string {
 	if src.rec.Cold == nil {
 		return dirs
@@ -85,7 +86,7 @@ func (src *sourceTree) withStaying(dirs []string) []string {
 	return slices.Concat(kept, slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return slices.Contains(kept, dir) }))
 }
 
-// change applies f to the record of the lent tree, saves that and returns it.
+// change applies f to the record of the acquired tree, saves that and returns it.
 func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
 	err = src.e.WithLock(ctx, func() error {
 		if r = src.e.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
@@ -101,7 +102,7 @@ func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error
 
 // Stop implements tree.SourceProgram.
 func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
-	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() { // others may have come to depend on it during the rounds
+	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() { // other units may have come to depend on it while its files were copied
 		if err := s.StopsAlone(ctx); err != nil {
 			return err
 		}
@@ -155,7 +156,7 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 	}
 	began := time.Now()
 	src.mover.Follower.Supervise(src.e)
-	if r.Service.Name != "" || !src.mover.Leased(src.e.Name) { // else it starts when the record knows of its end
+	if r.Service.Name != "" || !src.mover.Leased(src.e.Name) { // else it starts once the coordinators know of its end
 		soon, cancel := context.WithTimeout(ctx, resumeWithin)
 		defer cancel()
 		src.mover.Follower.AwaitStart(soon, src.e, nil, began)

@@ -23,10 +23,10 @@ import (
 // default.
 const coldGrace = 90 * time.Second
 
-// errStillRuns marks a stop that the program has outlived.
+// errStillRuns marks the error for a program that was told to stop and has not ended in time.
 var errStillRuns = errors.New("it is left running")
 
-// shutDown ends r's tree in its own way, and kills what its root has left behind. unclean says what was wrong with that
+// shutDown stops r's program gracefully, and kills what its root has left behind. unclean says what was wrong with that
 // end, or is "". A root that does not end in time is left alone, with errStillRuns.
 func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean string, err error) {
 	if r.Cold.Stopped {
@@ -55,7 +55,7 @@ func (src *sourceTree) shutDown(ctx context.Context, r records.Record) (unclean 
 // finishStop is the part of shutDown that a service's manager does after the root has ended.
 func (src *sourceTree) finishStop(ctx context.Context, r records.Record) (unclean string, err error) {
 	var exit supervisor.Exit
-	if !r.Service.IsUnit() { // systemd knows it
+	if !r.Service.IsUnit() { // for a unit, systemd knows the exit status
 		exit = src.exit(ctx, r)
 		soon, cancel := context.WithTimeout(ctx, services.AskTimeout)
 		defer cancel()

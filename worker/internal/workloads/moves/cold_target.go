@@ -44,12 +44,13 @@ func expectCold(r *records.Record, inv workerapi.Inventory) error {
 	return nil
 }
 
-// noStart marks the reason why the program will not serve.
+// noStart wraps the reason why the program has not come up. It tells the session that the move can safely be rolled
+// back.
 func noStart(why error) error {
 	return errs.New(errs.Failed, "%w: %w", rules.ErrNoStart, why)
 }
 
-// own returns the reservation's record, if it still has all its files.
+// own returns the reservation's record. It fails if the reservation was discarded, even in part.
 func (s *reservation) own() (records.Record, error) {
 	r := s.e.Record()
 	if r.Migration != s.id || r.Role != migration.Target || r.Cold == nil || r.Cold.Discarded {
@@ -72,7 +73,7 @@ func (s *reservation) Settle(ctx context.Context) error {
 func (s *reservation) Start(ctx context.Context) error {
 	return s.e.WithLock(ctx, func() error {
 		r, err := s.own()
-		if err != nil || !r.Cold.Starts.IsZero() { // Probe finds what has come of that
+		if err != nil || !r.Cold.Starts.IsZero() { // it was started before, and Probe finds the outcome
 			return err
 		}
 		r.ChangeCold(func(c *records.Cold) { c.Starts = time.Now().UTC() })
@@ -98,17 +99,18 @@ func (s *reservation) Probe(ctx context.Context, limit time.Duration) error {
 	if !errors.Is(err, rules.ErrNoStart) || !s.mover.Here.Barriers.HasFallen(s.e.Name) {
 		return err
 	}
-	// ErrNoStart would be this host's word that no client has been served.
+	// ErrNoStart would promise that no client has been served, which is unknown without the firewall barrier.
 	return errs.New(errs.Conflict, "%s; its barrier was removed while the worker was down, so its files here may have what clients have written", err.Error()).
 		WithNext("copy what you need from its volumes on the target; `systemctl restart drover-worker` there then gives it back to its source, with the older files")
 }
 
+// probe waits until the program listens on the ports that it had on the source, at most until limit after its start.
 func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 	r, err := s.own()
 	if err != nil {
 		return err
 	}
-	if r.HasEnded() { // it had passed, and its worker died before the journal had that
+	if r.HasEnded() { // it passed an earlier probe, which a dying worker did not write to the journal
 		return noStart(fmt.Errorf("it %s", r.End))
 	}
 	pause, ports := coldPoll, probe.NewPorts(r.Cold.Probed)
@@ -134,7 +136,8 @@ func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 	}
 }
 
-// started reports whether the start of r's program is complete, and then its main process, which is 0 if that is unknown.
+// started reports whether the start of r's program is complete, and then its main process, which is 0 if that is
+// unknown.
 func (s *reservation) started(ctx context.Context, r records.Record) (pid int, up bool, err error) {
 	if r.Service.Name == "" {
 		st, err := s.client.State(ctx)
@@ -145,7 +148,7 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 			return 0, false, noStart(errs.New(errs.Failed, "its keeper or its worker has died meanwhile"))
 		case st.Exited:
 			end := restart.OwnEnd(st.At, supervisor.Exit{Known: st.Known, Code: st.Code, Signal: st.Signal})
-			return 0, false, noStart(fmt.Errorf("it %s%s", &end, s.lastWords(ctx)))
+			return 0, false, noStart(fmt.Errorf("it %s%s", &end, s.stderrEnd(ctx)))
 		}
 		return st.Pid, true, nil
 	}
@@ -164,8 +167,8 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 	}
 }
 
-// lastWords returns the end of the program's standard error for a message, because its output here is about to go.
-func (s *reservation) lastWords(ctx context.Context) string {
+// stderrEnd returns the end of the program's standard error for a message, because its output here is about to go.
+func (s *reservation) stderrEnd(ctx context.Context) string {
 	const most = 300
 	var text strings.Builder
 	_ = output.Copy(ctx, s.e.Name, s.mover.Here.Store.Output(s.e.Name), workerapi.LogOptions{Stream: "stderr", Tail: 2}, nil, &text) // it may have none
@@ -176,8 +179,8 @@ func (s *reservation) lastWords(ctx context.Context) string {
 	return fmt.Sprintf("; its standard error ends with %q", said[max(0, len(said)-most):])
 }
 
-// acceptStarted is Accept for a cold move. The barrier stays up. The caller holds the workload's lock.
-func (s *reservation) acceptStarted(ctx context.Context, r records.Record, epoch migration.Epoch) error {
+// acceptStartedLocked is Accept for a cold move. The firewall barrier keeps clients out until Serve.
+func (s *reservation) acceptStartedLocked(ctx context.Context, r records.Record, epoch migration.Epoch) error {
 	if r.State != records.Reserved {
 		return nil
 	}
@@ -196,7 +199,7 @@ func (s *reservation) acceptStarted(ctx context.Context, r records.Record, epoch
 	return nil
 }
 
-// attach makes the program that was started r's tree.
+// attach notes in r the process of the program that Start has launched, and has a keeper watch it.
 func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 	if service := r.Service; service.Name != "" {
 		defer func() { r.Service = service }()
@@ -207,7 +210,7 @@ func (s *reservation) attach(ctx context.Context, r *records.Record) error {
 	}
 	st, err := s.client.State(ctx)
 	if err == nil && (st.Pid == 0 || st.Exited) {
-		err = errs.New(errs.Failed, "it has ended at once%s", s.lastWords(ctx))
+		err = errs.New(errs.Failed, "it has ended at once%s", s.stderrEnd(ctx))
 	}
 	if err != nil {
 		return err

@@ -24,8 +24,8 @@ func (src *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) erro
 	})
 }
 
-// company returns that of this migration, or nil.
-func (src *sourceTree) company() *volumes.Common {
+// commonVolumes returns the volumes that the workload shares with others that move together with it, or nil.
+func (src *sourceTree) commonVolumes() *volumes.Common {
 	if c := src.e.Record().Place.CommonVolumes; c != nil && c.Own.Migration == src.id {
 		return c
 	}
@@ -35,7 +35,7 @@ func (src *sourceTree) company() *volumes.Common {
 // writers lists the processes that may write the tree's files.
 func (src *sourceTree) writers() []int {
 	pids := src.rec.Pids()
-	if c := src.company(); c != nil {
+	if c := src.commonVolumes(); c != nil {
 		for _, m := range c.Others {
 			pids = append(pids, src.mover.Here.Store.Get(m.Name).Pids()...)
 		}

@@ -25,7 +25,7 @@ import (
 )
 
 // mirrored has the target's copy follow the source.
-func mirrored(t *testing.T, l *sourceTree, s *reservation, look mirror.PassOptions) mirror.Found {
+func mirrored(t *testing.T, l *sourceTree, s *reservation, pass mirror.PassOptions) mirror.Found {
 	t.Helper()
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
@@ -34,7 +34,7 @@ func mirrored(t *testing.T, l *sourceTree, s *reservation, look mirror.PassOptio
 		r.CloseWithError(err)
 		ended <- err
 	}()
-	found, err := l.Mirror(t.Context(), look, w)
+	found, err := l.Mirror(t.Context(), pass, w)
 	w.CloseWithError(err)
 	if err := errors.Join(err, <-ended); err != nil {
 		t.Fatal(err)

@@ -1,8 +1,10 @@
 // Package moves gives migrations access to a host's workloads. It implements the interfaces of worker/internal/tree;
 // worker/internal/session decides the order of the calls.
 //
-// Start with source.go for the host that a workload leaves, and reserve.go for the one that receives it. The cold_
-// files are for moves that stop the program and start it again on the target.
+// The verdict of a migration is the coordinators' decision to commit it or to roll it back. A hold is a dump or restore
+// that CRIU has completed except for the last step; the tree's keeper process keeps it open until the verdict. Start
+// with source.go for the host that a workload leaves, and reserve.go for the one that receives it. The cold_ files are
+// for moves that stop the program and start it again on the target.
 package moves
 
 import (
@@ -58,7 +60,7 @@ func (mv *Mover) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tr
 	if found == nil || found.Record().Boot != mv.Registry.Boot {
 		return nil, nil, errs.New(errs.NotFound, "migration %s has no tree on this host", id)
 	}
-	src, s, err := mv.foundOf(ctx, found, found.Record())
+	src, s, err := mv.partOf(ctx, found, found.Record())
 	if err == nil {
 		found.SetTrouble("")
 		return src, s, nil
@@ -100,7 +102,8 @@ func (mv *Mover) moved(id migration.ID) *registry.Entry {
 	return nil
 }
 
-func (mv *Mover) foundOf(ctx context.Context, e *registry.Entry, r records.Record) (tree.SourceTree, tree.Reservation, error) {
+// partOf returns the source tree or the reservation that the record r describes.
+func (mv *Mover) partOf(ctx context.Context, e *registry.Entry, r records.Record) (tree.SourceTree, tree.Reservation, error) {
 	if r.Role == migration.Source {
 		src, err := mv.sourceOf(ctx, e, r)
 		return src, nil, err
@@ -115,11 +118,11 @@ func (mv *Mover) Vacate(ctx context.Context, id migration.ID) error {
 	if e == nil {
 		return nil
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if r.Migration != id || r.Boot == mv.Registry.Boot {
 		return nil
@@ -150,11 +153,11 @@ func (mv *Mover) Resign(ctx context.Context, id migration.ID) error {
 	if e == nil {
 		return nil
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if r.Migration == id && r.Apply(mv.Registry.Boot, restart.RolledBack{}) == restart.Save {
 		err = mv.Here.Store.Put(r)
@@ -163,7 +166,8 @@ func (mv *Mover) Resign(ctx context.Context, id migration.ID) error {
 	return err
 }
 
-// retireFiles calls Driver.Retire on the source of a move. A failure is only logged.
+// retireFiles disables the unit or compose files of a container that has moved away, so that no boot creates it again
+// here. It does nothing on a target. A failure is only logged.
 func (mv *Mover) retireFiles(ctx context.Context, r records.Record) {
 	if r.Role != migration.Source {
 		return

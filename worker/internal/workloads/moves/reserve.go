@@ -29,7 +29,8 @@ import (
 	"drover/worker/internal/workloads/services"
 )
 
-// reservation implements tree.Reservation.
+// reservation is what the target of a migration has set up for the incoming tree. It implements tree.Reservation and
+// its parts.
 type reservation struct {
 	mover  *Mover
 	e      *registry.Entry
@@ -48,11 +49,11 @@ func (mv *Mover) Reserve(ctx context.Context, inv workerapi.Inventory, epoch mig
 		return nil, err
 	}
 	e := mv.Registry.Entry(inv.Spec.Name)
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer done()
+	defer unlock()
 	old := e.Record()
 	if old.Migration == id && old.Role == migration.Target {
 		return mv.reservationOf(ctx, e, old)
@@ -72,10 +73,10 @@ func (mv *Mover) Reserve(ctx context.Context, inv workerapi.Inventory, epoch mig
 	case old.Alive():
 		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.Name, old.State).WithNext("remove it with `drover rm --force %s`", e.Name)
 	case old.State != records.Gone:
-		if err := mv.Services.RetireLocked(ctx, &old, records.ByCession); err != nil { // no rollback may arm it on these files
+		if err := mv.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil { // even after a rollback it must not start on these old files
 			return nil, err
 		}
-		old.Stopping = records.ByCession // also if it was stopped before: its shared memory gives way
+		old.Stopping = records.Relinquished // also if it was stopped before: this removes its shared memory
 		if err := mv.Follower.ForgetSuperseded(ctx, e, old); err != nil {
 			return nil, err
 		}
@@ -88,6 +89,8 @@ func (mv *Mover) Reserve(ctx context.Context, inv workerapi.Inventory, epoch mig
 	return s, nil
 }
 
+// reserve creates a reservation in place of the record old. It stores the record before it makes anything, so that the
+// next worker can clean up after a crash. The caller holds e's lock.
 func (mv *Mover) reserve(
 	ctx context.Context, e *registry.Entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
 ) (*reservation, error) {
@@ -137,7 +140,7 @@ func (mv *Mover) reserve(
 	if err := mv.Here.AwaitPrograms(&r, inv.Mounts); err != nil {
 		return nil, err
 	}
-	mv.Here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the blackout
+	mv.Here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the pause
 	if err := mv.Here.MakeImages(e.Name); err != nil {
 		return nil, err
 	}
@@ -152,6 +155,7 @@ func (mv *Mover) reserve(
 	return s, nil
 }
 
+// reservationOf returns the reservation that the record r describes, with any hold that its keeper has.
 func (mv *Mover) reservationOf(ctx context.Context, e *registry.Entry, r records.Record) (*reservation, error) {
 	d := drivers.For(r.Spec)
 	s := &reservation{mover: mv, e: e, id: r.Migration, rec: r, client: mv.Here.Keeper(e.Name), arrival: d.Target.Arrive(mv.Here, r)}
@@ -197,11 +201,11 @@ func (s *reservation) Inherit() map[string]string {
 
 // Accept implements tree.Reservation. epoch is that of the verdict.
 func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
-	done, err := s.e.Lock(ctx)
+	unlock, err := s.e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := s.e.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
 		return errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.id, s.e.Name)
@@ -210,7 +214,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		return err
 	}
 	if r.Cold != nil {
-		return s.acceptStarted(ctx, r, epoch)
+		return s.acceptStartedLocked(ctx, r, epoch)
 	}
 	first := r.State == records.Reserved
 	if first {
@@ -275,11 +279,11 @@ func (s *reservation) Alive() (alive bool, code *int, signal int) {
 func (s *reservation) Discard(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	done, err := s.e.Lock(ctx)
+	unlock, err := s.e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := s.e.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
@@ -314,11 +318,11 @@ func (s *reservation) Filling() (tree.Filling, error) {
 
 // Keep implements tree.Reservation.
 func (s *reservation) Keep(ctx context.Context) error {
-	done, err := s.e.Lock(ctx)
+	unlock, err := s.e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := s.e.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil

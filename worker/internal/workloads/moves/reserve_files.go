@@ -28,8 +28,8 @@ func (s *reservation) Update(ctx context.Context, in io.Reader) error {
 	return s.Receiver.Update(ctx, in)
 }
 
-// Tell implements tree.TargetFiles. It also offers what was set aside for a volume, which may hold similar files from an
-// earlier move or from a package.
+// Tell implements tree.TargetFiles. It also offers what was set aside for a volume, which may hold similar files from
+// an earlier move or from a package.
 func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -48,7 +48,7 @@ func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 		}
 		aside, err := d.Volume.OpenAside()
 		if err != nil {
-			s.mover.Log.Warn("what was set aside for a volume is not looked at", "workload", s.e.Name, "volume", d.Host, "error", err)
+			s.mover.Log.Warn("what was set aside for a volume is not inspected", "workload", s.e.Name, "volume", d.Host, "error", err)
 		}
 		return v, aside, nil
 	})

@@ -23,12 +23,13 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// sourceTree implements tree.SourceTree.
+// sourceTree is a process tree that a migration has acquired on its source. It implements tree.SourceTree and its
+// parts.
 type sourceTree struct {
 	mover  *Mover
 	e      *registry.Entry
 	id     migration.ID
-	rec    records.Record // as it was lent
+	rec    records.Record // as it was acquired
 	driver driver.Driver
 	client *keeper.Client
 	opts   engine.Options
@@ -49,11 +50,11 @@ func (mv *Mover) acquire(ctx context.Context, name string, epoch migration.Epoch
 	if err != nil {
 		return nil, err
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := r.NotOlder(epoch); err != nil {
 		return nil, err
@@ -131,8 +132,8 @@ func (src *sourceTree) Options() engine.Options {
 	if o := src.mover.outgoing[src.e]; o != nil {
 		opts.External = treestate.Merge(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
 	}
-	if seen, err := hostmounts.Of(src.rec.Spec, src.rec.Pid); err == nil { // it may have mounted or unmounted something since it was lent
-		opts.External = treestate.Merge(opts.External, hostmounts.External(seen))
+	if mounted, err := hostmounts.Of(src.rec.Spec, src.rec.Pid); err == nil { // it may have mounted or unmounted something since it was acquired
+		opts.External = treestate.Merge(opts.External, hostmounts.External(mounted))
 	}
 	return opts
 }
@@ -164,7 +165,7 @@ func (src *sourceTree) Throttle() (tree.Throttle, error) {
 // Unthrottle implements tree.SourceProcess.
 func (src *sourceTree) Unthrottle(before string) error { return src.group().Unthrottle(before) }
 
-// showState changes a source tree's state in memory only. That avoids an fsync in the blackout; a restarted worker
+// showState changes a source tree's state in memory only. That avoids an fsync in the pause; a restarted worker
 // reads the state from the cgroup.
 func (src *sourceTree) showState(_ context.Context, s workload.State) error {
 	src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) {
@@ -215,7 +216,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 // Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	return src.settle(ctx, func(r *records.Record) error {
-		if !r.Service.Disarmed || r.Service.Cold { // its migration was begun by an earlier release, or has kept its commands
+		if !r.Service.Disarmed || r.Service.Cold { // its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
 			r.Service.Cold = false
 			if err := src.mover.Services.DisarmLocked(ctx, r, false); err != nil {
 				return err
@@ -251,13 +252,14 @@ func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) er
 	}, "leave")
 }
 
-// settle ends the loan by applying f to the record. Later calls do nothing.
+// settle ends the migration's claim on the tree, after f has changed the record. what names the step in an error. Later
+// calls do nothing.
 func (src *sourceTree) settle(ctx context.Context, f func(*records.Record) error, what string) error {
-	done, err := src.e.Lock(ctx)
+	unlock, err := src.e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := src.e.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
 		return nil
@@ -282,11 +284,11 @@ func (src *sourceTree) Paused() bool { return src.rec.Before == workload.Stopped
 
 // Disarm implements tree.SourceTree.
 func (src *sourceTree) Disarm(ctx context.Context) error {
-	done, err := src.e.Lock(ctx)
+	unlock, err := src.e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := src.e.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
 		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)

@@ -20,7 +20,7 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// outgoing is what a migration has sent of a tree's files. It outlives the sourceTree that began it.
+// outgoing returns what this migration has sent so far. It drops the state of an earlier migration.
 type outgoing struct {
 	id     migration.ID
 	sender *files.Sender
@@ -30,7 +30,7 @@ type outgoing struct {
 	root     *os.File // a root that is not the tree's own; nil if none is carried
 }
 
-// close frees it. o may be nil.
+// close frees the open files. o may be nil.
 func (o *outgoing) close() {
 	if o == nil {
 		return
@@ -59,7 +59,7 @@ func (src *sourceTree) outgoing() *outgoing {
 
 // list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
 func (src *sourceTree) list() (files.List, error) {
-	o, list := src.outgoing(), src.files().In(src.company())
+	o, list := src.outgoing(), src.files().In(src.commonVolumes())
 	src.mover.mu.Lock()
 	wanted, root := o.programs, o.root
 	src.mover.mu.Unlock()
@@ -85,10 +85,10 @@ func (*sourceTree) Features() tree.FileFeatures {
 }
 
 // Mirror implements tree.SourceFiles.
-func (src *sourceTree) Mirror(ctx context.Context, look mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
+func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	list, err := src.list()
 	if err == nil {
-		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, look, out)
+		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, pass, out)
 	}
 	return found, errs.Wrap(err, "carry the files of workload %s", src.e.Name)
 }
@@ -100,18 +100,18 @@ func (src *sourceTree) Tmpfs() (changed bool, err error) {
 	}
 	here, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
 	if err != nil {
-		return false, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", src.e.Name, err)
+		return false, errs.New(errs.KindOf(err), "inspect what workload %s has mounted: %w", src.e.Name, err)
 	}
 	return src.outgoing().sender.Meet(here), nil
 }
 
 // Ask implements tree.SourceFiles.
-func (src *sourceTree) Ask(ctx context.Context, lend func(need int64) int64, conn io.ReadWriter) (int64, error) {
+func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, conn io.ReadWriter) (int64, error) {
 	list, err := src.list()
 	if err != nil {
 		return 0, err
 	}
-	return src.outgoing().sender.Ask(ctx, list, lend, conn)
+	return src.outgoing().sender.Ask(ctx, list, reserve, conn)
 }
 
 // Carry implements tree.SourceFiles.
@@ -161,11 +161,11 @@ func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 	if dirs = src.withStaying(dirs); slices.Equal(src.rec.Spec.Found(), dirs) {
 		return nil
 	}
-	done, err := src.e.Lock(ctx)
+	unlock, err := src.e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := src.e.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
 		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)

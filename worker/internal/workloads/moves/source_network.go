@@ -11,6 +11,7 @@ import (
 	"drover/worker/internal/workloads/signals"
 )
 
+// Fence implements tree.SourceNetwork. It blocks the tree's address without touching its sockets.
 func (src *sourceTree) Fence(ctx context.Context) error {
 	return src.mover.Here.Address(src.rec.Spec).Fence(ctx)
 }
@@ -30,7 +31,7 @@ func (src *sourceTree) Unfence(ctx context.Context) error {
 	return address.Publish(ctx)
 }
 
-// Shut implements tree.SourceNetwork.
+// Shut implements tree.SourceNetwork. It holds back new connections until the gate is opened.
 func (src *sourceTree) Shut() tree.Gate {
 	return src.mover.Dumper.ShutGate(src.rec, src.rec.Spec.Address == "", inflight.Bridged{})
 }
@@ -46,7 +47,8 @@ func (src *sourceTree) Committed() error { return src.driver.Source.Committed(sr
 // TakeBack implements tree.SourceNetwork.
 func (src *sourceTree) TakeBack() error { return src.driver.Source.TakeBack(src.rec) }
 
-// Divert implements tree.SourceNetwork.
+// Divert implements tree.SourceNetwork. In a cluster network, packets for the tree can wait and then follow it to the
+// target.
 func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
 	addr, ok := src.rec.Spec.Routed()
 	if !ok || src.mover.Here.Router == nil {

@@ -28,7 +28,8 @@ type Executor struct {
 	Dumper   *dumps.Dumper
 }
 
-// mayOwn refuses a change of a workload that this host does not have to itself at that epoch.
+// mayOwn refuses an order unless it is up to date, this host owns the workload, and no move or start is under way. what
+// names the order in the error.
 func mayOwn(r records.Record, epoch migration.Epoch, what string) error {
 	if err := r.NotOlder(epoch); err != nil {
 		return err

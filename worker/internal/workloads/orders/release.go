@@ -8,8 +8,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Release implements workerapi.Services. The files stay where they are. The host keeps the address, unless that is a
-// cluster network's, which the record will give to another.
+// Release stops managing a workload, and leaves its tree running and its files in place. The host keeps the address,
+// unless that is of a cluster network, where the coordinators will give it to another workload.
 func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := ex.Registry.Listed(name)
 	if err != nil {
@@ -49,7 +49,7 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 				ex.Log.Warn("a released service does not get its address", "workload", name, "error", err)
 			}
 		}
-		if err := ex.Here.Store.Put(r.Left(max(r.Epoch, epoch))); err != nil { // first, so that follow does not replace the keeper
+		if err := ex.Here.Store.Put(r.Left(max(r.Epoch, epoch))); err != nil { // first, so that the follower does not replace the keeper
 			return err
 		}
 		if err := ex.Here.EndKeeper(ctx, name); err != nil || r.Boot != ex.Registry.Boot {

@@ -13,7 +13,8 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// StartAgain implements workerapi.Services. A start that fails is no error: the status has the epoch, and the cause.
+// StartAgain starts a workload whose tree has ended, at a new epoch. A start that fails is no error: the status has the
+// epoch, and the cause.
 func (ex *Executor) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
 	e, err := ex.Registry.Listed(name)
 	if err != nil {
@@ -65,7 +66,8 @@ func mayStartAgain(r records.Record, epoch migration.Epoch) error {
 	return r.MayChange("start")
 }
 
-// Restart implements workerapi.Services.
+// Restart ends a running tree, which gets grace to exit, and waits for the next one. A service is restarted by its
+// manager.
 func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
 	e, err := ex.Registry.Listed(name)
 	if err != nil {
@@ -92,7 +94,7 @@ func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duratio
 	return ex.Follower.AwaitStart(ctx, e, &was, began), nil
 }
 
-// endForRestart ends a command, and leaves it to AwaitNext to start it again, with the spec next unless that is nil.
+// endForRestart ends a command, and leaves it to the follower to start it again, with the spec next unless that is nil.
 func (ex *Executor) endForRestart(ctx context.Context, e *registry.Entry, next *workload.Spec, grace time.Duration) error {
 	return ex.end(ctx, e, 0, grace, func(r *records.Record) error {
 		r.Again, r.NextSpec = true, next

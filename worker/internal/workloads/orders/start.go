@@ -33,11 +33,11 @@ func (ex *Executor) start(ctx context.Context, spec workload.Spec, epoch migrati
 		return workload.Status{}, err
 	}
 	e := ex.Registry.Entry(spec.Name)
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	defer done()
+	defer unlock()
 	old := e.Record()
 	if same, err := startable(old, spec, epoch); same || err != nil {
 		return e.Status(), err
@@ -68,7 +68,8 @@ func (ex *Executor) start(ctx context.Context, spec workload.Spec, epoch migrati
 	return st, nil
 }
 
-// yield frees what an ended workload still holds before another of its name, with that spec, takes its place.
+// yield frees the address that the ended workload old still holds, before another of its name, with that spec, replaces
+// it.
 func (ex *Executor) yield(ctx context.Context, old *records.Record, spec workload.Spec) error {
 	if old.AddressKept != ex.Registry.Boot || old.Spec.Address == spec.Address {
 		return nil

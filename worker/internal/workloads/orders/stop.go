@@ -42,7 +42,7 @@ func (ex *Executor) Stop(ctx context.Context, name string, signal int, grace tim
 	return e.Status(), err
 }
 
-// forGood is a prepare for end that cancels a restart.
+// forGood is the argument prepare of end for a final stop: it cancels a restart that was ordered.
 func forGood(r *records.Record) error {
 	if r.Alive() {
 		r.Again, r.NextSpec = false, nil
@@ -59,7 +59,7 @@ func (ex *Executor) end(ctx context.Context, e *registry.Entry, sig unix.Signal,
 	if grace = cmp.Or(grace, 10*time.Second); r.State != workload.Running {
 		grace = 0
 	}
-	ctx = context.WithoutCancel(ctx) // it gets no restore points and no restart until it has ended
+	ctx = context.WithoutCancel(ctx) // a half-stopped tree would get no restore points and no restart
 	if !follow.ClosedWithin(ctx, exit, grace) {
 		if err := ex.kill(ctx, e, r); err != nil {
 			return err
@@ -71,7 +71,7 @@ func (ex *Executor) end(ctx context.Context, e *registry.Entry, sig unix.Signal,
 	return nil
 }
 
-// sameTree returns a prepare for end that refuses once the tree of was has ended.
+// sameTree returns an argument prepare of end that refuses once the tree of the record was has ended.
 func sameTree(was records.Record) func(*records.Record) error {
 	return func(r *records.Record) error {
 		if !r.Alive() || r.Pid != was.Pid || r.Birth != was.Birth {
@@ -83,11 +83,11 @@ func sameTree(was records.Record) func(*records.Record) error {
 
 // signal sends the first signal; exit is nil if the tree has ended already.
 func (ex *Executor) signal(ctx context.Context, e *registry.Entry, sig unix.Signal, prepare func(*records.Record) error) (r records.Record, exit <-chan struct{}, err error) {
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return r, nil, err
 	}
-	defer done()
+	defer unlock()
 	r = e.Record()
 	if err := r.MayChange("stop"); err != nil {
 		return r, nil, err
@@ -127,11 +127,11 @@ func (ex *Executor) stopEnded(ctx context.Context, r records.Record) error {
 
 // kill ends what is left of a tree.
 func (ex *Executor) kill(ctx context.Context, e *registry.Entry, was records.Record) error {
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if r.Pid != was.Pid || r.Birth != was.Birth {
 		return nil // ended, or another tree by now
@@ -153,16 +153,16 @@ func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
 		ex.dropFailedLog(name) // a restore that has failed leaves nothing else
 		return err
 	}
-	if force && (e.Record().Alive() || !e.Unsaved()) { // on a full disk, removing its output makes room for its record
+	if force && (e.Record().Alive() || !e.Unsaved()) { // on a full disk, removing its output frees space for its record
 		if err := ex.end(ctx, e, unix.SIGKILL, time.Millisecond, forGood); err != nil {
 			return err
 		}
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := r.MayChange("remove"); err != nil {
 		return err
@@ -184,6 +184,7 @@ func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
 	return nil
 }
 
+// dropFailedLog removes the log that CRIU wrote in the workload's last failed restore.
 func (ex *Executor) dropFailedLog(name string) {
 	if filepath.Base(name) == name {
 		_ = os.Remove(ex.Here.FailedLog(name))               // most have none
@@ -198,11 +199,11 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 	if err != nil {
 		return workload.Status{}, err
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := mayContinue(r, epoch); err != nil {
 		return e.Status(), err
@@ -223,7 +224,7 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 		return e.Status(), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
-	r.StopPending = false // somebody has found that it serves
+	r.StopPending = false // the operator has found that it still serves after a cold move's stop
 	r.Service.MarkReturn()
 	if err := ex.Here.Store.Put(r); err != nil {
 		return e.Status(), err

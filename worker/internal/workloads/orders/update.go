@@ -17,7 +17,7 @@ import (
 	"drover/worker/internal/workloads/registry"
 )
 
-// Update implements workerapi.Services.
+// Update gives a workload another spec, and restarts it if the running tree cannot take the change.
 func (ex *Executor) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	e, err := ex.Registry.Listed(spec.Name)
 	if err != nil {
@@ -95,7 +95,8 @@ func (ex *Executor) updateInPlaceLocked(ctx context.Context, r records.Record, n
 	return ex.Here.Store.Put(r)
 }
 
-// applySpec gives a workload what it gets of another spec without a restart.
+// applySpec applies those parts of the spec next that need no restart: a command's limits, or an adopted tree's volumes
+// and address.
 func (ex *Executor) applySpec(ctx context.Context, r *records.Record, next workload.Spec) (err error) {
 	if next.Traits().Sandboxed {
 		if !r.Alive() || next.Limits == r.Spec.Limits {

@@ -19,7 +19,8 @@ import (
 // still needs the verdict, but must not resume the tree. So the coordinators withhold the verdict until the tree's
 // status says Abandoned, and the rollback then leaves the tree fenced.
 
-// abandonLocked fences the address of a source tree, and has its rollback end in the state Fenced. The caller holds e's lock.
+// abandonLocked fences the address of a source tree, and has its rollback end in the state Fenced. The caller holds e's
+// lock.
 func (fe *Fencer) abandonLocked(ctx context.Context, e *registry.Entry, r records.Record) error {
 	if r.IsAbandoned() {
 		return nil
@@ -37,19 +38,19 @@ func (fe *Fencer) abandonLocked(ctx context.Context, e *registry.Entry, r record
 
 // killAbandoned kills a source tree whose workload has moved on to epoch, and waits until its session has ended.
 func (fe *Fencer) killAbandoned(ctx context.Context, e *registry.Entry, epoch migration.Epoch) error {
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
 	r := e.Record()
 	if !r.IsSource() || r.Epoch >= epoch {
-		done()
+		unlock()
 		return nil
 	}
 	if err = fe.abandonLocked(ctx, e, r); err == nil {
 		err = cgroup.Group(r.Place.Cgroup).Kill(ctx)
 	}
-	done()
+	unlock()
 	for limit := time.After(resources.EndTime); err == nil && e.Record().IsSource(); {
 		select { // there is no event to wait for
 		case <-time.After(50 * time.Millisecond):

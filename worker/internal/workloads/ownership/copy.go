@@ -15,7 +15,7 @@ import (
 )
 
 // RemoveCopy removes the local remains of a workload that another host owns at epoch: a fenced tree, an exited one, or
-// one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless KeepFiles is set. It
+// one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless keepFiles is set. It
 // fails with errs.Conflict if this is the current copy, and with errs.NotFound if there is none.
 func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
 	e, err := fe.Registry.Listed(name)
@@ -32,11 +32,11 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 	if exit != nil && !follow.ClosedWithin(ctx, exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "the copy of workload %s has not ended after SIGKILL", name)
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := isCopy(r, epoch); err != nil {
 		return err
@@ -56,11 +56,11 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 
 // killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.
 func (fe *Fencer) killCopy(ctx context.Context, e *registry.Entry, epoch migration.Epoch) (exit <-chan struct{}, err error) {
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if err := isCopy(r, epoch); err != nil || !r.Alive() {
 		return nil, err
@@ -71,7 +71,7 @@ func (fe *Fencer) killCopy(ctx context.Context, e *registry.Entry, epoch migrati
 // isCopy checks that r is only a leftover of a workload that another host owns at epoch.
 func isCopy(r records.Record, epoch migration.Epoch) error {
 	name := r.Spec.Name
-	if !r.Listed() { // changed since the call to known
+	if !r.Listed() { // changed since the call of Registry.Listed
 		return errs.New(errs.NotFound, "workload %s is not on this host", name)
 	}
 	if err := r.MayChange("remove the copy of"); err != nil {

@@ -44,14 +44,14 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 	if err != nil {
 		return err
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
-		return fe.Services.RetireLocked(ctx, &r, records.ByCession)
+		return fe.Services.RetireLocked(ctx, &r, records.Relinquished)
 	}
 	if r.Epoch < epoch && r.IsSource() {
 		return fe.abandonLocked(ctx, e, r)
@@ -79,18 +79,18 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 	return errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false)) // else a watchdog would end the tree, and start another
 }
 
-// Relinquish keeps this host from starting a workload that has ended here and is about to be restored on another host. It
-// refuses if the workload runs again, or its manager is starting it.
+// Relinquish keeps this host from starting a workload that has ended here and is about to be restored on another host.
+// It refuses if the workload runs again, or its manager is starting it.
 func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 	e, err := fe.Registry.Listed(name)
 	if err != nil {
 		return err
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	switch {
 	case r.HasEnded():
@@ -105,7 +105,7 @@ func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 	if err := services.CheckNotRunning(ctx, now); err != nil {
 		return err
 	}
-	return fe.Services.RetireLocked(ctx, &r, records.ByCession)
+	return fe.Services.RetireLocked(ctx, &r, records.Relinquished)
 }
 
 // Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits for
@@ -116,23 +116,23 @@ func (fe *Fencer) Withdraw(ctx context.Context, name string, epoch migration.Epo
 		return workload.Status{}, err
 	}
 	e := fe.Registry.Entry(name)
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	switch {
 	case r.Epoch > epoch, r.Epoch == epoch && r.State != records.Gone:
-	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped): // its supervisor was quicker
+	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped): // it has restarted by itself, which counts as carried out
 		r.Epoch = epoch
 		if err := fe.Here.Store.Put(r); err != nil {
 			return workload.Status{}, err
 		}
 	case r.State == records.Reserved, r.Alive() && r.State != workload.Fenced: // no other tree is started beside it
 	default:
-		if r.Armed(fe.Registry.Boot) && r.Epoch+1 < epoch { // it has missed an epoch, and the new one would hide that
-			if err := fe.Services.RetireLocked(ctx, &r, records.ByCession); err != nil {
+		if r.Armed(fe.Registry.Boot) && r.Epoch+1 < epoch { // another host may have owned it in between, so its files may be old
+			if err := fe.Services.RetireLocked(ctx, &r, records.Relinquished); err != nil {
 				return workload.Status{}, err
 			}
 		}

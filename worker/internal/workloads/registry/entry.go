@@ -57,8 +57,8 @@ func (e *Entry) WithLock(ctx context.Context, f func() error) error {
 // Record returns a copy of the workload's record.
 func (e *Entry) Record() records.Record { return e.reg.here.Store.Get(e.Name) }
 
-// NewTree notes that the workload has a new process tree. The caller closes the channel once it has recorded that tree's
-// exit.
+// NewTree notes that the workload has a new process tree. The caller closes the channel once it has recorded that
+// tree's exit.
 func (e *Entry) NewTree() chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -38,7 +38,7 @@ func (reg *Registry) Get(name string) (workload.Status, error) {
 func (e *Entry) Status() workload.Status {
 	r := e.Record()
 	e.mu.Lock()
-	trouble, ailing := e.trouble, e.troubleSince
+	trouble, troubleSince := e.trouble, e.troubleSince
 	e.mu.Unlock()
 	s := workload.Status{
 		Name: e.Name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Exited: r.Exited, Signal: r.Signal,
@@ -52,13 +52,13 @@ func (e *Entry) Status() workload.Status {
 	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
 		s.ExitCode = &r.ExitCode
 	}
-	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, ailing
+	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, troubleSince
 	if !r.Alive() {
 		if s.Migration, s.Restartable, s.AsksToStart = "", e.reg.mayStart(r), r.Asks; r.End != nil {
 			end := *r.End
 			end.Armed, s.End = s.Restartable, &end
 		}
-		if !s.Restartable { // what is left is of the tree
+		if !s.Restartable { // any trouble was that of the tree that has ended
 			s.Trouble, s.TroubleSince = "", time.Time{}
 		}
 		s.Trouble = cmp.Or(s.Trouble, unsaved)
@@ -113,14 +113,15 @@ func (reg *Registry) Brief(name string) workload.Status {
 	}
 }
 
-// isOnlyHeld reports whether just its migration's hold keeps a tree from running. A rollback would let it run briefly.
+// isOnlyHeld reports whether only its migration keeps a tree frozen, and no expired lease. A rollback would let it run
+// briefly.
 func isOnlyHeld(r records.Record) bool {
 	group := cgroup.Group(r.Place.Cgroup)
 	return (r.State == workload.HeldState || group.Frozen()) && !group.Empty() && !freezer.Lapsed(r.Place.Cgroup)
 }
 
-// halfStopped returns the Status.Trouble of a tree that has outlived the order to stop, with its advice, or "". Only a
-// person can tell whether it still serves.
+// halfStopped returns the Status.Trouble of a tree that still lives after a cold move told it to stop, with its advice,
+// or "". Only a person can tell whether it still serves.
 func halfStopped(r records.Record) string {
 	if !r.StopPending || r.State != workload.Running {
 		return ""
@@ -133,7 +134,7 @@ func programsOf(r records.Record, pids []int) programs.Tree {
 	return programs.Tree{Spec: r.Place.Rooted(r.Spec), Pid: r.Pid, Pids: pids}
 }
 
-// Stale implements workerapi.Discoverer.
+// Stale returns, for each workload, the programs and libraries that it still runs although they were replaced on disk.
 func (reg *Registry) Stale() map[string][]string {
 	all := map[string][]string{}
 	for _, r := range reg.here.Store.All() {

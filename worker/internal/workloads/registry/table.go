@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// Table holds one T for each workload, so that other packages need not add their state to Entry. Its zero value is ready
-// for concurrent use. The values need their own synchronisation.
+// Table holds one T for each workload, so that other packages need not add their state to Entry. Its zero value is
+// ready for concurrent use. The values need their own synchronisation.
 type Table[T any] struct {
 	mu sync.Mutex
 	of map[*Entry]*T

@@ -6,8 +6,8 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// KeepLocked makes r the workload's record even if it cannot be saved, and retries that in the background. Until then the host
-// promises nothing that rests on r: see mayStart. The caller holds e's lock.
+// KeepLocked makes r the workload's record even if it cannot be saved, and retries that in the background. Until then
+// the host promises nothing that rests on r: see mayStart. The caller holds e's lock.
 func (e *Entry) KeepLocked(r records.Record) {
 	err := e.reg.here.Store.Keep(r)
 	if err == nil || e.unsaved.Swap(true) {
@@ -39,7 +39,8 @@ func (reg *Registry) mayStart(r records.Record) bool {
 	return r.Armed(reg.Boot) || unsaved && onDisk.MayStart(reg.Boot)
 }
 
-// CheckStaysDownLocked fails while the next worker would start a workload that this one has stopped. The caller holds e's lock.
+// CheckStaysDownLocked fails while the next worker would start a workload that this one has stopped. The caller holds
+// e's lock.
 func (e *Entry) CheckStaysDownLocked() error {
 	err := e.saveLocked()
 	if onDisk, _ := e.reg.here.Store.Unsaved(e.Name); err == nil || !onDisk.MayStart(e.reg.Boot) {

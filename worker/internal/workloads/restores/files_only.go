@@ -13,7 +13,7 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// StartOnFiles implements workerapi.Services.
+// StartOnFiles restores only the files of a restore point, and starts the program afresh on them.
 func (rs *Restorer) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
 	began := time.Now()
 	st, err := rs.RestoreAs(ctx, name, req.Dir, migration.Running, req.Epoch, req.Key, func(m *snapshot.Manifest) error {

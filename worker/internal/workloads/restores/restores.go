@@ -60,11 +60,11 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, err
 	}
 	e := rs.Registry.Entry(name)
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	defer done()
+	defer unlock()
 	old := e.Record()
 	if err := old.NotOlder(epoch); err != nil {
 		return workload.Status{}, err
@@ -111,12 +111,12 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, err
 	}
 	disarmed := r.Service
-	r.Service.Arrives, r.Service.New = false, false // no migration will end
-	if old.Listed() {                               // a restore that fails leaves it ended, at an epoch that its owner may not know
+	r.Service.Arrives, r.Service.New = false, false // the driver sets these for a migration, and this is none
+	if old.Listed() {                               // if the restore fails, the ended workload must not start again on its old files
 		if disarmed.New = false; r.Service.Name != "" {
 			old.Service = r.Service
 		}
-		if err := rs.Services.RetireLocked(ctx, &old, records.ByCession); err != nil {
+		if err := rs.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil {
 			return workload.Status{}, err
 		}
 	}
@@ -156,7 +156,8 @@ func (rs *Restorer) RestoreAs(
 	return st, nil
 }
 
-// Resume restores a workload with its TCP connections, from a point that covers all output that was released.
+// Resume is Restore that also keeps the TCP connections. That is safe only for a workload whose output was held, so
+// that its clients have received nothing newer than the restore point.
 func (rs *Restorer) Resume(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 ) (workload.Status, error) {

@@ -11,8 +11,8 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// DisarmLocked stops the service manager from starting r's program. ends is true if the tree is about to be ended. The caller
-// holds the workload's lock.
+// DisarmLocked stops the service manager from starting r's program. ends is true if the tree is about to be ended. The
+// caller holds the workload's lock.
 func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends bool) error {
 	if r.Service.Name == "" {
 		return nil
@@ -30,7 +30,7 @@ func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends 
 	return err
 }
 
-// BlockStarts also keeps people from starting a disarmed service, whose tree nobody would follow.
+// BlockStarts keeps people from starting a disarmed container by hand: drover would not follow that tree.
 func (sc *Controller) BlockStarts(r records.Record) {
 	if r.Service.IsUnit() { // its drop-in does that
 		return
@@ -40,7 +40,7 @@ func (sc *Controller) BlockStarts(r records.Record) {
 	}
 }
 
-// KeepDown stops the tree that a service's manager has started although r's was to be the last.
+// KeepDown stops a service that was to stay down, if its manager has started it again nevertheless.
 func (sc *Controller) KeepDown(ctx context.Context, r records.Record) {
 	if !r.Service.Ends || !r.Service.Disarmed {
 		return
@@ -54,8 +54,9 @@ func (sc *Controller) KeepDown(ctx context.Context, r records.Record) {
 	}
 }
 
-// DisarmIdleLocked disarms a service that must not run here, because a tree of its workload is about to be restored. It fails
-// if the manager runs it, or has begun to start it. The caller holds e's lock, and undoes the disarming after an error.
+// DisarmIdleLocked disarms a service that must not run here, because a tree of its workload is about to be restored. It
+// fails if the manager runs it, or has begun to start it. The caller holds e's lock, and undoes the disarming after an
+// error.
 func (sc *Controller) DisarmIdleLocked(ctx context.Context, r *records.Record) error {
 	if r.Service.Name == "" {
 		return nil
@@ -66,8 +67,9 @@ func (sc *Controller) DisarmIdleLocked(ctx context.Context, r *records.Record) e
 	return CheckNotRunning(ctx, *r)
 }
 
-// RetireLocked keeps this host from starting a workload whose tree has ended, until it gets a new epoch. It stops a tree that
-// the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the workload's lock.
+// RetireLocked keeps this host from starting a workload whose tree has ended, until it gets a new epoch. It stops a
+// tree that the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the
+// workload's lock.
 func (sc *Controller) RetireLocked(ctx context.Context, r *records.Record, why string) error {
 	d, was := drivers.For(r.Spec), r.Service
 	if d.Guard.Renew(ctx, sc.Here, r); was.Pinned && was.Name != r.Service.Name {
@@ -75,7 +77,7 @@ func (sc *Controller) RetireLocked(ctx context.Context, r *records.Record, why s
 			return err
 		}
 	}
-	if why == records.ByCession {
+	if why == records.Relinquished {
 		if err := d.Guard.Relinquish(*r); err != nil {
 			return err
 		}
@@ -91,7 +93,7 @@ func (sc *Controller) RetireLocked(ctx context.Context, r *records.Record, why s
 			return err
 		}
 		sc.BlockStarts(*r)
-		r.Service.Ends = true // this is done
+		r.Service.Ends = true // tells a later call that the service is stopped
 	}
 	if r.AddressKept == sc.Registry.Boot {
 		if err := sc.Here.Disconnect(ctx, r.Spec); err != nil {

@@ -53,7 +53,7 @@ func (sc *Controller) Guard(ctx context.Context) {
 // restraint is what must keep a record's service from starting.
 type restraint struct {
 	supervisor.Restraint
-	barred bool // a container without a unit
+	blocked bool // it is a container without a unit, and starts by hand must fail too
 }
 
 // restraintOf returns the restraint of r's service in that boot.
@@ -69,7 +69,7 @@ func restraintOf(r records.Record, boot string) restraint {
 			Service: s.Service, Disarmed: s.Disarmed, Cold: s.Cold, Idle: r.State == records.Gone || stopped || unconfirmed,
 			Pinned: s.Pinned && !s.Disarmed && r.Listed(), // a tree that arrives gets its pin when it is rearmed
 		},
-		barred: !s.IsUnit() && (stopped && r.Stopping != records.ByCheckpoint || unconfirmed || s.Disarmed && r.IsSource()),
+		blocked: !s.IsUnit() && (stopped && r.Stopping != records.ByCheckpoint || unconfirmed || s.Disarmed && r.IsSource()),
 	}
 }
 
@@ -82,7 +82,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 				problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", err))
 			}
 		}
-		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.handOn(ctx, r, all) {
+		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
 			delete(g.of, r.Spec.Name)
 			continue
 		}
@@ -100,7 +100,8 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 	return problems
 }
 
-// awayNotes returns the container.AwayNotes of a workload that has no tree here.
+// awayNotes returns, for a workload that has no tree here, the marker files that say which of its unit or compose files
+// were disabled.
 func awayNotes(r records.Record) []string {
 	if r.State != records.Gone && !r.HasEnded() || r.Service.Returns {
 		return nil
@@ -108,7 +109,7 @@ func awayNotes(r records.Record) []string {
 	return r.AllAwayNotes()
 }
 
-// successor returns the record of another workload that has the unit which r's has left here.
+// successor returns the record of another workload that now uses the unit which r's workload has left behind.
 func successor(r records.Record, all []records.Record) (records.Record, bool) {
 	i := slices.IndexFunc(all, func(o records.Record) bool {
 		return r.State == records.Gone && o.State != records.Gone && o.Service.UnitName() == r.Service.UnitName()
@@ -119,11 +120,11 @@ func successor(r records.Record, all []records.Record) (records.Record, bool) {
 	return all[i], true
 }
 
-// handOn reports whether r's unit has a successor. Once that is armed, r forgets the unit for good.
-func (g *guard) handOn(ctx context.Context, r records.Record, all []records.Record) bool {
+// passToSuccessor reports whether r's unit has a successor. Once that is armed, r forgets the unit for good.
+func (g *guard) passToSuccessor(ctx context.Context, r records.Record, all []records.Record) bool {
 	next, has := successor(r, all)
 	if has && next.Listed() && !next.Service.Disarmed {
-		g.ifLocked(ctx, r.Spec.Name, func(e *registry.Entry, r records.Record) {
+		g.tryLocking(ctx, r.Spec.Name, func(e *registry.Entry, r records.Record) {
 			if r.State == records.Gone {
 				r.Service = records.Service{}
 				e.KeepLocked(r)
@@ -133,13 +134,14 @@ func (g *guard) handOn(ctx context.Context, r records.Record, all []records.Reco
 	return has
 }
 
-// ifLocked calls f with a workload's present record under its lock, unless somebody else keeps that.
-func (g *guard) ifLocked(ctx context.Context, name string, f func(*registry.Entry, records.Record)) {
+// tryLocking calls f with a workload's present record under its lock. It does nothing if the lock is not free within
+// lockTimeout.
+func (g *guard) tryLocking(ctx context.Context, name string, f func(*registry.Entry, records.Record)) {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	e := g.services.Registry.Entry(name)
-	if done, err := e.Lock(ctx); err == nil {
-		defer done()
+	if unlock, err := e.Lock(ctx); err == nil {
+		defer unlock()
 		f(e, e.Record())
 	}
 }
@@ -149,12 +151,12 @@ func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
 	want, c := restraintOf(r, g.services.Registry.Boot), drivers.For(r.Spec).Guard.Guarded(r)
-	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.barred && startguard.LacksBlock(*c)) && !(want.Pinned && startguard.LacksPin(*c))) {
+	if w.unit.Holds(ctx, want.Restraint) && (c == nil || w.problem == nil && !(want.blocked && startguard.LacksBlock(*c)) && !(want.Pinned && startguard.LacksPin(*c))) {
 		w.problem = nil
 		return
 	}
-	g.ifLocked(ctx, r.Spec.Name, func(_ *registry.Entry, r records.Record) {
-		err := g.repair(ctx, w, r)
+	g.tryLocking(ctx, r.Spec.Name, func(_ *registry.Entry, r records.Record) {
+		err := g.repairLocked(ctx, w, r)
 		if w.problem == nil {
 			w.since = time.Now()
 		}
@@ -162,8 +164,8 @@ func (g *guard) checkOne(ctx context.Context, w *guarded, r records.Record) {
 	})
 }
 
-// repair puts the restraint of r's service back. The caller holds the workload's lock.
-func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err error) {
+// repairLocked puts the restraint of r's service back.
+func (g *guard) repairLocked(ctx context.Context, w *guarded, r records.Record) (err error) {
 	want, changed, runs := restraintOf(r, g.services.Registry.Boot), false, false
 	if _, has := successor(r, g.services.Here.Store.All()); has {
 		return nil
@@ -187,7 +189,7 @@ func (g *guard) repair(ctx context.Context, w *guarded, r records.Record) (err e
 
 // repairContainer is supervisor.Guard.Repair for a container without a unit.
 func repairContainer(ctx context.Context, c container.Container, want restraint) (changed, runs bool, err error) {
-	if want.barred && startguard.LacksBlock(c) {
+	if want.blocked && startguard.LacksBlock(c) {
 		changed, err = true, managers.For(want.Manager).Runner.BlockStarts(c)
 	}
 	if err == nil && want.Pinned && startguard.LacksPin(c) {

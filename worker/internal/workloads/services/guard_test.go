@@ -10,7 +10,7 @@ import (
 
 func TestAServiceIsKeptFromStartingAsItsRecordSays(t *testing.T) {
 	unit, box := supervisor.Systemd("db"), supervisor.Service{Manager: workload.Podman, Name: "f00"}
-	type want struct{ disarmed, pinned, idle, barred bool }
+	type want struct{ disarmed, pinned, idle, blocked bool }
 	for what, c := range map[string]struct {
 		state   workload.State
 		boot    string
@@ -22,12 +22,12 @@ func TestAServiceIsKeptFromStartingAsItsRecordSays(t *testing.T) {
 		"it has left":            {records.Gone, "", records.Service{Service: unit, Disarmed: true, Pinned: true}, want{disarmed: true, idle: true}},
 		"it arrives":             {records.Reserved, "now", records.Service{Service: box, Disarmed: true, Arrives: true, Pinned: true}, want{disarmed: true}},
 		"it is being rearmed":    {workload.Running, "now", records.Service{Service: unit, Disarmed: true, Returns: true}, want{}},
-		"it was stopped":         {workload.Exited, "now", records.Service{Service: box, Disarmed: true, Ends: true}, want{disarmed: true, idle: true, barred: true}},
+		"it was stopped":         {workload.Exited, "now", records.Service{Service: box, Disarmed: true, Ends: true}, want{disarmed: true, idle: true, blocked: true}},
 		"it has crashed":         {workload.Exited, "now", records.Service{Service: box, Pinned: true}, want{pinned: true}},
-		"its owner is not known": {workload.Lost, "before", records.Service{Service: box, Pinned: true}, want{pinned: true, idle: true, barred: true}},
+		"its owner is not known": {workload.Lost, "before", records.Service{Service: box, Pinned: true}, want{pinned: true, idle: true, blocked: true}},
 	} {
 		r := restraintOf(records.Record{State: c.state, Boot: c.boot, Service: c.service}, "now")
-		if got := (want{r.Disarmed, r.Pinned, r.Idle, r.barred}); got != c.want {
+		if got := (want{r.Disarmed, r.Pinned, r.Idle, r.blocked}); got != c.want {
 			t.Errorf("%s: %+v, want %+v", what, got, c.want)
 		}
 	}

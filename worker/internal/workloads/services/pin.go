@@ -13,11 +13,11 @@ func (sc *Controller) Pin(ctx context.Context, name string) error {
 	if unknown != nil || e.Record().Service.Name == "" {
 		return nil // nothing of it starts here
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if r.Service.Name == "" || !r.Alive() {
 		return nil
@@ -38,11 +38,11 @@ func (sc *Controller) Unpin(ctx context.Context, name string) error {
 	if err != nil || !e.Record().Service.Pinned {
 		return nil // a workload that is not here has nothing pinned
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	r := e.Record()
 	if !r.Service.Pinned || r.State == workload.Lost {
 		return nil

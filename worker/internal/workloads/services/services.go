@@ -36,7 +36,7 @@ type Controller struct {
 // AskTimeout bounds a question to a service manager.
 const AskTimeout = 5 * time.Second
 
-// StatusAfterExit asks a service's manager, once that has noticed the exit of r's tree.
+// StatusAfterExit returns what the manager says of r's service, once the manager has noticed the exit of r's tree.
 func StatusAfterExit(ctx context.Context, r records.Record) (supervisor.Now, error) {
 	for {
 		now, err := r.Service.Now(ctx)

@@ -16,10 +16,10 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// When the first process of a pid namespace ends, the kernel kills the others. So the stop signal must reach each program
-// that handles it before then.
+// When the first process of a pid namespace ends, the kernel kills the others. So the stop signal must reach each
+// program that handles it before then.
 
-// inits only pass signals on to their first child, and end with it.
+// inits names the minimal init programs of containers. They only pass signals on to their first child, and end with it.
 var inits = []string{"docker-init", "podman-init", "catatonit", "tini", "dumb-init"}
 
 // checkEvery is how often a process is checked for its end.
@@ -28,8 +28,8 @@ const checkEvery = 10 * time.Millisecond
 // endsWithin is how long a process that handles no stop signal gets to end by itself.
 const endsWithin = time.Second
 
-// StopProgram sends the stop signal to a command or a container. deaf says that it has killed the root instead, which
-// would have died of the signal if it were not pid 1.
+// StopProgram sends the stop signal to a command or a container. The kernel drops a signal for a pid 1 that has no
+// handler; such a root is killed instead, and deaf is true. overdue reports whether the time for the stop is up.
 func StopProgram(ctx context.Context, r records.Record, sig unix.Signal, overdue func() bool) (deaf bool, err error) {
 	command := r.Pid
 	if root, _ := proc.Stat(r.Pid); r.Spec.Init || slices.Contains(inits, root.Comm) {
@@ -53,8 +53,8 @@ func StopProgram(ctx context.Context, r records.Record, sig unix.Signal, overdue
 	return true, SendToRoot(r, unix.SIGKILL)
 }
 
-// stopWrapped stops the programs below a command, such as a shell without exec, that handle the signal. It returns when they
-// have ended or are overdue.
+// stopWrapped stops the programs below a command, such as a shell without exec, that handle the signal. It returns when
+// they have ended or are overdue.
 func stopWrapped(ctx context.Context, r records.Record, sig unix.Signal, command int, overdue func() bool) error {
 	var wrapped []records.Record
 	for next := proc.Children(r.Pid); len(next) > 0; next = next[1:] {

@@ -13,8 +13,9 @@ import (
 	"drover/worker/internal/workloads/traffic"
 )
 
-// afterSoftRebootLocked makes a record from before a soft reboot one of an earlier boot, and removes what a reboot would have:
-// the kernel has kept its cgroup, address and fences, and /run its keeper's files. The caller holds e's lock.
+// afterSoftRebootLocked treats `systemctl soft-reboot` like a real reboot, although the kernel's boot id stays. It
+// marks the record as one of an earlier boot, and removes what a reboot would have: the cgroup, address and firewall
+// rules, and the keeper's files in /run.
 func (rc *Reconciler) afterSoftRebootLocked(ctx context.Context, e *registry.Entry) {
 	r := e.Record()
 	if r.SoftReboots == rc.Here.Store.SoftReboots || r.State == records.Gone {
@@ -46,11 +47,11 @@ func (rc *Reconciler) afterSoftRebootLocked(ctx context.Context, e *registry.Ent
 	e.KeepLocked(ofEarlierBoot(r, rc.Registry.Boot))
 }
 
-// keepSurvivor goes on with a tree that has outlived a soft reboot.
+// keepSurvivor goes on with a tree that has survived a soft reboot.
 func (rc *Reconciler) keepSurvivor(ctx context.Context, e *registry.Entry, r records.Record) {
 	if r.Service.Pinned && r.State != workload.Fenced {
 		if err := r.Service.Pin(ctx); err != nil {
-			rc.Log.Warn("a service that has outlived a soft reboot cannot be restarted", "workload", e.Name, "error", err)
+			rc.Log.Warn("a service that has survived a soft reboot cannot be restarted", "workload", e.Name, "error", err)
 		}
 	}
 	e.KeepLocked(r)

@@ -37,7 +37,7 @@ func (rc *Reconciler) reconcileStarting(ctx context.Context, e *registry.Entry, 
 	return rc.Follower.Forget(ctx, e, r, resources.DropOutput)
 }
 
-// letRun releases a restored tree that a dead worker left held.
+// letRun completes a restore that CRIU had finished except for resuming the tree when the last worker died.
 func (rc *Reconciler) letRun(ctx context.Context, r records.Record) error {
 	k := rc.Here.Keeper(r.Spec.Name)
 	hold, err := k.HoldOf(ctx, true)

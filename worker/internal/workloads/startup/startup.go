@@ -30,8 +30,8 @@ type Reconciler struct {
 	Orders   *orders.Executor
 }
 
-// Run upgrades and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot be
-// determined is only logged, so that it does not keep the worker from serving the others.
+// Run upgrades and reconciles every record. Call it once, before any workload is changed. A workload whose state cannot
+// be determined is only logged, so that it does not keep the worker from serving the others.
 func (rc *Reconciler) Run(ctx context.Context) error {
 	if !rc.Here.Drill {
 		rc.updateDropIns(ctx)
@@ -57,8 +57,8 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 	defer rc.Follower.Supervise(e)
 	defer func() { _ = rc.Follower.HandleBootLocked(ctx, e) }() // before the first heartbeat; AwaitNext retries
 	switch {
-	case r.HasEnded() && r.Uncleared && r.Boot == rc.Registry.Boot: // the last worker died before clear
-		rc.Follower.CleanUp(ctx, e, r)
+	case r.HasEnded() && r.Uncleared && r.Boot == rc.Registry.Boot: // the last worker died before it had cleaned up
+		rc.Follower.CleanUpLocked(ctx, e, r)
 		return nil
 	case r.State == records.Gone, r.State == workload.Exited, r.State == workload.Lost:
 		return nil
@@ -84,8 +84,8 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 	return rc.claimUnitLocked(ctx, e)
 }
 
-// checkServiceLocked makes a record and its service agree again, because a worker may have died between changing the one and
-// the other. It returns the record. The caller holds e's lock.
+// checkServiceLocked makes a record and its service agree again, because a worker may have died between changing the
+// one and the other. It returns the record. The caller holds e's lock.
 func (rc *Reconciler) checkServiceLocked(ctx context.Context, e *registry.Entry) records.Record {
 	r := e.Record()
 	s := r.Service

@@ -42,8 +42,8 @@ func (rc *Reconciler) upgrade(ctx context.Context, r records.Record) error {
 	return rc.Here.Store.Put(r)
 }
 
-// upgradeEnded completes the record of a workload that has ended under an earlier release. If its service has been adopted
-// again since, that is the other workload's.
+// upgradeEnded completes the record of a workload that has ended under an earlier release. If another workload has
+// adopted its service since, the record loses the service.
 func (rc *Reconciler) upgradeEnded(r *records.Record) {
 	if !r.HasEnded() || r.End != nil {
 		return
@@ -81,7 +81,8 @@ func (rc *Reconciler) findService(ctx context.Context, r *records.Record) {
 	r.Service.Service = watch.Service
 }
 
-// claimUnitLocked disarms the unit of a tree that an earlier release has restored without it. The caller holds e's lock.
+// claimUnitLocked disarms the unit of a tree that an earlier release has restored without it. The caller holds e's
+// lock.
 func (rc *Reconciler) claimUnitLocked(ctx context.Context, e *registry.Entry) error {
 	r := e.Record()
 	if r.Service.Name != "" || r.State != workload.Running && r.State != workload.Stopped {

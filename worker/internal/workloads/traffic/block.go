@@ -14,12 +14,13 @@ import (
 	"drover/worker/internal/state/resources"
 )
 
-// Barrier returns what keeps the clients of r's program out.
+// Barrier describes the firewall rules that keep clients away from a program that a cold move has started here, until
+// the move can no longer be rolled back.
 func Barrier(here *resources.Host, r records.Record) inflight.Barrier {
 	a := here.Address(r.Spec)
 	b := inflight.Barrier{Workload: r.Spec.Name, NetNS: a.NetNS(), Address: a.Addr()}
 	for _, l := range r.Cold.Blocked {
-		addr, _ := netip.ParseAddr(l.Address) // none is any
+		addr, _ := netip.ParseAddr(l.Address) // the zero address matches any
 		at := netip.AddrPortFrom(addr, uint16(l.Port))
 		if l.IsUDP() {
 			b.UDP = append(b.UDP, at)

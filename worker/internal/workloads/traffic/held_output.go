@@ -96,11 +96,11 @@ func (ou *Outputs) Hold(ctx context.Context, name string, hold bool) error {
 	if !ou.Holds(name) {
 		return nil
 	}
-	done, err := e.Lock(ctx)
+	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer unlock()
 	ou.held.Of(e).want(false)
 	return ou.ReleaseLocked(e)
 }
@@ -111,7 +111,7 @@ func (ou *Outputs) Holds(name string) bool {
 	return err == nil && (ou.held.Of(e).isWanted() || e.Record().OutputHeld)
 }
 
-// ReleaseLocked lets a workload's output pass. The caller has e's lock.
+// ReleaseLocked stops holding a workload's output, and sends the packets that wait.
 func (ou *Outputs) ReleaseLocked(e *registry.Entry) error {
 	r := e.Record()
 	if !r.OutputHeld {
@@ -139,8 +139,9 @@ func (ou *Outputs) DropAll() {
 	}
 }
 
-// PauseInputLocked prepares a dump with connections, if the output is to be held, and notes in taken.Output what that dump
-// covers. The caller has the lock, and passes the dump's result through resume.
+// PauseInputLocked pauses the workload's incoming packets for a dump that includes its connections, if its output is to
+// be held. It notes in taken.Output which waiting packets that dump covers. first says that this is the tree's first
+// point. The caller passes the dump's result through resume.
 func (ou *Outputs) PauseInputLocked(e *registry.Entry, first bool, taken *points.Taken) (resume func(error) error, err error) {
 	r := e.Record()
 	begins := !r.OutputHeld

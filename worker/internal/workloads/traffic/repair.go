@@ -72,8 +72,9 @@ func (rp *Repairer) networked() []records.Record {
 	})
 }
 
-// resumeNetwork finds out what an earlier worker has meant r's address and barrier to be. A fence that stands is never
-// taken for a mistake: that worker may have died before it recorded why.
+// resumeNetwork tells the checks whether r's address should be reachable or fenced (blocked by the firewall), as an
+// earlier worker has left it. An existing fence is never taken for a mistake: that worker may have died before it
+// recorded why.
 func (rp *Repairer) resumeNetwork(r records.Record) {
 	starts := r.Role == migration.Target && r.Cold != nil && !r.Cold.Starts.IsZero()
 	if starts && !r.Cold.Discarded {
@@ -95,7 +96,8 @@ func (rp *Repairer) resumeNetwork(r records.Record) {
 	}
 }
 
-// withdrawStale has each fenced copy give its address up that has not yet, such as one of an earlier release.
+// withdrawStale takes the address away from each fenced copy that still has it, such as one fenced by an earlier
+// release.
 func (rp *Repairer) withdrawStale(ctx context.Context) (problems []reason.Reason) {
 	due := func(r records.Record) bool {
 		return r.State == workload.Fenced && address.IsOnlyFenced(rp.Here.Address(r.Spec))

@@ -11,7 +11,7 @@ import (
 func TestATreeThatLivesElsewhereByNowStandsStillUntilItsWorkloadIsGivenBack(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := lookOf(t, bed)
+	before := snapshotOf(t, bed)
 	spec := sleeper("w")
 	spec.Address = "10.77.0.50/24"
 	group := alpha.do(step{Do: "start", Spec: spec, Epoch: 2}).Status.Cgroup
@@ -28,11 +28,11 @@ func TestATreeThatLivesElsewhereByNowStandsStillUntilItsWorkloadIsGivenBack(t *t
 			t.Errorf("%s: that its address answers is %v", what, got)
 		}
 	}
-	alpha.do(step{Do: "outlived", Name: "w", Epoch: 2})
+	alpha.do(step{Do: "superseded", Name: "w", Epoch: 2})
 	is("at its own epoch", workload.Running, false)
 	for range 2 { // the second changes nothing
-		alpha.do(step{Do: "outlived", Name: "w", Epoch: 3})
-		is("outlived", workload.Fenced, true)
+		alpha.do(step{Do: "superseded", Name: "w", Epoch: 3})
+		is("superseded", workload.Fenced, true)
 	}
 	if o := alpha.try(step{Do: "continue", Name: "w", Epoch: 2}); o.Kind != "refused" {
 		t.Errorf("it was continued without being given back: %+v", o)
