@@ -37,7 +37,8 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 		return report, err
 	}
 	if r.State != workload.Running && r.State != workload.Stopped {
-		return report, errs.New(errs.Conflict, "workload %s is %s: there is no tree to checkpoint", name, r.State).WithNext("see `drover show %s`", name)
+		return report, errs.New(errs.Conflict, "workload %s is %s: there is no tree to checkpoint", name, r.State).
+			WithNext("see `drover show %s`", name)
 	}
 	if err := ca.Fit(); err != nil {
 		return report, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
@@ -80,7 +81,9 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 
 // checkpoint fills dir, applies the final state (the tree runs on, stays stopped or is killed) and closes dir. If it
 // fails before the final state is applied, it resumes the tree and then clears dir.
-func (ca *Capturer) checkpoint(ctx context.Context, e *registry.Entry, r records.Record, dir *snapshot.Dir, final migration.FinalState) (workerapi.CheckpointReport, error) {
+func (ca *Capturer) checkpoint(
+	ctx context.Context, e *registry.Entry, r records.Record, dir *snapshot.Dir, final migration.FinalState,
+) (workerapi.CheckpointReport, error) {
 	report := workerapi.CheckpointReport{Dir: dir.Path(), Final: final}
 	var hold engine.Hold
 	var m snapshot.Manifest
@@ -129,7 +132,9 @@ func (ca *Capturer) checkpoint(ctx context.Context, e *registry.Entry, r records
 
 // BeginCheckpoint is the first step of Checkpoint. It copies the running tree's files into dir, and returns the options
 // for its dump. The caller holds e's lock.
-func (ca *Capturer) BeginCheckpoint(ctx context.Context, e *registry.Entry, dir *snapshot.Dir) (c *snapshot.Checkpoint, options engine.Options, err error) {
+func (ca *Capturer) BeginCheckpoint(
+	ctx context.Context, e *registry.Entry, dir *snapshot.Dir,
+) (c *snapshot.Checkpoint, options engine.Options, err error) {
 	r, err := ca.withFound(ctx, e.Record())
 	if errs.KindOf(err) == errs.Refused {
 		ca.Log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", err)

@@ -100,7 +100,9 @@ func (du *Dumper) undoOnceLocked(ctx context.Context, e *registry.Entry) (undone
 
 // RecordFinalState records that a checkpoint has left the tree stopped or dead. It runs before the dump's marker file
 // is removed, so it is repeated after a crash. A dead tree's exit is recorded by package follow.
-func (du *Dumper) RecordFinalState(ctx context.Context, e *registry.Entry, r records.Record, final migration.FinalState, stopped []int) error {
+func (du *Dumper) RecordFinalState(
+	ctx context.Context, e *registry.Entry, r records.Record, final migration.FinalState, stopped []int,
+) error {
 	switch final {
 	case migration.Stopped:
 		if err := du.RecordNetworkLock(&r); err != nil {

@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/internal/wait"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -85,7 +87,9 @@ func (fo *Follower) recordExit(e *registry.Entry, pid int, birth uint64, s keepe
 
 // ReplaceTreeLocked replaces the record old, which has no living tree, with r, and follows the new tree. begin creates
 // that tree with its cgroup and mounts. On failure everything is undone, and old is the record again.
-func (fo *Follower) ReplaceTreeLocked(ctx context.Context, e *registry.Entry, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error) error {
+func (fo *Follower) ReplaceTreeLocked(
+	ctx context.Context, e *registry.Entry, old, r records.Record, begin func(context.Context, *records.Record, *resources.Undo) error,
+) error {
 	var u resources.Undo
 	defer u.Run(ctx, fo.Log)
 	u.Add(func(context.Context) error { return fo.Here.Store.Put(old) })
@@ -133,4 +137,30 @@ func (fo *Follower) TakeAddress(ctx context.Context, s workload.Spec) error {
 		return err
 	}
 	return a.Publish(ctx)
+}
+
+// Supervise puts a workload back under normal supervision; call it after any change of its record. In the background it
+// rearms a service that is marked records.Service.Returns, retrying until that succeeds, and waits for the next tree of
+// a workload that has ended.
+func (fo *Follower) Supervise(e *registry.Entry) {
+	if fo.AwaitNext(e); !e.Record().Service.Returns {
+		return
+	}
+	ctx := fo.Registry.Context()
+	fo.Registry.Go(func() {
+		fo.AwaitFilled(e.Name) // rearming may replace the keeper, which watches the filler
+		for said := ""; ; {
+			err := e.WithLock(ctx, func() error { return fo.Services.RearmLocked(ctx, e) })
+			if err == nil || ctx.Err() != nil {
+				return
+			}
+			if text := err.Error(); text != said {
+				said = text
+				fo.Log.Error("cannot give a service back to its manager yet; retrying", "workload", e.Name, "error", err, "next", errs.NextOf(err))
+			}
+			if !wait.Sleep(ctx, registry.RetryEvery) { // there is no event to wait for
+				return
+			}
+		}
+	})
 }

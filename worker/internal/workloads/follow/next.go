@@ -18,31 +18,6 @@ import (
 	"drover/worker/internal/workloads/services"
 )
 
-// Supervise puts a workload back under normal supervision; call it after any change of its record. In the background it
-// rearms a service that is marked records.Service.Returns, retrying until that succeeds, and waits for the next tree of
-// a workload that has ended.
-func (fo *Follower) Supervise(e *registry.Entry) {
-	if fo.AwaitNext(e); !e.Record().Service.Returns {
-		return
-	}
-	fo.Registry.Go(func() {
-		fo.AwaitFilled(e.Name) // rearming may replace the keeper, which watches the filler
-		for said := ""; ; {
-			err := e.WithLock(fo.Registry.Context(), func() error { return fo.Services.RearmLocked(fo.Registry.Context(), e) })
-			if err == nil || fo.Registry.Context().Err() != nil {
-				return
-			}
-			if text := err.Error(); text != said {
-				said = text
-				fo.Log.Error("cannot give a service back to its manager yet; retrying", "workload", e.Name, "error", err, "next", errs.NextOf(err))
-			}
-			if !wait.Sleep(fo.Registry.Context(), registry.RetryEvery) { // there is no event to wait for
-				return
-			}
-		}
-	})
-}
-
 // A workload outlasts its trees. While this host may start another (records.Record.Armed), a goroutine waits for it: it
 // finds the one that the service manager starts, or starts one by the restart policy. The epoch stays.
 
@@ -60,10 +35,11 @@ func (fo *Follower) AwaitNext(e *registry.Entry) {
 	if !e.Record().HasEnded() || fo.Here.Drill || wakeups.Add(1) > 1 {
 		return
 	}
+	ctx := fo.Registry.Context()
 	fo.Registry.Go(func() {
 		for w := (&waiter{follower: fo, e: e}); ; {
 			calls := wakeups.Load()
-			if w.poll(fo.Registry.Context()) && wait.Sleep(fo.Registry.Context(), w.pause()) { // managers send no event for a unit that they have unloaded
+			if w.poll(ctx) && wait.Sleep(ctx, w.pause()) { // managers send no event for a unit that they have unloaded
 				continue
 			}
 			if wakeups.CompareAndSwap(calls, 0) {

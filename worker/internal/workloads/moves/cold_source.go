@@ -102,7 +102,8 @@ func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error
 
 // Stop implements tree.SourceProgram.
 func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
-	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() { // other units may have come to depend on it while its files were copied
+	// other units may have come to depend on it while its files were copied
+	if s := src.rec.Service; s.Name != "" && src.e.Record().Cold.NotBegun() {
 		if err := s.StopsAlone(ctx); err != nil {
 			return err
 		}
@@ -148,7 +149,8 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 	case err != nil && ctx.Err() != nil:
 		return errs.Wrap(err, "workload %s is still shutting down", src.e.Name)
 	case err != nil && signals.RootLives(r):
-		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id }) // Return saves it
+		// Return saves it
+		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id })
 		return src.Return(ctx, epoch)
 	}
 	if err := src.settle(ctx, func(r *records.Record) error { return src.startAgain(ctx, r, epoch, unclean) }, "start again"); err != nil {

@@ -171,7 +171,8 @@ func (s *reservation) started(ctx context.Context, r records.Record) (pid int, u
 func (s *reservation) stderrEnd(ctx context.Context) string {
 	const most = 300
 	var text strings.Builder
-	_ = output.Copy(ctx, s.e.Name, s.mover.Here.Store.Output(s.e.Name), workerapi.LogOptions{Stream: "stderr", Tail: 2}, nil, &text) // it may have none
+	// it may have none
+	_ = output.Copy(ctx, s.e.Name, s.mover.Here.Store.Output(s.e.Name), workerapi.LogOptions{Stream: "stderr", Tail: 2}, nil, &text)
 	said := strings.Join(strings.Fields(text.String()), " ")
 	if said == "" {
 		return ""

@@ -44,7 +44,9 @@ type reservation struct {
 }
 
 // Reserve implements tree.Host. It first removes an exited workload of the same name.
-func (mv *Mover) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common) (tree.Reservation, error) {
+func (mv *Mover) Reserve(
+	ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Common,
+) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.ValidateStored(), id.Valid()); err != nil {
 		return nil, err
 	}
@@ -71,9 +73,11 @@ func (mv *Mover) Reserve(ctx context.Context, inv workerapi.Inventory, epoch mig
 		return nil, errs.New(errs.Conflict, "workload %s left a stopped tree on this host when it moved away", e.Name).
 			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", e.Name)
 	case old.Alive():
-		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.Name, old.State).WithNext("remove it with `drover rm --force %s`", e.Name)
+		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.Name, old.State).
+			WithNext("remove it with `drover rm --force %s`", e.Name)
 	case old.State != records.Gone:
-		if err := mv.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil { // even after a rollback it must not start on these old files
+		// even after a rollback it must not start on these old files
+		if err := mv.Services.RetireLocked(ctx, &old, records.Relinquished); err != nil {
 			return nil, err
 		}
 		old.Stopping = records.Relinquished // also if it was stopped before: this removes its shared memory

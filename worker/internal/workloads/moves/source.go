@@ -42,7 +42,9 @@ func (mv *Mover) Acquire(ctx context.Context, name string, epoch migration.Epoch
 }
 
 // acquire is Acquire, for a cold move unless cold is nil.
-func (mv *Mover) acquire(ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold) (tree.SourceTree, error) {
+func (mv *Mover) acquire(
+	ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold,
+) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
@@ -132,7 +134,8 @@ func (src *sourceTree) Options() engine.Options {
 	if o := src.mover.outgoing[src.e]; o != nil {
 		opts.External = treestate.Merge(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
 	}
-	if mounted, err := hostmounts.Of(src.rec.Spec, src.rec.Pid); err == nil { // it may have mounted or unmounted something since it was acquired
+	// it may have mounted or unmounted something since it was acquired
+	if mounted, err := hostmounts.Of(src.rec.Spec, src.rec.Pid); err == nil {
 		opts.External = treestate.Merge(opts.External, hostmounts.External(mounted))
 	}
 	return opts
@@ -216,7 +219,8 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 // Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	return src.settle(ctx, func(r *records.Record) error {
-		if !r.Service.Disarmed || r.Service.Cold { // its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
+		// its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
+		if !r.Service.Disarmed || r.Service.Cold {
 			r.Service.Cold = false
 			if err := src.mover.Services.DisarmLocked(ctx, r, false); err != nil {
 				return err

@@ -51,7 +51,9 @@ func forGood(r *records.Record) error {
 }
 
 // end ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
-func (ex *Executor) end(ctx context.Context, e *registry.Entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error) error {
+func (ex *Executor) end(
+	ctx context.Context, e *registry.Entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error,
+) error {
 	r, exit, err := ex.signal(ctx, e, cmp.Or(sig, unix.SIGTERM), prepare)
 	if err != nil || exit == nil {
 		return err
@@ -82,7 +84,9 @@ func sameTree(was records.Record) func(*records.Record) error {
 }
 
 // signal sends the first signal; exit is nil if the tree has ended already.
-func (ex *Executor) signal(ctx context.Context, e *registry.Entry, sig unix.Signal, prepare func(*records.Record) error) (r records.Record, exit <-chan struct{}, err error) {
+func (ex *Executor) signal(
+	ctx context.Context, e *registry.Entry, sig unix.Signal, prepare func(*records.Record) error,
+) (r records.Record, exit <-chan struct{}, err error) {
 	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return r, nil, err
@@ -168,7 +172,8 @@ func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
 		return err
 	}
 	if r.Alive() {
-		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).WithNext("stop it with `drover stop %s`, or remove it with --force", name)
+		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).
+			WithNext("stop it with `drover stop %s`, or remove it with --force", name)
 	}
 	r.Service.MarkReturn()
 	if err := ex.Here.DropRootsAside(name); err != nil {

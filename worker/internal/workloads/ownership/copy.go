@@ -81,7 +81,8 @@ func isCopy(r records.Record, epoch migration.Epoch) error {
 		return err
 	}
 	if r.Alive() && r.State != workload.Fenced && r.Epoch == epoch {
-		return errs.New(errs.Conflict, "workload %s is %s here and no copy", name, r.State).WithNext("drover stop %s, then drover rm %s", name, name)
+		return errs.New(errs.Conflict, "workload %s is %s here and no copy", name, r.State).
+			WithNext("drover stop %s, then drover rm %s", name, name)
 	}
 	return nil
 }

@@ -76,7 +76,8 @@ func (fe *Fencer) Superseded(ctx context.Context, name string, epoch migration.E
 	}
 	fe.Log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
-	return errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false)) // else a watchdog would end the tree, and start another
+	// else a watchdog would end the tree, and start another
+	return errors.Join(drivers.For(r.Spec).Guard.Relinquish(r), fe.Services.DisarmLocked(ctx, &r, false))
 }
 
 // Relinquish keeps this host from starting a workload that has ended here and is about to be restored on another host.
@@ -124,7 +125,8 @@ func (fe *Fencer) Withdraw(ctx context.Context, name string, epoch migration.Epo
 	r := e.Record()
 	switch {
 	case r.Epoch > epoch, r.Epoch == epoch && r.State != records.Gone:
-	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped): // it has restarted by itself, which counts as carried out
+	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped):
+		// it has restarted by itself, which counts as carried out
 		r.Epoch = epoch
 		if err := fe.Here.Store.Put(r); err != nil {
 			return workload.Status{}, err

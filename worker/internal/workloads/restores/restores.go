@@ -70,7 +70,8 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, err
 	}
 	if old.Alive() || old.State == records.Reserved {
-		return e.Status(), errs.New(errs.Conflict, "workload %s is on this host, %s", name, old.State).WithNext("stop it with `drover stop %s`", name)
+		return e.Status(), errs.New(errs.Conflict, "workload %s is on this host, %s", name, old.State).
+			WithNext("stop it with `drover stop %s`", name)
 	}
 	images, m, err := snapshot.Open(ctx, dir, key)
 	if err != nil {

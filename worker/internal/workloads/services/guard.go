@@ -216,5 +216,6 @@ func startedMeanwhile(r records.Record) error {
 	if r.State == records.Gone {
 		stop += "; or, if it runs nowhere else and is to stay, drover rearm " + workload.ShellWord(unit) + " --host HOST --old-data"
 	}
-	return errs.New(errs.Conflict, "%s was started here while nothing prevented that, and may be a second copy", r.Service).WithNext("%s", stop)
+	return errs.New(errs.Conflict, "%s was started here while nothing prevented that, and may be a second copy", r.Service).
+		WithNext("%s", stop)
 }

@@ -30,7 +30,8 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 		switch {
 		case r.Service.Name != s.Name && r.Service.Unit != s.Name:
 		case r.State != records.Gone:
-			return out, errs.New(errs.Conflict, "%s belongs to workload %s on this host", s.Name, r.Spec.Name).WithNext("drover show %s", r.Spec.Name)
+			return out, errs.New(errs.Conflict, "%s belongs to workload %s on this host", s.Name, r.Spec.Name).
+				WithNext("drover show %s", r.Spec.Name)
 		default:
 			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, sc.Registry.Entry(r.Spec.Name))
 			guarded = guarded || r.Service.Disarmed && !r.Service.Returns
