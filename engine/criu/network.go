@@ -7,11 +7,10 @@ import (
 	"strings"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
-	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/linux/nft"
 	"drover/internal/linux/proc"
 )
 
@@ -78,25 +77,15 @@ func lockNetwork(netns string) error {
 	}
 	defer done()
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: ownLock}
-	c.AddTable(table) // so that the deletion cannot fail
-	c.DelTable(table)
-	c.AddTable(table)
+	nft.ReplaceTable(c, table)
 	drop := nftables.ChainPolicyDrop
 	for name, hook := range map[string]*nftables.ChainHook{"input": nftables.ChainHookInput, "output": nftables.ChainHookOutput} {
 		chain := c.AddChain(&nftables.Chain{
 			Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityFilter, Policy: &drop,
 		})
-		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
-			&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(mark)},
-			&expr.Verdict{Kind: expr.VerdictAccept},
-		}})
+		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(nft.MarkIs(mark), nft.Accept)})
 		if hook == nftables.ChainHookOutput {
-			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
-				&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
-				&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{unix.IPPROTO_TCP}},
-				&expr.Verdict{Kind: expr.VerdictAccept},
-			}})
+			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(nft.Not(nft.IsTCP), nft.Accept)})
 		}
 	}
 	if err := c.Flush(); err != nil {

@@ -1,12 +1,13 @@
 package nft
 
 import (
-	"encoding/binary"
 	"io"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/rawnl"
 )
 
 // Own makes tables in the calling thread's network that only the returned connection can change. They last until the
@@ -33,21 +34,15 @@ func Own(tables ...*nftables.Table) (*nftables.Conn, io.Closer, error) {
 // library cannot give a table flags.
 func addOwnedTable(c *netlink.Conn, t *nftables.Table) error {
 	const owned = 2
-	attributes, err := netlink.MarshalAttributes([]netlink.Attribute{
-		{Type: unix.NFTA_TABLE_NAME, Data: []byte(t.Name + "\x00")},
-		{Type: unix.NFTA_TABLE_FLAGS, Data: binary.BigEndian.AppendUint32(nil, owned)},
-	})
-	if err != nil {
-		return err
-	}
+	table := rawnl.NetfilterBody(byte(t.Family),
+		rawnl.Bytes(unix.NFTA_TABLE_NAME, rawnl.CString(t.Name)), rawnl.Bytes(unix.NFTA_TABLE_FLAGS, rawnl.BE32(owned)))
 	message := func(kind netlink.HeaderType, flags netlink.HeaderFlags, data []byte) netlink.Message {
 		return netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: data}
 	}
 	batch := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES} // struct nfgenmsg
-	_, err = c.SendMessages([]netlink.Message{
+	_, err := c.SendMessages([]netlink.Message{
 		message(unix.NFNL_MSG_BATCH_BEGIN, 0, batch),
-		message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWTABLE, netlink.Create|netlink.Acknowledge,
-			append([]byte{byte(t.Family), 0, 0, 0}, attributes...)),
+		message(subsystem|unix.NFT_MSG_NEWTABLE, netlink.Create|netlink.Acknowledge, table),
 		message(unix.NFNL_MSG_BATCH_END, 0, batch),
 	})
 	if err == nil {

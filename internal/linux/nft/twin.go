@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 )
 
 // Twin is a second copy of rules that drop packets, in tables that this process owns. `nft flush ruleset` and firewalls
@@ -49,7 +48,7 @@ func (t *Twin) Lift() {
 		return
 	}
 	for _, chain := range t.chains {
-		t.c.InsertRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}})
+		t.c.InsertRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: Accept})
 	}
 	if t.c.Flush() != nil {
 		t.Close()

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/nft"
 	"drover/internal/testwait"
 )
 
@@ -71,8 +72,8 @@ func TestAFenceWhoseKernelCannotAnswerOnlyDrops(t *testing.T) {
 		}
 		table := c.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: "x"})
 		chain := c.AddChain(&nftables.Chain{Table: table, Name: "x"})
-		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Match{Name: "nosuch", Info: &unknown}}})
-		if err := errs.New(errs.Failed, "as Fence has it: %w", c.Flush()); !lacking(err) {
+		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: nft.Part{&expr.Match{Name: "nosuch", Info: &unknown}}})
+		if err := errs.New(errs.Failed, "as Fence has it: %w", c.Flush()); !nft.Unsupported(err) {
 			t.Errorf("an expression that the kernel does not know: %v", err)
 		}
 		return raise("", addr, kind{})
@@ -156,7 +157,7 @@ func lock(t *testing.T, ns string) {
 				Table: table, Name: fmt.Sprint("hook", *hook), Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityFilter, Policy: &drop,
 			})
 			mark := &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(0xc114)}
-			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
+			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: nft.Part{
 				&expr.Meta{Key: expr.MetaKeyMARK, Register: 1}, mark, &expr.Verdict{Kind: expr.VerdictAccept},
 			}})
 		}

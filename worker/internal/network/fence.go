@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
-	"errors"
 	"net/netip"
 	"slices"
 	"sync/atomic"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
@@ -40,7 +38,7 @@ func Fence(ctx context.Context, nsPath string, addr netip.Addr) error {
 // kind is what a fence does beyond dropping.
 type kind struct {
 	answers bool
-	loses   []expr.Any // discards outgoing datagrams silently; with nil, sending them fails
+	loses   nft.Part // discards outgoing datagrams silently; with nil, sending them fails
 }
 
 // kinds lists the fence variants, best first.
@@ -58,7 +56,7 @@ func raiseBest(nsPath string, addr netip.Addr) error {
 // withBestKind calls f with one kind after the other, until the kernel has all that it needs.
 func withBestKind(f func(kind) error) (err error) {
 	for i := int(able.Load()); i < len(kinds); i++ {
-		if err = f(kinds[i]); !lacking(err) {
+		if err = f(kinds[i]); !nft.Unsupported(err) {
 			able.Store(int32(i))
 			return err
 		}
@@ -78,7 +76,7 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 		return err
 	}
 	for _, t := range tablesIn(nsPath, addr) {
-		replaceTable(c, t)
+		nft.ReplaceTable(c, t)
 		addFence(c, t, nsPath, addr, k, limit)
 	}
 	if err := c.Flush(); err != nil {
@@ -107,7 +105,7 @@ func addFence(c *nftables.Conn, t *nftables.Table, nsPath string, addr netip.Add
 
 // fenceRules returns the rules of one chain of a fence.
 func fenceRules(family nftables.TableFamily, hook, nsPath string, addr netip.Addr, k kind, limit icmpLimit) (rules []*nftables.Rule) {
-	add := func(parts ...[]expr.Any) { rules = append(rules, &nftables.Rule{Exprs: slices.Concat(parts...)}) }
+	add := func(parts ...nft.Part) { rules = append(rules, &nftables.Rule{Exprs: slices.Concat(parts...)}) }
 	if family == nftables.TableFamilyINet {
 		add(ofCRIU())
 		if k.answers && hook != "last" { // marked, an answer passes there
@@ -115,12 +113,12 @@ func fenceRules(family nftables.TableFamily, hook, nsPath string, addr netip.Add
 		}
 		if hook == "out" && k.loses != nil {
 			for _, match := range packets(addr) {
-				add(match, meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), []expr.Any{&expr.Counter{}}, k.loses)
+				add(match, nft.IsUDP, nft.Counter, k.loses)
 			}
 		}
 	}
 	for _, match := range matches(family, addr) {
-		add(match, []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}})
+		add(match, nft.Counter, nft.Drop)
 	}
 	if nsPath != "" {
 		for _, rule := range rest(family, hook, k) {
@@ -141,10 +139,6 @@ func withTables(nsPath string, f func(*nftables.Conn) error) error {
 		return f(c)
 	})
 }
-
-// lacking reports whether err means an unsupported expression, for example because nft_reject_inet or nft_limit cannot
-// be loaded.
-func lacking(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) }
 
 // Unfence removes the address's fence, if there is one. It does not announce the address.
 func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
@@ -183,7 +177,7 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 		for _, t := range standing {
 			for _, chain := range chains {
 				if chain.Table.Name == t.Name && chain.Table.Family == t.Family {
-					c.InsertRule(&nftables.Rule{Table: t, Chain: chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}, UserData: opened})
+					c.InsertRule(&nftables.Rule{Table: t, Chain: chain, Exprs: nft.Accept, UserData: opened})
 				}
 			}
 		}
@@ -244,13 +238,6 @@ func fenceTables(addr netip.Addr) []*nftables.Table {
 	return tables
 }
 
-// replaceTable empties a table that is there, whatever a former version put into it, within the transaction.
-func replaceTable(c *nftables.Conn, t *nftables.Table) {
-	c.AddTable(t)
-	c.DelTable(t)
-	c.AddTable(t)
-}
-
 type hook struct {
 	name     string
 	number   *nftables.ChainHook
@@ -273,49 +260,35 @@ func hooksOf(family nftables.TableFamily) []hook {
 }
 
 // matches returns the conditions of the drop rules.
-func matches(family nftables.TableFamily, addr netip.Addr) [][]expr.Any {
+func matches(family nftables.TableFamily, addr netip.Addr) []nft.Part {
 	a := addr.AsSlice()
 	switch {
 	case family == nftables.TableFamilyARP && addr.Is6():
 		return nil
 	case family == nftables.TableFamilyARP:
-		return [][]expr.Any{network(14, a), network(24, a)} // the sender's and the target's protocol address
+		return []nft.Part{nft.NetworkHeaderHas(14, a), nft.NetworkHeaderHas(24, a)} // the sender's and the target's protocol address
 	case addr.Is4():
 		return packets(addr)
 	default:
-		discovery := slices.Concat(meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV6), meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6))
+		discovery := slices.Concat(nft.FamilyOf(addr), nft.ProtocolIs(unix.IPPROTO_ICMPV6))
 		rules := packets(addr)
 		// Neighbour solicitations and advertisements name their target 8 bytes after the type, and may come from and go to
 		// other addresses.
 		for _, kind := range []byte{135, 136} {
-			rules = append(rules, slices.Concat(discovery, transport(0, []byte{kind}), transport(8, a)))
+			rules = append(rules, slices.Concat(discovery, nft.TransportHeaderHas(0, []byte{kind}), nft.TransportHeaderHas(8, a)))
 		}
 		return rules
 	}
 }
 
 // packets returns the conditions for packets from and to the address.
-func packets(addr netip.Addr) [][]expr.Any {
-	family := meta(expr.MetaKeyNFPROTO, icmpOf(addr).family)
-	return [][]expr.Any{
-		slices.Concat(family, network(from(addr), addr.AsSlice())),
-		slices.Concat(family, network(to(addr), addr.AsSlice())),
+func packets(addr netip.Addr) []nft.Part {
+	family := nft.FamilyOf(addr)
+	return []nft.Part{
+		slices.Concat(family, nft.AddressIs(nft.Source, addr)),
+		slices.Concat(family, nft.AddressIs(nft.Destination, addr)),
 	}
 }
-
-func meta(key expr.MetaKey, value byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, equal([]byte{value})}
-}
-
-func network(offset uint32, value []byte) []expr.Any {
-	return []expr.Any{&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: uint32(len(value))}, equal(value)}
-}
-
-func transport(offset uint32, value []byte) []expr.Any {
-	return []expr.Any{&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: uint32(len(value))}, equal(value)}
-}
-
-func equal(value []byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value} }
 
 func where(nsPath string) string {
 	if nsPath == "" {

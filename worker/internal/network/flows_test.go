@@ -1,12 +1,10 @@
 package network
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"testing"
 
-	"github.com/mdlayher/netlink"
-	"github.com/vishvananda/netlink/nl"
+	"drover/internal/linux/conntrack"
 )
 
 // FuzzFlows holds that the kernel is told of a source's flows as they were listed, and only of those to the address.
@@ -19,13 +17,9 @@ func FuzzFlows(f *testing.F) {
 		for _, public := range []netip.Addr{{}, netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd00::2")} {
 			all, _ := ParseFlows(b, public)
 			for _, flow := range all {
-				e := netlink.NewAttributeEncoder()
-				e.ByteOrder = binary.BigEndian
-				flow.entry(e)
-				entry, err := e.Encode()
-				from, to := ends(attribute(entry, nl.CTA_TUPLE_ORIG), public)
-				if err != nil || from != flow.Client || to != flow.Public || to.Addr() != public || !from.IsValid() {
-					t.Errorf("%+v has become %s to %s: %v", flow, from, to, err)
+				sent := conntrack.Decode(conntrack.Encode(flow))
+				if from, to := sent.Client, sent.Public; from != flow.Client || to != flow.Public || to.Addr() != public || !from.IsValid() {
+					t.Errorf("%+v has become %s to %s", flow, from, to)
 				}
 			}
 		}

@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/nft"
 )
 
 // BenchmarkGap measures how long a client waits for the answer to what it said just when a fence went up, by how long the fence
@@ -130,7 +131,7 @@ func silence(t testing.TB, ns string, addr netip.Addr) {
 		table := c.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: "silence"})
 		chain := c.AddChain(&nftables.Chain{Table: table, Name: "in", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: &before})
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(
-			meta(expr.MetaKeyNFPROTO, icmpOf(addr).family), network(to(addr), addr.AsSlice()), []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}},
+			nft.FamilyOf(addr), nft.AddressIs(nft.Destination, addr), nft.Drop,
 		)})
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
+
+	"drover/internal/linux/nft"
 )
 
 // Dropping an outgoing datagram in any hook makes the send fail with EPERM (nf_hook_slow). TCP retries, but a UDP
@@ -15,10 +17,10 @@ import (
 const nobodysQueue = 0xc114
 
 var (
-	queued = []expr.Any{&expr.Queue{Num: nobodysQueue}} // nft_queue
+	queued = nft.Part{&expr.Queue{Num: nobodysQueue}} // nft_queue
 	// queuedByTarget is for kernels that have only the iptables extension xt_NFQUEUE. Its revision 0 takes just the
 	// number, padded to a word.
-	queuedByTarget = []expr.Any{&expr.Target{Name: "NFQUEUE", Info: queueNumber()}}
+	queuedByTarget = nft.Part{&expr.Target{Name: "NFQUEUE", Info: queueNumber()}}
 )
 
 func queueNumber() *xt.Unknown {

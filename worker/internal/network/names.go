@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/nft"
+	"drover/internal/linux/rawnl"
 )
 
 // A workload's own namespace cannot reach a name server on the host's loopback, such as systemd-resolved's 127.0.0.53.
@@ -90,38 +92,24 @@ func redirectNames() error {
 	out := c.AddChain(&nftables.Chain{
 		Table: table, Name: "out", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityMangle,
 	})
-	const source, destination = 0, 2
 	for protocol, checksum := range map[byte]uint32{unix.IPPROTO_UDP: 6, unix.IPPROTO_TCP: 16} {
-		ofProtocol := slices.Concat(meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4), meta(expr.MetaKeyL4PROTO, protocol))
-		asks := func(address []byte) []expr.Any {
-			return slices.Concat(ofProtocol, network(16, address), transport(destination, bigEndianPort(dnsPort)))
+		ofProtocol := slices.Concat(nft.FamilyOf(netip.IPv4Unspecified()), nft.ProtocolIs(protocol))
+		asks := func(address []byte) nft.Part {
+			return slices.Concat(ofProtocol, nft.NetworkHeaderHas(16, address), nft.PortIs(nft.Destination, dnsPort))
 		}
-		forward, back := setPort(destination, namesPort, checksum), setPort(source, dnsPort, checksum)
+		forward, back := nft.SetPort(nft.Destination, namesPort, checksum), nft.SetPort(nft.Source, dnsPort, checksum)
 		loopback := systemdResolved[:1]
-		answered := []expr.Any{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, &expr.Verdict{Kind: expr.VerdictAccept}} // matches only if a socket is listening
-		for _, rule := range [][]expr.Any{
-			slices.Concat(asks(systemdResolved), forward), slices.Concat(asks(loopback), answered), slices.Concat(asks(loopback), forward),
+		answered := nft.Part{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}} // matches only if a socket is listening
+		for _, rule := range []nft.Part{
+			slices.Concat(asks(systemdResolved), forward), slices.Concat(asks(loopback), answered, nft.Accept), slices.Concat(asks(loopback), forward),
 		} {
 			c.AddRule(&nftables.Rule{Table: table, Chain: in, Exprs: rule})
 		}
 		c.AddRule(&nftables.Rule{Table: table, Chain: out, Exprs: slices.Concat(
-			ofProtocol, network(12, loopback), transport(source, bigEndianPort(namesPort)), back)})
+			ofProtocol, nft.NetworkHeaderHas(12, loopback), nft.PortIs(nft.Source, namesPort), back)})
 	}
 	return c.Flush()
 }
-
-// setPort writes a port into a transport header, whose checksum is at the given offset.
-func setPort(offset uint32, port uint16, checksum uint32) []expr.Any {
-	return []expr.Any{
-		&expr.Immediate{Register: 1, Data: bigEndianPort(port)},
-		&expr.Payload{
-			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2,
-			CsumType: expr.CsumTypeInet, CsumOffset: checksum,
-		},
-	}
-}
-
-func bigEndianPort(port uint16) []byte { return []byte{byte(port >> 8), byte(port)} }
 
 // InterceptNames sends the queries over UDP for these name servers to the forwarder too, so that it can answer some
 // itself. Only IPv4 servers count. Unlike the rules for the loopback, these track connections.
@@ -132,15 +120,14 @@ func InterceptNames(nsPath string, servers []netip.Addr) error {
 	}
 	return withTables(nsPath, func(c *nftables.Conn) error {
 		table := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: "drover-names"}
-		replaceTable(c, table)
+		nft.ReplaceTable(c, table)
 		out := c.AddChain(&nftables.Chain{
 			Table: table, Name: "out", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
 		})
 		for _, server := range servers {
 			c.AddRule(&nftables.Rule{Table: table, Chain: out, Exprs: slices.Concat(
-				meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), network(to(server), server.AsSlice()), transport(2, bigEndianPort(dnsPort)),
-				[]expr.Any{
-					&expr.Immediate{Register: 1, Data: systemdResolved}, &expr.Immediate{Register: 2, Data: bigEndianPort(namesPort)},
+				nft.IsUDP, nft.AddressIs(nft.Destination, server), nft.PortIs(nft.Destination, dnsPort),
+				nft.Load(1, systemdResolved), nft.Load(2, rawnl.BE16(namesPort)), nft.Part{
 					&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, RegProtoMin: 2, Specified: true},
 				})})
 		}

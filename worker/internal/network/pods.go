@@ -1,18 +1,17 @@
 package network
 
 import (
-	"encoding/binary"
 	"io"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/linux/nft"
+	"drover/internal/linux/rawnl"
 )
 
 // This file has the rules for a network that somebody else has set up and will remove, such as a pod's.
@@ -30,8 +29,8 @@ func Redirect(name string, addr netip.Addr, ports []uint16, to uint16) (io.Close
 	})
 	for _, port := range ports {
 		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(
-			packets(addr)[1], meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP), transport(2, binary.BigEndian.AppendUint16(nil, port)),
-			[]expr.Any{&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, to)}, &expr.Redir{RegisterProtoMin: 1}},
+			packets(addr)[1], nft.IsTCP, nft.PortIs(nft.Destination, port),
+			nft.Load(1, rawnl.BE16(to)), nft.Part{&expr.Redir{RegisterProtoMin: 1}},
 		)})
 	}
 	if err := c.Flush(); err != nil {
@@ -53,14 +52,13 @@ func doorChains() (in, out *nftables.Chain) {
 }
 
 // tcpWithOthers matches TCP whose link, which key names, is not the loopback.
-func tcpWithOthers(key expr.MetaKey) []expr.Any {
+func tcpWithOthers(key expr.MetaKey) nft.Part {
 	const loopback = 1
-	return append(meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP),
-		&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(loopback)})
+	return slices.Concat(nft.IsTCP, nft.Not(nft.MetaIs(key, rawnl.U32(loopback))))
 }
 
 // setDoor adds one rule to each of the doorChains, before those that they have.
-func setDoor(nsPath string, arriving, leaving []expr.Any) error {
+func setDoor(nsPath string, arriving, leaving nft.Part) error {
 	if nsPath == "" {
 		return errs.New(errs.NotFound, "its network is gone, or is the host's")
 	}
@@ -75,23 +73,18 @@ func setDoor(nsPath string, arriving, leaving []expr.Any) error {
 
 // Silence drops the TCP segments that a network exchanges with others, until LetIn or ClearDoor.
 func Silence(nsPath string) error {
-	drop := &expr.Verdict{Kind: expr.VerdictDrop}
-	return setDoor(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), drop), append(tcpWithOthers(expr.MetaKeyOIF), drop))
+	return setDoor(nsPath, slices.Concat(tcpWithOthers(expr.MetaKeyIIF), nft.Drop), slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.Drop))
 }
 
 // LetIn undoes Silence at once. Removing rules would wait for the kernel.
 func LetIn(nsPath string) error {
-	accept := []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
-	return setDoor(nsPath, accept, accept)
+	return setDoor(nsPath, nft.Accept, nft.Accept)
 }
 
 // TurnAway answers all TCP from outside a locked network with resets, until ClearDoor.
 func TurnAway(nsPath string) error {
-	const flagsAt, reset = 13, 0x04
-	return setDoor(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}), append(tcpWithOthers(expr.MetaKeyOIF),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsAt, Len: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{reset}, Xor: []byte{0}}, equal([]byte{reset}),
-		&expr.Immediate{Register: 1, Data: binaryutil.NativeEndian.PutUint32(criuMark)}, &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1}))
+	return setDoor(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}),
+		slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.TCPFlagsAre(nft.RST, nft.RST), setCRIUMark))
 }
 
 // ClearPodFilter removes the rules of Silence, LetIn and TurnAway, if there are any.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"drover/internal/linux/nft"
 )
 
 func TestANetworkThatPassesOnlyTheHostsMACDoesNotReachAWorkload(t *testing.T) {
@@ -24,8 +26,8 @@ func TestANetworkThatPassesOnlyTheHostsMACDoesNotReachAWorkload(t *testing.T) {
 			chain := c.AddChain(&nftables.Chain{
 				Table: table, Name: "in", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityFilter,
 			})
-			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
-				&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equal([]byte("p3\x00")), // beta's port
+			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: nft.Part{
+				&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, nft.Compare(expr.CmpOpEq, []byte("p3\x00")), // beta's port
 				&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: own},
 				&expr.Verdict{Kind: expr.VerdictDrop},
 			}})

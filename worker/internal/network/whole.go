@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
-	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/nft"
 )
 
 // A workload can add addresses to its own namespace at any time, route whole subnets to itself, or answer ARP for
@@ -24,33 +24,32 @@ func tablesIn(nsPath string, addr netip.Addr) []*nftables.Table {
 
 // rest returns the last rules of a fence's chain in a workload's own namespace. They treat every other address like the
 // first.
-func rest(family nftables.TableFamily, hook string, k kind) (rules [][]expr.Any) {
-	accept, drop := &expr.Verdict{Kind: expr.VerdictAccept}, []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
+func rest(family nftables.TableFamily, hook string, k kind) (rules []nft.Part) {
 	if family == nftables.TableFamilyARP {
-		return [][]expr.Any{drop}
+		return []nft.Part{nft.Drop}
 	}
-	link := expr.MetaKeyOIFTYPE
+	loopback := nft.ToLoopback
 	if hook == "in" {
-		link = expr.MetaKeyIIFTYPE
+		loopback = nft.FromLoopback
 	}
-	rules = append(rules, []expr.Any{&expr.Meta{Key: link, Register: 1}, equal(binaryutil.NativeEndian.PutUint16(unix.ARPHRD_LOOPBACK)), accept})
+	rules = append(rules, slices.Concat(loopback, nft.Accept))
 	if hook != "in" {
 		// Reports of IPv6 multicast groups come from no global address, and tell switches early where to send a group.
 		for _, report := range []byte{131, 143} {
-			rules = append(rules, slices.Concat(meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6), transport(0, []byte{report}), []expr.Any{accept}))
+			rules = append(rules, slices.Concat(nft.ICMPTypeIs(unix.IPPROTO_ICMPV6, report), nft.Accept))
 		}
 	}
 	if k.answers && hook != "last" {
 		rules = append(rules, answer(hook, netip.IPv4Unspecified()), answer(hook, netip.IPv6Unspecified()))
 	}
 	if k.loses != nil && hook == "out" {
-		rules = append(rules, slices.Concat(meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), k.loses))
+		rules = append(rules, slices.Concat(nft.IsUDP, k.loses))
 	}
-	return append(rules, drop)
+	return append(rules, nft.Drop)
 }
 
 // unlessAny returns a condition on an address, or none for the unspecified address, which stands for its whole family.
-func unlessAny(addr netip.Addr, condition []expr.Any) []expr.Any {
+func unlessAny(addr netip.Addr, condition nft.Part) nft.Part {
 	if addr.IsUnspecified() {
 		return nil
 	}

@@ -2,7 +2,6 @@ package heldoutput
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/google/nftables"
@@ -46,7 +45,7 @@ func byTarget(queue uint16, bypass bool) expr.Any {
 // addRules replaces the rules in the calling thread's network, by the first means that the kernel has.
 func addRules() error {
 	err := addRulesBy(byExpression)
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
+	if nft.Unsupported(err) {
 		err = addRulesBy(byTarget)
 	}
 	return err
@@ -66,33 +65,28 @@ func addRulesBy(enqueue enqueuer) error {
 			Priority: nftables.ChainPrioritySecurity,
 		})
 	}
-	rule := func(chain *nftables.Chain, match []expr.Any, then expr.Any) {
-		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: append(slices.Clone(match), then)})
+	rule := func(chain *nftables.Chain, match nft.Part, then ...expr.Any) {
+		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(match, then)})
 	}
 	// A fence's last chain comes after the output hook: it stops a packet that was queued before the fence stood.
 	in, out := chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
 	for _, passes := range passing() {
-		rule(out, passes, &expr.Verdict{Kind: expr.VerdictAccept})
+		rule(out, passes, nft.Accept...)
 	}
-	tcp := meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP)
-	rule(out, tcp, enqueue(segmentQueue, false))
+	rule(out, nft.IsTCP, enqueue(segmentQueue, false))
 	rule(out, nil, enqueue(datagramQueue, false))
-	rule(in, tcp, enqueue(inputQueue, true))
+	rule(in, nft.IsTCP, enqueue(inputQueue, true))
 	return c.Flush()
 }
 
 // passing returns the conditions of the output that is not held.
-func passing() [][]expr.Any {
-	return [][]expr.Any{
-		meta(expr.MetaKeyMARK, binary.NativeEndian.AppendUint32(nil, releasedMark)...),
-		meta(expr.MetaKeyOIFTYPE, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...),
-		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMP),
-		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6),
+func passing() []nft.Part {
+	return []nft.Part{
+		nft.MarkIs(releasedMark),
+		nft.ToLoopback,
+		nft.ProtocolIs(unix.IPPROTO_ICMP),
+		nft.ProtocolIs(unix.IPPROTO_ICMPV6),
 	}
-}
-
-func meta(key expr.MetaKey, value ...byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: value}}
 }
 
 // Intact reports whether a network namespace has all rules of a Plug, or is gone.

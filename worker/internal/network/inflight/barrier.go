@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/linux/nft"
@@ -72,24 +70,24 @@ func (b Barrier) fill(c *nftables.Conn, t *nftables.Table) (chains []*nftables.C
 		chains = append(chains, added)
 		return added
 	}
-	add := func(to *nftables.Chain, verdict expr.VerdictKind, matches ...[]expr.Any) {
-		c.AddRule(&nftables.Rule{Table: t, Chain: to, Exprs: append(slices.Concat(matches...), &expr.Verdict{Kind: verdict})})
+	add := func(to *nftables.Chain, parts ...nft.Part) {
+		c.AddRule(&nftables.Rule{Table: t, Chain: to, Exprs: slices.Concat(parts...)})
 	}
 	in := chain("in", nftables.ChainHookPrerouting)
-	add(in, expr.VerdictAccept, viaLoopback())
+	add(in, nft.FromLoopback, nft.Accept)
 	if b.Address.IsValid() {
-		add(in, expr.VerdictDrop, requests(), addressIs(destination, b.Address))
+		add(in, nft.IsSYN, listenerIs(nft.Destination, b.Address), nft.Drop)
 	}
 	if b.Address.IsValid() && b.NetNS == "" {
-		add(chain("out", nftables.ChainHookOutput), expr.VerdictDrop, requests(), addressIs(destination, b.Address))
+		add(chain("out", nftables.ChainHookOutput), nft.IsSYN, listenerIs(nft.Destination, b.Address), nft.Drop)
 	}
 	for _, kind := range []struct {
-		packets []expr.Any
+		packets nft.Part
 		at      []netip.AddrPort
-	}{{requests(), b.TCP}, {meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), b.UDP}} {
+	}{{nft.IsSYN, b.TCP}, {nft.IsUDP, b.UDP}} {
 		for _, at := range kind.at {
 			for _, addr := range reachedAt(at.Addr(), local) {
-				add(in, expr.VerdictDrop, kind.packets, portIs(at.Port()), addressIs(destination, addr))
+				add(in, kind.packets, nft.PortIs(nft.Destination, at.Port()), listenerIs(nft.Destination, addr), nft.Drop)
 			}
 		}
 	}
@@ -107,12 +105,4 @@ func reachedAt(listener netip.Addr, local []net.Addr) (all []netip.Addr) {
 		}
 	}
 	return all
-}
-
-// portIs matches packets to a port.
-func portIs(port uint16) []expr.Any {
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2 * uint32(destination), Len: 2},
-		&expr.Cmp{Register: 1, Data: []byte{byte(port >> 8), byte(port)}},
-	}
 }

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/nft"
 )
@@ -41,7 +39,7 @@ func ownedTable(name string, fill func(*nftables.Conn, *nftables.Table) error) (
 func addRules(c *nftables.Conn, t *nftables.Table, listeners []socket, passLoopback bool, lifetime time.Duration) error {
 	add := inputChain(c, t)
 	if passLoopback {
-		add(expr.VerdictAccept, viaLoopback())
+		add(nft.FromLoopback, nft.Accept)
 	}
 	var at []netip.AddrPort
 	for _, l := range listeners {
@@ -52,19 +50,19 @@ func addRules(c *nftables.Conn, t *nftables.Table, listeners []socket, passLoopb
 		return err
 	}
 	for addr, ports := range sets {
-		add(expr.VerdictDrop, requests(), portIn(destination, ports), addressIs(destination, addr))
+		add(nft.IsSYN, nft.PortIn(nft.Destination, ports), listenerIs(nft.Destination, addr), nft.Drop)
 	}
 	return c.Flush()
 }
 
 // inputChain adds a chain for arriving packets, and returns a function that adds a rule to it.
-func inputChain(c *nftables.Conn, t *nftables.Table) (add func(expr.VerdictKind, ...[]expr.Any)) {
+func inputChain(c *nftables.Conn, t *nftables.Table) (add func(...nft.Part)) {
 	chain := c.AddChain(&nftables.Chain{
 		Table: t, Name: "in", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
 	})
-	return func(verdict expr.VerdictKind, matches ...[]expr.Any) {
-		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(slices.Concat(matches...), &expr.Verdict{Kind: verdict})})
+	return func(parts ...nft.Part) {
+		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(parts...)})
 	}
 }
 
@@ -86,54 +84,13 @@ func portSets(c *nftables.Conn, t *nftables.Table, at []netip.AddrPort, lifetime
 	return sets, nil
 }
 
-// end is one end of a packet's way. In the headers, the destination's address and port follow the source's.
-type end uint32
-
-const (
-	source end = iota
-	destination
-)
-
-func viaLoopback() []expr.Any {
-	return meta(expr.MetaKeyIIFTYPE, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...)
-}
-
-// requests matches the first segment of a connection.
-func requests() []expr.Any {
-	const flagsAt, syn, ack = 13, 0x02, 0x10
-	return append(meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsAt, Len: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn | ack}, Xor: []byte{0}},
-		&expr.Cmp{Register: 1, Data: []byte{syn}},
-	)
-}
-
-// portIn matches segments that have one of these ports at that end.
-func portIn(e end, ports *nftables.Set) []expr.Any {
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2 * uint32(e), Len: 2},
-		&expr.Lookup{SourceRegister: 1, SetName: ports.Name, SetID: ports.ID},
-	}
-}
-
-// addressIs matches packets that have a listener's address at that end. One at :: takes IPv4 too.
-func addressIs(e end, addr netip.Addr) []expr.Any {
-	family, at, size := meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV6), uint32(8), uint32(addr.BitLen()/8)
-	if addr.Is4() {
-		family, at = meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4), 12
-	}
+// listenerIs matches packets that have a listener's address on one side. A listener at :: takes IPv4 too.
+func listenerIs(s nft.Side, addr netip.Addr) nft.Part {
 	switch addr {
 	case netip.IPv6Unspecified():
 		return nil
 	case netip.IPv4Unspecified():
-		return family
+		return nft.FamilyOf(addr)
 	}
-	return append(family,
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: at + size*uint32(e), Len: size},
-		&expr.Cmp{Register: 1, Data: addr.AsSlice()},
-	)
-}
-
-func meta(key expr.MetaKey, value ...byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: value}}
+	return slices.Concat(nft.FamilyOf(addr), nft.AddressIs(s, addr))
 }

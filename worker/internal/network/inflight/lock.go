@@ -1,16 +1,14 @@
 package inflight
 
 import (
-	"encoding/binary"
 	"io"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/nft"
 	"drover/worker/internal/network"
 )
 
@@ -23,15 +21,15 @@ func Lock(workload string, listeners []netip.AddrPort) (io.Closer, error) {
 
 func addLock(c *nftables.Conn, t *nftables.Table, listeners []netip.AddrPort) error {
 	add := inputChain(c, t)
-	add(expr.VerdictAccept, meta(expr.MetaKeyMARK, binary.NativeEndian.AppendUint32(nil, network.CRIUMark)...))
+	add(nft.MarkIs(network.CRIUMark), nft.Accept)
 	sets, err := portSets(c, t, listeners, 0)
 	if err != nil {
 		return err
 	}
-	local := slices.Concat(viaLoopback(), meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP))
+	local := slices.Concat(nft.FromLoopback, nft.IsTCP)
 	for addr, ports := range sets {
-		add(expr.VerdictDrop, local, portIn(destination, ports), addressIs(destination, addr))
-		add(expr.VerdictDrop, local, portIn(source, ports), addressIs(source, addr))
+		add(local, nft.PortIn(nft.Destination, ports), listenerIs(nft.Destination, addr), nft.Drop)
+		add(local, nft.PortIn(nft.Source, ports), listenerIs(nft.Source, addr), nft.Drop)
 	}
 	return c.Flush()
 }

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/rawnl"
 )
 
 // legacyTable is a table of iptables-legacy, which the kernel gives and takes as a whole.
@@ -52,7 +54,7 @@ func (s *State) readLegacy() error {
 				if t.Info, err = legacyInfo(option, []byte(name)); err != nil {
 					return err
 				}
-				b := slices.Concat(t.Info[:infoHooks], t.Info[infoSize:], u32(0), make([]byte, native(t.Info[infoSize:])))
+				b := slices.Concat(t.Info[:infoHooks], t.Info[infoSize:], rawnl.U32(0), make([]byte, rawnl.Uint32(t.Info[infoSize:])))
 				t.Entries = b[sizeofGetEntries:]
 				return option(unix.SYS_GETSOCKOPT, legacyGetEntries, b)
 			})
@@ -99,14 +101,14 @@ func legacyInfo(option legacyOption, name []byte) ([]byte, error) {
 
 func setLegacy(all []legacyTable) error {
 	for _, t := range all {
-		info, _ := split(t.Info, sizeofInfo)
+		info, _ := rawnl.Split(t.Info, sizeofInfo)
 		err := t.withSocket(func(option legacyOption) error {
 			old, err := legacyInfo(option, info[:infoHooks])
 			if err != nil {
 				return err
 			}
 			// The kernel writes the old table's counters to an address in the request, so they are outside Go's heap.
-			counters, err := unix.Mmap(-1, 0, int(native(old[infoCount:])+1)*sizeofCounters, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+			counters, err := unix.Mmap(-1, 0, int(rawnl.Uint32(old[infoCount:])+1)*sizeofCounters, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 			if err != nil {
 				return err
 			}

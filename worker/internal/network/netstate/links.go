@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/rawnl"
 )
 
 // link is a network interface.
@@ -40,8 +42,8 @@ var portSettings = []uint16{
 }
 
 // bridgeSettings picks a bridge's settings. The kernel also lists counts, and features that it lacks, and refuses both.
-func bridgeSettings(data []byte) attributes {
-	return parse(data).upTo(unix.IFLA_BR_MCAST_MLD_VERSION).without(
+func bridgeSettings(data []byte) rawnl.Attrs {
+	return rawnl.Parse(data).UpTo(unix.IFLA_BR_MCAST_MLD_VERSION).Without(
 		unix.IFLA_BR_VLAN_FILTERING, unix.IFLA_BR_VLAN_PROTOCOL, unix.IFLA_BR_VLAN_DEFAULT_PVID, unix.IFLA_BR_VLAN_STATS_ENABLED,
 		unix.IFLA_BR_MCAST_HASH_ELASTICITY)
 }
@@ -53,25 +55,25 @@ func (l link) ofHost() bool { return strings.HasPrefix(l.Name, "drover-") }
 var fallbacks = []string{"tunl0", "sit0", "gre0", "gretap0", "erspan0", "ip_vti0", "ip6_vti0", "ip6tnl0", "ip6gre0"}
 
 // listLinks lists the links, and describes those that cannot be carried.
-func listLinks(c *conn) (links []link, stuck []string, err error) {
+func listLinks(c *rawnl.Conn) (links []link, stuck []string, err error) {
 	const skipStatistics = 8 // RTEXT_FILTER_SKIP_STATS
-	all, err := c.dump(unix.RTM_GETLINK, attributes{{unix.IFLA_EXT_MASK, u32(skipStatistics)}}.after(linkHeader(0, 0, 0)))
+	all, err := c.Dump(unix.RTM_GETLINK, rawnl.Attrs{rawnl.Bytes(unix.IFLA_EXT_MASK, rawnl.U32(skipStatistics))}.Encode(linkHeader(0, 0, 0)))
 	for _, body := range all {
-		header, a := split(body, unix.SizeofIfInfomsg)
+		header, a := rawnl.Split(body, unix.SizeofIfInfomsg)
 		l := link{
-			Name: a.text(unix.IFLA_IFNAME), Index: native(header[4:]), Kind: a.text(unix.IFLA_LINKINFO, unix.IFLA_INFO_KIND),
-			Flags: native(header[8:]) & carriedFlags, MTU: native(a.get(unix.IFLA_MTU)), Queue: native(a.get(unix.IFLA_TXQLEN)),
-			Alias: a.text(unix.IFLA_IFALIAS), Bridge: native(a.get(unix.IFLA_MASTER)),
+			Name: a.Text(unix.IFLA_IFNAME), Index: rawnl.Uint32(header[4:]), Kind: a.Text(unix.IFLA_LINKINFO, unix.IFLA_INFO_KIND),
+			Flags: rawnl.Uint32(header[8:]) & carriedFlags, MTU: rawnl.Uint32(a.Get(unix.IFLA_MTU)), Queue: rawnl.Uint32(a.Get(unix.IFLA_TXQLEN)),
+			Alias: a.Text(unix.IFLA_IFALIAS), Bridge: rawnl.Uint32(a.Get(unix.IFLA_MASTER)),
 		}
 		if slices.Contains(fallbacks, l.Name) && l.Flags&unix.IFF_UP == 0 {
 			continue
 		}
-		outside := a.get(unix.IFLA_LINK_NETNSID) != nil
+		outside := a.Get(unix.IFLA_LINK_NETNSID) != nil
 		if l.Name == "lo" || l.ofHost() || outside && strings.HasPrefix(l.Name, "eth") {
 			l.Kind = ""
 		} else {
-			l.MAC, l.Peer = a.get(unix.IFLA_ADDRESS), native(a.get(unix.IFLA_LINK))
-			l.Data, l.Port = a.get(unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA), a.get(unix.IFLA_LINKINFO, unix.IFLA_INFO_SLAVE_DATA)
+			l.MAC, l.Peer = a.Get(unix.IFLA_ADDRESS), rawnl.Uint32(a.Get(unix.IFLA_LINK))
+			l.Data, l.Port = a.Get(unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA), a.Get(unix.IFLA_LINKINFO, unix.IFLA_INFO_SLAVE_DATA)
 			l.Kind = cmp.Or(l.Kind, "device")
 		}
 		if why := l.whyStuck(a, outside); why != "" {
@@ -82,9 +84,9 @@ func listLinks(c *conn) (links []link, stuck []string, err error) {
 	return links, stuck, err
 }
 
-func (l link) whyStuck(a attributes, outside bool) string {
+func (l link) whyStuck(a rawnl.Attrs, outside bool) string {
 	switch {
-	case isSet(a.get(unix.IFLA_XDP, unix.IFLA_XDP_ATTACHED)):
+	case rawnl.IsSet(a.Get(unix.IFLA_XDP, unix.IFLA_XDP_ATTACHED)):
 		return "it has an XDP program"
 	case l.Kind == "" && l.Bridge != 0:
 		return "as a port of a bridge it would send past the fence"
@@ -92,7 +94,7 @@ func (l link) whyStuck(a attributes, outside bool) string {
 		return ""
 	case outside:
 		return "it leads to another namespace"
-	case l.Kind == "bridge" && isSet(parse(l.Data).get(unix.IFLA_BR_VLAN_FILTERING)):
+	case l.Kind == "bridge" && rawnl.IsSet(rawnl.Parse(l.Data).Get(unix.IFLA_BR_VLAN_FILTERING)):
 		return "it filters VLANs"
 	case !slices.Contains([]string{"bridge", "dummy", "tun", "veth"}, l.Kind):
 		return "of type " + l.Kind
@@ -100,18 +102,18 @@ func (l link) whyStuck(a attributes, outside bool) string {
 	return ""
 }
 
-func (s *State) readLinks(c *conn) (err error) {
+func (s *State) readLinks(c *rawnl.Conn) (err error) {
 	if s.Links, s.Stuck, err = listLinks(c); err != nil {
 		return fmt.Errorf("list links: %w", err)
 	}
 	const sizeofTcmsg = 20
-	all, err := c.dump(unix.RTM_GETQDISC, make([]byte, sizeofTcmsg))
+	all, err := c.Dump(unix.RTM_GETQDISC, make([]byte, sizeofTcmsg))
 	if err != nil && !isUnsupported(err) {
 		return fmt.Errorf("list queueing disciplines: %w", err)
 	}
 	for _, body := range all {
-		if header, a := split(body, sizeofTcmsg); native(header[8:]) != 0 { // the kernel's own have no handle
-			s.stuck("queueing discipline %s of %s", a.text(unix.TCA_KIND), s.link(native(header[4:])).Name)
+		if header, a := rawnl.Split(body, sizeofTcmsg); rawnl.Uint32(header[8:]) != 0 { // the kernel's own have no handle
+			s.stuck("queueing discipline %s of %s", a.Text(unix.TCA_KIND), s.link(rawnl.Uint32(header[4:])).Name)
 		}
 	}
 	return nil
@@ -126,7 +128,7 @@ func (s *State) link(index uint32) link {
 }
 
 func linkHeader(index, flags, change uint32) []byte {
-	return slices.Concat(u32(0), u32(index), u32(flags), u32(change))
+	return slices.Concat(rawnl.U32(0), rawnl.U32(index), rawnl.U32(flags), rawnl.U32(change))
 }
 
 // indexes maps the source's indexes of links to the target's, where they differ.
@@ -150,7 +152,7 @@ func named(links []link, name string) (link, bool) {
 }
 
 // makeLinks creates the workload's own links, with their indexes if those are free, and sets all links as they were.
-func makeLinks(c *conn, want []link) (moved indexes, changed bool, err error) {
+func makeLinks(c *rawnl.Conn, want []link) (moved indexes, changed bool, err error) {
 	have, _, err := listLinks(c)
 	if err != nil {
 		return nil, false, fmt.Errorf("list links: %w", err)
@@ -190,21 +192,21 @@ func makeLinks(c *conn, want []link) (moved indexes, changed bool, err error) {
 }
 
 // addLink creates a link, down. all has the other end of a veth.
-func addLink(c *conn, l link, all []link) error {
+func addLink(c *rawnl.Conn, l link, all []link) error {
 	add := func(index func(link) uint32) error {
 		if l.Kind == "tun" {
 			return addTun(l, index(l))
 		}
-		info := attributes{{unix.IFLA_INFO_KIND, cString(l.Kind)}}
+		info := rawnl.Attrs{rawnl.Bytes(unix.IFLA_INFO_KIND, rawnl.CString(l.Kind))}
 		if i := slices.IndexFunc(all, func(p link) bool { return p.Index == l.Peer }); l.Kind == "veth" && i >= 0 {
 			const peerInfo = 1 // VETH_INFO_PEER
-			peer := attributes{{unix.IFLA_IFNAME, cString(all[i].Name)}}.after(linkHeader(index(all[i]), 0, 0))
-			info = info.nest(unix.IFLA_INFO_DATA, attributes{{peerInfo, peer}})
+			peer := rawnl.Attrs{rawnl.Bytes(unix.IFLA_IFNAME, rawnl.CString(all[i].Name))}.Encode(linkHeader(index(all[i]), 0, 0))
+			info = info.Nest(unix.IFLA_INFO_DATA, rawnl.Attrs{rawnl.Bytes(peerInfo, peer)})
 		} else if l.Kind == "bridge" {
-			info = info.nest(unix.IFLA_INFO_DATA, bridgeSettings(l.Data))
+			info = info.Nest(unix.IFLA_INFO_DATA, bridgeSettings(l.Data))
 		}
-		a := attributes{{unix.IFLA_IFNAME, cString(l.Name)}}.nest(unix.IFLA_LINKINFO, info)
-		return c.do(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL, a.after(linkHeader(index(l), 0, 0)))
+		a := rawnl.Attrs{rawnl.Bytes(unix.IFLA_IFNAME, rawnl.CString(l.Name))}.Nest(unix.IFLA_LINKINFO, info)
+		return c.Do(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL, a.Encode(linkHeader(index(l), 0, 0)))
 	}
 	if add(func(l link) uint32 { return l.Index }) == nil {
 		return nil
@@ -213,30 +215,30 @@ func addLink(c *conn, l link, all []link) error {
 }
 
 // setLink makes the link here like want, and reports whether it was not.
-func setLink(c *conn, want, here link, moved indexes) (bool, error) {
-	var a attributes
+func setLink(c *rawnl.Conn, want, here link, moved indexes) (bool, error) {
+	var a rawnl.Attrs
 	if want.MTU < here.MTU || want.MTU > here.MTU && (want.Kind != "" || want.Name == "lo") { // the host's link limits eth0
-		a = a.with(unix.IFLA_MTU, u32(want.MTU))
+		a = a.With(unix.IFLA_MTU, rawnl.U32(want.MTU))
 	}
 	if want.Queue != here.Queue {
-		a = a.with(unix.IFLA_TXQLEN, u32(want.Queue))
+		a = a.With(unix.IFLA_TXQLEN, rawnl.U32(want.Queue))
 	}
 	if want.Alias != here.Alias {
-		a = a.with(unix.IFLA_IFALIAS, []byte(want.Alias))
+		a = a.With(unix.IFLA_IFALIAS, []byte(want.Alias))
 	}
 	if want.MAC != nil && !bytes.Equal(want.MAC, here.MAC) || want.Kind == "bridge" { // else a bridge takes a port's
-		a = a.with(unix.IFLA_ADDRESS, want.MAC)
+		a = a.With(unix.IFLA_ADDRESS, want.MAC)
 	}
 	if want.Bridge != 0 {
-		a = a.with(unix.IFLA_MASTER, u32(moved.of(want.Bridge)))
+		a = a.With(unix.IFLA_MASTER, rawnl.U32(moved.of(want.Bridge)))
 	}
 	if len(a) == 0 && want.Flags == here.Flags {
 		return false, nil
 	}
-	err := c.do(unix.RTM_NEWLINK, 0, a.after(linkHeader(here.Index, want.Flags, carriedFlags)))
+	err := c.Do(unix.RTM_NEWLINK, 0, a.Encode(linkHeader(here.Index, want.Flags, carriedFlags)))
 	if err == nil && want.Bridge != 0 {
-		port := attributes{}.nest(unix.IFLA_INFO_SLAVE_DATA, parse(want.Port).only(portSettings...))
-		err = c.do(unix.RTM_NEWLINK, 0, attributes{}.nest(unix.IFLA_LINKINFO, port).after(linkHeader(here.Index, 0, 0)))
+		port := rawnl.Attrs{}.Nest(unix.IFLA_INFO_SLAVE_DATA, rawnl.Parse(want.Port).Only(portSettings...))
+		err = c.Do(unix.RTM_NEWLINK, 0, rawnl.Attrs{}.Nest(unix.IFLA_LINKINFO, port).Encode(linkHeader(here.Index, 0, 0)))
 	}
 	return true, err
 }

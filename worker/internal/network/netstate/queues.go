@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/sockets"
 )
@@ -27,7 +28,7 @@ type queue struct {
 }
 
 func (l link) isTun() bool    { return l.Kind == "tun" }
-func (l link) persists() bool { return isSet(parse(l.Data).get(unix.IFLA_TUN_PERSIST)) }
+func (l link) persists() bool { return rawnl.IsSet(rawnl.Parse(l.Data).Get(unix.IFLA_TUN_PERSIST)) }
 
 // Attached names the links to which descriptors of the tree are attached.
 func (s *State) Attached() (links []string) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 
+	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
 )
 
@@ -26,7 +27,7 @@ func dropsFrom(set *nftables.Set) error {
 	}
 	c := &nftables.Conn{}
 	set.Table, set.Name, set.KeyType = c.AddTable(ownTable), "links", nftables.TypeIFIndex
-	if err := errors.Join(c.AddSet(set, []nftables.SetElement{{Key: u32(uint32(near.Attrs().Index))}}), c.Flush()); err != nil {
+	if err := errors.Join(c.AddSet(set, []nftables.SetElement{{Key: rawnl.U32(uint32(near.Attrs().Index))}}), c.Flush()); err != nil {
 		return err
 	}
 	return addRule(ownTable.Family, &expr.Meta{Key: expr.MetaKeyIIF, Register: 1},
@@ -41,7 +42,7 @@ func TestASetOfLinksFollowsTheirIndexes(t *testing.T) {
 	is, _ := named(read(t, target).Links, "near")
 	must(t, network.Within(target, func() error {
 		got, err := (&nftables.Conn{}).GetSetElements(&nftables.Set{Table: ownTable, Name: "links"})
-		if len(got) != 1 || native(got[0].Key) != is.Index || is.Index == was.Index {
+		if len(got) != 1 || rawnl.Uint32(got[0].Key) != is.Index || is.Index == was.Index {
 			t.Errorf("the link was %d and is %d; the set has %v", was.Index, is.Index, got)
 		}
 		return err
@@ -77,8 +78,8 @@ func FuzzState(f *testing.F) {
 		}
 		for _, l := range lists {
 			for _, body := range s.Routing[l.name] {
-				header, a := split(body, l.header)
-				l.identity(l.relink(header, a, indexes{2: 3}.of).after(header))
+				header, a := rawnl.Split(body, l.header)
+				l.identity(l.relink(header, a, indexes{2: 3}.of).Encode(header))
 			}
 		}
 		if all, err := relinkFirewall(s.NFTables, indexes{2: 3}); err == nil && len(all) != len(s.NFTables) {

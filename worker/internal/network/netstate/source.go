@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
 )
 
@@ -27,11 +28,11 @@ func NewSource(nsPath string) *Source {
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // with 0 nothing stays open
 	fits := true
 	err := network.Within(nsPath, func() error {
-		c, err := dial(unix.NETLINK_ROUTE)
+		c, err := rawnl.Dial(unix.NETLINK_ROUTE)
 		if err != nil {
 			return err
 		}
-		defer c.close()
+		defer c.Close()
 		if from.links, _, err = listLinks(c); err != nil {
 			return err
 		}

@@ -17,6 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/conntrack"
+	"drover/internal/linux/nft"
+	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
 )
 
@@ -45,11 +48,11 @@ func Read(nsPath string, own netip.Addr, pids []int) (*State, error) {
 func (from *Source) Read(own netip.Addr, pids []int) (*State, error) {
 	s, nsPath := &State{}, from.path
 	err := network.Within(nsPath, func() error {
-		route, err := dial(unix.NETLINK_ROUTE)
+		route, err := rawnl.Dial(unix.NETLINK_ROUTE)
 		if err != nil {
 			return err
 		}
-		defer route.close()
+		defer route.Close()
 		if err := s.readLinks(route); err != nil {
 			return err
 		}
@@ -78,15 +81,16 @@ func (from *Source) Read(own netip.Addr, pids []int) (*State, error) {
 }
 
 func (s *State) readFirewall() error {
-	filter, err := dial(unix.NETLINK_NETFILTER)
+	filter, err := rawnl.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}
-	defer filter.closeLater()
+	defer nft.CloseLater(filter)
 	if err := errors.Join(s.readNFTables(filter), s.readLegacy()); err != nil || !s.hasFirewall() {
 		return err
 	}
-	return s.readFlows(filter)
+	s.Flows, err = conntrack.Export(filter)
+	return err
 }
 
 func (s *State) hasFirewall() bool { return len(s.NFTables) > 0 || len(s.Legacy) > 0 }
@@ -130,11 +134,11 @@ func NewTarget(nsPath string, own netip.Addr) (*Target, error) {
 // Configure sets all that sockets may need: everything but the firewall. It returns the sysctls that this kernel refuses.
 func (t *Target) Configure(s *State) (missed []string, err error) {
 	err = network.Within(t.path, func() error {
-		route, err := dial(unix.NETLINK_ROUTE)
+		route, err := rawnl.Dial(unix.NETLINK_ROUTE)
 		if err != nil {
 			return err
 		}
-		defer route.close()
+		defer route.Close()
 		var changed bool
 		if t.moved, changed, err = makeLinks(route, s.Links); err != nil {
 			return err
@@ -157,15 +161,15 @@ func (t *Target) Protect(nsPath string, s *State) error {
 		return nil
 	}
 	err := network.Within(nsPath, func() error {
-		filter, err := dial(unix.NETLINK_NETFILTER)
+		filter, err := rawnl.Dial(unix.NETLINK_NETFILTER)
 		if err != nil {
 			return err
 		}
-		defer filter.closeLater()
+		defer nft.CloseLater(filter)
 		if err := errors.Join(setNFTables(filter, s.NFTables, t.moved), setLegacy(s.Legacy)); err != nil {
 			return err
 		}
-		return setFlows(filter, s.Flows)
+		return conntrack.Import(filter, s.Flows)
 	})
 	return errs.WrapAs(errs.Failed, err, "set up the workload's firewall as it was")
 }

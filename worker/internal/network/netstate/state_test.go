@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
 )
 
@@ -114,7 +115,7 @@ func TestWhatCannotBeCarriedIsNamed(t *testing.T) {
 			return netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: 1, Parent: netlink.HANDLE_INGRESS}})
 		},
 		"dup in the netdev table own": func() error {
-			return addRule(nftables.TableFamilyNetdev, &expr.Immediate{Register: 1, Data: u32(1)}, &expr.Dup{RegAddr: 1, RegDev: 1, IsRegDevSet: true})
+			return addRule(nftables.TableFamilyNetdev, &expr.Immediate{Register: 1, Data: rawnl.U32(1)}, &expr.Dup{RegAddr: 1, RegDev: 1, IsRegDevSet: true})
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -153,7 +154,7 @@ func TestRulesAndRoutesFollowALinkThatHasAnotherIndex(t *testing.T) {
 		return errors.Join(
 			netlink.RouteAdd(&netlink.Route{LinkIndex: bridge.Attrs().Index, Dst: netlink.NewIPNet([]byte{192, 0, 2, 1})}),
 			addRule(nftables.TableFamilyINet, &expr.Meta{Key: expr.MetaKeyIIF, Register: 1},
-				&expr.Cmp{Register: 1, Data: u32(uint32(bridge.Attrs().Index))}, &expr.Verdict{Kind: expr.VerdictDrop}))
+				&expr.Cmp{Register: 1, Data: rawnl.U32(uint32(bridge.Attrs().Index))}, &expr.Verdict{Kind: expr.VerdictDrop}))
 	})
 	s := read(t, source)
 	if added := s.Added(own.Addr()); !slices.Equal(added, []string{"firewall rules", "links", "routes"}) {
@@ -168,8 +169,8 @@ func TestRulesAndRoutesFollowALinkThatHasAnotherIndex(t *testing.T) {
 	got := read(t, target)
 	was, _ := named(s.Links, "br0")
 	is, _ := named(got.Links, "br0")
-	_, rule := split(got.NFTables[len(got.NFTables)-1].Body, sizeofNfgenmsg)
-	if index := native(expressionsOf(rule)[1].get(unix.NFTA_CMP_DATA, unix.NFTA_DATA_VALUE)); was.Index == is.Index || index != is.Index {
+	_, rule := rawnl.Split(got.NFTables[len(got.NFTables)-1].Body, rawnl.SizeofNfgenmsg)
+	if index := rawnl.Uint32(expressionsOf(rule)[1].Get(unix.NFTA_CMP_DATA, unix.NFTA_DATA_VALUE)); was.Index == is.Index || index != is.Index {
 		t.Errorf("br0 was link %d and is %d; the rule is for %d", was.Index, is.Index, index)
 	}
 	must(t, network.Within(target, func() error {
@@ -206,8 +207,8 @@ func TestATranslatedConnectionStaysTracked(t *testing.T) {
 	})
 	tuples := func(s *State) (all [][]byte) {
 		for _, body := range s.Flows {
-			_, a := split(body, sizeofNfgenmsg)
-			all = append(all, a.without(nl.CTA_TIMEOUT).after(nil))
+			_, a := rawnl.Split(body, rawnl.SizeofNfgenmsg)
+			all = append(all, a.Without(nl.CTA_TIMEOUT).Encode(nil))
 		}
 		return all
 	}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
 )
 
@@ -46,12 +47,12 @@ func (s *State) Try() (missed []string, err error) {
 // standIns creates veths in place of the links that a target would have. They are numbered as the kernel would
 // number those.
 func standIns(links []link) error {
-	c, err := dial(unix.NETLINK_ROUTE)
+	c, err := rawnl.Dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
-	defer c.close()
-	have, err := c.dump(unix.RTM_GETLINK, linkHeader(0, 0, 0))
+	defer c.Close()
+	have, err := c.Dump(unix.RTM_GETLINK, linkHeader(0, 0, 0))
 	if err != nil {
 		return fmt.Errorf("list links: %w", err)
 	}
@@ -93,7 +94,7 @@ func (s *State) Added(own netip.Addr) (kinds []string) {
 		return second || s.link(index).Name == "lo" || own.IsValid() && addr != own
 	}))
 	note(routes, len(s.Routing[rules]) > usualRules || slices.ContainsFunc(s.Routing[routes], func(body []byte) bool {
-		header, _ := split(body, unix.SizeofRtMsg)
+		header, _ := rawnl.Split(body, unix.SizeofRtMsg)
 		return header[routeProtocol] != unix.RTPROT_KERNEL && (header[routeLength] > 0 || header[routeTable] != unix.RT_TABLE_MAIN)
 	}))
 	note("neighbours", len(s.Routing["neighbours"])+len(s.Routing["proxies"]) > 0)
@@ -131,15 +132,15 @@ func (s *State) Outline() *State {
 // loads a module.
 func HasIPsec(nsPath string) (has bool, err error) {
 	err = network.Within(nsPath, func() error {
-		c, err := dial(unix.NETLINK_XFRM)
+		c, err := rawnl.Dial(unix.NETLINK_XFRM)
 		if isUnsupported(err) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		defer c.close()
+		defer c.Close()
 		const listPolicies = 0x15 // XFRM_MSG_GETPOLICY
-		all, err := c.dump(listPolicies, make([]byte, 64))
+		all, err := c.Dump(listPolicies, make([]byte, 64))
 		has = len(all) > 0
 		return err
 	})

@@ -4,21 +4,23 @@ import (
 	"errors"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/rawnl"
 )
 
 // tunFlags returns the flags with which a tun or tap link is created, and with which a descriptor is attached to it.
 func (l link) tunFlags() (flags uint16) {
-	a := parse(l.Data)
-	if kind := a.get(unix.IFLA_TUN_TYPE); len(kind) > 0 {
+	a := rawnl.Parse(l.Data)
+	if kind := a.Get(unix.IFLA_TUN_TYPE); len(kind) > 0 {
 		flags = uint16(kind[0])
 	}
-	if !isSet(a.get(unix.IFLA_TUN_PI)) {
+	if !rawnl.IsSet(a.Get(unix.IFLA_TUN_PI)) {
 		flags |= unix.IFF_NO_PI
 	}
-	if isSet(a.get(unix.IFLA_TUN_VNET_HDR)) {
+	if rawnl.IsSet(a.Get(unix.IFLA_TUN_VNET_HDR)) {
 		flags |= unix.IFF_VNET_HDR
 	}
-	if isSet(a.get(unix.IFLA_TUN_MULTI_QUEUE)) {
+	if rawnl.IsSet(a.Get(unix.IFLA_TUN_MULTI_QUEUE)) {
 		flags |= unix.IFF_MULTI_QUEUE
 	}
 	return flags
@@ -45,8 +47,8 @@ func addTun(l link, index uint32) error {
 		return err
 	}
 	for kind, request := range map[uint16]uint{unix.IFLA_TUN_OWNER: unix.TUNSETOWNER, unix.IFLA_TUN_GROUP: unix.TUNSETGROUP} {
-		if id := parse(l.Data).get(kind); id != nil {
-			err = errors.Join(err, unix.IoctlSetInt(fd, request, int(native(id))))
+		if id := rawnl.Parse(l.Data).Get(kind); id != nil {
+			err = errors.Join(err, unix.IoctlSetInt(fd, request, int(rawnl.Uint32(id))))
 		}
 	}
 	return errors.Join(err, unix.IoctlSetInt(fd, unix.TUNSETPERSIST, 1))

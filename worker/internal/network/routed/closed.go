@@ -8,6 +8,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/nft"
+	"drover/internal/linux/rawnl"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
@@ -16,8 +18,8 @@ import (
 // neighbour could route a range to this host. The host's containers count as its programs.
 func (s ruleset) closeRanges() {
 	add := s.filter("closed", nftables.ChainHookPrerouting, beforeFences-2) // before a diversion sends packets on
-	for _, passes := range []part{fromOurs, from("lo"), marked(network.CRIUMark), toThisLink} {
-		add(passes, accept)
+	for _, passes := range []nft.Part{fromOurs, nft.FromLink("lo"), nft.MarkIs(network.CRIUMark), toThisLink} {
+		add(passes, nft.Accept)
 	}
 	ranges, outer := append(slices.Clip(s.private), routes.HostRange(s.like)), s.r.loaded.outerBridges
 	if s.r.end.link != "" {
@@ -25,19 +27,19 @@ func (s ruleset) closeRanges() {
 	}
 	for _, link := range outer {
 		for _, p := range ranges {
-			add(from(link), within(destination, p), drop)
+			add(nft.FromLink(link), nft.AddressWithin(nft.Destination, p), nft.Drop)
 		}
 	}
-	add(fromBridge, accept) // no rule could match the other links: most have no kind to compare
+	add(fromBridge, nft.Accept) // no rule could match the other links: most have no kind to compare
 	for _, p := range ranges {
-		add(within(destination, p), drop)
+		add(nft.AddressWithin(nft.Destination, p), nft.Drop)
 	}
 }
 
 // toThisLink matches a packet for an address of the link by which it has come. A range that overlaps that link's subnet
 // must not cut the host off.
-var toThisLink = part{
-	&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true}, compare(expr.CmpOpEq, native(unix.RTN_LOCAL)),
+var toThisLink = nft.Part{
+	&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true}, nft.Compare(expr.CmpOpEq, rawnl.U32(unix.RTN_LOCAL)),
 }
 
 // outerBridges returns the sorted names of the bridges that lead to other machines, real or virtual. A bridge of

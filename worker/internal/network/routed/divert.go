@@ -66,18 +66,18 @@ func (d *Diversion) addRules(t *nftables.Table, p place, gateway netip.Addr) (er
 	// own packets for it come in by the loopback.
 	priority, send := afterDNAT+1, mark(d.r.cfg.Mark)
 	if p.held {
-		priority, send = beforeFences-1, append(load(1, gateway.AsSlice()), sendOn(d.r.tunnel.queue)...)
+		priority, send = beforeFences-1, append(nft.Load(1, gateway.AsSlice()), sendOn(d.r.tunnel.queue)...)
 	}
-	chains := []func(...part){addChain(d.c, t, "prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, priority)}
+	chains := []func(...nft.Part){addChain(d.c, t, "prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, priority)}
 	if !p.held {
 		chains = append(chains, addChain(d.c, t, "output", nftables.ChainTypeRoute, nftables.ChainHookOutput, priority))
 	}
 	for _, add := range chains {
-		add(not(is(destination, d.addr)), accept)
-		add(is(source, d.addr), accept)
-		add(marked(network.CRIUMark), accept)
-		add(isRequest, in(destination, d.addr, d.requests), send)
-		add(in(destination, d.addr, d.all), send)
+		add(nft.Not(nft.AddressIs(nft.Destination, d.addr)), nft.Accept)
+		add(nft.AddressIs(nft.Source, d.addr), nft.Accept)
+		add(nft.MarkIs(network.CRIUMark), nft.Accept)
+		add(nft.IsSYN, nft.AddressIn(nft.Destination, d.addr, d.requests), send)
+		add(nft.AddressIn(nft.Destination, d.addr, d.all), send)
 	}
 	return d.c.Flush()
 }

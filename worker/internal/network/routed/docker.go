@@ -6,8 +6,9 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
+
+	"drover/internal/linux/nft"
 )
 
 // docker sets the policy of iptables' chain FORWARD to DROP, which no other table can override. On a host with docker's
@@ -45,8 +46,8 @@ func passDocker(like netip.Addr, wanted bool) error {
 				}
 			}
 		} else if len(have) == 0 {
-			for _, link := range []part{fromOurs, toOurs} {
-				c.AddRule(&nftables.Rule{Table: table, Chain: forward, Exprs: slices.Concat(link, part{&expr.Counter{}}, accept), UserData: dockerComment})
+			for _, link := range []nft.Part{fromOurs, toOurs} {
+				c.AddRule(&nftables.Rule{Table: table, Chain: forward, Exprs: slices.Concat(link, nft.Counter, nft.Accept), UserData: dockerComment})
 			}
 		}
 		return c.Flush()

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/nft"
+	"drover/internal/linux/rawnl"
 	"drover/internal/model/routes"
 )
 
@@ -31,8 +33,7 @@ func fragmented() *nftables.Set {
 }
 
 // isUnfragmentable matches a whole IPv4 packet with the flag "don't fragment". Nothing is reassembled before the ingress.
-var isUnfragmentable = append(metaIs(expr.MetaKeyPROTOCOL, portField(unix.ETH_P_IP)[:2]),
-	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 6, Len: 2}, compare(expr.CmpOpEq, []byte{0x40, 0}))
+var isUnfragmentable = slices.Concat(nft.MetaIs(expr.MetaKeyPROTOCOL, rawnl.BE16(unix.ETH_P_IP)), nft.NetworkHeaderHas(6, []byte{0x40, 0}))
 
 // allowFragments adds elements to fragmented, and applies it on each link by which a peer can reach the host.
 func allowFragments(h *netlink.Handle, ends map[string][]byte) error {
@@ -47,7 +48,7 @@ func allowFragments(h *netlink.Handle, ends map[string][]byte) error {
 		}
 	}
 	slices.Sort(links)
-	rule := slices.Concat(isUnfragmentable, among(destination, netip.IPv4Unspecified(), fragmented()), mayFragment)
+	rule := slices.Concat(isUnfragmentable, among(nft.Destination, netip.IPv4Unspecified(), fragmented()), nft.ClearDontFragment)
 	if err := withTables(func(c *nftables.Conn) error {
 		c.AddTable(ingressTable())
 		return cmp.Or(c.AddSet(fragmented(), nil), c.Flush())

@@ -1,15 +1,14 @@
 package routed
 
 import (
-	"encoding/binary"
 	"net"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/rawnl"
 	"drover/internal/model/routes"
 )
 
@@ -27,13 +26,17 @@ func withHandle(f func(*netlink.Handle) error) error {
 
 // setDestination tells a tunnel link the address and port of a member. The library cannot give a port.
 func setDestination(index int, m routes.Member) error {
-	req := nl.NewNetlinkRequest(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK)
-	req.AddData(&netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(index), State: netlink.NUD_PERMANENT, Flags: netlink.NTF_SELF})
-	req.AddData(nl.NewRtAttr(netlink.NDA_LLADDR, macOf(m.Number)))
-	req.AddData(nl.NewRtAttr(netlink.NDA_DST, m.Tunnel.Addr().AsSlice()))
-	req.AddData(nl.NewRtAttr(netlink.NDA_PORT, binary.BigEndian.AppendUint16(nil, m.Tunnel.Port())))
-	_, err := req.Execute(unix.NETLINK_ROUTE, 0)
-	return err
+	c, err := rawnl.Dial(unix.NETLINK_ROUTE)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	header := netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(index), State: netlink.NUD_PERMANENT, Flags: netlink.NTF_SELF}
+	return c.Do(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, rawnl.Attrs{
+		rawnl.Bytes(netlink.NDA_LLADDR, macOf(m.Number)),
+		rawnl.Bytes(netlink.NDA_DST, m.Tunnel.Addr().AsSlice()),
+		rawnl.Bytes(netlink.NDA_PORT, rawnl.BE16(m.Tunnel.Port())),
+	}.Encode(header.Serialize()))
 }
 
 // removeRoute removes the route that has the same destination, table and priority, and the same link if it names one.

@@ -12,19 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/conntrack"
 	"drover/internal/linux/socktab"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 
-// flowFilter selects entries of the connection tracker.
-type flowFilter func(*netlink.ConntrackFlow) bool
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (f flowFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool { return f(flow) }
-
-func forgetFlows(like netip.Addr, which flowFilter) {
-	_, _ = netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(familyOf(like)), which) // they expire anyway
+// forgetFlows removes the selected entries of one address family from the connection tracker.
+func forgetFlows(like netip.Addr, which func(conntrack.Flow) bool) {
+	_ = conntrack.DeleteFunc(like, which) // they expire anyway
 }
 
 // forgetFlowsOf drops the translations for addresses that their workloads have given up.
@@ -33,8 +29,8 @@ func forgetFlowsOf(gone []netip.Addr) {
 		if slices.ContainsFunc(gone, func(a netip.Addr) bool { return a.Is4() == like.Is4() }) {
 			isGone := func(e nftables.SetElement) bool { return slices.Contains(gone, connectionOf(e.Key).Local.Addr()) }
 			_, _ = replaceIf(relayed(like), isGone, nil) // without their translations they lead nowhere
-			forgetFlows(like, func(f *netlink.ConntrackFlow) bool {
-				return slices.Contains(gone, addrOf(f.Forward.SrcIP)) || slices.Contains(gone, addrOf(f.Reverse.SrcIP))
+			forgetFlows(like, func(f conntrack.Flow) bool {
+				return slices.Contains(gone, f.Client.Addr()) || slices.Contains(gone, f.Inner.Addr())
 			})
 		}
 	}
@@ -44,9 +40,9 @@ func forgetFlowsOf(gone []netip.Addr) {
 // would keep its flow, and never reach the workload.
 func forgetDatagramsTo(like netip.Addr, ports []uint16) {
 	if len(ports) > 0 {
-		forgetFlows(like, func(f *netlink.ConntrackFlow) bool {
-			return f.Forward.Protocol == unix.IPPROTO_UDP && slices.Contains(ports, f.Forward.DstPort) &&
-				f.Reverse.SrcIP.Equal(f.Forward.DstIP) && f.Reverse.DstIP.Equal(f.Forward.SrcIP)
+		forgetFlows(like, func(f conntrack.Flow) bool {
+			return f.Proto == unix.IPPROTO_UDP && slices.Contains(ports, f.Public.Port()) &&
+				f.Inner.Addr() == f.Public.Addr() && f.Peer().Addr() == f.Client.Addr()
 		})
 	}
 }
@@ -58,15 +54,11 @@ type census struct {
 }
 
 // count counts a flow, and reports whether it is an open connection that the host translates for one of the workloads.
-func (c census) count(f *netlink.ConntrackFlow) bool {
-	tcp, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP)
-	if !ok || tcp.State < nl.TCP_CONNTRACK_ESTABLISHED || tcp.State > nl.TCP_CONNTRACK_CLOSE_WAIT {
+func (c census) count(f conntrack.Flow) bool {
+	if f.Proto != unix.IPPROTO_TCP || f.State < nl.TCP_CONNTRACK_ESTABLISHED || f.State > nl.TCP_CONNTRACK_CLOSE_WAIT {
 		return false
 	}
-	ends := func(t netlink.IPTuple) routes.Connection {
-		return routes.Connection{Local: netip.AddrPortFrom(addrOf(t.SrcIP), t.SrcPort), Peer: netip.AddrPortFrom(addrOf(t.DstIP), t.DstPort)}
-	}
-	out, back, passes := ends(f.Forward), ends(f.Reverse), false
+	out, back, passes := routes.Connection{Local: f.Client, Peer: f.Public}, routes.Connection{Local: f.Inner, Peer: f.Peer()}, false
 	if p := c.of[back.Local.Addr()]; p != nil && back.Local.Addr() != out.Peer.Addr() {
 		if p.Incoming[out.Peer.Port()]++; c.list {
 			p.Connections = append(p.Connections, back)
@@ -94,8 +86,7 @@ func (r *Router) Transit(list, forget bool) ([]routes.Passing, error) {
 	}
 	r.mu.Unlock()
 	for _, like := range families {
-		if _, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(familyOf(like)),
-			flowFilter(func(f *netlink.ConntrackFlow) bool { return c.count(f) && forget })); err != nil {
+		if err := conntrack.DeleteFunc(like, func(f conntrack.Flow) bool { return c.count(f) && forget }); err != nil {
 			return nil, errs.New(errs.Failed, "list the tracked connections: %w", err)
 		}
 		entered, _ := elementsOf(entering(like)) // without the table, nothing is forwarded

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/rawnl"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
@@ -147,7 +148,7 @@ func (r *Router) awaitLocked(h *netlink.Handle, p place) error {
 		err = cmp.Or(err, h.RouteReplace(&netlink.Route{Dst: only(nextHop(p.addr)), LinkIndex: p.index, Scope: netlink.SCOPE_LINK, Priority: p.index}))
 	}
 	if err != nil || p.held {
-		return cmp.Or(err, put(waiting(p.addr), p.addr.AsSlice(), native(uint32(p.index))))
+		return cmp.Or(err, put(waiting(p.addr), p.addr.AsSlice(), rawnl.U32(uint32(p.index))))
 	}
 	return h.RouteReplace(r.via(p.addr, nextHop(p.addr), p.index, r.cfg.Table, hereMetric))
 }

@@ -9,12 +9,12 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	mdnetlink "github.com/mdlayher/netlink"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/linux/nft"
+	"drover/internal/linux/rawnl"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
@@ -84,7 +84,7 @@ func (r *Router) loadRulesLocked(h *netlink.Handle) error {
 
 // load writes the table. carries says that the tunnel's own packets are of this family.
 func (s ruleset) load(carries bool) (err error) {
-	if s.c, err = nftables.New(nftables.WithSockOptions(roomy)); err != nil {
+	if s.c, err = nftables.New(nftables.WithSockOptions(nft.LargeBuffers)); err != nil {
 		return err
 	}
 	if s.c.AddTable(s.table); len(s.all) == 0 {
@@ -129,21 +129,21 @@ func (r *Router) admittedLocked() map[string][]byte {
 	return allowed
 }
 
-func (s ruleset) filter(name string, hook *nftables.ChainHook, priority int) func(...part) {
+func (s ruleset) filter(name string, hook *nftables.ChainHook, priority int) func(...nft.Part) {
 	return addChain(s.c, s.table, name, nftables.ChainTypeFilter, hook, priority)
 }
 
 // guardPort lets only members send to the tunnel. A workload's packets would leave with a member's address.
 func (s ruleset) guardPort() {
-	input, port := s.filter("input", nftables.ChainHookInput, 0), portIs(s.r.cfg.Port)
-	input(isUDP, port, not(in(source, s.like, members(s.like))), drop)
-	input(isUDP, port, fromOurs, drop)
-	s.filter("forward", nftables.ChainHookForward, 0)(fromOurs, isUDP, port, in(destination, s.like, members(s.like)), drop)
+	input, port := s.filter("input", nftables.ChainHookInput, 0), nft.PortIs(nft.Destination, uint16(s.r.cfg.Port))
+	input(nft.IsUDP, port, nft.Not(nft.AddressIn(nft.Source, s.like, members(s.like))), nft.Drop)
+	input(nft.IsUDP, port, fromOurs, nft.Drop)
+	s.filter("forward", nftables.ChainHookForward, 0)(fromOurs, nft.IsUDP, port, nft.AddressIn(nft.Destination, s.like, members(s.like)), nft.Drop)
 }
 
 // sendOn sends a packet to the gateway in the first register through a link, past the fences of the host.
-func sendOn(index int) part {
-	return slices.Concat(mark(network.CRIUMark), load(second, native(uint32(index))), duplicate, drop)
+func sendOn(index int) nft.Part {
+	return slices.Concat(mark(network.CRIUMark), nft.Load(second, rawnl.U32(uint32(index))), duplicate, nft.Drop)
 }
 
 // steer writes what is decided before the connection tracker and the fences see a packet.
@@ -151,70 +151,70 @@ func (s ruleset) steer() {
 	like, own := s.like, s.r.tunnel.own(s.like)
 	tunnelIndex, queueIndex := s.r.tunnel.index, s.r.tunnel.queue
 	add := s.filter("prerouting", nftables.ChainHookPrerouting, beforeFences)
-	add(marked(network.CRIUMark), accept)
+	add(nft.MarkIs(network.CRIUMark), nft.Accept)
 	for _, p := range s.announced {
-		outside := slices.Concat(within(destination, p), not(fromOurs), not(from("lo")))
-		add(outside, note(destination, like, entering(like), unix.NFT_DYNSET_OP_UPDATE))
-		add(outside, in(destination, like, unsettled(like)), note(destination, like, unsettled(like), deleteElement))
+		outside := slices.Concat(nft.AddressWithin(nft.Destination, p), nft.Not(fromOurs), nft.Not(nft.FromLink("lo")))
+		add(outside, note(nft.Destination, like, entering(like), unix.NFT_DYNSET_OP_UPDATE))
+		add(outside, nft.AddressIn(nft.Destination, like, unsettled(like)), note(nft.Destination, like, unsettled(like), deleteElement))
 	}
 
-	toDoor := append(loadConnection(source, like), lookUp(tails(like), first, 1))
-	add(from("lo"), toDoor, sendOn(tunnelIndex)) // see relay
+	toDoor := append(loadConnection(nft.Source, like), nft.MapLookup(tails(like), first, 1))
+	add(nft.FromLink("lo"), toDoor, sendOn(tunnelIndex)) // see relay
 
 	// Addresses that the host holds. Their packets are sent on or queued, and their answers come through the tunnel.
-	add(from(queueLink), mapped(destination, like, waiting(like), second), load(1, nextHop(like).AsSlice()), mark(network.CRIUMark), duplicate, drop)
-	add(mapped(destination, like, away(like), 1), sendOn(queueIndex))
-	answers := slices.Concat(from(TunnelLink), in(source, like, away(like)))
-	add(answers, not(local(destination)), mark(network.CRIUMark))
-	add(answers, is(destination, own), mark(network.CRIUMark))
+	add(nft.FromLink(queueLink), mapped(nft.Destination, like, waiting(like), second), nft.Load(1, nextHop(like).AsSlice()), mark(network.CRIUMark), duplicate, nft.Drop)
+	add(mapped(nft.Destination, like, away(like), 1), sendOn(queueIndex))
+	answers := slices.Concat(nft.FromLink(TunnelLink), nft.AddressIn(nft.Source, like, away(like)))
+	add(answers, nft.Not(nft.AddressIsLocal(nft.Destination)), mark(network.CRIUMark))
+	add(answers, nft.AddressIs(nft.Destination, own), mark(network.CRIUMark))
 	// The host's own packets take the loopback to the rule above: TCP would hear of a drop on the way out, and count the
 	// segment as unsent. They have CRIU's mark as far as the loopback, and a priority that tells them from CRIU's own.
 	output := s.filter("output", nftables.ChainHookOutput, beforeFences)
-	output(not(marked(network.CRIUMark)), in(destination, like, away(like)), not(in(source, like, away(like))),
+	output(nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIn(nft.Destination, like, away(like)), nft.Not(nft.AddressIn(nft.Source, like, away(like))),
 		mark(network.CRIUMark), setMeta(expr.MetaKeyPRIORITY, s.r.cfg.Mark))
 	if like.Is6() { // the answer to a relayed segment comes from the fenced address, until it is translated
-		output(isTooBig, in(source, like, away(like)), mark(network.CRIUMark))
+		output(isTooBig, nft.AddressIn(nft.Source, like, away(like)), mark(network.CRIUMark))
 	}
 
-	add(fromOurs, toDoor, load(second, native(uint32(tunnelIndex))), duplicate, drop)
+	add(fromOurs, toDoor, nft.Load(second, rawnl.U32(uint32(tunnelIndex))), duplicate, nft.Drop)
 
 	// Only what this host translates or receives is tracked. Of all else it may see one direction, or a packet twice.
 	// The tracker would take two kinds of packet for a second connection with the ends of a relayed one, and change their
 	// ports: those of a source that has resumed, and those that have waited for a workload that comes back.
-	output(among(source, like, undecided(like)), untracked)
-	add(among(destination, like, relayed(like)), untracked, accept)
-	add(among(source, like, relayed(like)), accept)
-	add(local(destination), accept)
-	add(is(source, probeAddress(like)), accept)
+	output(among(nft.Source, like, undecided(like)), untracked)
+	add(among(nft.Destination, like, relayed(like)), untracked, nft.Accept)
+	add(among(nft.Source, like, relayed(like)), nft.Accept)
+	add(nft.AddressIsLocal(nft.Destination), nft.Accept)
+	add(nft.AddressIs(nft.Source, probeAddress(like)), nft.Accept)
 	for _, p := range append(slices.Clip(s.all), routes.HostRange(like)) {
-		add(fromOurs, within(destination, p), untracked, accept)
+		add(fromOurs, nft.AddressWithin(nft.Destination, p), untracked, nft.Accept)
 	}
 	for _, p := range s.announced {
-		add(fromOurs, within(source, p), untracked, accept)
+		add(fromOurs, nft.AddressWithin(nft.Source, p), untracked, nft.Accept)
 		if s.r.end.link != "" {
-			add(from(s.r.end.link), within(destination, p), untracked, accept)
+			add(nft.FromLink(s.r.end.link), nft.AddressWithin(nft.Destination, p), untracked, nft.Accept)
 		}
 	}
-	add(fromBridge, accept) // the host translates what its containers send
+	add(fromBridge, nft.Accept) // the host translates what its containers send
 	for _, p := range s.announced {
-		add(within(destination, p), untracked)
+		add(nft.AddressWithin(nft.Destination, p), untracked)
 	}
 }
 
 // publish leads published ports to their workloads. A program of the host that listens on one keeps it.
 func (s ruleset) publish() {
-	translate := slices.Concat(local(destination), part{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: first}, loadPort(destination, first+1), lookUp(published(s.like), first, 1),
+	translate := slices.Concat(nft.AddressIsLocal(nft.Destination), nft.Part{
+		nft.LoadMeta(expr.MetaKeyL4PROTO, first), nft.LoadPort(nft.Destination, first+1), nft.MapLookup(published(s.like), first, 1),
 		&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(s.table.Family), RegAddrMin: 1, RegProtoMin: first + words(s.like), Specified: true},
 	})
 	add := addChain(s.c, s.table, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, afterDNAT)
-	add(part{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, compare(expr.CmpOpLte, []byte{1})}, accept) // any socket
+	add(nft.Part{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, nft.Compare(expr.CmpOpLte, []byte{1})}, nft.Accept) // any socket
 	add(translate)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	if s.like.Is6() {
 		loopback = netip.MustParsePrefix("::1/128")
 	}
-	addChain(s.c, s.table, "publish-here", nftables.ChainTypeNAT, nftables.ChainHookOutput, afterDNAT)(not(within(destination, loopback)), translate)
+	addChain(s.c, s.table, "publish-here", nftables.ChainTypeNAT, nftables.ChainHookOutput, afterDNAT)(nft.Not(nft.AddressWithin(nft.Destination, loopback)), translate)
 }
 
 // relay writes the rest of what the connections of Router.Relay need.
@@ -222,45 +222,46 @@ func (s ruleset) relay() {
 	// On the owner they take the loopback to the rule that sends them to their door, as in steer. If a segment is too large
 	// for the tunnel, the owner tells its own socket.
 	addChain(s.c, s.table, "relay-out", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterFences)(
-		not(marked(network.CRIUMark)), local(source), among(source, s.like, tails(s.like)), mark(s.r.loopMark()))
+		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, tails(s.like)), mark(s.r.loopMark()))
 
 	// The peers have agreed on segments that do not fit the tunnel, and a firewall may drop the ICMP that tells them so.
 	add := s.filter("relay-in", nftables.ChainHookPrerouting, afterDNAT+1)
-	incoming := among(destination, s.like, relayed(s.like))
+	incoming := among(nft.Destination, s.like, relayed(s.like))
 	if s.like.Is4() {
-		add(incoming, mayFragment) // newer kernels skip this, and need allowFragments
+		add(incoming, nft.ClearDontFragment) // newer kernels skip this, and need allowFragments
 	}
-	add(incoming, mapped(destination, s.like, away(s.like), 1), sendOn(s.r.tunnel.queue)) // steer has seen the host's address
+	add(incoming, mapped(nft.Destination, s.like, away(s.like), 1), sendOn(s.r.tunnel.queue)) // steer has seen the host's address
 }
 
 // leave writes what happens to a packet on its way out.
 func (s ruleset) leave() {
 	like := s.like
 	add := addChain(s.c, s.table, "translate", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, beforeSNAT)
-	add(is(source, probeAddress(like)), masquerade)
+	add(nft.AddressIs(nft.Source, probeAddress(like)), masquerade)
 	for _, p := range s.all { // the answers must come back through this host
-		add(within(destination, p), tracked(expr.CtKeySTATUS, wasDNAT), load(1, s.r.tunnel.own(like).AsSlice()),
-			part{&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(s.table.Family), RegAddrMin: 1}})
+		add(nft.AddressWithin(nft.Destination, p), nft.CtHas(expr.CtKeySTATUS, wasDNAT), nft.Load(1, s.r.tunnel.own(like).AsSlice()),
+			nft.Part{&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(s.table.Family), RegAddrMin: 1}})
 	}
 	for _, p := range s.private {
-		add(within(source, p), not(toOurs), not(local(source)), masquerade)
+		add(nft.AddressWithin(nft.Source, p), nft.Not(toOurs), nft.Not(nft.AddressIsLocal(nft.Source)), masquerade)
 	}
 
 	add = s.filter("postrouting", nftables.ChainHookPostrouting, last)
 	for _, value := range []int{s.r.cfg.Mark, network.CRIUMark} { // the tunnel would route its own packet by the mark
-		add(marked(value), toOurs, mark(0))
+		add(nft.MarkIs(value), toOurs, mark(0))
 	}
-	add(marked(network.CRIUMark), metaIs(expr.MetaKeyPRIORITY, native(uint32(s.r.cfg.Mark))), mark(0), setMeta(expr.MetaKeyPRIORITY, 0))
+	add(nft.MarkIs(network.CRIUMark), nft.MetaIs(expr.MetaKeyPRIORITY, rawnl.U32(uint32(s.r.cfg.Mark))), mark(0), setMeta(expr.MetaKeyPRIORITY, 0))
 	// What arrives for a queue that has gone must not go back to its source. A route cannot say so: the check of sources
 	// would use it too.
-	s.filter("queued", nftables.ChainHookForward, 0)(from(queueLink), to(TunnelLink), drop)
-	add(toOurs, isRedirect(like), drop) // forwarding into the tunnel again is no detour to correct
-	add(toOurs, accept)
+	s.filter("queued", nftables.ChainHookForward, 0)(nft.FromLink(queueLink), nft.ToLink(TunnelLink), nft.Drop)
+	add(toOurs, isRedirect(like), nft.Drop) // forwarding into the tunnel again is no detour to correct
+	add(toOurs, nft.Accept)
 	for _, p := range s.private {
-		add(within(source, p), not(to("lo")), tracked(expr.CtKeySTATE, invalid), drop) // it has not been translated
+		add(nft.AddressWithin(nft.Source, p), nft.Not(nft.ToLink("lo")), nft.CtHas(expr.CtKeySTATE, invalid), nft.Drop) // it has not been translated
 	}
 	if len(s.announced) > 0 { // the network takes the address only from the host that it delivers to, whichever that is now
-		add(in(source, like, unsettled(like)), not(to("lo")), mapped(source, like, entry(like), 1), load(second, native(uint32(s.r.tunnel.index))), duplicate)
+		add(nft.AddressIn(nft.Source, like, unsettled(like)), nft.Not(nft.ToLink("lo")), mapped(nft.Source, like, entry(like), 1),
+			nft.Load(second, rawnl.U32(uint32(s.r.tunnel.index))), duplicate)
 	}
 }
 
@@ -304,17 +305,4 @@ func (r *Router) syncPortsLocked() error {
 		forgetDatagramsTo(like, udp)
 	}
 	return nil
-}
-
-// roomy lets a netlink socket send the rules of all networks at once, and take their acknowledgements.
-func roomy(c *mdnetlink.Conn) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
-	}
-	return raw.Control(func(fd uintptr) {
-		for _, option := range []int{unix.SO_SNDBUFFORCE, unix.SO_RCVBUFFORCE} {
-			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, option, 4<<20) // the default does for a few networks
-		}
-	})
 }
