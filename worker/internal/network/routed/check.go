@@ -38,7 +38,7 @@ func (r *Router) missing() (string, error) {
 // compare returns all that the kernel lacks.
 func (r *Router) compare() (map[string]bool, error) {
 	r.mu.Lock()
-	c := comparison{Router: &Router{cfg: r.cfg, view: r.view, cordoned: r.cordoned, end: r.end, tunnel: r.tunnel, loaded: r.loaded}}
+	c := comparison{Router: &Router{cfg: r.cfg, policy: r.policy, view: r.view, cordoned: r.cordoned, end: r.end, tunnel: r.tunnel, loaded: r.loaded}}
 	c.view.Members, c.view.Routes = maps.Clone(r.view.Members), maps.Clone(r.view.Routes)
 	r.mu.Unlock()
 	var ranges []netip.Prefix
@@ -122,7 +122,7 @@ func (c comparison) checkTunnel(h *netlink.Handle) {
 
 func (c comparison) checkPolicy(h *netlink.Handle) {
 	have, _ := ourRules(h) // as above
-	for _, want := range c.policyLocked() {
+	for _, want := range c.policy.rules(c.view.Networks) {
 		if !slices.ContainsFunc(have, func(is netlink.Rule) bool { return sameRule(want, is) }) {
 			c.lack("a routing rule for table %d", want.Table)
 		}
@@ -167,7 +167,7 @@ func (c comparison) checkRoutes() {
 	}
 	holders := c.holdersLocked()
 	for _, like := range familiesOf(c.view.Networks) {
-		c.needRoute(c.loopRoute(like))
+		c.needRoute(c.policy.loopRoute(like))
 		sentAway, awaited := contentOf(away(like)), contentOf(waiting(like))
 		for addr, name := range holders {
 			if n, in := c.view.NetworkOf(addr); in && addr.Is4() == like.Is4() {
@@ -186,7 +186,7 @@ func (c comparison) checkRoute(n routes.Network, route routes.Route, sentAway, a
 	}
 	released := len(c.host.Neighbours[p.index]) > 0
 	if m, ok := c.view.Members[route.Owner]; ok && route.Owner != c.cfg.Host {
-		c.needRoute(c.via(addr, routes.HostAddress(m.Number, addr), c.tunnel.index, unix.RT_TABLE_MAIN, recordMetric))
+		c.needRoute(c.tunnel.via(addr, routes.HostAddress(m.Number, addr), c.tunnel.index, unix.RT_TABLE_MAIN, recordMetric))
 		if p.held && p.workload != "" && !released && sentAway[string(addr.AsSlice())] == nil {
 			c.lack("the element of %s in set away", addr)
 		}
@@ -201,7 +201,7 @@ func (c comparison) checkRoute(n routes.Network, route routes.Route, sentAway, a
 		c.needAddress(p.index, c.tunnel.own(addr))
 	}
 	if !p.held {
-		c.needRoute(c.via(addr, nextHop(addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
+		c.needRoute(c.tunnel.via(addr, nextHop(addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
 		c.needRoute(&netlink.Route{Dst: only(addr), Table: c.cfg.Table}) // a diversion leads it elsewhere
 	} else if awaited[string(addr.AsSlice())] == nil {
 		c.lack("the element of %s in set waiting", addr)

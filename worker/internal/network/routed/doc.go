@@ -18,5 +18,6 @@
 //
 // Other software may remove any of this. Run reads the kernel after each change, and puts back what is missing (check.go).
 //
-// Start with Router, then read place.go and rules.go.
+// Start with Router, then read place.go and rules.go. Beside the Router, each with its own state, a claimer talks to a
+// cloud provider, a prober tests the tunnel, and a viewStore keeps the routes on disk.
 package routed

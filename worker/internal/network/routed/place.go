@@ -150,7 +150,7 @@ func (r *Router) awaitLocked(h *netlink.Handle, p place) error {
 	if err != nil || p.held {
 		return cmp.Or(err, put(waiting(p.addr), p.addr.AsSlice(), rawnl.U32(uint32(p.index))))
 	}
-	return h.RouteReplace(r.via(p.addr, nextHop(p.addr), p.index, r.cfg.Table, hereMetric))
+	return h.RouteReplace(r.tunnel.via(p.addr, nextHop(p.addr), p.index, r.cfg.Table, hereMetric))
 }
 
 // redirectLocked sends on what comes for an address that the host holds while its workload runs on another. Routes
@@ -206,7 +206,7 @@ func (r *Router) leadHereLocked(h *netlink.Handle, p place) error {
 	if p.held {
 		err = cmp.Or(takeBack(p.addr), take(away(p.addr), p.addr.AsSlice()), removeRoute(h, netlink.Route{Dst: only(p.addr), Priority: hereMetric}))
 	} else {
-		err = h.RouteReplace(r.via(p.addr, nextHop(p.addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
+		err = h.RouteReplace(r.tunnel.via(p.addr, nextHop(p.addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
 	}
 	if _, diverted := r.diversions[p.addr]; diverted && !p.held { // the freeze is tried again, and new connections go on to the target
 		return err
@@ -237,7 +237,7 @@ func (r *Router) Close(addr netip.Addr) error {
 		var err error
 		_, route := r.routeOfLocked(addr)
 		if target, diverted := r.diversions[addr]; diverted {
-			err = h.RouteReplace(r.via(addr, target, r.tunnel.queue, unix.RT_TABLE_MAIN, hereMetric))
+			err = h.RouteReplace(r.tunnel.via(addr, target, r.tunnel.queue, unix.RT_TABLE_MAIN, hereMetric))
 			if p.held {
 				err = errors.Join(err, put(away(addr), addr.AsSlice(), target.AsSlice()), take(waiting(addr), addr.AsSlice()))
 			}

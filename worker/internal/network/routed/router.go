@@ -4,18 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/model/routes"
 	"drover/internal/wait"
@@ -57,11 +52,12 @@ type Config struct {
 type Router struct {
 	cfg     Config
 	report  atomic.Pointer[routes.Report]
-	claims  claims
-	probes  probes
+	policy  policy
+	claims  *claimer
+	prober  *prober
+	store   *viewStore
 	address lookup        // used by repair alone
-	unsure  bool          // likewise: the kernel is to be read again
-	dirty   chan struct{} // the view is to be saved
+	unsure  bool          // used by repair alone: it must read the kernel's state again
 	due     chan struct{} // the tunnel's address is to be looked up
 
 	mu         sync.Mutex
@@ -75,37 +71,20 @@ type Router struct {
 	diversions map[netip.Addr]netip.Addr
 }
 
-// stored is the file from which a host that has booted knows its routes.
-type stored struct {
-	Format   int         `json:"format"`
-	View     routes.View `json:"view"`
-	Cordoned bool        `json:"cordoned,omitempty"`
-}
-
-const storedFormat = 1
-
 // Open carries out the routes that this host had last. A failure shows in Report, and Run tries again.
 func Open(ctx context.Context, cfg Config) *Router {
 	cfg.Port, cfg.Mark = cmp.Or(cfg.Port, DefaultPort), cmp.Or(cfg.Mark, DefaultMark)
 	cfg.Table, cfg.AnnounceTable = cmp.Or(cfg.Table, DefaultTable), cmp.Or(cfg.AnnounceTable, DefaultAnnounceTable)
-	r := &Router{cfg: cfg, dirty: make(chan struct{}, 1), due: make(chan struct{}, 1), diversions: map[netip.Addr]netip.Addr{}}
-	r.claims.wake = make(chan struct{}, 1)
-	var s stored
-	b, err := os.ReadFile(r.file())
-	if err == nil {
-		err = json.Unmarshal(b, &s)
-	}
-	if err == nil && s.Format == storedFormat {
-		r.view, r.cordoned = s.View, s.Cordoned
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		cfg.Log.Warn("the stored routes cannot be read; the leader will send them again", "file", r.file(), "error", err)
-	}
-	r.endProbe(ctx)
+	r := &Router{cfg: cfg, due: make(chan struct{}, 1), diversions: map[netip.Addr]netip.Addr{}}
+	r.policy = policy{mark: cfg.Mark, table: cfg.Table}
+	r.claims = &claimer{program: cfg.Hook, host: cfg.Host, log: cfg.Log, cluster: r, wake: make(chan struct{}, 1)}
+	r.prober = &prober{host: cfg.Host, port: cfg.Port, log: cfg.Log, netNS: cfg.NetNS, attach: r.attachProbe}
+	r.store = newViewStore(cfg.StateDir, cfg.Log)
+	r.view, r.cordoned = r.store.load()
+	r.prober.removeNamespace(ctx)
 	r.repair(ctx, true)
 	return r
 }
-
-func (r *Router) file() string { return filepath.Join(r.cfg.StateDir, "routes.json") }
 
 // Report returns what this host tells the leader.
 func (r *Router) Report() (routes.Report, routes.Version) {
@@ -157,12 +136,12 @@ func (r *Router) Take(u *routes.Update, cordoned bool) {
 	} else if err := r.changeLocked(was, len(u.Members) > 0, ports); err != nil {
 		r.noteLocked(err)
 	}
-	if nudge(r.dirty); !r.end.at.IsValid() || whole {
+	if r.store.markDirty(); !r.end.at.IsValid() || whole {
 		nudge(r.due)
 	}
 }
 
-// nudge wakes the reader of a channel that has room for one.
+// nudge wakes the reader of a channel of capacity 1, without blocking.
 func nudge(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -204,8 +183,8 @@ const tidyEvery = 3 * time.Second
 func (r *Router) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	work.Go(func() { r.keepClaims(ctx) })
-	work.Go(func() { r.keepSaved(ctx) })
+	work.Go(func() { r.claims.run(ctx) })
+	work.Go(func() { r.store.run(ctx, r.encodeView) })
 	work.Go(func() {
 		for wait.Sleep(ctx, tidyEvery) {
 			r.pruneTails()
@@ -280,30 +259,14 @@ func (r *Router) syncIfDue(end underlay, missing string, changed bool, unknown e
 	return false
 }
 
-// keepSaved stores the view whenever it has changed, until ctx is done. It repeats a write that has failed.
-func (r *Router) keepSaved(ctx context.Context) {
-	for failed := false; wait.On(ctx, r.dirty) == nil; {
-		err := r.save()
-		if err != nil && !failed {
-			r.cfg.Log.Warn("the routes are not stored, so after a reboot this host would wait for a leader; retrying", "error", err)
-		}
-		if failed = err != nil; failed && wait.Sleep(ctx, tidyEvery) {
-			nudge(r.dirty)
-		}
-	}
-}
-
-func (r *Router) save() error {
+// encodeView returns the contents of the viewStore's file, or nil if no leader has sent a view.
+func (r *Router) encodeView() ([]byte, error) {
 	r.mu.Lock()
-	b, err := json.Marshal(stored{storedFormat, r.view, r.cordoned})
-	none := r.view.Version == routes.Version{}
-	r.mu.Unlock()
-	if none {
-		err = errs.Except(os.Remove(r.file()), fs.ErrNotExist)
-	} else if err == nil {
-		err = durable.Replace(r.file(), b)
+	defer r.mu.Unlock()
+	if r.view.Version == (routes.Version{}) {
+		return nil, nil
 	}
-	return err
+	return json.Marshal(stored{storedFormat, r.view, r.cordoned})
 }
 
 // knownWithin is how long a workload's start waits for its network, which comes with the next heartbeats.
@@ -365,4 +328,24 @@ func (r *Router) holdersLocked() map[netip.Addr]string {
 		holders[route.Address] = min(name, cmp.Or(holders[route.Address], name))
 	}
 	return holders
+}
+
+// confirmed reports whether a leader has just said that this host owns a workload.
+func (r *Router) confirmed(workload string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.view.Routes[workload].Owner == r.cfg.Host && time.Since(r.heard) < confirmedFor
+}
+
+// entryHost returns the name of the host to which the outside network delivers an announced address, or "".
+func (r *Router) entryHost(addr netip.Addr) string {
+	number := entryOf(addr)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, m := range r.view.Members {
+		if m.Number == number {
+			return name
+		}
+	}
+	return ""
 }

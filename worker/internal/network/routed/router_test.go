@@ -18,10 +18,10 @@ func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
 		if err := os.WriteFile(dir, nil, 0o600); err != nil { // nothing can be written below a file
 			t.Fatal(err)
 		}
-		r := &Router{cfg: Config{StateDir: dir, Log: slog.New(slog.DiscardHandler)}, dirty: make(chan struct{}, 1)}
+		r := &Router{store: newViewStore(dir, slog.New(slog.DiscardHandler))}
 		r.view.Version = routes.Version{Line: 1, Count: 7}
-		go r.keepSaved(t.Context())
-		nudge(r.dirty)
+		go r.store.run(t.Context(), r.encodeView)
+		r.store.markDirty()
 		wait.For(2 * tidyEvery)
 		synctest.Wait()
 
@@ -34,7 +34,7 @@ func TestRoutesAreStoredOnceTheDiskTakesThem(t *testing.T) {
 		wait.For(tidyEvery)
 		synctest.Wait()
 		var s stored
-		b, err := os.ReadFile(r.file())
+		b, err := os.ReadFile(r.store.file)
 		if err != nil || json.Unmarshal(b, &s) != nil || s.View.Version != r.view.Version {
 			t.Errorf("the file has %q: %v", b, err)
 		}

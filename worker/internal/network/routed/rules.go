@@ -222,7 +222,7 @@ func (s ruleset) relay() {
 	// On the owner they take the loopback to the rule that sends them to their door, as in steer. If a segment is too large
 	// for the tunnel, the owner tells its own socket.
 	addChain(s.c, s.table, "relay-out", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterFences)(
-		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, tails(s.like)), mark(s.r.loopMark()))
+		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, tails(s.like)), mark(s.r.policy.loopMark()))
 
 	// The peers have agreed on segments that do not fit the tunnel, and a firewall may drop the ICMP that tells them so.
 	add := s.filter("relay-in", nftables.ChainHookPrerouting, afterDNAT+1)

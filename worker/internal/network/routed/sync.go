@@ -50,7 +50,7 @@ func (r *Router) syncLocked() error {
 			return err
 		}
 		r.passDockerLocked()
-		return errors.Join(r.syncPeersLocked(h), r.syncPolicyLocked(h), r.syncRoutesLocked(h), r.syncPortsLocked(), r.writeNamesLocked())
+		return errors.Join(r.syncPeersLocked(h), r.policy.sync(h, r.view.Networks), r.syncRoutesLocked(h), r.syncPortsLocked(), r.writeNamesLocked())
 	})
 }
 
@@ -100,7 +100,7 @@ func (r *Router) routeLocked(h *netlink.Handle, name string, route routes.Route)
 	addr, owned := route.Address, route.Owner == r.cfg.Host
 	var err error
 	if m, ok := r.view.Members[route.Owner]; ok && !owned {
-		err = h.RouteReplace(r.via(addr, routes.HostAddress(m.Number, addr), r.tunnel.index, unix.RT_TABLE_MAIN, recordMetric))
+		err = h.RouteReplace(r.tunnel.via(addr, routes.HostAddress(m.Number, addr), r.tunnel.index, unix.RT_TABLE_MAIN, recordMetric))
 	} else {
 		err = removeRoute(h, netlink.Route{Dst: only(addr), Priority: recordMetric})
 	}
@@ -115,17 +115,6 @@ func (r *Router) routeLocked(h *netlink.Handle, name string, route routes.Route)
 	return errs.WrapAs(errs.Failed, err, "route %s", addr)
 }
 
-// via returns a route to an address through a gateway on a link.
-func (r *Router) via(addr, gateway netip.Addr, index, table, metric int) *netlink.Route {
-	route := &netlink.Route{
-		Dst: only(addr), Gw: gateway.AsSlice(), Src: r.tunnel.own(addr).AsSlice(), LinkIndex: index, Table: table, Priority: metric, Protocol: ours,
-	}
-	if addr.Is4() {
-		route.Flags = int(netlink.FLAG_ONLINK)
-	}
-	return route
-}
-
 func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 	var all []error
 	wanted := map[string]bool{}
@@ -134,7 +123,7 @@ func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 		all = append(all, h.RouteReplace(&netlink.Route{Dst: ipNet(n.Range), Type: unix.RTN_UNREACHABLE, Priority: rangeMetric, Protocol: ours}))
 	}
 	for _, like := range familiesOf(r.view.Networks) {
-		all = append(all, h.RouteReplace(r.loopRoute(like)))
+		all = append(all, h.RouteReplace(r.policy.loopRoute(like)))
 	}
 	for addr, name := range r.holdersLocked() {
 		if _, in := r.view.NetworkOf(addr); in {
@@ -152,59 +141,6 @@ func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
 	return errors.Join(append(all, err, r.syncPlacesLocked(h))...)
 }
 
-// loopMark leads a packet to loopTable, and that to the loopback.
-func (r *Router) loopMark() int  { return r.cfg.Mark + 1 }
-func (r *Router) loopTable() int { return r.cfg.Table + 1<<16 }
-
-// loopRoute returns the one route of loopTable in a family.
-func (r *Router) loopRoute(like netip.Addr) *netlink.Route {
-	const loopback = 1 // its index in every namespace
-	return &netlink.Route{
-		Dst: ipNet(netip.PrefixFrom(like, 0)), LinkIndex: loopback, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Table: r.loopTable(), Protocol: ours,
-	}
-}
-
-// policyLocked returns the rules that send diverted packets to their table, and relayed ones to the loopback.
-func (r *Router) policyLocked() (rules []*netlink.Rule) {
-	for _, like := range familiesOf(r.view.Networks) {
-		arriving, marked, looped := netlink.NewRule(), netlink.NewRule(), netlink.NewRule()
-		arriving.IifName, marked.Mark, looped.Mark = queueLink, uint32(r.cfg.Mark), uint32(r.loopMark())
-		arriving.Table, marked.Table, looped.Table = r.cfg.Table, r.cfg.Table, r.loopTable()
-		for _, rule := range []*netlink.Rule{arriving, marked, looped} {
-			rule.Family, rule.Priority, rule.Protocol = familyOf(like), rulePriority, ours
-			rules = append(rules, rule)
-		}
-	}
-	return rules
-}
-
-func ourRules(h *netlink.Handle) ([]netlink.Rule, error) {
-	all, err := h.RuleList(netlink.FAMILY_ALL)
-	return slices.DeleteFunc(all, func(rule netlink.Rule) bool { return rule.Protocol != ours }), err
-}
-
-func (r *Router) syncPolicyLocked(h *netlink.Handle) error {
-	want := r.policyLocked()
-	have, err := ourRules(h)
-	all := []error{err}
-	for _, rule := range have {
-		i := slices.IndexFunc(want, func(w *netlink.Rule) bool { return sameRule(w, rule) })
-		if i < 0 {
-			all = append(all, h.RuleDel(&rule))
-		} else {
-			want = slices.Delete(want, i, i+1)
-		}
-	}
-	for _, rule := range want {
-		all = append(all, h.RuleAdd(rule))
-	}
-	return errs.WrapAs(errs.Failed, errors.Join(all...), "set the rules for routing table %d", r.cfg.Table)
-}
-
-func sameRule(want *netlink.Rule, is netlink.Rule) bool {
-	return want.Family == is.Family && want.Table == is.Table && want.Mark == is.Mark && want.IifName == is.IifName
-}
-
 // removeAllLocked removes what the networks have needed, except the host's forwarding: others may count on it by now.
 func (r *Router) removeAllLocked() error {
 	if r.tunnel.index == 0 && !exists(TunnelLink) {
@@ -218,7 +154,7 @@ func (r *Router) removeAllLocked() error {
 		}
 		r.passDockerLocked()
 		removeIngressTable()
-		all = append(all, r.syncPolicyLocked(h), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(h), r.writeNamesLocked())
+		all = append(all, r.policy.sync(h, r.view.Networks), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(h), r.writeNamesLocked())
 		if err := errors.Join(all...); err != nil {
 			return fmt.Errorf("remove the tunnel: %w", err)
 		}

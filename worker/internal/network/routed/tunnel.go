@@ -206,3 +206,14 @@ func removeLink(h *netlink.Handle, name string) error {
 	}
 	return errs.WrapAs(errs.Failed, errs.Except(h.LinkDel(l), unix.ENODEV), "remove link %s", name)
 }
+
+// via returns a route to an address through a gateway on a link.
+func (t tunnel) via(addr, gateway netip.Addr, index, table, metric int) *netlink.Route {
+	route := &netlink.Route{
+		Dst: only(addr), Gw: gateway.AsSlice(), Src: t.own(addr).AsSlice(), LinkIndex: index, Table: table, Priority: metric, Protocol: ours,
+	}
+	if addr.Is4() {
+		route.Flags = int(netlink.FLAG_ONLINK)
+	}
+	return route
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -42,16 +43,26 @@ type claim struct {
 	busy              bool
 }
 
-// claims are those of the released workloads on this host.
-type claims struct {
-	wake chan struct{}
+// ownership is what a claimer needs to know about the cluster. Router implements it.
+type ownership interface {
+	confirmed(workload string) bool
+	entryHost(addr netip.Addr) string
+}
+
+// claimer keeps a cloud provider routing the addresses of this host's running workloads to this host. It does so by running
+// the operator's program (announce_hook) with the verbs "check" and "claim".
+type claimer struct {
+	program, host string
+	log           *slog.Logger
+	cluster       ownership // never called with mu held: the Router calls add and drop with its own lock held
+	wake          chan struct{}
 
 	mu sync.Mutex
 	of map[netip.Addr]*claim
 }
 
 // add begins to keep an address claimed. anew has it claimed at once; otherwise it is checked first.
-func (cs *claims) add(addr netip.Addr, workload, network string, anew bool) {
+func (cs *claimer) add(addr netip.Addr, workload, network string, anew bool) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.of == nil {
@@ -63,13 +74,13 @@ func (cs *claims) add(addr netip.Addr, workload, network string, anew bool) {
 	nudge(cs.wake)
 }
 
-func (cs *claims) drop(addr netip.Addr) {
+func (cs *claimer) drop(addr netip.Addr) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	delete(cs.of, addr)
 }
 
-func (cs *claims) unclaimed() (all []routes.Unclaimed) {
+func (cs *claimer) unclaimed() (all []routes.Unclaimed) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, c := range cs.of {
@@ -81,7 +92,7 @@ func (cs *claims) unclaimed() (all []routes.Unclaimed) {
 	return all
 }
 
-func (cs *claims) trouble(workload string) string {
+func (cs *claimer) trouble(workload string) string {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for addr, c := range cs.of {
@@ -92,53 +103,53 @@ func (cs *claims) trouble(workload string) string {
 	return ""
 }
 
-// keepClaims calls the hook for each address that is due, until ctx is done.
-func (r *Router) keepClaims(ctx context.Context) {
+// run calls the hook for each address that is due, until ctx is done.
+func (cs *claimer) run(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	room := make(chan struct{}, hooksAtOnce)
+	slots := make(chan struct{}, hooksAtOnce)
 	for {
 		var tick <-chan time.Time
-		r.claims.mu.Lock()
-		for addr, c := range r.claims.of {
+		cs.mu.Lock()
+		for addr, c := range cs.of {
 			if tick == nil {
 				tick = time.After(checkSoon / 4)
 			}
 			if !c.busy && time.Now().After(c.next) {
 				c.busy = true
 				calls.Go(func() {
-					room <- struct{}{}
-					defer func() { <-room }()
-					r.tend(ctx, addr, c)
+					slots <- struct{}{}
+					defer func() { <-slots }()
+					cs.checkAndClaim(ctx, addr, c)
 				})
 			}
 		}
-		r.claims.mu.Unlock()
+		cs.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.claims.wake:
+		case <-cs.wake:
 		case <-tick:
 		}
 	}
 }
 
-// tend checks one address, and claims it if that is due.
-func (r *Router) tend(ctx context.Context, addr netip.Addr, shared *claim) {
+// checkAndClaim checks one address, and claims it if that is due.
+func (cs *claimer) checkAndClaim(ctx context.Context, addr netip.Addr, shared *claim) {
 	current := func(f func()) bool {
-		r.claims.mu.Lock()
-		defer r.claims.mu.Unlock()
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
 		f()
-		return r.claims.of[addr] == shared
+		return cs.of[addr] == shared
 	}
 	var c claim
-	entry := r.entryHost(addr)
+	entry := cs.cluster.entryHost(addr)
 	if !current(func() { shared.entry = entry; c = *shared }) {
 		return
 	}
 	var err error
 	if !c.released {
-		if err = r.callHook(ctx, "check", addr, c); err != nil && c.here {
+		if err = cs.callHook(ctx, "check", addr, c); err != nil && c.here {
 			c.since, c.claimed = time.Now(), time.Time{}
 		}
 		c.here = err == nil
@@ -149,10 +160,10 @@ func (r *Router) tend(ctx context.Context, addr netip.Addr, shared *claim) {
 		if c.failure = ""; time.Since(c.since) > settleTime {
 			c.next = time.Now().Add(checkEvery)
 		}
-	case (c.released || time.Since(c.claimed) > claimAgain && r.confirmed(c.workload)) && current(func() {}):
-		if err := r.callHook(ctx, "claim", addr, c); err != nil {
+	case (c.released || time.Since(c.claimed) > claimAgain && cs.cluster.confirmed(c.workload)) && current(func() {}):
+		if err := cs.callHook(ctx, "claim", addr, c); err != nil {
 			if c.failure == "" && ctx.Err() == nil {
-				r.cfg.Log.Warn("an address could not be claimed; retrying", "workload", c.workload, "address", addr, "error", err)
+				cs.log.Warn("an address could not be claimed; retrying", "workload", c.workload, "address", addr, "error", err)
 			}
 			c.failure, c.next = err.Error(), time.Now().Add(retryEvery)
 		} else if c.claimed = time.Now(); time.Since(c.since) < overdue {
@@ -165,47 +176,27 @@ func (r *Router) tend(ctx context.Context, addr netip.Addr, shared *claim) {
 	current(func() { *shared = c })
 }
 
-// confirmed reports whether a leader has just said that this host owns a workload.
-func (r *Router) confirmed(workload string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.view.Routes[workload].Owner == r.cfg.Host && time.Since(r.heard) < confirmedFor
-}
+// outputEnd keeps the end of what is written to it.
+type outputEnd struct{ text []byte }
 
-// entryHost names the host of entryOf, or returns "".
-func (r *Router) entryHost(addr netip.Addr) string {
-	number := entryOf(addr)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for name, m := range r.view.Members {
-		if m.Number == number {
-			return name
-		}
-	}
-	return ""
-}
-
-// lastWords keeps the end of what is written to it.
-type lastWords struct{ text []byte }
-
-func (w *lastWords) Write(b []byte) (int, error) {
+func (w *outputEnd) Write(b []byte) (int, error) {
 	const most = 200
 	w.text = append(w.text, b...)
 	w.text = w.text[max(0, len(w.text)-most):]
 	return len(b), nil
 }
 
-func (r *Router) callHook(ctx context.Context, verb string, addr netip.Addr, c claim) error {
+func (cs *claimer) callHook(ctx context.Context, verb string, addr netip.Addr, c claim) error {
 	ctx, cancel := context.WithTimeout(ctx, hookWithin)
 	defer cancel()
-	var said lastWords
-	cmd := exec.CommandContext(ctx, r.cfg.Hook, verb, addr.String())
-	cmd.Env = append(os.Environ(), "DROVER_WORKLOAD="+c.workload, "DROVER_NETWORK="+c.network, "DROVER_HOST="+r.cfg.Host)
+	var said outputEnd
+	cmd := exec.CommandContext(ctx, cs.program, verb, addr.String())
+	cmd.Env = append(os.Environ(), "DROVER_WORKLOAD="+c.workload, "DROVER_NETWORK="+c.network, "DROVER_HOST="+cs.host)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &said, &said, time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Run(); err != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Success()) {
-		return fmt.Errorf("%s %s %s: %w: %q", r.cfg.Hook, verb, addr, err, bytes.TrimSpace(said.text))
+		return fmt.Errorf("%s %s %s: %w: %q", cs.program, verb, addr, err, bytes.TrimSpace(said.text))
 	}
 	return nil
 }
