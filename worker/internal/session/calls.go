@@ -35,8 +35,8 @@ func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration
 	if err != nil {
 		return err
 	}
-	src, ok := s.side.(*source)
-	if !ok {
+	src := s.asSource
+	if src == nil {
 		return errs.New(errs.Conflict, "%s is the target of migration %s: there is nothing to freeze", r.cfg.Host, id)
 	}
 	return src.allowFreeze(epoch)
@@ -77,8 +77,8 @@ func (r *Registry) SetBandwidth(ctx context.Context, id migration.ID, bytesPerSe
 	if err != nil {
 		return err
 	}
-	src, ok := s.side.(*source)
-	if !ok {
+	src := s.asSource
+	if src == nil {
 		return errs.New(errs.Conflict, "%s is the target of migration %s: its source limits what is sent", r.cfg.Host, id)
 	}
 	if bytesPerSecond < 0 {
@@ -180,9 +180,9 @@ func (r *Registry) targetOf(ctx context.Context, sent pki.Transfer) (*target, er
 	if err := s.ready(ctx); err != nil {
 		return nil, err
 	}
-	t, ok := s.side.(*target)
+	t := s.asTarget
 	switch want := transferOf(s.req); {
-	case !ok:
+	case t == nil:
 		return nil, errs.New(errs.Conflict, "channel from %s: %s is not the target of migration %s", sent.Source, r.cfg.Host, sent.Migration)
 	case sent != want && sent.Epoch != want.Epoch:
 		return nil, errs.New(errs.Conflict, "channel from %s: migration %s is at %s, not %s", sent.Source, sent.Migration, want.Epoch, sent.Epoch)

@@ -1,5 +1,9 @@
-// Package session implements one host's side of a migration. Start with source.go and target.go, which use the same
-// step names. Only this package connects CRIU's images to the page stream.
+// Package session implements one host's side of a migration. Only this package connects CRIU's images to the page
+// stream.
+//
+// Start with source.go and target.go. Each does what all moves have in common, and has a strategy for the rest: a live
+// move's (live_source.go, live_target.go, and their parts in the other live_*.go) or a cold move's (cold_source.go,
+// cold_target.go). set*.go keeps workloads that move together in step.
 //
 // A session proceeds on its own until the source's tree is held and fully sent, or the target's copy is restored and
 // held. Then it waits for the verdict. It journals each step that must survive a crash before taking it, so a restarted

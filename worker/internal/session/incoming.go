@@ -29,7 +29,7 @@ type incoming struct {
 	epoch       migration.Epoch
 	tree        workload.Memory
 	room        transfer.Room
-	lean        *leanRoom
+	lean        *leanReservation
 	fill        *memory // indexes pages for the filler; nil puts all into images
 	shared      *sharedmem.Memory
 	begun       chan struct{}       // closed after shared.Begin
@@ -120,7 +120,7 @@ type pageWriter struct {
 	*image.PagemapWriter
 	space image.Space
 	fill  *memory
-	lean  *leanRoom
+	lean  *leanReservation
 }
 
 // Entry writes pages to the images. In a lazy restore it indexes the lazy pages for the filler instead.

@@ -26,7 +26,7 @@ import (
 const (
 	kindImage   = "image"   // one of CRIU's images; the metadata is its name
 	kindCarried = "carried" // a file of the tree; the metadata is a files.CarriedFile
-	kindChanges = "changes" // what has changed in the tree's files: tree.Mirrored
+	kindChanges = "changes" // what has changed in the tree's files: tree.SourceFiles.Mirror
 	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.Piece
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
 )

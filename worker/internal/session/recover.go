@@ -168,8 +168,8 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree tree.Sou
 			s.failed = s.why(up.Why)
 		}
 	})
-	s.takenUp = "recovered after a worker restart"
-	defer func() { s.takenUp = "" }()
+	s.recoveryNote = "recovered after a worker restart"
+	defer func() { s.recoveryNote = "" }()
 	switch {
 	case !found.Tree:
 		s.side = gone{s}
@@ -197,7 +197,8 @@ func (s *session) why(w rules.Why) *errs.Error {
 
 func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p *rules.Past, program rules.Program) {
 	src := newSource(s)
-	s.side, src.tree, src.hold = src, sourceTree, sourceTree.Process().Hold()
+	src.tree = sourceTree
+	src.strategy.recovered()
 	if now := s.snapshot(); now.Holds && now.FrozenAt.IsZero() {
 		src.setFrozen(time.Now())
 	}
@@ -217,7 +218,7 @@ func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p
 
 // resume removes any throttle and runs the source's recovery program.
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
-	if p.Throttled != nil { // so only throttle pulses froze it; it is returned below
+	if p.Throttled != nil { // the tree was not dumped yet, so at most the throttle has frozen it
 		if err := s.tree.Process().Unthrottle(p.Throttled.Before); err != nil {
 			return errs.Wrap(err, "remove the tree's throttle")
 		}
@@ -265,20 +266,12 @@ func retry(ctx context.Context, after time.Duration, f func() (over bool)) {
 
 func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation, p *rules.Past, program rules.Program) {
 	t := newTarget(s)
-	s.side, t.reservation, t.hold = t, reservation, reservation.Process().Hold()
+	t.reservation = reservation
 	if p.Held != nil {
 		t.pid = p.Held.Pid
 		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
 	}
-	filling, err := t.lookFilling()
-	t.fills = !t.cold() && !filling.Over && errs.KindOf(err) != errs.NotFound // otherwise filled, or restored from images
-	if t.fills && err != nil {
-		t.update(func(*rules.Session) { t.filling = tree.Filling{All: 1} }) // watchFilling corrects this
-	}
-	s.tryAll(ctx, program)
-	if t.fills && s.snapshot().Step == workerapi.StepReleased {
-		go t.watchFilling(s.host.ctx)
-	}
+	t.strategy.resume(ctx, program)
 }
 
 // gone is the side of a session of which nothing is left on this host.
@@ -293,7 +286,7 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	case rules.NoteDead: // only changes the session's state
 		return nil
 	case rules.TellHeld, rules.TellReleased: // a cold move's program has served here
-		g.publishStep(op, g.takenUp)
+		g.publishStep(op, g.recoveryNote)
 		return nil
 	case rules.Discard, rules.Leave:
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)

@@ -16,8 +16,8 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/barrier"
 	"drover/worker/internal/host/pace"
-	"drover/worker/internal/meeting"
 	"drover/worker/internal/session/hostmem"
 	"drover/worker/internal/tree"
 	"drover/worker/journal"
@@ -65,7 +65,7 @@ type Registry struct {
 	bandwidth bandwidth
 	memory    *hostmem.Account
 
-	sets        meeting.Rooms
+	sets        barrier.Sets
 	setRestores sync.RWMutex // see takeTurn
 
 	takingUp   sync.WaitGroup // goroutines that recover sessions
@@ -154,11 +154,13 @@ func (r *Registry) Open(ctx context.Context, req workerapi.OpenRequest) (workera
 
 // begin prepares a new session and starts its work. It cleans up after an error.
 func (r *Registry) begin(ctx context.Context, s *session) error {
-	if s.side = newTarget(s); s.req.Role == migration.Source {
-		s.side = newSource(s)
+	if s.req.Role == migration.Source {
+		newSource(s)
 		if limit := s.req.HostLimit; limit != nil {
 			r.LimitHost(*limit)
 		}
+	} else {
+		newTarget(s)
 	}
 	if _, err := s.run(ctx, rules.Opening(s.req.Role)); err != nil {
 		return err

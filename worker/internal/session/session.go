@@ -34,11 +34,15 @@ type session struct {
 	log  *slog.Logger
 	side side // set once, before opened is closed
 
-	opened  chan struct{}      // closed when Open or recovery has finished
-	worked  chan struct{}      // closed when the side's work is over
-	stop    context.CancelFunc // ends the side's work
-	acting  chan struct{}      // lock held while a verdict or confirmation is carried out
-	takenUp string             // note for the events published during recovery
+	// side again, for the calls that only one role answers. Both are nil if nothing of the tree is left here.
+	asSource *source
+	asTarget *target
+
+	opened       chan struct{}      // closed when Open or recovery has finished
+	worked       chan struct{}      // closed when the side's work is over
+	stop         context.CancelFunc // ends the side's work
+	acting       chan struct{}      // lock held while a verdict or confirmation is carried out
+	recoveryNote string             // note for the events published during recovery
 
 	mu          sync.Mutex // guards what follows
 	diary       diary
@@ -146,13 +150,14 @@ func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migrati
 		return err
 	}
 	s.update(func(*rules.Session) { s.ruling = rules.Ruling{Verdict: v, Epoch: epoch} })
-	src, commits := s.side.(*source)
-	if commits = commits && v == migration.Commit && len(program) > 0; commits {
+	src := s.asSource
+	commits := src != nil && v == migration.Commit && len(program) > 0
+	if commits {
 		src.resetConnections() // before the journal is written: the peers should know when the target's copy connects again
 	}
 	op, err := s.run(ctx, program)
 	if commits && err == nil {
-		src.fillCache()
+		src.strategy.committed()
 	}
 	if err == nil || op.Writes() {
 		return err

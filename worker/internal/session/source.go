@@ -2,116 +2,114 @@ package session
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"drover/engine"
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
-	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/host/pace"
-	"drover/worker/internal/meeting"
 	"drover/worker/internal/session/cutover"
 	"drover/worker/internal/tree"
-	"drover/worker/internal/tree/pairs"
 	"drover/worker/session/rules"
 )
 
-// source is the side that has the tree. It gives the tree up only on a verdict.
+// source is the side that has the tree. It gives the tree up only on a verdict. It does what live and cold moves have
+// in common, and leaves the rest to its strategy.
 type source struct {
 	*session
-	limits cutover.Limits
-	final  migration.FinalState
-	tree   tree.SourceTree
-	dir    string // this migration's images, on tmpfs
+	strategy sourceStrategy
+	limits   cutover.Limits
+	final    migration.FinalState
+	dir      string // this migration's images, on tmpfs
+	tree     tree.SourceTree
+	pacer    pacer
+	pause    pauseTimer
 
-	pacer     pacer
-	priority  pace.Priority
-	told      time.Time // when the priority was last sent
-	tracker   track.Tracker
-	rounds    []cutover.Round   // the latest finished rounds
-	caughtUp  []workerapi.Round // the catch-up rounds, until they are published
-	lookedAt  time.Time         // when the last round began
-	looked    int               // the throttle at that time, in percent
-	throttle  tree.Throttle     // nil unless the user allows it
-	slowed    bool              // the journal records that a throttle may be active
-	out       *outgoing
-	hold      engine.Hold             // from the freeze on; nil while the tree runs
-	noted     chan error              // the result of WriteFrozen
-	early     *early                  // sends while CRIU dumps; nil before the freeze
-	callOff   context.CancelCauseFunc // cancels the cut-over
-	late      *time.Timer             // the strict deadline; nil if there is none
-	costly    cost                    // the slowest part of sending the frozen tree
-	changed   *track.Changes          // changes since the last round, if the tracker knows them
-	still     mirror.When             // the kind of file pass to make after the dump
-	whole     bool                    // the engine cannot dump this tree lazily
-	caching   *caching                // set at COMMIT; nil if nothing is cached
-	asked     chan struct{}           // closed when the target has listed its files; nil if not asked
-	finishing atomic.Bool             // the end of the stream is being sent
+	// openStream sets these. They stay nil in a session that was recovered after a restart, which sends nothing.
+	out      *outgoing
+	priority *sourcePriority
+	files    *fileSender
+	set      *sourceSet
 
-	gate      tree.Gate      // set just before the freeze; nil if the tree has none
-	diversion tree.Diversion // likewise
-	drains    int            // one for each freeze attempt
-
-	set       *meeting.Member // set while work runs; nil if it moves alone
-	order     pairs.Order     // in which the members freeze
-	inCompany bool            // it has volumes in common with other members
-	allStill  time.Time       // when those were frozen too
-	deserted  atomic.Bool     // the freeze has failed because another member has
-
-	mayFreeze chan struct{} // closed by CutOver
-	once      sync.Once
-
-	copyStopped bool           // stopCopying was called
-	ending      sync.WaitGroup // background clean-up; see stopCopying
-	thawedAt    time.Time      // when it ran again; guarded by the session's lock
+	mayFreeze chan struct{}  // closed by CutOver
+	once      sync.Once      // closes mayFreeze
+	noted     chan error     // delivers the result of WriteFrozen, which runs in the background
+	ending    sync.WaitGroup // clean-up that a frozen tree must not wait for
+	thawedAt  time.Time      // when the tree ran again; guarded by the session's lock
 }
 
+// sourceStrategy is what a source does differently in a live move (liveSource) and a cold one (coldSource).
+type sourceStrategy interface {
+	// acquire takes the tree from its host for this migration.
+	acquire(ctx context.Context) (tree.SourceTree, error)
+	// recovered is called in place of acquire when a restarted worker has found the tree.
+	recovered()
+	// connect prepares for copying. It calls source.openStream.
+	connect(ctx context.Context) error
+	// dryRun makes real rounds and publishes a forecast from them. The tree keeps running.
+	dryRun(ctx context.Context) error
+	// freeze takes the tree out of service, so that its state no longer changes.
+	freeze(ctx context.Context) error
+	// explainLate returns the error for a cut-over that pauseTimer's deadline has cancelled.
+	explainLate() error
+	// committed is called once COMMIT has been carried out.
+	committed()
+	// giveBack returns the tree to its host after a rollback. The workload then runs here.
+	giveBack(ctx context.Context, epoch migration.Epoch) error
+	// do executes Copy, SendRest, Finish, StopCopying, and the ops that only this kind of move has.
+	do(ctx context.Context, op rules.Op) error
+}
+
+// newSource makes s the source of its migration.
 func newSource(s *session) *source {
-	return &source{
+	src := &source{
 		session: s, limits: cutover.LimitsOf(s.req.Options), final: s.snapshot().Final, pacer: pacer{pressAt: halfDeadline(s.req.Options)},
-		still: mirror.Still, mayFreeze: make(chan struct{}), noted: make(chan error, 1), dir: s.host.imagesOf(s.req.Migration),
+		mayFreeze: make(chan struct{}), noted: make(chan error, 1), dir: s.host.imagesOf(s.req.Migration),
 	}
+	if s.req.Options.IsCold() {
+		src.strategy = &coldSource{src: src}
+	} else {
+		src.strategy = &liveSource{src: src}
+	}
+	s.side, s.asSource = src, src
+	return src
 }
 
-// lend borrows the tree.
-func (s *source) lend(ctx context.Context) (err error) {
-	if s.tree, err = s.borrow(ctx); err != nil {
+// dumpDir returns the directory of the final dump's images.
+func (s *source) dumpDir() string { return filepath.Join(s.dir, "dump") }
+
+// acquire takes the tree from its host, together with the directories that the doctor has discovered.
+func (s *source) acquire(ctx context.Context) (err error) {
+	if s.tree, err = s.strategy.acquire(ctx); err != nil {
 		return errs.Wrap(err, "acquire the tree for the migration")
 	}
 	return s.tree.Files().AddFound(ctx, s.req.Spec.Found())
 }
 
-// connect creates the tracker and opens the stream to the target.
-func (s *source) connect(ctx context.Context) (err error) {
+// connect checks that the tree is in the state in which its move was admitted, and connects to the target.
+func (s *source) connect(ctx context.Context) error {
 	arrivesStopped := s.req.Inventory.Paused && s.req.Options.FinalState == migration.Stopped
 	if s.tree.Paused() && !arrivesStopped && !s.req.DryRun {
 		return errs.New(errs.Conflict, "%s is stopped, and was not when its move was admitted", s.req.Spec.Name).
 			WithNext("try again, or first: drover continue %s", s.req.Spec.Name)
 	}
-	tracker, shared := "", []track.Piece(nil)
-	if !s.cold() {
-		rounds := filepath.Join(s.dir, "rounds")
-		if err := os.MkdirAll(rounds, 0o700); err != nil {
-			return errs.New(errs.Failed, "make image directory: %w", err)
-		}
-		if s.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree, rounds); err != nil {
-			return errs.Wrap(err, "track dirty pages")
-		}
-		tracker, shared = s.tracker.Name(), track.FindShared(s.tree.Tree()).Pieces()
-	}
+	return s.strategy.connect(ctx)
+}
+
+// openStream opens the stream to the target, and creates the parts that write to it. tracker is the name of the dirty-page
+// tracker and shared lists the tree's shared memory; both are empty if no memory is sent.
+func (s *source) openStream(ctx context.Context, tracker string, shared []track.Piece) (err error) {
 	if s.out, err = s.newOutgoing(ctx, s.host.ctx); err != nil {
 		return err
 	}
+	s.priority = &sourcePriority{s: s.session, tree: s.tree, out: s.out, pacer: &s.pacer}
+	s.files = &fileSender{s: s.session, tree: s.tree, out: s.out, pacer: &s.pacer, pause: &s.pause}
+	s.set = &sourceSet{s: s.session, tree: s.tree}
 	if err := s.out.announceShared(shared); err != nil {
 		return errs.Wrap(err, "send the list of shared memory")
 	}
@@ -122,111 +120,84 @@ func (s *source) connect(ctx context.Context) (err error) {
 		p := &st.Progress
 		p.Bandwidth, p.PagesKept, p.Tracker, p.Compression = own, kept, tracker, s.req.Options.Compression
 	})
-	if s.req.Options.Tracker == "softdirty" && !s.cold() {
-		s.publish("using the tracker "+tracker+", because softdirty can miss changed pages", func(*workerapi.SessionState) {})
-	}
 	return nil
+}
+
+// cutStream makes all writes to the stream fail at once, if there is a stream.
+func (s *source) cutStream() {
+	if s.out != nil {
+		s.out.cut()
+	}
+}
+
+// closeStream frees the stream after cutStream. That can be slow, so callers run it in the background.
+func (s *source) closeStream() {
+	if s.out != nil {
+		s.files.awaitAsk() // the tree's files must not be closed while Ask uses them
+		s.out.Close()
+	}
 }
 
 // work copies while the tree runs, freezes it once that is allowed, and sends the rest.
 func (s *source) work(ctx context.Context) error {
-	s.set = s.host.sets.Join(s.req.Migration, s.req.With)
-	defer s.set.Leave()
+	s.set.member = s.host.sets.Join(s.req.Migration, s.req.With)
+	defer s.set.member.Leave()
 	defer context.AfterFunc(ctx, s.out.cut)()
 	defer s.pacer.end()
 	defer context.AfterFunc(ctx, s.pacer.end)()
-	if err := s.setPriority(s.yielding()); err != nil {
+	if err := s.priority.set(s.priority.ordinary()); err != nil {
 		return err
 	}
-	if err := s.joinCompany(ctx); err != nil {
+	if err := s.set.shareVolumes(ctx); err != nil {
 		return err
 	}
-	if err := s.supply(ctx); err != nil {
+	if err := s.files.supply(ctx); err != nil {
 		return err
 	}
 	if s.req.DryRun {
-		return s.dryRun(ctx)
+		return s.strategy.dryRun(ctx)
 	}
-	if err := s.sendImage(ctx); err != nil {
+	if err := s.files.sendImage(ctx); err != nil {
 		return err
 	}
 	if _, err := s.run(ctx, rules.Copying); err != nil {
 		return err
 	}
-	if err := s.setPriority(pace.Hurrying); err != nil {
+	if err := s.priority.set(pace.Hurrying); err != nil {
 		return err
 	}
 	if err := s.cutOver(ctx); err != nil {
 		return err
 	}
-	_ = s.set.Meet(ctx, allDumped) // to leave sooner would fail those that wait there; if another has failed, the verdict is ABORT
+	_ = s.set.member.Wait(ctx, allDumped) // to leave sooner would fail those that wait there; if another has failed, the verdict is ABORT
 	return nil
-}
-
-// yielding returns the priority for ordinary rounds, in which the hosts' other programs come first.
-func (s *source) yielding() pace.Priority {
-	if s.req.Options.Policy == migration.MustMove {
-		return pace.Pressing
-	}
-	return pace.Yielding
-}
-
-// setPriority sets the priority on both hosts.
-func (s *source) setPriority(to pace.Priority) error {
-	if s.priority = to; !s.pacer.take(s.host.cfg.Nice, to, s.tree.Tree().Cgroup) {
-		return nil
-	}
-	s.told = time.Now()
-	return s.out.tell(sourceStatus{Priority: &to})
 }
 
 // do executes one of the source's ops.
 func (s *source) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.Lend:
-		return s.lend(ctx)
+		return s.acquire(ctx)
 	case rules.Connect:
 		return s.connect(ctx)
 	case rules.Disarm:
 		return s.tree.Disarm(ctx)
-	case rules.Copy:
-		if s.cold() {
-			return s.copyFiles(ctx)
-		}
-		return s.copyRounds(ctx)
-	case rules.Stop:
-		return s.stopProgram(ctx)
-	case rules.Dump:
-		return s.dumpAndHold(ctx)
 	case rules.WriteFrozen: // while the rest is sent
 		at := s.snapshot().FrozenAt
 		go func() { s.noted <- s.write(op, rules.Frozen{At: at}) }()
 	case rules.AwaitFrozen:
 		return s.sendingRest(<-s.noted)
-	case rules.SendRest:
-		if s.cold() {
-			return s.sendingRest(s.sendLastFiles(ctx))
-		}
-		return s.sendingRest(s.sendRest(ctx))
-	case rules.Finish:
-		return s.finish(ctx)
 	case rules.TellFrozen, rules.TellStaged:
-		s.publishStep(op, s.takenUp)
-	case rules.StopCopying:
-		s.stopCopying()
+		s.publishStep(op, s.recoveryNote)
 	default:
 		return s.settle(ctx, op)
 	}
 	return nil
 }
 
-// settle executes an op that follows a verdict or a restart.
+// settle executes the ops that follow a verdict or a restart, and passes all others to the strategy.
 func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	switch op {
-	case rules.AnswerNo:
-		if s.takeBack(); s.hold != nil {
-			err = s.hold.Abort(ctx)
-		}
 	case rules.Unfence:
 		err = s.tree.Network().Unfence(ctx)
 	case rules.Thaw:
@@ -236,13 +207,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	case rules.Return:
 		s.ending.Wait()
 		s.host.Forget(s.req.Spec.Name) // the tree stays here
-		err = s.giveBack(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
-	case rules.EndTree:
-		s.resetConnections() // the worker may have died at COMMIT
-		err = engine.ErrLost // the keeper lost the hold; the frozen cgroup still holds the tree
-		if s.hold != nil {
-			_, err = s.hold.Commit(ctx)
-		}
+		err = s.strategy.giveBack(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.Kill:
 		err = s.tree.Process().Engine().Kill(ctx, s.tree.Tree())
 	case rules.Freeze:
@@ -257,7 +222,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	case rules.DropImages:
 		return removeImages(s.dir)
 	default:
-		return errs.New(errs.Failed, "a source cannot %s", op)
+		return s.strategy.do(ctx, op)
 	}
 	return errs.Wrap(err, "%s", doing[op])
 }
@@ -284,135 +249,6 @@ func (s *source) allowFreeze(epoch migration.Epoch) error {
 	return nil
 }
 
-// A dump can fail transiently, for example while a connection waits to be accepted. It is tried up to freezeTries
-// times, and the tree runs for freezePause in between.
-const (
-	freezeTries = 8
-	freezePause = 50 * time.Millisecond
-)
-
-// freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
-func (s *source) freeze(ctx context.Context) (err error) {
-	if s.cold() {
-		_, err := s.run(ctx, s.snapshot().Freezing())
-		return err
-	}
-	defer s.awaitVerdict(ctx)
-	if err := s.meet(ctx, allGranted); err != nil {
-		return err
-	}
-	s.shutGate()
-	defer func() {
-		if err != nil || s.set == nil { // else stopCopying does: another member may not have been dumped yet
-			s.openGate()
-		}
-	}()
-	for try := 1; ; try++ {
-		if err := s.drain(ctx); err != nil {
-			return err
-		}
-		_, err := s.run(ctx, rules.Freezing)
-		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries || !s.set.Again(allClear) { // a full dump may have mapped pages already
-			return err
-		}
-		s.divert(tree.Diversion.Requests)
-		s.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})
-		if err := s.early.wait(ctx); err != nil { // the stream has one writer at a time
-			return err
-		}
-		if !wait.Sleep(ctx, freezePause) {
-			return ctx.Err()
-		}
-	}
-}
-
-// dumpAndHold dumps the tree once and returns with it held. After an error the tree runs, unless the dump could not be
-// undone; the state's Holds is then set.
-func (s *source) dumpAndHold(ctx context.Context) error {
-	s.host.bandwidth.leave(s.req.Migration)
-	s.setLimit(0)
-	if _, err := s.meetAndLook(ctx, allDrained); err != nil {
-		return err
-	}
-	hold, err := s.dump(ctx)
-	s.hold = hold
-	s.update(func(st *rules.Session) { st.Holds = hold != nil })
-	if err != nil {
-		if hold == nil {
-			s.stopDeadline()
-			s.setFrozen(time.Time{})
-		}
-		return errs.New(errs.KindOf(err), "dump %s: %w", s.req.Spec.Name, err)
-	}
-	if f := hold.Stats().Frozen; f > 0 {
-		s.setFrozen(time.Now().Add(-f))
-	}
-	return nil
-}
-
-// setFrozen records when the tree was frozen. The zero time means that it runs.
-func (s *source) setFrozen(at time.Time) { s.update(func(st *rules.Session) { st.Frozen(at) }) }
-
-// stage sends what is left while the tree is held.
-func (s *source) stage(ctx context.Context) error {
-	op, err := s.run(ctx, rules.Staging)
-	if op == rules.SendRest { // wait for WriteFrozen before any other journal write
-		err = errors.Join(err, <-s.noted)
-	}
-	return err
-}
-
-func (s *source) sendingRest(err error) error {
-	return errs.Wrap(err, "send the rest of %s", s.req.Spec.Name)
-}
-
-// finish ends the stream and waits until the target confirms that it has everything.
-func (s *source) finish(ctx context.Context) error {
-	if !s.stopDeadline() {
-		return errLate
-	}
-	at := s.snapshot().FrozenAt
-	s.finalRound(at)
-	s.finishing.Store(true)
-	digest, err := s.out.finish(ctx, sourceStatus{FrozenFor: time.Since(at), RanFor: at.Sub(s.told)})
-	if err != nil {
-		return errs.Wrap(err, "stage %s on %s", s.req.Spec.Name, s.req.Target.Host)
-	}
-	s.update(func(*rules.Session) { s.digest = digest })
-	return nil
-}
-
-// stopCopying stops the stream, the tracker and every other reader of the tree's memory, without affecting the tree.
-// Steps that are slow with much memory or a dead link run in the background, because the tree may still be frozen.
-func (s *source) stopCopying() {
-	s.host.bandwidth.leave(s.req.Migration)
-	s.caching.end()
-	if s.out != nil {
-		s.out.cut()
-	}
-	out, early, tracker, asked := s.out, s.early, s.tracker, s.asked
-	if s.copyStopped { // already closed, or being closed
-		tracker = nil
-	}
-	s.copyStopped = true
-	s.openGate()
-	s.ending.Go(func() {
-		early.end()
-		if asked != nil { // the mirror must not be closed while Ask uses it
-			<-asked
-		}
-		if out != nil {
-			out.Close()
-		}
-		if tracker == nil {
-			return
-		}
-		if err := tracker.Close(); err != nil {
-			s.log.Warn("tracker not detached", "error", err)
-		}
-	})
-}
-
 // limit sets the migration's own limit.
 func (s *source) limit(bytesPerSecond int64) {
 	s.host.bandwidth.limit(s.req.Migration, bytesPerSecond)
@@ -429,6 +265,12 @@ func (s *source) setLimit(bytesPerSecond int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.diary.state.Progress.Limit = bytesPerSecond
+}
+
+// liftLimit ends all bandwidth limits, because the workload is about to pause until the rest has arrived.
+func (s *source) liftLimit() {
+	s.host.bandwidth.leave(s.req.Migration)
+	s.setLimit(0)
 }
 
 func (s *source) refreshLocked(st *workerapi.SessionState) {

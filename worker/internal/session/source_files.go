@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"time"
 
 	"drover/engine"
@@ -16,83 +17,107 @@ import (
 	"drover/worker/internal/tree"
 )
 
-// mirrored returns the tree as a Mirrored if the target accepts partial file changes. Older targets get changed files
-// whole.
-func (s *source) mirrored() (tree.SourceFiles, bool) {
-	m := s.tree.Files()
-	return m, m.Features().Changes && s.out.Features()&takesChanges != 0
+// fileSender copies the tree's files to the target in passes, each of which sends what has changed since the last. Before
+// the first pass it settles with the target what needs sending, over file channels (ask, wanted.go, container.go).
+type fileSender struct {
+	s     *session
+	tree  tree.SourceTree
+	out   *outgoing
+	pacer *pacer
+	pause *pauseTimer
+
+	asked chan struct{} // closed when the target has listed the files that it has; nil if it was not asked
+}
+
+// dial opens a file channel to the target. Each channel carries one request.
+func (f *fileSender) dial(ctx context.Context) (net.Conn, error) {
+	return f.s.host.cfg.Dial(ctx, link.ChannelFiles, f.s.req.Target, transferOf(f.s.req), f.s.req.Permit)
+}
+
+// mirrored returns the tree's files, and whether both hosts can copy just their changed parts. Older targets get changed
+// files whole.
+func (f *fileSender) mirrored() (tree.SourceFiles, bool) {
+	m := f.tree.Files()
+	return m, m.Features().Changes && f.out.Features()&takesChanges != 0
 }
 
 // leastDigests is the memory that a file pass may always use for digests. It covers 2 GiB of files.
 const leastDigests = 8 << 20
 
 // ask starts asking which of the tree's files the target already has. It runs while the memory is being sent.
-func (s *source) ask(ctx context.Context) {
-	asker, ok := s.mirrored()
-	if !ok || !asker.Features().Reuse || s.req.DryRun || s.out.Features()&tellsFiles == 0 {
+func (f *fileSender) ask(ctx context.Context) {
+	asker, ok := f.mirrored()
+	if !ok || !asker.Features().Reuse || f.s.req.DryRun || f.out.Features()&tellsFiles == 0 {
 		return
 	}
-	s.asked = make(chan struct{})
+	f.asked = make(chan struct{})
 	go func() {
-		defer close(s.asked)
-		conn, err := s.host.cfg.Dial(ctx, link.ChannelFiles, s.req.Target, transferOf(s.req), s.req.Permit)
+		defer close(f.asked)
+		conn, err := f.dial(ctx)
 		if err != nil {
-			s.log.Info("cannot ask the target which files it has", "reason", err)
+			f.s.log.Info("cannot ask the target which files it has", "reason", err)
 			return
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		has, err := asker.Ask(ctx, s.lendDigests, conn)
-		s.host.memory.Repay(s.req.Migration)
+		has, err := asker.Ask(ctx, f.reserveDigests, conn)
+		f.s.host.memory.Repay(f.s.req.Migration)
 		if err != nil {
-			s.log.Warn("the target has not said which files it has", "error", err)
+			f.s.log.Warn("the target has not said which files it has", "error", err)
 		} else if has > 0 {
-			s.publish(fmt.Sprintf("%s already has %d MB of the files", s.req.Target.Host, has/1e6), func(*workerapi.SessionState) {})
+			f.s.publish(fmt.Sprintf("%s already has %d MB of the files", f.s.req.Target.Host, has/1e6), func(*workerapi.SessionState) {})
 		}
 	}()
 }
 
-// lendDigests grants memory for digests of files.
-func (s *source) lendDigests(need int64) int64 {
-	return s.host.memory.Lend(s.req.Migration, leastDigests, need)
+// awaitAsk waits until the goroutine that ask has started, if any, has ended.
+func (f *fileSender) awaitAsk() {
+	if f.asked != nil {
+		<-f.asked
+	}
 }
 
-// carry sends what has changed in the tree's files.
-func (s *source) carry(ctx context.Context, look mirror.PassOptions) (cutover.Files, error) {
-	if s.asked != nil {
-		if err := wait.On(ctx, s.asked); err != nil {
+// reserveDigests grants memory for digests of files.
+func (f *fileSender) reserveDigests(need int64) int64 {
+	return f.s.host.memory.Lend(f.s.req.Migration, leastDigests, need)
+}
+
+// send sends what has changed in the tree's files.
+func (f *fileSender) send(ctx context.Context, pass mirror.PassOptions) (cutover.Files, error) {
+	if f.asked != nil {
+		if err := wait.On(ctx, f.asked); err != nil {
 			return cutover.Files{}, err
 		}
 	}
-	m, ok := s.mirrored()
+	m, ok := f.mirrored()
 	if !ok {
-		return cutover.Files{}, s.tree.Files().Carry(ctx, s.out.carry)
+		return cutover.Files{}, f.tree.Files().Carry(ctx, f.out.carry)
 	}
-	if look.When == mirror.Running {
-		if _, err := s.tmpfs(m); err != nil {
+	if pass.When == mirror.Running {
+		if _, err := f.tmpfs(m); err != nil {
 			return cutover.Files{}, err
 		}
 	}
-	look.Lend = s.lendDigests
-	defer s.host.memory.Repay(s.req.Migration)
+	pass.Lend = f.reserveDigests
+	defer f.s.host.memory.Repay(f.s.req.Migration)
 	begun := time.Now()
 	var found mirror.Found
-	out := waiter{pacer: &s.pacer}
-	err := s.out.changes(func(w io.Writer) (err error) {
+	out := waiter{pacer: f.pacer}
+	err := f.out.changes(func(w io.Writer) (err error) {
 		out.Writer = w
-		found, err = m.Mirror(ctx, look, &out)
+		found, err = m.Mirror(ctx, pass, &out)
 		return err
 	})
 	took := time.Since(begun)
 	if found.NoEvents != nil {
-		s.log.Info("large files are read whole when they change", "why", found.NoEvents)
+		f.s.log.Info("large files are read whole when they change", "why", found.NoEvents)
 	}
 	if found.Scanned != nil {
-		s.log.Info("every pass looks at all files of a volume", "why", found.Scanned)
+		f.s.log.Info("every pass looks at all files of a volume", "why", found.Scanned)
 	}
-	if look.When != mirror.Running {
-		s.spent("the file "+found.Longest.Path, found.Longest.Took)
-		s.log.Info("files of the frozen tree sent", "looked", found.Looked, "sent", found.Sent, "took", took, "longest", found.Longest.Path)
+	if pass.When != mirror.Running {
+		f.pause.spent("the file "+found.Longest.Path, found.Longest.Took)
+		f.s.log.Info("files of the frozen tree sent", "looked", found.Looked, "sent", found.Sent, "took", took, "longest", found.Longest.Path)
 	}
 	return cutover.Files{
 		Sent: found.Sent, Took: took, Look: max(0, took-out.took-found.Listening), Paced: out.paced, Listening: found.Listening,
@@ -101,20 +126,20 @@ func (s *source) carry(ctx context.Context, look mirror.PassOptions) (cutover.Fi
 }
 
 // tmpfs calls m.Tmpfs if the target accepts tmpfs files.
-func (s *source) tmpfs(m tree.SourceFiles) (changed bool, err error) {
-	if s.out.Features()&takesTmpfs == 0 {
+func (f *fileSender) tmpfs(m tree.SourceFiles) (changed bool, err error) {
+	if f.out.Features()&takesTmpfs == 0 {
 		return false, nil
 	}
 	return m.Tmpfs()
 }
 
 // sameTmpfs fails the dump if the frozen tree's tmpfs mounts differ from those in the dump's options.
-func (s *source) sameTmpfs() error {
-	m, ok := s.mirrored()
+func (f *fileSender) sameTmpfs() error {
+	m, ok := f.mirrored()
 	if !ok {
 		return nil
 	}
-	changed, err := s.tmpfs(m)
+	changed, err := f.tmpfs(m)
 	if err == nil && changed {
 		err = errs.New(errs.Failed, "the tree has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment).
 			WithNext("try again")

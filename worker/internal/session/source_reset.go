@@ -2,26 +2,15 @@ package session
 
 import (
 	"context"
-	"path/filepath"
 
-	"drover/engine"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/external"
 )
 
-// dumpOptions returns the options of the final dump.
-func (s *source) dumpOptions() engine.Options {
-	o := s.tree.Process().Options()
-	o.ResetConnections = s.req.Options.ResetConnections
-	o.InSet, o.SetEnds = s.set != nil, s.setEnds()
-	o.SetAddresses, o.SetPeers = s.setAddresses()
-	return o
-}
-
-// leftBehind returns the connections that the dump has left behind.
+// leftBehind returns the connections that do not move with the tree. The dump lists them in its images.
 func (s *source) leftBehind() external.Connections {
-	all, err := external.Read(filepath.Join(s.dir, "dump"))
+	all, err := external.Read(s.dumpDir())
 	if err != nil {
 		s.log.Warn("the peers of connections that stay behind are not told", "error", err)
 	}

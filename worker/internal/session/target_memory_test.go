@@ -7,7 +7,7 @@ import (
 
 func TestPagesThatGoThroughImagesWidenALeanRoom(t *testing.T) {
 	free, errFull := int64(2*widenBy), errors.New("full")
-	l := &leanRoom{spare: widenBy, widen: func(bytes int64) error {
+	l := &leanReservation{spare: widenBy, widen: func(bytes int64) error {
 		if free -= bytes; free < 0 {
 			return errFull
 		}

@@ -18,7 +18,7 @@ func (p *pair) loseJournal() {
 		p.t.Fatal(err)
 	}
 	p.restart("alpha")
-	p.takenUp(p.source)
+	p.recoveryNote(p.source)
 }
 
 // Opening the source failed, and so did returning its tree.
@@ -34,7 +34,7 @@ func TestATreeThatNobodyKnowsToBeLentIsGivenBack(t *testing.T) {
 			if restarts {
 				p.restart("alpha")
 			}
-			p.takenUp(p.source)
+			p.recoveryNote(p.source)
 			p.abort()
 			p.livesOnlyOn("alpha")
 			p.nothingIsClaimed()
@@ -54,7 +54,7 @@ func TestAFrozenTreeWithoutAJournalWaitsForItsVerdict(t *testing.T) {
 					t.Fatal("it runs without a verdict")
 				}
 				p.restart("alpha")
-				p.takenUp(p.source)
+				p.recoveryNote(p.source)
 			}
 			p.carryOut(verdict)
 		})

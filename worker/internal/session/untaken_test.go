@@ -48,8 +48,8 @@ func (p *pair) saysNotNow(r *session.Registry, role migration.Role) {
 	}
 }
 
-// takenUp waits until a session has been recovered.
-func (p *pair) takenUp(r *session.Registry) {
+// recoveryNote waits until a session has been recovered.
+func (p *pair) recoveryNote(r *session.Registry) {
 	p.t.Helper()
 	var err error
 	if !testwait.Holds(func() bool { _, err = r.Session(p.t.Context(), p.id); return err == nil }) {
@@ -96,7 +96,7 @@ func TestATreeWhoseKeeperDoesNotAnswerIsTakenUpWhenItDoes(t *testing.T) {
 				p.restart(host) // which changes nothing
 				p.saysNotNow(p.registry(host), role)
 				p.world.Fail(host+":find "+name, nil)
-				p.takenUp(p.registry(host))
+				p.recoveryNote(p.registry(host))
 				p.carryOut(v)
 			})
 		}
@@ -115,7 +115,7 @@ func TestAVerdictThatHadComeIsCarriedOutWhenTheKeeperAnswers(t *testing.T) {
 	p.restart("beta")
 	p.saysNotNow(p.target, migration.Target)
 	p.world.Fail("beta:find "+name, nil)
-	p.takenUp(p.target)
+	p.recoveryNote(p.target)
 	if st := p.state(p.target); st.Step != workerapi.StepReleased || !st.Alive {
 		t.Errorf("the target is %s, alive %v: %s", st.Step, st.Alive, st.Error)
 	}
@@ -140,7 +140,7 @@ func TestAKeeperThatDoesNotAnswerKeepsNoOtherTreeWaiting(t *testing.T) {
 		t.Errorf("the other is %s (%s, %v), and is %s", st.Step, st.Error, err, other.State())
 	}
 	close(answers)
-	p.takenUp(p.source)
+	p.recoveryNote(p.source)
 	p.abort()
 	p.livesOnlyOn("alpha")
 }

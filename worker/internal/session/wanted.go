@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"drover/internal/errs"
-	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
 
@@ -21,34 +20,34 @@ const (
 )
 
 // supply adds the programs and the root that the target lacks to the rounds.
-func (s *source) supply(ctx context.Context) error {
-	supplier := s.tree.Files()
-	if !supplier.Features().Supply || s.out.Features()&wantsFiles == 0 {
+func (f *fileSender) supply(ctx context.Context) error {
+	supplier := f.tree.Files()
+	if !supplier.Features().Supply || f.out.Features()&wantsFiles == 0 {
 		return nil
 	}
-	w, err := s.wanted(ctx)
+	w, err := f.wanted(ctx)
 	if err != nil {
-		return errs.Wrap(err, "ask %s which files it lacks", s.req.Target.Host)
+		return errs.Wrap(err, "ask %s which files it lacks", f.s.req.Target.Host)
 	}
 	for _, path := range w.Programs {
-		if !slices.ContainsFunc(s.req.Inventory.Files, func(f workerapi.File) bool { return (f.Program || f.Lent) && f.Path == path }) {
-			return errs.New(errs.Forbidden, "%s asks for %q, which is not one of the tree's programs", s.req.Target.Host, path)
+		if !slices.ContainsFunc(f.s.req.Inventory.Files, func(file workerapi.File) bool { return (file.Program || file.Lent) && file.Path == path }) {
+			return errs.New(errs.Forbidden, "%s asks for %q, which is not one of the tree's programs", f.s.req.Target.Host, path)
 		}
 	}
 	switch {
-	case w.Root && s.req.Inventory.Root == nil:
-		return errs.New(errs.Forbidden, "%s asks for a root file system that is not part of the move", s.req.Target.Host)
+	case w.Root && f.s.req.Inventory.Root == nil:
+		return errs.New(errs.Forbidden, "%s asks for a root file system that is not part of the move", f.s.req.Target.Host)
 	case w.Root:
-		s.publish("sending the tree's root file system too", func(*workerapi.SessionState) {})
+		f.s.publish("sending the tree's root file system too", func(*workerapi.SessionState) {})
 	case len(w.Programs) > 0:
-		s.publish(fmt.Sprintf("sending %d of the tree's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
+		f.s.publish(fmt.Sprintf("sending %d of the tree's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
 	}
 	return supplier.Supply(ctx, w)
 }
 
 // wanted asks the target what it wants.
-func (s *source) wanted(ctx context.Context) (w workerapi.Wanted, err error) {
-	conn, err := s.host.cfg.Dial(ctx, link.ChannelFiles, s.req.Target, transferOf(s.req), s.req.Permit)
+func (f *fileSender) wanted(ctx context.Context) (w workerapi.Wanted, err error) {
+	conn, err := f.dial(ctx)
 	if err != nil {
 		return w, err
 	}

@@ -1,6 +1,6 @@
-// Package meeting lets the sessions of a set wait for each other on one host. They pass the points of an attempt
-// together, and if one of them has to begin again, all do. Start with Rooms.
-package meeting
+// Package barrier lets the sessions of a set wait for each other on one host. They pass the points of an attempt
+// together, and if one of them has to begin again, all do. Start with Sets.
+package barrier
 
 import (
 	"context"
@@ -19,17 +19,17 @@ var (
 	ErrLeft = errors.New("another workload of its set has failed")
 )
 
-// Point is a place in an attempt at which all members meet.
+// Point is a place in an attempt at which all members wait for each other.
 type Point string
 
-// Rooms holds the sets of a host. The zero value is ready to use.
-type Rooms struct {
+// Sets holds the sets of a host. The zero value is ready to use.
+type Sets struct {
 	mu    sync.Mutex
-	bySet map[migration.ID]*room // by the least of a set's migrations
+	bySet map[migration.ID]*group // by the least of a set's migrations
 }
 
-// room is the state of one set. Rooms.mu guards it.
-type room struct {
+// group is the state of one set. Sets.mu guards it.
+type group struct {
 	size    int
 	members []*Member // that have joined, including those that have left
 	attempt int       // the latest that a member has begun
@@ -47,35 +47,35 @@ type stop struct {
 
 // Member is one session's part in a set. A nil Member moves alone, and never waits.
 type Member struct {
-	rooms   *Rooms
+	sets    *Sets
 	set     migration.ID
-	room    *room
+	group   *group
 	attempt int
 	left    bool
 }
 
 // Join enters a migration that moves with others, and returns nil if there are none. The caller must Leave.
-func (r *Rooms) Join(id migration.ID, with []migration.ID) *Member {
+func (r *Sets) Join(id migration.ID, with []migration.ID) *Member {
 	if len(with) == 0 {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := &Member{rooms: r, set: min(id, slices.Min(with))}
-	if m.room = r.bySet[m.set]; m.room == nil {
-		m.room = &room{size: len(with) + 1, arrived: map[stop][]*Member{}, pools: map[stop]*pool{}}
+	m := &Member{sets: r, set: min(id, slices.Min(with))}
+	if m.group = r.bySet[m.set]; m.group == nil {
+		m.group = &group{size: len(with) + 1, arrived: map[stop][]*Member{}, pools: map[stop]*pool{}}
 		if r.bySet == nil {
-			r.bySet = map[migration.ID]*room{}
+			r.bySet = map[migration.ID]*group{}
 		}
-		r.bySet[m.set] = m.room
+		r.bySet[m.set] = m.group
 	}
-	m.room.members = append(m.room.members, m)
+	m.group.members = append(m.group.members, m)
 	return m
 }
 
-// Meet returns nil once all members have come to p in this attempt. It fails with ErrAgain or ErrLeft if they never
+// Wait returns nil once all members have come to p in this attempt. It fails with ErrAgain or ErrLeft if they never
 // will.
-func (m *Member) Meet(ctx context.Context, p Point) error {
+func (m *Member) Wait(ctx context.Context, p Point) error {
 	for m != nil {
 		changed, err := m.arrive(p)
 		if changed == nil {
@@ -90,7 +90,7 @@ func (m *Member) Meet(ctx context.Context, p Point) error {
 	return nil
 }
 
-// Reach is Meet without the wait. It reports whether all members have come to p.
+// Reach is Wait without the wait. It reports whether all members have come to p.
 func (m *Member) Reach(p Point) bool {
 	if m == nil {
 		return true
@@ -99,11 +99,11 @@ func (m *Member) Reach(p Point) bool {
 	return changed == nil && err == nil
 }
 
-// arrive notes that m is at p. It returns the result of the meeting, or a channel to wait on.
+// arrive notes that m is at p. It returns the result of the barrier, or a channel to wait on.
 func (m *Member) arrive(p Point) (<-chan struct{}, error) {
-	m.rooms.mu.Lock()
-	defer m.rooms.mu.Unlock()
-	r, at := m.room, stop{m.attempt, p}
+	m.sets.mu.Lock()
+	defer m.sets.mu.Unlock()
+	r, at := m.group, stop{m.attempt, p}
 	if r.left == 0 && r.attempt == m.attempt && !slices.Contains(r.arrived[at], m) {
 		r.arrived[at] = append(r.arrived[at], m)
 		r.changed.Broadcast()
@@ -119,15 +119,15 @@ func (m *Member) arrive(p Point) (<-chan struct{}, error) {
 	return r.changed.Next(), nil
 }
 
-// Again begins the next attempt, and makes the others do so. It returns false if that is too late, because all have met
+// Again begins the next attempt, and makes the others do so. It returns false if that is too late, because all have arrived
 // at last, the final point of an attempt.
 func (m *Member) Again(last Point) bool {
 	if m == nil {
 		return true
 	}
-	m.rooms.mu.Lock()
-	defer m.rooms.mu.Unlock()
-	r := m.room
+	m.sets.mu.Lock()
+	defer m.sets.mu.Unlock()
+	r := m.group
 	if len(r.arrived[stop{m.attempt, last}]) == r.size {
 		return false
 	}
@@ -142,14 +142,14 @@ func (m *Member) Leave() {
 	if m == nil {
 		return
 	}
-	m.rooms.mu.Lock()
-	defer m.rooms.mu.Unlock()
+	m.sets.mu.Lock()
+	defer m.sets.mu.Unlock()
 	if m.left {
 		return
 	}
 	m.left = true
-	if m.room.left++; m.room.left == len(m.room.members) {
-		delete(m.rooms.bySet, m.set)
+	if m.group.left++; m.group.left == len(m.group.members) {
+		delete(m.sets.bySet, m.set)
 	}
-	m.room.changed.Broadcast()
+	m.group.changed.Broadcast()
 }

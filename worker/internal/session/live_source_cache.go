@@ -25,26 +25,23 @@ type caching struct {
 	over  chan struct{} // closed when reading has stopped
 }
 
-// fillCache starts caching the tree's pages, from the images and from the held tree. Pages not read by the end of
+// startCaching caches the tree's pages, from the images and from the held tree. Pages not read by the end of
 // probation are not cached. It keeps to the CPU share for copying, but does not lower a single thread's priority: such
 // a thread would stall all others while it holds a lock or the runtime stops the world.
-func (s *source) fillCache() {
-	if s.caching != nil || s.cold() || s.final != migration.Dead || s.host.cfg.Stores.Keep <= 0 {
-		return
-	}
+func startCaching(s *session, images string, sourceTree tree.SourceTree) *caching {
 	ctx, stop := context.WithCancel(s.host.ctx)
 	c := &caching{cpu: s.host.cfg.CPU, stop: stop, over: make(chan struct{})}
 	c.entry = s.host.memory.Begin(s.req.Spec.Name, rules.Brings(migration.Commit, s.req.Epoch), stop)
-	s.caching = c
 	s.host.background.Go(func() {
 		defer close(c.over)
 		defer stop()
 		defer s.host.cfg.Nice.Take(pace.Yielding)()
 		begun := time.Now()
-		pages, err := c.read(ctx, filepath.Join(s.dir, "dump"), s.tree)
+		pages, err := c.read(ctx, images, sourceTree)
 		s.log.Info("the tree's pages have been read into the cache", "pages", pages.Pages(), "took", time.Since(begun), "error", err)
 		c.entry.Finish(pages)
 	})
+	return c
 }
 
 // end stops reading the tree and waits for the reader. Pages already read stay cached.

@@ -9,101 +9,104 @@ import (
 	"path/filepath"
 	"time"
 
-	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/worker/internal/session/cutover"
+	"drover/worker/internal/tree"
 )
 
+// memorySender sends the memory of a frozen tree. With a lazy dump CRIU only lists the pages. memorySender reads them from
+// the tree itself, and skips those that the tracker knows to be unchanged since the last round.
+type memorySender struct {
+	s       *session
+	process tree.SourceProcess
+	out     *outgoing
+	pause   *pauseTimer
+	tracker track.Tracker
+
+	changed     *track.Changes // changes since the last round; nil if the tracker does not know them
+	lazyRefused bool           // the engine cannot dump this tree lazily
+}
+
 // lazy reports whether the final dump omits the memory, so that CRIU need not read all of it during the freeze.
-func (s *source) lazy() bool {
-	return s.req.Inventory.Engine.LazyPages && !s.whole
+func (m *memorySender) lazy() bool {
+	return m.s.req.Inventory.Engine.LazyPages && !m.lazyRefused
 }
 
 // costs returns the cost model for the way the memory will be sent, with the past moves that calibrate it. It assumes
 // that the target uses a filler, as most do.
-func (s *source) costs() cutover.Costs {
-	_, exact := track.AsExact(s.tracker)
+func (m *memorySender) costs() cutover.Costs {
+	_, exact := track.AsExact(m.tracker)
 	c := cutover.Watched
 	switch {
-	case !s.lazy():
+	case !m.lazy():
 		c = cutover.Imaged
 	case !exact:
 		c = cutover.Compared
 	}
-	c.Past = s.req.Past
+	c.Past = m.s.req.Past
 	return c
 }
 
-// dumpLazy makes the final dump without memory. sendMemory later reads that from the frozen tree.
-func (s *source) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
-	return s.tree.Process().Engine().Dump(ctx, engine.DumpRequest{
-		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
-		BeforeFreeze: s.beforeFreeze,
-		AtFreeze:     func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
-	})
-}
-
-// sendMemory sends every space that a lazy dump has described.
-func (s *source) sendMemory(ctx context.Context) error {
-	path := filepath.Join(s.dir, "dump")
+// sendRest sends every address space and shared memory segment that the lazy dump in the directory path lists.
+func (m *memorySender) sendRest(ctx context.Context, path string) error {
 	spaces, err := image.Spaces(path)
 	if err != nil {
 		return errs.New(errs.Failed, "read images: %w", err)
 	}
-	memory, err := s.tree.Process().Memory()
+	memory, err := m.process.Memory()
 	if err != nil {
 		return errs.Wrap(err, "open the tree's memory")
 	}
 	defer memory.Close()
 	begun := time.Now()
-	defer func() { s.spent("the final scan of its memory", time.Since(begun)) }()
+	defer func() { m.pause.spent("the final scan of its memory", time.Since(begun)) }()
 	buf := make([]byte, readPages*image.PageSize)
 	for _, sp := range spaces {
-		p := spaceSender{buf: buf, out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
+		p := spaceSender{buf: buf, out: m.out, space: sp, changes: m.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
 		if err := p.send(ctx, path); err != nil {
 			return errs.Wrap(err, "send the memory of %s", sp)
 		}
 	}
-	s.log.Info("memory of the frozen tree mapped", "took", time.Since(begun))
+	m.s.log.Info("memory of the frozen tree mapped", "took", time.Since(begun))
 	return nil
 }
 
-// sendChanges sends the pages that the frozen tree changed since the last round. sendMemory sends the remainder:
+// sendChanges sends the pages that the frozen tree changed since the last round. sendRest sends the remainder:
 // untracked pages, and those that are readable only once CRIU is done with them.
-func (s *source) sendChanges(ctx context.Context) error {
+func (m *memorySender) sendChanges(ctx context.Context) error {
 	begun := time.Now()
-	s.changed = s.changes(ctx)
-	looked := time.Since(begun)
+	m.changed = m.changes(ctx)
+	scan := time.Since(begun)
 	defer func() {
 		what := "the scan for changed memory"
-		if m := s.changed.Most(); m.Pages > 0 {
-			what = fmt.Sprintf("%d MiB that process %d had changed in %s", m.Pages*image.PageSize>>20, m.Pid, cmp.Or(m.Name, "anonymous memory"))
+		if most := m.changed.Most(); most.Pages > 0 {
+			what = fmt.Sprintf("%d MiB that process %d had changed in %s", most.Pages*image.PageSize>>20, most.Pid, cmp.Or(most.Name, "anonymous memory"))
 		}
-		s.spent(what, time.Since(begun))
+		m.pause.spent(what, time.Since(begun))
 	}()
-	if err := s.changed.HandOver(ctx, s.out.offer); err != nil {
+	if err := m.changed.HandOver(ctx, m.out.offer); err != nil {
 		return errs.Wrap(err, "send what has changed")
 	}
-	st := s.changed.Stats()
-	shared := s.changed.Shared()
-	s.log.Info("changes of the frozen tree sent", "changed", st.Emitted, "of", st.Scanned, "changed_shared", shared.Emitted, "of_shared", shared.Scanned,
-		"looked", looked, "took", time.Since(begun))
+	st := m.changed.Stats()
+	shared := m.changed.Shared()
+	m.s.log.Info("changes of the frozen tree sent", "changed", st.Emitted, "of", st.Scanned, "changed_shared", shared.Emitted, "of_shared", shared.Scanned,
+		"looked", scan, "took", time.Since(begun))
 	return nil
 }
 
 // changes returns the changes since the last round. It returns nil if the tracker does not know them; every page is
 // then read and compared by digest.
-func (s *source) changes(ctx context.Context) *track.Changes {
-	exact, ok := track.AsExact(s.tracker)
+func (m *memorySender) changes(ctx context.Context) *track.Changes {
+	exact, ok := track.AsExact(m.tracker)
 	if !ok {
 		return nil
 	}
 	c, err := exact.Changed(ctx)
 	if err != nil {
-		s.log.Warn("the tracker does not know what changed: all pages are read", "tracker", s.tracker.Name(), "error", err)
+		m.s.log.Warn("the tracker does not know what changed: all pages are read", "tracker", m.tracker.Name(), "error", err)
 		return nil
 	}
 	return c

@@ -17,14 +17,14 @@ type early struct {
 }
 
 // sendEarly starts sending the changes to the tree's memory and files.
-func (s *source) sendEarly(ctx context.Context) *early {
+func (d *finalDump) sendEarly(ctx context.Context) *early {
 	ctx, stop := context.WithCancel(ctx)
 	e, frozen := &early{stop: stop, over: make(chan struct{})}, time.Now()
 	go func() {
 		defer close(e.over)
 		defer stop()
-		if e.err = s.sendChanges(ctx); e.err == nil {
-			e.err = s.carryEarly(ctx, frozen)
+		if e.err = d.memory.sendChanges(ctx); e.err == nil {
+			e.err = d.sendFilesEarly(ctx, frozen)
 		}
 	}()
 	return e
@@ -51,15 +51,15 @@ func (e *early) end() {
 	}
 }
 
-// carryEarly sends the file changes. Another pass follows the dump, because CRIU creates links to open files whose
+// sendFilesEarly sends the file changes. Another pass follows the dump, because CRIU creates links to open files whose
 // names were deleted.
-func (s *source) carryEarly(ctx context.Context, frozen time.Time) error {
-	if _, ok := s.mirrored(); !ok {
+func (d *finalDump) sendFilesEarly(ctx context.Context, frozen time.Time) error {
+	if _, ok := d.src.files.mirrored(); !ok {
 		return nil
 	}
-	if _, err := s.carry(ctx, mirror.PassOptions{When: mirror.Still, Since: frozen}); err != nil {
+	if _, err := d.src.files.send(ctx, mirror.PassOptions{When: mirror.Still, Since: frozen}); err != nil {
 		return errs.Wrap(err, "carry files")
 	}
-	s.still = mirror.Again
+	d.lastPass = mirror.Again
 	return nil
 }

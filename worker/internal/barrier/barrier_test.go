@@ -1,4 +1,4 @@
-package meeting
+package barrier
 
 import (
 	"errors"
@@ -10,11 +10,11 @@ import (
 
 func TestMembersPassAPointTogetherOrNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var rooms Rooms
-		a, b := rooms.Join("a", []migration.ID{"b"}), rooms.Join("b", []migration.ID{"a"})
+		var sets Sets
+		a, b := sets.Join("a", []migration.ID{"b"}), sets.Join("b", []migration.ID{"a"})
 		waits := func(m *Member, p Point) <-chan error {
 			met := make(chan error, 1)
-			go func() { met <- m.Meet(t.Context(), p) }()
+			go func() { met <- m.Wait(t.Context(), p) }()
 			if synctest.Wait(); len(met) > 0 {
 				t.Fatalf("one member passed %s alone: %v", p, <-met)
 			}
@@ -26,7 +26,7 @@ func TestMembersPassAPointTogetherOrNotAtAll(t *testing.T) {
 			t.Fatal("a member goes on waiting in an attempt that another has given up")
 		}
 		met = waits(b, "last") // a has been there, but in the attempt before
-		if !a.Again("last") || a.Meet(t.Context(), "last") != nil || <-met != nil {
+		if !a.Again("last") || a.Wait(t.Context(), "last") != nil || <-met != nil {
 			t.Fatal("the members did not meet in their second attempt")
 		}
 		if a.Again("last") {
@@ -37,7 +37,7 @@ func TestMembersPassAPointTogetherOrNotAtAll(t *testing.T) {
 		if b.Leave(); !errors.Is(<-met, ErrLeft) {
 			t.Error("a member waits for one that has left")
 		}
-		if a.Leave(); len(rooms.bySet) > 0 {
+		if a.Leave(); len(sets.bySet) > 0 {
 			t.Error("the set is kept after all have left")
 		}
 	})

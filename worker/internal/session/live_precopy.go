@@ -1,0 +1,170 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/reason"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/barrier"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/session/cutover"
+	"drover/worker/internal/tree"
+)
+
+// precopy copies a running tree in rounds, each of which sends what the tree has changed since the last. Package cutover
+// decides from their history when so little is left that the tree can be frozen.
+type precopy struct {
+	s        *session
+	limits   cutover.Limits
+	tree     tree.SourceTree
+	out      *outgoing
+	priority *sourcePriority
+	memory   *memorySender
+	files    *fileSender
+	throttle throttler
+
+	rounds       []cutover.Round   // the latest finished rounds
+	caughtUp     []workerapi.Round // the rounds of catchUp, which are published after the freeze
+	lastBegan    time.Time         // when the last round began
+	lastThrottle int               // the throttle when the last round began, in percent
+}
+
+// run makes rounds, reports when the tree is ready to freeze, and continues until CutOver permits the
+// freeze. It always removes the throttle, so afterwards only the dump freezes the tree and only a verdict thaws it.
+func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-chan struct{}) (err error) {
+	defer func() {
+		if undo := c.throttle.remove(ctx); undo != nil && err == nil {
+			err = undo
+		}
+	}()
+	if err := c.throttle.prepare(c.tree.Process(), c.limits); err != nil {
+		return err
+	}
+	c.files.ask(ctx)
+	asked, recordsDue := false, c.s.req.Spec.Traits().Recreated
+	for state := (cutover.State{}); ; {
+		priority := c.priority.ordinary()
+		if !asked && state.Closes(c.limits, c.rounds) {
+			priority = pace.Closing
+		}
+		if err := c.priority.set(priority); err != nil {
+			return err
+		}
+		if err := c.round(ctx); err != nil {
+			return err
+		}
+		expected := c.predict()
+		next, do := state.Next(c.limits, c.rounds, expected)
+		if do == cutover.GiveUp {
+			return c.tooLong(next, expected)
+		}
+		if do == cutover.Freeze && member.Reach(allCopied) && recordsDue { // send the container's records last, then catch up with one more round
+			if err := c.files.sendRecords(ctx); err != nil {
+				return err
+			}
+			recordsDue = false
+			continue
+		}
+		if err := c.throttle.set(next.Throttle); err != nil {
+			return err
+		}
+		c.publishWait(do, next)
+		if state = next; do == cutover.Freeze && !asked && !recordsDue {
+			asked = true
+			note := c.overBudget(state, expected)
+			c.s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
+		}
+		granted, wait := mayFreeze, state.Rest(c.limits, c.rounds[len(c.rounds)-1])
+		if !asked || c.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
+			granted = nil
+		}
+		if asked || do == cutover.Freeze {
+			wait = max(wait, cutover.MinRest)
+		}
+		select {
+		case <-granted:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(wait):
+		}
+	}
+}
+
+// predict estimates the pause that a freeze would cause now.
+func (c *precopy) predict() cutover.Prediction {
+	return cutover.Predict(c.rounds, c.s.progress().PagesTotal, c.memory.costs())
+}
+
+// dryRounds is how many rounds a dry run makes: the second is the first to show what the tree writes.
+const dryRounds = 2
+
+// dryRun makes real rounds and publishes a forecast from them. The tree is never frozen, and the session then waits to
+// be aborted.
+func (c *precopy) dryRun(ctx context.Context) error {
+	if err := c.throttle.prepare(c.tree.Process(), c.limits); err != nil {
+		return err
+	}
+	for range dryRounds {
+		if err := c.round(ctx); err != nil {
+			return err
+		}
+	}
+	f := cutover.Forecast(c.limits, c.rounds, c.s.progress().PagesTotal, c.memory.costs())
+	c.s.publish("dry run", func(st *workerapi.SessionState) { st.Step, st.Progress.Forecast = workerapi.StepReady, &f })
+	return nil
+}
+
+// publishWait publishes when the source starts or stops waiting for a quiet moment. The times first reported are kept.
+func (c *precopy) publishWait(do cutover.Choice, state cutover.State) {
+	var why reason.Reason
+	if do == cutover.Again {
+		why = state.Waits(c.limits, time.Now().UTC())
+	}
+	if was := c.s.progress().Waits; why.Text != was.Text {
+		if why.Code == was.Code {
+			why.Since, why.Until = was.Since, was.Until
+		}
+		c.s.publishProgress(func(p *workerapi.Progress) { p.Waits = why })
+	}
+}
+
+// tooLong builds the error for giving up because the blackout would exceed the budget.
+func (c *precopy) tooLong(state cutover.State, expected cutover.Prediction) error {
+	p := c.s.progress()
+	tried := ""
+	if state.Waited > 0 {
+		tried = fmt.Sprintf(" and %s of waiting for a quiet moment", state.Waited.Round(time.Second))
+	}
+	if state.Throttle > 0 {
+		tried += fmt.Sprintf(", ending with the CPU throttled by %d %%,", state.Throttle)
+	}
+	return errs.New(errs.Refused, "after %d rounds%s a cut-over of %s would take %s, at best %s, more than the %s allowed%s",
+		p.Round, tried, c.s.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), state.Best.Round(time.Millisecond), c.limits.Downtime, c.culprit(expected)).
+		WithNext("%s", expected.Advice(c.limits.Downtime))
+}
+
+// overBudget explains why a cut-over is requested although it exceeds the budget. It returns "" within the budget.
+func (c *precopy) overBudget(state cutover.State, expected cutover.Prediction) string {
+	guess := c.s.progress().BlackoutGuess
+	if guess <= c.limits.Downtime {
+		return ""
+	}
+	tried := "further rounds did not shorten it"
+	if state.Throttle > 0 {
+		tried = fmt.Sprintf("throttling the tree's CPU by %d %% did not help enough", state.Throttle)
+	}
+	return fmt.Sprintf("over the budget: %s expected, %s asked for%s; %s", guess.Round(time.Millisecond), c.limits.Downtime, c.culprit(expected), tried)
+}
+
+// culprit names the file that breaks the budget, if one does.
+func (c *precopy) culprit(expected cutover.Prediction) string {
+	file := expected.Culprit(c.limits.Downtime)
+	if file == "" {
+		return ""
+	}
+	return fmt.Sprintf(", of which %s for the file %s", expected.FileCost.Round(time.Millisecond), file)
+}
