@@ -27,7 +27,7 @@ var topics = []topic{
 	newTopic(`snapshot|points|protection|recover|lease|backup`, `e2e/recovery/|point|protected|recovered`),
 	newTopic(`drill`, `drill`),
 	newTopic(`/files/|volume`, `files|volume|database|root`),
-	newTopic(`/sets?[/._]|meeting`, `sets|ASet|site`),
+	newTopic(`/sets?[/._]|barrier`, `sets|ASet|site`),
 	newTopic(`/plans?/|maintenance|drain`, `plan|drain|maint`),
 	newTopic(`doctor|/reason/|/health/|/status/`, `doctor|e2e/reasons/|cannot`),
 	newTopic(`compat|/record/|release|/api/`, `upgrade|release`),

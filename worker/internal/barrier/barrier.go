@@ -1,5 +1,6 @@
-// Package barrier lets the sessions of a set wait for each other on one host. They pass the points of an attempt
-// together, and if one of them has to begin again, all do. Start with Sets.
+// Package barrier lets the sessions of a set, a group of workloads that move together, wait for each other on one host.
+// An attempt to freeze has several named barriers (Point). If one member must retry, all start a new attempt, and if one
+// leaves, the others fail instead of waiting for ever. Start with Sets.Join and Member.Wait.
 package barrier
 
 import (
@@ -25,7 +26,7 @@ type Point string
 // Sets holds the sets of a host. The zero value is ready to use.
 type Sets struct {
 	mu    sync.Mutex
-	bySet map[migration.ID]*group // by the least of a set's migrations
+	bySet map[migration.ID]*group // keyed by the smallest migration id of each set
 }
 
 // group is the state of one set. Sets.mu guards it.
@@ -54,7 +55,7 @@ type Member struct {
 	left    bool
 }
 
-// Join enters a migration that moves with others, and returns nil if there are none. The caller must Leave.
+// Join adds migration id to the set of those in with. It returns nil if with is empty. The caller must Leave.
 func (r *Sets) Join(id migration.ID, with []migration.ID) *Member {
 	if len(with) == 0 {
 		return nil
@@ -119,8 +120,8 @@ func (m *Member) arrive(p Point) (<-chan struct{}, error) {
 	return r.changed.Next(), nil
 }
 
-// Again begins the next attempt, and makes the others do so. It returns false if that is too late, because all have arrived
-// at last, the final point of an attempt.
+// Again begins the next attempt, and makes the others do so. last is the final point of an attempt. If all members have
+// passed it, it is too late to retry, and Again returns false.
 func (m *Member) Again(last Point) bool {
 	if m == nil {
 		return true

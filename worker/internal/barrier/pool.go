@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// pool holds what the members have contributed to one stop, and what was made of it.
+// pool holds what the members have contributed to one stop, and the result computed from it.
 type pool struct {
 	contributed []any // guarded by Sets.mu until all have come
 	once        sync.Once
 	result      any
 }
 
-// Contribute comes to p with a value for Pool, and does not wait for the others.
+// Contribute arrives at p with a value for Pool, and does not wait for the others.
 func (m *Member) Contribute(p Point, value any) {
 	if m != nil {
 		m.contribute(p, value)
-		_, _ = m.arrive(p) // those that wait learn how the barrier ends
+		_, _ = m.arrive(p) // only members that wait need the outcome
 	}
 }
 

@@ -116,7 +116,7 @@ func (r *Registry) Unheard(silence time.Duration) []workerapi.SessionState {
 			continue
 		}
 		s.mu.Lock()
-		silent := time.Since(s.lastContact) >= silence && !s.diary.state.Ended()
+		silent := time.Since(s.lastContact) >= silence && !s.history.state.Ended()
 		s.mu.Unlock()
 		if silent {
 			out = append(out, s.state())

@@ -63,13 +63,13 @@ func (c *coldSource) do(ctx context.Context, op rules.Op) error {
 // copyFiles makes rounds until CutOver permits the stop.
 func (c *coldSource) copyFiles(ctx context.Context) error {
 	c.src.files.ask(ctx)
-	for asked := false; ; {
+	for ready := false; ; {
 		if err := c.round(ctx); err != nil {
 			return err
 		}
 		p := c.src.progress()
 		switch {
-		case asked:
+		case ready:
 		case !cutover.ColdIsReady(p.Rounds, c.src.req.Options.Resolved().MaxRounds):
 			continue
 		case c.ending(p.BlackoutGuess) == workerapi.EndsGivingUp:
@@ -79,7 +79,7 @@ func (c *coldSource) copyFiles(ctx context.Context) error {
 			if err := c.src.files.sendRecords(ctx); err != nil {
 				return err
 			}
-			asked = true
+			ready = true
 			c.src.publish("", func(st *workerapi.SessionState) { st.Step = workerapi.StepReady })
 		}
 		select {

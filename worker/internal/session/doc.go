@@ -5,6 +5,9 @@
 // move's (live_source.go, live_target.go, and their parts in the other live_*.go) or a cold move's (cold_source.go,
 // cold_target.go). set*.go keeps workloads that move together in step.
 //
+// A tree is a workload's processes. It is held while CRIU keeps it from running, after a dump or a restore. The verdict
+// is the coordinator's decision: COMMIT lets the target's copy run, and ABORT or RECLAIM resumes the source's.
+//
 // A session proceeds on its own until the source's tree is held and fully sent, or the target's copy is restored and
 // held. Then it waits for the verdict. It journals each step that must survive a crash before taking it, so a restarted
 // worker can recover ("take up") every session.

@@ -10,9 +10,9 @@ import (
 	"drover/worker/session/rules"
 )
 
-// diary holds a session's state and event history. Of consecutive progress-only events it keeps just the newest, so it
+// history holds a session's state and its events. Of consecutive progress-only events it keeps just the newest, so it
 // stays small however long copying takes.
-type diary struct {
+type history struct {
 	host    string
 	state   rules.Session
 	events  []workerapi.Event
@@ -20,19 +20,19 @@ type diary struct {
 	changed notify.Signal // fires at every event
 }
 
-func newDiary(host string, first rules.Session) diary {
-	return diary{host: host, state: first}
+func newHistory(host string, first rules.Session) history {
+	return history{host: host, state: first}
 }
 
 // write appends an event with the current state.
-func (d *diary) write(note string) {
+func (d *history) write(note string) {
 	d.seq++
 	d.events = append(d.events, workerapi.Event{Seq: d.seq, Time: time.Now(), Host: d.host, State: d.state.SessionState, Note: note})
 	d.changed.Broadcast()
 }
 
 // writeProgress appends a progress-only event, replacing the last event if that was one too.
-func (d *diary) writeProgress() {
+func (d *history) writeProgress() {
 	if n := len(d.events); n > 0 && progressOnly(d.events, n-1) {
 		d.events = d.events[:n-1]
 	}
@@ -46,7 +46,7 @@ func progressOnly(events []workerapi.Event, i int) bool {
 }
 
 // after returns the events after sequence number n.
-func (d *diary) after(n uint64) []workerapi.Event {
+func (d *history) after(n uint64) []workerapi.Event {
 	for i, e := range d.events {
 		if e.Seq > n {
 			return append([]workerapi.Event(nil), d.events[i:]...)
@@ -59,7 +59,7 @@ func (d *diary) after(n uint64) []workerapi.Event {
 func (s *session) watch(ctx context.Context, n uint64, f func(workerapi.Event) error) error {
 	for {
 		s.mu.Lock()
-		events, changed, over := s.diary.after(n), s.diary.changed.Next(), s.diary.state.Ended()
+		events, changed, over := s.history.after(n), s.history.changed.Next(), s.history.state.Ended()
 		s.mu.Unlock()
 		for _, e := range events {
 			if err := f(e); err != nil {

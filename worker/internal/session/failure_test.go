@@ -74,7 +74,7 @@ func (p *pair) carryOut(v migration.Verdict) {
 func (p *pair) nothingIsClaimed() {
 	p.t.Helper()
 	if p.alpha.Busy(name) || p.beta.Busy(name) || p.target.Reserved() != 0 {
-		p.t.Errorf("left: alpha lent %v, beta lent %v, %d bytes promised", p.alpha.Busy(name), p.beta.Busy(name), p.target.Reserved())
+		p.t.Errorf("left: alpha busy %v, beta busy %v, %d bytes promised", p.alpha.Busy(name), p.beta.Busy(name), p.target.Reserved())
 	}
 }
 

@@ -30,7 +30,7 @@ type incoming struct {
 	tree        workload.Memory
 	room        transfer.Room
 	lean        *leanReservation
-	fill        *memory // indexes pages for the filler; nil puts all into images
+	fill        *fillIndex // indexes pages for the filler; nil puts all into images
 	shared      *sharedmem.Memory
 	begun       chan struct{}       // closed after shared.Begin
 	spaces      uint32              // opened so far
@@ -119,7 +119,7 @@ func (in *incoming) Place(s transfer.Space, addr uint64, content []transfer.Cont
 type pageWriter struct {
 	*image.PagemapWriter
 	space image.Space
-	fill  *memory
+	fill  *fillIndex
 	lean  *leanReservation
 }
 

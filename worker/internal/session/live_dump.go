@@ -15,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/tree"
 )
 
@@ -72,7 +73,7 @@ func (d *finalDump) run(ctx context.Context) (engine.Hold, error) {
 		}
 		served <- err
 	}()
-	hold, err := d.src.tree.Process().Engine().Dump(ctx, engine.DumpRequest{
+	hold, err := d.src.tree.Process().Engine().Dump(hooks.WithTrace(ctx, &d.src.trace), engine.DumpRequest{
 		Tree: d.src.tree.Tree(), Options: d.options(), FinalState: d.src.final,
 		Images: dir, Pages: theirs,
 		AtFreeze: func(frozen context.Context) error { return d.atFreeze(ctx, frozen) },
@@ -97,7 +98,7 @@ func (d *finalDump) run(ctx context.Context) (engine.Hold, error) {
 
 // dumpLazy makes the final dump without memory. memorySender later reads that from the frozen tree.
 func (d *finalDump) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
-	return d.src.tree.Process().Engine().Dump(ctx, engine.DumpRequest{
+	return d.src.tree.Process().Engine().Dump(hooks.WithTrace(ctx, &d.src.trace), engine.DumpRequest{
 		Tree: d.src.tree.Tree(), Options: d.options(), FinalState: d.src.final, Images: dir, Lazy: true, LazyShared: true,
 		BeforeFreeze: d.beforeFreeze,
 		AtFreeze:     func(frozen context.Context) error { return d.atFreeze(ctx, frozen) },

@@ -24,7 +24,7 @@ type fillMonitor struct {
 
 // start starts the filler ahead of the freeze. It returns nil if this host cannot use one; memory then goes through
 // CRIU's images. lean says that the tree and the store do not both fit in memory.
-func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bool) (*memory, error) {
+func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bool) (*fillIndex, error) {
 	switch err := fm.t.reservation.Filler().Fills(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
 		fm.t.log.Info("cannot use a filler; restoring memory from CRIU's image files", "reason", err)
@@ -36,7 +36,7 @@ func (fm *fillMonitor) start(ctx context.Context, store *transfer.Store, lean bo
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make a file for the memory's index: %w", err)
 	}
-	m := &memory{index: lazy.Index{}, file: file}
+	m := &fillIndex{index: lazy.Index{}, file: file}
 	soon := time.Duration(float64(fm.t.req.Inventory.RSS)/fm.t.host.fillRate()*float64(time.Second)) <= fillSoon
 	m.eager = fm.t.req.Options.Fill == workerapi.FillHeld || fm.t.req.Options.Fill == "" && soon && !lean
 	files := lazy.Files{Index: m.file}
@@ -75,7 +75,7 @@ const (
 
 // await waits until the held tree's memory allows a release: all of it is in place, or the filler has confirmed
 // that it has every page.
-func (fm *fillMonitor) await(ctx context.Context, m *memory) (filled bool, err error) {
+func (fm *fillMonitor) await(ctx context.Context, m *fillIndex) (filled bool, err error) {
 	begun := time.Now()
 	for {
 		f, err := fm.poll()
@@ -143,8 +143,8 @@ func (fm *fillMonitor) watch(ctx context.Context, kill func(ctx context.Context,
 			return
 		default:
 			fm.t.mu.Lock()
-			fm.t.refreshLocked(&fm.t.diary.state.SessionState)
-			fm.t.diary.writeProgress()
+			fm.t.refreshLocked(&fm.t.history.state.SessionState)
+			fm.t.history.writeProgress()
 			fm.t.mu.Unlock()
 		}
 		if !wait.Sleep(ctx, pollRunning) {
@@ -153,9 +153,9 @@ func (fm *fillMonitor) watch(ctx context.Context, kill func(ctx context.Context,
 	}
 }
 
-// memory maps an incoming tree's private pages to their offsets in the store. The filler copies them from there into
+// fillIndex maps an incoming tree's private pages to their offsets in the store. The filler copies them from there into
 // the restored tree.
-type memory struct {
+type fillIndex struct {
 	index lazy.Index
 	file  *os.File // the index, once it is complete
 	pages uint64
@@ -164,7 +164,7 @@ type memory struct {
 }
 
 // close detaches from the filler, which keeps running if the restore has started.
-func (m *memory) close() {
+func (m *fillIndex) close() {
 	if m != nil {
 		m.letGo()
 		m.file.Close()
@@ -172,7 +172,7 @@ func (m *memory) close() {
 }
 
 // add indexes pages that stay in the store. Within a process, addresses must rise from call to call.
-func (m *memory) add(pid, addr uint64, c transfer.Content) {
+func (m *fillIndex) add(pid, addr uint64, c transfer.Content) {
 	at, ok := c.Offset()
 	if !ok {
 		at = lazy.Zeros
@@ -182,7 +182,7 @@ func (m *memory) add(pid, addr uint64, c transfer.Content) {
 }
 
 // seal writes the index for the filler.
-func (m *memory) seal() error {
+func (m *fillIndex) seal() error {
 	err := lazy.WriteIndex(m.file, m.index)
 	return errs.WrapAs(errs.Failed, err, "write the memory's index")
 }

@@ -44,10 +44,10 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		return err
 	}
 	c.files.ask(ctx)
-	asked, recordsDue := false, c.s.req.Spec.Traits().Recreated
+	ready, recordsDue := false, c.s.req.Spec.Traits().Recreated
 	for state := (cutover.State{}); ; {
 		priority := c.priority.ordinary()
-		if !asked && state.Closes(c.limits, c.rounds) {
+		if !ready && state.Closes(c.limits, c.rounds) {
 			priority = pace.Closing
 		}
 		if err := c.priority.set(priority); err != nil {
@@ -72,16 +72,16 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 			return err
 		}
 		c.publishWait(do, next)
-		if state = next; do == cutover.Freeze && !asked && !recordsDue {
-			asked = true
+		if state = next; do == cutover.Freeze && !ready && !recordsDue {
+			ready = true
 			note := c.overBudget(state, expected)
 			c.s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
 		}
 		granted, wait := mayFreeze, state.Rest(c.limits, c.rounds[len(c.rounds)-1])
-		if !asked || c.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
+		if !ready || c.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
 			granted = nil
 		}
-		if asked || do == cutover.Freeze {
+		if ready || do == cutover.Freeze {
 			wait = max(wait, cutover.MinRest)
 		}
 		select {

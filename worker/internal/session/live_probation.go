@@ -49,7 +49,7 @@ func (p *probation) watch(ctx context.Context) {
 			return
 		}
 		p.t.mu.Lock()
-		over := p.t.diary.state.Step != workerapi.StepReleased
+		over := p.t.history.state.Step != workerapi.StepReleased
 		p.t.mu.Unlock()
 		if over {
 			return

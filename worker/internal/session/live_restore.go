@@ -12,6 +12,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/wait"
+	"drover/worker/internal/hooks"
 )
 
 // restorer has CRIU restore the tree. It starts CRIU during copying, which keeps CRIU's start-up out of the pause.
@@ -106,7 +107,7 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 		return err
 	}
 	defer closePidfd()
-	r.hold, err = r.t.reservation.Process().Engine().Restore(ctx, engine.RestoreRequest{
+	r.hold, err = r.t.reservation.Process().Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{
 		Images: dir, Options: r.t.reservation.Process().Options(), FinalState: r.t.final, Cgroup: r.t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
 			if err := wait.On(ctx, complete); err != nil {

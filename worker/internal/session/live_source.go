@@ -121,7 +121,7 @@ func (l *liveSource) freeze(ctx context.Context) (err error) {
 	}
 	l.gate.shut(l.src.set)
 	defer func() {
-		if err != nil || l.src.set.alone() { // else stopCopying does: another member may not have been dumped yet
+		if err != nil || l.src.set.alone() { // in a set stopCopying opens it, because another member may not be dumped yet
 			l.gate.open()
 		}
 	}()
@@ -130,7 +130,7 @@ func (l *liveSource) freeze(ctx context.Context) (err error) {
 			return err
 		}
 		_, err := l.src.run(ctx, rules.Freezing)
-		if !errors.Is(err, engine.ErrMoment) || !l.memory.lazy() || try == freezeTries || !l.src.set.member.Again(allClear) { // a full dump may have mapped pages already
+		if !errors.Is(err, engine.ErrMoment) || !l.memory.lazy() || try == freezeTries || !l.src.set.member.Again(allClear) { // a full dump has already streamed pages
 			return err
 		}
 		l.gate.divert(tree.Diversion.Requests)

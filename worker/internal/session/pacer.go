@@ -15,7 +15,7 @@ import (
 
 // pacer applies a priority to one side of a move. It is safe for concurrent use.
 type pacer struct {
-	pressAt time.Time // from then on it presses instead of yielding
+	pressAt time.Time // from this time on pace.Pressing replaces pace.Yielding
 
 	mu       sync.Mutex
 	priority pace.Priority

@@ -16,7 +16,7 @@ func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 		want := func(s pace.Priority, when string) {
 			t.Helper()
 			if p.wait(); p.priority != s {
-				t.Errorf("%s the stance is %d, want %d", when, p.priority, s)
+				t.Errorf("%s the priority is %d, want %d", when, p.priority, s)
 			}
 		}
 		p.take(nil, pace.Yielding, group)

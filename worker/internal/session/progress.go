@@ -17,15 +17,15 @@ const progressEvery = 250 * time.Millisecond
 func (s *session) progress() workerapi.Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.diary.state.Progress
+	return s.history.state.Progress
 }
 
 // publishProgress changes the progress and publishes an event.
 func (s *session) publishProgress(f func(*workerapi.Progress)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f(&s.diary.state.Progress)
-	s.diary.writeProgress()
+	f(&s.history.state.Progress)
+	s.history.writeProgress()
 }
 
 // setFrozen records when the tree was frozen. The zero time means that it runs.

@@ -66,7 +66,7 @@ type Registry struct {
 	memory    *hostmem.Account
 
 	sets        barrier.Sets
-	setRestores sync.RWMutex // see takeTurn
+	setRestores sync.RWMutex // see targetSet.takeTurn
 
 	takingUp   sync.WaitGroup // goroutines that recover sessions
 	background sync.WaitGroup // goroutines that fill the page cache, or remove the lock of a set
@@ -297,7 +297,7 @@ func (r *Registry) all() []*session {
 func (s *session) over() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.diary.state.Ended()
+	return s.history.state.Ended()
 }
 
 // freeMemoryIfIdle returns unused heap to the kernel if no session is active. The Go runtime would keep it from the

@@ -16,7 +16,7 @@ const (
 	draining // everything is read, and waits for the link
 )
 
-// roundSoFar is a round under way. Reading runs ahead of the link by up to transfer.Window, so what is read is not done.
+// roundSoFar is a round under way. Reading runs ahead of the link by up to transfer.Window, so read bytes may be unsent.
 type roundSoFar struct {
 	stage       roundStage
 	before, now transfer.Progress // of the stream, at the round's start and now

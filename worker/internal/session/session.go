@@ -10,6 +10,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/hooks"
 	"drover/worker/session/rules"
 )
 
@@ -43,9 +44,10 @@ type session struct {
 	stop         context.CancelFunc // ends the side's work
 	acting       chan struct{}      // lock held while a verdict or confirmation is carried out
 	recoveryNote string             // note for the events published during recovery
+	trace        hooks.Trace        // how long each hook around the dump or the restore has taken
 
 	mu          sync.Mutex // guards what follows
-	diary       diary
+	history     history
 	ruling      rules.Ruling // the latest verdict acted on
 	digest      string       // of the stream, once it is complete
 	failed      error        // the reason for StepFailed; final once Broken
@@ -60,7 +62,7 @@ func newSession(r *Registry, req workerapi.OpenRequest) *session {
 		opened: make(chan struct{}), worked: make(chan struct{}), acting: make(chan struct{}, 1),
 		stop:        func() {},
 		lastContact: time.Now(),
-		diary:       newDiary(r.cfg.Host, rules.New(req)),
+		history:     newHistory(r.cfg.Host, rules.New(req)),
 	}
 }
 
@@ -80,7 +82,7 @@ func (s *session) start(ctx context.Context) {
 func (s *session) snapshot() *rules.Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.diary.state
+	now := s.history.state
 	return &now
 }
 
@@ -88,7 +90,7 @@ func (s *session) snapshot() *rules.Session {
 func (s *session) state() workerapi.SessionState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := s.diary.state.SessionState
+	st := s.history.state.SessionState
 	st.Progress.Rounds = append([]workerapi.Round(nil), st.Progress.Rounds...)
 	s.side.refreshLocked(&st)
 	return st
@@ -102,25 +104,25 @@ func (s *session) publish(note string, f func(*workerapi.SessionState)) {
 func (s *session) event(note string, f func(*rules.Session)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f(&s.diary.state)
-	s.side.refreshLocked(&s.diary.state.SessionState)
-	s.diary.write(note)
-	s.log.Info("session", "step", s.diary.state.Step, "verdict", s.diary.state.Verdict, "note", note)
+	f(&s.history.state)
+	s.side.refreshLocked(&s.history.state.SessionState)
+	s.history.write(note)
+	s.log.Info("session", "step", s.history.state.Step, "verdict", s.history.state.Verdict, "note", note)
 }
 
 // update changes the state without publishing an event.
 func (s *session) update(f func(*rules.Session)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f(&s.diary.state)
+	f(&s.history.state)
 }
 
 // onFailure records err and returns the program that how picks for the failure.
 func (s *session) onFailure(err error, how func(*rules.Session) rules.Program) rules.Program {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	broken := s.diary.state.Broken
-	p := how(&s.diary.state)
+	broken := s.history.state.Broken
+	p := how(&s.history.state)
 	if !broken {
 		s.failed = err
 	}

@@ -169,7 +169,9 @@ func (s *source) work(ctx context.Context) error {
 	if err := s.cutOver(ctx); err != nil {
 		return err
 	}
-	_ = s.set.member.Wait(ctx, allDumped) // to leave sooner would fail those that wait there; if another has failed, the verdict is ABORT
+	// Leaving the set sooner would fail the members that wait at this barrier. An error means that another member has
+	// failed, which leads to ABORT anyway.
+	_ = s.set.member.Wait(ctx, allDumped)
 	return nil
 }
 
@@ -238,7 +240,7 @@ var doing = map[rules.Op]string{
 func (s *source) allowFreeze(epoch migration.Epoch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := s.diary.state
+	st := s.history.state
 	if st.Step == workerapi.StepFailed && s.failed != nil {
 		return errs.New(errs.KindOf(s.failed), "migration %s of %s has failed: %w", st.Migration, st.Workload, s.failed)
 	}
@@ -264,7 +266,7 @@ func (s *source) setLimit(bytesPerSecond int64) {
 	transfer.SetLimit(s.out.limiter, bytesPerSecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.diary.state.Progress.Limit = bytesPerSecond
+	s.history.state.Progress.Limit = bytesPerSecond
 }
 
 // liftLimit ends all bandwidth limits, because the workload is about to pause until the rest has arrived.
@@ -274,6 +276,7 @@ func (s *source) liftLimit() {
 }
 
 func (s *source) refreshLocked(st *workerapi.SessionState) {
+	st.Pause = s.trace.Pause()
 	switch {
 	case st.FrozenAt.IsZero():
 		st.FrozenFor = 0

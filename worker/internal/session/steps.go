@@ -52,7 +52,8 @@ func (s *session) tryAll(ctx context.Context, p rules.Program) {
 func (s *session) step(ctx context.Context, op rules.Op) error {
 	s.halt(op)
 	s.update(func(st *rules.Session) { st.Begin(op) })
-	// An op that tells has changed the state with its event. Doing that again could undo what a watcher has found since.
+	// A Tell op marks itself as done when it publishes its event. Marking it again could overwrite what a background
+	// goroutine has recorded since, such as the exit of the tree.
 	if err := s.do(ctx, op); err != nil || op.Tells() {
 		return err
 	}

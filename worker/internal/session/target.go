@@ -144,7 +144,7 @@ func (t *target) noteRelease() {
 func (t *target) deny() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.diary.state.Broken {
+	if t.history.state.Broken {
 		return errs.New(errs.KindOf(t.failed), "the tree cannot be released: %w", t.failed)
 	}
 	return errs.New(errs.Failed, "the tree is not held here any more: %w", engine.ErrLost)
@@ -162,6 +162,7 @@ func (t *target) discard(ctx context.Context, refusal error) error {
 }
 
 func (t *target) refreshLocked(st *workerapi.SessionState) {
+	st.Pause = t.trace.Pause()
 	st.FrozenFor, st.ReleasedAt = t.blackout, t.freed
 	st.Filling = t.strategy.incompleteLocked()
 }

@@ -2,17 +2,17 @@ package tree
 
 import "time"
 
-// StillFor is how long the filler may make no progress. The kernel delays a process that exceeds its cgroup's
+// StillFor is how long a Filler may make no progress. The kernel delays a process that exceeds its cgroup's
 // memory.high by at most 2 s per page; a disk may take longer.
 const StillFor = 10 * time.Second
 
-// looksApart caps the time that is counted between two calls of Look.
-const looksApart = 100 * time.Millisecond
+// maxPollGap caps the time that is counted between two calls of Look.
+const maxPollGap = 100 * time.Millisecond
 
 // Stillness measures how long a heartbeat counter has not advanced.
 type Stillness struct {
 	beats  uint64
-	looked time.Time
+	polled time.Time
 	lasts  time.Duration
 	cpu    time.Duration // at the last call of LookAt
 }
@@ -23,17 +23,17 @@ func (s *Stillness) Look(beats uint64, now time.Time) time.Duration {
 	if beats == 0 || beats != s.beats {
 		s.lasts = 0
 	} else {
-		s.lasts += min(now.Sub(s.looked), looksApart)
+		s.lasts += min(now.Sub(s.polled), maxPollGap)
 	}
-	s.beats, s.looked = beats, now
+	s.beats, s.polled = beats, now
 	return s.lasts
 }
 
-// LookAt is Look for a filler. While that is runnable, only the CPU time that it gets counts. So a filler that starves on
+// LookAt is Look for a filler. While it is runnable, only the CPU time that it gets counts. So a filler that starves on
 // an overloaded host has not stalled, but one that is stopped, blocked or spinning has.
 func (s *Stillness) LookAt(f Filling, now time.Time) time.Duration {
 	if f.Runnable {
-		s.looked = now.Add(-max(0, f.CPU-s.cpu))
+		s.polled = now.Add(-max(0, f.CPU-s.cpu))
 	}
 	s.cpu = f.CPU
 	return s.Look(f.Beats, now)

@@ -7,24 +7,24 @@ import (
 
 func TestOnlyTimeInWhichItWasLookedCountsAsStillness(t *testing.T) {
 	const beat, unknown = 7, 0
-	const every = looksApart / 2
+	const every = maxPollGap / 2
 	now := time.Now()
 	for _, c := range []struct {
 		what  string
-		looks []uint64
+		polls []uint64
 		every time.Duration
 		want  time.Duration
 	}{
-		{"the first look", []uint64{beat}, every, 0},
-		{"no beat", []uint64{beat, beat, beat}, every, looksApart},
+		{"the first poll", []uint64{beat}, every, 0},
+		{"no beat", []uint64{beat, beat, beat}, every, maxPollGap},
 		{"a beat now and then", []uint64{beat, beat, beat + 1, beat + 1}, every, every},
 		{"a filler that says nothing of it", []uint64{unknown, unknown, unknown}, time.Hour, 0},
-		{"a host that was suspended between two looks", []uint64{beat, beat}, time.Hour, looksApart},
+		{"a host that was suspended between two polls", []uint64{beat, beat}, time.Hour, maxPollGap},
 	} {
 		var s Stillness
 		var got time.Duration
 		at := now
-		for _, beats := range c.looks {
+		for _, beats := range c.polls {
 			at = at.Add(c.every)
 			got = s.Look(beats, at)
 		}
@@ -35,11 +35,11 @@ func TestOnlyTimeInWhichItWasLookedCountsAsStillness(t *testing.T) {
 }
 
 func TestAFillerThatGetsNoCPUHasNotStalled(t *testing.T) {
-	const every = looksApart / 2
+	const every = maxPollGap / 2
 	for _, c := range []struct {
 		what     string
 		runnable bool
-		gets     time.Duration // CPU time between two looks
+		gets     time.Duration // CPU time between two polls
 		stalls   bool
 	}{
 		{"starved", true, 0, false},

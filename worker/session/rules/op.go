@@ -44,7 +44,7 @@ const (
 	Deny       // fails: the verdict cannot be carried out here
 
 	// Actions of a source.
-	Lend        // borrows the tree
+	Lend        // acquires the tree from its host
 	Connect     // finds a tracker, opens the stream
 	Disarm      // keeps the host's service manager from starting the tree a second time
 	Copy        // makes rounds until the freeze is allowed
@@ -57,7 +57,7 @@ const (
 	Thaw        //
 	Fence       // blocks the tree's address
 	Unfence     //
-	Return      // ends the loan of the tree
+	Return      // gives the tree back to its host
 	EndTree     // commits CRIU's hold, which applies the final state
 	Kill        // kills everything in the cgroup
 	Leave       // gives up the workload, which has moved

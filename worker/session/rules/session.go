@@ -14,7 +14,7 @@ import (
 type Session struct {
 	workerapi.SessionState
 	Final migration.FinalState // the tree's final state
-	Cold  bool                 // the move is
+	Cold  bool                 // the move is cold: it stops the program and starts it anew
 
 	Ruled    bool // its verdict has been acted on
 	Holds    bool // the keeper holds the tree

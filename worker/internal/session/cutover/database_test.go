@@ -16,7 +16,7 @@ func databaseRounds() (all []Round) {
 		emitted, wire               uint64
 		took, paced, scanning       int
 		files                       int64
-		filesTook, look, filesPaced int
+		filesTook, scan, filesPaced int
 	}{
 		{239435, 300, 121768, 39488, 4000, 1472, 77284, 5611, 62000},
 		{181548, 188, 115666, 49167, 3000, 878, 62575, 4310, 52000},
@@ -30,7 +30,7 @@ func databaseRounds() (all []Round) {
 		round := Round{
 			Round: workerapi.Round{N: i + 1, Track: stats, PagesSent: r.emitted, WireBytes: r.wire << 20, Took: ms(r.took)},
 			Paced: ms(r.paced), Scanning: ms(r.scanning),
-			Files: Files{Sent: r.files << 20, Took: ms(r.filesTook), Look: ms(r.look), Paced: ms(r.filesPaced)},
+			Files: Files{Sent: r.files << 20, Took: ms(r.filesTook), Look: ms(r.scan), Paced: ms(r.filesPaced)},
 		}
 		if i > 0 {
 			round.Since = all[i-1].Took

@@ -102,7 +102,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 		return s, Again
 	case !l.Strict && p.littleToGain(l):
 		return s, Freeze
-	case s.Throttle > 0 && !s.throttleJudged(l, rounds):
+	case s.Throttle > 0 && !s.throttleTried(l, rounds):
 		return s, Again
 	case s.Throttle < l.Throttle:
 		s.Throttle, s.rounds, s.Best = min(s.Throttle+throttleStep, l.Throttle), 0, p.Blackout
@@ -164,9 +164,9 @@ func (s State) Waits(l Limits, now time.Time) reason.Reason {
 	return why
 }
 
-// throttleJudged reports whether rounds have shown that this throttle is not enough. A round that began before it was
+// throttleTried reports whether rounds have shown that this throttle is not enough. A round that began before it was
 // raised says little; after that one, rounds may help again.
-func (s State) throttleJudged(l Limits, rounds []Round) bool {
+func (s State) throttleTried(l Limits, rounds []Round) bool {
 	return s.rounds > 1 && (stalled(rounds) || s.rounds >= l.Rounds)
 }
 

@@ -66,16 +66,16 @@ var costly = Costs{Way: wayWatched, fixed: 110 * time.Millisecond, page: perGiB(
 // travel plays a source: it makes rounds of a program until the source freezes the tree or gives up.
 func travel(t *testing.T, l Limits, pages uint64, writes program) (c State, do Choice, done []Round, levels []int) {
 	t.Helper()
-	at, before, throttle, looked := time.Duration(0), time.Duration(0), 0, 0
+	at, before, throttle, lastThrottle := time.Duration(0), time.Duration(0), 0, 0
 	for n := 1; n < 500; n++ {
 		found := pages
 		if n > 1 {
 			found = evenly(writes(at)*float64(100-throttle)/100, before, pages)
 		}
-		made := round(n, found, before, looked, pages)
+		made := round(n, found, before, lastThrottle, pages)
 		made.Closing = c.Closes(l, done)
 		done = append(done, made)
-		looked = throttle
+		lastThrottle = throttle
 		c, do = c.Next(l, done, Predict(done, pages, costly))
 		if c.Throttle != throttle {
 			throttle = c.Throttle
@@ -160,7 +160,7 @@ func TestAWaitIsBounded(t *testing.T) {
 	}
 }
 
-// Each throttle level is judged by a round that ran entirely under it.
+// Each throttle level is measured by a round that ran entirely under it.
 func TestAThrottleIsJudgedByARoundOfItsOwn(t *testing.T) {
 	_, _, done, levels := travel(t, Limits{Rounds: 3, Downtime: 150 * time.Millisecond, Throttle: 60}, 65_536, steady(200_000))
 	if len(levels) != 3 || len(done) < 3+2*len(levels) {

@@ -9,11 +9,11 @@ import (
 )
 
 // filing adds a round of a tree with little memory, with the given changed file bytes and scan time.
-func filing(rounds []Round, sent int64, look time.Duration) []Round {
-	took := look + seconds(float64(sent)/100e6)
+func filing(rounds []Round, sent int64, scan time.Duration) []Round {
+	took := scan + seconds(float64(sent)/100e6)
 	r := workerapi.Round{N: len(rounds) + 1, PagesSent: 10, WireBytes: uint64(sent) + 10*4096, Took: took + 10*time.Millisecond}
 	r.Track.Emitted = 10
-	return append(rounds, Round{Round: r, Since: max(took, MinRest), Files: Files{Sent: sent, Took: took, Look: look, Longest: "/data/heap", LongestTook: took * 9 / 10}})
+	return append(rounds, Round{Round: r, Since: max(took, MinRest), Files: Files{Sent: sent, Took: took, Look: scan, Longest: "/data/heap", LongestTook: took * 9 / 10}})
 }
 
 func TestFilesCountInTheDecisionToFreeze(t *testing.T) {
@@ -29,7 +29,7 @@ func TestFilesCountInTheDecisionToFreeze(t *testing.T) {
 		{"after the first round all may have changed", first, Again, "/data/heap"},
 		{"a file that is written little", filing(first, 5e5, 20*time.Millisecond), Freeze, ""},
 		{"each round finds less", filing(filing(first, 90e6, 400*time.Millisecond), 40e6, 400*time.Millisecond), Again, "/data/heap"},
-		{"a file that takes long to look at", filing(filing(first, 1e6, 500*time.Millisecond), 1e6, 500*time.Millisecond), GiveUp, "/data/heap"},
+		{"a file that takes long to scan", filing(filing(first, 1e6, 500*time.Millisecond), 1e6, 500*time.Millisecond), GiveUp, "/data/heap"},
 		{"a file that is written as fast as the link", filing(filing(first, 90e6, 0), 90e6, 0), GiveUp, "/data/heap"},
 	} {
 		p := Predict(c.rounds, pages, Watched)

@@ -176,7 +176,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		p.pageWire = wire / float64(sent)
 	}
 	dirty, read, mappings := float64(pages), float64(pages), uint64(0)
-	files, look := 0.0, time.Duration(0) // wire bytes of changed files, and the time to find them
+	files, scan := 0.0, time.Duration(0) // wire bytes of changed files, and the time to find them
 	if n := len(rounds); n >= 1 {
 		mappings, files = rounds[n-1].Track.Mappings, rounds[n-1].filesWire()
 	}
@@ -194,9 +194,9 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 			p.pageWire = last.pageWire() / float64(last.PagesSent)
 		}
 		files = last.filesWire() / max(last.Since, time.Millisecond).Seconds() * (last.Took + granting).Seconds()
-		look = last.Files.Look
+		scan = last.Files.Look
 	}
-	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + time.Duration(mappings)*eachMapping + look
+	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + time.Duration(mappings)*eachMapping + scan
 	p.wire = dirty*p.pageWire + files
 	p.Link = seconds(p.wire / p.Rate)
 	p.Changes = time.Duration(read)*c.dirty + p.Link
@@ -205,7 +205,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	if n := len(rounds); n >= 1 {
 		p.Own += time.Duration(rounds[n-1].Track.Processes)*eachProcess + time.Duration(rounds[n-1].Track.Shared)*c.shared
 		p.Own += rounds[n-1].Shape.cost()
-		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look
+		p.Own = time.Duration(float64(p.Own-scan)*crowded(rounds)) + scan
 		reading *= crowded(rounds)
 		p.Link += trips * rounds[n-1].Trip
 	}
@@ -215,7 +215,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	if n := len(rounds); n >= 1 {
 		last := rounds[n-1].Files
 		p.File = last.Longest
-		p.FileCost = time.Duration((float64(look)*slower + float64(seconds(files/p.Rate))) * float64(last.LongestTook) / float64(max(last.Took, 1)))
+		p.FileCost = time.Duration((float64(scan)*slower + float64(seconds(files/p.Rate))) * float64(last.LongestTook) / float64(max(last.Took, 1)))
 	}
 	return p
 }

@@ -43,7 +43,7 @@ type Account struct {
 
 	mu       sync.Mutex // guards what follows
 	reserved map[migration.ID]reservation
-	lent     map[migration.ID]int64 // bytes lent to outgoing migrations
+	granted  map[migration.ID]int64 // bytes granted to outgoing migrations
 	cache    map[string]*Entry      // by workload
 	watched  bool                   // watch is running
 }
@@ -53,7 +53,7 @@ func New(cfg Config) *Account {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Account{cfg: cfg, closed: make(chan struct{}), reserved: map[migration.ID]reservation{}, lent: map[migration.ID]int64{}, cache: map[string]*Entry{}}
+	return &Account{cfg: cfg, closed: make(chan struct{}), reserved: map[migration.ID]reservation{}, granted: map[migration.ID]int64{}, cache: map[string]*Entry{}}
 }
 
 // reservation is the memory and disk space reserved for a migration, in bytes.
@@ -140,7 +140,7 @@ func (a *Account) availableLocked(all workload.Room, except migration.ID) worklo
 			}
 		}
 	}
-	for _, bytes := range a.lent {
+	for _, bytes := range a.granted {
 		all.Memory -= bytes
 	}
 	if a.cfg.Limit > 0 {

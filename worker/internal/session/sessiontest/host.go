@@ -173,7 +173,7 @@ func (h *Host) Acquire(_ context.Context, name string, epoch migration.Epoch, id
 	case p.tree == nil:
 		return nil, errs.New(errs.NotFound, "%s is not on %s", name, h.name)
 	case epoch < p.epoch || p.migration != "" && p.migration != id && !p.accepted:
-		return nil, errs.New(errs.Conflict, "%s is at %s and lent to %q", name, p.epoch, p.migration)
+		return nil, errs.New(errs.Conflict, "%s is at %s and acquired by %q", name, p.epoch, p.migration)
 	}
 	p.migration, p.role, p.epoch, p.held, p.accepted = id, migration.Source, epoch, nil, false
 	return sourceTree{p}, nil
@@ -340,17 +340,17 @@ func (l sourceTree) Carry(_ context.Context, f func(files.CarriedFile, io.Reader
 	return f(files.CarriedFile{Volume: -1, Path: "stdout", Size: int64(len(data))}, strings.NewReader(data))
 }
 
-// Mirror implements tree.SourceFiles. It writes look.When as a number, followed by a dot in the last pass.
-func (l sourceTree) Mirror(_ context.Context, look mirror.PassOptions, out io.Writer) (mirror.Found, error) {
+// Mirror implements tree.SourceFiles. It writes pass.When as a number, followed by a dot in the last pass.
+func (l sourceTree) Mirror(_ context.Context, pass mirror.PassOptions, out io.Writer) (mirror.Found, error) {
 	begun := time.Now()
 	if err := l.step("carry"); err != nil {
 		return mirror.Found{}, err
 	}
 	end := ""
-	if look.Last {
+	if pass.Last {
 		end = "."
 	}
-	n, err := fmt.Fprintf(out, "%d%s", look.When, end)
+	n, err := fmt.Fprintf(out, "%d%s", pass.When, end)
 	return mirror.Found{Sent: int64(n), Longest: mirror.File{Path: "/data/heap", Took: time.Since(begun)}}, err
 }
 

@@ -30,7 +30,7 @@ func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track
 		return nil, err
 	}
 	model := func(name string) track.Tracker {
-		return &tracker{name: name, tree: mine, seen: map[image.Space]map[uint64][]byte{}}
+		return &tracker{name: name, tree: mine, sent: map[image.Space]map[uint64][]byte{}}
 	}
 	switch name {
 	case "", "model":
@@ -51,7 +51,7 @@ func (exact) Changed(context.Context) (*track.Changes, error) { return nil, nil 
 type tracker struct {
 	name string
 	tree sourceTree
-	seen map[image.Space]map[uint64][]byte
+	sent map[image.Space]map[uint64][]byte
 }
 
 func (t *tracker) Name() string   { return t.name }
@@ -75,7 +75,7 @@ func (t *tracker) Round(ctx context.Context, emit func(image.Space, uint64, []by
 			if err := ctx.Err(); err != nil {
 				return st, err
 			}
-			if bytes.Equal(t.seen[s][addr], pages[addr]) {
+			if bytes.Equal(t.sent[s][addr], pages[addr]) {
 				continue
 			}
 			if st.Emitted++; t.name == "softdirty" && st.Emitted == 20 {
@@ -86,7 +86,7 @@ func (t *tracker) Round(ctx context.Context, emit func(image.Space, uint64, []by
 			}
 		}
 	}
-	t.seen, st.Took = now, time.Since(begun)
+	t.sent, st.Took = now, time.Since(begun)
 	return st, nil
 }
 

@@ -8,13 +8,13 @@ func (a *Account) Lend(id migration.ID, least, most int64) int64 {
 	free, err := a.cfg.Free()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.lent, id)
+	delete(a.granted, id)
 	bytes := least
 	if err == nil {
 		bytes = max(least, a.unpromisedLocked(a.withoutCacheLocked(free).Memory)-reserve)
 	}
 	bytes = min(bytes, most)
-	a.lent[id] = bytes
+	a.granted[id] = bytes
 	return bytes
 }
 
@@ -22,15 +22,15 @@ func (a *Account) Lend(id migration.ID, least, most int64) int64 {
 func (a *Account) Repay(id migration.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.lent, id)
+	delete(a.granted, id)
 }
 
-// unpromisedLocked returns the part of free that is neither reserved nor lent.
+// unpromisedLocked returns the part of free that is neither reserved nor granted.
 func (a *Account) unpromisedLocked(free int64) int64 {
 	for _, r := range a.reserved {
 		free -= r.unused()
 	}
-	for _, bytes := range a.lent {
+	for _, bytes := range a.granted {
 		free -= bytes
 	}
 	return free

@@ -20,25 +20,25 @@ func TestWhatIsLentIsPromisedToNobodyElse(t *testing.T) {
 		}
 		return room.Memory
 	}
-	lend := func(id string, want int64) {
+	grant := func(id string, want int64) {
 		t.Helper()
 		if got := a.Lend(migration.ID(id), 8*mib, 256*mib); got != want*mib {
-			t.Errorf("%s is lent %d MiB, want %d", id, got/mib, want)
+			t.Errorf("%s is granted %d MiB, want %d", id, got/mib, want)
 		}
 	}
-	lend("one", 256)
-	lend("one", 256) // again, not in addition
-	lend("two", 44)
-	lend("three", 8)
+	grant("one", 256)
+	grant("one", 256) // again, not in addition
+	grant("two", 44)
+	grant("three", 8)
 	if got := a.Lend("small", 8*mib, mib); got != mib {
-		t.Errorf("%d bytes are lent for one MiB", got)
+		t.Errorf("%d bytes are granted for one MiB", got)
 	}
 	a.Repay("small")
 	if got := room(); got != free-308*mib {
 		t.Errorf("%d MiB are left of %d", got/mib, free/mib)
 	}
 	if err := a.Reserve("tree", "", workload.Memory{Distinct: free / 2}); err == nil {
-		t.Error("a tree is promised memory that is lent")
+		t.Error("a tree is promised memory that is granted")
 	}
 	for _, id := range []string{"one", "two", "three"} {
 		a.Repay(migration.ID(id))
@@ -47,5 +47,5 @@ func TestWhatIsLentIsPromisedToNobodyElse(t *testing.T) {
 		t.Errorf("%d MiB are left of %d once all is repaid", got/mib, free/mib)
 	}
 	broken = errors.New("broken")
-	lend("one", 8)
+	grant("one", 8)
 }
