@@ -57,7 +57,7 @@ func (e Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine.
 	if hold, err = finish(ctx, r.trace, r.started, hold, err); err != nil {
 		return nil, err
 	}
-	return restored{hold, all, r.trace}, nil
+	return &restored{hold, all, r.trace}, nil
 }
 
 // restore is the state of one call of Engine.Restore.
@@ -135,7 +135,7 @@ type restored struct {
 }
 
 // Commit implements engine.Hold.
-func (r restored) Commit(ctx context.Context) (engine.Stats, error) {
+func (r *restored) Commit(ctx context.Context) (engine.Stats, error) {
 	for _, h := range r.hooks {
 		if h.BeforeCommit != nil {
 			if err := r.trace.time(h.Name, beforeCommit, h.BeforeCommit); err != nil {
