@@ -19,13 +19,13 @@ type ticket[T any] struct {
 	done chan struct{} // nil if it needs no work
 }
 
-// passing is how many items that need no work a stage holds. They are small, and a short queue would make the goroutines
+// extraQueued is how many items that need no work a stage holds. They are small, and a short queue would make the goroutines
 // take turns for each.
-const passing = 128
+const extraQueued = 128
 
 // newStage makes a stage that holds depth items besides those being worked on.
 func newStage[T any](depth int) *stage[T] {
-	return &stage[T]{jobs: make(chan *ticket[T], depth), queue: make(chan *ticket[T], depth+passing), room: make(chan struct{}, depth)}
+	return &stage[T]{jobs: make(chan *ticket[T], depth), queue: make(chan *ticket[T], depth+extraQueued), room: make(chan struct{}, depth)}
 }
 
 func (s *stage[T]) put(ctx context.Context, item T) error {

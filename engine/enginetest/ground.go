@@ -51,8 +51,8 @@ type Process struct {
 	Stopped bool   // by a signal, every thread
 }
 
-// patience limits every wait for an expected event.
-const patience = testwait.Patience
+// eventTimeout limits every wait for an expected event.
+const eventTimeout = testwait.Patience
 
 // bench is one test's tree and engine.
 type bench struct {
@@ -81,7 +81,7 @@ func (b *bench) newImages() *os.File {
 }
 
 func (b *bench) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(b.Context(), patience)
+	ctx, cancel := context.WithTimeout(b.Context(), eventTimeout)
 	b.Cleanup(cancel)
 	return ctx
 }
@@ -137,9 +137,9 @@ func (b *bench) restore(final migration.FinalState) engine.Hold {
 // eventually waits for a condition that must come true.
 func (b *bench) eventually(what string, holds func() bool) {
 	b.Helper()
-	for deadline := time.Now().Add(patience); !holds(); {
+	for deadline := time.Now().Add(eventTimeout); !holds(); {
 		if time.Now().After(deadline) {
-			b.Fatalf("not within %s: %s", patience, what)
+			b.Fatalf("not within %s: %s", eventTimeout, what)
 		}
 		b.g.Pass(b)
 	}
@@ -253,7 +253,7 @@ func (b *bench) loseEngine(h engine.Hold) {
 	b.g.LoseEngine(b, h)
 	select {
 	case <-h.Lost():
-	case <-time.After(patience):
+	case <-time.After(eventTimeout):
 		b.Fatal("Lost is not closed")
 	}
 	b.wantStill()

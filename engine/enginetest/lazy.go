@@ -323,7 +323,7 @@ func lazyRestoreLost(b *bench) {
 		b.g.LoseEngine(b, h)
 		select {
 		case <-h.Lost():
-		case <-time.After(patience):
+		case <-time.After(eventTimeout):
 			b.Fatal("Lost is not closed")
 		}
 		b.wantStill()

@@ -15,7 +15,7 @@ func (c *Changes) HandOver(ctx context.Context, emit func(s image.Space, addr ui
 	if c == nil {
 		return nil
 	}
-	out := &outlet{emit: emit}
+	out := &emitter{emit: emit}
 	r := &reader{emit: out.hand, buf: c.buf}
 	for _, w := range c.watched {
 		switch err := c.handOver(ctx, w, r); {

@@ -42,7 +42,7 @@ func (h *hashTracker) Close() error {
 func (h *hashTracker) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
 	st := RoundStats{Tracker: h.Name()}
 	begin := time.Now()
-	out := &outlet{emit: emit}
+	out := &emitter{emit: emit}
 	pass := h.hasher.pass(out.hand, &st)
 	shared := Shared{}
 	pids := proc.Tree(h.tree.Pid, h.tree.Cgroup)
@@ -101,13 +101,13 @@ func hashProcess(ctx context.Context, pid int, pass *pass, shared Shared) error 
 	return nil
 }
 
-// outlet remembers emit's error, to distinguish it from errors in reading a process.
-type outlet struct {
+// emitter remembers emit's error, to distinguish it from errors in reading a process.
+type emitter struct {
 	emit   func(image.Space, uint64, []byte) error
 	failed error
 }
 
-func (o *outlet) hand(sp image.Space, addr uint64, data []byte) error {
+func (o *emitter) hand(sp image.Space, addr uint64, data []byte) error {
 	o.failed = o.emit(sp, addr, data)
 	return o.failed
 }

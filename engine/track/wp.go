@@ -91,7 +91,7 @@ func (w *wpTracker) round(ctx context.Context, emit func(image.Space, uint64, []
 	if err != nil {
 		return err
 	}
-	out := &outlet{emit: emit}
+	out := &emitter{emit: emit}
 	pass := w.hasher.pass(out.hand, st)
 	shared := Shared{}
 	r := &reader{emit: out.hand, buf: w.buf}
@@ -217,7 +217,7 @@ func (w *wpTracker) unchanged(ctx context.Context, pid int) ([]span, error) {
 	}
 	one := w.watched[pid]
 	if one == nil {
-		return nil, w.checkNoStray(pid)
+		return nil, w.checkNoLeakedUffd(pid)
 	}
 	same, err := one.unchanged()
 	if err != nil && !errors.Is(err, errOtherMemory) && !gone(err) {
@@ -226,9 +226,9 @@ func (w *wpTracker) unchanged(ctx context.Context, pid int) ([]span, error) {
 	return same, nil
 }
 
-// checkNoStray returns an error if a new process has inherited one of our userfaultfds. CRIU could not dump it, and the
+// checkNoLeakedUffd returns an error if a new process has inherited one of our userfaultfds. CRIU could not dump it, and the
 // descriptor cannot be closed while the process is frozen.
-func (w *wpTracker) checkNoStray(pid int) error {
+func (w *wpTracker) checkNoLeakedUffd(pid int) error {
 	for _, other := range w.watched {
 		if inject.Stray(pid, other.uffd) {
 			return errs.New(errs.Conflict, "pid %d was forked while its parent was being watched and has inherited a userfaultfd", pid).WithNext("let the tree run on; the next round closes it")

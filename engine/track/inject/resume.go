@@ -114,13 +114,13 @@ func stopAll(pids []int, detaching bool) (all []*sleeper) {
 			}
 		}
 	}
-	patience := stopWithin
+	timeout := stopWithin
 	for _, s := range interrupted {
-		switch err := s.awaitStop(patience); {
+		switch err := s.awaitStop(timeout); {
 		case err == nil:
 			all = append(all, s)
 		case errors.Is(err, ErrStuck): // it sleeps uninterruptibly, as during vfork, and so has no call to continue
-			patience = 0
+			timeout = 0
 		}
 	}
 	return all

@@ -47,9 +47,9 @@ func Serve(socket *os.File) error {
 			all <- asked{r, pidfd}
 		}
 	}()
-	var ushered chan error
+	var tracerDone chan error
 	for r := range all {
-		a, fd := r.serve(ctx, r.pidfd, &ushered)
+		a, fd := r.serve(ctx, r.pidfd, &tracerDone)
 		// If the client is gone, closing the descriptors is all the cleanup needed.
 		if fd >= 0 {
 			_ = send(c, a, fd)
@@ -68,15 +68,15 @@ func Serve(socket *os.File) error {
 
 // serve executes the request. The caller owns the returned descriptor, which is -1 if there is none. ushered
 // is for the result of an usher that is at work.
-func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a answer, fd int) {
+func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (a answer, fd int) {
 	fd = -1
 	var err error
 	switch {
 	case !Supported:
 		err = ErrMachine
 	case r.Nothing:
-	case r.Ushered && *ushered != nil:
-		err, *ushered = <-*ushered, nil
+	case r.AwaitTracer && *tracerDone != nil:
+		err, *tracerDone = <-*tracerDone, nil
 	case r.Watch:
 		err = watch()
 	case r.Waits != 0:
@@ -97,10 +97,10 @@ func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a a
 		err = lock(ctx, r.Pid, pidfd, r.Locks, &a)
 	case r.Semaphore:
 		err = semaphore(ctx, r.Pid, pidfd, &a)
-	case r.Borrow != nil:
-		err = borrow(ctx, r.Pid, pidfd, *r.Borrow, &a)
-	case r.Usher:
-		*ushered, err = startUsher(r.Pid, pidfd)
+	case r.CopyFDs != nil:
+		err = copyFDs(ctx, r.Pid, pidfd, *r.CopyFDs, &a)
+	case r.TraceRestore:
+		*tracerDone, err = startTracer(r.Pid, pidfd)
 	case r.Enter != nil:
 		err = inThread(ctx, r.Pid, pidfd, func(t *thread) error { return t.enter(*r.Enter) }, &a.Stopped)
 	case r.Locate != nil:

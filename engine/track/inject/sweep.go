@@ -28,8 +28,8 @@ const (
 	sweepWithin = 10 * time.Second
 )
 
-// strays finds and closes the inherited copies of one injection's userfaultfds.
-type strays struct {
+// leakSweeper finds and closes the inherited copies of one injection's userfaultfds.
+type leakSweeper struct {
 	epoll int
 	made  []madeUffd // oldest first
 }
@@ -40,16 +40,16 @@ type madeUffd struct {
 	inode  uint64
 }
 
-func newStrays() (*strays, error) {
+func newLeakSweeper() (*leakSweeper, error) {
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("make an epoll set: %w", err)
 	}
-	return &strays{epoll: epoll}, nil
+	return &leakSweeper{epoll: epoll}, nil
 }
 
 // add notes a userfaultfd that has that number in the process, and of which this one has a copy.
-func (s *strays) add(number, copied int) error {
+func (s *leakSweeper) add(number, copied int) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(copied, &st); err != nil {
 		return err
@@ -59,19 +59,19 @@ func (s *strays) add(number, copied int) error {
 }
 
 // follow makes a userfaultfd a sentinel. It is never enabled, so it reports EPOLLERR as long as it exists.
-func (s *strays) follow(sentinel int) error {
+func (s *leakSweeper) follow(sentinel int) error {
 	return unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, sentinel, &unix.EpollEvent{})
 }
 
 // remain reports whether any process has a sentinel.
-func (s *strays) remain() bool {
+func (s *leakSweeper) remain() bool {
 	n, err := unix.EpollWait(s.epoll, make([]unix.EpollEvent, 1), 0)
 	return n > 0 || err != nil
 }
 
 // sweep closes the copies that were inherited from process pid, and frees s. Nothing cancels it: once the client is gone,
 // nobody else would do this.
-func (s *strays) sweep(pid int) {
+func (s *leakSweeper) sweep(pid int) {
 	defer unix.Close(s.epoll)
 	for begun := time.Now(); len(s.made) > 0 && time.Since(begun) < sweepWithin; wait.For(time.Millisecond) {
 		switch {
@@ -87,7 +87,7 @@ func (s *strays) sweep(pid int) {
 }
 
 // closeIn closes the copies that the processes have, and reports whether they had none.
-func (s *strays) closeIn(pids []int) (none bool) {
+func (s *leakSweeper) closeIn(pids []int) (none bool) {
 	none = true
 	for _, pid := range pids {
 		if slices.ContainsFunc(s.made, func(m madeUffd) bool { return m.checkIn(pid) == nil }) {
@@ -98,7 +98,7 @@ func (s *strays) closeIn(pids []int) (none bool) {
 }
 
 // closeAll closes the copies of one process. A sentinel goes after the userfaultfd that it stands for.
-func (s *strays) closeAll(pid int) error {
+func (s *leakSweeper) closeAll(pid int) error {
 	pidfd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ const maxThreads = 4
 // userfaultfd creates a userfaultfd in a process and moves it to this one. The caller owns the descriptor, which is -1
 // on error. Before it returns, it closes the copies that the process's children have inherited meanwhile.
 func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err error) {
-	s, err := newStrays()
+	s, err := newLeakSweeper()
 	if err != nil {
 		return -1, err
 	}
@@ -49,7 +49,7 @@ func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err er
 
 // withUffd creates a userfaultfd in the thread, and adds it to s. It calls f with its number there and with a copy in this
 // process, and then closes both.
-func (t *thread) withUffd(pid, pidfd int, s *strays, f func(number, copied int) error) error {
+func (t *thread) withUffd(pid, pidfd int, s *leakSweeper, f func(number, copied int) error) error {
 	n, err := t.call(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|userModeOnly)
 	if err != nil {
 		return fmt.Errorf("userfaultfd in pid %d: %w", pid, err)

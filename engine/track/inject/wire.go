@@ -26,18 +26,18 @@ type (
 		Foothold uint64 `json:"foothold,omitempty"`
 		// Filter is a seccomp filter to install. Nothing requests only an answer. A request with only Pid set creates a
 		// userfaultfd.
-		Filter    []byte `json:"filter,omitempty"`
-		Locks     []Lock `json:"locks,omitempty"`     // to take
-		Semaphore bool   `json:"semaphore,omitempty"` // to create
-		Borrow    *loan  `json:"borrow,omitempty"`
-		Nothing   bool   `json:"nothing,omitempty"`
+		Filter    []byte    `json:"filter,omitempty"`
+		Locks     []Lock    `json:"locks,omitempty"`     // to take
+		Semaphore bool      `json:"semaphore,omitempty"` // to create
+		CopyFDs   *fdSource `json:"borrow,omitempty"`
+		Nothing   bool      `json:"nothing,omitempty"`
 
 		Enter         *Namespaces `json:"enter,omitempty"`
 		Locate        []byte      `json:"locate,omitempty"` // a path
 		DenyWriteExec *int        `json:"deny_write_exec,omitempty"`
-		// Usher comes with a file that has an Ushering, in place of the pidfd.
-		Usher   bool `json:"usher,omitempty"`
-		Ushered bool `json:"ushered,omitempty"`
+		// TraceRestore comes with a file that has an Ushering, in place of the pidfd.
+		TraceRestore bool `json:"usher,omitempty"`
+		AwaitTracer  bool `json:"ushered,omitempty"`
 
 		Watch bool          `json:"watch,omitempty"`
 		Waits calls.Instant `json:"waits,omitempty"` // since then; the answer's descriptor is a file with them

@@ -69,7 +69,7 @@ func (o *Opener) Reopen(held int, name string) (File, error) {
 		var err error
 		lease, leased := leaseOn(id, o.descriptors(id, try > 0))
 		if leased {
-			fd, err = lease.borrow()
+			fd, err = lease.duplicate()
 		} else {
 			fd, err = openAgain(held)
 		}
@@ -108,8 +108,8 @@ func openAgain(held int) (int, error) {
 	return fd, err
 }
 
-// borrow duplicates the holder's descriptor. It fails with EWOULDBLOCK if that was closed meanwhile.
-func (l Lease) borrow() (int, error) {
+// duplicate duplicates the holder's descriptor. It fails with EWOULDBLOCK if that was closed meanwhile.
+func (l Lease) duplicate() (int, error) {
 	if why := l.Unreadable(); why != "" {
 		return -1, errs.New(errs.Refused, "process %d has a write lease on it, and %s", l.Pid, why).WithNext("%s", LeaseFix)
 	}

@@ -20,18 +20,18 @@ func Now() time.Duration {
 // offset returns what this process's time namespace adds to the clock.
 var offset = sync.OnceValue(func() time.Duration { return proc.ClockOffset(proc.Self, "boottime") })
 
-// lookEvery is the longest interval between two checks of a lease, and lookLapsed the interval once it has expired.
-const lookEvery, lookLapsed = 500 * time.Millisecond, 20 * time.Millisecond
+// checkEvery is the longest interval between two checks of a lease, and lookLapsed the interval once it has expired.
+const checkEvery, checkExpiredEvery = 500 * time.Millisecond, 20 * time.Millisecond
 
 // Await sleeps until Enforce is next due for any of the cgroups. Unlike Go's timers it counts a suspend.
 func Await(cgroups ...string) {
-	now, wait := Now(), lookEvery
+	now, wait := Now(), checkEvery
 	for _, cgroup := range cgroups {
 		switch left, leased := Left(cgroup); {
 		case leased && left > 0:
 			wait = min(wait, left)
 		case leased:
-			wait = min(wait, lookLapsed)
+			wait = min(wait, checkExpiredEvery)
 		}
 	}
 	at := unix.NsecToTimespec(int64(now + wait + offset()))

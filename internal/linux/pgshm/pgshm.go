@@ -63,8 +63,8 @@ func GuardOf(segment io.ReaderAt, pid int) *Guard {
 	}
 	cwd := proc.Path(pid, "cwd") // every process of a server works in its data directory
 	dir, err := os.Readlink(cwd)
-	device, inode, unseen := Identify(cwd)
-	for at := 8; err == nil && unseen == nil && at+16 <= n; at += 8 {
+	device, inode, statErr := Identify(cwd)
+	for at := 8; err == nil && statErr == nil && at+16 <= n; at += 8 {
 		if order.Uint64(head[at:]) == device && order.Uint64(head[at+8:]) == inode {
 			return &Guard{Dir: []byte(dir), Offset: int64(at)}
 		}

@@ -54,7 +54,7 @@ func OfTree(pids, also []int) (own []Held, err error) {
 	}
 	dynamic := map[int32]uint32{} // the owners, by key
 	for _, h := range all {
-		for _, handle := range h.look() {
+		for _, handle := range h.readHeader() {
 			dynamic[int32(handle)] = h.UID
 		}
 	}
@@ -67,8 +67,8 @@ func OfTree(pids, also []int) (own []Held, err error) {
 	return own, nil
 }
 
-// look reads the head of a segment that the tree has attached, and returns the handles that it lists.
-func (h *Held) look() []uint32 {
+// readHeader reads the head of a segment that the tree has attached, and returns the handles that it lists.
+func (h *Held) readHeader() []uint32 {
 	if h.link == "" {
 		return nil
 	}

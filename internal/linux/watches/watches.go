@@ -107,7 +107,7 @@ type search struct {
 // below searches one mount, level by level.
 func (s *search) below(top string, device uint64) {
 	var dirs []string
-	look := func(name string) {
+	visit := func(name string) {
 		var st unix.Stat_t
 		if s.left--; unix.Lstat(s.root+name, &st) != nil || st.Dev != device {
 			return
@@ -120,10 +120,10 @@ func (s *search) below(top string, device uint64) {
 			dirs = append(dirs, name)
 		}
 	}
-	for look(top); len(dirs) > 0 && s.left > 0 && s.wants(device); dirs = dirs[1:] {
+	for visit(top); len(dirs) > 0 && s.left > 0 && s.wants(device); dirs = dirs[1:] {
 		entries, _ := os.ReadDir(s.root + dirs[0]) // it may be gone
 		for _, e := range entries {
-			look(path.Join(dirs[0], e.Name()))
+			visit(path.Join(dirs[0], e.Name()))
 		}
 	}
 }

@@ -134,7 +134,7 @@ const undoAgain = time.Second
 // endsBefore waits until the process exits or the hold ends, and returns true for the former. A pidfd of -1 counts as
 // exited.
 func endsBefore(pidfd int, ended <-chan struct{}) bool {
-	const look = 50 // ms; longer than a restore point's hold
+	const pollTimeout = 50 // ms; longer than a restore point's hold
 	for {
 		select {
 		case <-ended:
@@ -145,7 +145,7 @@ func endsBefore(pidfd int, ended <-chan struct{}) bool {
 			return true
 		}
 		fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
-		if n, err := unix.Poll(fds, look); n > 0 || err != nil && !errors.Is(err, unix.EINTR) {
+		if n, err := unix.Poll(fds, pollTimeout); n > 0 || err != nil && !errors.Is(err, unix.EINTR) {
 			return true
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"drover/internal/wait"
 )
 
-// lookForGroup is how often the guard looks for a cgroup that a service manager may make anew.
-const lookForGroup = 20 * time.Millisecond
+// pollGroupEvery is how often the guard looks for a cgroup that a service manager may make anew.
+const pollGroupEvery = 20 * time.Millisecond
 
 // Guard enforces the leases in dir until there are none or ctx is done. It feeds the watchdog as long as enforcing
 // succeeds, and switches it off at the end. watchdog may be nil.
@@ -31,7 +31,7 @@ func Guard(ctx context.Context, dir string, watchdog *os.File) {
 			_, _ = watchdog.WriteString(feed) // if that fails the machine is reset, which is safe
 		}
 		if slices.ContainsFunc(cgroups, func(group string) bool { return inode(group) == 0 }) {
-			wait.For(lookForGroup)
+			wait.For(pollGroupEvery)
 		} else {
 			freezer.Await(cgroups...)
 		}

@@ -208,11 +208,11 @@ func (o *once) Err() error {
 func TestTheGuardFeedsTheWatchdogOnlyWhileItEnforcesAllLeases(t *testing.T) {
 	b := newBench(t)
 	fed := func() string {
-		standIn, err := os.CreateTemp(t.TempDir(), "")
+		fakeGuard, err := os.CreateTemp(t.TempDir(), "")
 		b.must(err)
-		defer standIn.Close()
-		Guard(&once{Context: t.Context()}, b.cfg.Dir, standIn)
-		text, _ := os.ReadFile(standIn.Name())
+		defer fakeGuard.Close()
+		Guard(&once{Context: t.Context()}, b.cfg.Dir, fakeGuard)
+		text, _ := os.ReadFile(fakeGuard.Name())
 		return string(text)
 	}
 	b.hear(ended, true)

@@ -166,7 +166,7 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 		return err
 	}
 	return withTables(nsPath, func(c *nftables.Conn) error {
-		standing, err := standing(c, tablesIn(nsPath, addr))
+		closed, err := closedTables(c, tablesIn(nsPath, addr))
 		if err != nil {
 			return errs.New(errs.Failed, "look at the fence around %s in %s: %w", addr, where(nsPath), err)
 		}
@@ -174,7 +174,7 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 		if err != nil {
 			return errs.New(errs.Failed, "look at the fence around %s in %s: %w", addr, where(nsPath), err)
 		}
-		for _, t := range standing {
+		for _, t := range closed {
 			for _, chain := range chains {
 				if chain.Table.Name == t.Name && chain.Table.Family == t.Family {
 					c.InsertRule(&nftables.Rule{Table: t, Chain: chain, Exprs: nft.Accept, UserData: opened})
@@ -188,8 +188,8 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 // opened is the comment of a rule that lets everything through a fence.
 var opened = userdata.AppendString(nil, userdata.TypeComment, "open")
 
-// standing lists those of a fence's tables that are there and have not been opened.
-func standing(c *nftables.Conn, tables []*nftables.Table) (all []*nftables.Table, err error) {
+// closedTables lists those of a fence's tables that are there and have not been opened.
+func closedTables(c *nftables.Conn, tables []*nftables.Table) (all []*nftables.Table, err error) {
 	have, err := c.ListTables()
 	if err != nil {
 		return nil, err
@@ -216,11 +216,11 @@ func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 	}
 	whole := false
 	err := withTables(nsPath, func(c *nftables.Conn) error {
-		stands, err := standing(c, fenceTables(addr))
+		closed, err := closedTables(c, fenceTables(addr))
 		if err != nil {
 			return errs.New(errs.Failed, "list nftables in %s: %w", where(nsPath), err)
 		}
-		whole = len(stands) == len(fenceTables(addr))
+		whole = len(closed) == len(fenceTables(addr))
 		return nil
 	})
 	return whole && err == nil, err

@@ -40,13 +40,13 @@ func Redirect(name string, addr netip.Addr, ports []uint16, to uint16) (io.Close
 	return owner, nil
 }
 
-// doorTable has the rules of Silence or TurnAway.
-var doorTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-door"}
+// podFilterTable has the rules of Silence or TurnAway.
+var podFilterTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-door"}
 
-// doorChains returns its chains, which come before the engine's lock.
-func doorChains() (in, out *nftables.Chain) {
+// podFilterChains returns its chains, which come before the engine's lock.
+func podFilterChains() (in, out *nftables.Chain) {
 	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
-		return &nftables.Chain{Table: doorTable, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityMangle}
+		return &nftables.Chain{Table: podFilterTable, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityMangle}
 	}
 	return chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
 }
@@ -57,33 +57,33 @@ func tcpWithOthers(key expr.MetaKey) nft.Part {
 	return slices.Concat(nft.IsTCP, nft.Not(nft.MetaIs(key, rawnl.U32(loopback))))
 }
 
-// setDoor adds one rule to each of the doorChains, before those that they have.
-func setDoor(nsPath string, arriving, leaving nft.Part) error {
+// setPodFilter adds one rule to each of the doorChains, before those that they have.
+func setPodFilter(nsPath string, arriving, leaving nft.Part) error {
 	if nsPath == "" {
 		return errs.New(errs.NotFound, "its network is gone, or is the host's")
 	}
 	return withTables(nsPath, func(c *nftables.Conn) error {
-		in, out := doorChains()
-		c.AddTable(doorTable)
-		c.InsertRule(&nftables.Rule{Table: doorTable, Chain: c.AddChain(in), Exprs: arriving})
-		c.InsertRule(&nftables.Rule{Table: doorTable, Chain: c.AddChain(out), Exprs: leaving})
+		in, out := podFilterChains()
+		c.AddTable(podFilterTable)
+		c.InsertRule(&nftables.Rule{Table: podFilterTable, Chain: c.AddChain(in), Exprs: arriving})
+		c.InsertRule(&nftables.Rule{Table: podFilterTable, Chain: c.AddChain(out), Exprs: leaving})
 		return errs.WrapAs(errs.Failed, c.Flush(), "change the firewall of %s", where(nsPath))
 	})
 }
 
 // Silence drops the TCP segments that a network exchanges with others, until LetIn or ClearDoor.
 func Silence(nsPath string) error {
-	return setDoor(nsPath, slices.Concat(tcpWithOthers(expr.MetaKeyIIF), nft.Drop), slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.Drop))
+	return setPodFilter(nsPath, slices.Concat(tcpWithOthers(expr.MetaKeyIIF), nft.Drop), slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.Drop))
 }
 
 // LetIn undoes Silence at once. Removing rules would wait for the kernel.
 func LetIn(nsPath string) error {
-	return setDoor(nsPath, nft.Accept, nft.Accept)
+	return setPodFilter(nsPath, nft.Accept, nft.Accept)
 }
 
 // TurnAway answers all TCP from outside a locked network with resets, until ClearDoor.
 func TurnAway(nsPath string) error {
-	return setDoor(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}),
+	return setPodFilter(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}),
 		slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.TCPFlagsAre(nft.RST, nft.RST), setCRIUMark))
 }
 
@@ -93,11 +93,11 @@ func ClearPodFilter(nsPath string) error {
 		return nil
 	}
 	return withTables(nsPath, func(c *nftables.Conn) error {
-		if _, err := c.ListTableOfFamily(doorTable.Name, doorTable.Family); err != nil {
+		if _, err := c.ListTableOfFamily(podFilterTable.Name, podFilterTable.Family); err != nil {
 			return errs.Except(err, unix.ENOENT)
 		}
-		c.AddTable(doorTable) // another container of the pod may be removing it
-		c.DelTable(doorTable)
+		c.AddTable(podFilterTable) // another container of the pod may be removing it
+		c.DelTable(podFilterTable)
 		return errs.WrapAs(errs.Failed, c.Flush(), "change the firewall of %s", where(nsPath))
 	})
 }

@@ -13,16 +13,16 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// unseen lists the file system types that trees do not get from the host: kernel interfaces, of which a tree has its
+// hiddenTypes lists the file system types that trees do not get from the host: kernel interfaces, of which a tree has its
 // own or none, and mounts that matter only to their creator.
-var unseen = []string{
+var hiddenTypes = []string{
 	"autofs", "binfmt_misc", "bpf", "cgroup", "cgroup2", "configfs", "debugfs", "devpts", "devtmpfs", "efivarfs", "fuse.gvfsd-fuse", "fuse.portal", "fusectl",
 	"hugetlbfs", "mqueue", "nfsd", "nsfs", "proc", "pstore", "rpc_pipefs", "securityfs", "selinuxfs", "sysfs", "tracefs",
 }
 
-// passing are the directories below which other programs make mount points for a time. Removing one would take the mount
+// transientDirs are the directories below which other programs make mount points for a time. Removing one would take the mount
 // from a tree that had it, which could then not be dumped.
-var passing = []string{
+var transientDirs = []string{
 	"/run/containerd", "/run/containers", "/run/credentials", "/run/docker", "/var/lib/containers/storage/overlay",
 	"/var/lib/containers/storage/overlay-containers", "/var/lib/docker/containers", "/var/lib/docker/overlay2", "/var/lib/kubelet/pods",
 }
@@ -40,12 +40,12 @@ func Mounts(s workload.Spec, apart ...string) ([]string, error) {
 }
 
 func visible(s workload.Spec, host mounts.Table, apart []string) (paths []string) {
-	apart = slices.Concat([]string{"/proc", "/sys", "/dev", "/etc/hosts"}, passing, apart, s.OwnDirs())
+	apart = slices.Concat([]string{"/proc", "/sys", "/dev", "/etc/hosts"}, transientDirs, apart, s.OwnDirs())
 	for _, v := range s.Named() {
 		apart = append(apart, v.Inside)
 	}
 	for _, m := range host.Under("/") {
-		if !slices.Contains(unseen, m.FSType) && !slices.ContainsFunc(apart, func(dir string) bool { return mounts.Below(dir, m.Mountpoint) }) {
+		if !slices.Contains(hiddenTypes, m.FSType) && !slices.ContainsFunc(apart, func(dir string) bool { return mounts.Below(dir, m.Mountpoint) }) {
 			paths = append(paths, m.Mountpoint)
 		}
 	}

@@ -36,7 +36,7 @@ func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 	var rest []*mountinfo.Info
 	volumes := slices.DeleteFunc(slices.Clone(tree), func(m *mountinfo.Info) bool { return !isVolume(s, m.Mountpoint) })
 	for _, m := range tree {
-		if m.Mountpoint == "/" || mounts.Below("/dev", m.Mountpoint) || slices.Contains(unseen, m.FSType) || isVolume(s, m.Mountpoint) {
+		if m.Mountpoint == "/" || mounts.Below("/dev", m.Mountpoint) || slices.Contains(hiddenTypes, m.FSType) || isVolume(s, m.Mountpoint) {
 			known[deviceOf(m)] = true
 			continue
 		}

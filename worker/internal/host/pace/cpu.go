@@ -66,7 +66,7 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 		if over <= 0 {
 			return time.Since(begun), ctx.Err()
 		}
-		if !wait.Sleep(ctx, min(lookEvery, max(shortest, time.Duration(float64(over)/cores)))) {
+		if !wait.Sleep(ctx, min(sampleEvery, max(shortest, time.Duration(float64(over)/cores)))) {
 			return time.Since(begun), ctx.Err()
 		}
 	}

@@ -21,8 +21,8 @@ var yields = map[Priority]allowance{
 }
 
 const (
-	// lookEvery is how often the governor reads the pressure.
-	lookEvery = 50 * time.Millisecond
+	// sampleEvery is how often the governor reads the pressure.
+	sampleEvery = 50 * time.Millisecond
 	// cpuBound is how many CPUs a cgroup must have used at some look for its waits to count. One that uses less mostly
 	// waits for requests, and its wait for a CPU says little about the work that it gets done.
 	cpuBound = 0.8
@@ -49,8 +49,8 @@ func Yield(s Priority, groups ...string) *CPU {
 	g.used, g.idled = processorTime(), idleTime()
 	c := newCPU(g.share, clock())
 	c.adjust = func(at, used time.Duration) float64 {
-		if at-g.at >= lookEvery {
-			g.look(at, used, idleTime(), demands(groups))
+		if at-g.at >= sampleEvery {
+			g.adjust(at, used, idleTime(), demands(groups))
 		}
 		return g.share
 	}
@@ -81,8 +81,8 @@ func newGovernor(m allowance, cores int, groups []demand) *governor {
 	return &governor{allowance: m, cores: float64(cores), share: float64(cores), usual: groups, peak: make([]float64, len(groups)), groups: groups}
 }
 
-// look adjusts the share to new readings. used is this process's CPU time, and idled that which nobody has used.
-func (g *governor) look(at, used, idled time.Duration, now []demand) {
+// adjust adjusts the share to new readings. used is this process's CPU time, and idled that which nobody has used.
+func (g *governor) adjust(at, used, idled time.Duration, now []demand) {
 	elapsed := float64(at - g.at)
 	g.idle += recent * (float64(max(0, idled-g.idled))/elapsed - g.idle)
 	if g.harms(elapsed, now) && g.idle < spare {

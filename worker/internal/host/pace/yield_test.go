@@ -19,18 +19,18 @@ func govern(s Priority, usual float64, t tree) (share, waited float64) {
 // governBeside copies for ten seconds, while other programs want that many CPUs. It returns the mean share and the
 // tree's mean wait.
 func governBeside(others float64, s Priority, usual float64, t tree) (share, waited float64) {
-	const looks = 200
+	const samples = 200
 	now := demand{lately: usual}
 	g := newGovernor(yields[s], 2, []demand{now})
 	var at, used, idled time.Duration
-	for range looks {
+	for range samples {
 		copying := min(g.share, 1) // it has no use for more
 		r, w := t(copying)
-		part := func(f float64) time.Duration { return time.Duration(f * float64(lookEvery)) }
-		at, used, now.ran, now.waited = at+lookEvery, used+part(copying), now.ran+part(r), now.waited+part(w)
-		share, waited = share+g.share/looks, waited+w/looks
+		part := func(f float64) time.Duration { return time.Duration(f * float64(sampleEvery)) }
+		at, used, now.ran, now.waited = at+sampleEvery, used+part(copying), now.ran+part(r), now.waited+part(w)
+		share, waited = share+g.share/samples, waited+w/samples
 		idled += part(max(0, 2-copying-r-others))
-		g.look(at, used, idled, []demand{now})
+		g.adjust(at, used, idled, []demand{now})
 	}
 	return share, waited
 }
@@ -87,9 +87,9 @@ func TestIdleTimeIsThatOfTheCPUsThatMayBeUsed(t *testing.T) {
 }
 
 func TestTheShareRecoversWhenTheWorkloadRests(t *testing.T) {
-	looks := 0
+	samples := 0
 	share, _ := govern(Yielding, 0, func(float64) (float64, float64) {
-		if looks++; looks < 20 {
+		if samples++; samples < 20 {
 			return 2, 0.5
 		}
 		return 0, 0

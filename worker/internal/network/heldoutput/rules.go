@@ -70,7 +70,7 @@ func addRulesBy(enqueue enqueuer) error {
 	}
 	// A fence's last chain comes after the output hook: it stops a packet that was queued before the fence stood.
 	in, out := chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
-	for _, passes := range passing() {
+	for _, passes := range exemptions() {
 		rule(out, passes, nft.Accept...)
 	}
 	rule(out, nft.IsTCP, enqueue(segmentQueue, false))
@@ -79,8 +79,8 @@ func addRulesBy(enqueue enqueuer) error {
 	return c.Flush()
 }
 
-// passing returns the conditions of the output that is not held.
-func passing() []nft.Part {
+// exemptions returns the conditions of the output that is not held.
+func exemptions() []nft.Part {
 	return []nft.Part{
 		nft.MarkIs(releasedMark),
 		nft.ToLoopback,
@@ -93,7 +93,7 @@ func passing() []nft.Part {
 func Intact(netns string) (intact bool) {
 	err := network.Within(netns, func() error {
 		rules, err := nft.Count(table)
-		intact = rules["in"] == 1 && rules["out"] == len(passing())+2
+		intact = rules["in"] == 1 && rules["out"] == len(exemptions())+2
 		return err
 	})
 	return intact || errs.KindOf(err) == errs.NotFound

@@ -20,8 +20,8 @@ const (
 	ackTime = 250 * time.Millisecond
 	// gateTime bounds how long new connections are held back, even if this process hangs.
 	gateTime = 10 * time.Second
-	// lookEvery is the pause between two looks at the sockets.
-	lookEvery = 2 * time.Millisecond
+	// pollEvery is the pause between two looks at the sockets.
+	pollEvery = 2 * time.Millisecond
 )
 
 // Tree says where a tree's sockets are.
@@ -43,7 +43,7 @@ type Gate struct {
 	listeners []socket
 	filter    io.Closer       // nil if the tree does not listen
 	givenUp   map[uint64]bool // cookies of the sockets that Drain timed out on
-	patience  time.Duration
+	timeout   time.Duration
 }
 
 // Shut begins to hold back new connections to the ports that a tree listens on. The caller opens the gate again. It
@@ -51,7 +51,7 @@ type Gate struct {
 func Shut(t Tree) (*Gate, error) { return shut(t, gateTime) }
 
 func shut(t Tree, lifetime time.Duration) (*Gate, error) {
-	g := &Gate{tree: t, givenUp: map[uint64]bool{}, patience: drainTime}
+	g := &Gate{tree: t, givenUp: map[uint64]bool{}, timeout: drainTime}
 	err := network.Within(t.NetNS, func() (err error) {
 		if g.listeners, err = list(1 << listening); err != nil {
 			return err
@@ -94,13 +94,13 @@ func (g *Gate) Drain(ctx context.Context) error {
 		all = slices.DeleteFunc(all, func(s socket) bool {
 			return g.givenUp[s.Cookie] || !s.queues() && !s.stranded() && (waited >= ackTime || !s.closed())
 		})
-		if len(all) == 0 || waited >= g.patience {
+		if len(all) == 0 || waited >= g.timeout {
 			for _, s := range all {
 				g.givenUp[s.Cookie] = true
 			}
 			break
 		}
-		if !wait.Sleep(ctx, lookEvery) {
+		if !wait.Sleep(ctx, pollEvery) {
 			return ctx.Err()
 		}
 	}

@@ -75,7 +75,7 @@ func TestAGateHoldsBackTheTreesConnectionsAloneAndLeavesNothing(t *testing.T) {
 			t.Errorf("%s is not the tree's, and is held back", other)
 		}
 	}
-	if g.patience = time.Hour; !drains(t, g, ever) {
+	if g.timeout = time.Hour; !drains(t, g, ever) {
 		t.Error("it waits for the connections of others")
 	}
 	for _, own := range []string{"127.0.0.1:80", "[::1]:81", "127.0.0.1:82"} {
@@ -111,7 +111,7 @@ func TestDrainingWaitsForWhatIsNotAcceptedOrNotSent(t *testing.T) {
 			t.Errorf("%d are stranded, %d of them fresh, %v; want %d and %d", all, fresh, err, wantAll, wantFresh)
 		}
 	}
-	if g.patience = time.Hour; drains(t, g, moment) {
+	if g.timeout = time.Hour; drains(t, g, moment) {
 		t.Error("it does not wait for a connection to be accepted")
 	}
 	stranded(1, 1)
@@ -129,7 +129,7 @@ func TestDrainingWaitsForWhatIsNotAcceptedOrNotSent(t *testing.T) {
 	if drains(t, g, moment) {
 		t.Error("it does not wait for an answer to be sent")
 	}
-	if g.patience = 0; !drains(t, g, ever) {
+	if g.timeout = 0; !drains(t, g, ever) {
 		t.Error("it does not give up a client that does not read")
 	}
 	stranded(1, 0)

@@ -29,7 +29,7 @@ func inScratch(f func() error) error {
 // sysctls that would be missed.
 func (s *State) Try() (missed []string, err error) {
 	err = inScratch(func() error {
-		if err := standIns(s.Links); err != nil {
+		if err := addPlaceholderLinks(s.Links); err != nil {
 			return err
 		}
 		t, err := NewTarget("", netip.Addr{})
@@ -44,9 +44,9 @@ func (s *State) Try() (missed []string, err error) {
 	return missed, err
 }
 
-// standIns creates veths in place of the links that a target would have. They are numbered as the kernel would
+// addPlaceholderLinks creates veths in place of the links that a target would have. They are numbered as the kernel would
 // number those.
-func standIns(links []link) error {
+func addPlaceholderLinks(links []link) error {
 	c, err := rawnl.Dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return err

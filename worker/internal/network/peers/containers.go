@@ -13,15 +13,15 @@ import (
 
 // bridges is what is known of the containers behind this host's bridges.
 type bridges struct {
-	inner map[netip.Addr]string     // the containers, by their addresses
-	host  []netip.Prefix            // this host's addresses
-	takes map[string][]netip.Addr   // the addresses that are wherever a workload is: its own, and its gateways
-	flows map[Ends]network.Flow     // their connections, by either end
-	doors map[netip.AddrPort]string // the containers, by where this host's programs have connected to them
+	inner     map[netip.Addr]string     // the containers, by their addresses
+	host      []netip.Prefix            // this host's addresses
+	takes     map[string][]netip.Addr   // the addresses that are wherever a workload is: its own, and its gateways
+	flows     map[Ends]network.Flow     // their connections, by either end
+	published map[netip.AddrPort]string // the containers, by where this host's programs have connected to them
 }
 
-// lookAtBridges looks at the connections of the containers among these workloads.
-func lookAtBridges(here []Workload) (b bridges, err error) {
+// inspectBridges looks at the connections of the containers among these workloads.
+func inspectBridges(here []Workload) (b bridges, err error) {
 	b = bridges{map[netip.Addr]string{}, nil, map[string][]netip.Addr{}, map[Ends]network.Flow{}, map[netip.AddrPort]string{}}
 	if !slices.ContainsFunc(here, func(w Workload) bool { return w.NetNS != "" }) {
 		return b, nil
@@ -33,21 +33,21 @@ func lookAtBridges(here []Workload) (b bridges, err error) {
 		if b.takes[w.Name] = []netip.Addr{w.Address}; w.NetNS == "" {
 			continue
 		}
-		if err := b.lookInto(w); err != nil && errs.KindOf(err) != errs.NotFound { // one that has ended has none
+		if err := b.inspectContainer(w); err != nil && errs.KindOf(err) != errs.NotFound { // one that has ended has none
 			return b, err
 		}
 	}
 	for _, f := range b.flows {
 		if server := b.inner[f.Inner.Addr()]; server != "" && b.isHost(f.Client.Addr()) {
-			b.doors[f.Public] = server
+			b.published[f.Public] = server
 		}
 	}
 	return b, nil
 }
 
-// lookInto notes one container's addresses and connections. The host tracks those that it translates, but not always
+// inspectContainer notes one container's addresses and connections. The host tracks those that it translates, but not always
 // those that stay on a bridge.
-func (b *bridges) lookInto(w Workload) error {
+func (b *bridges) inspectContainer(w Workload) error {
 	own, err := network.Addresses(w.NetNS)
 	if err != nil {
 		return errs.New(errs.NotFound, "%w", err)
@@ -114,7 +114,7 @@ func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 		if t.User != "" && t.Owner != "" && t.User != t.Owner && !slices.Contains(ties, t) {
 			ties = append(ties, t)
 		}
-		if f.doors[flow.Public] != "" && f.isHost(flow.Client.Addr()) && flow.Over() {
+		if f.published[flow.Public] != "" && f.isHost(flow.Client.Addr()) && flow.Over() {
 			unknown[flow.Public] = true
 		}
 	}

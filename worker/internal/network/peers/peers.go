@@ -23,7 +23,7 @@ const (
 	// are such, Find watches for leastWatch, and up to mostWatch while a port's client is unknown.
 	leastWatch = 150 * time.Millisecond
 	mostWatch  = time.Second
-	lookEvery  = 2 * time.Millisecond
+	pollEvery  = 2 * time.Millisecond
 	// remembered is how long a tie counts after it was last seen.
 	remembered = time.Hour
 
@@ -96,7 +96,7 @@ func (f *Finder) Find(ctx context.Context, here []Workload) (*Found, error) {
 		}
 	}
 	var err error
-	if found.bridges, err = lookAtBridges(here); err != nil {
+	if found.bridges, err = inspectBridges(here); err != nil {
 		return found, err
 	}
 	named, err := f.namedTies(here, found)
@@ -167,7 +167,7 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 		if took := time.Since(begun); !briefOnes || took >= mostWatch || took >= leastWatch && len(unknown) == 0 {
 			return ties, nil
 		}
-		if !wait.Sleep(ctx, lookEvery) {
+		if !wait.Sleep(ctx, pollEvery) {
 			return ties, ctx.Err()
 		}
 		if all, err = socktab.ListTCP(ofClients); err != nil {
@@ -178,7 +178,7 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 
 // matters reports whether a socket could show a tie.
 func (f *Found) matters(s socktab.TCP) bool {
-	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != "" || f.doors[s.Remote] != ""
+	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != "" || f.published[s.Remote] != ""
 }
 
 // note returns the tie that a socket shows, if any. It takes a listener whose client it has found out of unknown.
@@ -187,7 +187,7 @@ func (f *Found) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bo
 		return Tie{}, false
 	}
 	user := owners.of(s)
-	if holder := f.holders[s.Local.Addr()]; holder != "" && f.doors[s.Remote] == "" {
+	if holder := f.holders[s.Local.Addr()]; holder != "" && f.published[s.Remote] == "" {
 		return Tie{User: user, Owner: holder, At: netip.AddrPortFrom(s.Local.Addr(), 0)}, user != "" && user != holder
 	}
 	l, ok := f.listenerAt(s.Remote)
@@ -200,7 +200,7 @@ func (f *Found) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bo
 }
 
 func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
-	if container := f.doors[at]; container != "" {
+	if container := f.published[at]; container != "" {
 		return listener{socktab.TCP{Local: at}, container}, true
 	}
 	if i := slices.IndexFunc(f.listeners, func(l listener) bool { return l.Takes(at) }); i >= 0 {

@@ -17,7 +17,7 @@ import (
 const (
 	// unheardFor is how long the coordinators must be silent before links are checked. A recovery needs 5 seconds.
 	unheardFor = 2 * time.Second
-	lookEvery  = 250 * time.Millisecond
+	checkEvery = 250 * time.Millisecond
 	// ConfirmTimeout is how long workloads stay blocked on a link that lives again, if no coordinator answers.
 	ConfirmTimeout = 15 * time.Second
 )
@@ -58,12 +58,12 @@ func New(h Host, log *slog.Logger) *Warden {
 
 // Run watches the links until ctx is done, and leaves nothing blocked.
 func (w *Warden) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			w.look(ctx)
+			w.checkLinks(ctx)
 		case <-ctx.Done():
 			w.Answered(time.Now(), nil)
 			return
@@ -71,7 +71,7 @@ func (w *Warden) Run(ctx context.Context) {
 	}
 }
 
-func (w *Warden) look(ctx context.Context) {
+func (w *Warden) checkLinks(ctx context.Context) {
 	w.mu.Lock()
 	unheard := w.unheardLocked()
 	w.mu.Unlock()
@@ -114,7 +114,7 @@ func (w *Warden) dead(link string, names []string) {
 
 // Answered records a coordinator's answer to a request made at asked. It unblocks all workloads except strangers, which
 // run here although the record does not assign them to this host.
-func (w *Warden) Answered(asked time.Time, strangers []string) {
+func (w *Warden) Answered(asked time.Time, unknown []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answered = time.Now()
@@ -123,7 +123,7 @@ func (w *Warden) Answered(asked time.Time, strangers []string) {
 			continue
 		}
 		m.until = time.Now().Add(ConfirmTimeout)
-		w.setLocked(link, slices.DeleteFunc(slices.Clone(m.names), func(name string) bool { return !slices.Contains(strangers, name) }))
+		w.setLocked(link, slices.DeleteFunc(slices.Clone(m.names), func(name string) bool { return !slices.Contains(unknown, name) }))
 		if len(m.names) == 0 {
 			delete(w.links, link)
 		}

@@ -58,7 +58,7 @@ func TestWhoIsBlocked(t *testing.T) {
 		go w.Run(ctx)
 		begun := time.Now()
 		cut, heal := func() { h.locked(func() { h.cut = true }) }, func() { h.locked(func() { h.cut = false }) }
-		answer := func(strangers ...string) func() { return func() { w.Answered(time.Now(), strangers) } }
+		answer := func(unknown ...string) func() { return func() { w.Answered(time.Now(), unknown) } }
 		for _, step := range []struct {
 			what    string
 			do      func()

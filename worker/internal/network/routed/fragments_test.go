@@ -13,14 +13,14 @@ import (
 
 func TestOnlyRelayedSegmentsMayBeFragmented(t *testing.T) {
 	r, addr := newRouter(t, nil), netip.MustParseAddr("172.16.128.1")
-	door, peer := netip.MustParseAddrPort("192.168.9.1:7000"), netip.MustParseAddr("192.168.9.2")
+	gateway, peer := netip.MustParseAddrPort("192.168.9.1:7000"), netip.MustParseAddr("192.168.9.2")
 	addLink(t, veth("lan"), "192.168.9.1/24")
 	neighbour := neighbourAt(t, "lan-far", "192.168.9.2/24", "192.168.9.1")
 	must(t, r.Hold(addr, inner.MTU))
 	defer r.Detach(addr)
 	for _, port := range []uint16{20000, 20001} { // the second finds the table there
 		c := routes.Connection{Local: netip.AddrPortFrom(addr, 61000), Peer: netip.AddrPortFrom(peer, port)}
-		_, err := r.Relay(addr, []Relayed{{Connection: c, Was: door, Accepted: true}})
+		_, err := r.Relay(addr, []Relayed{{Connection: c, Was: gateway, Accepted: true}})
 		must(t, err)
 	}
 	r.pruneFragmented()
@@ -31,14 +31,14 @@ func TestOnlyRelayedSegmentsMayBeFragmented(t *testing.T) {
 	must(t, in.SetDeadline(time.Now().Add(time.Minute)))
 	var out *net.IPConn
 	must(t, network.Within(neighbour, func() (err error) {
-		out, err = net.DialIP("ip4:tcp", nil, &net.IPAddr{IP: door.Addr().AsSlice()})
+		out, err = net.DialIP("ip4:tcp", nil, &net.IPAddr{IP: gateway.Addr().AsSlice()})
 		return err
 	}))
 	defer out.Close()
 	for port, want := range map[uint16]bool{20000: true, 20001: true, 20002: false} {
 		segment, packet := make([]byte, 20), make([]byte, 100)
 		binary.BigEndian.PutUint16(segment, port)
-		binary.BigEndian.PutUint16(segment[2:], door.Port())
+		binary.BigEndian.PutUint16(segment[2:], gateway.Port())
 		segment[12], segment[13] = 5<<4, 0x10 // an acknowledgement without options
 		_, err := out.Write(segment)
 		must(t, err)

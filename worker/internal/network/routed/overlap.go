@@ -80,11 +80,11 @@ func useOf(host *network.State, n routes.Network) string {
 // doubles returns a problem for each workload of this host that has lost its address or a port to another. Only the
 // record of an earlier release can give two workloads the same.
 func (c comparison) doubles() (all []reason.Reason) {
-	type door struct {
+	type hostPort struct {
 		port     uint16
 		udp, is4 bool
 	}
-	holders, doors := c.holdersLocked(), map[door]string{}
+	holders, publishers := c.holdersLocked(), map[hostPort]string{}
 	for _, name := range slices.Sorted(maps.Keys(c.view.Routes)) {
 		route := c.view.Routes[name]
 		if first := holders[route.Address]; first != name && route.Owner == c.cfg.Host {
@@ -92,9 +92,9 @@ func (c comparison) doubles() (all []reason.Reason) {
 				WithNext("give one of them a free address: drover update %s --address ADDRESS", name)))
 		}
 		for _, p := range route.Publish {
-			at := door{p.Host, p.UDP, route.Address.Is4()}
-			if doors[at] = cmp.Or(doors[at], name); doors[at] != name && route.Owner == c.cfg.Host {
-				all = append(all, drift.Unrepaired("a published port of "+name, errs.New(errs.Conflict, "workload %s publishes port %d too", doors[at], p.Host).
+			at := hostPort{p.Host, p.UDP, route.Address.Is4()}
+			if publishers[at] = cmp.Or(publishers[at], name); publishers[at] != name && route.Owner == c.cfg.Host {
+				all = append(all, drift.Unrepaired("a published port of "+name, errs.New(errs.Conflict, "workload %s publishes port %d too", publishers[at], p.Host).
 					WithNext("close it for one of them: drover update %s --unpublish %s", name, workload.Port{Host: p.Host, Inside: p.Host, UDP: p.UDP})))
 			}
 		}

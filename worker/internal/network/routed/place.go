@@ -264,7 +264,7 @@ func (r *Router) Detach(addr netip.Addr) error {
 		}
 		key := addr.AsSlice()
 		return errors.Join(removeRoute(h, netlink.Route{Dst: only(addr), Table: r.cfg.Table, Priority: hereMetric}),
-			take(away(addr), key), take(waiting(addr), key), setUndecided(addr, nil), r.setDoorsLocked(addr, Gateways{}))
+			take(away(addr), key), take(waiting(addr), key), setUndecided(addr, nil), r.setGatewaysLocked(addr, Gateways{}))
 	})
 }
 

@@ -37,7 +37,7 @@ func (c Relayed) flow() network.Flow {
 
 // Relay begins to relay connections of a workload that is fenced and dumped, and returns them as its tails. Release
 // undoes that, also after an error, until Detach has made it last.
-func (r *Router) Relay(addr netip.Addr, all []Relayed) (tails []TranslatedConn, err error) {
+func (r *Router) Relay(addr netip.Addr, all []Relayed) (translated []TranslatedConn, err error) {
 	err = r.at(addr, "relay the connections of", func(h *netlink.Handle, p place) error {
 		if !p.held || p.released(h) || r.tunnel.index == 0 {
 			return errs.New(errs.Unavailable, "this host does not route it away")
@@ -45,7 +45,7 @@ func (r *Router) Relay(addr netip.Addr, all []Relayed) (tails []TranslatedConn, 
 		ends, keys, flows := map[string][]byte{}, map[string][]byte{}, []network.Flow(nil)
 		for _, c := range all {
 			ends[keyOf(routes.Connection{Local: c.Was, Peer: c.Peer})], keys[keyOf(c.Connection)] = endField(c.Local), nil
-			flows, tails = append(flows, c.flow()), append(tails, TranslatedConn{c.Connection, r.tunnel.number})
+			flows, translated = append(flows, c.flow()), append(translated, TranslatedConn{c.Connection, r.tunnel.number})
 		}
 		if err := setUndecided(addr, ends); err != nil { // first, because takeBack finds the rest by it
 			return err
@@ -61,7 +61,7 @@ func (r *Router) Relay(addr netip.Addr, all []Relayed) (tails []TranslatedConn, 
 		}
 		return network.AddFlows(flows)
 	})
-	return tails, err
+	return translated, err
 }
 
 // takeBack gives the sockets of a source that resumes the connections that Relay has led away from them.

@@ -187,7 +187,7 @@ func (r *Router) Run(ctx context.Context) {
 	work.Go(func() { r.store.run(ctx, r.encodeView) })
 	work.Go(func() {
 		for wait.Sleep(ctx, tidyEvery) {
-			r.pruneTails()
+			r.pruneTranslated()
 		}
 	})
 	changes := network.WatchChanges()

@@ -93,7 +93,7 @@ func (s ruleset) load(carries bool) (err error) {
 		}
 		s.c.AddTable(s.table)
 	}
-	for _, set := range []func(netip.Addr) *nftables.Set{members, published, tails, relayed, undecided, entry, unsettled, entering, away, waiting} {
+	for _, set := range []func(netip.Addr) *nftables.Set{members, published, translatedBy, relayed, undecided, entry, unsettled, entering, away, waiting} {
 		err = errors.Join(err, s.c.AddSet(set(s.like), nil))
 	}
 	if carries {
@@ -158,8 +158,8 @@ func (s ruleset) steer() {
 		add(outside, nft.AddressIn(nft.Destination, like, unsettled(like)), note(nft.Destination, like, unsettled(like), deleteElement))
 	}
 
-	toDoor := append(loadConnection(nft.Source, like), nft.MapLookup(tails(like), first, 1))
-	add(nft.FromLink("lo"), toDoor, sendOn(tunnelIndex)) // see relay
+	toGateway := append(loadConnection(nft.Source, like), nft.MapLookup(translatedBy(like), first, 1))
+	add(nft.FromLink("lo"), toGateway, sendOn(tunnelIndex)) // see relay
 
 	// Addresses that the host holds. Their packets are sent on or queued, and their answers come through the tunnel.
 	add(nft.FromLink(queueLink), mapped(nft.Destination, like, waiting(like), second), nft.Load(1, nextHop(like).AsSlice()), mark(network.CRIUMark), duplicate, nft.Drop)
@@ -176,7 +176,7 @@ func (s ruleset) steer() {
 		output(isTooBig, nft.AddressIn(nft.Source, like, away(like)), mark(network.CRIUMark))
 	}
 
-	add(fromOurs, toDoor, nft.Load(second, rawnl.U32(uint32(tunnelIndex))), duplicate, nft.Drop)
+	add(fromOurs, toGateway, nft.Load(second, rawnl.U32(uint32(tunnelIndex))), duplicate, nft.Drop)
 
 	// Only what this host translates or receives is tracked. Of all else it may see one direction, or a packet twice.
 	// The tracker would take two kinds of packet for a second connection with the ends of a relayed one, and change their
@@ -222,7 +222,7 @@ func (s ruleset) relay() {
 	// On the owner they take the loopback to the rule that sends them to their door, as in steer. If a segment is too large
 	// for the tunnel, the owner tells its own socket.
 	addChain(s.c, s.table, "relay-out", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterFences)(
-		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, tails(s.like)), mark(s.r.policy.loopMark()))
+		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, translatedBy(s.like)), mark(s.r.policy.loopMark()))
 
 	// The peers have agreed on segments that do not fit the tunnel, and a firewall may drop the ICMP that tells them so.
 	add := s.filter("relay-in", nftables.ChainHookPrerouting, afterDNAT+1)

@@ -52,8 +52,8 @@ func connectionType(like netip.Addr) nftables.SetDatatype {
 	return nftables.MustConcatSetType(addr, port, addr, port)
 }
 
-// tails leads from a TCP connection of a workload to the host that translates it.
-func tails(like netip.Addr) *nftables.Set {
+// translatedBy leads from a TCP connection of a workload to the host that translates it.
+func translatedBy(like netip.Addr) *nftables.Set {
 	return mapOf(like, "tails", connectionType(like), addressType(like))
 }
 

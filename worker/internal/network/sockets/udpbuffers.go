@@ -8,8 +8,8 @@ import (
 	"drover/internal/errs"
 )
 
-// room is the receive buffer that MakeRoom gives. It is a limit, and takes no memory by itself.
-const room = 64 << 20
+// grownBuffer is the receive buffer that MakeRoom gives. It is a limit, and takes no memory by itself.
+const grownBuffer = 64 << 20
 
 // GrowUDPBuffers enlarges the receive buffers of the processes' UDP sockets. back gives each its size again, unless the program
 // has set another meanwhile. It is nil if there are none.
@@ -36,16 +36,16 @@ func GrowUDPBuffers(pids []int) (back func(pids []int) error, err error) {
 	}
 	set := func(fd, size int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size/2) } // the kernel doubles it
 	err = visit(pids, func(fd int, cookie uint64, size int) error {
-		if size >= room {
+		if size >= grownBuffer {
 			return nil
 		}
 		sizes[cookie] = size
-		return set(fd, room)
+		return set(fd, grownBuffer)
 	})
 	if len(sizes) > 0 {
 		back = func(pids []int) error {
 			return visit(pids, func(fd int, cookie uint64, size int) error {
-				if was, ok := sizes[cookie]; ok && size == room {
+				if was, ok := sizes[cookie]; ok && size == grownBuffer {
 					return set(fd, was)
 				}
 				return nil

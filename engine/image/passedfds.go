@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// loansFile is written on the host that restores. It is no image, so that no source can send one.
-const loansFile = "drover-loans.json"
+// passedFDsFile is written on the host that restores. It is no image, so that no source can send one.
+const passedFDsFile = "drover-loans.json"
 
 // Lend names the descriptors of an engine.Lender that a restore from dir inherits, by their keys.
 func Lend(dir string, descriptors map[string]int) error {
@@ -17,12 +17,12 @@ func Lend(dir string, descriptors map[string]int) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, loansFile), text, 0o600)
+	return os.WriteFile(filepath.Join(dir, passedFDsFile), text, 0o600)
 }
 
 // Loans returns what Lend has written, if anything.
 func Loans(dir string) (descriptors map[string]int, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, loansFile))
+	text, err := os.ReadFile(filepath.Join(dir, passedFDsFile))
 	if err == nil {
 		err = json.Unmarshal(text, &descriptors)
 	}

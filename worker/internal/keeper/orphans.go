@@ -51,8 +51,8 @@ func killBriefly(ctx context.Context, tree cgroup.Group) (ended bool, err error)
 	return err == nil, err
 }
 
-// strayTime is how long a killed process may take to end.
-const strayTime = 5 * time.Second
+// killTimeout is how long a killed process may take to end.
+const killTimeout = 5 * time.Second
 
 // endHolders kills those pids that have dir open and belong to no keeper. A missing dir is not an error.
 func endHolders(pids []int, dir string) (failed error) {
@@ -110,13 +110,13 @@ func killAndWait(fd, pid int) error {
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && err != unix.ESRCH {
 		return fmt.Errorf("kill process %d: %w", pid, err)
 	}
-	for until := time.Now().Add(strayTime); ; {
+	for until := time.Now().Add(killTimeout); ; {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(max(0, time.Until(until).Milliseconds()))) // negative would block forever
 		switch {
 		case n > 0:
 			return nil
 		case err != unix.EINTR:
-			return errs.New(errs.Timeout, "process %d was killed %s ago and has not ended", pid, strayTime)
+			return errs.New(errs.Timeout, "process %d was killed %s ago and has not ended", pid, killTimeout)
 		}
 	}
 }

@@ -16,7 +16,7 @@ const freeWithin = 5 * time.Second
 
 // giveOuterPid runs the interrupted CRIU up to the clone3 that makes the pid namespace, and turns its wish for the pids
 // {1} into {1, Outer}. The call fails if that pid is taken.
-func (u *usher) giveOuterPid() error {
+func (u *restoreTracer) giveOuterPid() error {
 	if _, _, err := nextEvent(u.criu); err != nil {
 		return err
 	}
@@ -29,9 +29,9 @@ func (u *usher) giveOuterPid() error {
 	if err := r.read(u.criu); err != nil {
 		return err
 	}
-	const wishSize = 16
-	wish := r.freeStack() - wishSize
-	for at, value := range map[uint64]uint64{wish: 1 | uint64(u.Outer)<<32, args + cloneSetTid: wish, args + cloneSetTidSize: 2} {
+	const setTidBytes = 16
+	setTid := r.freeStack() - setTidBytes
+	for at, value := range map[uint64]uint64{setTid: 1 | uint64(u.Outer)<<32, args + cloneSetTid: setTid, args + cloneSetTidSize: 2} {
 		if _, err := unix.PtracePokeData(u.criu, uintptr(at), binary.LittleEndian.AppendUint64(nil, value)); err != nil {
 			return err
 		}
@@ -48,11 +48,11 @@ func (u *usher) giveOuterPid() error {
 // toNewPidNamespace is toClone for a call that makes a pid namespace, and asks for one pid.
 func (t *thread) toNewPidNamespace() (args uint64, err error) {
 	for ; err == nil; err = t.step() {
-		var flags, wishes uint64
+		var flags, setTidSize uint64
 		if args, err = t.toClone(); err != nil {
 			break
 		}
-		if t.peek(args, &flags) && t.peek(args+cloneSetTidSize, &wishes) && flags&unix.CLONE_NEWPID != 0 && wishes == 1 {
+		if t.peek(args, &flags) && t.peek(args+cloneSetTidSize, &setTidSize) && flags&unix.CLONE_NEWPID != 0 && setTidSize == 1 {
 			return args, nil
 		}
 	}

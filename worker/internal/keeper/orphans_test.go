@@ -27,18 +27,18 @@ func TestWhatHasADirectoryOpenIsEnded(t *testing.T) {
 		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 		return cmd
 	}
-	stray, other := start(dir, false), start(t.TempDir(), false)
+	orphan, other := start(dir, false), start(t.TempDir(), false)
 	driven := start(dir, true) // by this process
 	ended := exec.Command("true")
 	if err := ended.Run(); err != nil {
 		t.Fatal(err)
 	}
-	pids := []int{os.Getpid(), driven.Process.Pid, other.Process.Pid, ended.Process.Pid, stray.Process.Pid}
+	pids := []int{os.Getpid(), driven.Process.Pid, other.Process.Pid, ended.Process.Pid, orphan.Process.Pid}
 	if err := endHolders(pids, dir); err != nil {
 		t.Error(err)
 	}
 	var how unix.Siginfo
-	if err := unix.Waitid(unix.P_PID, stray.Process.Pid, &how, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil); err != nil || how.Signo != int32(unix.SIGCHLD) {
+	if err := unix.Waitid(unix.P_PID, orphan.Process.Pid, &how, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil); err != nil || how.Signo != int32(unix.SIGCHLD) {
 		t.Errorf("it lives: %v, %v", how.Signo, err)
 	}
 	for what, cmd := range map[string]*exec.Cmd{"in another directory": other, "that a keeper drives": driven} {

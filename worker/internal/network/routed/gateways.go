@@ -60,7 +60,7 @@ func (r *Router) GatewaysOf(addr netip.Addr, moves bool) (d Gateways, err error)
 	} else if moves {
 		d.Entry = cmp.Or(entryOf(addr), r.tunnel.number)
 	}
-	elsewhere, err := elementsOf(tails(addr))
+	elsewhere, err := elementsOf(translatedBy(addr))
 	for _, e := range elsewhere {
 		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
 			d.Translated = append(d.Translated, TranslatedConn{connectionOf(e.Key), routes.NumberOf(addrOf(e.Val))})
@@ -109,10 +109,10 @@ func (r *Router) Arrive(addr netip.Addr, d Gateways, open []routes.Connection) e
 			here.Translated = append(here.Translated, TranslatedConn{c, d.Host})
 		}
 	}
-	return errs.WrapAs(errs.Failed, r.setDoorsLocked(addr, here), "lead the connections of %s through the hosts where they began", addr)
+	return errs.WrapAs(errs.Failed, r.setGatewaysLocked(addr, here), "lead the connections of %s through the hosts where they began", addr)
 }
 
-func (r *Router) setDoorsLocked(addr netip.Addr, d Gateways) error {
+func (r *Router) setGatewaysLocked(addr netip.Addr, d Gateways) error {
 	elsewhere := func(host int) bool { return host != 0 && host != r.tunnel.number }
 	key, want := addr.AsSlice(), map[string][]byte{}
 	for _, t := range d.Translated {
@@ -120,20 +120,20 @@ func (r *Router) setDoorsLocked(addr netip.Addr, d Gateways) error {
 			want[keyOf(t.Connection)] = routes.HostAddress(t.Host, addr).AsSlice()
 		}
 	}
-	_, err := replace(tails(addr), key, want)
+	_, err := replace(translatedBy(addr), key, want)
 	if !elsewhere(d.Entry) || r.cfg.NoSourceFilter {
 		return errors.Join(err, take(unsettled(addr), key), take(entry(addr), key))
 	}
 	return errors.Join(err, put(entry(addr), key, routes.HostAddress(d.Entry, addr).AsSlice()), put(unsettled(addr), key, nil))
 }
 
-// pruneTails forgets the connections that have ended, so that a later one with the same ports begins here.
-func (r *Router) pruneTails() {
+// pruneTranslated forgets the connections that have ended, so that a later one with the same ports begins here.
+func (r *Router) pruneTranslated() {
 	r.mu.Lock()
 	families := familiesOf(r.view.Networks)
 	r.mu.Unlock()
 	for _, like := range families {
-		r.prune(tails(like))
+		r.prune(translatedBy(like))
 		r.prune(relayed(like))
 	}
 	r.pruneFragmented()

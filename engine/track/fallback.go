@@ -19,19 +19,19 @@ func NewFalling(names []string, make func(name string) Tracker, log *slog.Logger
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &falling{Tracker: make(names[0]), next: names[1:], make: make, log: log}
+	return &fallbackTracker{Tracker: make(names[0]), next: names[1:], make: make, log: log}
 }
 
 // AsExact returns t, or the tracker that t currently delegates to, if it implements Exact.
 func AsExact(t Tracker) (Exact, bool) {
-	if f, ok := t.(*falling); ok {
+	if f, ok := t.(*fallbackTracker); ok {
 		t = f.Tracker
 	}
 	e, ok := t.(Exact)
 	return e, ok
 }
 
-type falling struct {
+type fallbackTracker struct {
 	Tracker // the current one
 	next    []string
 	make    func(name string) Tracker
@@ -39,9 +39,9 @@ type falling struct {
 	fell    string // which trackers failed and why; "" if none
 }
 
-func (f *falling) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
+func (f *fallbackTracker) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
 	for {
-		out := &outlet{emit: emit}
+		out := &emitter{emit: emit}
 		st, err := f.Tracker.Round(ctx, out.hand)
 		if f.fell != "" && st.Fallback != "" {
 			st.Fallback = f.fell + "; " + st.Fallback
@@ -56,7 +56,7 @@ func (f *falling) Round(ctx context.Context, emit func(image.Space, uint64, []by
 }
 
 // fall replaces the failed tracker with the next one.
-func (f *falling) fall(why error) {
+func (f *fallbackTracker) fall(why error) {
 	failed := f.Name()
 	if err := f.Tracker.Close(); err != nil {
 		f.log.Warn("could not close a failed tracker", "tracker", failed, "error", err)

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// fragileFiles is an image of files with a timer (1), the path (2) of a FIFO (3), a socket (4) and an eventfd (5).
-func fragileFiles() []byte {
+// filesToRepair is an image of files with a timer (1), the path (2) of a FIFO (3), a socket (4) and an eventfd (5).
+func filesToRepair() []byte {
 	out := imageHead(magicFiles)
 	for i, e := range []struct {
 		kind  uint64
@@ -40,7 +40,7 @@ func dirWithFiles(t *testing.T, image []byte) string {
 }
 
 func TestARestoreReadsWhatADumpHasAdded(t *testing.T) {
-	dir := dirWithFiles(t, fragileFiles())
+	dir := dirWithFiles(t, filesToRepair())
 	want, err := ReadFragile(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestARestoreReadsWhatADumpHasAdded(t *testing.T) {
 }
 
 func FuzzFragile(f *testing.F) {
-	f.Add(fragileFiles())
+	f.Add(filesToRepair())
 	f.Fuzz(func(t *testing.T, image []byte) {
 		dir := dirWithFiles(t, image)
 		all, err := ReadFragile(dir)

@@ -7,19 +7,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// loan names descriptors of another process. From is a pidfd of that process, which the borrower has.
-type loan struct {
+// fdSource names descriptors of another process. From is a pidfd of that process, which the borrower has.
+type fdSource struct {
 	From int   `json:"from"`
 	FDs  []int `json:"fds"`
 }
 
-// mostBorrowed is how many descriptors fit into one message.
-const mostBorrowed = 512
+// maxFDsPerRequest is how many descriptors fit into one message.
+const maxFDsPerRequest = 512
 
 // Borrow makes a process duplicate descriptors of another, of which it has the pidfd from. It returns their numbers.
 func (i *Injector) Borrow(ctx context.Context, pid, pidfd, from int, fds []int) (numbers []int, err error) {
-	for some := range slices.Chunk(fds, mostBorrowed) {
-		a, _, err := i.ask(ctx, request{Pid: pid, Borrow: &loan{from, some}}, pidfd)
+	for some := range slices.Chunk(fds, maxFDsPerRequest) {
+		a, _, err := i.ask(ctx, request{Pid: pid, CopyFDs: &fdSource{from, some}}, pidfd)
 		if err != nil {
 			return nil, err
 		}
@@ -28,7 +28,7 @@ func (i *Injector) Borrow(ctx context.Context, pid, pidfd, from int, fds []int) 
 	return numbers, nil
 }
 
-func borrow(ctx context.Context, pid, pidfd int, l loan, a *answer) error {
+func copyFDs(ctx context.Context, pid, pidfd int, l fdSource, a *answer) error {
 	return inThread(ctx, pid, pidfd, func(t *thread) error {
 		a.Numbers = nil
 		for _, fd := range l.FDs {

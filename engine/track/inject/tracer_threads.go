@@ -27,15 +27,15 @@ const (
 	cloneTries, clonePause = 100, 10 * time.Millisecond
 )
 
-// lead takes a process from the stop at its first thread until it has all of them, and detaches from it.
-func (u *usher) lead(pid int) error {
+// makeThreads takes a process from the stop at its first thread until it has all of them, and detaches from it.
+func (u *restoreTracer) makeThreads(pid int) error {
 	t := &thread{tid: pid}
 	all := ^uint64(0)
 	if err := errors.Join(ptrace(ptraceGetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))),
 		ptrace(ptraceSetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&all)))); err != nil {
 		return fmt.Errorf("block the signals of pid %d: %w", pid, err)
 	}
-	if _, err := u.born(t, 0); err != nil {
+	if _, err := u.handleNewThread(t, 0); err != nil {
 		return err
 	}
 	if err := t.enter(u.Into); err != nil {
@@ -61,9 +61,9 @@ func (u *usher) lead(pid int) error {
 	return errors.Join(ptrace(ptraceSetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))), t.detach())
 }
 
-// born handles the thread that t has just made. It lets it run if it has the id want, and else ends it. t then stands at
+// handleNewThread handles the thread that t has just made. It lets it run if it has the id want, and else ends it. t then stands at
 // the end of the call, with its registers saved.
-func (u *usher) born(t *thread, want int) (kept bool, err error) {
+func (u *restoreTracer) handleNewThread(t *thread, want int) (kept bool, err error) {
 	id, err := unix.PtraceGetEventMsg(t.tid)
 	if err != nil {
 		return false, err
@@ -146,12 +146,12 @@ func (t *thread) toClone() (uint64, error) {
 }
 
 // makeThread runs a process to the end of its next clone3, and sees that the thread gets the id which that asks for.
-func (u *usher) makeThread(t *thread, last *os.File) error {
+func (u *restoreTracer) makeThread(t *thread, last *os.File) error {
 	want := 0
 	for try := range cloneTries {
 		args, err := t.toClone()
 		if err == nil && try == 0 {
-			want, err = t.takeWish(args)
+			want, err = t.takeSetTid(args)
 		}
 		if err != nil {
 			return err
@@ -159,7 +159,7 @@ func (u *usher) makeThread(t *thread, last *os.File) error {
 		if err := u.cloneAs(t, want, last); err != nil {
 			return err
 		}
-		if kept, err := u.born(t, want); kept || err != nil {
+		if kept, err := u.handleNewThread(t, want); kept || err != nil {
 			return err
 		}
 		if err := t.again(); err != nil {
@@ -170,8 +170,8 @@ func (u *usher) makeThread(t *thread, last *os.File) error {
 	return fmt.Errorf("the id %d is taken by %q", want, proc.Status(want).Value("Name"))
 }
 
-// takeWish removes the id from the arguments of a clone3, and returns it.
-func (t *thread) takeWish(args uint64) (int, error) {
+// takeSetTid removes the id from the arguments of a clone3, and returns it.
+func (t *thread) takeSetTid(args uint64) (int, error) {
 	var at, id uint64
 	if !t.peek(args+cloneSetTid, &at) || !t.peek(at, &id) {
 		return 0, errors.New("CRIU asks for no id")
@@ -182,7 +182,7 @@ func (t *thread) takeWish(args uint64) (int, error) {
 
 // cloneAs runs a thread from the beginning of a clone3 until it has made a thread, while the next id is want. Meanwhile
 // this process must make none itself, so Go's scheduler is not told of the calls.
-func (u *usher) cloneAs(t *thread, want int, last *os.File) error {
+func (u *restoreTracer) cloneAs(t *thread, want int, last *os.File) error {
 	u.early = slices.Grow(u.early, 8)
 	before := make([]byte, 16)
 	n, _ := last.ReadAt(before, 0) // it is shorter; without it the second write fails

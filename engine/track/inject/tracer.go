@@ -41,18 +41,18 @@ func (i *Injector) Usher(ctx context.Context, criu int, u Ushering) error {
 	if err := json.NewEncoder(order).Encode(u); err != nil {
 		return err
 	}
-	_, _, err = i.ask(ctx, request{Pid: criu, Usher: true}, int(order.Fd()))
+	_, _, err = i.ask(ctx, request{Pid: criu, TraceRestore: true}, int(order.Fd()))
 	return err
 }
 
 // Ushered waits until the processes have all their threads, or CRIU has ended. Nothing is traced any more then.
 func (i *Injector) Ushered(ctx context.Context) error {
-	_, _, err := i.ask(ctx, request{Ushered: true}, -1)
+	_, _, err := i.ask(ctx, request{AwaitTracer: true}, -1)
 	return err
 }
 
-// usher is the state of the tracer. Its methods run on one thread.
-type usher struct {
+// restoreTracer is the state of the tracer. Its methods run on one thread.
+type restoreTracer struct {
 	Ushering
 	criu    int
 	traced  map[int]bool // the processes
@@ -67,10 +67,10 @@ type event struct {
 	status unix.WaitStatus
 }
 
-// startUsher reads an order and attaches to CRIU. ended gets the result of the rest.
-func startUsher(criu, order int) (ended chan error, err error) {
+// startTracer reads an order and attaches to CRIU. ended gets the result of the rest.
+func startTracer(criu, order int) (ended chan error, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/self/fd/%d", order))
-	u := &usher{criu: criu, traced: map[int]bool{criu: true}, threads: map[int]bool{}, waiting: map[int]bool{}}
+	u := &restoreTracer{criu: criu, traced: map[int]bool{criu: true}, threads: map[int]bool{}, waiting: map[int]bool{}}
 	if err := errors.Join(err, json.Unmarshal(text, &u.Ushering)); err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func startUsher(criu, order int) (ended chan error, err error) {
 }
 
 // makeSibling runs the interrupted CRIU up to its next clone3, and adds CLONE_PARENT.
-func (u *usher) makeSibling() error {
+func (u *restoreTracer) makeSibling() error {
 	if _, _, err := nextEvent(u.criu); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (u *usher) makeSibling() error {
 	return t.detach()
 }
 
-func (u *usher) follow() error {
+func (u *restoreTracer) follow() error {
 	for len(u.Threads) > 0 {
 		pid, ws, err := u.next(-1)
 		switch kind := int(ws) >> 16; {
@@ -149,7 +149,7 @@ func (u *usher) follow() error {
 		case u.threads[pid] && !u.traced[pid] && u.isThread(pid):
 			u.waiting[pid] = true
 		case kind == unix.PTRACE_EVENT_CLONE && u.Threads[pid] != nil:
-			if err := u.lead(pid); err != nil {
+			if err := u.makeThreads(pid); err != nil {
 				return err
 			}
 			delete(u.Threads, pid)
@@ -163,12 +163,12 @@ func (u *usher) follow() error {
 }
 
 // isThread tells a thread from a helper of CRIU that has got a thread's id.
-func (u *usher) isThread(tid int) bool {
+func (u *restoreTracer) isThread(tid int) bool {
 	return errors.Is(unix.Tgkill(tid, tid, 0), unix.ESRCH)
 }
 
 // next is nextEvent, but first returns the early events.
-func (u *usher) next(tid int) (int, unix.WaitStatus, error) {
+func (u *restoreTracer) next(tid int) (int, unix.WaitStatus, error) {
 	i := slices.IndexFunc(u.early, func(e event) bool { return tid == -1 || e.tid == tid })
 	if i < 0 {
 		return nextEvent(tid)
@@ -189,7 +189,7 @@ func nextEvent(tid int) (int, unix.WaitStatus, error) {
 }
 
 // leaveAll detaches from the processes. They have all been forked by now.
-func (u *usher) leaveAll() error {
+func (u *restoreTracer) leaveAll() error {
 	for pid := range u.traced {
 		_ = unix.PtraceInterrupt(pid) // its end is the next event
 	}
@@ -206,7 +206,7 @@ func (u *usher) leaveAll() error {
 }
 
 // killAll kills the processes, none of which may run outside the namespace, and lets their parents see that.
-func (u *usher) killAll() {
+func (u *restoreTracer) killAll() {
 	for pid := range u.traced {
 		_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
 	}
