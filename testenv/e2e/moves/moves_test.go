@@ -1,12 +1,15 @@
 package moves
 
 import (
+	"regexp"
+	"slices"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
+	workerapi "drover/worker/api"
 )
 
 func TestADatabaseMovesAndAHostIsDrained(t *testing.T) {
@@ -47,7 +50,16 @@ func TestTreesThatNeverSettle(t *testing.T) {
 func aTreeOf50ProcessesAnd400ThreadsMoves(t *testing.T, g *ground) {
 	s := g.start(t, "large", "alpha", 0, shape{processes: 50, threads: 8, pages: 4, pause: 50 * time.Millisecond, rest: 200 * time.Millisecond})
 	m := g.Move(t, s.name, "beta")
-	t.Logf("blackout %s", m.Blackout)
+	t.Logf("blackout %s: %+v", m.Blackout, m.Pause)
+	has := func(steps []workerapi.PauseStep, name string) bool {
+		return slices.ContainsFunc(steps, func(s workerapi.PauseStep) bool { return s.Name == name && s.Took > 0 && s.Took < m.Blackout })
+	}
+	if p := m.Pause; !has(p.Source, "dump") || !has(p.Target, "restore") || !has(p.Target, "settings") {
+		t.Errorf("the report does not say where the pause of %s went: %+v", m.Blackout, p)
+	}
+	if shown, err := g.Drover(t.Context(), "show", string(m.ID)); err != nil || !regexp.MustCompile(`(?m)^restore +beta +\d`).MatchString(shown) {
+		t.Errorf("drover show lacks the steps of the pause: %v\n%s", err, shown)
+	}
 	s.lives(t, "beta")
 	if e := fixture.Decode[api.Evidence](t, g.Cluster, "prove", string(m.ID)); !e.Complete() {
 		t.Errorf("not known: %q, wrong: %q", e.Unknown, e.Wrong)
