@@ -161,8 +161,11 @@ func (l *liveSource) dumpAndHold(ctx context.Context) error {
 		}
 		return errs.New(errs.KindOf(err), "dump %s: %w", l.src.req.Spec.Name, err)
 	}
-	if f := hold.Stats().Frozen; f > 0 {
-		l.src.setFrozen(time.Now().Add(-f))
+	// The freeze began no later than the engine reported it. The engine's figure may show that it began earlier, but must
+	// not make it later: the figure leaves out the hooks that have run since the engine finished.
+	f, reported := hold.Stats().Frozen, l.src.snapshot().FrozenAt
+	if began := time.Now().Add(-f); f > 0 && (reported.IsZero() || began.Before(reported)) {
+		l.src.setFrozen(began)
 	}
 	return nil
 }

@@ -60,6 +60,7 @@ func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, e
 	}
 	c.set(Frozen)
 	begun := time.Now()
+	var stats engine.Stats
 	err := func() error {
 		if err := m.atFreeze(ctx, c, req.AtFreeze); err != nil {
 			return err
@@ -77,6 +78,7 @@ func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, e
 		if err := send(); err != nil {
 			return err
 		}
+		stats.Frozen = time.Since(begun) // what follows plays the hooks that run after the engine
 		if err := m.place.step("dump-end"); err != nil {
 			return err
 		}
@@ -90,7 +92,7 @@ func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, e
 		return nil, err
 	}
 	final := map[migration.FinalState]State{"": Dead, migration.Dead: Dead, migration.Stopped: Stopped, migration.Running: Running}[req.FinalState]
-	return m.place.keep(&hold{place: m.place, copy: c, commit: final, abort: Running, stats: engine.Stats{Frozen: time.Since(begun)}}), nil
+	return m.place.keep(&hold{place: m.place, copy: c, commit: final, abort: Running, stats: stats}), nil
 }
 
 // atFreeze calls back. The step "dump-on" is the engine's own work meanwhile.
