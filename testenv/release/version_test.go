@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"drover/internal/releases"
 )
@@ -51,7 +52,13 @@ func TestThePackagesOfLaterCommitsAreUpgrades(t *testing.T) {
 		}
 		files[name] = string(text)
 	}
-	dir := tree(t, files)
+	dir, tree := t.TempDir(), fstest.MapFS{}
+	for name, text := range files {
+		tree[name] = &fstest.MapFile{Data: []byte(text), Mode: 0o700}
+	}
+	if err := os.CopyFS(dir, tree); err != nil {
+		t.Fatal(err)
+	}
 	if got := sh(t, dir, "packaging/version"); got != releases.Current {
 		t.Errorf("an unpacked archive has the version %s", got)
 	}
