@@ -32,13 +32,3 @@ func restored(w record.Workload, p api.Point) bool {
 	}
 	return w.Last == nil || !w.Last.At.After(r.Time) || w.Last.At.After(p.Time) // else another tree has followed it
 }
-
-// EarlierNote tells the person who has recovered a workload of the point in r.Earlier. It returns "" if there is none.
-func EarlierNote(name string, r api.Recovery) string {
-	if r.Earlier.IsZero() {
-		return ""
-	}
-	at := r.Earlier.UTC().Format(time.RFC3339Nano)
-	return "this point is of a tree that was started afresh; the last point of the tree before it, from " + at +
-		", may have data that it lacks; to go back there: drover stop " + name + ", then drover recover " + name + " --point " + at
-}

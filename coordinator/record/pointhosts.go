@@ -8,6 +8,7 @@ import (
 	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -117,7 +118,7 @@ func (s *State) lineOf(w Workload) migration.Epoch {
 		return 0
 	case was.Line == 0 || was.Epoch != w.Epoch && was.Migration == "":
 		return w.Epoch
-	case was.Epoch != w.Epoch && s.Migrations[was.Migration].Options.IsCold() && s.FormatNow() >= RevisionsFormat:
+	case was.Epoch != w.Epoch && s.Migrations[was.Migration].Options.IsCold() && s.FormatNow() >= workload.RevisionsFormat:
 		return w.Epoch
 	}
 	return s.Workloads[w.Name].Line

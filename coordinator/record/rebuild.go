@@ -258,7 +258,7 @@ func (r *rebuilder) unclaimed() (names []string) {
 	for _, name := range slices.Compact(all) {
 		_, epoch := r.lastTrace(name)
 		if _, known := r.Workloads[name]; !known && (epoch > r.Retired || r.IsUnclaimed(name)) {
-			names, r.Format = append(names, name), max(r.Format, RevisionsFormat) // no other coordinator is left to read it
+			names, r.Format = append(names, name), max(r.Format, workload.RevisionsFormat) // no other coordinator is left to read it
 		}
 	}
 	return names

@@ -106,7 +106,7 @@ func (r *rebuilder) correctRoutes() {
 			return ports[outside] != w.Name
 		})
 		if !w.Spec.Equal(was) {
-			if r.FormatNow() >= RevisionsFormat {
+			if r.FormatNow() >= workload.RevisionsFormat {
 				w.Spec.Revision++
 			}
 			r.put(w)

@@ -7,13 +7,10 @@ import (
 	"drover/internal/model/workload"
 )
 
-// RevisionsFormat is the first format in which a spec has a revision, and a cold move begins a new Line.
-const RevisionsFormat = 9
-
 // specAfterStart returns w's spec once its owner has started a tree with the spec found. That may be from a restore point
 // or a checkpoint, and older than the record's. It never takes a port from another workload.
 func (s *State) specAfterStart(w Workload, found workload.Spec) workload.Spec {
-	if s.FormatNow() < RevisionsFormat {
+	if s.FormatNow() < workload.RevisionsFormat {
 		return found
 	}
 	spec := found.Revised(w.Spec)

@@ -25,7 +25,7 @@ var switchedFaults = []switched{
 		`if err := src.stopAndWait(ctx, r); FAULT && errors.Is(err, errStillRuns) { return "", src.group().Kill(ctx) } else if err != nil {`}},
 		drawing{"draft", "^full-disk: @draft (data|both)|^migrate: draft --to ~draft --mode cold$", 2,
 			`^0s full-disk[^;]*7s;[1-3]\d\dms migrate.*cold;`, "3m"}, "2: draft has lost"},
-	{"a maintenance causes a failover", []edit{{"coordinator/failover/planned.go", `case o.Maintenance == "", `, `case FAULT, o.Maintenance == "", `}},
+	{"a maintenance causes a failover", []edit{{"coordinator/internal/recovery/outages.go", `case o.Maintenance == "", `, `case FAULT, o.Maintenance == "", `}},
 		drawing{"cache", "^update: cache --fallback stay|^cordon: ~cache ~|^maintain: @cache .*firmware", 3,
 			`^0s update[^;\[]*;[^;]*cordon[^;\[]*;(9\d\dms|1\.\d+s) maintain.*300ms;`, "90s"},
 		"2: cache has lost writes by a failover"},

@@ -174,7 +174,7 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 		if notes, err = l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
 			return out, err
 		}
-		if w.Protection != nil && (l.node.Format() < record.RevisionsFormat || !w.Spec.WithSettingsOf(next).Equal(next)) {
+		if w.Protection != nil && (l.node.Format() < workload.RevisionsFormat || !w.Spec.WithSettingsOf(next).Equal(next)) {
 			notes = append(notes, "a recovery undoes this change until the next restore point is complete")
 		}
 	}

@@ -62,7 +62,7 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 	defer work.Wait()
 	for ctx.Err() == nil {
 		var auto []record.Workload
-		var outages map[string]failover.Outage
+		var outages map[string]Outage
 		rc.node.Read(func(s *record.State) {
 			for name := range s.Protected() {
 				if w := s.Workloads[name]; w.Auto() {
@@ -70,7 +70,7 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 				}
 			}
 			if len(auto) > 0 {
-				outages = failover.Outages(s)
+				outages = Outages(s)
 			}
 		})
 		found, next := rc.casualties(auto, outages)
@@ -83,7 +83,7 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 
 // casualties returns the workloads to recover now, and when to check again. It revokes their leases at one instant, so
 // that a host that comes back just then does not thaw a part of them.
-func (rc *Recovery) casualties(auto []record.Workload, outages map[string]failover.Outage) (found []casualty, next time.Time) {
+func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage) (found []casualty, next time.Time) {
 	ls := rc.leases
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -131,7 +131,7 @@ func noHeir(w record.Workload) reason.Reason {
 }
 
 // leftToOwner says why a workload whose host a maintenance has taken down is not recovered.
-func leftToOwner(w record.Workload, o failover.Outage) reason.Reason {
+func leftToOwner(w record.Workload, o Outage) reason.Reason {
 	if o.Late {
 		return reason.New(reason.FailoverBlocked, "host %s is not back from maintenance %s, and %s is not failed over: "+
 			"that would lose what it wrote after its last restore point", w.Owner, o.Maintenance, w.Name).

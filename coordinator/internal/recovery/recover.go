@@ -120,7 +120,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	out.Recovery, out.Without = *w.Recovery, rc.notBackAt(point, last)
 	out.Workload, err = rc.bringBack(ctx, w, point, o.Final, o.FilesOnly)
 	err = adviseFilesOnly(err, name, o)
-	if note := protect.EarlierNote(name, out.Recovery); note != "" && err == nil {
+	if note := earlierNote(name, out.Recovery); note != "" && err == nil {
 		out.Workload.Status.Notes = append(out.Workload.Status.Notes, note)
 	}
 	if holder := workload.AddressHolder(w.Spec, err); vouched && holder != "" && holder != workload.ThisHost {
@@ -348,4 +348,14 @@ func (rc *Recovery) notBackAt(p api.Point, last *api.Recovery) (names []string) 
 		}
 	}
 	return names
+}
+
+// earlierNote tells the person who has recovered a workload of the point in r.Earlier. It returns "" if there is none.
+func earlierNote(name string, r api.Recovery) string {
+	if r.Earlier.IsZero() {
+		return ""
+	}
+	at := r.Earlier.UTC().Format(time.RFC3339Nano)
+	return "this point is of a tree that was started afresh; the last point of the tree before it, from " + at +
+		", may have data that it lacks; to go back there: drover stop " + name + ", then drover recover " + name + " --point " + at
 }

@@ -1,4 +1,4 @@
-package failover
+package recovery
 
 import (
 	"drover/coordinator/api"
@@ -14,7 +14,7 @@ type Outage struct {
 	Back, Late bool
 }
 
-// Outages returns them by host. That of a host which is late lasts until somebody uncordons it.
+// Outages returns the current outages by host. The outage of a late host lasts until somebody uncordons the host.
 func Outages(s *record.State) map[string]Outage {
 	all := map[string]Outage{}
 	for _, m := range s.Maintenances {

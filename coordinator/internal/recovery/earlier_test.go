@@ -1,4 +1,4 @@
-package protect
+package recovery
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -33,8 +34,8 @@ func TestARecoveryNamesTheLastPointOfTheTreeBefore(t *testing.T) {
 		"a recovery, then a restart": {w: crashed, newest: point(2, 2, 8, 9), told: true},
 	} {
 		all := []api.Point{point(1, 1, 1, 3), c.newest, point(1, 1, 1, 5)}
-		got, err := ChoosePoint(c.w, all, api.RecoverOptions{}, func(string) int64 { return 0 })
-		note := EarlierNote("db", api.Recovery{Earlier: got.Earlier})
+		got, err := protect.ChoosePoint(c.w, all, api.RecoverOptions{}, func(string) int64 { return 0 })
+		note := earlierNote("db", api.Recovery{Earlier: got.Earlier})
 		if err != nil || !got.Time.Equal(minute(9)) || (note != "") != c.told || c.told && !strings.HasSuffix(note, "--point 2030-01-01T00:05:00Z") {
 			t.Errorf("%s: the point of %s, the note %q, %v", what, got.Time, note, err)
 		}
