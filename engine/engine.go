@@ -111,13 +111,14 @@ const SamePath = "same-path:"
 // descends from that process's ancestors, and its Cgroup may contain their processes.
 const Launcher = "launcher"
 
-// Seat is the key in RestoreRequest.Inherit for a pidfd of a seat: a process for which a service manager has made the
-// sandbox of a tree with Options.Seated. The tree is restored into its namespaces. Without a seat it gets the engine's.
+// Seat is the key in RestoreRequest.Inherit for a pidfd of a placeholder process: one that a service manager has
+// started inside the sandbox of a tree with Options.Seated. The tree is restored into the placeholder's namespaces, or
+// into the engine's if there is no placeholder.
 const Seat = "seat"
 
-// Init is the key in RestoreRequest.Inherit for a pidfd of the first process of a new pid namespace. The tree is restored
-// into that and into the process's mount namespace, whose /proc must show it. The root becomes a child of the engine's
-// process. Later dumps need Options.PidNS.
+// Init is the key in RestoreRequest.Inherit for a pidfd of pid 1 of a new pid namespace. The tree is restored into that
+// process's pid and mount namespaces, and /proc there must belong to the new pid namespace. The tree's root becomes a
+// child of the engine's process. Later dumps need Options.PidNS.
 const Init = "init"
 
 // IPC is the key in RestoreRequest.Inherit for an IPC namespace in which the caller has made System V segments. Each must be
@@ -125,14 +126,16 @@ const Init = "init"
 // of copying them.
 const IPC = "ipc"
 
-// Lender is the key in RestoreRequest.Inherit for a pidfd of a process with further files to inherit, which need not exist
-// before AtReady returns. The process lists them with image.Lend, and keeps them open until the hold.
+// Lender is the key in RestoreRequest.Inherit for a pidfd of a process that passes further descriptors to the restore.
+// They need not exist before AtReady returns. The process lists them with image.Lend, and keeps them open until the
+// restored tree is held.
 const Lender = "lender"
 
-// An Init keeps open what CRIU cannot reach from its namespaces.
+// The process passed as Init keeps these descriptors open, because CRIU cannot reach their files by path from inside
+// its namespaces.
 const (
 	InitRoot  = "/proc/1/fd/3" // the host's root directory
-	InitUsers = "/proc/1/fd/4" // the user namespace of the Seat
+	InitUsers = "/proc/1/fd/4" // the user namespace of the placeholder process; see Seat
 )
 
 // Options are the CRIU options that a tree needs, as determined by worker/internal/doctor. Dump and restore use the same.
@@ -152,24 +155,26 @@ type Options struct {
 	// InSet makes a dump read nothing of the frozen tree until DumpRequest.AtFreeze has returned, so that the caller can
 	// wait there for other trees to freeze. It takes all unix connections without their other end, as for HostSockets.
 	InSet bool `json:"in_set,omitempty" since:"6,needed"`
-	// SetEnds are where the members of that set listen, and with port 0 the addresses that they take along. No connection
-	// at one of these is reset. The engine does not need them.
+	// SetEnds are the addresses at which the members of the tree's set (the workloads that move together) listen. An entry
+	// with port 0 is an address that moves with a member. No connection at one of these is reset. Only the caller uses
+	// this field.
 	SetEnds []netip.AddrPort `json:"-"`
 	// SetAddresses are all addresses that a set with containers on bridges has on any host, including their gateways.
 	// SetPeers are those at which the other members have their ends of connections across a bridge. The engine needs
 	// neither.
 	SetAddresses []netip.Addr `json:"-"`
 	SetPeers     []netip.Addr `json:"-"`
-	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds them by itself; the field
-	// keeps the request from an older one, which would break them.
+	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds the leases by itself. The
+	// field exists to keep the request away from an engine of an older release, which would break them.
 	WriteLeases bool `json:"write_leases,omitempty" since:"4,needed"`
-	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds them
-	// by itself; the field keeps the tree from an older one, which would lose them.
+	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds
+	// them by itself. The field exists to keep the tree away from an engine of an older release, which would lose them.
 	IPCState bool `json:"message_queues_or_creators,omitempty" since:"9,needed"`
 	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
 	// cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`
-	// Outlets are the tree's connections to services that every host has. A restore reconnects them on the new host.
+	// Outlets are the tree's log sockets: its connections to services that every host has, such as the journal. A restore
+	// reconnects them on the new host.
 	Outlets []Outlet `json:"outlets,omitempty" since:"3,needed"`
 	// HostSockets are the paths of the host's services whose connections with the tree a dump takes without their other
 	// end. ResetConnections adds all other unix connections that were made through an address. The caller must take them
@@ -184,11 +189,12 @@ type Options struct {
 	// Service is set if a service manager has started the tree. Its images then also say whether it may make memory
 	// executable, and a restore gives it a session keyring of its own.
 	Service bool `json:"service,omitempty" since:"6"`
-	// Seated is set if that manager has made its mount namespace, and perhaps others. The engine dumps it from inside, so
-	// the images describe no mounts. See Seat.
+	// Seated is set if a service manager has made the tree's mount namespace, and perhaps other namespaces. The engine
+	// dumps the tree from inside them, so the images describe no mounts. A restore takes them from a placeholder process:
+	// see Seat.
 	Seated bool `json:"seated,omitempty" since:"6,needed"`
-	// PidNS is set if the tree was restored beside an Init. The engine dumps it from inside that one's namespaces, so the
-	// images describe neither.
+	// PidNS is set if the tree was restored into the pid and mount namespaces of a process passed as Init. The engine
+	// dumps the tree from inside them, so the images describe neither namespace.
 	PidNS bool `json:"pid_ns,omitempty" since:"6,needed"`
 	// Segments are System V segments that the tree has in its host's IPC namespace. If there are any, a dump takes them
 	// and all others that are the tree's by then, and nothing else of that namespace. It fails if another process has one
@@ -198,7 +204,7 @@ type Options struct {
 	// JoinIPC and JoinUTS are the paths of namespaces that a restored tree joins, in place of getting new ones.
 	JoinIPC string `json:"join_ipc,omitempty" since:"8,needed"`
 	JoinUTS string `json:"join_uts,omitempty" since:"8,needed"`
-	// HostFiles are files that the tree keeps among its host's in /dev/shm or /tmp. The caller takes them along.
+	// HostFiles are the tree's files in the host's own /dev/shm or /tmp. The caller copies them, not the engine.
 	HostFiles []HostFile `json:"host_files,omitempty" since:"6,needed"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
 	// for a restore.
@@ -221,7 +227,7 @@ type Segment struct {
 	Key int32 `json:"key,omitempty"` // that a restore needs to be free; 0 if any will do
 }
 
-// HostFile is a file that a tree has, with the bytes that it takes.
+// HostFile is the path and size of a file in Options.HostFiles.
 type HostFile struct {
 	Path  string `json:"path"`
 	Bytes int64  `json:"bytes,omitempty"`

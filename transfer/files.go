@@ -28,8 +28,8 @@ func (s *Sender) File(kind string, meta []byte, size int64, r io.Reader) error {
 	return s.flush()
 }
 
-// QueueFile is File for one of many small files. Its end may wait for the next File, EndRound or Finish, so that the
-// pipeline handles them in batches.
+// QueueFile is like File, for one of many small files. The end of the file may not be sent until the next File,
+// EndRound or Finish, so that the pipeline handles such files in batches.
 func (s *Sender) QueueFile(kind string, meta []byte, size int64, r io.Reader) error {
 	if len(kind) == 0 || len(kind) > kindMax || len(meta) > metaMax {
 		return errs.New(errs.Invalid, "file of kind %q with %d bytes of metadata: at most %d and %d bytes: %w", kind, len(meta), kindMax, metaMax, ErrMisuse)

@@ -12,16 +12,16 @@ import (
 // BlankKey is the key under which CRIU must be given the file that FillBlank fills.
 const BlankKey = "drover-blank"
 
-// blankImage describes that file in one record: its size, and its first bytes.
+// blankImage describes the file that replaces the blanked ones, in one record: its size, and its first bytes.
 const (
 	blankImage = "drover-blank.img"
 	magicBlank = 0x6b6e6c62
 	mostBlank  = 1 << 40
 )
 
-// Blank rewrites the images so that the chosen files, open or mapped, are restored as one read-only file in memory. That
-// is as large as the largest of them, and has only zeros after head. It spares a file that the tree may write, and a
-// descriptor through which it has read.
+// Blank rewrites the images so that the chosen files, open or mapped, are all restored as one read-only file in memory.
+// The replacement is as large as the largest of them, and contains head followed by zeros. Blank skips a file that the
+// tree may write, and a descriptor through which the tree has read.
 func Blank(dir string, chosen func(path string) bool, head []byte) error {
 	var f, file fields
 	paths, written, size := map[uint64]string{}, map[string]bool{}, uint64(len(head))

@@ -11,13 +11,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// confinementImage is drover's own. CRIU ignores it.
+// confinementImage holds a Confinement. drover adds it to the images, and CRIU ignores it.
 const confinementImage = "drover-confinement.img"
 
 // idOfUsers is a field of a task_kobj_ids_entry (images/core.proto).
 const idOfUsers = 10
 
-// Confinement is what a service manager has done to a tree, and CRIU's images do not describe.
+// Confinement is the part of a service's sandbox that CRIU's images do not describe.
 type Confinement struct {
 	// DenyWriteExec has the flags of the root's PR_SET_MDWE.
 	DenyWriteExec int `json:"deny_write_exec,omitempty"`
@@ -62,7 +62,7 @@ func WriteConfinement(dir string, c Confinement) error {
 	return replace(filepath.Join(dir, confinementImage), text)
 }
 
-// ReadConfinement reads it from the images in dir. It is zero if they have none.
+// ReadConfinement returns the Confinement stored with the images in dir, or the zero value if there is none.
 func ReadConfinement(dir string) (c Confinement, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, confinementImage))
 	switch {

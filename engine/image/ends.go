@@ -161,7 +161,7 @@ func Readdress(dir string, ends []End) error {
 	return changeFiles(dir, changes)
 }
 
-// Repeer is Readdress for their Peer.
+// Repeer rewrites the images so that each of these TCP sockets is restored with the remote address in its Peer.
 func Repeer(dir string, ends []End) error {
 	changes := map[uint64]func([]byte) []byte{}
 	for _, e := range ends {
@@ -208,7 +208,7 @@ func changeFiles(dir string, changes map[uint64]func(entry []byte) []byte) error
 	return replace(filepath.Join(dir, filesImage), out)
 }
 
-// without returns a message that can be parsed without some of its fields.
+// without returns a copy of a valid protobuf message that lacks the dropped fields.
 func without(message []byte, dropped ...protowire.Number) (out []byte) {
 	for len(message) > 0 {
 		num, _, n := protowire.ConsumeField(message)

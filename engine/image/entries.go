@@ -22,8 +22,9 @@ const (
 	fieldMemfd      = 20
 )
 
-// RepairEntries corrects the descriptions of open files that CRIU writes without an error and cannot restore. It fails with
-// engine.ErrMoment for those that have no correct one. root leads to the root directory of the tree, which is frozen.
+// RepairEntries corrects the descriptions of open files that CRIU writes without an error but cannot restore. It fails
+// with engine.ErrMoment if a description cannot be corrected. root is a path to the root directory of the tree, which
+// must be frozen.
 func RepairEntries(dir, root string) error {
 	e, err := readEntries(dir, root)
 	if err == nil && len(e.names) > 0 {

@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 )
 
-// passedFDsFile is written on the host that restores. It is no image, so that no source can send one.
+// passedFDsFile lists the descriptors that are passed to a restore. It is written on the host that restores. Its name
+// is not that of an image, so the source of a move cannot send one.
 const passedFDsFile = "drover-loans.json"
 
-// Lend names the descriptors of an engine.Lender that a restore from dir inherits, by their keys.
+// Lend records which descriptors the process named by engine.Lender passes to a restore from dir. descriptors maps the
+// key under which CRIU inherits each file to its number in that process.
 func Lend(dir string, descriptors map[string]int) error {
 	text, err := json.Marshal(descriptors)
 	if err != nil {
@@ -20,7 +22,7 @@ func Lend(dir string, descriptors map[string]int) error {
 	return os.WriteFile(filepath.Join(dir, passedFDsFile), text, 0o600)
 }
 
-// Loans returns what Lend has written, if anything.
+// Loans returns the passed descriptors that Lend has recorded in dir, or nil if there are none.
 func Loans(dir string) (descriptors map[string]int, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, passedFDsFile))
 	if err == nil {

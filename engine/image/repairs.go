@@ -30,7 +30,7 @@ const (
 	ownCount    = 1002
 )
 
-// Fragile lists the open files of a dump that CRIU may not restore as they were.
+// Fragile lists the open files of a dump that may need repair, because CRIU would not restore them as they were.
 type Fragile struct {
 	Timers   []Timer
 	FIFOs    []FIFO
@@ -45,7 +45,8 @@ type Timer struct {
 	Flags int    // of timerfd_settime(2)
 	Ticks uint64 // expirations that were not read
 	Spec  unix.ItimerSpec
-	// ReadAt is the time of day, in nanoseconds, at which Spec.Value was left. It is 0 if that is not known.
+	// ReadAt is the wall-clock time, in nanoseconds, at which the remaining time in Spec.Value was read, or 0 if that is
+	// unknown.
 	ReadAt int64
 }
 
@@ -86,7 +87,8 @@ type Eventfd struct {
 // Key returns the key under which CRIU must be given a semaphore.
 func (e Eventfd) Key() string { return fmt.Sprint("drover-semaphore-", e.ID) }
 
-// ReadFragile reads them from the images in dir. It leaves out FIFOs whose name was deleted.
+// ReadFragile reads the open files that may need repair from the images in dir. It leaves out FIFOs whose name was
+// deleted.
 func ReadFragile(dir string) (all Fragile, err error) {
 	var f, inner fields
 	flags := map[uint64]int{} // of regular entries, by id
@@ -199,7 +201,8 @@ func WriteFragile(dir string, all Fragile) error {
 	return replace(filepath.Join(dir, filesImage), out)
 }
 
-// withNumbers sets pairs of a field and its value. The last value of a field is the one that counts.
+// withNumbers sets numeric fields of a protobuf record. pairs alternates field numbers and values. They are appended,
+// because the last value of a field is the one that counts.
 func withNumbers(record []byte, pairs ...uint64) []byte {
 	for pair := range slices.Chunk(pairs, 2) {
 		record = withNumber(record, protowire.Number(pair[0]), pair[1])

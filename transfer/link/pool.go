@@ -144,8 +144,8 @@ func (p *Pool) OpenApart(ctx context.Context, cred Credentials, address, host, c
 	return nil, errs.New(errs.Unavailable, "open %s to %s at %s: %w", channelType, host, address, err)
 }
 
-// reach is get with a whole handshakeTimeout for every caller. An attempt that another caller began may time out
-// although the host is back by now, because TCP repeats its first packet ever more rarely.
+// reach is like get, but gives every caller a whole handshakeTimeout. An attempt that another caller began may time out
+// although the host is back by now, because TCP retransmits its SYN at growing intervals.
 func (p *Pool) reach(ctx context.Context, at place) (*pooled, bool, error) {
 	own, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()

@@ -57,7 +57,7 @@ func (r *registers) result() int64 { return int64(r.Rax) }
 // setCall says which call the thread was in.
 func (r *registers) setCall(nr int64) { r.Orig_rax = uint64(nr) }
 
-// decide makes the call that a stop has interrupted go on.
+// decide changes the registers so that the system call which the stop has interrupted continues. See calls.Decide.
 func (r *registers) decide(t calls.Thread) calls.Plan {
 	return calls.Decide(&r.PtraceRegs, t, calls.Now())
 }

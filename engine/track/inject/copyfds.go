@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fdSource names descriptors of another process. From is a pidfd of that process, which the borrower has.
+// fdSource names the descriptors FDs of a source process. From is the number of a pidfd for the source in the process
+// that copies them.
 type fdSource struct {
 	From int   `json:"from"`
 	FDs  []int `json:"fds"`
@@ -16,7 +17,8 @@ type fdSource struct {
 // maxFDsPerRequest is how many descriptors fit into one message.
 const maxFDsPerRequest = 512
 
-// Borrow makes a process duplicate descriptors of another, of which it has the pidfd from. It returns their numbers.
+// Borrow makes process pid copy the descriptors fds of another process with pidfd_getfd(2), and returns the numbers of
+// the copies. from is the number, in process pid, of a pidfd for the other process.
 func (i *Injector) Borrow(ctx context.Context, pid, pidfd, from int, fds []int) (numbers []int, err error) {
 	for some := range slices.Chunk(fds, maxFDsPerRequest) {
 		a, _, err := i.ask(ctx, request{Pid: pid, CopyFDs: &fdSource{from, some}}, pidfd)

@@ -9,7 +9,7 @@
 // If the tracer were killed midway, the thread would resume with the injected registers. The tracer is therefore a
 // separate process, the injector. It survives its client and always restores the thread before it exits (see Serve).
 //
-// The injector makes other calls in the same way, in a tree or in CRIU. As an usher (usher.go) it follows a restore.
+// The injector makes other calls in the same way, in a tree or in CRIU. It can trace a restoring CRIU (tracer.go).
 // It also thaws a frozen tree so that its interrupted system calls go on (resume.go).
 //
 // The caller registers and scans memory from outside. Start with Injector in injector.go, then serve.go, userfaultfd.go

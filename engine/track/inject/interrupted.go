@@ -10,7 +10,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// The methods here carry out a calls.Plan in a thread that is stopped as by stop.
+// Stopping a thread interrupts the system call in which it waits. The methods in this file make that call continue, by
+// carrying out a calls.Plan in a thread that thread.stop has stopped.
 
 // decide changes the thread's registers, which are in saved, so that its interrupted call goes on.
 func (t *thread) decide(known calls.Thread) (calls.Plan, error) {
@@ -29,7 +30,7 @@ func (t *thread) decide(known calls.Thread) (calls.Plan, error) {
 // ownStack is how far above the stack pointer memory is taken to belong to one thread.
 const ownStack = 16 << 10
 
-// continueCall makes the call go on that an injection has interrupted. The process's other threads are running.
+// continueCall resumes the system call that an injection has interrupted. The process's other threads are running.
 func (t *thread) continueCall() error {
 	if t.saved.read(t.tid) != nil {
 		return nil //nolint:nilerr // it has ended, or has never stopped
@@ -48,7 +49,8 @@ func (t *thread) continueCall() error {
 	return t.shorten(status.Int("Tgid"), *plan.Timeout, private && !t.halted && !stopPending(status))
 }
 
-// rearm gives the thread its restart block again, unless r is nil.
+// rearm recreates the thread's restart block, in which the kernel keeps the deadline of an interrupted sleep. It does
+// nothing if r is nil.
 func (t *thread) rearm(r *calls.Rearm) error {
 	if r == nil || t.dispatches() {
 		return nil

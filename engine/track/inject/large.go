@@ -13,7 +13,8 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// askForFile is ask for a request whose result comes from inFile.
+// askForFile sends a request whose result may be too large for a message, and decodes the result from the file that
+// comes with the answer (see inFile).
 func (i *Injector) askForFile(ctx context.Context, r request, with int, result any) error {
 	_, fd, err := i.ask(ctx, r, with)
 	if err != nil {

@@ -17,11 +17,12 @@ type Lock struct {
 	Len   int64 `json:"len"`
 }
 
-// locksAtOnce fit into one message.
+// locksAtOnce is how many locks fit into one message.
 const locksAtOnce = 64
 
-// Lock makes a process take locks, which nobody else can do for it. It fails if another process has one of them. It
-// writes to the free part of the stack, so the process must still be in CRIU's hands.
+// Lock makes a process take POSIX record locks, which no other process can take on its behalf. It fails if another
+// process holds one of them. It writes below the stack pointer, so it is only for a process that CRIU is still
+// restoring.
 func (i *Injector) Lock(ctx context.Context, pid, pidfd int, locks []Lock) error {
 	for some := range slices.Chunk(locks, locksAtOnce) {
 		if _, _, err := i.ask(ctx, request{Pid: pid, Locks: some}, pidfd); err != nil {

@@ -21,8 +21,8 @@ const (
 )
 
 // PendingSignals returns the siginfo_t of the signals that are pending for a thread, or for its process if shared is
-// set. Only the thread's tracer can ask, so it is made to. The thread's id is the one that the tracer sees. It writes to
-// the free part of the tracer's stack.
+// set. The kernel tells only the thread's tracer, so the query is injected into the tracer, and writes below its stack
+// pointer. thread is the id in the tracer's pid namespace.
 func (i *Injector) PendingSignals(ctx context.Context, tracer, pidfd, thread int, shared bool) (all [][]byte, err error) {
 	for {
 		a, _, err := i.ask(ctx, request{Pid: tracer, Peek: &peek{thread, shared, len(all)}}, pidfd)

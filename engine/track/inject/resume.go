@@ -18,8 +18,8 @@ import (
 	"drover/internal/wait"
 )
 
-// Resume thaws a frozen tree, and makes the system calls go on that the freeze has interrupted. It leaves out threads
-// that another process traces. After an error the tree may still be frozen. Without pids it does nothing.
+// Resume thaws a frozen tree, and continues the system calls that the freeze has interrupted. It skips threads that
+// another process traces. After an error the tree may still be frozen. It does nothing if r has no pids.
 func (i *Injector) Resume(ctx context.Context, r calls.Resumption) error {
 	file, err := jsonFile(r)
 	if err != nil {
@@ -126,7 +126,8 @@ func stopAll(pids []int, detaching bool) (all []*sleeper) {
 	return all
 }
 
-// seizeBy is seize for a thread that may have another tracer until then.
+// seizeBy attaches to the thread like seize. If another tracer still has the thread, it tries again until the given
+// time.
 func (s *sleeper) seizeBy(until time.Time) error {
 	for time.Now().Before(until) {
 		if ptrace(unix.PTRACE_SEIZE, s.tid, 0, unix.PTRACE_O_TRACESYSGOOD|ptraceSuspendSeccomp) == nil {

@@ -58,7 +58,8 @@ func (t *thread) enter(n Namespaces) error {
 	return nil
 }
 
-// kinds are the namespaces that can be entered, in an order in which /proc and the privileges last.
+// kinds lists the namespaces that can be entered. They are ordered so that entering one does not take away the /proc or
+// the privileges needed for the next.
 var kinds = []struct {
 	flag int
 	name string

@@ -66,8 +66,8 @@ func Serve(socket *os.File) error {
 	return nil
 }
 
-// serve executes the request. The caller owns the returned descriptor, which is -1 if there is none. ushered
-// is for the result of an usher that is at work.
+// serve executes the request. The caller owns the returned descriptor, which is -1 if there is none. tracerDone keeps
+// the result channel of a running restoreTracer from one request to the next.
 func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (a answer, fd int) {
 	fd = -1
 	var err error

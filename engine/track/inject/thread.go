@@ -122,7 +122,7 @@ func (t *thread) stop(within time.Duration) error {
 	return t.awaitStop(within)
 }
 
-// awaitStop is the part of stop that follows the interruption.
+// awaitStop waits, for a limited time, until a thread that was interrupted with ptrace has stopped.
 func (t *thread) awaitStop(within time.Duration) error {
 	for {
 		ws, err := t.wait(within)

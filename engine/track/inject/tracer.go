@@ -15,23 +15,29 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// CRIU needs the host's privileges to rebuild a process, and only a process with one thread can enter a user namespace.
-// So the usher follows CRIU's children, without stopping at their system calls, until one of them makes its first thread.
-// It ends that thread before it has run, moves the process into the namespace, and lets it make the thread again.
+// This file has the restore tracer, which attaches to a restoring CRIU with ptrace and changes how it creates processes
+// and threads.
+//
+// Its main job is to restore a multi-threaded process into a user namespace. CRIU needs the host's privileges to
+// rebuild a process, but only a process with one thread can enter a user namespace. So the tracer follows CRIU's
+// children, without stopping at their system calls, until one of them creates its second thread. The tracer ends that
+// thread before it has run, moves the process into the namespace, and makes it repeat the clone3.
 
-// Ushering is the work of an usher.
+// Ushering tells the restore tracer what to change in a restore.
 type Ushering struct {
 	Into Namespaces
-	// Threads has the ids of the further threads of each process that is to get any, by its pid.
+	// Threads maps the pid of each multi-threaded process to the ids of its threads other than the leader.
 	Threads map[int][]int
-	// Sibling makes CRIU's next child a child of its parent. Else the first process of their pid namespace would inherit it.
+	// Sibling makes CRIU's next child a child of CRIU's parent (CLONE_PARENT). Otherwise pid 1 of their namespace would
+	// inherit the child when CRIU exits.
 	Sibling bool
-	// Outer is the pid that the first process of a new pid namespace gets in CRIU's, or 0. It goes with nothing else.
+	// Outer is the pid that pid 1 of a new pid namespace gets in CRIU's namespace, or 0 for any. It cannot be combined
+	// with the other fields.
 	Outer int
 }
 
-// Usher begins to follow a CRIU that waits for the answer to "pre-restore". The caller then calls Ushered. If the injector
-// dies meanwhile, so do CRIU and its children.
+// Usher attaches the restore tracer to a CRIU that waits for the answer to its "pre-restore" notification. The caller
+// must then call Ushered. If the injector dies meanwhile, so do CRIU and its children.
 func (i *Injector) Usher(ctx context.Context, criu int, u Ushering) error {
 	order, err := osfile.InMemory("usher") // a message is too small
 	if err != nil {
@@ -45,7 +51,8 @@ func (i *Injector) Usher(ctx context.Context, criu int, u Ushering) error {
 	return err
 }
 
-// Ushered waits until the processes have all their threads, or CRIU has ended. Nothing is traced any more then.
+// Ushered waits for the restore tracer to finish: until the processes have all their threads, or CRIU has ended.
+// Nothing is traced afterwards.
 func (i *Injector) Ushered(ctx context.Context) error {
 	_, _, err := i.ask(ctx, request{AwaitTracer: true}, -1)
 	return err
@@ -58,7 +65,7 @@ type restoreTracer struct {
 	traced  map[int]bool // the processes
 	threads map[int]bool // the ids in Threads
 	waiting map[int]bool // new threads whose first stop has been seen
-	early   []event      // of others, while it waited for a clone3
+	early   []event      // events of other threads that arrived while cloneAs waited
 }
 
 // event is what wait4(2) has reported.
@@ -67,7 +74,8 @@ type event struct {
 	status unix.WaitStatus
 }
 
-// startTracer reads an order and attaches to CRIU. ended gets the result of the rest.
+// startTracer attaches to CRIU, and traces it in the background. order is the descriptor of a file with an Ushering in
+// JSON. ended receives the result of the tracing.
 func startTracer(criu, order int) (ended chan error, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/self/fd/%d", order))
 	u := &restoreTracer{criu: criu, traced: map[int]bool{criu: true}, threads: map[int]bool{}, waiting: map[int]bool{}}

@@ -11,11 +11,11 @@ import (
 	"drover/internal/wait"
 )
 
-// freeWithin is how long the usher waits for somebody else to free Ushering.Outer.
+// freeWithin is how long the tracer waits for the pid Ushering.Outer to become free.
 const freeWithin = 5 * time.Second
 
-// giveOuterPid runs the interrupted CRIU up to the clone3 that makes the pid namespace, and turns its wish for the pids
-// {1} into {1, Outer}. The call fails if that pid is taken.
+// giveOuterPid runs the interrupted CRIU up to the clone3 that creates the pid namespace, and changes the call's
+// set_tid array from {1} to {1, Outer}. The clone3 fails if that pid is taken.
 func (u *restoreTracer) giveOuterPid() error {
 	if _, _, err := nextEvent(u.criu); err != nil {
 		return err
@@ -45,7 +45,8 @@ func (u *restoreTracer) giveOuterPid() error {
 	return t.detach()
 }
 
-// toNewPidNamespace is toClone for a call that makes a pid namespace, and asks for one pid.
+// toNewPidNamespace runs a thread up to its next clone3 that has CLONE_NEWPID and one pid in set_tid, and returns the
+// address of the arguments.
 func (t *thread) toNewPidNamespace() (args uint64, err error) {
 	for ; err == nil; err = t.step() {
 		var flags, setTidSize uint64

@@ -16,18 +16,20 @@ import (
 	"drover/internal/wait"
 )
 
-// A process in a user namespace may not choose the ids of its threads. The usher therefore takes the wish out of each
-// clone3, and sets the kernel's last id for that moment. If another program forks just then, it tries again.
+// A process in a user namespace may not choose the ids of its threads. The restore tracer (tracer.go) therefore removes
+// set_tid from each clone3, and writes ns_last_pid just before the call, so that the kernel picks the wanted id. If
+// another program forks at that moment and takes the id, the tracer tries again.
 
 const (
 	lastPid = "/proc/sys/kernel/ns_last_pid"
 	// Offsets in struct clone_args.
 	cloneExitSignal, cloneSetTid, cloneSetTidSize = 32, 64, 72
-	// A thread's id that somebody else has taken is tried so often, so far apart.
+	// How often, and at what interval, a clone3 is repeated while another program has the wanted id.
 	cloneTries, clonePause = 100, 10 * time.Millisecond
 )
 
-// makeThreads takes a process from the stop at its first thread until it has all of them, and detaches from it.
+// makeThreads takes over a process that has stopped in the clone3 for its second thread. It moves the process into the
+// namespaces, lets it create all its threads, and detaches from it.
 func (u *restoreTracer) makeThreads(pid int) error {
 	t := &thread{tid: pid}
 	all := ^uint64(0)
@@ -61,8 +63,8 @@ func (u *restoreTracer) makeThreads(pid int) error {
 	return errors.Join(ptrace(ptraceSetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))), t.detach())
 }
 
-// handleNewThread handles the thread that t has just made. It lets it run if it has the id want, and else ends it. t then stands at
-// the end of the call, with its registers saved.
+// handleNewThread lets the thread that t has just created run if it has the id want, and otherwise ends it. Afterwards
+// t is stopped at the exit from its clone3, with its registers saved.
 func (u *restoreTracer) handleNewThread(t *thread, want int) (kept bool, err error) {
 	id, err := unix.PtraceGetEventMsg(t.tid)
 	if err != nil {
@@ -87,7 +89,7 @@ func (u *restoreTracer) handleNewThread(t *thread, want int) (kept bool, err err
 	return kept, err
 }
 
-// exit ends a thread that stands behind the call which has made it.
+// exit makes a new thread, which is stopped just after the clone3 that created it, call exit(2).
 func (t *thread) exit() error {
 	var r registers
 	if err := r.read(t.tid); err != nil {
@@ -145,7 +147,8 @@ func (t *thread) toClone() (uint64, error) {
 	}
 }
 
-// makeThread runs a process to the end of its next clone3, and sees that the thread gets the id which that asks for.
+// makeThread runs a process through its next clone3, and repeats the call until the new thread has the id that set_tid
+// asked for.
 func (u *restoreTracer) makeThread(t *thread, last *os.File) error {
 	want := 0
 	for try := range cloneTries {
@@ -180,8 +183,8 @@ func (t *thread) takeSetTid(args uint64) (int, error) {
 	return int(int32(id)), err
 }
 
-// cloneAs runs a thread from the beginning of a clone3 until it has made a thread, while the next id is want. Meanwhile
-// this process must make none itself, so Go's scheduler is not told of the calls.
+// cloneAs runs a thread from the entry to a clone3 until the new thread exists, with ns_last_pid set so that the next
+// id is want. It uses raw system calls, because Go's scheduler might otherwise start a thread that takes the id.
 func (u *restoreTracer) cloneAs(t *thread, want int, last *os.File) error {
 	u.early = slices.Grow(u.early, 8)
 	before := make([]byte, 16)

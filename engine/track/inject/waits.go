@@ -15,13 +15,14 @@ func (i *Injector) Watch(ctx context.Context) error {
 	return err
 }
 
-// Waits returns what the threads were waiting for that have been stopped or frozen since then. It needs Watch.
+// Waits returns the interrupted waits of the threads that were stopped or frozen after the instant since. Watch must
+// have been called before.
 func (i *Injector) Waits(ctx context.Context, since calls.Instant) (waits calls.Waits, err error) {
 	err = i.askForFile(ctx, request{Waits: since}, -1, &waits)
 	return waits, err
 }
 
-// watcher is the injector's, once watch has succeeded. It ends with the process.
+// watcher is the injector's calls.Watcher, or nil until watch has succeeded. It lasts until the process exits.
 var watcher atomic.Pointer[calls.Watcher]
 
 var watch = sync.OnceValue(func() error {

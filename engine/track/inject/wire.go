@@ -49,7 +49,7 @@ type (
 	}
 	answer struct {
 		Number  int           `json:"number"`
-		Numbers []int         `json:"numbers,omitempty"` // of borrowed descriptors
+		Numbers []int         `json:"numbers,omitempty"` // of the copied descriptors
 		Signals []byte        `json:"signals,omitempty"` // that were peeked at
 		Stopped time.Duration `json:"stopped_ns"`
 		Error   string        `json:"error,omitempty"`

@@ -89,7 +89,7 @@ func (w Wait) Shift(d time.Duration) Wait {
 // Deadline had not begun to wait.
 type Waits map[int]Wait
 
-// Resumption is a frozen tree whose calls are to go on.
+// Resumption describes a frozen tree that is to be thawed, and whose interrupted system calls are to continue.
 type Resumption struct {
 	Cgroup string `json:"cgroup"`
 	Pids   []int  `json:"pids"`

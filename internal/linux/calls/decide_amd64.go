@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// callSize is the length of the instruction `syscall`, which leaves the address behind it in rcx.
+// callSize is the length of the instruction `syscall`, which stores the address of the next instruction in rcx.
 const callSize = 2
 
 // Commands of futex(2), without their flags.
@@ -63,7 +63,8 @@ func (d *decision) args() [6]uint64 {
 
 func (d *decision) result(code int64) { d.r.Rax = uint64(code) }
 
-// unwind undoes the early restart of a call. The code that it was interrupted with follows from the call.
+// unwind undoes CRIU's early restart of a call. The result code with which the kernel had interrupted the call is
+// inferred from the call.
 func (d *decision) unwind() {
 	call, code := d.r.Rax, int64(restartSys)
 	switch call {

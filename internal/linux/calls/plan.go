@@ -32,8 +32,8 @@ type Plan struct {
 	Timeout *Timeout
 }
 
-// Rearm is a call that gives a thread its restart block again, if it is interrupted as soon as it has begun. Its result
-// is that of the thread's own call.
+// Rearm is a system call that is injected and interrupted at once, so that the kernel sets up the thread's restart
+// block again. When it is restarted, its result becomes that of the thread's own call.
 type Rearm struct {
 	Call     uint64
 	Args     [6]uint64

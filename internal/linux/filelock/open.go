@@ -56,8 +56,8 @@ func (o *Opener) Open(path string) (File, error) {
 	return o.Reopen(held, path)
 }
 
-// Reopen opens the file of an O_PATH descriptor, and gives it that name. Reading leaves its access time alone, unless
-// it is borrowed.
+// Reopen opens the file of an O_PATH descriptor for reading, under the given name. Reading does not change the access
+// time, unless the result is Shared.
 func (o *Opener) Reopen(held int, name string) (File, error) {
 	id, regular := identify(held, "")
 	if !regular {
@@ -108,7 +108,7 @@ func openAgain(held int) (int, error) {
 	return fd, err
 }
 
-// duplicate duplicates the holder's descriptor. It fails with EWOULDBLOCK if that was closed meanwhile.
+// duplicate copies the lease holder's descriptor. It fails with EWOULDBLOCK if the holder has closed it meanwhile.
 func (l Lease) duplicate() (int, error) {
 	if why := l.Unreadable(); why != "" {
 		return -1, errs.New(errs.Refused, "process %d has a write lease on it, and %s", l.Pid, why).WithNext("%s", LeaseFix)

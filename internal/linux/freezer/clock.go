@@ -20,7 +20,8 @@ func Now() time.Duration {
 // offset returns what this process's time namespace adds to the clock.
 var offset = sync.OnceValue(func() time.Duration { return proc.ClockOffset(proc.Self, "boottime") })
 
-// checkEvery is the longest interval between two checks of a lease, and lookLapsed the interval once it has expired.
+// checkEvery is the longest interval between two checks of a lease, and checkExpiredEvery the interval once it has
+// expired.
 const checkEvery, checkExpiredEvery = 500 * time.Millisecond, 20 * time.Millisecond
 
 // Await sleeps until Enforce is next due for any of the cgroups. Unlike Go's timers it counts a suspend.

@@ -1,4 +1,5 @@
-// Package injected tells the userfaultfds that drover has made in a tree from a program's own. Start with Mark.
+// Package injected distinguishes the userfaultfds that drover has created in a workload's processes from a program's
+// own. Start with Mark.
 package injected
 
 import (

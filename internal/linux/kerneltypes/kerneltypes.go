@@ -69,7 +69,7 @@ func (t *Types) Field(structure string, names ...string) (offset int32, size int
 	return 0, 0
 }
 
-// Offset returns the offset that Field does.
+// Offset is like Field, but returns only the offset.
 func (t *Types) Offset(structure string, names ...string) int32 {
 	offset, _ := t.Field(structure, names...)
 	return offset

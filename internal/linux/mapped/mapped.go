@@ -33,7 +33,7 @@ var (
 // File is a mapping of the start of a file. The zero value maps nothing. The mapping keeps a deleted file alive.
 type File struct{ data []byte }
 
-// Cover maps at least size bytes of f. It may move the mapping, so it must not overlap with Look.
+// Cover maps at least size bytes of f. It may move the mapping, so it must not overlap with View.
 func (m *File) Cover(f *os.File, size int64) (err error) {
 	if size <= int64(len(m.data)) {
 		return nil
@@ -76,11 +76,11 @@ func (m *File) View(from, to int64, use func([]byte)) (ok bool) {
 	return true
 }
 
-// Touch faults in the pages of [from, to) ahead of Look. Avoid the holes of a memory file, which it would allocate.
+// Touch faults in the pages of [from, to) ahead of View. Avoid the holes of a memory file, which it would allocate.
 func (m *File) Touch(from, to int64) {
 	from -= from % int64(os.Getpagesize())
 	if to = min(to, int64(len(m.data))); from < to {
-		_ = unix.Madvise(m.data[from:to], unix.MADV_POPULATE_READ) // else Look does (before Linux 5.14, say)
+		_ = unix.Madvise(m.data[from:to], unix.MADV_POPULATE_READ) // else View does (before Linux 5.14, say)
 	}
 }
 

@@ -146,7 +146,8 @@ func (q Queue) create(name *byte) (int, error) {
 	return int(fd), nil
 }
 
-// raiseLimits raises those of this process and of the calling thread's namespace as far as it may, until undo.
+// raiseLimits raises the limits on message queues, for this process and the calling thread's IPC namespace, as far as
+// it is allowed to. undo restores them.
 func (q Queue) raiseLimits() (undo func()) {
 	const mostQueues = 1 << 20
 	before := map[string][]byte{}

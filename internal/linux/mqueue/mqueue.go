@@ -15,7 +15,7 @@ import (
 	"drover/internal/linux/thread"
 )
 
-// Magic is the type of their file system in statfs(2). Linux defines it in ipc/mqueue.c.
+// Magic is the type that statfs(2) reports for the mqueue file system. Linux defines it in ipc/mqueue.c.
 const Magic = 0x19800202
 
 // Namespace gives access to the queues of an IPC namespace.
@@ -61,7 +61,7 @@ func (n *Namespace) open() error {
 	return err
 }
 
-// Close may be called again.
+// Close releases the namespace's mount. It may be called more than once.
 func (n *Namespace) Close() error { return n.mount.Close() }
 
 // Paths returns a path for each queue that has a name, which is the path's last element. They work until Close.

@@ -9,9 +9,9 @@ import (
 	"github.com/google/nftables"
 )
 
-// Twin is a second copy of rules that drop packets, in tables that this process owns. `nft flush ruleset` and firewalls
-// cannot remove it, but it goes with the process. The first copy, in ordinary tables, is for the time without a process.
-// A nil Twin does nothing.
+// Twin is a second copy of rules that drop packets, in tables that this process owns. Neither `nft flush ruleset` nor a
+// firewall's reload can remove it, but it disappears when the process exits. The first copy, in ordinary tables, covers
+// the time while the process is down. A nil Twin does nothing.
 type Twin struct {
 	c      *nftables.Conn
 	owner  io.Closer

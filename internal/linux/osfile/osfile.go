@@ -90,7 +90,7 @@ func Set(path, value string) error {
 	return cmp.Or(err, f.Close())
 }
 
-// CloseAll closes files that have nothing left to report.
+// CloseAll closes files and ignores the errors.
 func CloseAll[C io.Closer](all []C) {
 	for _, c := range all {
 		c.Close()

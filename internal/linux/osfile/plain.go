@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenPlain is os.OpenFile for a file that never blocks. It saves the system calls with which that tries Go's poller,
-// which are most of the cost of a small file in memory or in /proc.
+// OpenPlain is os.OpenFile for a file that never blocks. It does not try to register the file with Go's poller, which
+// is most of the cost of reading a small file in memory or in /proc.
 func OpenPlain(path string, flags int, mode uint32) (*os.File, error) {
 	for {
 		fd, err := unix.Open(path, flags|unix.O_CLOEXEC, mode)
@@ -23,7 +23,7 @@ func OpenPlain(path string, flags int, mode uint32) (*os.File, error) {
 	}
 }
 
-// ReadPlain is os.ReadFile for such a file.
+// ReadPlain is os.ReadFile for a file that never blocks. See OpenPlain.
 func ReadPlain(path string) ([]byte, error) {
 	f, err := OpenPlain(path, os.O_RDONLY, 0)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Descriptor is an open descriptor of a process. A host may have millions, so Target and Object cost one system call,
-// which looks up one name. They work only until the listing that gave the Descriptor goes on.
+// Descriptor is an open descriptor of a process. A host may have millions, so Target and Object each cost one system
+// call, relative to the open fd directory. They work only inside the callback or loop body that received the
+// Descriptor.
 type Descriptor struct {
 	Pid, FD int
 	Dir     int    // the open directory /proc/PID/fd, for calls such as fstatat(2)

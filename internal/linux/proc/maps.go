@@ -130,7 +130,7 @@ func OpenLayout(pid int) (Layout, error) {
 	return Layout{f}, err
 }
 
-// Close may be called for the zero Layout.
+// Close releases the Layout. It may be called on the zero value.
 func (l Layout) Close() { l.maps.Close() }
 
 // Extent is where a mapping lies.

@@ -46,7 +46,7 @@ func RunsMemfd(pid int) bool {
 	return strings.HasPrefix(program, "/memfd:")
 }
 
-// Part is something that processes can have in common.
+// Part is a kernel resource that processes can share, as kcmp(2) numbers them.
 type Part uintptr
 
 // The types of kcmp(2).

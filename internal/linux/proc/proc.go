@@ -19,7 +19,8 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// These stand for a pid. They hold also where /proc is of another pid namespace than the caller's.
+// These constants can be passed in place of a pid. They work even if /proc belongs to another pid namespace than the
+// caller's.
 const (
 	Self       = math.MinInt + iota // the calling process; its namespaces are those of its first thread
 	ThisThread                      // the calling thread

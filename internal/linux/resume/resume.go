@@ -1,5 +1,6 @@
-// Package resume thaws trees so that the system calls go on that a freeze has interrupted. Package calls decides how,
-// and an injector does it.
+// Package resume thaws frozen trees in such a way that the system calls which the freeze has interrupted continue.
+// Package calls decides how, and an injector (a helper process that uses ptrace) does it. Start with Resumer and
+// Freeze.
 package resume
 
 import (
@@ -22,7 +23,8 @@ type Injector interface {
 	Close()
 }
 
-// keepIdle is how long an injector waits for the next freeze, which saves frequent restore points its start.
+// keepIdle is how long an idle injector is kept for the next freeze, so that frequent restore points need not start one
+// each.
 const keepIdle = 2 * time.Second
 
 // Resumer has the injectors for the freezes of one process. A nil Resumer only thaws.
@@ -130,7 +132,8 @@ func (r *Resumer) prepare(watch bool) *Freeze {
 	return f
 }
 
-// warmUp makes requests that change nothing. The first of each kind takes a millisecond longer, which the pause is spared.
+// warmUp sends the injector requests that change nothing. The first request of each kind takes a millisecond longer,
+// which should not be spent while the tree is frozen.
 func (f *Freeze) warmUp() {
 	_ = f.injector.Resume(context.Background(), calls.Resumption{Waits: calls.Waits{0: {}}, Restored: map[int]int64{0: 0}})
 	if f.watches {

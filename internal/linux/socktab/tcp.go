@@ -28,7 +28,7 @@ func (s TCP) Takes(at netip.AddrPort) bool {
 	return at == s.Local || at.Port() == s.Local.Port() && s.Local.Addr().IsUnspecified()
 }
 
-// Of include/uapi/linux/inet_diag.h: the sizes of inet_diag_req_v2 and inet_diag_msg, INET_DIAG_INFO and
+// From include/uapi/linux/inet_diag.h: the sizes of inet_diag_req_v2 and inet_diag_msg, INET_DIAG_INFO and
 // INET_DIAG_CGROUP_ID.
 const (
 	requestSize = 56
@@ -40,8 +40,8 @@ const (
 // Connected is the mask of all states but LISTEN, for ListTCP.
 const Connected = 1<<13 - 1 - 1<<10
 
-// DestroyTCP resets sockets of the calling thread's network that ListTCP has returned. One that has gone is no error. The
-// kernel needs CONFIG_INET_DIAG_DESTROY.
+// DestroyTCP resets sockets that ListTCP has returned in the calling thread's network namespace. It ignores those that
+// no longer exist. The kernel needs CONFIG_INET_DIAG_DESTROY.
 func DestroyTCP(all []TCP) error {
 	c, err := rawnl.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {

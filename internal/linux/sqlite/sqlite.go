@@ -24,7 +24,7 @@ type ID struct {
 	Inode  uint64 `json:"inode"`
 }
 
-// bytes returns the ID as a record and a struct stat begin with it.
+// bytes encodes the ID as it appears at the start of both a record and a struct stat.
 func (id ID) bytes() []byte {
 	return binary.NativeEndian.AppendUint64(binary.NativeEndian.AppendUint64(nil, id.Device), id.Inode)
 }

@@ -40,7 +40,7 @@ func (o Object) NeedsCreator() bool {
 	return o.CUID != 0 && (o.CUID != o.uid || o.CGID != o.gid)
 }
 
-// Objects lists those of some kinds.
+// Objects lists the System V objects of the given kinds.
 func Objects(kinds ...string) (all []Object, err error) {
 	for _, kind := range kinds {
 		at := map[string]int{Semaphores: 4, Messages: 7, Memory: 7}[kind] // the columns uid, gid, cuid and cgid, and then a time
@@ -79,8 +79,9 @@ type operation struct {
 	by, flags int16
 }
 
-// Renew gives semaphore sets and message queues that root has made the creators that they had, and marks sets as used. It
-// makes them anew, so nobody may use them meanwhile. It changes the calling thread's credentials for a moment.
+// Renew restores the original creators of semaphore sets and message queues that root has recreated, and marks sets as
+// used. It does so by creating them once more, so nobody may use them meanwhile. It changes the calling thread's
+// credentials for a moment.
 func Renew(wanted []Object) error {
 	there, err := Objects(Semaphores, Messages)
 	if err != nil {

@@ -95,7 +95,7 @@ func InTheWay(all []Segment, id int, key int32) (Segment, bool) {
 	return all[i], true
 }
 
-// FreeKey returns the first key from that one on that none of the segments has.
+// FreeKey returns the first key, counting up from key, that none of the segments has.
 func FreeKey(all []Segment, key int32) int32 {
 	for key == unix.IPC_PRIVATE || slices.ContainsFunc(all, func(s Segment) bool { return s.Key == key }) {
 		key++
@@ -148,7 +148,7 @@ func Remove(id int) error {
 	return nil
 }
 
-// image is drover's own. CRIU ignores it.
+// image is the file that Save adds to a dump's images. CRIU ignores it.
 const image = "drover-segments.img"
 
 // Save adds the description of a tree's segments to its images.

@@ -24,8 +24,9 @@ func In(pid int, f func() error) error {
 // them. It gets one with its first use of SEM_UNDO, and also with its first thread.
 type Undo struct {
 	Users []int // the processes that have a list, if there is a semaphore set
-	// Certain are those without threads, except the root: that may have got its list from a launcher with threads, and
-	// nobody needs a semaphore after its end.
+	// Certain lists the single-threaded processes that have an undo list, and so must have used SEM_UNDO. The tree's root
+	// is left out: it may have got its list from a multi-threaded launcher, and nobody needs a semaphore after the root
+	// has exited.
 	Certain []int
 	// Holder is one of Certain that has made the last operation on a semaphore which is 0: it has most likely taken a lock
 	// with SEM_UNDO. It is 0 if there is none.
@@ -33,7 +34,8 @@ type Undo struct {
 	Held   Object // the set of that semaphore
 }
 
-// UndoOf looks at the processes of a tree, which begin with its root. The calling thread must be one of In, which has no list to compare with theirs.
+// UndoOf inspects the processes of a tree for the use of SEM_UNDO. pids begins with the root. Call it inside In, whose
+// thread has no undo list: the processes are compared with that thread.
 func UndoOf(pids []int) (u Undo, err error) {
 	sets, err := Objects(Semaphores)
 	if err != nil || len(sets) == 0 {

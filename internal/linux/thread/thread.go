@@ -1,4 +1,4 @@
-// Package thread runs code that changes its thread for good.
+// Package thread runs code that changes its OS thread irreversibly, for example by entering a namespace.
 package thread
 
 import (

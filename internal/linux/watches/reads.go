@@ -23,7 +23,7 @@ func Unread(pid, number int) bool {
 
 var maskOfWatch = regexp.MustCompile(` mask:([0-9a-f]+) `)
 
-// SeesReads reports whether such a queue gets events when drover reads the files that it watches.
+// SeesReads reports whether a process's inotify descriptor gets events when drover reads the files that it watches.
 func SeesReads(pid, number int) bool {
 	for line := range proc.FDInfoLines(pid, number) {
 		if m := maskOfWatch.FindSubmatch(line); m != nil {

@@ -25,7 +25,7 @@ type Config struct {
 	Debug   bool   `json:"debug,omitempty"`
 	// Apart gives the keeper IPC and UTS namespaces of its own, and keeps it and its tree from signalling others.
 	Apart bool `json:"apart,omitempty"`
-	// OwnPids says that a pid namespace does the latter.
+	// OwnPids says that a pid namespace already keeps them from signalling other processes.
 	OwnPids bool `json:"own_pids,omitempty"`
 }
 

@@ -47,7 +47,8 @@ type Filling struct {
 	Took time.Duration `json:"took_ns,omitempty"`
 	// Beats rises every BeatEvery, except while a running tree lacks pages and the filler is stuck. 0 means unknown.
 	Beats uint64 `json:"-"`
-	// Runnable and CPU are those of tree.Filling.
+	// Runnable says that a thread of the filler runs or waits for a CPU, and CPU is the time that the filler has used. See
+	// tree.Filling.
 	Runnable bool          `json:"-"`
 	CPU      time.Duration `json:"-"`
 }

@@ -15,9 +15,9 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// KillOrphanedCRIU kills CRIU processes that have outlived their tree and keeper. If its keeper is killed during a release,
-// CRIU waits forever for dead tasks. A stray is recognised by having one of the image directories open; "" entries are
-// ignored. A CRIU that belongs to a living keeper is spared, even in the same directory.
+// KillOrphanedCRIU kills CRIU processes whose tree and keeper are gone. If its keeper is killed while a restored tree
+// is being released, CRIU waits forever for dead tasks. An orphan is recognised by having one of the image directories
+// open; "" entries are ignored. A CRIU that belongs to a living keeper is spared, even in the same directory.
 func KillOrphanedCRIU(images ...string) (failed error) {
 	pids, err := keepersPids()
 	if err != nil {
@@ -31,9 +31,9 @@ func KillOrphanedCRIU(images ...string) (failed error) {
 	return failed
 }
 
-// KillTree kills a tree and returns when it has ended. A stray CRIU may trace its tasks without reaping them, and the
-// init of a pid namespace does not end before they are reaped. So if the tree lingers, the strays on these images are
-// ended.
+// KillTree kills a tree and returns when it has ended. An orphaned CRIU may trace its tasks without reaping them, and
+// the init of a pid namespace does not end before they are reaped. So if the tree lingers, the orphans that use these
+// image directories are killed too.
 func KillTree(ctx context.Context, tree cgroup.Group, images ...string) error {
 	if ended, err := killBriefly(ctx, tree); ended || err != nil {
 		return err

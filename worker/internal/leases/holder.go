@@ -30,7 +30,7 @@ import (
 )
 
 const (
-	// retryEvery is the time between two requests that fail, and between two looks at the guard.
+	// retryEvery is the time between two requests that fail, and between two checks of the guard.
 	retryEvery = 100 * time.Millisecond
 	// setUpFor is how long one round may go on setting leases up or taking them down. Renewals wait meanwhile.
 	setUpFor = 200 * time.Millisecond

@@ -208,11 +208,11 @@ func (o *once) Err() error {
 func TestTheGuardFeedsTheWatchdogOnlyWhileItEnforcesAllLeases(t *testing.T) {
 	b := newBench(t)
 	fed := func() string {
-		fakeGuard, err := os.CreateTemp(t.TempDir(), "")
+		fakeWatchdog, err := os.CreateTemp(t.TempDir(), "")
 		b.must(err)
-		defer fakeGuard.Close()
-		Guard(&once{Context: t.Context()}, b.cfg.Dir, fakeGuard)
-		text, _ := os.ReadFile(fakeGuard.Name())
+		defer fakeWatchdog.Close()
+		Guard(&once{Context: t.Context()}, b.cfg.Dir, fakeWatchdog)
+		text, _ := os.ReadFile(fakeWatchdog.Name())
 		return string(text)
 	}
 	b.hear(ended, true)

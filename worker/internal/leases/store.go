@@ -37,7 +37,7 @@ func Has(dir string) func(name string) bool {
 	}
 }
 
-// inode returns that of a cgroup, 0 if it is not there.
+// inode returns the inode number of a cgroup's directory, or 0 if it does not exist.
 func inode(group string) uint64 {
 	var st unix.Stat_t
 	_ = unix.Stat(group, &st)

@@ -47,8 +47,8 @@ func FlowsOf(container []netip.Prefix) (all []Flow, err error) {
 	return all, nil
 }
 
-// ForgetFlows removes what this host tracks of a container's addresses. An entry from the container's last stay would
-// find its connection's sequence numbers invalid, and a firewall would drop the packets.
+// ForgetFlows removes this host's conntrack entries for a container's addresses. An entry left from the last time that
+// the container ran here has old sequence numbers, so a firewall would drop the connection's packets as invalid.
 func ForgetFlows(container []netip.Prefix) error {
 	all, err := FlowsOf(container)
 	if err != nil || len(all) == 0 {

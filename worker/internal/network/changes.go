@@ -20,7 +20,8 @@ type Changes struct {
 	reportedAt time.Time
 }
 
-// recheckEvery bounds how long a change goes unnoticed that Changes does not follow, such as a routing daemon's.
+// recheckEvery is how often Occurred returns true in any case, to cover the changes that it ignores, such as a routing
+// daemon's.
 const recheckEvery = time.Minute
 
 // WatchChanges begins to watch the calling thread's network. If it cannot, Occurred is always true. The caller closes the
@@ -45,7 +46,7 @@ func (c *Changes) Close() {
 	}
 }
 
-// Occurred reports whether something may have changed since the last call. The first call says so.
+// Occurred reports whether something may have changed since the last call. The first call returns true.
 func (c *Changes) Occurred() bool {
 	if c.events == nil || c.tables == nil {
 		return true

@@ -53,7 +53,7 @@ func raiseBest(nsPath string, addr netip.Addr) error {
 	return withBestKind(func(k kind) error { return raise(nsPath, addr, k) })
 }
 
-// withBestKind calls f with one kind after the other, until the kernel has all that it needs.
+// withBestKind calls f with each variant of a fence, best first, until the kernel supports one.
 func withBestKind(f func(kind) error) (err error) {
 	for i := int(able.Load()); i < len(kinds); i++ {
 		if err = f(kinds[i]); !nft.Unsupported(err) {

@@ -89,7 +89,7 @@ func (l icmpLimit) restore() {
 func ICMPLimit(nsPath string, addr netip.Addr) (file, value string, err error) {
 	err = withTables(nsPath, func(c *nftables.Conn) error {
 		l, err := limitBefore(c, nsPath, addr)
-		if err == nil && l.was == "0" { // a fence may have gone up after the look for it
+		if err == nil && l.was == "0" { // a fence may have gone up after the check for it
 			l, err = limitBefore(c, nsPath, addr)
 		}
 		file, value = l.file, l.was

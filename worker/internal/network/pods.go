@@ -43,7 +43,7 @@ func Redirect(name string, addr netip.Addr, ports []uint16, to uint16) (io.Close
 // podFilterTable has the rules of Silence or TurnAway.
 var podFilterTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-door"}
 
-// podFilterChains returns its chains, which come before the engine's lock.
+// podFilterChains returns the chains of podFilterTable. They run before the network lock that a dump sets.
 func podFilterChains() (in, out *nftables.Chain) {
 	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
 		return &nftables.Chain{Table: podFilterTable, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityMangle}
@@ -51,13 +51,13 @@ func podFilterChains() (in, out *nftables.Chain) {
 	return chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
 }
 
-// tcpWithOthers matches TCP whose link, which key names, is not the loopback.
+// tcpWithOthers matches TCP segments whose input or output link, as key selects, is not the loopback.
 func tcpWithOthers(key expr.MetaKey) nft.Part {
 	const loopback = 1
 	return slices.Concat(nft.IsTCP, nft.Not(nft.MetaIs(key, rawnl.U32(loopback))))
 }
 
-// setPodFilter adds one rule to each of the doorChains, before those that they have.
+// setPodFilter inserts one rule at the start of each of the podFilterChains.
 func setPodFilter(nsPath string, arriving, leaving nft.Part) error {
 	if nsPath == "" {
 		return errs.New(errs.NotFound, "its network is gone, or is the host's")
@@ -71,17 +71,18 @@ func setPodFilter(nsPath string, arriving, leaving nft.Part) error {
 	})
 }
 
-// Silence drops the TCP segments that a network exchanges with others, until LetIn or ClearDoor.
+// Silence drops the TCP segments that a network exchanges with others, until LetIn or ClearPodFilter.
 func Silence(nsPath string) error {
 	return setPodFilter(nsPath, slices.Concat(tcpWithOthers(expr.MetaKeyIIF), nft.Drop), slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.Drop))
 }
 
-// LetIn undoes Silence at once. Removing rules would wait for the kernel.
+// LetIn undoes Silence at once, by inserting rules that accept everything. Deleting rules would wait for an RCU grace
+// period.
 func LetIn(nsPath string) error {
 	return setPodFilter(nsPath, nft.Accept, nft.Accept)
 }
 
-// TurnAway answers all TCP from outside a locked network with resets, until ClearDoor.
+// TurnAway answers all TCP from outside a locked network with resets, until ClearPodFilter.
 func TurnAway(nsPath string) error {
 	return setPodFilter(nsPath, append(tcpWithOthers(expr.MetaKeyIIF), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}),
 		slices.Concat(tcpWithOthers(expr.MetaKeyOIF), nft.TCPFlagsAre(nft.RST, nft.RST), setCRIUMark))

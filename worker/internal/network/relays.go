@@ -11,7 +11,8 @@ import (
 	"drover/internal/linux/conntrack"
 )
 
-// Tracked returns how this host tracks the TCP connections of a container, or would. It changes nothing.
+// Tracked returns the conntrack entry of each TCP connection, or an untranslated flow where this host has none. It
+// changes nothing.
 func Tracked(all []image.Connection) (flows []Flow, err error) {
 	c, err := conntrack.Open()
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"drover/internal/errs"
 )
 
-// State is what the host's network has at one time. It takes a few requests to read, and then answers for all workloads.
+// State is a snapshot of the host's network configuration. Reading it takes a few requests, and serves the checks of
+// all workloads.
 type State struct {
 	Links     []netlink.Link
 	Addresses map[netip.Addr][]netlink.Addr

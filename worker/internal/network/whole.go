@@ -22,8 +22,8 @@ func tablesIn(nsPath string, addr netip.Addr) []*nftables.Table {
 	return tables
 }
 
-// rest returns the last rules of a fence's chain in a workload's own namespace. They treat every other address like the
-// first.
+// rest returns the last rules of a fence's chain in a workload's own namespace. They fence every other address in the
+// same way as the workload's.
 func rest(family nftables.TableFamily, hook string, k kind) (rules []nft.Part) {
 	if family == nftables.TableFamilyARP {
 		return []nft.Part{nft.Drop}

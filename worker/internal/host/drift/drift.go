@@ -15,7 +15,8 @@ import (
 	"drover/internal/wait"
 )
 
-// Every is the pause between two checks. With a heartbeat, it leaves room within the 5 s that the manual promises.
+// Every is the interval between two checks. Together with a heartbeat, it stays within the 5 s that the manual
+// promises.
 const Every = time.Second
 
 // most is how many problems a host reports. The rest appear as those are fixed.

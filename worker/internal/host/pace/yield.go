@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// allowance says how far a priority gives way.
+// allowance says how much copying at one Priority yields to the host's programs.
 type allowance struct {
 	least     float64 // the share of all CPUs that copying may always use
 	tolerance float64 // the part of the time that copying may make a workload wait
@@ -23,7 +23,7 @@ var yields = map[Priority]allowance{
 const (
 	// sampleEvery is how often the governor reads the pressure.
 	sampleEvery = 50 * time.Millisecond
-	// cpuBound is how many CPUs a cgroup must have used at some look for its waits to count. One that uses less mostly
+	// cpuBound is how many CPUs a cgroup must have used in some sample for its waits to count. One that uses less mostly
 	// waits for requests, and its wait for a CPU says little about the work that it gets done.
 	cpuBound = 0.8
 	// saturated is the part of all CPUs from which every wait of a cgroup counts, even if it waited before.
@@ -31,9 +31,9 @@ const (
 	// spare is how many CPUs must have been idle for no wait to count. A program then waits for a CPU to wake up, or for
 	// its own threads, and not for copying.
 	spare = 0.2
-	// recent is the weight of a look in the average of idle CPUs, which the kernel counts in ticks.
+	// recent is the weight of the latest sample in the moving average of idle CPUs, which the kernel counts in ticks.
 	recent = 0.3
-	// The factors by which the share changes at each look.
+	// The factors by which the share changes at each sample.
 	shrink, grow = 0.6, 1.1
 )
 
@@ -73,7 +73,7 @@ type governor struct {
 	share float64   // in CPUs
 	idle  float64   // CPUs, lately
 
-	at, used, idled time.Duration // of the last look
+	at, used, idled time.Duration // of the last sample
 	groups          []demand
 }
 
@@ -81,7 +81,7 @@ func newGovernor(m allowance, cores int, groups []demand) *governor {
 	return &governor{allowance: m, cores: float64(cores), share: float64(cores), usual: groups, peak: make([]float64, len(groups)), groups: groups}
 }
 
-// adjust adjusts the share to new readings. used is this process's CPU time, and idled that which nobody has used.
+// adjust changes the share according to a new sample. used is this process's CPU time, and idled the CPUs' idle time.
 func (g *governor) adjust(at, used, idled time.Duration, now []demand) {
 	elapsed := float64(at - g.at)
 	g.idle += recent * (float64(max(0, idled-g.idled))/elapsed - g.idle)
@@ -93,7 +93,7 @@ func (g *governor) adjust(at, used, idled time.Duration, now []demand) {
 	g.at, g.used, g.idled, g.groups = at, used, idled, now
 }
 
-// harms reports whether a cgroup that is limited by the CPUs has waited too long since the last look.
+// harms reports whether a cgroup that is limited by the CPUs has waited too long since the last sample.
 func (g *governor) harms(elapsed float64, now []demand) (harmed bool) {
 	for i, before := range g.groups {
 		ran, waited := float64(now[i].ran-before.ran)/elapsed, float64(now[i].waited-before.waited)/elapsed

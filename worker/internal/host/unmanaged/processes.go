@@ -11,8 +11,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Processes reads the host's processes, but for its init, the kernel's, drover's own, and those in the cgroups that
-// managed accepts.
+// Processes lists the host's processes, except init, kernel threads, drover's own, and those in cgroups for which
+// managed returns true.
 func Processes(managed func(cgroup string) bool) (all []Process, err error) {
 	pids, err := proc.All()
 	if err != nil {

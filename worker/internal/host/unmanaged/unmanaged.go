@@ -1,5 +1,6 @@
-// Package unmanaged finds the services on a host that are no workloads: units of systemd, containers, and other programs
-// that listen on a port. It goes by cgroups and /proc, so it also sees what no manager admits to. Start with Host.
+// Package unmanaged finds the services on a host that drover does not manage: systemd units, containers, and other
+// programs that listen on a port. It reads cgroups and /proc, so it also finds programs that no service manager lists.
+// Start with Host.
 package unmanaged
 
 import (
@@ -24,7 +25,7 @@ type Process struct {
 	Monitors string
 }
 
-// Host is what Services decides by.
+// Host holds the facts about a host from which Services works out its services.
 type Host struct {
 	Processes []Process
 	// Systemd says that the units in the cgroups' names exist. Jobs are those that run once and are not done yet.

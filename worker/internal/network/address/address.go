@@ -41,7 +41,7 @@ type Address interface {
 
 	// Timed returns the fence that the end of a lease raises around the tree in that cgroup. It is not armed yet.
 	Timed(cgroup string) (network.TimedFence, error)
-	// Senders returns what tells the packets of the tree in that cgroup from all others.
+	// Senders returns the criteria that distinguish the packets of the tree in a cgroup from all others.
 	Senders(cgroup string) []network.Sender
 }
 

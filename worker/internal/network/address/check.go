@@ -48,7 +48,7 @@ func NewChecker(l *Ledger) *Checker {
 	return &Checker{ledger: l, changes: network.WatchChanges()}
 }
 
-// Close removes the twins. The fences stay.
+// Close removes the fences' twins (see nft.Twin). The fences themselves stay.
 func (c *Checker) Close() {
 	c.changes.Close()
 	c.ledger.checked.Store(false)

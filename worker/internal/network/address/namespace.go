@@ -56,7 +56,8 @@ func (a macvlan) Fence(ctx context.Context) error {
 
 func (a macvlan) Withdraw(ctx context.Context) error { return a.Fence(ctx) }
 
-// damage enters the namespace only if the host's route to it is gone. That goes with the host's link too.
+// damage implements repairable. It enters the namespace only if the host's route to it is gone, as it also is when the
+// host's link was removed.
 func (a macvlan) damage(host *network.State, s State) *damage {
 	if s != Published || host.RoutesHome(a.Addr()) {
 		return nil

@@ -93,7 +93,8 @@ func (a inNetwork) Detach(ctx context.Context) (err error) {
 	return network.Delete(ctx, a.path)
 }
 
-// Fence changes the routes first, so that the fence drops as little as it can. It stands whatever becomes of them.
+// Fence changes the routes first, so that the fence drops as few packets as possible. It raises the fence even if
+// changing the routes fails.
 func (a inNetwork) Fence(ctx context.Context) error {
 	if err := a.host.Router.Close(a.addr); err != nil {
 		a.host.Log.Warn("packets for a fenced workload may be lost", "workload", a.workload, "error", err)
@@ -108,7 +109,8 @@ func (a inNetwork) Withdraw(ctx context.Context) error {
 	return network.DropAddress(ctx, a.addr)
 }
 
-// damage leaves the routes to the router. A workload that the record has given to another host is about to be fenced.
+// damage implements repairable. It does not check routes, which the router repairs. A workload that the record has
+// given to another host is about to be fenced.
 func (a inNetwork) damage(host *network.State, s State) *damage {
 	r := a.host.Router
 	switch {

@@ -33,7 +33,7 @@ const (
 )
 
 // queues is a socket that reads the three queues. Unlike the libraries for them it can be read until it is empty, which
-// a Mark needs.
+// a Mark needs. It does not use package rawnl, because it must wait for packets.
 type queues struct {
 	conn *netlink.Conn
 	raw  syscall.RawConn

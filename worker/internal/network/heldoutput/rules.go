@@ -14,7 +14,7 @@ import (
 	"drover/worker/internal/network"
 )
 
-// releasedMark is on the segments that a Plug sends.
+// releasedMark is on the segments that a Buffer sends.
 const releasedMark = 0xc115
 
 var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-plug"}
@@ -79,7 +79,7 @@ func addRulesBy(enqueue enqueuer) error {
 	return c.Flush()
 }
 
-// exemptions returns the conditions of the output that is not held.
+// exemptions returns the matches for outgoing packets that pass without being buffered.
 func exemptions() []nft.Part {
 	return []nft.Part{
 		nft.MarkIs(releasedMark),
@@ -89,7 +89,7 @@ func exemptions() []nft.Part {
 	}
 }
 
-// Intact reports whether a network namespace has all rules of a Plug, or is gone.
+// Intact reports whether a network namespace has all rules of a Buffer, or is gone.
 func Intact(netns string) (intact bool) {
 	err := network.Within(netns, func() error {
 		rules, err := nft.Count(table)
@@ -99,7 +99,7 @@ func Intact(netns string) (intact bool) {
 	return intact || errs.KindOf(err) == errs.NotFound
 }
 
-// Restore puts the rules of an open Plug back.
+// Restore puts the rules of an open Buffer back.
 func Restore(netns string) error {
 	return errs.WrapAs(errs.Failed, network.Within(netns, addRules), "hold the output of network namespace %s", netns)
 }

@@ -104,7 +104,7 @@ func (bs *Barriers) Check() (problems []reason.Reason) {
 	return problems
 }
 
-// Close removes the twins. The barriers stay.
+// Close removes the barriers' twins (see nft.Twin). The barriers themselves stay.
 func (bs *Barriers) Close() {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()

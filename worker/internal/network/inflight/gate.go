@@ -20,7 +20,7 @@ const (
 	ackTime = 250 * time.Millisecond
 	// gateTime bounds how long new connections are held back, even if this process hangs.
 	gateTime = 10 * time.Second
-	// pollEvery is the pause between two looks at the sockets.
+	// pollEvery is the interval at which the sockets are listed.
 	pollEvery = 2 * time.Millisecond
 )
 

@@ -44,7 +44,7 @@ func (s socket) isOf(listener socket) bool {
 	return listener.Takes(s.Local) || s.Remote.Addr().IsLoopback() && listener.Takes(s.Remote)
 }
 
-// list is socktab.ListTCP.
+// list returns the TCP sockets whose states are in a mask, like socktab.ListTCP.
 func list(states uint32) (all []socket, err error) {
 	found, err := socktab.ListTCP(states)
 	for _, s := range found {

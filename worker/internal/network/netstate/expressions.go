@@ -31,8 +31,8 @@ func withExpressions(rule rawnl.Attrs, all []expression) rawnl.Attrs {
 	return rule.Nest(unix.NFTA_RULE_EXPRESSIONS, list)
 }
 
-// cleanRule turns a listed rule into the request that adds it. In a few places the kernel lists what it does not take,
-// or omits what it needs.
+// cleanRule turns a rule as the kernel lists it into the request that adds it. In a few places the kernel lists
+// attributes that it does not accept, or omits some that it requires.
 func (s *State) cleanRule(rule object) rawnl.Attrs {
 	a, all := rule.Only(inTable, unix.NFTA_RULE_CHAIN, unix.NFTA_RULE_USERDATA), expressionsOf(rule.Attrs)
 	for i, e := range all {

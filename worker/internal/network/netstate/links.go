@@ -214,7 +214,7 @@ func addLink(c *rawnl.Conn, l link, all []link) error {
 	return add(func(link) uint32 { return 0 })
 }
 
-// setLink makes the link here like want, and reports whether it was not.
+// setLink changes the existing link here to match want, and reports whether anything differed.
 func setLink(c *rawnl.Conn, want, here link, moved indexes) (bool, error) {
 	var a rawnl.Attrs
 	if want.MTU < here.MTU || want.MTU > here.MTU && (want.Kind != "" || want.Name == "lo") { // the host's link limits eth0

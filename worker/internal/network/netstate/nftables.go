@@ -26,7 +26,7 @@ const (
 	objectUserData = 8
 )
 
-// foreignTables start the names of the tables that are drover's or CRIU's.
+// foreignTables are the prefixes of the names of drover's and CRIU's tables, which are not copied.
 var foreignTables = []string{"drover-fence-", "drover-gate-", "drover-names", "drover-plug", "CRIU-"}
 
 // message is a stored request that creates an nftables object. Type is an NFT_MSG_NEW* constant.

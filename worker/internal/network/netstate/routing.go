@@ -13,7 +13,8 @@ import (
 	"drover/internal/linux/rawnl"
 )
 
-// list is a kind of object that the routing socket lists, adds and deletes. Its messages have consecutive numbers.
+// list is a kind of rtnetlink object, such as addresses or routes. Its RTM_NEW, RTM_DEL and RTM_GET messages have
+// consecutive numbers.
 type list struct {
 	name   string
 	add    uint16

@@ -9,8 +9,8 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Source is a namespace that is about to be read. It has the sysctls open, because opening hundreds of files is most of
-// the work, and need not be in the blackout.
+// Source is a network namespace that is about to be read. It keeps the sysctl files open, because opening hundreds of
+// them is most of the work, and can be done before the workload is frozen.
 type Source struct {
 	path  string
 	links []link

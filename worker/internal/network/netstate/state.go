@@ -34,7 +34,7 @@ type State struct {
 	Legacy   []legacyTable       `json:"iptables,omitempty"`
 	Flows    [][]byte            `json:"flows,omitempty"`
 
-	// Stuck describes what is there and cannot be carried.
+	// Stuck describes the things in the namespace that cannot be copied to another host.
 	Stuck []string `json:"-"`
 }
 
@@ -99,7 +99,7 @@ func (s *State) stuck(format string, args ...any) {
 	s.Stuck = append(s.Stuck, fmt.Sprintf(format, args...))
 }
 
-// Refusal returns errs.Refused if anything is stuck.
+// Refusal returns an errs.Refused if the namespace has anything that cannot be copied (see Stuck).
 func (s *State) Refusal() error {
 	if len(s.Stuck) == 0 {
 		return nil
@@ -107,7 +107,7 @@ func (s *State) Refusal() error {
 	return errs.New(errs.Refused, "the workload's network has what cannot be carried: %s", strings.Join(s.Stuck, ", ")).WithNext(Unstick)
 }
 
-// Unstick is the advice for what is stuck.
+// Unstick is the advice to the user when the namespace has something that cannot be copied.
 const Unstick = "let the workload remove it first, and set it up again afterwards"
 
 // Target is a namespace that is to get a State. It is fenced or locked.

@@ -25,13 +25,13 @@ const valueSize = 256
 // workload has set.
 type sysctls map[string]map[string]string
 
-// leftSysctls are second names of others, or belong to the whole host on some kernels.
+// leftSysctls are not copied: they are aliases of other sysctls, or belong to the whole host on some kernels.
 var leftSysctls = []string{
 	"base_reachable_time", "retrans_time", "unres_qlen", "gc_min_interval",
 	"nf_hooks_lwtunnel", "nf_conntrack_max", "nf_conntrack_expect_max", "nf_conntrack_buckets", "rps_default_mask", "vsock",
 }
 
-// readSysctls reads those that can be written in the calling thread's network.
+// readSysctls reads the writable sysctls of the calling thread's network namespace.
 func readSysctls() (sysctls, error) {
 	all, buffer := sysctls{}, make([]byte, valueSize)
 	return all, eachSysctl("", func(f sysctlFile) { all.read(f, buffer); unix.Close(f.fd) })
@@ -117,13 +117,13 @@ func (s sysctl) String() string {
 	return "net." + strings.ReplaceAll(s.dir, "/", ".") + "." + s.name
 }
 
-// spreads reports whether writing it changes others.
+// spreads reports whether writing this sysctl also changes other sysctls.
 func (s sysctl) spreads() bool {
 	return s.name == "ip_forward" || path.Base(s.dir) == "all" || path.Base(s.dir) == "default"
 }
 
-// differences lists the values of want that all has otherwise, those that spread first. What all lacks, this kernel
-// does not know.
+// differences lists the values in want that differ from those in all, beginning with the sysctls that change others. It
+// skips those that all lacks, because this kernel does not have them.
 func (all sysctls) differences(want sysctls) []sysctl {
 	var first, then []sysctl
 	for _, dir := range slices.Sorted(maps.Keys(want)) {

@@ -25,8 +25,8 @@ func inScratch(f func() error) error {
 	})
 }
 
-// Try shows whether this kernel takes the state, by setting it in a namespace without a connection. It returns the
-// sysctls that would be missed.
+// Try tests whether this kernel accepts the state, by applying it to a temporary, unconnected namespace. It returns the
+// sysctls that could not be set.
 func (s *State) Try() (missed []string, err error) {
 	err = inScratch(func() error {
 		if err := addPlaceholderLinks(s.Links); err != nil {

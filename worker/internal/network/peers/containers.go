@@ -20,7 +20,7 @@ type bridges struct {
 	published map[netip.AddrPort]string // the containers, by where this host's programs have connected to them
 }
 
-// inspectBridges looks at the connections of the containers among these workloads.
+// inspectBridges collects the addresses and connections of the containers among these workloads.
 func inspectBridges(here []Workload) (b bridges, err error) {
 	b = bridges{map[netip.Addr]string{}, nil, map[string][]netip.Addr{}, map[Ends]network.Flow{}, map[netip.AddrPort]string{}}
 	if !slices.ContainsFunc(here, func(w Workload) bool { return w.NetNS != "" }) {
@@ -106,8 +106,9 @@ func (f *Found) serverOf(flow network.Flow) string {
 	return l.owner
 }
 
-// tiesOfContainers returns the ties whose users are containers. It adds the doors that have had a brief connection to
-// unknown.
+// tiesOfContainers returns the dependencies of containers on other workloads. It adds to unknown each address at which
+// a program of the host has had a connection to a container that is already closed, so that its client has yet to be
+// found.
 func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 	for _, flow := range f.flows {
 		t := Tie{User: f.inner[flow.Client.Addr()], Owner: f.serverOf(flow), At: flow.Public}
@@ -121,7 +122,7 @@ func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 	return ties
 }
 
-// across is Needs for an end of a container's connection.
+// across does the work of Needs for a connection that has a container at one end.
 func (f *Found) across(name string, c Ends, flow network.Flow) (other string) {
 	if c == (Ends{flow.Client, flow.Public}) {
 		other = f.serverOf(flow)

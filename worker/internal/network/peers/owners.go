@@ -10,8 +10,9 @@ import (
 	"drover/internal/linux/socktab"
 )
 
-// owners says which workload has a socket. A socket remembers the cgroup in which it was made, which tells of those that
-// are newer than the look at the descriptors. That does not do for older ones: a tree can change its cgroup.
+// owners finds the workload to which a socket belongs, from a scan of the workloads' descriptors. A socket that is
+// newer than the scan is attributed by the cgroup in which it was created. That would not work for older sockets,
+// because a tree can change its cgroup.
 type owners struct {
 	bySocket map[uint32]string
 	byCgroup map[uint64]string

@@ -54,7 +54,7 @@ type Tie struct {
 // Ends identifies a connection, as one of its sockets sees it.
 type Ends struct{ Local, Remote netip.AddrPort }
 
-// Found is what Find has seen.
+// Found is the result of Find.
 type Found struct {
 	Ties []Tie
 
@@ -78,7 +78,7 @@ type Finder struct {
 	named  map[tree]names
 }
 
-// stay is a tie during one stay of its workloads on this host.
+// stay identifies a tie for as long as both its workloads remain on this host.
 type stay struct {
 	Tie
 	user, owner migration.Epoch
@@ -134,7 +134,7 @@ func (f *Finder) recall(here []Workload, fresh []Tie) (all []Tie) {
 	return all
 }
 
-// watch looks at the sockets until it knows who uses the workloads' ports, and returns the ties that it has seen.
+// watch polls the sockets until it knows who uses the workloads' ports, and returns the ties that it has found.
 func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err error) {
 	all, err := socktab.ListTCP(anyState)
 	if err != nil || len(f.flows) == 0 && !slices.ContainsFunc(all, f.matters) {
@@ -181,7 +181,8 @@ func (f *Found) matters(s socktab.TCP) bool {
 	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != "" || f.published[s.Remote] != ""
 }
 
-// note returns the tie that a socket shows, if any. It takes a listener whose client it has found out of unknown.
+// note returns the tie that a socket shows, if any. If it identifies a listener's client, it removes the listener from
+// unknown.
 func (f *Found) note(s socktab.TCP, owners owners, unknown map[netip.AddrPort]bool) (Tie, bool) {
 	if s.Inode == 0 || !f.matters(s) {
 		return Tie{}, false

@@ -2,7 +2,8 @@
 // network returns. They may have been recovered on another host meanwhile.
 //
 // A link is dead if no coordinator answers and nothing at all arrives on it, so blocking costs nothing. A workload
-// stays blocked until a coordinator confirms that this host still owns it, or the link has been alive for Patience.
+// stays blocked until a coordinator confirms that this host still owns it, or the link has been alive for
+// ConfirmTimeout.
 package quarantine
 
 import (
@@ -112,8 +113,8 @@ func (w *Warden) dead(link string, names []string) {
 	w.links[link].until = time.Now().Add(ConfirmTimeout)
 }
 
-// Answered records a coordinator's answer to a request made at asked. It unblocks all workloads except strangers, which
-// run here although the record does not assign them to this host.
+// Answered records a coordinator's answer to a request made at asked. It unblocks all workloads except those in
+// unknown, which run here although the record does not assign them to this host.
 func (w *Warden) Answered(asked time.Time, unknown []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -51,7 +51,7 @@ func (r *Router) compare() (map[string]bool, error) {
 	}
 	r.cfg.Drift.Set("ranges", slices.Concat(overlaps(c.host, c.view.Networks), c.doubles())...)
 	if c.lacks = map[string]bool{}; c.tunnel.index == 0 || c.view.Members[c.cfg.Host].Number == 0 {
-		return nil, nil // the view is not carried out yet
+		return nil, nil // the view is not applied yet
 	}
 	return c.lacks, withHandle(func(h *netlink.Handle) error {
 		c.checkTunnel(h)

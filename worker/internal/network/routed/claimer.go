@@ -23,10 +23,11 @@ const (
 	checkSoon, settleTime, checkEvery = time.Second, 15 * time.Second, time.Minute
 	// claimAgain is how long a provider has to follow a claim. retryEvery is the pause after a claim that failed.
 	claimAgain, retryEvery = 30 * time.Second, 3 * time.Second
-	// overdue is when a claim that the provider has not followed is a trouble.
+	// overdue is how long a provider may ignore a claim before that is reported as a problem.
 	overdue = 2 * time.Minute
-	// confirmedFor is how long a leader's word that this host owns an address lets it claim that again. Providers know no
-	// epochs: a host that is cut off must not take the address from its successor.
+	// confirmedFor is how long this host may claim an address again after the leader has confirmed that it owns the
+	// workload. A provider obeys any claim, so a host that is cut off must stop, or it would take the address from the new
+	// owner.
 	confirmedFor = 3 * time.Second
 	hooksAtOnce  = 8
 )

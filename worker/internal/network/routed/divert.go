@@ -18,13 +18,13 @@ import (
 // divertFor bounds each step of a diversion, even if this process hangs.
 const divertFor = 10 * time.Second
 
-// Diversion sends a running workload's packets to the queue on the target of its move. It ends with this process, so a
-// tree that is never frozen is not cut off. Router.Close makes it last.
+// Diversion sends a running workload's packets to the target of its move, which queues them. It ends if this process
+// dies, so a tree that is never frozen is not cut off. Router.Close makes it permanent.
 type Diversion struct {
 	r     *Router
 	addr  netip.Addr
 	owner io.Closer
-	// requests and all have the address while that much is diverted.
+	// The set requests contains the address while new connections are diverted, and the set all while every packet is.
 	requests, all *nftables.Set
 	c             *nftables.Conn
 }
@@ -96,7 +96,7 @@ func (d *Diversion) set(on *nftables.Set, off ...*nftables.Set) error {
 	return errs.WrapAs(errs.Failed, err, "divert the packets for %s", d.addr)
 }
 
-// End ends what Router.Close has not made last. It may wait for the kernel.
+// End ends the diversion, unless Router.Close has made it permanent. It may wait for an RCU grace period.
 func (d *Diversion) End() error {
 	d.owner.Close()
 	return d.r.at(d.addr, "stop diverting", func(h *netlink.Handle, p place) error {

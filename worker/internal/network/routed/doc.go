@@ -1,6 +1,15 @@
 // Package routed is a host's part of the cluster networks. It routes every workload's address to its owner through a
 // VXLAN tunnel, translates published ports and outgoing connections, and announces addresses.
 //
+// These terms recur:
+//
+//   - The view is this host's copy of the cluster's networks, hosts (members) and routes, which the leader sends.
+//   - A private network is reachable only inside the cluster, and through NAT. The addresses of an announced network are
+//     routed from outside, by a routing daemon or a cloud provider.
+//   - The host holds an address if the workload uses the host's network namespace instead of its own.
+//   - A workload is released once this host's copy may run and receive packets.
+//   - A parameter called like is any address of the family, IPv4 or IPv6, that is meant.
+//
 // All state is in the kernel, so traffic goes on while the worker is down. The main routing table has up to three routes
 // to an address, and the first of them wins:
 //

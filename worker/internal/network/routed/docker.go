@@ -17,7 +17,8 @@ import (
 
 var dockerComment = userdata.AppendString(nil, userdata.TypeComment, "drover networks")
 
-// passDockerLocked adds those rules to the families that have networks, and removes them from the others.
+// passDockerLocked adds the two accept rules to FORWARD in each address family that has networks, and removes them from
+// the other.
 func (r *Router) passDockerLocked() {
 	for _, like := range both {
 		if err := passDocker(like, slices.Contains(familiesOf(r.view.Networks), like)); err != nil {

@@ -11,16 +11,17 @@ import (
 	"drover/internal/linux/nft"
 )
 
-// Registers. A key of several fields fills the small ones from first on, which overlap register 1.
+// nftables registers. A concatenated key fills consecutive 32-bit registers, starting at first. Those overlap the
+// 128-bit register 1; second is the next 128-bit register.
 const (
 	first  = unix.NFT_REG32_00
 	second = unix.NFT_REG_2
 )
 
-// portField is a port as a field of a key, which is padded to four bytes.
+// portField encodes a port as a field of a concatenated key, padded to four bytes.
 func portField(port uint16) []byte { return []byte{byte(port >> 8), byte(port), 0, 0} }
 
-// words returns how many small registers an address fills.
+// words returns how many 32-bit registers an address of the same family as like fills.
 func words(like netip.Addr) uint32 { return uint32(like.BitLen() / 32) }
 
 // iifKind is NFT_META_IIFKIND.
@@ -47,7 +48,8 @@ func mapped(s nft.Side, like netip.Addr, m *nftables.Set, value uint32) nft.Part
 	return nft.Part{nft.LoadAddress(s, like, value), nft.MapLookup(m, value, value)}
 }
 
-// loadConnection matches TCP, and loads the keyOf its connection from the register first on. own is the local end.
+// loadConnection matches TCP, and loads the segment's addresses and ports in the layout of keyOf, starting at the
+// register first. own is the side of the packet that is the connection's local end.
 func loadConnection(own nft.Side, like netip.Addr) nft.Part {
 	n, peer := words(like), nft.Destination-own
 	return slices.Concat(nft.IsTCP, nft.Part{
@@ -65,7 +67,8 @@ func note(s nft.Side, like netip.Addr, set *nftables.Set, operation uint32) nft.
 	return nft.Part{nft.LoadAddress(s, like, 1), &expr.Dynset{SrcRegKey: 1, SetName: set.Name, Operation: operation}}
 }
 
-// setMeta does not touch the first two registers.
+// setMeta sets an item of a packet's metadata. It preserves registers 1 and 2, which may hold the arguments of
+// duplicate.
 func setMeta(key expr.MetaKey, value int) nft.Part {
 	return nft.SetMeta(key, value, unix.NFT_REG_3)
 }

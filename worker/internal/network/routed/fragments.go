@@ -25,7 +25,7 @@ func ingressTable() *nftables.Table {
 	return &nftables.Table{Family: nftables.TableFamilyNetdev, Name: tableName}
 }
 
-// fragmented leads from a relayed connection, as its peer sees it, to the end that the workload has.
+// fragmented maps a relayed connection, as its peer sees it, to the end that the workload has.
 func fragmented() *nftables.Set {
 	s := undecided(netip.IPv4Unspecified())
 	s.Table, s.Name = ingressTable(), "fragmented"

@@ -17,23 +17,25 @@ import (
 	"drover/worker/internal/network"
 )
 
-// Gateways says through which hosts, by their numbers, a workload talks to the world outside the cluster's networks. They
-// go with its images, so that its connections go on from another host.
+// Gateways names the hosts, by their numbers, through which a workload talks to the world outside the cluster's
+// networks. It is stored with the workload's images, so that its connections keep using those hosts after a move.
 type Gateways struct {
-	// Host translates its outgoing connections, except those in Tails. It is 0 if nobody will.
+	// Host is the host that masquerades the workload's outgoing connections, except those in Translated, or 0 if none
+	// will.
 	Host       int              `json:"host,omitempty"`
 	Translated []TranslatedConn `json:"tails,omitempty"`
-	// Entry is where the network delivers its announced address, or 0.
+	// Entry is the host to which the outside network delivers the workload's announced address, or 0.
 	Entry int `json:"entry,omitempty"`
 }
 
-// TranslatedConn is a connection whose peer sees the address of the host where it began.
+// TranslatedConn is a connection whose peer sees the address of the host where it began. Its packets must keep going
+// through that host, which has its NAT entry.
 type TranslatedConn struct {
 	routes.Connection
 	Host int `json:"host"`
 }
 
-// endField is an end of a connection as two fields of a key or a value, and endOf reads that.
+// endField encodes an address and port as two fields of a set's key or value. endOf decodes them.
 func endField(end netip.AddrPort) []byte {
 	return slices.Concat(end.Addr().AsSlice(), portField(end.Port()))
 }
@@ -50,8 +52,8 @@ func connectionOf(key []byte) routes.Connection {
 	return routes.Connection{Local: endOf(key[:len(key)/2]), Peer: endOf(key[len(key)/2:])}
 }
 
-// GatewaysOf returns the doors of a frozen workload. moves says that this host is there for it afterwards; it may not be
-// when a restore point is restored.
+// GatewaysOf returns the gateways of a frozen workload. moves is set for a move, after which this host can serve as a
+// gateway. It is not set for a restore point, which may be restored when this host is gone.
 func (r *Router) GatewaysOf(addr netip.Addr, moves bool) (d Gateways, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,7 +94,8 @@ func entryOf(addr netip.Addr) int {
 	return 0
 }
 
-// Arrive gives a workload that is being restored its doors. open are its connections.
+// Arrive routes the connections of a workload that is being restored here through its gateways. open lists the
+// connections in its images.
 func (r *Router) Arrive(addr netip.Addr, d Gateways, open []routes.Connection) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +130,8 @@ func (r *Router) setGatewaysLocked(addr netip.Addr, d Gateways) error {
 	return errors.Join(err, put(entry(addr), key, routes.HostAddress(d.Entry, addr).AsSlice()), put(unsettled(addr), key, nil))
 }
 
-// pruneTranslated forgets the connections that have ended, so that a later one with the same ports begins here.
+// pruneTranslated removes the connections that have ended from the sets, so that a new connection with the same ports
+// is not sent to the old one's gateway.
 func (r *Router) pruneTranslated() {
 	r.mu.Lock()
 	families := familiesOf(r.view.Networks)
@@ -154,8 +158,8 @@ func (r *Router) prune(s *nftables.Set) {
 	}
 }
 
-// keepOpen keeps those connections of an address in a set that have a socket. A workload that is not released may get
-// its sockets yet.
+// keepOpen removes from a set those connections of an address that no longer have a socket. It skips a workload that is
+// not released, whose sockets may yet be restored.
 func (r *Router) keepOpen(set *nftables.Set, addr netip.Addr, have map[string][]byte) {
 	var netns string
 	released := func(h *netlink.Handle, p place) error {

@@ -19,16 +19,17 @@ import (
 	"drover/worker/internal/network"
 )
 
-// LinkOf names the host's end of the link to an address.
+// LinkOf returns the name of the host's end of the veth pair that leads to a workload's address.
 func LinkOf(addr netip.Addr) string {
 	sum := sha256.Sum256(addr.AsSlice())
 	return linkPrefix + strings.ToLower(base32.HexEncoding.EncodeToString(sum[:]))[:7]
 }
 
-// innerOf names the other end, if the address is the host's own and not in a namespace.
+// innerOf returns the name of the veth's other end, for an address that the host holds itself.
 func innerOf(addr netip.Addr) string { return LinkOf(addr) + "i" }
 
-// nextHop is the gateway on a workload's link. Nobody answers for it, so packets wait until its entry is set.
+// nextHop returns the gateway address used on a workload's link. Nobody answers ARP or neighbour discovery for it, so
+// the kernel queues packets until Release adds a permanent neighbour entry.
 func nextHop(like netip.Addr) netip.Addr {
 	if like.Is4() {
 		return netip.AddrFrom4([4]byte{169, 254, 1, 1})
@@ -36,14 +37,15 @@ func nextHop(like netip.Addr) netip.Addr {
 	return netip.MustParseAddr("fe80::1")
 }
 
-// Limits of the queue: its size in bytes, and how many seconds it waits before it drops what it has.
+// Limits of the kernel's queue for an unresolved neighbour: its size in bytes, and the seconds after which it is
+// dropped.
 const queueBytes, queueSeconds = "33554432", "600"
 
-// place is an address on this host.
+// place describes how a workload's address is attached to this host.
 type place struct {
 	addr     netip.Addr
 	index    int    // of its link; 0 if it has none
-	held     bool   // it is the host's own
+	held     bool   // the address is in the host's own network namespace
 	workload string // "" until Attach
 }
 
@@ -71,7 +73,7 @@ func (p place) neighbour() *netlink.Neigh {
 	return &netlink.Neigh{LinkIndex: p.index, IP: nextHop(p.addr).AsSlice(), HardwareAddr: network.VethMAC(), State: netlink.NUD_PERMANENT}
 }
 
-// released reports whether packets pass its link.
+// released reports whether the address's link delivers packets instead of queueing them.
 func (p place) released(h *netlink.Handle) bool {
 	if p.index == 0 {
 		return false
@@ -80,15 +82,15 @@ func (p place) released(h *netlink.Handle) bool {
 	return slices.ContainsFunc(all, func(n netlink.Neigh) bool { return n.State == netlink.NUD_PERMANENT })
 }
 
-// at runs f for the place of an address, which may have no link.
+// at locks the Router and runs f for the place of an address, which may have no link. what names the action in errors.
 func (r *Router) at(addr netip.Addr, what string, f func(*netlink.Handle, place) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return errs.Wrap(withHandle(func(h *netlink.Handle) error { return f(h, r.placeOf(h, addr)) }), "%s %s", what, addr)
 }
 
-// Tenant returns the workload that has an address on this host, or "". The record gives an address out again when its
-// workload is removed, and a host that was silent then may still have something of that one.
+// Tenant returns the workload that has an address on this host, or "". It may differ from the record's: an address is
+// reused when its workload is removed, and a host that was unreachable then may still have the old workload's link.
 func (r *Router) Tenant(addr netip.Addr) (workload string) {
 	_ = withHandle(func(h *netlink.Handle) error { workload = r.placeOf(h, addr).workload; return nil })
 	return workload
@@ -138,10 +140,10 @@ func (r *Router) Attach(workload string, addr netip.Addr) error {
 	})
 }
 
-// awaitLocked leads what arrives for the queue to a place.
+// awaitLocked routes the packets that a move's source diverts to this host onto the address's link, where they queue.
 func (r *Router) awaitLocked(h *netlink.Handle, p place) error {
 	var err error
-	if p.addr.Is4() { // on a link without an address, even the loose check of sources is strict
+	if p.addr.Is4() { // on a link without an address, even rp_filter=2 acts like the strict mode
 		err = giveAddress(h, p.index, r.tunnel.own(p.addr))
 	}
 	if p.held { // a duplicate needs a route to its gateway
@@ -153,8 +155,8 @@ func (r *Router) awaitLocked(h *netlink.Handle, p place) error {
 	return h.RouteReplace(r.tunnel.via(p.addr, nextHop(p.addr), p.index, r.cfg.Table, hereMetric))
 }
 
-// redirectLocked sends on what comes for an address that the host holds while its workload runs on another. Routes
-// cannot do that, because the host's own addresses precede them.
+// redirectLocked forwards the packets for an address that this host holds to the host on which the workload runs. It
+// uses nftables, because the kernel delivers to a local address before it consults other routes.
 func (r *Router) redirectLocked(p place, to string) error {
 	m, ok := r.view.Members[to]
 	if !p.held || !ok || to == r.cfg.Host {
@@ -214,7 +216,8 @@ func (r *Router) leadHereLocked(h *netlink.Handle, p place) error {
 	return errors.Join(err, r.awaitLocked(h, p))
 }
 
-// syncPlacesLocked restores the routes of the released workloads, which go with the tunnel's address.
+// syncPlacesLocked restores the routes of the workloads that run here. The kernel removes them along with the tunnel's
+// address.
 func (r *Router) syncPlacesLocked(h *netlink.Handle) (all error) {
 	for _, route := range r.view.Routes {
 		if route.Owner != r.cfg.Host {
@@ -287,7 +290,7 @@ func (r *Router) announceLocked(h *netlink.Handle, p place, workload string, epo
 	return nil
 }
 
-// withdrawLocked gives an address up to the route of the record.
+// withdrawLocked removes this host's own route and announcement for an address, so that the route to its owner applies.
 func (r *Router) withdrawLocked(h *netlink.Handle, addr netip.Addr) error {
 	err := removeRoute(h, netlink.Route{Dst: only(addr), Priority: hereMetric})
 	if n, _ := r.view.NetworkOf(addr); n.Announce == routes.Table && exists(LinkOf(addr)) {

@@ -35,7 +35,7 @@ func (r *Router) Probe(ctx context.Context, addr netip.Addr, host string) (route
 	return n, r.prober.probe(ctx, n, host, m, end, t)
 }
 
-// Narrow says that this host's link cannot carry the packets of a network whole, or returns "".
+// Narrow returns a warning if this host's link has too small an MTU for a network's packets, and otherwise "".
 func (r *Router) Narrow(n routes.Network) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

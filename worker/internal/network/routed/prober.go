@@ -27,7 +27,8 @@ const (
 	holdsFor = time.Second
 )
 
-// probeAddress is that of the namespace from which a probe is sent. It does not leave the host.
+// probeAddress returns the address of the namespace from which a probe is sent. It is masqueraded, so no other host
+// sees it.
 func probeAddress(like netip.Addr) netip.Addr { return routes.HostAddress(routes.MaxNumber+1, like) }
 
 // prober tests the tunnel to another host before a workload moves there. It runs one probe at a time, because all use the

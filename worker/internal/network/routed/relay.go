@@ -13,11 +13,13 @@ import (
 	"drover/worker/internal/network"
 )
 
-// A workload in its host's network has connections at the host's own address, which cannot move. When it leaves, their
-// sockets get the workload's address in the images, and the host relays them: its connection tracker translates between
-// the two addresses until they end, also if the workload comes back. To any other owner they are tails.
+// A workload in its host's network namespace has connections at the host's own address, which cannot move. When the
+// workload leaves, their sockets get the workload's address in the images, and the host relays them: its connection
+// tracker translates between the two addresses until they end, even if the workload comes back. On any other host each
+// is a TranslatedConn with this host as its gateway.
 
-// Relayed is such a connection, as the moved workload has it.
+// Relayed is a connection that began at the host's own address. Connection has its ends as the moved workload sees
+// them.
 type Relayed struct {
 	routes.Connection
 	Was      netip.AddrPort // the host's end, which the peer goes on seeing
@@ -35,8 +37,8 @@ func (c Relayed) flow() network.Flow {
 	return f
 }
 
-// Relay begins to relay connections of a workload that is fenced and dumped, and returns them as its tails. Release
-// undoes that, also after an error, until Detach has made it last.
+// Relay begins to relay connections of a workload that is fenced and dumped, and returns them for its Gateways. Release
+// undoes the relaying, even after an error, until Detach has made it permanent.
 func (r *Router) Relay(addr netip.Addr, all []Relayed) (translated []TranslatedConn, err error) {
 	err = r.at(addr, "relay the connections of", func(h *netlink.Handle, p place) error {
 		if !p.held || p.released(h) || r.tunnel.index == 0 {
@@ -64,7 +66,7 @@ func (r *Router) Relay(addr netip.Addr, all []Relayed) (translated []TranslatedC
 	return translated, err
 }
 
-// takeBack gives the sockets of a source that resumes the connections that Relay has led away from them.
+// takeBack undoes Relay when a move is aborted, so that the packets reach the original sockets on this host again.
 func takeBack(addr netip.Addr) error {
 	all, err := elementsOf(undecided(addr))
 	keys, plain := map[string]bool{}, []network.Flow(nil)

@@ -47,8 +47,8 @@ type Config struct {
 	Drift            *drift.Board // may be nil
 }
 
-// Router carries out the record's routes on this host. It changes nothing until the cluster has a network. It is safe
-// for concurrent use.
+// Router applies the cluster's routes to this host's kernel. It changes nothing until the cluster has a network. It is
+// safe for concurrent use.
 type Router struct {
 	cfg     Config
 	report  atomic.Pointer[routes.Report]
@@ -65,13 +65,14 @@ type Router struct {
 	cordoned   bool
 	heard      time.Time // when the leader last confirmed the view
 	end        underlay
-	tunnel     tunnel // zero unless the view is carried out
+	tunnel     tunnel // zero unless the view is applied
 	number     int    // the last one that a view gave this host; see noteLocked
 	loaded     loaded
 	diversions map[netip.Addr]netip.Addr
 }
 
-// Open carries out the routes that this host had last. A failure shows in Report, and Run tries again.
+// Open returns a Router that has applied the routes last stored on this host. A failure shows in Report, and Run tries
+// again.
 func Open(ctx context.Context, cfg Config) *Router {
 	cfg.Port, cfg.Mark = cmp.Or(cfg.Port, DefaultPort), cmp.Or(cfg.Mark, DefaultMark)
 	cfg.Table, cfg.AnnounceTable = cmp.Or(cfg.Table, DefaultTable), cmp.Or(cfg.AnnounceTable, DefaultAnnounceTable)
@@ -103,7 +104,7 @@ func (r *Router) Trouble(workload string) string {
 	return r.claims.trouble(workload)
 }
 
-// Take carries out a leader's reply to a heartbeat. u is nil if the routes are as they were.
+// Take applies the leader's reply to a heartbeat. u is nil if the routes have not changed.
 func (r *Router) Take(u *routes.Update, cordoned bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -158,8 +159,9 @@ func (r *Router) ownsAnyLocked() bool {
 	return false
 }
 
-// noteLocked publishes the outcome of carrying out the view. If the view has no number for this host, as in a cluster
-// that takes over, it asks for the former one: links and connections of the workloads here still have that address.
+// noteLocked records for Report the outcome of applying the view. If the view has no number for this host, as in a
+// cluster that takes over, the report asks for the former number: the links and connections here still use the address
+// derived from it.
 func (r *Router) noteLocked(err error) {
 	r.number = cmp.Or(r.view.Members[r.cfg.Host].Number, r.number)
 	report := routes.Report{Member: routes.Member{Number: r.number, Tunnel: r.end.at}, MTU: r.end.mtu}
@@ -204,8 +206,8 @@ func (r *Router) Run(ctx context.Context) {
 	}
 }
 
-// repair carries out the whole view again if that has failed, or something of it is missing. changed says that the
-// host's network may not be as it was at the last call.
+// repair applies the whole view again if the last attempt has failed, or the kernel lacks a part of it. changed says
+// that the host's network may have changed since the last call.
 func (r *Router) repair(ctx context.Context, changed bool) {
 	r.mu.Lock()
 	used, end := len(r.view.Networks) > 0, r.end
@@ -238,7 +240,7 @@ func (r *Router) repair(ctx context.Context, changed bool) {
 	r.noteLocked(errs.New(errs.Conflict, "%s does not stay", missing).WithNext("stop the program that removes it"))
 }
 
-// syncIfDue does the part of repair that needs the lock, and reports whether it has carried out the view. unknown is why
+// syncIfDue does the part of repair that needs the lock, and reports whether it has applied the view. unknown is why
 // the tunnel's address is not known.
 func (r *Router) syncIfDue(end underlay, missing string, changed bool, unknown error) bool {
 	r.mu.Lock()

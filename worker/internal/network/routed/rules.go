@@ -28,7 +28,7 @@ const (
 	last         = 300
 )
 
-// Of include/uapi/linux/netfilter: NFT_DYNSET_OP_DELETE, the state "invalid" and IPS_DST_NAT.
+// From include/uapi/linux/netfilter: NFT_DYNSET_OP_DELETE, the conntrack state "invalid" and IPS_DST_NAT.
 const deleteElement, invalid, wasDNAT = 2, 1, 1 << 5
 
 // ruleset writes the chains of one family.
@@ -133,7 +133,8 @@ func (s ruleset) filter(name string, hook *nftables.ChainHook, priority int) fun
 	return addChain(s.c, s.table, name, nftables.ChainTypeFilter, hook, priority)
 }
 
-// guardPort lets only members send to the tunnel. A workload's packets would leave with a member's address.
+// guardPort lets only the cluster's hosts send to the tunnel's UDP port. It blocks workloads too, whose packets would
+// be masqueraded with a host's address.
 func (s ruleset) guardPort() {
 	input, port := s.filter("input", nftables.ChainHookInput, 0), nft.PortIs(nft.Destination, uint16(s.r.cfg.Port))
 	input(nft.IsUDP, port, nft.Not(nft.AddressIn(nft.Source, s.like, members(s.like))), nft.Drop)
@@ -146,7 +147,8 @@ func sendOn(index int) nft.Part {
 	return slices.Concat(mark(network.CRIUMark), nft.Load(second, rawnl.U32(uint32(index))), duplicate, nft.Drop)
 }
 
-// steer writes what is decided before the connection tracker and the fences see a packet.
+// steer adds the rules that run before the connection tracker and the fences: which packets are sent to another host,
+// and which are not tracked.
 func (s ruleset) steer() {
 	like, own := s.like, s.r.tunnel.own(s.like)
 	tunnelIndex, queueIndex := s.r.tunnel.index, s.r.tunnel.queue
@@ -201,7 +203,8 @@ func (s ruleset) steer() {
 	}
 }
 
-// publish leads published ports to their workloads. A program of the host that listens on one keeps it.
+// publish adds the DNAT rules from published ports to their workloads. A program of the host that listens on such a
+// port takes precedence.
 func (s ruleset) publish() {
 	translate := slices.Concat(nft.AddressIsLocal(nft.Destination), nft.Part{
 		nft.LoadMeta(expr.MetaKeyL4PROTO, first), nft.LoadPort(nft.Destination, first+1), nft.MapLookup(published(s.like), first, 1),
@@ -217,10 +220,10 @@ func (s ruleset) publish() {
 	addChain(s.c, s.table, "publish-here", nftables.ChainTypeNAT, nftables.ChainHookOutput, afterDNAT)(nft.Not(nft.AddressWithin(nft.Destination, loopback)), translate)
 }
 
-// relay writes the rest of what the connections of Router.Relay need.
+// relay adds the rules for relayed connections (relay.go) that run after the connection tracker.
 func (s ruleset) relay() {
-	// On the owner they take the loopback to the rule that sends them to their door, as in steer. If a segment is too large
-	// for the tunnel, the owner tells its own socket.
+	// On the workload's host, outgoing segments are routed over the loopback to the rule in steer that sends them to their
+	// gateway. If a segment is too large for the tunnel, that host tells its own socket.
 	addChain(s.c, s.table, "relay-out", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterFences)(
 		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, translatedBy(s.like)), mark(s.r.policy.loopMark()))
 
@@ -233,7 +236,7 @@ func (s ruleset) relay() {
 	add(incoming, mapped(nft.Destination, s.like, away(s.like), 1), sendOn(s.r.tunnel.queue)) // steer has seen the host's address
 }
 
-// leave writes what happens to a packet on its way out.
+// leave adds the rules for outgoing packets: source NAT, the clearing of drover's marks, and last filters.
 func (s ruleset) leave() {
 	like := s.like
 	add := addChain(s.c, s.table, "translate", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, beforeSNAT)
@@ -251,8 +254,8 @@ func (s ruleset) leave() {
 		add(nft.MarkIs(value), toOurs, mark(0))
 	}
 	add(nft.MarkIs(network.CRIUMark), nft.MetaIs(expr.MetaKeyPRIORITY, rawnl.U32(uint32(s.r.cfg.Mark))), mark(0), setMeta(expr.MetaKeyPRIORITY, 0))
-	// What arrives for a queue that has gone must not go back to its source. A route cannot say so: the check of sources
-	// would use it too.
+	// A diverted packet whose queue is gone must not be routed back to the move's source. A route cannot prevent that,
+	// because the reverse path filter would use it too.
 	s.filter("queued", nftables.ChainHookForward, 0)(nft.FromLink(queueLink), nft.ToLink(TunnelLink), nft.Drop)
 	add(toOurs, isRedirect(like), nft.Drop) // forwarding into the tunnel again is no detour to correct
 	add(toOurs, nft.Accept)

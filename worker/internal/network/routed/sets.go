@@ -40,19 +40,19 @@ func mapOf(like netip.Addr, name string, key, value nftables.SetDatatype) *nftab
 // members has the addresses that may send to the tunnel's port.
 func members(like netip.Addr) *nftables.Set { return setOf(like, "members") }
 
-// published leads from a protocol and a port of the host to a workload's address and port.
+// published maps a protocol and a port of the host to a workload's address and port.
 func published(like netip.Addr) *nftables.Set {
 	return mapOf(like, "published", nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService),
 		nftables.MustConcatSetType(addressType(like), nftables.TypeInetService))
 }
 
-// connectionType is that of keyOf.
+// connectionType returns the nftables type of the keys that keyOf encodes.
 func connectionType(like netip.Addr) nftables.SetDatatype {
 	addr, port := addressType(like), nftables.TypeInetService
 	return nftables.MustConcatSetType(addr, port, addr, port)
 }
 
-// translatedBy leads from a TCP connection of a workload to the host that translates it.
+// translatedBy maps a TCP connection of a workload to the host that translates it.
 func translatedBy(like netip.Addr) *nftables.Set {
 	return mapOf(like, "tails", connectionType(like), addressType(like))
 }
@@ -62,12 +62,12 @@ func relayed(like netip.Addr) *nftables.Set {
 	return &nftables.Set{Table: tableFor(like, tableName), Name: "relayed", KeyType: connectionType(like)}
 }
 
-// undecided leads from a relayed connection, as the source of a move still has it, to the end that the target has.
+// undecided maps a relayed connection, as the source of a move still has it, to the end that the target has.
 func undecided(like netip.Addr) *nftables.Set {
 	return mapOf(like, "undecided", connectionType(like), nftables.MustConcatSetType(addressType(like), nftables.TypeInetService))
 }
 
-// entry leads from an announced address to the host that the network has delivered it to. The address is in unsettled
+// entry maps an announced address to the host that the network has delivered it to. The address is in unsettled
 // until the first packet for it comes here from outside.
 func entry(like netip.Addr) *nftables.Set {
 	return mapOf(like, "entry", addressType(like), addressType(like))
@@ -91,12 +91,12 @@ const (
 	mostAddresses = 1 << 16
 )
 
-// away leads from an address that the host holds to the host on which its workload runs, or is about to.
+// away maps an address that the host holds to the host on which its workload runs, or is about to.
 func away(like netip.Addr) *nftables.Set {
 	return mapOf(like, "away", addressType(like), addressType(like))
 }
 
-// waiting leads from an address that the host holds to its link.
+// waiting maps an address that the host holds to its link.
 func waiting(like netip.Addr) *nftables.Set {
 	return mapOf(like, "waiting", addressType(like), nftables.TypeIFIndex)
 }
@@ -125,7 +125,7 @@ func elementsOf(s *nftables.Set) (all []nftables.SetElement, err error) {
 	})
 }
 
-// elementsAtOnce fit into one netlink attribute.
+// elementsAtOnce is how many elements fit into one netlink attribute.
 const elementsAtOnce = 512
 
 // replace makes those elements of a set whose keys begin with prefix be the wanted ones. It returns those that it has added.

@@ -15,7 +15,7 @@ import (
 	"drover/internal/wait"
 )
 
-// stored is the file from which a host that has booted knows its routes.
+// stored is the content of the file from which a host restores its routes after a boot.
 type stored struct {
 	Format   int         `json:"format"`
 	View     routes.View `json:"view"`

@@ -43,7 +43,7 @@ func (r *Router) syncLocked() error {
 		if err = r.loadRulesLocked(h); err != nil {
 			err = errs.New(errs.Failed, "load the rules of table %s: %w", tableName, err).WithNext("the kernel needs nftables with nat, masq, fib, socket and dup")
 		} else {
-			err = r.startTunnelLocked(h) // only now is its port closed to strangers
+			err = r.startTunnelLocked(h) // only now is its port closed to machines outside the cluster
 		}
 		if err != nil {
 			r.tunnel = tunnel{}
@@ -54,7 +54,7 @@ func (r *Router) syncLocked() error {
 	})
 }
 
-// changeLocked carries out an update that has changed the routes in was, other hosts' ends of the tunnel, or which
+// changeLocked applies an update that has changed the routes in was, other hosts' ends of the tunnel, or which
 // ports are published.
 func (r *Router) changeLocked(was map[string]routes.Route, peers, ports bool) error {
 	return withHandle(func(h *netlink.Handle) error {
@@ -95,7 +95,7 @@ func (r *Router) changeLocked(was map[string]routes.Route, peers, ports bool) er
 	})
 }
 
-// routeLocked carries out one route of the record. One without an owner is removed.
+// routeLocked applies one route of the record. One without an owner is removed.
 func (r *Router) routeLocked(h *netlink.Handle, name string, route routes.Route) error {
 	addr, owned := route.Address, route.Owner == r.cfg.Host
 	var err error

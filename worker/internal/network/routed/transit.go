@@ -47,7 +47,7 @@ func forgetDatagramsTo(like netip.Addr, ports []uint16) {
 	}
 }
 
-// census counts what passes through the host, by the addresses of the workloads that are elsewhere.
+// census counts the connections that this host translates for workloads on other hosts, by the workloads' addresses.
 type census struct {
 	of   map[netip.Addr]*routes.Passing
 	list bool
@@ -74,8 +74,9 @@ func (c census) count(f conntrack.Flow) bool {
 	return passes
 }
 
-// Transit returns what goes through this host for workloads that are elsewhere, by name. list names each connection, and
-// forget stops translating them.
+// Transit returns the traffic that this host forwards for workloads on other hosts, sorted by workload. With list, the
+// result names each connection. With forget, their conntrack entries are deleted, so that they are no longer
+// translated.
 func (r *Router) Transit(list, forget bool) ([]routes.Passing, error) {
 	r.mu.Lock()
 	c, families := census{map[netip.Addr]*routes.Passing{}, list}, familiesOf(r.view.Networks)

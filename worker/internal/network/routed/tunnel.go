@@ -27,7 +27,7 @@ const (
 	tunnelVNI, queueVNI = 7203, 7204
 )
 
-// tunnel is what a host has made for the networks.
+// tunnel identifies this host's two VXLAN links, and its number in the cluster.
 type tunnel struct {
 	index, queue int // of the two links
 	number       int // the host's
@@ -44,7 +44,7 @@ func macOf(number int) net.HardwareAddr {
 // both has an address of each family, for functions that take one to name a family.
 var both = []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}
 
-// familiesOf returns those of both that the networks use.
+// familiesOf returns one address for each address family that the networks use.
 func familiesOf(networks []routes.Network) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(both), func(like netip.Addr) bool {
 		return !slices.ContainsFunc(networks, func(n routes.Network) bool { return n.Range.Addr().Is4() == like.Is4() })
@@ -103,7 +103,8 @@ func makeVxlan(h *netlink.Handle, want *netlink.Vxlan) (index int, err error) {
 	return l.Attrs().Index, cmp.Or(tune(want.Name), h.LinkSetMTU(l, want.MTU))
 }
 
-// tune lets a link take packets by any way, also the host's own: they come back from a source that has diverted them.
+// tune sets a link's sysctls so that it accepts packets on asymmetric routes, and those with a local source address:
+// the host's own packets come back when a move's source diverts them.
 func tune(link string) error {
 	for key, value := range map[string]string{"rp_filter": "2", "accept_local": "1", "accept_redirects": "0", "send_redirects": "0"} {
 		if err := sysctl("ipv4/conf/"+link+"/"+key, value); err != nil {

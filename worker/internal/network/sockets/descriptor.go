@@ -8,7 +8,8 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// Descriptor names a descriptor of a tree by what a restore keeps.
+// Descriptor identifies a descriptor of a tree by the pid inside its namespace and its number, which both survive a
+// restore.
 type Descriptor struct {
 	Pid int `json:"pid"` // in the tree's pid namespace
 	FD  int `json:"fd"`

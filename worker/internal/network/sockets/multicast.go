@@ -118,8 +118,8 @@ func (c caster) apply(fd, pid int) (err error) {
 	return errors.Join(err, c.setWayOut(fd, pid))
 }
 
-// setWayOut sets IP_MULTICAST_IF. The kernel does not tell of one that was set by index. So a member that has no route to
-// its group gets the group's link: without one it could not have sent.
+// setWayOut sets IP_MULTICAST_IF. The kernel does not report a value that was set by a link's index. So a socket that
+// has no route to its group gets the group's link: without the option it could not have sent.
 func (c caster) setWayOut(fd, pid int) error {
 	link := ""
 	if c.From.IsValid() {
@@ -154,7 +154,7 @@ func indexOf(fd int, link string) int {
 	return 0
 }
 
-// getOption is getsockopt for an option whose value also holds the question.
+// getOption calls getsockopt for an option whose buffer is both input and output.
 func getOption(fd, level, name int, value []byte) error {
 	size := uint32(len(value))
 	_, _, errno := unix.Syscall6(

@@ -8,11 +8,11 @@ import (
 	"drover/internal/errs"
 )
 
-// grownBuffer is the receive buffer that MakeRoom gives. It is a limit, and takes no memory by itself.
+// grownBuffer is the size of the receive buffer that GrowUDPBuffers sets. It is a limit, and takes no memory by itself.
 const grownBuffer = 64 << 20
 
-// GrowUDPBuffers enlarges the receive buffers of the processes' UDP sockets. back gives each its size again, unless the program
-// has set another meanwhile. It is nil if there are none.
+// GrowUDPBuffers enlarges the receive buffers of the processes' UDP sockets. back restores each size, unless the
+// program has set another meanwhile. back is nil if no buffer was changed.
 func GrowUDPBuffers(pids []int) (back func(pids []int) error, err error) {
 	var mu sync.Mutex
 	sizes := map[uint64]int{} // by cookie
