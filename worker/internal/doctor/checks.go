@@ -108,8 +108,8 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	return errs.Wrap(volumes.Inspect(ctx, tree, w, here), "look at the volumes of workload %s", w.Name)
 }
 
-// checkTarget runs all checks on a target. The checks that it calls directly query the host themselves. If the container
-// manager cannot be asked, it returns that error along with the other findings.
+// checkTarget runs all checks on a target. The checks that it calls directly query the host themselves. If the
+// container manager cannot be asked, it returns that error along with the other findings.
 func (d Doctor) checkTarget(ctx context.Context, inv workerapi.Inventory, dst target) ([]workerapi.Finding, error) {
 	f := &base.Findings{Host: dst.machine.Facts.Name}
 	err := checkContainer(ctx, f, inv)
@@ -153,8 +153,8 @@ func checkLiveTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	return f.List
 }
 
-// checkColdTarget checks whether the host that dst describes can take a cold move, in which the workload is stopped, its
-// files are copied, and it is started anew.
+// checkColdTarget checks whether the host that dst describes can take a cold move, in which the workload is stopped,
+// its files are copied, and it is started anew.
 func checkColdTarget(inv workerapi.Inventory, dst target) []workerapi.Finding {
 	f := &base.Findings{Host: dst.machine.Facts.Name}
 	dst.machine.CheckName(f, inv)

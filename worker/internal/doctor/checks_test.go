@@ -155,7 +155,7 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 			}
 		}
 		if len(no) != 1 || no[0].Check != c.check || !strings.Contains(no[0].Detail, c.detail) || !strings.Contains(no[0].Mend, c.fix) {
-			t.Errorf("%s: got %+v, want one NO-GO on %s with %q, mended by %q", c.why, no, c.check, c.detail, c.fix)
+			t.Errorf("%s: got %+v, want one NO-GO on %s with %q, fixed by %q", c.why, no, c.check, c.detail, c.fix)
 		}
 	}
 }

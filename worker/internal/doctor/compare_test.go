@@ -10,7 +10,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// on is where a file comes from; its own mark differs between looks, as if it was written meanwhile.
+// on is where a file comes from; its own mark differs between inspections, as if it was written meanwhile.
 func on(kind, source string, inode uint64, marks ...string) *workerapi.Origin {
 	return &workerapi.Origin{Type: kind, Source: source, Inode: inode, Marks: marks}
 }
@@ -78,7 +78,7 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 			}
 		}
 		if len(files) != 1 || files[0].Verdict != c.verdict || files[0].Grade != c.grade || !strings.Contains(files[0].Detail, c.detail) || !strings.Contains(files[0].Mend, c.fix) {
-			t.Errorf("%s: got %+v, want one %s %s with %q, mended by %q", c.why, files, c.verdict, c.grade, c.detail, c.fix)
+			t.Errorf("%s: got %+v, want one %s %s with %q, fixed by %q", c.why, files, c.verdict, c.grade, c.detail, c.fix)
 		}
 	}
 }

@@ -46,7 +46,8 @@ func inspectContainer(ctx context.Context, w workload.Status, report *container.
 	return in, nil
 }
 
-// surveyContainer looks at a container's tree. It waits a little for processes outside that, because a health check ends soon.
+// surveyContainer gathers the facts about a container's tree. It repeats for a short time while the container has
+// processes outside the tree, because they may belong to a health check that ends soon.
 func surveyContainer(ctx context.Context, w workload.Status, report *container.Report, facts workerapi.HostFacts) (*inspection, error) {
 	const within, pause = 2 * time.Second, 70 * time.Millisecond
 	for begun := time.Now(); ; {
@@ -68,13 +69,14 @@ func (in *inspection) asOnHost() {
 	in.tree.Inv.Accounts = workerapi.Accounts{}
 }
 
-// checkContainer reports whether this host's manager can take the tree, if it is a container.
+// checkContainer asks this host's container manager whether it can take the tree. It adds nothing for other workloads.
 func checkContainer(ctx context.Context, f *base.Findings, inv workerapi.Inventory) error {
 	all, err := drivers.For(inv.Spec).Target.Check(ctx, inv)
 	addManagerFindings(f, all)
 	return err
 }
 
+// addManagerFindings converts the findings of a container manager, and adds them to f.
 func addManagerFindings(f *base.Findings, all []container.Finding) {
 	for _, r := range all {
 		switch {

@@ -18,16 +18,16 @@ import (
 	"drover/worker/internal/network/peers"
 )
 
-// Doctor checks this host and its workloads. All fields but Peers and MayMoveCold must be set.
+// Doctor checks this host and its workloads. Workloads, Facts, Digests and RunDir must be set.
 type Doctor struct {
 	Workloads func(ctx context.Context) ([]workload.Status, error)
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
-	Digests   *digest.Cache // of files that were compared
+	Digests   *digest.Cache // caches the hashes of files that were compared
 	Peers     *peers.Finder // remembers which workloads have talked to each other
-	RunDir    string        // the worker's
+	RunDir    string        // the worker's run directory
 	// MayMoveCold fails if a tree could not be stopped and started again here.
 	MayMoveCold func(context.Context, workload.Status) error
-	// Tunnel may be nil, and then no workload of a cluster network can come.
+	// Tunnel tests cluster networks. If it is nil, this host refuses workloads that are in one.
 	Tunnel Tunnel
 }
 
@@ -56,8 +56,8 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	return inv, err
 }
 
-// isEnding reports whether a process has ended, or is so far with it that it has left its namespaces. The first process
-// of a pid namespace waits for all others after that.
+// isEnding reports whether a process has exited, or is so far into exiting that it has left its namespaces. The init
+// process of a pid namespace stays in that state until all others in the namespace are gone.
 func isEnding(pid int) bool {
 	return proc.Namespace(pid, "mnt") == "" && !processes.LacksMainThread(pid)
 }
@@ -77,7 +77,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	return inv, nil
 }
 
-// Judge checks whether this host can take a tree with that inventory.
+// Judge checks whether this host can take the tree that an inventory describes.
 func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error) {
 	all, facts, err := d.host(ctx)
 	if err != nil {
@@ -93,7 +93,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	return d.checkTarget(ctx, inv, dst)
 }
 
-// host returns what this host says of its workloads and of itself.
+// host returns this host's workloads and the facts about the host itself.
 func (d Doctor) host(ctx context.Context) ([]workload.Status, workerapi.HostFacts, error) {
 	all, err := d.Workloads(ctx)
 	if err != nil {
@@ -103,8 +103,8 @@ func (d Doctor) host(ctx context.Context) ([]workload.Status, workerapi.HostFact
 	return all, facts, err
 }
 
-// DumpOptions inspects a tree before a dump. It returns the dump options, and the pids (in the tree's namespace) of processes
-// stopped by a signal.
+// DumpOptions inspects a tree before a dump. It returns the dump options, and the pids (in the tree's namespace) of
+// processes stopped by a signal.
 func DumpOptions(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error) {
 	in, err := inspectTree(ctx, t, spec, 0, workerapi.HostFacts{})
 	if err != nil {

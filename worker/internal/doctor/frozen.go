@@ -12,24 +12,24 @@ import (
 	"drover/worker/internal/doctor/processes"
 )
 
-// Frozen fails if a tree that is being dumped has what CRIU dumps without an error, but does not bring back. The tree
-// may have come by it since its inspection, so the error is an engine.ErrMoment. held says that it will still exist
-// while its copy is restored.
+// Frozen makes the last checks on a tree that is frozen for a dump. It fails if the tree has state that CRIU would dump
+// without an error, but not restore. That state may have appeared since the inspection and may go away again, so the
+// error is an engine.ErrMoment. held is true if this tree will still exist, with its locks, while the copy is restored.
 func Frozen(spec workload.Spec, t engine.Tree, held bool) error {
 	return frozen(spec, t, held, inject.Supported)
 }
 
-// frozen is Frozen on a machine whose restores can, or cannot, inject calls.
+// frozen implements Frozen. injects says whether a restore on this architecture can inject system calls.
 func frozen(spec workload.Spec, t engine.Tree, held, injects bool) error {
 	in := newInspection(spec)
-	if err := in.processes.ListFrozen(t); err != nil || len(in.tree.Procs) == 0 { // the dump tells of a tree that is gone
+	if err := in.processes.ListFrozen(t); err != nil || len(in.tree.Procs) == 0 { // the dump itself reports a tree that is gone
 		return err
 	}
 	f := &base.Findings{}
 	in.processes.CheckOrphans(f)
 	if p, found := processes.InLostSession(in.tree); found {
 		_ = p.Complete() // only for its pid in the message
-		f.Refuse(processes.LostSession.Check, processes.LostSession.Fix, "process %s %s", p.Has(""), processes.LostSession.Detail)
+		f.Refuse(processes.LostSession.Check, processes.LostSession.Fix, "process %s %s", p.Owns(""), processes.LostSession.Detail)
 	}
 	in.ipc.CheckFrozen(f)
 	if held = held && in.locks.MayReachOtherHosts(); held || !injects {

@@ -66,7 +66,7 @@ func TestWhatCannotBeDumpedIsNamedWithAWayOut(t *testing.T) {
 		tree, _ := victim(t, c.what)
 		f, ok := find(inspect(t, tree, adopted()).Findings, c.check, workerapi.NoGo)
 		if want := fmt.Sprintf(strings.ReplaceAll(c.detail, "%d", "%[1]d"), tree.Pid); !ok || !strings.Contains(f.Detail, want) || !strings.Contains(f.Mend, c.fix) {
-			t.Errorf("%s: got %+v, want NO-GO on %s with %q, mended by %q", c.what, f, c.check, want, c.fix)
+			t.Errorf("%s: got %+v, want NO-GO on %s with %q, fixed by %q", c.what, f, c.check, want, c.fix)
 		}
 	}
 }

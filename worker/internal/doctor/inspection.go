@@ -47,8 +47,8 @@ func newInspection(spec workload.Spec) *inspection {
 	return in
 }
 
-// inspectTree inspects and judges just the tree. facts are this host's. Processes and files that disappear meanwhile are
-// omitted; if the root does, the error is engine.ErrGone.
+// inspectTree surveys a tree and checks whether CRIU can dump it. facts describe this host. Processes and files that
+// disappear meanwhile are omitted; if the root does, the error is engine.ErrGone.
 func inspectTree(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migration.Epoch, facts workerapi.HostFacts) (*inspection, error) {
 	in := newInspection(spec)
 	if err := in.survey(ctx, t, epoch, facts); err != nil {
@@ -58,7 +58,8 @@ func inspectTree(ctx context.Context, t engine.Tree, spec workload.Spec, epoch m
 	return in, nil
 }
 
-// inspectWithVolumes inspects a workload's tree together with its discovered volumes. here lists this host's workloads.
+// inspectWithVolumes is inspectTree for a move: it also discovers directories that should move with the workload. If it
+// finds new ones, it inspects the tree again with them as volumes. here lists this host's workloads.
 func inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
 	if report, err := drivers.For(w.Spec).Inspector.Examine(ctx, w); err != nil {
 		return nil, err

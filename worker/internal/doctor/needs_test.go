@@ -55,7 +55,7 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 	release := kernelOf(t)
 	for kind, flag := range map[string]uintptr{workerapi.Droppable: unix.MAP_DROPPABLE, "": unix.MAP_PRIVATE} {
 		at, _, e := unix.Syscall6(unix.SYS_MMAP, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|flag, ^uintptr(0), 0)
-		if machine.Older(release, "6.11") && kind != "" {
+		if machine.OlderKernel(release, "6.11") && kind != "" {
 			if e == 0 {
 				t.Errorf("Linux %s has droppable memory", release)
 			}

@@ -39,8 +39,8 @@ func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) 
 	return volumes.FindToCopy(ctx, in.tree, w, here)
 }
 
-// Reconfigured says what a reload or a restart would change for a tree that was restored here. was is what Configuration
-// returned on the host where the tree was saved.
+// Reconfigured says what a reload or a restart would change for a tree that was restored here. was is what
+// Configuration returned on the host where the tree was saved.
 func Reconfigured(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) (notes []string, err error) {
 	return services.Reconfigured(ctx, spec, unit, was)
 }

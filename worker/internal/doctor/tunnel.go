@@ -10,13 +10,13 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// Tunnel is the part of routed.Router that tries a network.
+// Tunnel is the part of routed.Router that tests a cluster network, which drover tunnels between hosts.
 type Tunnel interface {
 	Probe(ctx context.Context, addr netip.Addr, host string) (routes.Network, error)
 	Narrow(routes.Network) string
 }
 
-// checkTunnel tries the way that the packets of a workload in a cluster network will take.
+// checkTunnel tests the tunnel between this host and the source, for a workload in a cluster network.
 func (d Doctor) checkTunnel(ctx context.Context, f *base.Findings, inv workerapi.Inventory) {
 	addr, ok := inv.Spec.Routed()
 	if !ok {

@@ -38,7 +38,7 @@ func (in *inspection) walk(ctx context.Context, root int) error {
 	return nil
 }
 
-// process looks at one process: itself, its descriptors, its mappings.
+// process examines one process with its descriptors, mappings and working directory.
 func (in *inspection) process(p *base.Process) error {
 	if walk, err := in.processes.Note(p); !walk {
 		return err
@@ -54,7 +54,7 @@ func (in *inspection) process(p *base.Process) error {
 	return nil
 }
 
-// descriptors looks at what a process has open.
+// descriptors examines each open file descriptor of a process.
 func (in *inspection) descriptors(p *base.Process) error {
 	fds, err := proc.DescriptorNames(p.Pid)
 	if err != nil {
@@ -73,6 +73,8 @@ func (in *inspection) descriptors(p *base.Process) error {
 	return nil
 }
 
+// descriptor hands one descriptor to its topic. link is /proc/PID/fd/N, path is that link's target, and info is the
+// content of /proc/PID/fdinfo/N.
 func (in *inspection) descriptor(p *base.Process, fd, link, path, info string) {
 	kind, _, _ := strings.Cut(path, ":")
 	switch {
@@ -87,7 +89,7 @@ func (in *inspection) descriptor(p *base.Process, fd, link, path, info string) {
 	case path == "anon_inode:inotify":
 		in.anonymous.NoteInotify(p, fd)
 	case kind == "anon_inode":
-		if n, _ := strconv.Atoi(fd); !injected.Is(p.Pid, n, path) { // the dump closes what drover has left
+		if n, _ := strconv.Atoi(fd); !injected.Is(p.Pid, n, path) { // the dump closes descriptors that drover itself put there
 			in.anonymous.Note(p, path)
 		}
 	case strings.HasPrefix(path, "/") && path != "/dev/mqueue" && base.IsOn(link, mqueue.Magic):
@@ -97,7 +99,7 @@ func (in *inspection) descriptor(p *base.Process, fd, link, path, info string) {
 	}
 }
 
-// opened looks at a descriptor of something that has or had a path.
+// opened examines a descriptor of a device, file, directory or FIFO.
 func (in *inspection) opened(p *base.Process, link, path, info string) {
 	var st unix.Stat_t
 	if unix.Stat(link, &st) != nil {

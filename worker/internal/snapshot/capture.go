@@ -114,10 +114,10 @@ func (c *capture) meetMounts() (changed bool, err error) {
 func (c *capture) list() files.List { return c.Driver.Inspector.Files(c.Host, c.Record) }
 
 // sendFiles sends what has changed in the tree's files: to the copies of a checkpoint, or else to out.
-func (c *capture) sendFiles(ctx context.Context, look mirror.PassOptions, out io.Writer) error {
+func (c *capture) sendFiles(ctx context.Context, options mirror.PassOptions, out io.Writer) error {
 	list, name := c.list(), c.Record.Spec.Name
 	send := func(out io.Writer) error {
-		found, err := c.sender.Pass(ctx, list, c.Record.Pids, look, out)
+		found, err := c.sender.Pass(ctx, list, c.Record.Pids, options, out)
 		if found.Scanned != nil {
 			c.Host.Log.Info("every pass looks at all files of a volume", "workload", name, "why", found.Scanned)
 		}
@@ -146,14 +146,14 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	for _, d := range c.list().Distinct() {
 		m.Format, m.Copies = max(m.Format, 2), append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host, File: d.About == mirror.Part})
 		if d.About == mirror.Part {
-			m.Format = seatedFormat
+			m.Format = sandboxFormat
 		}
 	}
 	if options = c.beforeDump(r, options); options.FromInside() {
-		m.Format = seatedFormat
+		m.Format = sandboxFormat
 	}
-	if len(options.Segments) > 0 || slices.ContainsFunc(m.Copies, fileCopy.isLoose) {
-		m.Format = max(m.Format, seatedFormat)
+	if len(options.Segments) > 0 || slices.ContainsFunc(m.Copies, fileCopy.isSharedMemory) {
+		m.Format = max(m.Format, sandboxFormat)
 	}
 	options.External = treestate.Merge(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()

@@ -18,7 +18,7 @@ import (
 // CheckOutsideVolumes refuses a checkpoint directory inside one of the workload's own. It would be copied into itself,
 // and set aside by its own restore.
 func CheckOutsideVolumes(h *resources.Host, dir string, r records.Record) error {
-	seen, err := mounts.Own()
+	table, err := mounts.Own()
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func CheckOutsideVolumes(h *resources.Host, dir string, r records.Record) error 
 		}
 	}
 	for _, path := range own {
-		if leadsTo(seen, mounts.Resolve(path), mounts.Resolve(dir)) {
+		if leadsTo(table, mounts.Resolve(path), mounts.Resolve(dir)) {
 			return errs.New(errs.Refused, "checkpoint directory %s lies in %s, whose files belong to the workload and to the checkpoint", dir, path).
 				WithNext("choose a directory outside the workload's volumes")
 		}
@@ -38,14 +38,14 @@ func CheckOutsideVolumes(h *resources.Host, dir string, r records.Record) error 
 }
 
 // leadsTo reports whether a walk of top reaches dir, through any mount.
-func leadsTo(seen mounts.Table, top, dir string) bool {
-	place, known := seen.Place(dir)
+func leadsTo(table mounts.Table, top, dir string) bool {
+	place, known := table.Place(dir)
 	tops := []string{top}
-	for _, m := range seen.Under(top) {
+	for _, m := range table.Under(top) {
 		tops = append(tops, m.Mountpoint)
 	}
 	return mounts.Below(top, dir) || slices.ContainsFunc(tops, func(top string) bool {
-		at, ok := seen.Place(top)
+		at, ok := table.Place(top)
 		return known && ok && at.Holds(place)
 	})
 }

@@ -46,13 +46,13 @@ func (s Filler) Filling() (tree.Filling, error) {
 
 // Intervals for polling the filler while the tree is held and while it runs.
 const (
-	lookHeld    = time.Millisecond
-	LookRunning = 50 * time.Millisecond
+	pollHeld    = time.Millisecond
+	PollRunning = 50 * time.Millisecond
 )
 
 // vouched waits until the filler confirms that it has every page, so that the tree may run.
 func (s Filler) vouched(ctx context.Context) error {
-	return s.Await(ctx, lookHeld, func(f tree.Filling, still time.Duration) (enough bool, err error) {
+	return s.Await(ctx, pollHeld, func(f tree.Filling, still time.Duration) (enough bool, err error) {
 		if still >= tree.StillFor {
 			err = errs.New(errs.Failed, "%s", StandsStill(f, still))
 		}
@@ -71,15 +71,15 @@ func CommitVouched(ctx context.Context, hold engine.Hold) error {
 		if err == nil || errs.KindOf(err) != errs.Conflict || time.Since(begun) > hearsWithin {
 			return err
 		}
-		if !wait.Sleep(ctx, lookHeld) {
+		if !wait.Sleep(ctx, pollHeld) {
 			return err
 		}
 	}
 }
 
-// Await polls the filler until it finishes or fails, or look returns true or an error. look gets the time since
+// Await polls the filler until it finishes or fails, or check returns true or an error. check gets the time since
 // the last progress.
-func (s Filler) Await(ctx context.Context, every time.Duration, look func(f tree.Filling, still time.Duration) (enough bool, err error)) error {
+func (s Filler) Await(ctx context.Context, every time.Duration, check func(f tree.Filling, still time.Duration) (enough bool, err error)) error {
 	var still tree.Stillness
 	for {
 		f, err := s.Filling()
@@ -90,7 +90,7 @@ func (s Filler) Await(ctx context.Context, every time.Duration, look func(f tree
 			return nil
 		}
 		if err == nil {
-			if enough, err := look(f, still.LookAt(f, time.Now())); enough || err != nil {
+			if enough, err := check(f, still.LookAt(f, time.Now())); enough || err != nil {
 				return err
 			}
 		}
@@ -102,7 +102,7 @@ func (s Filler) Await(ctx context.Context, every time.Duration, look func(f tree
 
 // Filled waits until the filler has finished or failed.
 func (s Filler) Filled(ctx context.Context) error {
-	return s.Await(ctx, LookRunning, func(tree.Filling, time.Duration) (bool, error) { return false, nil })
+	return s.Await(ctx, PollRunning, func(tree.Filling, time.Duration) (bool, error) { return false, nil })
 }
 
 // StandsStill describes a filler that makes no progress.

@@ -119,8 +119,10 @@ func (d *Dir) fill(ctx context.Context, m Manifest, into files.List) error {
 }
 
 // ofManager reports whether the copy is a part of a container, a sandbox or the host, which its driver puts in place.
-func (c fileCopy) ofManager() bool { return c.ofContainer() || c.ofSandbox() || c.isLoose() }
+func (c fileCopy) ofManager() bool { return c.ofContainer() || c.ofSandbox() || c.isSharedMemory() }
 
 func (c fileCopy) ofContainer() bool { return c.Volume == files.Layer || c.Volume == files.Log }
-func (c fileCopy) isLoose() bool     { return c.Volume == files.HostShm || c.Volume == files.HostTmp }
-func (c fileCopy) ofSandbox() bool   { return c.Volume == files.Tmp || c.Volume == files.VarTmp }
+func (c fileCopy) isSharedMemory() bool {
+	return c.Volume == files.HostShm || c.Volume == files.HostTmp
+}
+func (c fileCopy) ofSandbox() bool { return c.Volume == files.Tmp || c.Volume == files.VarTmp }

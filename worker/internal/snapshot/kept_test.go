@@ -61,8 +61,8 @@ func TestEveryKindOfCheckpointOfEveryReleaseOpensWhole(t *testing.T) {
 		if cache, err := os.ReadFile(blank.Name()); err != nil || len(cache) != 4096 || confinement.DenyWriteExec == 0 || len(segments) != 1 || len(cut) != 1 {
 			t.Errorf("a cache of %d bytes, %+v, the segments %+v and the connections %+v: %v", len(cache), confinement, segments, cut, err)
 		}
-		const doors = "routed/drover-doors.img"
-		kept.SameAsJSON(t, kept.JSON[routed.Gateways](t, dir, doors), filepath.Join(dir, doors))
+		const gateways = "routed/drover-doors.img"
+		kept.SameAsJSON(t, kept.JSON[routed.Gateways](t, dir, gateways), filepath.Join(dir, gateways))
 	})
 }
 

@@ -45,9 +45,9 @@ const networkFormat = 3
 // container. Others keep their format, and such a release takes the programs from its host.
 const wholeFormat = 4
 
-// seatedFormat is that of a hardened service, which an older release would restore without its sandbox, and of a
+// sandboxFormat is that of a hardened service, which an older release would restore without its sandbox, and of a
 // workload with a volume that is a single file or with shared memory among its host's.
-const seatedFormat = 5
+const sandboxFormat = 5
 
 // routedFormat is that of a workload in a cluster network, whose address an older release would put on its own link.
 const routedFormat = 6
@@ -272,7 +272,7 @@ func (m Manifest) copiesFit() bool {
 	for _, c := range m.Copies {
 		ok := c.Volume == files.Output && m.Spec.Traits().OwnOutput || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
 		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofContainer() && m.Spec.Traits().FromImage || c.ofSandbox() && m.Options.Seated
-		if !ok && !c.isLoose() || met[c.Volume] {
+		if !ok && !c.isSharedMemory() || met[c.Volume] {
 			return false
 		}
 		met[c.Volume] = true

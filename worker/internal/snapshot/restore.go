@@ -169,12 +169,12 @@ func (x Restoration) mountFound(s workload.Spec, images *os.File) error {
 		return errs.New(errs.Refused, "the checkpoint has its host's %s: a drill would write there", x.Manifest.Unmounted[0]).
 			WithNext("drill a restore point")
 	}
-	seen, err := x.Host.Sees(s)
+	visible, err := x.Host.Sees(s)
 	if err != nil {
 		return err
 	}
 	var added []image.AddedMount
-	for _, at := range seen { // parent mounts, which the images lack if nothing was open in them
+	for _, at := range visible { // parent mounts, which the images lack if nothing was open in them
 		if slices.ContainsFunc(x.Manifest.Unmounted, func(dir string) bool { return mounts.Below(at, dir) }) {
 			added = append(added, image.AddedMount{At: at, Key: engine.SamePath + at})
 		}

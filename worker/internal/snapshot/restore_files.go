@@ -94,7 +94,7 @@ func (x Restoration) planFiles(ctx context.Context, r records.Record) (planned [
 		if err != nil {
 			return nil, err
 		}
-		if err := takeRoom(disks, f.Host, c.Bytes); err != nil {
+		if err := takeSpace(disks, f.Host, c.Bytes); err != nil {
 			return nil, err
 		}
 		planned = append(planned, f)
@@ -141,8 +141,8 @@ func afterRestore(f records.Replaced, was volumes.Volume) volumes.Volume {
 	return v
 }
 
-// takeRoom subtracts need from the free space of dir's disk, and fails if there is too little.
-func takeRoom(disks map[uint64]int64, dir string, need int64) error {
+// takeSpace subtracts need from the free space of dir's disk, and fails if there is too little.
+func takeSpace(disks map[uint64]int64, dir string, need int64) error {
 	for !files.Exists(dir) {
 		dir = filepath.Dir(dir)
 	}

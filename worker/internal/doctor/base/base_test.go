@@ -23,9 +23,9 @@ func TestTheRootIsTheFirstOfATreesProcesses(t *testing.T) {
 func TestAStateThatRecursLastsIfItIsMostlyThere(t *testing.T) {
 	for pattern, want := range map[string]bool{"xx.xxx.x..xxx": true, "x...x...x...": false, "....": false} {
 		i := 0
-		lasts, got := Recurs(func() bool { i++; return pattern[i-1] == 'x' }), true
+		persists, got := Recurs(func() bool { i++; return pattern[i-1] == 'x' }), true
 		for got && i < len(pattern) {
-			got = lasts()
+			got = persists()
 		}
 		if got != want {
 			t.Errorf("%s: it lasts: %v", pattern, got)

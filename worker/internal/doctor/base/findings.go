@@ -15,22 +15,27 @@ const Mebibyte = 1 << 20
 // NamesInDetail is how many names a finding lists before it abbreviates.
 const NamesInDetail = 5
 
+// ContainerCheck is the name under which findings about containers appear.
 const ContainerCheck = "container"
 
-// Findings collects one host's findings.
+// Findings collects one host's findings in order. In its methods, check is the short name under which a finding
+// appears, such as "files", and fix tells the user what to do.
 type Findings struct {
 	Host string
 	List []workerapi.Finding
 }
 
+// OK adds a GO finding, which only informs.
 func (f *Findings) OK(check, format string, args ...any) {
 	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.Go, Detail: fmt.Sprintf(format, args...)})
 }
 
+// Flag adds a GO-WITH-FLAG finding: the tree can move, because drover passes that flag to CRIU.
 func (f *Findings) Flag(check, flag, format string, args ...any) {
 	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.GoWithFlag, Flag: flag, Detail: fmt.Sprintf(format, args...)})
 }
 
+// Refuse adds a NO-GO finding, which prevents the move.
 func (f *Findings) Refuse(check, fix, format string, args ...any) {
 	f.List = append(f.List, workerapi.Finding{Check: check, Host: f.Host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})
 }
@@ -42,10 +47,11 @@ func (f *Findings) Warn(check, fix, format string, args ...any) {
 	})
 }
 
-// OnlyLive marks the latest finding as one that does not concern a cold move.
+// OnlyLive marks the latest finding as one that does not apply to a cold move, which restarts the workload.
 func (f *Findings) OnlyLive() { f.List[len(f.List)-1].Live = true }
 
-// Resettable adds a NO-GO that a user can overrule with --reset-connections.
+// Resettable adds a NO-GO that a user can overrule with --reset-connections. otherwise is the advice for programs that
+// do not reconnect.
 func (f *Findings) Resettable(check string, inv workerapi.Inventory, otherwise, format string, args ...any) {
 	spec := inv.Spec
 	spec.Name = inv.Workload
@@ -54,8 +60,8 @@ func (f *Findings) Resettable(check string, inv workerapi.Inventory, otherwise, 
 	f.List[len(f.List)-1].Resettable = true
 }
 
-// RefuseEach adds a refusal for each distinct Owner.What in list. format receives that value and the processes that have
-// it. The advice is the value's entry in fixes, or else otherwise.
+// RefuseEach adds a refusal for each distinct Owner.What in list. format receives that value and the processes that
+// have it. The advice is the value's entry in fixes, or else otherwise.
 func (f *Findings) RefuseEach(check string, list []Owner, fixes map[string]string, otherwise, format string) {
 	for _, group := range ByWhat(list) {
 		what := group[0].What
@@ -63,13 +69,14 @@ func (f *Findings) RefuseEach(check string, list []Owner, fixes map[string]strin
 	}
 }
 
-// Owner is a process that has something.
+// Owner names a process in a finding, together with the thing that the finding is about.
 type Owner struct {
-	Pid  int // inside the tree
+	Pid  int // for a process of the tree, usually its pid in its own pid namespace
 	Comm string
-	What string
+	What string // the thing, such as a path; each list of owners says what it holds here
 }
 
+// String returns text like "12 (redis-server)".
 func (o Owner) String() string { return fmt.Sprintf("%d (%s)", o.Pid, o.Comm) }
 
 // Who names the first few of many processes: "process 12 (redis-server)", "processes 12 (sh), 13 (tee)".
@@ -86,6 +93,7 @@ func Who(list []Owner) string {
 	return "processes " + Some(names)
 }
 
+// Some joins the first few names with commas, and abbreviates the rest.
 func Some(names []string) string {
 	if len(names) > NamesInDetail {
 		return strings.Join(names[:NamesInDetail], ", ") + ", …"
@@ -93,7 +101,7 @@ func Some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// ByWhat groups owners by what they have, in the order of what.
+// ByWhat groups owners by their field What. The groups are sorted by it.
 func ByWhat(list []Owner) (groups [][]Owner) {
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b Owner) int { return strings.Compare(a.What, b.What) })

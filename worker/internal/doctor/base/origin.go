@@ -18,8 +18,9 @@ var Distributed = []string{
 	"fuse.glusterfs", "fuse.ceph", "fuse.ceph-fuse", "fuse.juicefs", "fuse.mfs", "fuse.sshfs",
 }
 
-// OriginOf returns where a file comes from. root leads to the root directory that path begins at and m are the mounts
-// that are seen from there; path has no symbolic links.
+// OriginOf identifies a file in a way that another host can compare with SameFile: by its file system, and by marks,
+// which are the inode number and ctime of the file and of each parent directory. path is relative to the directory root
+// and has no symbolic links. m lists the mounts that are visible from root.
 func OriginOf(root string, m mounts.Table, path string) (o workerapi.Origin, ok bool) {
 	at, ok := m.At(path)
 	var st unix.Stat_t
@@ -39,6 +40,7 @@ func OriginOf(root string, m mounts.Table, path string) (o workerapi.Origin, ok 
 	}
 }
 
+// IsDistributed reports whether a file is on a file system that several hosts can mount. o may be nil.
 func IsDistributed(o *workerapi.Origin) bool { return o != nil && slices.Contains(Distributed, o.Type) }
 
 // SameFile reports whether two hosts see the very same file. vouched is true if the user says so, with a :shared

@@ -19,24 +19,24 @@ import (
 
 // Process is what /proc says of one process.
 type Process struct {
-	Pid, Parent, Session int // as this host sees them
-	TTY                  int // device number of the controlling terminal, 0 if none
-	InnerPid             int // pid in its own pid namespace
-	InnerSession         int // likewise; 0 if the leader is not in that namespace
-	TIDs                 []int
+	Pid, Parent, Session int   // as this host sees them
+	TTY                  int   // device number of the controlling terminal, 0 if none
+	InnerPid             int   // pid in its own pid namespace
+	InnerSession         int   // the session id in that namespace; 0 if the leader is outside it
+	TIDs                 []int // thread ids in the process's own pid namespace
 	UID                  int
 	State                string
 	Comm                 string
 	RSS                  int64
 	Tracer               int
-	Caps                 uint64 // permitted
+	Caps                 uint64 // the permitted capabilities
 	Bounds               uint64 // the bounding set
-	Kernel               bool
-	ShadowStack          bool  // of a thread
-	Blocked, Trapped     []int // threads in state D, and with a pending SIGTRAP, as this host sees them
+	Kernel               bool   // it is a kernel thread
+	ShadowStack          bool   // one of its threads uses an x86 shadow stack
+	Blocked, Trapped     []int  // threads in state D, and with a pending SIGTRAP, as this host sees them
 }
 
-// IsGone reports whether an error means that a process ended while it was looked at.
+// IsGone reports whether an error from reading /proc means that the process has exited.
 func IsGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
@@ -50,7 +50,7 @@ func TreeOf(root int) ([]Process, error) {
 	return TreeAmong(root, pids)
 }
 
-// TreeAmong is treeOf for those processes only.
+// TreeAmong is like TreeOf, but considers only the given pids.
 func TreeAmong(root int, pids []int) ([]Process, error) {
 	children := map[int][]Process{}
 	var found []Process
@@ -74,7 +74,7 @@ func TreeAmong(root int, pids []int) ([]Process, error) {
 	return found, nil
 }
 
-// Complete reads the fields that stat lacks. If the process has exited, the error satisfies isGone.
+// Complete reads the fields that /proc/PID/stat lacks. If the process has exited, the error satisfies IsGone.
 func (p *Process) Complete() error {
 	status, err := proc.ReadStatus(p.Pid)
 	if err != nil {
@@ -103,6 +103,7 @@ func (p *Process) Complete() error {
 	return nil
 }
 
+// ParseStatus sets the fields that come from /proc/PID/status.
 func (p *Process) ParseStatus(status proc.Fields) {
 	p.InnerPid = status.Last("NSpid")
 	p.InnerSession = status.Last("NSsid")
@@ -117,21 +118,24 @@ func hasShadowStack(status proc.Fields) bool {
 	return slices.Contains(status.Words("x86_Thread_features"), "shstk")
 }
 
-func (p *Process) Has(what string) Owner { return Owner{Pid: p.InnerPid, Comm: p.Comm, What: what} }
+// Owns returns the process as the Owner of something.
+func (p *Process) Owns(what string) Owner { return Owner{Pid: p.InnerPid, Comm: p.Comm, What: what} }
 
 // IsBlocked reports whether a thread waits where a tracer cannot interrupt it.
 func IsBlocked(status proc.Fields) bool { return status.First("State") == "D" }
 
+// HasPendingTrap reports whether a thread's status shows a pending SIGTRAP.
 func HasPendingTrap(status proc.Fields) bool {
 	return (status.Bits("SigPnd")|status.Bits("ShdPnd"))&(1<<(unix.SIGTRAP-1)) != 0
 }
 
+// CommOf returns a process's command name, or "" if it has exited.
 func CommOf(pid int) string {
 	b, _ := os.ReadFile(proc.Path(pid, "comm"))
 	return strings.TrimSpace(string(b))
 }
 
-// IsLiving reports whether a pid is that of a process which is not a zombie.
+// IsLiving reports whether a process exists and is not a zombie.
 func IsLiving(pid int) bool {
 	p, err := proc.Stat(pid)
 	return err == nil && !p.Zombie()
@@ -146,8 +150,8 @@ func descends(pid, root int) bool {
 	return pid == root
 }
 
-// Outside returns a test for living processes that are neither a workload's nor this worker. It asks for the cgroup
-// each time, because a tree forks while it is looked at.
+// Outside returns a predicate for living processes that belong neither to the workload nor to this worker. It reads a
+// process's cgroup on each call, because the tree may fork during an inspection.
 func Outside(w workload.Status) func(pid int) bool {
 	mount, _ := cgroup.Mount() // without it every process is outside
 	return func(pid int) bool {

@@ -8,25 +8,26 @@ import (
 	"drover/internal/wait"
 )
 
-// Many states that CRIU cannot dump are normal for a moment, such as a shell in vfork. The survey only suspects them,
-// and they become findings if they are still there after lastsFor.
+// Many states that CRIU cannot dump are normal for a moment, such as a shell in vfork. An inspection first records them
+// as suspects, and polls them at growing intervals from FirstPoll on. They become findings if they are still there
+// after confirmAfter.
 const (
-	lastsFor  = 3 * time.Second
-	FirstRest = 5 * time.Millisecond
+	confirmAfter = 3 * time.Second
+	FirstPoll    = 5 * time.Millisecond
 )
 
 // Blocker is a kind of state that CRIU cannot dump.
 type Blocker struct {
-	Check  string
-	Detail string // what the process does; owner.what follows it
+	Check  string // the name under which the finding appears
+	Detail string // the finding's text between "process N" and Owner.What
 	Fix    string
 }
 
-// suspect is a hindrance that a process was seen to have.
+// suspect is one observation of a blocker in a process.
 type suspect struct {
 	*Blocker
 	Owner
-	lasts func() bool // whether it still has the very same
+	persists func() bool // reports whether the same state is still there
 }
 
 // mostSuspects bounds the suspects of one kind.
@@ -41,15 +42,17 @@ type Suspects struct {
 // Count returns how often a blocker was added.
 func (list *Suspects) Count(b *Blocker) int { return list.counts[b] }
 
-func (list *Suspects) Add(h *Blocker, o Owner, lasts func() bool) {
+// Add records that a process is in a blocking state. Confirm calls persists to learn whether it still is.
+func (list *Suspects) Add(h *Blocker, o Owner, persists func() bool) {
 	if list.counts[h]++; list.counts[h] <= mostSuspects {
-		list.all = append(list.all, suspect{h, o, lasts})
+		list.all = append(list.all, suspect{h, o, persists})
 	}
 }
 
-// Recurs is the test of a suspect that a busy program ends and begins again and again. It lasts while it is found more
-// often than not: a few dumps are then unlikely to meet a moment without it.
-func Recurs(found func() bool) (lasts func() bool) {
+// Recurs returns a test for Suspects.Add, for a state that a busy program enters and leaves all the time. The state
+// counts as persistent while found is true more often than not: a few attempts to dump are then unlikely to hit a
+// moment without it.
+func Recurs(found func() bool) (persists func() bool) {
 	lead := 3
 	return func() bool {
 		if found() {
@@ -61,12 +64,13 @@ func Recurs(found func() bool) (lasts func() bool) {
 	}
 }
 
-// Confirm adds a finding for each kind of hindrance that lasts. It waits only while there is a suspect.
+// Confirm polls the suspects, and adds one refusal for each kind of blocker that persists. It returns as soon as no
+// suspect is left.
 func (list *Suspects) Confirm(ctx context.Context, f *Findings) error {
-	end := time.Now().Add(lastsFor)
-	for rest := FirstRest; ; rest = wait.Backoff(rest, FirstRest, lastsFor/10) {
+	end := time.Now().Add(confirmAfter)
+	for rest := FirstPoll; ; rest = wait.Backoff(rest, FirstPoll, confirmAfter/10) {
 		over := time.Now().After(end)
-		list.all = slices.DeleteFunc(list.all, func(s suspect) bool { return !s.lasts() })
+		list.all = slices.DeleteFunc(list.all, func(s suspect) bool { return !s.persists() })
 		if over || len(list.all) == 0 {
 			break
 		}

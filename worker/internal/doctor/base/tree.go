@@ -17,7 +17,7 @@ import (
 	"drover/worker/internal/tree/sandbox"
 )
 
-// Bounds of an inventory: it goes over the wire and a hostile tree must not make it endless.
+// These bound an inventory, which is sent over the network: a hostile tree must not make it endless.
 const (
 	MaxProcesses = 4096
 	MaxFiles     = 10_000
@@ -89,19 +89,20 @@ func (tree *Tree) Pids() []int {
 	return pids
 }
 
-// CurrentProcs returns the processes that the tree has by now. A tree that is gone has none.
+// CurrentProcs lists the tree's processes again. It returns none if the tree is gone.
 func (tree *Tree) CurrentProcs() []Process {
 	procs, _ := TreeOf(tree.Procs[0].Pid)
 	return procs
 }
 
-// Belongs reports whether a process is in the tree, which forks while it is looked at. One that has ended counts as in
-// it, because it does not stay behind either.
+// Belongs reports whether a process is in the tree, even if it was forked during the inspection. A process that has
+// exited counts too, because it cannot stay behind.
 func (tree *Tree) Belongs(pid int) bool {
 	return tree.Members[pid] || len(tree.Procs) > 0 && descends(pid, tree.Procs[0].Pid) || !IsLiving(pid)
 }
 
-// ReadSandbox notes whether an adopted tree is a service, and has a sandbox that another host can make for it.
+// ReadSandbox records whether the tree is a systemd service, and whether another host's systemd can rebuild its
+// sandbox.
 func (tree *Tree) ReadSandbox(t engine.Tree) {
 	if !tree.Spec.Traits().MayBeService {
 		return
@@ -118,7 +119,8 @@ func (tree *Tree) ReadSandbox(t engine.Tree) {
 	}
 }
 
-// HasOwnMounts reports whether the images describe the tree's mounts.
+// HasOwnMounts reports whether CRIU dumps and restores the tree's mount namespace. It does not if systemd or drover
+// builds that namespace on the target.
 func (tree *Tree) HasOwnMounts() bool {
 	return tree.Inv.OwnMountNS && !tree.UsesPlaceholder && !tree.InGivenPidNS
 }
@@ -132,7 +134,8 @@ func (tree *Tree) MountsOf(p *Process) mounts.Table {
 	return tree.tables[ns]
 }
 
-// HostPath returns where the host has a file of the container that does not move with it; "" for one that does.
+// HostPath translates a path in the container to the host's path, if the file is in a bind mount that stays on the
+// host. It returns "" for a file that moves with the container.
 func (tree *Tree) HostPath(path string) string {
 	in := container.Bind{Carried: true}
 	for _, b := range tree.Container.Binds {
@@ -146,6 +149,8 @@ func (tree *Tree) HostPath(path string) string {
 	return in.Host + strings.TrimPrefix(path, in.Inside)
 }
 
+// NeedsInjection records state that CRIU loses, and that drover restores by making the process issue system calls.
+// CheckInjection refuses it where that is not possible.
 func (tree *Tree) NeedsInjection(o Owner) {
 	if !tree.CanInject {
 		tree.unrestorable = append(tree.unrestorable, o)

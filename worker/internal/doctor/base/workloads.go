@@ -32,12 +32,12 @@ func VolumeOf(spec workload.Spec, path string) (v workload.Volume, ok bool) {
 	return v, ok
 }
 
-// inFamily reports whether a path of the tree moves with a volume that is a single file beside it.
+// inFamily reports whether a file moves with a single-file volume in the same directory, as a rotated log does.
 func inFamily(v workload.Volume, file string) bool {
 	return v.Host == v.Inside && path.Dir(file) == path.Dir(v.Inside) && volumes.InFamily(v.Inside, file) && volumes.IsFile(v.Host)
 }
 
-// MountOf returns which of the mounts that the tree uses a file is in, "" if it is in none.
+// MountOf returns the innermost of the inventory's mount points that contains a file, or "".
 func MountOf(inv workerapi.Inventory, file string) (path string) {
 	for _, m := range inv.Mounts { // inner ones follow
 		if mounts.Below(m, file) {

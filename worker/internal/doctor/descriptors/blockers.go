@@ -12,6 +12,7 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
+// These are descriptors that block a dump for as long as they stay open.
 var (
 	ThreadPidfd = &base.Blocker{
 		Check:  "descriptors",
@@ -35,8 +36,8 @@ var (
 	}
 )
 
-// SuspectPathOnly reports whether a descriptor was opened with O_PATH, and is of something that CRIU restores by other
-// means than its path.
+// SuspectPathOnly adds a suspect, and returns true, for an O_PATH descriptor of an object that CRIU does not restore by
+// its path, such as a FIFO or a memfd.
 func SuspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) bool {
 	var st unix.Stat_t
 	if base.FlagsIn(info)&unix.O_PATH == 0 || unix.Stat(link, &st) != nil {
@@ -47,19 +48,19 @@ func SuspectPathOnly(tree *base.Tree, p *base.Process, link, path, info string) 
 	case kind == unix.S_IFREG, kind == unix.S_IFDIR, kind == unix.S_IFLNK, kind == unix.S_IFCHR && unix.Major(st.Rdev) == majorMemory:
 		return false
 	}
-	tree.Suspects.Add(PathOnly, p.Has(path), func() bool {
+	tree.Suspects.Add(PathOnly, p.Owns(path), func() bool {
 		now, _ := os.Readlink(link)
 		return now == path && base.FlagsIn(base.FDInfo(p.Pid, filepath.Base(link)))&unix.O_PATH != 0
 	})
 	return true
 }
 
-// SuspectPackets looks whether a pipe or a FIFO is in packet mode.
+// SuspectPackets adds a suspect if a pipe or FIFO is in packet mode. info is the descriptor's fdinfo.
 func SuspectPackets(tree *base.Tree, p *base.Process, info string) {
 	if base.FlagsIn(info)&unix.O_DIRECT == 0 || tree.Suspects.Count(PacketPipe) > 0 {
 		return
 	}
-	tree.Suspects.Add(PacketPipe, p.Has(""), base.Recurs(func() bool {
+	tree.Suspects.Add(PacketPipe, p.Owns(""), base.Recurs(func() bool {
 		for _, p := range tree.CurrentProcs() {
 			for d := range proc.Descriptors(p.Pid) {
 				var st unix.Stat_t
@@ -72,14 +73,14 @@ func SuspectPackets(tree *base.Tree, p *base.Process, info string) {
 	}))
 }
 
-// SuspectPidfd looks at what a pidfd refers to.
+// SuspectPidfd adds a suspect if a pidfd refers to a thread, or to a process outside the tree.
 func SuspectPidfd(tree *base.Tree, p *base.Process, fd, info string) {
 	const ofThread = unix.O_EXCL // PIDFD_THREAD
 	same := func() bool { return base.FDInfo(p.Pid, fd) == info }
 	switch pid := proc.Fields(info).Int("Pid"); {
 	case base.FlagsIn(info)&ofThread != 0:
-		tree.Suspects.Add(ThreadPidfd, p.Has(""), same)
-	case pid > 0 && !tree.Members[pid]: // l.in gains those that were forked during the survey
-		tree.Suspects.Add(OuterPidfd, p.Has(strconv.Itoa(pid)+" ("+base.CommOf(pid)+")"), func() bool { return same() && !tree.Members[pid] })
+		tree.Suspects.Add(ThreadPidfd, p.Owns(""), same)
+	case pid > 0 && !tree.Members[pid]: // Members later gains processes that were forked during the walk
+		tree.Suspects.Add(OuterPidfd, p.Owns(strconv.Itoa(pid)+" ("+base.CommOf(pid)+")"), func() bool { return same() && !tree.Members[pid] })
 	}
 }

@@ -47,28 +47,29 @@ func NewDevices(tree *base.Tree) *Devices {
 	return &Devices{tree: tree, masters: map[string]bool{}, ptys: map[string]base.Owner{}}
 }
 
-// Note notes a device that a process has open or mapped.
+// Note classifies a device that a process has open or mapped. link leads to it through /proc, and info is the
+// descriptor's fdinfo, or "" for a mapping.
 func (src *Devices) Note(p *base.Process, link, path, info string, st unix.Stat_t) {
 	major, minor := unix.Major(st.Rdev), unix.Minor(st.Rdev)
 	switch {
 	case major == majorMemory && minor != minorMemoryMem && minor != minorMemoryPort:
 	case major == majorMisc && minor == minorTun:
-		src.Tuns = append(src.Tuns, p.Has(path))
+		src.Tuns = append(src.Tuns, p.Owns(path))
 	case major == majorTTYAux && minor == minorPTMX:
 		if n := proc.Fields(info).Words("tty-index"); len(n) == 1 {
 			src.masters["/dev/pts/"+n[0]] = true
 		}
-	case major == majorTTYAux && minor == minorOwnTTY && isControlling(p, link): // lookAtTerminals judges that one
+	case major == majorTTYAux && minor == minorOwnTTY && isControlling(p, link): // FindTerminals handles controlling terminals
 	case major >= majorPTYSlave && major <= majorPTYLast:
 		if slave, hungUp := strings.CutSuffix(path, base.DeletedMark); hungUp {
-			src.masters[slave] = true // nobody has it any more, and CRIU makes one for a moment
+			src.masters[slave] = true // the master is closed, and CRIU makes a temporary one
 		} else if src.ptys[slave].Comm == "" {
-			src.ptys[slave] = p.Has(slave)
+			src.ptys[slave] = p.Owns(slave)
 		}
 	case major == majorTTY, major == majorTTYAux:
-		src.terminals = append(src.terminals, p.Has(path))
+		src.terminals = append(src.terminals, p.Owns(path))
 	default:
-		src.undumpable = append(src.undumpable, p.Has(path))
+		src.undumpable = append(src.undumpable, p.Owns(path))
 	}
 }
 
@@ -100,7 +101,7 @@ func (src *Devices) FindTerminals() {
 			continue
 		}
 		if slave := terminalName(p.TTY); !src.masters[slave] {
-			src.terminals = append(src.terminals, p.Has(slave))
+			src.terminals = append(src.terminals, p.Owns(slave))
 		}
 	}
 }

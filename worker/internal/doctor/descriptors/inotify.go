@@ -20,15 +20,16 @@ var unreadEvents = &base.Blocker{
 	Fix:    "try again when it has read them",
 }
 
-// NoteInotify looks whether events wait in an inotify queue.
+// NoteInotify handles an inotify descriptor with queued events, which a dump loses. They block the move while they stay
+// unread. If the instance also reports reads, drover's own reads may cause them, so they only raise a warning.
 func (src *Anonymous) NoteInotify(p *base.Process, fd string) {
 	number, _ := strconv.Atoi(fd)
 	switch waits := func() bool { return watches.Unread(p.Pid, number) }; {
 	case !waits():
 	case watches.SeesReads(p.Pid, number):
-		src.droppedEvents = append(src.droppedEvents, p.Has(""))
+		src.droppedEvents = append(src.droppedEvents, p.Owns(""))
 	default:
-		src.tree.Suspects.Add(unreadEvents, p.Has(""), waits)
+		src.tree.Suspects.Add(unreadEvents, p.Owns(""), waits)
 	}
 }
 
@@ -40,7 +41,7 @@ func (src *Anonymous) CheckDroppedEvents(f *base.Findings) {
 	}
 }
 
-// CheckWatches refuses a tree that watches a file on overlayfs whose path is not found.
+// CheckWatches refuses a tree with an inotify watch on an overlayfs file whose path cannot be determined.
 func CheckWatches(tree *base.Tree) {
 	if tree.Container != nil && len(WatchersOfRoot(tree)) > 0 {
 		return // it is refused already
@@ -49,13 +50,14 @@ func CheckWatches(tree *base.Tree) {
 	for _, w := range watches.OnOverlays(tree.Procs[0].Pid, tree.Pids()) {
 		if i := slices.IndexFunc(tree.Procs, func(p base.Process) bool { return p.Pid == w.Pid }); w.Path == "" && i >= 0 {
 			f.Refuse("descriptors", "put what it watches on a volume that is not on overlayfs",
-				"process %s watches a file on overlayfs that CRIU cannot find", tree.Procs[i].Has(""))
+				"process %s watches a file on overlayfs that CRIU cannot find", tree.Procs[i].Owns(""))
 			break
 		}
 	}
 }
 
-// WatchersOfRoot lists who watches a file of the container's overlay, which has no file handles that CRIU could open.
+// WatchersOfRoot lists the processes with an inotify watch in the container's root. CRIU reopens watched files by their
+// file handles, which that overlay does not provide.
 func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
 	var root unix.Stat_t
 	if unix.Stat(proc.Path(tree.Procs[0].Pid, "root"), &root) != nil {
@@ -65,14 +67,15 @@ func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
 	for _, p := range tree.Procs {
 		fds, _ := proc.DescriptorNames(p.Pid) // one that has ended has none
 		if slices.ContainsFunc(fds, func(fd string) bool { return strings.Contains(base.FDInfo(p.Pid, fd), device) }) {
-			all = append(all, p.Has(""))
+			all = append(all, p.Owns(""))
 		}
 	}
 	return all
 }
 
-// CheckTailCommands reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also on the
-// source, and GNU tail exits. If tail is the root, or keeps a container's start script alive, the tree would be lost.
+// CheckTailCommands reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also
+// on the source, and GNU tail exits. If tail is the root, or keeps a container's start script alive, the tree would be
+// lost.
 func CheckTailCommands(tree *base.Tree) {
 	f := &tree.Findings
 	for i, p := range tree.Procs {
@@ -91,6 +94,6 @@ func CheckTailCommands(tree *base.Tree) {
 			say = f.Refuse
 		}
 		say("processes", "start it as `tail ---disable-inotify`, with three dashes",
-			"process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back", p.Has(""))
+			"process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back", p.Owns(""))
 	}
 }

@@ -38,7 +38,8 @@ func locksIn(info string) bool {
 	return strings.HasPrefix(info, "lock:") || strings.Contains(info, "\nlock:")
 }
 
-// NoteDescriptor notes a descriptor's locks, and what CRIU would lose of it unless the target's engine repairs that.
+// NoteDescriptor records the locks in a descriptor's fdinfo. It also records an eventfd in semaphore mode, which CRIU
+// restores as an ordinary eventfd unless drover repairs it.
 func (src *Locks) NoteDescriptor(p *base.Process, path, info string) {
 	if locksIn(info) {
 		src.lock(p, path, info)
@@ -48,24 +49,25 @@ func (src *Locks) NoteDescriptor(p *base.Process, path, info string) {
 	}
 	if strings.Contains(info, "eventfd-semaphore: 1") {
 		src.tree.Inv.Semaphores = true
-		src.tree.NeedsInjection(p.Has("an eventfd semaphore"))
+		src.tree.NeedsInjection(p.Owns("an eventfd semaphore"))
 	}
 }
 
-// NoteMapping is noteLocks for a mapping, after the descriptors of its process.
+// NoteMapping records a mapped file on which the same process has a POSIX lock. CRIU loses such a lock unless drover
+// repairs it. Call it after NoteDescriptor has seen all of the process's descriptors.
 func (src *Locks) NoteMapping(p *base.Process, path string) {
 	if src.posix[lockedFile{p.Pid, path}] {
 		src.tree.Inv.MappedLocks = true
-		src.tree.NeedsInjection(p.Has("its locks on " + path))
+		src.tree.NeedsInjection(p.Owns("its locks on " + path))
 	}
 }
 
 // lock notes a descriptor that holds a lock or a lease.
 func (src *Locks) lock(p *base.Process, path, info string) {
-	src.held = append(src.held, p.Has(path))
+	src.held = append(src.held, p.Owns(path))
 	held := filelock.Parse(strings.NewReader(info))
 	if v, _ := base.VolumeOf(src.tree.Spec, path); held.Exclusive && locksReachOthers(src.tree.MountsOf(p), proc.Fields(info).Int("mnt_id"), v.Shared) {
-		src.shared = append(src.shared, p.Has(path))
+		src.shared = append(src.shared, p.Owns(path))
 	}
 }
 
@@ -95,12 +97,13 @@ func (src *Locks) FindLeases() {
 			why = lease.Unreadable()
 		}
 		if i := slices.IndexFunc(src.tree.Procs, func(p base.Process) bool { return p.Pid == lease.Pid }); why != "" && i >= 0 {
-			src.leases = append(src.leases, src.tree.Procs[i].Has(lease.Path+", because "+why))
+			src.leases = append(src.leases, src.tree.Procs[i].Owns(lease.Path+", because "+why))
 		}
 	}
 }
 
-// CheckUnmovable refuses the locks and leases that cannot be taken on a target while the source is held.
+// CheckUnmovable refuses the locks and leases that the restored tree could not take while the frozen original still
+// holds them.
 func (src *Locks) CheckUnmovable(f *base.Findings) {
 	if len(src.shared) > 0 {
 		f.Refuse("shared locks", "put the file on a volume that moves with the tree, or stop the workload and start it on the other host",
@@ -112,7 +115,7 @@ func (src *Locks) CheckUnmovable(f *base.Findings) {
 	}
 }
 
-// NoteFrozen notes a process's locks and semaphores. It opens none of its files.
+// NoteFrozen records the locks and eventfd semaphores of a frozen process. It opens none of its files.
 func (src *Locks) NoteFrozen(p *base.Process) {
 	p.ParseStatus(proc.StatusHead(p.Pid))
 	fds, _ := proc.DescriptorNames(p.Pid) // a zombie has none

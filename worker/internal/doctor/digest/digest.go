@@ -131,7 +131,7 @@ func (c *Cache) sum(ctx context.Context, file File) Sum {
 
 // read reads the pieces that are not known, until ctx is done.
 func (c *Cache) read(ctx context.Context, f *os.File, id identity, p *pieces) error {
-	// A file with a lease is borrowed from its holder, who would keep the advice.
+	// A leased file is read through its holder's open file description, on which the advice would stay.
 	if lease, _ := unix.FcntlInt(f.Fd(), unix.F_GETLEASE, 0); lease != unix.F_WRLCK {
 		_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_NOREUSE) // it must not push out of the page cache what the host's programs use
 	}

@@ -63,7 +63,7 @@ func TestWhatCannotBeReadSaysSo(t *testing.T) {
 	}
 }
 
-// A look that runs out of time leaves what it has read to the next.
+// A call that runs out of time leaves what it has read to the next.
 func TestALargeFileIsReadInSeveralLooks(t *testing.T) {
 	const size = 4 * pieceSize
 	path := write(t, "a", size, nil)

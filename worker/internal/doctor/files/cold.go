@@ -10,8 +10,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// CheckFilesForStart looks at the files that the tree uses outside its volumes. The next tree has this host's. That is the
-// point for programs, and loses data for files that it writes.
+// CheckFilesForStart checks, for a cold move, the files that the tree uses outside its volumes. The restarted workload
+// gets this host's versions. That is intended for programs, but loses data in files that it writes.
 func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory) {
 	var programs, others []string
 	said := len(f.List)

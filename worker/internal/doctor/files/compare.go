@@ -22,12 +22,12 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 	const most = 20
 	bad, told := 0, 0
 	coming := dst.checkPrograms(f, inv)
-	unseen := map[string][]string{} // paths, by why they could not be compared
-	var unread []workerapi.File     // not yet fully hashed on both hosts
+	uncompared := map[string][]string{} // paths, by why they could not be compared
+	var unread []workerapi.File         // not yet fully hashed on both hosts
 	for _, want := range inv.Files {
 		have, here := dst.Files[want.Path]
 		if m := base.MountOf(inv, want.Path); !here && m != "" && dst.lacks(inv, m) {
-			bad++ // judgeMounts has said why
+			bad++ // CheckMounts has said why
 			continue
 		}
 		switch c := compare(inv, want, have, here); {
@@ -38,7 +38,7 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 				f.Refuse("files", dst.fixFile(inv, want)+orRun(inv, want), "%s %s", want.Path, c.differs)
 			}
 		case c.uncompared != "":
-			unseen[c.uncompared] = append(unseen[c.uncompared], want.Path)
+			uncompared[c.uncompared] = append(uncompared[c.uncompared], want.Path)
 		case c.unread:
 			unread = append(unread, want)
 		}
@@ -46,16 +46,16 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 	if told > most {
 		f.Refuse("files", "make the hosts' files equal", "%d more files differ", told-most)
 	}
-	for _, why := range slices.Sorted(maps.Keys(unseen)) {
-		f.Warn("files", "compare them by hand, as with sha256sum", "compared by size and mode only, because %s: %s", why, base.Some(unseen[why]))
+	for _, why := range slices.Sorted(maps.Keys(uncompared)) {
+		f.Warn("files", "compare them by hand, as with sha256sum", "compared by size and mode only, because %s: %s", why, base.Some(uncompared[why]))
 	}
 	dst.checkUnread(f, inv, unread)
-	if bad+len(unseen)+len(unread) == 0 {
+	if bad+len(uncompared)+len(unread) == 0 {
 		f.OK("files", "%d open or mapped files are here and equal", len(inv.Files)-len(coming))
 	}
 }
 
-// checkUnread refuses a move while files have not been read to their end.
+// checkUnread refuses a move while some files are not yet fully hashed. The next check continues the hashing.
 func (dst *Target) checkUnread(f *base.Findings, inv workerapi.Inventory, unread []workerapi.File) {
 	if len(unread) == 0 {
 		return
@@ -73,12 +73,13 @@ func (dst *Target) checkUnread(f *base.Findings, inv workerapi.Inventory, unread
 
 // comparison is the result of comparing a file on two hosts. The zero value means that the target's file is usable.
 type comparison struct {
-	differs    string // how
+	differs    string // how the files differ
 	uncompared string // why the content could not be compared
-	unread     bool   // there is more of it to be read, on one host or both
+	unread     bool   // hashing is unfinished on one host or both
 }
 
-// compare compares a file of the tree with what the target has under its name.
+// compare compares want, a file of the tree, with have, the target's file at the same path. here is false if the target
+// has none.
 func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comparison {
 	kind := func(mode uint32) uint32 { return mode & unix.S_IFMT }
 	volume, _ := base.VolumeOf(inv.Spec, want.Path)
@@ -125,6 +126,7 @@ func compareContent(inv workerapi.Inventory, want, have workerapi.File) comparis
 	return comparison{}
 }
 
+// fixFile returns the advice for a file that is missing or differs on the target.
 func (dst *Target) fixFile(inv workerapi.Inventory, want workerapi.File) string {
 	switch pkg := dst.Packages[want.Path]; {
 	case want.Append:

@@ -41,7 +41,7 @@ func digestFiles(ctx context.Context, c *digest.Cache, files []*workerapi.File, 
 type link struct {
 	name string
 	id   base.Inode
-	more bool // it is open elsewhere, too
+	more bool // other descriptors or mappings refer to the file too
 }
 
 // Digest adds digests and origins to the tree's files, for comparison on the target.

@@ -18,13 +18,14 @@ const (
 	ghostMost    = treestate.MostDeleted // the largest that drover allows
 )
 
+// deletedFile is a file that a process uses although the name under which it was opened is gone.
 type deletedFile struct {
 	base.Owner
 	path string
 	size int64
 	// carried is true on a volume, where the target gets the name too.
 	carried bool
-	// sealed is true if its sandbox would keep CRIU from making it again.
+	// sealed is true if the service's sandbox forbids writing there, so that CRIU could not create the file again.
 	sealed bool
 	// inPoints is true for a program, of which checkpoints and restore points have a copy.
 	inPoints bool
@@ -37,7 +38,7 @@ func (src *Source) noteDeleted(p *base.Process, link, path string, st unix.Stat_
 		return
 	}
 	src.deletedIno[id] = true
-	f := deletedFile{Owner: p.Has(""), path: path, size: st.Blocks * 512} // CRIU counts and writes no holes
+	f := deletedFile{Owner: p.Owns(""), path: path, size: st.Blocks * 512} // CRIU counts and writes no holes
 	_, f.carried = base.VolumeOf(src.tree.Spec, path)
 	f.carried = f.carried || src.tree.Sandbox.Carries(path) || src.isSharedMemory(st) || base.IsOn(link, unix.TMPFS_MAGIC) && src.comesAlong(link, path)
 	if mount, _ := mountID(link); src.tree.UsesPlaceholder {
@@ -51,7 +52,8 @@ func (src *Source) noteDeleted(p *base.Process, link, path string, st unix.Stat_
 	}
 }
 
-// CheckDeleted looks at files that are in use and have lost their names. CRIU puts small ones into the images.
+// CheckDeleted checks the files that are in use although their names were removed, and sets the options that CRIU needs
+// for them.
 func (src *Source) CheckDeleted(f *base.Findings, o *engine.Options) {
 	for _, inPoints := range []bool{false, true} {
 		if i := slices.IndexFunc(src.deleted, func(d deletedFile) bool { return d.sealed && d.inPoints == inPoints }); i >= 0 {

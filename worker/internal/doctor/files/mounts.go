@@ -29,8 +29,8 @@ func (src *Source) ReadMounts(root int) (err error) {
 	return err
 }
 
-// onHost reports whether an open file is in a file system that this host has mounted, too, and that does not go with
-// the tree.
+// onHost reports whether an open file is in a file system that the host has mounted too. Such a file system does not
+// move with the tree.
 func (src *Source) onHost(link string) bool {
 	var st unix.Stat_t
 	if unix.Stat(link, &st) != nil {
@@ -83,6 +83,7 @@ type Mount struct {
 	Fits  bool // the enclosing file system has that path too, beneath any local mounts
 }
 
+// InspectMounts examines what this host has at each mount point that the tree uses.
 func (dst *Target) InspectMounts(inv workerapi.Inventory) error {
 	if len(inv.Mounts) == 0 {
 		return nil
@@ -142,7 +143,8 @@ var CoveredFile = &base.Blocker{
 	Fix:    "unmount what covers it, or let the program close it",
 }
 
-// SuspectCovered looks whether a path still leads to the mount on which a process uses a file.
+// SuspectCovered adds a suspect if a later mount covers a file that a process uses, so that the file's path now leads
+// elsewhere.
 func (src *Source) SuspectCovered(p *base.Process, link, path string) {
 	id, ok := mountID(link)
 	at := onMount{id, path}
@@ -155,7 +157,7 @@ func (src *Source) SuspectCovered(p *base.Process, link, path string) {
 	if !found || top.ID == id || !slices.ContainsFunc(table, func(m *mountinfo.Info) bool { return m.ID == id }) || programs.Bound(table)[path] != "" {
 		return
 	}
-	src.tree.Suspects.Add(CoveredFile, p.Has(path), func() bool {
+	src.tree.Suspects.Add(CoveredFile, p.Owns(path), func() bool {
 		root, _ := os.Readlink(proc.Path(p.Pid, "root")) // in a chroot, the table's paths begin elsewhere
 		name, _ := os.Readlink(link)
 		used, _ := mountID(link)

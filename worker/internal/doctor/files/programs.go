@@ -15,18 +15,19 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// markPrograms marks the program files that can be copied, and notes those that are already copies or were deleted.
+// markPrograms marks the executables and libraries that a move can copy to a target which lacks them. It also records
+// those that an earlier move has copied here, and those that were deleted.
 func (src *Source) markPrograms() error {
 	t := programs.Tree{Spec: src.tree.Spec, Pid: src.tree.Procs[0].Pid, Pids: src.tree.Pids()}
 	if !src.tree.Spec.Traits().Sandboxed || !src.tree.Inv.OwnMountNS {
 		src.markAdoptedPrograms(t)
 		return nil
 	}
-	seen, err := mounts.Of(strconv.Itoa(t.Pid))
+	table, err := mounts.Of(strconv.Itoa(t.Pid))
 	if err != nil {
 		return err
 	}
-	bound := programs.Bound(seen)
+	bound := programs.Bound(table)
 	src.tree.Inv.Copies = src.tree.Inv.Copies || len(bound) > 0
 	if !t.OneNamespace() {
 		src.copiesStuck = src.tree.Inv.Copies
@@ -40,7 +41,7 @@ func (src *Source) markPrograms() error {
 	}
 	for path, f := range src.files {
 		_, inVolume := base.VolumeOf(src.tree.Spec, path)
-		m, _ := seen.At(path)
+		m, _ := table.At(path)
 		f.Bound = bound[path] != ""
 		f.Program = f.Bound || !inVolume && isProgram(f) && m != nil && m.Mountpoint != path
 		f.InPoints = f.Program
@@ -50,16 +51,17 @@ func (src *Source) markPrograms() error {
 	return nil
 }
 
-// markAdoptedPrograms is programs for a tree whose mounts are not drover's. It has the copies as deleted files.
+// markAdoptedPrograms is markPrograms for a tree whose mount namespace drover has not made. After a move, such a tree
+// has the copied programs open as deleted files.
 func (src *Source) markAdoptedPrograms(t programs.Tree) {
-	lends := !src.tree.HasOwnMounts() && src.tree.Spec.Traits().Restarts && t.OneNamespace()
+	copied := !src.tree.HasOwnMounts() && src.tree.Spec.Traits().Restarts && t.OneNamespace()
 	for path, f := range src.files {
 		_, inVolume := base.VolumeOf(src.tree.Spec, path)
 		f.InPoints = !src.tree.HasOwnMounts() && !inVolume && isProgram(f)
-		f.Lent = f.InPoints && lends
+		f.Lent = f.InPoints && copied
 		src.files[path] = f
 	}
-	if lends {
+	if copied {
 		src.namelessPrograms(t)
 		src.tree.Inv.Lends, src.tree.Inv.Copies = src.tree.Inv.Copies, false
 	}
@@ -70,7 +72,8 @@ func comesWith(f workerapi.File) bool { return f.Program || f.Lent }
 
 func isProgram(f workerapi.File) bool { return !f.Append && programs.Is(f.Path, f.Mode, f.Size) }
 
-// namelessPrograms notes which of the files that have lost their names are programs.
+// namelessPrograms moves deleted executables and libraries from the lists of deleted files to Inventory.Nameless.
+// drover copies them itself, so CRIU's limits do not apply.
 func (src *Source) namelessPrograms(t programs.Tree) {
 	if len(src.deleted)+len(src.unlinked) == 0 {
 		return
@@ -91,7 +94,8 @@ func (src *Source) namelessPrograms(t programs.Tree) {
 	src.deleted, src.unlinked = slices.DeleteFunc(src.deleted, comes), slices.DeleteFunc(src.unlinked, comes)
 }
 
-// isCopy reports whether an open file is a copy that has come along, and that covers no path.
+// isCopy reports whether an open file is a program that an earlier move has copied here, and that is not mounted over
+// its original path.
 func (src *Source) isCopy(path string, st unix.Stat_t) bool {
 	return src.tree.Spec.Traits().Sandboxed && st.Mode&unix.S_IFMT == unix.S_IFREG &&
 		(path == programs.Detached || mounts.Below(programs.Inside, path))
@@ -123,18 +127,18 @@ func (dst *Target) lacking(inv workerapi.Inventory) (paths []string, bytes int64
 	return paths, bytes
 }
 
-// checkPrograms says which programs come along to this host, and returns their paths.
+// checkPrograms reports which programs will be copied to this host, and returns their paths.
 func (dst *Target) checkPrograms(f *base.Findings, inv workerapi.Inventory) []string {
 	paths, bytes := dst.lacking(inv)
-	if len(paths) > 0 && dst.hasRoomFor(f, "its programs and libraries", bytes) {
+	if len(paths) > 0 && dst.hasSpaceFor(f, "its programs and libraries", bytes) {
 		f.OK("files", "programs and libraries that differ or lack here come along (%d, %d MiB): %s",
 			len(paths), (bytes+base.Mebibyte-1)/base.Mebibyte, base.Some(paths))
 	}
 	return paths
 }
 
-// hasRoomFor refuses what does not fit into the worker's state directory.
-func (dst *Target) hasRoomFor(f *base.Findings, what string, bytes int64) bool {
+// hasSpaceFor reports whether that many bytes fit into the worker's state directory, and adds a refusal if not.
+func (dst *Target) hasSpaceFor(f *base.Findings, what string, bytes int64) bool {
 	fits := dst.DiskFree >= bytes+base.DiskReserve
 	if !fits {
 		f.Refuse("disk", "free some there", "%d MiB free in the worker's state directory, %d MiB are needed for %s",
@@ -154,7 +158,8 @@ func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	return ", or start the workload with `drover run NAME -- COMMAND`: programs do not come along with a tree that has made mounts of its own"
 }
 
-// Wants returns the programs or root that this host needs from a tree's source, or nil. It agrees with Judge.
+// Wants returns the programs or the root that this host needs from a tree's source, or nil. It decides as CheckFiles
+// and CheckRoot do.
 func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (w *workerapi.Wanted, err error) {
 	if TakesRoot(inv) {
 		w = &workerapi.Wanted{Root: true}

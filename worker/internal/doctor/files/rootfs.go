@@ -19,11 +19,11 @@ func MeasureRoot(ctx context.Context, tree *base.Tree, w workload.Status) error 
 		return nil
 	}
 	path := mounts.Resolve(cmp.Or(w.Root, tree.Spec.Rootfs))
-	seen, err := mounts.Own()
+	table, err := mounts.Own()
 	if err != nil {
 		return err
 	}
-	if m, ok := seen.At(path); w.Root == "" && (path == "/" || ok && slices.Contains(base.Distributed, m.FSType)) {
+	if m, ok := table.At(path); w.Root == "" && (path == "/" || ok && slices.Contains(base.Distributed, m.FSType)) {
 		return nil
 	}
 	dir, err := mounts.RootOf(w.Pid)
@@ -46,7 +46,7 @@ func TakesRoot(inv workerapi.Inventory) bool {
 	return inv.OwnRoot || inv.Spec.FindVolumes || len(here) == 0
 }
 
-// BeyondRoot returns the tree's files that a host must have although the root comes along.
+// BeyondRoot returns the files that a target must have even if the tree's root is copied: those in shared volumes.
 func BeyondRoot(inv workerapi.Inventory) []workerapi.File {
 	return slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool {
 		_, inVolume := base.VolumeOf(inv.Spec, f.Path)
@@ -61,7 +61,7 @@ func (dst *Target) CheckRoot(f *base.Findings, inv workerapi.Inventory) {
 	case !dst.getsRoot:
 		f.Warn("root", "move this host's directory away, and the tree's root comes along",
 			"it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
-	case dst.hasRoomFor(f, "its root", inv.Root.Bytes):
+	case dst.hasSpaceFor(f, "its root", inv.Root.Bytes):
 		f.OK("root", "%s comes along with what the tree has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/base.Mebibyte)
 	}
 }

@@ -14,14 +14,16 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// roots are the directories of this host that a tree's paths would begin at here.
+// roots resolves a tree's paths on a target. It holds open the directories in which they begin: the tree's root and its
+// shared volumes.
 type roots struct {
 	spec   workload.Spec
 	opened map[string]int // by their path on the host
 	mounts mounts.Table
 }
 
-// rootsOf opens them as the tree would have them: some trees see nothing of what the host has mounted below their root.
+// rootsOf opens those of a workload's root and shared volumes that exist here. For a tree that does not see the host's
+// mounts, it opens them without what is mounted below.
 func rootsOf(s workload.Spec) (*roots, error) {
 	open := mounts.Bare
 	if !s.Traits().Sandboxed || s.SeesMounts() {

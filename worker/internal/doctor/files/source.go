@@ -42,8 +42,8 @@ type Source struct {
 	largestProgram int64 // the size in bytes of the largest deleted program
 }
 
-// NewSource returns an empty Source for a tree. isSharedMemory recognises files, such as those in /dev/shm, that move as
-// the tree's shared memory, so that a target need not have them.
+// NewSource returns an empty Source for a tree. isSharedMemory recognises files, such as those in /dev/shm, that move
+// as the tree's shared memory, so that a target need not have them.
 func NewSource(tree *base.Tree, isSharedMemory func(unix.Stat_t) bool) *Source {
 	return &Source{
 		tree: tree, isSharedMemory: isSharedMemory, opener: filelock.Sparing(tree.Pids),
@@ -72,7 +72,7 @@ func (src *Source) Finish() error {
 // flags of open(2).
 func (src *Source) NoteDescriptor(p *base.Process, link, path string, st unix.Stat_t, flags int) {
 	if base.IsWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(src.opener, link, st.Size) {
-		src.databases = append(src.databases, database{p.Has(path), sqlite.OpensWith(flags)})
+		src.databases = append(src.databases, database{p.Owns(path), sqlite.OpensWith(flags)})
 	}
 	src.Note(p, link, path, st, Opening{Writes: base.IsWritable(flags), Appends: flags&unix.O_APPEND != 0})
 }
@@ -80,11 +80,12 @@ func (src *Source) NoteDescriptor(p *base.Process, link, path string, st unix.St
 // Opening describes how a process has opened a file.
 type Opening struct {
 	Mapped  bool
-	Writes  bool // or may write, through this descriptor or mapping
-	Appends bool // whenever it writes
+	Writes  bool // this descriptor or mapping allows writing
+	Appends bool // it was opened with O_APPEND
 }
 
-// Note notes a file that is open or mapped, at most once.
+// Note records a file that a process has open or mapped. name leads to it through /proc, and path is its path as the
+// process sees it.
 func (src *Source) Note(p *base.Process, name, path string, st unix.Stat_t, how Opening) {
 	if unnamed(path) || src.isHostCache(path, st, how) {
 		return
@@ -103,7 +104,7 @@ func (src *Source) Note(p *base.Process, name, path string, st unix.Stat_t, how 
 	}
 }
 
-// keep puts a file into the inventory.
+// keep adds a file to those that a target must have, or merges another use into its entry.
 func (src *Source) keep(name, path string, st unix.Stat_t, how Opening) {
 	f, known := src.files[path]
 	if !known && len(src.files) >= base.MaxFiles {
@@ -151,8 +152,8 @@ func (src *Source) exists(p *base.Process, path string, st unix.Stat_t) bool {
 	return unix.Stat(proc.Path(p.Pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
 }
 
-// comesAlong reports whether the target need not have a file: it is on a volume that is carried, CRIU carries it with a
-// mount of the tree's own, or the kernel makes it.
+// comesAlong reports whether the target need not have a file: it is on a volume that is copied, CRIU dumps it with one
+// of the tree's own mounts, or the kernel provides it.
 func (src *Source) comesAlong(link, path string) bool {
 	if src.tree.Container != nil {
 		return src.tree.HostPath(path) == ""
@@ -184,6 +185,7 @@ func onRoot(link string, root int) bool {
 	return unix.Stat(link, &a) == nil && unix.Stat(proc.Path(root, "root"), &b) == nil && a.Dev == b.Dev
 }
 
+// NoteWorkingDirectory records a process's working directory, which the target must have too.
 func (src *Source) NoteWorkingDirectory(p *base.Process) {
 	link := proc.Path(p.Pid, "cwd")
 	path, err := os.Readlink(link)
@@ -193,7 +195,8 @@ func (src *Source) NoteWorkingDirectory(p *base.Process) {
 	}
 }
 
-// isHostCache reports whether a file that the tree only reads is the cache of a service, which the target need not have.
+// isHostCache reports whether a file that the tree only reads is the cache of a service, which the target need not
+// have.
 func (src *Source) isHostCache(path string, st unix.Stat_t, how Opening) bool {
 	s, is := external.OfCache(src.tree.Spec, path)
 	if is = is && !how.Writes && st.Mode&unix.S_IFMT == unix.S_IFREG; is {
@@ -202,7 +205,8 @@ func (src *Source) isHostCache(path string, st unix.Stat_t, how Opening) bool {
 	return is
 }
 
-// NoteUnixSocket notes the directory of a unix socket that has a path: it is made anew on the target.
+// NoteUnixSocket records the path to which a unix socket is bound, if any. A restore binds the socket again, so the
+// target must have its directory. fd is a duplicate of the socket in this process.
 func (src *Source) NoteUnixSocket(fd int) {
 	sa, err := unix.Getsockname(fd)
 	a, ok := sa.(*unix.SockaddrUnix)

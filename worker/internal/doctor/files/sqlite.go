@@ -10,7 +10,7 @@ import (
 	"drover/worker/internal/keeper"
 )
 
-// isSQLite reports whether an open file is a database of SQLite. link leads to it, size is its own.
+// isSQLite reports whether the file at link, which has the given size, is an SQLite database.
 func isSQLite(o *filelock.Opener, link string, size int64) bool {
 	if size == 0 || size%512 != 0 { // it consists of pages
 		return false
@@ -27,15 +27,16 @@ func isSQLite(o *filelock.Opener, link string, size int64) bool {
 
 // database is an SQLite database that is open for writing.
 type database struct {
-	base.Owner      // what: the path
-	known      bool // its SQLite is one whose records a restore can renumber
+	base.Owner      // What is the path
+	known      bool // the program's SQLite is recent enough for a restore to update the inode numbers in its memory
 }
 
-// renumberingFormat is the first format whose keepers renumber SQLite's records.
+// renumberingFormat is the first format version in which the keeper, a tree's parent process, updates the inode numbers
+// that SQLite remembers.
 const renumberingFormat = 9
 
-// CheckDatabases warns of the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not work
-// within a process, so SQLite coordinates a process's connections by the device and inode that each has seen.
+// CheckDatabases warns of the SQLite databases whose programs would not learn of their new inodes. POSIX locks do not
+// work within a process, so SQLite coordinates a process's connections by the device and inode that each has seen.
 func (src *Source) CheckDatabases(ctx context.Context, k *keeper.Client) {
 	all := src.databases
 	if len(all) == 0 {

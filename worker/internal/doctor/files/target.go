@@ -42,6 +42,7 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory, diskFree int64,
 	return dst, nil
 }
 
+// inspectFiles fills Dirs and Files.
 func (dst *Target) inspectFiles(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) error {
 	for _, dir := range directories(inv.Spec) {
 		st, err := os.Stat(dir)
@@ -59,7 +60,7 @@ func (dst *Target) inspectFiles(ctx context.Context, inv workerapi.Inventory, di
 		}
 		f, err := r.open(want.Path)
 		if err != nil {
-			continue // judged as missing
+			continue // CheckFiles reports it as missing
 		}
 		have := inspectFile(dst.opener, f, want)
 		if want.Origin != nil {
@@ -105,6 +106,7 @@ func inspectFile(o *filelock.Opener, f *os.File, want workerapi.File) (have work
 	return have
 }
 
+// CheckDirectories refuses a target that lacks the tree's root directory or one of its shared volumes.
 func (dst *Target) CheckDirectories(f *base.Findings, inv workerapi.Inventory) {
 	var gone []string
 	for _, dir := range directories(inv.Spec) {
@@ -126,8 +128,8 @@ func packagesOf(ctx context.Context, rootfs string, paths []string) map[string]s
 	if len(paths) == 0 {
 		return found
 	}
-	const patience = 3 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 3 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	args := append([]string{"--admindir=" + filepath.Join(cmp.Or(rootfs, "/"), "var/lib/dpkg"), "-S", "--"}, paths...)
 	out, _ := exec.CommandContext(ctx, "dpkg-query", args...).Output() // fails if any of them is unknown

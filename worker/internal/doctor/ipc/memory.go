@@ -21,13 +21,14 @@ import (
 	"drover/worker/internal/files/shmfiles"
 )
 
-// hostMemory is the shared memory that a tree has among its host's.
+// hostMemory is the shared memory that a tree keeps in its host's IPC namespace or in the host's directories, such as
+// /dev/shm.
 type hostMemory struct {
 	segments []sysv.Held
 	files    []shmfiles.File
-	others   []string // semaphore sets and message queues that it seems to use
-	users    bool     // it has a user namespace of its own
-	filtered bool     // it has a seccomp filter that CRIU cannot work around here
+	others   []string // the host's semaphore sets and message queues that the tree seems to use
+	users    bool     // the tree has a user namespace of its own
+	filtered bool     // the tree has a seccomp filter that cannot be worked around on this architecture
 }
 
 // HasFile reports whether a file, under any name, is one of the shared-memory files that move with the tree.
@@ -35,7 +36,8 @@ func (src *Source) HasFile(st unix.Stat_t) bool {
 	return slices.ContainsFunc(src.memory.files, func(f shmfiles.File) bool { return f.ID == shmfiles.ID{Device: st.Dev, Inode: st.Ino} })
 }
 
-// InspectHostMemory finds that of an adopted tree.
+// InspectHostMemory finds the tree's System V segments and shared-memory files among the host's. Call it before
+// HasFile.
 func (src *Source) InspectHostMemory(root int) (err error) {
 	if src.tree.Spec.Traits().OwnSharedMemory {
 		return nil
@@ -55,13 +57,14 @@ func (src *Source) InspectHostMemory(root int) (err error) {
 
 const ownIPC = "start it with `drover run NAME -- COMMAND`, which gives it its own IPC namespace, or under `unshare --ipc`"
 
-// CheckHostMemory adds that memory to the options, and reports what keeps it here.
+// CheckHostMemory adds the segments and files that InspectHostMemory has found to the dump's options, and refuses those
+// that cannot move.
 func (src *Source) CheckHostMemory(f *base.Findings, o *engine.Options) {
 	m := src.memory
 	var names []string
 	for _, h := range m.segments {
 		segment := engine.Segment{ID: h.ID, Key: h.Key}
-		if h.Guard != nil { // it gets another
+		if h.Guard != nil { // the restore chooses a new key
 			segment.Key = 0
 		}
 		o.Segments, names = append(o.Segments, segment), append(names, fmt.Sprint("System V segment ", h.ID))
@@ -94,18 +97,19 @@ func (src *Source) CheckHostMemory(f *base.Findings, o *engine.Options) {
 	}
 }
 
-// CheckSharers refuses a tree that shares its memory with another program, which would go on with a copy.
+// CheckSharers refuses a tree that shares memory with a process outside it. After a move, the two would work on
+// separate copies.
 func (src *Source) CheckSharers(w workload.Status) error {
 	m, f := src.memory, &src.tree.Findings
 	const fix = "end that process, or adopt the common parent of both"
-	stranger := func(pid int) bool { return !src.tree.Members[pid] && base.Outside(w)(pid) }
+	foreign := func(pid int) bool { return !src.tree.Members[pid] && base.Outside(w)(pid) }
 	if slices.ContainsFunc(m.segments, sysv.Held.Shared) {
-		for _, group := range base.ByWhat(attachedTo(m.segments, stranger)) {
+		for _, group := range base.ByWhat(attachedTo(m.segments, foreign)) {
 			f.Refuse("shm", fix, "its %s is also attached by %s, which would stay behind", group[0].What, base.Who(group))
 		}
 	}
 	written := slices.DeleteFunc(slices.Clone(m.files), func(file shmfiles.File) bool { return shmfiles.IsCounters(file.Path) })
-	users, err := shmfiles.Users(written, stranger)
+	users, err := shmfiles.Users(written, foreign)
 	for _, file := range written {
 		if pid := users[file.ID]; pid != 0 {
 			f.Refuse("shm", fix, "its %s is also used by process %s, which would stay behind", file.Path, base.Owner{Pid: pid, Comm: base.CommOf(pid), What: ""})
@@ -147,9 +151,10 @@ func attachedTo(segments []sysv.Held, which func(pid int) bool) (all []base.Owne
 	return all
 }
 
-// CheckTarget checks whether this host has the names and the room for a tree's shared memory.
+// CheckTarget checks that the ids and paths of a tree's shared memory are free on this host, and that /dev/shm has
+// enough space.
 func CheckTarget(f *base.Findings, inv workerapi.Inventory, runDir string) {
-	left, _ := hostmemory.LeftBy(runDir, inv.Workload)             // then nothing gives way
+	left, _ := hostmemory.LeftBy(runDir, inv.Workload)             // after an error, nothing counts as a leftover that may be replaced
 	if why, _ := left.Displaces(inv.Options.Segments); why != "" { // the move reports an error
 		f.Warn("shm", "choose another target, or restart it after the move; `ipcs -mp` shows whose that segment is", "%s", why)
 	}

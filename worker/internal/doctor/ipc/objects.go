@@ -17,6 +17,7 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
+// These are states of IPC objects that block a dump for as long as they persist.
 var (
 	AwaitsNotice = &base.Blocker{
 		Check:  "message queues",
@@ -30,23 +31,24 @@ var (
 	}
 )
 
-// ipcState is what a tree has of message queues and semaphores.
+// ipcState describes a tree's message queues, semaphores and System V objects.
 type ipcState struct {
 	queues     []string     // the names of the POSIX message queues in its own namespace
-	hostQueues []base.Owner // those of another namespace that it has open; what: the name
-	closed     []string     // those of its host that one of its users owns
-	undo       []base.Owner // that may have used SEM_UNDO
-	creators   bool         // a semaphore set or System V message queue needs its creator
-	segments   []string     // that need their creators
+	hostQueues []base.Owner // open queues that belong to another IPC namespace; What is the name
+	closed     []string     // the host's queues that one of the tree's users owns
+	undo       []base.Owner // processes that may have used SEM_UNDO
+	creators   bool         // the creator of a semaphore set or System V message queue must be restored
+	segments   []string     // segments whose creator would lose rights in a restore
 }
 
 // openQueue is a descriptor of a POSIX message queue.
 type openQueue struct {
-	base.Owner // what: the queue's name
+	base.Owner // What is the queue's name
 	link       string
 }
 
-// InspectObjects finds the tree's ipcState, after its descriptors.
+// InspectObjects finds the tree's message queues and System V objects. Call it after NoteQueue has seen all
+// descriptors.
 func (src *Source) InspectObjects(root int) error {
 	if src.tree.HasKernelThread {
 		return nil
@@ -57,6 +59,7 @@ func (src *Source) InspectObjects(root int) error {
 	return errors.Join(src.inspectQueues(root), sysv.In(root, func() error { return src.inspectSystemV(root) }))
 }
 
+// inspectQueues finds the POSIX message queues of a tree that has its own IPC namespace.
 func (src *Source) inspectQueues(root int) error {
 	ns, err := mqueue.Of(root)
 	if err != nil {
@@ -108,13 +111,14 @@ func (src *Source) inspectHostQueues(root int) error {
 	return err
 }
 
-// InitName is that of drover's own first process of a tree. It has its launcher's list for SEM_UNDO, and uses no semaphore.
+// InitName is the command name of the init process that drover gives a tree. That process inherits a SEM_UNDO list from
+// its launcher, but uses no semaphore.
 const InitName = "drover-init"
 
-// undoAttempts is how often the doctor looks for a lock that may be free for a moment.
+// undoAttempts is how often the doctor searches for the holder of a semaphore, which may be free for a moment.
 const undoAttempts = 4
 
-// inspectSystemV looks at the objects of the calling thread's IPC namespace, which is the tree's.
+// inspectSystemV examines the System V objects of the tree. The calling thread must be in the tree's IPC namespace.
 func (src *Source) inspectSystemV(root int) error {
 	s := &src.objects
 	objects, err := sysv.Objects(sysv.Semaphores, sysv.Messages, sysv.Memory)
@@ -128,22 +132,22 @@ func (src *Source) inspectSystemV(root int) error {
 		}
 	}
 	u, failed := sysv.UndoOf(src.tree.Pids())
-	for look := 1; look < undoAttempts && u.Holder == 0 && len(u.Certain) > 0 && failed == nil; look++ {
-		wait.For(base.FirstRest)
+	for attempt := 1; attempt < undoAttempts && u.Holder == 0 && len(u.Certain) > 0 && failed == nil; attempt++ {
+		wait.For(base.FirstPoll)
 		u, failed = sysv.UndoOf(src.tree.Pids())
 	}
 	for _, p := range src.tree.Procs {
 		if slices.Contains(u.Users, p.Pid) && (p.Pid != root || p.Comm != InitName) {
-			s.undo = append(s.undo, p.Has(""))
+			s.undo = append(s.undo, p.Owns(""))
 		}
 		if p.Pid == u.Holder {
-			src.tree.Suspects.Add(HoldsUndo, p.Has(u.Held.String()), base.Recurs(func() bool { return undoOf(root, src.tree.CurrentProcs()).Holder != 0 }))
+			src.tree.Suspects.Add(HoldsUndo, p.Owns(u.Held.String()), base.Recurs(func() bool { return undoOf(root, src.tree.CurrentProcs()).Holder != 0 }))
 		}
 	}
 	return errors.Join(err, failed)
 }
 
-// undoOf looks at the processes of a tree with an IPC namespace of its own. It finds nothing if the tree is gone.
+// undoOf finds which processes use SEM_UNDO, in a tree with its own IPC namespace. It finds none if the tree is gone.
 func undoOf(root int, procs []base.Process) (u sysv.Undo) {
 	var pids []int
 	for _, p := range procs {
@@ -153,8 +157,8 @@ func undoOf(root int, procs []base.Process) (u sysv.Undo) {
 	return u
 }
 
-// CheckFrozen objects to a frozen tree that holds a lock with SEM_UNDO. Its copy would keep the lock if it ended
-// with it, and take the lock again at its end if it had released it.
+// CheckFrozen refuses a frozen tree that holds a semaphore with SEM_UNDO. A restore loses the undo value: the semaphore
+// would stay taken if the process died with it, and be taken again at exit if the process had released it.
 func (src *Source) CheckFrozen(f *base.Findings) {
 	root := src.tree.Procs[0].Pid
 	if proc.Namespace(root, "ipc") == proc.Namespace(proc.ThisThread, "ipc") {
@@ -163,10 +167,11 @@ func (src *Source) CheckFrozen(f *base.Findings) {
 	u := undoOf(root, src.tree.Procs)
 	if i := slices.IndexFunc(src.tree.Procs, func(p base.Process) bool { return p.Pid == u.Holder }); i >= 0 {
 		_ = src.tree.Procs[i].Complete() // only for its pid in the message
-		f.Refuse(HoldsUndo.Check, HoldsUndo.Fix, "process %s %s%s", src.tree.Procs[i].Has(""), HoldsUndo.Detail, u.Held)
+		f.Refuse(HoldsUndo.Check, HoldsUndo.Fix, "process %s %s%s", src.tree.Procs[i].Owns(""), HoldsUndo.Detail, u.Held)
 	}
 }
 
+// CheckObjects reports what InspectObjects has found, and sets the option that saves the IPC state which CRIU omits.
 func (src *Source) CheckObjects(f *base.Findings, o *engine.Options) {
 	s := src.objects
 	o.IPCState = len(s.queues) > 0 || s.creators

@@ -20,10 +20,10 @@ func NewSource(tree *base.Tree) *Source { return &Source{tree: tree} }
 
 // NoteSegment records a mapping of a System V segment. path is its name in /proc/PID/maps.
 func (src *Source) NoteSegment(p *base.Process, path string) {
-	src.shm = append(src.shm, p.Has(strings.TrimSuffix(path, base.DeletedMark)))
+	src.shm = append(src.shm, p.Owns(strings.TrimSuffix(path, base.DeletedMark)))
 }
 
 // NoteQueue records a descriptor of a POSIX message queue. link is the descriptor's path in /proc, and path its target.
 func (src *Source) NoteQueue(p *base.Process, link, path string) {
-	src.openQueues = append(src.openQueues, openQueue{p.Has(strings.TrimSuffix(path, base.DeletedMark)), link})
+	src.openQueues = append(src.openQueues, openQueue{p.Owns(strings.TrimSuffix(path, base.DeletedMark)), link})
 }

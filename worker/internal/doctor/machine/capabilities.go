@@ -11,7 +11,7 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// capabilityNames are the kernel's, by number (include/uapi/linux/capability.h).
+// capabilityNames lists the kernel's capabilities by number (include/uapi/linux/capability.h).
 var capabilityNames = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE
 	NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE
 	SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
@@ -83,6 +83,7 @@ func CheckWorker(f *base.Findings, have uint64) {
 	}
 }
 
+// NeededCapabilities returns the names, without "CAP_", of the capabilities that a worker requires.
 func NeededCapabilities() (names []string) {
 	for _, n := range needs {
 		names = append(names, n.name)

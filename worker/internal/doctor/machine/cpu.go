@@ -9,7 +9,7 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// ReadCPU reads what this host's first CPU offers; all of a host's CPUs offer the same.
+// ReadCPU reads the model and features of this host's first CPU. All of a host's CPUs have the same.
 func ReadCPU() workerapi.CPU {
 	b, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {
@@ -56,7 +56,7 @@ var harmless = []string{
 	"dts", "cppc", "extd_apicid", "xsaves", "kaiser", "retpoline", "lam",
 }
 
-// missing splits what the source has and the target lacks into what matters and what does not.
+// missing returns the source's CPU features that the target lacks, split into those that matter and those that do not.
 func missing(source, target workerapi.CPU) (matter, not []string) {
 	for _, f := range source.Features {
 		switch {
@@ -70,6 +70,7 @@ func missing(source, target workerapi.CPU) (matter, not []string) {
 	return matter, not
 }
 
+// CheckCPU refuses a target whose CPU lacks a feature that the tree may be using.
 func (dst *Target) CheckCPU(f *base.Findings, inv workerapi.Inventory) {
 	matter, not := missing(inv.CPU, dst.CPU)
 	switch {

@@ -74,7 +74,7 @@ func TestKernelVersionsCompareByNumber(t *testing.T) {
 	}{
 		{"5.9.0", "5.10.0", true}, {"5.10.0", "5.9.0", false}, {"6.12.41+deb13-amd64", "6.12.9", false}, {"6.1", "6.12", true}, {"", "5.2", true},
 	} {
-		if Older(c.a, c.b) != c.want {
+		if OlderKernel(c.a, c.b) != c.want {
 			t.Errorf("%s older than %s: want %v", c.a, c.b, c.want)
 		}
 	}

@@ -30,6 +30,7 @@ func (dst *Target) stateOf(name string) (workload.State, bool) {
 	return dst.Workloads[i].State, true
 }
 
+// CheckName refuses a target that is the source itself, or has a living workload of the same name.
 func (dst *Target) CheckName(f *base.Findings, inv workerapi.Inventory) {
 	state, known := dst.stateOf(inv.Workload)
 	switch {

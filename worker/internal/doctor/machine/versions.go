@@ -22,16 +22,17 @@ var neededSince = []struct {
 		workerapi.Guarded},
 }
 
+// CheckVersions checks that the target's CRIU and kernel are recent enough for the tree.
 func (dst *Target) CheckVersions(f *base.Findings, inv workerapi.Inventory) {
 	source, target := inv.Engine, dst.Facts.Engine
 	checkCRIU(f, inv.Host, source, target)
-	if !Older(target.Kernel, source.Kernel) {
+	if !OlderKernel(target.Kernel, source.Kernel) {
 		f.OK("kernel", "Linux %s, not older than the source's %s", target.Kernel, source.Kernel)
 		return
 	}
 	for _, n := range neededSince {
 		at := fmt.Sprintf("%d.%d", n.major, n.minor)
-		if Older(target.Kernel, at) && !Older(source.Kernel, at) && (n.kind == "" || slices.Contains(inv.Needs, n.kind)) {
+		if OlderKernel(target.Kernel, at) && !OlderKernel(source.Kernel, at) && (n.kind == "" || slices.Contains(inv.Needs, n.kind)) {
 			f.Refuse("kernel", "boot Linux "+at+" or later", "Linux %s here, %s on the source: it lacks %s", target.Kernel, source.Kernel, n.what)
 			return
 		}
@@ -39,8 +40,9 @@ func (dst *Target) CheckVersions(f *base.Findings, inv workerapi.Inventory) {
 	f.OK("kernel", "Linux %s, older than the source's %s, but lacks nothing that is known to matter", target.Kernel, source.Kernel)
 }
 
-// Older compares the first two numbers of kernel versions such as "6.12.41+deb13-amd64".
-func Older(a, b string) bool {
+// OlderKernel reports whether version a is older than b, by the first two numbers of a version like
+// "6.12.41+deb13-amd64".
+func OlderKernel(a, b string) bool {
 	return slices.Compare(release(a), release(b)) < 0
 }
 
@@ -50,7 +52,7 @@ func release(version string) []int {
 	return []int{major, minor}
 }
 
-// checkCRIU checks that the target's CRIU can restore what the CRIU of the host from dumps.
+// checkCRIU checks that the target's CRIU can restore the source's images. from is the source's host name.
 func checkCRIU(f *base.Findings, from string, source, target engine.Features) {
 	untested := func(host string, e engine.Features) {
 		f.Warn("criu", "upgrade drover on "+host+", or try a checkpoint and its restore there first", "the drover on %s was not tested with its CRIU %s", host, e.Version)

@@ -12,13 +12,13 @@ import (
 	"drover/worker/internal/doctor/machine"
 )
 
-// MostWalked is how many bytes of resident memory needs scans. The kernel takes about 20 ms per GiB, during which the
-// process cannot map anything.
+// MostWalked is how many bytes of resident memory FindKernelFeatures scans. The kernel takes about 20 ms per GiB,
+// during which the process cannot map anything.
 const MostWalked = 4 << 30
 
-// FindKernelFeatures finds the kinds of memory that the tree uses and older kernels lack. It scans the smallest processes first,
-// since one match is enough and the C library gives most processes the same kinds. A tree too large to scan is assumed
-// to use all.
+// FindKernelFeatures finds the kinds of memory that the tree uses and older kernels lack. It scans the smallest
+// processes first, since one match is enough and the C library gives most processes the same kinds. A tree too large to
+// scan is assumed to use all.
 func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
 	procs := slices.SortedFunc(slices.Values(tree.Procs), func(a, b base.Process) int { return cmp.Compare(a.RSS, b.RSS) })
 	for _, kind := range []struct {
@@ -26,7 +26,7 @@ func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
 		since string // the kernel's version
 		has   func(pid int) (bool, error)
 	}{{workerapi.Droppable, "6.11", hasDroppable}, {workerapi.Guarded, "6.13", track.HasGuards}} {
-		if machine.Older(tree.Inv.Engine.Kernel, kind.since) {
+		if machine.OlderKernel(tree.Inv.Engine.Kernel, kind.since) {
 			continue
 		}
 		left := int64(MostWalked)

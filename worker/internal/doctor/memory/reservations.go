@@ -21,7 +21,8 @@ type reservation struct {
 	filters int
 }
 
-// CheckReservations refuses a tree whose address space CRIU could not list.
+// CheckReservations refuses a tree whose virtual address space is so large that CRIU would run out of memory in the
+// dump.
 func CheckReservations(tree *base.Tree) {
 	if criu.SparesFiltered() {
 		return
@@ -34,7 +35,7 @@ func CheckReservations(tree *base.Tree) {
 	var all []reservation
 	for _, p := range tree.Procs {
 		status := proc.Status(p.Pid)
-		r := reservation{p.Has(""), status.Bytes("VmSize"), status.Int("Seccomp_filters")}
+		r := reservation{p.Owns(""), status.Bytes("VmSize"), status.Int("Seccomp_filters")}
 		if tree.Spec.NoIOUring {
 			r.filters--
 		}

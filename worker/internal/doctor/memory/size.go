@@ -17,7 +17,8 @@ func Measure(tree *base.Tree) {
 	}
 }
 
-// CheckFree checks that there is enough memory for the tree.
+// CheckFree checks that a target has enough memory for the tree and for the store, the buffer in which the tree's pages
+// arrive.
 func CheckFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFacts) {
 	need := workload.MemoryNeed(inv.Memory())
 	_, disk, ok := facts.Room().Split(inv.Memory())

@@ -34,7 +34,8 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory) (Target, error)
 	return dst, err
 }
 
-// RecordMAC notes which MAC answers for the workload's address here, so that the target can tell it from another's.
+// RecordMAC records which MAC address answers for the workload's IP address on the source, so that the target can tell
+// the source's answer from that of a third machine.
 func RecordMAC(tree *base.Tree) {
 	ns := ""
 	if tree.Inv.OwnNetNS && !tree.Spec.Traits().Bridged { // a container's address is in the host's network
@@ -45,7 +46,8 @@ func RecordMAC(tree *base.Tree) {
 	}
 }
 
-// inspectAddress finds the link for the tree's address and asks its network who has the address.
+// inspectAddress finds the interface for the workload's address, and asks by ARP or neighbour discovery who has the
+// address.
 func (dst *Target) inspectAddress(ctx context.Context, inv workerapi.Inventory) error {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
@@ -62,7 +64,7 @@ func (dst *Target) inspectAddress(ctx context.Context, inv workerapi.Inventory) 
 	}
 	if dst.Link, err = network.LinkFor(inv.Spec.Link, address); err != nil {
 		dst.LinkErr = err.Error()
-		return nil //nolint:nilerr // it is a finding, not a failure of the looking
+		return nil //nolint:nilerr // it is a finding, not a failure of the inspection
 	}
 	holders, err := network.WhoHas(ctx, dst.Link, address.Addr(), network.AnswersTake)
 	if errs.KindOf(err) == errs.Refused {
@@ -82,8 +84,8 @@ func (dst *Target) inspectAddress(ctx context.Context, inv workerapi.Inventory) 
 	return err
 }
 
-// answersFor reports whether the source answers questions for the tree's address. A tree that a checkpoint has left
-// stopped is behind a lock, which drops neighbour discovery but not ARP.
+// answersFor reports whether the source answers ARP or neighbour discovery for the tree's address. A tree that a
+// checkpoint has left stopped is behind a packet filter, which drops neighbour discovery but not ARP.
 func answersFor(inv workerapi.Inventory, address netip.Addr) bool {
 	return inv.MAC != "" && (address.Is4() || len(inv.StoppedPids) == 0)
 }
@@ -93,10 +95,11 @@ func parseMAC(s string) net.HardwareAddr {
 	return mac
 }
 
+// Check checks that the workload's address can live on this host, and that its ports are free.
 func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	address, has := base.PrefixOf(inv.Spec)
 	switch {
-	case !has, inv.Spec.Network != "": // see judgeTunnel
+	case !has, inv.Spec.Network != "": // the doctor tests a cluster network's tunnel instead
 	case dst.LinkErr != "":
 		f.Refuse("address", "choose a target in the same network, or connect this host to it with an address in "+address.Masked().String()+
 			"; for hosts in different subnets see drover network add --help", "%s", dst.LinkErr)

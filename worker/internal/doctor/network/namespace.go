@@ -15,10 +15,12 @@ import (
 
 const networkCheck = "network"
 
-// mostOutline bounds what a target is given to try, in bytes. Beyond it, only the source tries.
+// mostOutline bounds, in bytes, the description of a network namespace that is sent for a trial on the target. A larger
+// namespace is tried only on the source.
 const mostOutline = 1 << 20
 
-// Inspect looks at what the tree has set in its network namespace, and at its multicast groups.
+// Inspect checks, on the source, the tree's multicast groups and what it has configured in its own network namespace.
+// tuns lists the processes that have a tun device open.
 func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 	f := &tree.Findings
 	pids := tree.Pids()
@@ -54,7 +56,8 @@ func Inspect(tree *base.Tree, w workload.Status, tuns []base.Owner) error {
 	return carriedNetwork(tree, f, s, own)
 }
 
-// carriedNetwork tries whether a namespace that the workload has changed can be made again, and asks the same of the target.
+// carriedNetwork rebuilds, as a trial, what the workload has added to its network namespace. It puts a description into
+// the inventory, so that the target can make the same trial.
 func carriedNetwork(tree *base.Tree, f *base.Findings, s *netstate.State, own netip.Addr) error {
 	tuned, err := s.Tuned()
 	if len(tuned) > 0 && tree.Container == nil { // its manager sets some on every host

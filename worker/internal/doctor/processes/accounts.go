@@ -23,7 +23,7 @@ type account struct {
 	id   int
 }
 
-// accounts are the lines of one of those files. Of several that match, the first counts.
+// accounts holds the lines of /etc/passwd or /etc/group. If several match, the first counts.
 type accounts []account
 
 // hostAccounts are the users and groups in a host's own files. Those of a directory service are the same on all hosts.
@@ -132,6 +132,7 @@ func (dst *Target) inspectUsers(inv workerapi.Inventory) {
 	}
 }
 
+// CheckUsers notes the tree's uids that have no name on either host. They do not prevent a move.
 func (dst *Target) CheckUsers(f *base.Findings, inv workerapi.Inventory) {
 	var unknown []string
 	for _, proc := range inv.Processes {

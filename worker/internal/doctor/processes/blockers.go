@@ -7,6 +7,7 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
+// These are states of a process that block a dump for as long as they persist.
 var (
 	EndedMainThread = &base.Blocker{
 		Check:  "processes",
@@ -41,19 +42,19 @@ var (
 	}
 )
 
-// SuspectProcess looks for hindrances in a process's threads.
+// SuspectProcess adds a suspect for each blocking state of a process or its threads.
 func SuspectProcess(tree *base.Tree, p *base.Process) {
 	if p.State == "Z" {
 		if len(p.TIDs) > 1 {
-			tree.Suspects.Add(EndedMainThread, p.Has(""), func() bool { return LacksMainThread(p.Pid) })
+			tree.Suspects.Add(EndedMainThread, p.Owns(""), func() bool { return LacksMainThread(p.Pid) })
 		}
 		return
 	}
 	if p.Tracer != 0 {
-		tree.Suspects.Add(Traced, p.Has(strconv.Itoa(p.Tracer)), func() bool { return proc.Status(p.Pid).Int("TracerPid") == p.Tracer })
+		tree.Suspects.Add(Traced, p.Owns(strconv.Itoa(p.Tracer)), func() bool { return proc.Status(p.Pid).Int("TracerPid") == p.Tracer })
 	}
 	for _, tid := range p.Trapped {
-		tree.Suspects.Add(PendingTrap, p.Has(""), func() bool { return base.HasPendingTrap(proc.ThreadStatus(p.Pid, tid)) })
+		tree.Suspects.Add(PendingTrap, p.Owns(""), func() bool { return base.HasPendingTrap(proc.ThreadStatus(p.Pid, tid)) })
 	}
 	for _, tid := range p.Blocked {
 		for _, child := range tree.Procs {
@@ -62,23 +63,25 @@ func SuspectProcess(tree *base.Tree, p *base.Process) {
 			}
 			if child.Parent == p.Pid && waits() {
 				inside := proc.Status(child.Pid).Last("NSpid")
-				tree.Suspects.Add(InVfork, p.Has(strconv.Itoa(inside)), waits)
+				tree.Suspects.Add(InVfork, p.Owns(strconv.Itoa(inside)), waits)
 			}
 		}
 	}
 	if proc.RunsMemfd(p.Pid) {
-		tree.Suspects.Add(FromMemory, p.Has(""), func() bool { return proc.RunsMemfd(p.Pid) })
+		tree.Suspects.Add(FromMemory, p.Owns(""), func() bool { return proc.RunsMemfd(p.Pid) })
 	}
 	if hasOtherClock(p.Pid) {
-		tree.Suspects.Add(OtherClock, p.Has(""), func() bool { return hasOtherClock(p.Pid) })
+		tree.Suspects.Add(OtherClock, p.Owns(""), func() bool { return hasOtherClock(p.Pid) })
 	}
 }
 
+// LacksMainThread reports whether a process's main thread has exited while other threads still run.
 func LacksMainThread(pid int) bool {
 	p, err := proc.Stat(pid)
 	return err == nil && p.Zombie() && p.Threads > 1
 }
 
+// hasOtherClock reports whether a process has made a new time namespace for its future children.
 func hasOtherClock(pid int) bool {
 	own, next := proc.Namespace(pid, "time"), proc.Namespace(pid, "time_for_children")
 	return own != next && own != "" && next != ""

@@ -6,22 +6,24 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
+// LostSession is the blocker of a process that a restore could not put back into its session.
 var LostSession = &base.Blocker{
 	Check:  "session",
 	Detail: "is in a session that CRIU cannot rebuild, because none of its ancestors leads it",
 	Fix:    "start it with setsid, or end it",
 }
 
-// SuspectSessions looks for processes that a restore could not put back into their sessions.
+// SuspectSessions adds a suspect if a restore could not put some process back into its session.
 func SuspectSessions(tree *base.Tree) {
 	if p, found := InLostSession(tree); found {
-		tree.Suspects.Add(LostSession, p.Has(""), func() bool {
+		tree.Suspects.Add(LostSession, p.Owns(""), func() bool {
 			now, _ := base.TreeOf(tree.Procs[0].Pid) // a tree that is gone has no sessions
 			return misplaced(now) != 0
 		})
 	}
 }
 
+// InLostSession returns a process that a restore could not put back into its session, if there is one.
 func InLostSession(tree *base.Tree) (*base.Process, bool) {
 	pid := misplaced(tree.Procs)
 	if i := slices.IndexFunc(tree.Procs, func(p base.Process) bool { return p.Pid == pid }); i >= 0 {
@@ -35,7 +37,7 @@ func InLostSession(tree *base.Tree) (*base.Process, bool) {
 //
 // A process can only lead a session or inherit it. CRIU forks a child either before or after its parent's setsid.
 // Only for the root's children does it go further: it forks them from their session's leader or, if that has ended,
-// from a stand-in (prepare_pstree_ids in criu/pstree.c).
+// from a helper process (prepare_pstree_ids in criu/pstree.c).
 func misplaced(procs []base.Process) int {
 	byPid := map[int]base.Process{}
 	for _, p := range procs {

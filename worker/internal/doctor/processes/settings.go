@@ -17,7 +17,8 @@ import (
 
 const settingsCheck = "settings"
 
-// InspectSettings looks at the limits of the tree's cgroup and at what was set on its threads.
+// InspectSettings records the limits of the tree's cgroup, and its threads' CPU affinity, priorities and OOM scores. It
+// reports those that no move keeps.
 func InspectSettings(tree *base.Tree, w workload.Status) error {
 	if w.Cgroup == "" {
 		return nil
@@ -35,7 +36,7 @@ func InspectSettings(tree *base.Tree, w workload.Status) error {
 	return nil
 }
 
-// checkSourceSettings says which settings no target can get, and returns what a target is asked for.
+// checkSourceSettings reports the settings that no target can restore, and returns those that a target must check.
 func checkSourceSettings(f *base.Findings, s *settings.Settings) workerapi.Settings {
 	asked := workerapi.Settings{Outgrows: s.Outgrows}
 	if len(s.Limits) > 0 {
@@ -64,7 +65,7 @@ func checkSourceSettings(f *base.Findings, s *settings.Settings) workerapi.Setti
 	return asked
 }
 
-// resources are what a target offers for a tree's settings.
+// resources lists a target's cgroup controllers, CPUs and NUMA nodes.
 type resources struct {
 	controllers       []string
 	processors, nodes settings.List
@@ -76,7 +77,8 @@ func readResources() resources {
 	return resources{settings.Controllers(root), settings.Offered(root), settings.Nodes(root)}
 }
 
-// CheckSettings says which of the tree's settings it keeps on this host.
+// CheckSettings reports which of the tree's limits and thread settings survive on this host. hasUnit is true if systemd
+// takes the tree over here, and caps is the worker's bounding set.
 func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasUnit bool, caps uint64) {
 	s := inv.Settings
 	if hasUnit {

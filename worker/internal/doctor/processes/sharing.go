@@ -8,7 +8,8 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// CRIU dumps processes that share their descriptors, but none that share one of these without being threads.
+// SharedParts lists what CRIU lets only threads share, each with its blocker. Separate processes may share their
+// descriptor table, but none of these.
 var SharedParts = []struct {
 	part proc.Part
 	*base.Blocker
@@ -25,14 +26,14 @@ var SharedParts = []struct {
 	}},
 }
 
-// SuspectSharing looks for two processes that have in common what only threads may.
+// SuspectSharing adds a suspect if two processes share one of SharedParts.
 func SuspectSharing(tree *base.Tree) {
 	for _, s := range SharedParts {
 		a, b, found := Sharing(tree.Procs, s.part)
 		if !found || tree.Suspects.Count(InVfork) > 0 { // that is the better reason
 			continue
 		}
-		tree.Suspects.Add(s.Blocker, b.Has(strconv.Itoa(a.InnerPid)), base.Recurs(func() bool {
+		tree.Suspects.Add(s.Blocker, b.Owns(strconv.Itoa(a.InnerPid)), base.Recurs(func() bool {
 			_, _, found := Sharing(tree.CurrentProcs(), s.part)
 			return found
 		}))

@@ -46,11 +46,11 @@ func (src *Source) Note(p *base.Process) (walk bool, err error) {
 		src.tree.Inv.StoppedPids = append(src.tree.Inv.StoppedPids, p.InnerPid)
 	}
 	if p.ShadowStack {
-		src.ShadowStacks = append(src.ShadowStacks, p.Has(""))
+		src.ShadowStacks = append(src.ShadowStacks, p.Owns(""))
 	}
 	switch {
 	case p.InnerSession == 0:
-		src.leadOutside = append(src.leadOutside, p.Has(""))
+		src.leadOutside = append(src.leadOutside, p.Owns(""))
 	case !src.tree.Members[p.Session]:
 		src.foreignLead = true
 	}
@@ -62,11 +62,12 @@ func (src *Source) Note(p *base.Process) (walk bool, err error) {
 // around that on this architecture. CRIU writes its own code into that mapping to take control of the process.
 func (src *Source) NoteSharedCode(p *base.Process) {
 	if _, needed := inject.NeedsFoothold(p.Pid); needed && !inject.Supported {
-		src.SharedCode = append(src.SharedCode, p.Has(""))
+		src.SharedCode = append(src.SharedCode, p.Owns(""))
 	}
 }
 
-// ReadNamespaces says which namespaces of the root are its own, not the worker's.
+// ReadNamespaces records which of the root's namespaces differ from the worker's, and which processes are in other
+// namespaces than the root.
 func (src *Source) ReadNamespaces(root int) {
 	// Not proc.Self: that is the first thread, which somebody may have left in another namespace.
 	own := func(kind string) bool { return proc.Namespace(root, kind) != proc.Namespace(proc.ThisThread, kind) }
@@ -83,8 +84,8 @@ func (src *Source) ReadNamespaces(root int) {
 	}
 }
 
-// FindOrphans finds processes in the tree's cgroup that do not descend from its root. A move would leave them behind and
-// kill them.
+// FindOrphans finds processes in the tree's cgroup that do not descend from its root. A move would leave them behind
+// and kill them.
 func (src *Source) FindOrphans(t engine.Tree) {
 	if t.Cgroup == "" {
 		return
@@ -119,6 +120,7 @@ func (src *Source) ListFrozen(t engine.Tree) error {
 	return err
 }
 
+// Check refuses a tree whose processes CRIU cannot dump as a whole.
 func (src *Source) Check(f *base.Findings) {
 	if src.tree.HasKernelThread {
 		f.Refuse("processes", "choose a user process", "it is a kernel thread")
@@ -137,6 +139,7 @@ func (src *Source) Check(f *base.Findings) {
 	}
 }
 
+// CheckOrphans refuses a tree whose cgroup has processes that do not descend from its root.
 func (src *Source) CheckOrphans(f *base.Findings) {
 	if len(src.Orphans) > 0 {
 		f.Refuse("processes", "start it in its own pid namespace with `drover run NAME -- COMMAND`, or adopt a root that is the parent of all",

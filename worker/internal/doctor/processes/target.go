@@ -42,6 +42,7 @@ func (dst *Target) inspectPids(inv workerapi.Inventory) error {
 	return err
 }
 
+// CheckPids checks that the restored processes and threads can keep their pids.
 func (dst *Target) CheckPids(f *base.Findings, inv workerapi.Inventory) {
 	if inv.OwnPidNS {
 		f.OK("pids", "the tree has its own pid namespace")

@@ -40,7 +40,8 @@ func unitFiles(ctx context.Context, h configuration.Host, unit string) (all []wo
 	return all, err
 }
 
-// InspectConfiguration outlines what the tree would read of this host's /etc at a reload or a restart.
+// InspectConfiguration records the files in /etc, and the unit's files, that the tree would read at a reload or a
+// restart.
 func InspectConfiguration(ctx context.Context, tree *base.Tree) error {
 	if tree.Container != nil || tree.Spec.Rootfs != "" {
 		return nil
@@ -62,8 +63,8 @@ func InspectConfiguration(ctx context.Context, tree *base.Tree) error {
 	return err
 }
 
-// checkContent warns of the directories that the tree's configuration names, and that do not move. staying is the part of
-// that configuration which is in no volume.
+// checkContent warns of the directories that the tree's configuration names, and that do not move. staying is the part
+// of that configuration which is in no volume.
 func checkContent(tree *base.Tree, h configuration.Host, staying []string) {
 	spec, roots := tree.Spec.WithFound(append(tree.Spec.Found(), tree.Inv.FoundDirs()...)), slices.Clone(staying)
 	for _, v := range spec.Volumes {
@@ -79,7 +80,7 @@ func checkContent(tree *base.Tree, h configuration.Host, staying []string) {
 	}
 }
 
-// inspectConfiguration reads what this host has in the place of the tree's configuration.
+// inspectConfiguration reads this host's files at the paths of the tree's configuration.
 func (dst *Target) inspectConfiguration(ctx context.Context, inv workerapi.Inventory) (err error) {
 	if inv.Configuration == nil {
 		return nil
@@ -99,7 +100,7 @@ func (dst *Target) CheckConfiguration(f *base.Findings, inv workerapi.Inventory)
 	}
 	said := len(f.List)
 	changed, upgraded := configuration.Compare(source.Files, here.Files)
-	if dst.HasUnit() { // else judgeUnit has said that there is none
+	if dst.HasUnit() { // else CheckUnit has said that there is none
 		unit, newer := configuration.Compare(source.Unit, here.Unit)
 		if upgraded = append(upgraded, newer...); len(unit) > 0 {
 			f.Warn(configurationCheck, "compare `systemctl cat "+inv.Unit+"` on both hosts; copy what it needs, and run `systemctl daemon-reload`",
@@ -158,8 +159,8 @@ func differences(all []configuration.Difference, source, target string) string {
 	return base.Some(texts)
 }
 
-// Reconfigured says what a reload or a restart would change for a tree that was restored here. was is what Configuration
-// returned where it was saved.
+// Reconfigured says what a reload or a restart would change for a tree that was restored here. was is the configuration
+// on the host where the tree was saved.
 func Reconfigured(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) (notes []string, err error) {
 	inv := workerapi.Inventory{Host: "its former host", Spec: spec, Unit: unit, Configuration: was}
 	dst, err := InspectTarget(ctx, inv)

@@ -13,7 +13,9 @@ import (
 	"drover/worker/internal/supervisor"
 )
 
-// InspectManager checks what would restart an adopted tree when it ends here.
+// InspectManager finds the service manager that would restart the tree on the source after it has moved, and checks
+// that drover can prevent that. undumpable lists the tree's anonymous inodes and sockets that CRIU cannot dump, since a
+// setting in the unit may avoid them.
 func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, undumpable []base.Owner) error {
 	if !w.Spec.Traits().MayBeService {
 		return nil
@@ -31,7 +33,7 @@ func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, und
 	return nil
 }
 
-// checkManager reports on a tree's service manager. refused is set if the manager cannot be disarmed.
+// checkManager reports on a tree's service manager. refused is set if drover cannot keep it from restarting the tree.
 func checkManager(f *base.Findings, w supervisor.Watch, refused error) {
 	const check = "service manager"
 	switch {
@@ -76,7 +78,8 @@ func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	}
 }
 
-// CheckHardening compares what confines the service on both hosts. The target's unit makes the sandbox of a seated tree.
+// CheckHardening compares the unit's sandbox settings on both hosts. They must match if the target's systemd builds the
+// sandbox into which the tree is restored.
 func CheckHardening(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	if o.Cgroup == "" || inv.Format < 6 {
 		return

@@ -25,7 +25,7 @@ func remedies(tree *base.Tree, undumpable []base.Owner, w supervisor.Watch) (all
 	if tree.Inv.OwnMountNS && !tree.UsesPlaceholder && len(w.Sandbox) > 0 { // CRIU cannot dump mounts that propagate from the host's
 		all = append(all, remedy{what: "a sandbox that no other host can make for it", lines: w.Unseated()})
 	}
-	if has("io_uring") && w.Service.Name == "mariadb.service" { // it reserves too much for a filter: see reservations.go
+	if has("io_uring") && w.Service.Name == "mariadb.service" { // it reserves too much for a filter: see memory.CheckReservations
 		all = append(all, byVariable(w, "an io_uring", "MYSQLD_OPTS", "--innodb-use-native-aio=0"))
 	} else if has("io_uring") {
 		all = append(all, remedy{what: "an io_uring", lines: []string{"SystemCallFilter=~io_uring_setup:ENOSYS"}})

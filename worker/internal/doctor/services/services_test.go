@@ -38,10 +38,10 @@ func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {
 func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
 	source := []string{"PrivateTmp=yes", "NoNewPrivileges="}
 	for _, c := range []struct {
-		seated bool
-		target []string
-		want   string
-		says   string
+		placeholder bool
+		target      []string
+		want        string
+		says        string
 	}{
 		{true, source, workerapi.Go, "same sandbox"},
 		{true, source[1:], workerapi.NoGo, "PrivateTmp=yes only on alpha"},
@@ -50,7 +50,7 @@ func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
 		{false, nil, workerapi.Go, "less confined"},
 	} {
 		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Format: 6, Hardening: source}
-		inv.Options.Seated = c.seated
+		inv.Options.Seated = c.placeholder
 		f := &base.Findings{Host: "beta"}
 		CheckHardening(f, inv, supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")})
 		if got, ok := find(f.List, "hardening", c.want); !ok || len(f.List) != 1 || !strings.Contains(got.Detail, c.says) {

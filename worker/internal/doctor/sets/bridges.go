@@ -22,8 +22,8 @@ func onBridges(here []workload.Status) (all []peers.Workload) {
 	return all
 }
 
-// networkTies ties a container to the workloads that can look it up by name, because those may connect at any time, and to
-// its mates. It warns of the other containers in its networks.
+// networkTies ties a container to the workloads that can resolve its name, because they may connect at any time, and to
+// those that its manager groups it with. It warns of the other containers in its networks.
 func (set *search) networkTies(all ties, name string, here []workload.Status) {
 	if set.tree.Container == nil {
 		return
@@ -48,14 +48,14 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 			f.Refuse(base.ContainerCheck, "adopt that one too, so that both move together", "it and container %s, which is no workload, %s", m.Name, m.Why)
 		}
 	}
-	loose := map[string][]string{} // by network
+	untied := map[string][]string{} // by network
 	for _, n := range set.tree.Container.Neighbours {
 		if all[workloads[n.ID]] == nil {
-			loose[n.Network] = append(loose[n.Network], n.Name)
+			untied[n.Network] = append(untied[n.Network], n.Name)
 		}
 	}
-	for _, network := range slices.Sorted(maps.Keys(loose)) {
+	for _, network := range slices.Sorted(maps.Keys(untied)) {
 		f.Warn(base.ContainerCheck, "adopt those that need it, and move them along with --with",
-			"other containers in network %s lose it if they stay on this host: %s", network, base.Some(slices.Sorted(slices.Values(loose[network]))))
+			"other containers in network %s lose it if they stay on this host: %s", network, base.Some(slices.Sorted(slices.Values(untied[network]))))
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"drover/worker/internal/network/peers"
 )
 
-// checkClientsLeft warns of the ports whose clients cannot follow the tree, unless those are known to be workloads.
-// neighbours says that other workloads could be among them.
+// checkClientsLeft warns of listening ports that clients will no longer reach after a move, unless those clients are
+// known to be workloads. neighbours is true if other workloads use the host's network.
 func (set *search) checkClientsLeft(found []peers.Tie, neighbours bool) {
 	var local, ofHost, tied []int
 	listeners := set.tree.Inv.Listeners

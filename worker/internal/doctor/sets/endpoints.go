@@ -11,7 +11,7 @@ import (
 	"drover/worker/internal/files/discover"
 )
 
-// mostNaming is how many of a tree's processes are asked for their settings. Later ones are mostly copies.
+// mostNaming is how many of a tree's processes endpointsOf reads. Later ones are mostly forks with the same arguments.
 const mostNaming = 16
 
 // endpointsOf returns the local endpoints that a tree's command lines, variables and configuration name.

@@ -15,7 +15,7 @@ import (
 	"drover/worker/internal/network/peers"
 )
 
-// ties says how a tree depends on other workloads, or they on it: some words for each, by workload.
+// ties maps the name of another workload to sentences that say how it and the tree depend on each other.
 type ties map[string][]string
 
 func (t ties) add(other, format string, args ...any) {
@@ -59,6 +59,7 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 	return nil
 }
 
+// inHostNetwork returns the workloads that run in the host's network namespace.
 func inHostNetwork(here []workload.Status) (all []peers.Workload) {
 	for _, w := range here {
 		if proc.Namespace(w.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
@@ -72,6 +73,7 @@ func inHostNetwork(here []workload.Status) (all []peers.Workload) {
 	return all
 }
 
+// loopbackTies adds the ties in found that involve the named workload, as client or as server.
 func loopbackTies(all ties, name string, found []peers.Tie) {
 	for _, t := range found {
 		other := t.Owner
@@ -91,7 +93,8 @@ func loopbackTies(all ties, name string, found []peers.Tie) {
 	}
 }
 
-// splitConnections gives the connections that survive if other workloads move along a finding of their own.
+// splitConnections replaces the refusal of the tree's TCP connections by one refusal for each workload that they depend
+// on, and one for the rest.
 func (set *search) splitConnections(all ties, found *peers.Found) {
 	needs := map[string][]sockets.Connection{} // by workload; "" for the rest
 	for _, c := range set.sockets.Connections {
@@ -111,7 +114,7 @@ func (set *search) splitConnections(all ties, found *peers.Found) {
 	}
 }
 
-// addNeeding adds objections that are none if another workload moves along. With "" they stay as they are.
+// addNeeding adds refusals that are lifted if the workload other moves along. If other is "", they always apply.
 func (set *search) addNeeding(other string, objections []workerapi.Finding) {
 	for _, f := range objections {
 		if f.With = other; other != "" {

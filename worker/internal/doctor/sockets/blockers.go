@@ -16,6 +16,7 @@ import (
 
 const acceptFix = "see why the program does not accept its connections, and try again when it has"
 
+// These are states of a socket that block a dump for as long as they persist.
 var (
 	Corked = &base.Blocker{
 		Check:  "sockets",
@@ -49,11 +50,12 @@ func IsMappedTCP(pid int, m proc.Mapping) bool {
 	return err == nil && strings.Contains(string(protocol[:]), "TCP")
 }
 
+// SuspectMappedTCP adds a suspect for a process that has mapped a TCP socket.
 func (src *Source) SuspectMappedTCP(p *base.Process) {
 	if src.tree.Suspects.Count(MappedTCP) > 0 {
 		return
 	}
-	src.tree.Suspects.Add(MappedTCP, p.Has(""), base.Recurs(func() (found bool) {
+	src.tree.Suspects.Add(MappedTCP, p.Owns(""), base.Recurs(func() (found bool) {
 		for _, p := range src.tree.CurrentProcs() {
 			_ = proc.EachMapping(p.Pid, func(m proc.Mapping) { found = found || IsMappedTCP(p.Pid, m) }) // it may have ended
 		}
@@ -61,7 +63,8 @@ func (src *Source) SuspectMappedTCP(p *base.Process) {
 	}))
 }
 
-// suspectInternet looks for hindrances in an IP socket, of which fd is a duplicate.
+// suspectInternet adds a suspect for a corked UDP socket, or a TCP listener with connections in its accept queue. fd is
+// a duplicate of the socket.
 func (src *Source) suspectInternet(s heldSocket, fd, family, protocol int, listens bool) {
 	switch {
 	case protocol == unix.IPPROTO_UDP && isCorked(fd):
@@ -74,7 +77,7 @@ func (src *Source) suspectInternet(s heldSocket, fd, family, protocol int, liste
 			return isCorked(again)
 		})
 	case protocol == unix.IPPROTO_TCP && listens:
-		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err != nil || info.Unacked == 0 { // a listener's queue
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err != nil || info.Unacked == 0 { // for a listener, Unacked is the length of its accept queue
 			return
 		}
 		at := addressOf(unix.Getsockname(fd))
@@ -111,7 +114,7 @@ func unaccepted(table string, port uint16) map[string]bool {
 	return all
 }
 
-// suspectUnix looks for hindrances in the queues of unix listeners. CRIU dumps a connection that waits there only if
+// suspectUnix adds suspects for the accept queues of unix listeners. CRIU dumps a connection that waits there only if
 // the tree has both ends, and the client has neither sent anything nor closed it.
 func (src *Source) suspectUnix(all map[uint32]socktab.Unix) {
 	for inode, listener := range all {

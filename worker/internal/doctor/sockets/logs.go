@@ -17,8 +17,8 @@ import (
 // logPaths are where a host's journal listens for datagrams, as syslog(3) and sd_journal_send(3) send them.
 var logPaths = []string{"/run/systemd/journal/dev-log", "/run/systemd/journal/socket", "/dev/log"}
 
-// noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only trees
-// in the host's own namespaces are sure to find the same service at the same path on another host.
+// noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only
+// trees in the host's own namespaces are sure to find the same service at the same path on another host.
 func (src *Source) noteLogSocket(ctx context.Context, name string, pid, fd int) {
 	if src.tree.Spec.Traits().Sandboxed {
 		return

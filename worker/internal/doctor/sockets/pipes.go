@@ -22,13 +22,14 @@ import (
 type pipeEnds struct {
 	base.Owner
 	reads, writes bool
-	host, fd      int // a descriptor of it, in a process as this host sees it
+	host, fd      int // one descriptor of the pipe: the host's pid of its process, and its number
 }
 
+// NotePipe records which end of a pipe a descriptor is. name is like "pipe:[inode]", and info is the fdinfo.
 func (src *Source) NotePipe(p *base.Process, fd, name, info string) {
 	ends, known := src.pipes[name]
 	if !known {
-		ends.Owner, ends.host = p.Has(name), p.Pid
+		ends.Owner, ends.host = p.Owns(name), p.Pid
 		ends.fd, _ = strconv.Atoi(fd)
 	}
 	mode := base.FlagsIn(info) & unix.O_ACCMODE
@@ -52,7 +53,7 @@ func (src *Source) FindOtherEnds() {
 		return
 	}
 	pids, _ := proc.All()
-	self := os.Getpid() // it has duplicates of the descriptors that it looks at just now, for another workload
+	self := os.Getpid() // searched last: a concurrent inspection gives the worker short-lived duplicates
 	for _, pid := range append(slices.DeleteFunc(pids, func(pid int) bool { return pid == self }), self) {
 		if src.tree.Members[pid] || len(wanted) == 0 {
 			continue
@@ -60,7 +61,7 @@ func (src *Source) FindOtherEnds() {
 		for d := range proc.Descriptors(pid) {
 			name := d.Object()
 			o, ours := wanted[name]
-			if !ours || src.tree.Belongs(pid) || execs.Has(src.tree.Spec.Name, pid) || pid == self && !lasts(d, name) {
+			if !ours || src.tree.Belongs(pid) || execs.Has(src.tree.Spec.Name, pid) || pid == self && !staysOpen(d, name) {
 				continue
 			}
 			delete(wanted, name)
@@ -81,13 +82,14 @@ func (src *Source) FindOtherEnds() {
 	}
 }
 
-// lasts reports whether a descriptor of the worker is more than a duplicate that it has for a moment.
-func lasts(d proc.Descriptor, object string) bool {
+// staysOpen reports whether a descriptor of the worker is still open after a moment, and so is not a temporary
+// duplicate.
+func staysOpen(d proc.Descriptor, object string) bool {
 	wait.For(50 * time.Millisecond)
 	return d.Object() == object
 }
 
-// otherIsClosed reports whether nobody has the end that the tree lacks, which saves looking through the host for it.
+// otherIsClosed reports whether no process has the end that the tree lacks. That saves searching all processes for it.
 func (e pipeEnds) otherIsClosed() bool {
 	fd, err := osfile.DuplicateFrom(e.host, e.fd)
 	if err != nil {

@@ -52,7 +52,7 @@ func NewSource(tree *base.Tree, files *files.Source) *Source {
 func (src *Source) NoteSocket(p *base.Process, fd, name string) {
 	if _, known := src.sockets[name]; !known {
 		n, _ := strconv.Atoi(fd)
-		src.sockets[name] = heldSocket{p.Has(""), p.Pid, n}
+		src.sockets[name] = heldSocket{p.Owns(""), p.Pid, n}
 	}
 }
 
@@ -94,6 +94,7 @@ func (src *Source) Inspect(ctx context.Context) error {
 	return src.findPeers()
 }
 
+// socket examines one socket of the tree.
 func (src *Source) socket(ctx context.Context, name string, s heldSocket) error {
 	fd, err := osfile.DuplicateFrom(s.host, s.fd)
 	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
@@ -132,7 +133,7 @@ func (src *Source) socket(ctx context.Context, name string, s heldSocket) error 
 	return nil
 }
 
-// internet notes a connection or a port.
+// internet records an IP socket as an established connection or as a listening port.
 func (src *Source) internet(o base.Owner, fd, family, kind, protocol int, listens bool) {
 	local := addressOf(unix.Getsockname(fd))
 	if protocol == unix.IPPROTO_TCP && !listens {
@@ -179,7 +180,7 @@ func addressOf(sa unix.Sockaddr, err error) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// inodeOf parses a socketName, and returns 0 for any other name.
+// inodeOf parses a base.SocketName, and returns 0 for any other name.
 func inodeOf(name string) (inode uint32) {
 	_, _ = fmt.Sscanf(name, "socket:[%d]", &inode)
 	return inode

@@ -46,7 +46,7 @@ func (dst *Target) inspectUnixSockets(inv workerapi.Inventory, here []workload.S
 	if err != nil {
 		return
 	}
-	var left map[string]bool // of that workload
+	var left map[string]bool // the sockets of a leftover workload with the same name
 	for _, s := range bound {
 		if !slices.Contains(inv.Sockets, s.Name) || slices.Contains(dst.TakenPaths, s.Name) {
 			continue

@@ -21,7 +21,8 @@ type Connection struct {
 	Local, Remote netip.AddrPort
 }
 
-// findRelayed takes the connections that this host can relay from those that the tree needs to take along.
+// findRelayed moves from Connections to relayed the connections at the host's own address that this host can forward to
+// the workload after a move. That needs a cluster network.
 func (src *Source) findRelayed() error {
 	addr, ok := src.tree.Spec.Routed()
 	if !ok || src.tree.Inv.OwnNetNS {
@@ -42,7 +43,7 @@ func (src *Source) findRelayed() error {
 	return err
 }
 
-// checkRelayed warns that this host stays in the way of these connections.
+// checkRelayed warns that relayed connections go on depending on this host.
 func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []base.Owner) {
 	if len(all) == 0 {
 		return
@@ -79,7 +80,8 @@ func keepAdvice(inv workerapi.Inventory, bound []Connection) string {
 	return "give the workload an address of its own with --address or --network, and let its peers use that; or close the connections"
 }
 
-// dropServicePorts takes the TCP connections with the host's services from those that the tree needs.
+// dropServicePorts removes from Connections those with the host's well-known daemons, to which the tree reconnects
+// after a move.
 func (src *Source) dropServicePorts() {
 	if src.tree.Inv.OwnNetNS {
 		return
@@ -160,7 +162,7 @@ func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []Connection,
 	checkStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at the workload's --address")
 }
 
-// TCPRefusals returns the objections to a move of the tree alone that these connections raise.
+// TCPRefusals returns the refusals that some of the tree's connections cause if it moves without other workloads.
 func (src *Source) TCPRefusals(connections []Connection) []workerapi.Finding {
 	f := &base.Findings{Host: src.tree.Inv.Host}
 	if src.tree.Inv.OwnNetNS {
@@ -173,8 +175,8 @@ func (src *Source) TCPRefusals(connections []Connection) []workerapi.Finding {
 // listedConnections is how many connections a finding lists.
 const listedConnections = 20
 
-// checkStaying refuses connections that cannot move, and lists them. otherwise is the advice for a program that does not
-// connect again.
+// checkStaying refuses connections that cannot move, and lists them. otherwise is the advice for a program that does
+// not connect again.
 func checkStaying(f *base.Findings, inv workerapi.Inventory, check string, all []base.Owner, otherwise string) {
 	if len(all) == 0 {
 		return

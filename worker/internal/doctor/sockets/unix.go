@@ -29,8 +29,8 @@ func (src *Source) findPeers() error {
 	for own, s := range all {
 		mine, ok := src.sockets[base.SocketName(own)]
 		other := base.SocketName(s.Peer)
-		outlet := slices.ContainsFunc(src.LogSockets, func(o engine.Outlet) bool { return o.Inode == own })
-		if _, inTree := src.sockets[other]; ok && !inTree && s.Peer != 0 && !outlet && !src.isToService(all[s.Peer]) {
+		isLog := slices.ContainsFunc(src.LogSockets, func(o engine.Outlet) bool { return o.Inode == own })
+		if _, inTree := src.sockets[other]; ok && !inTree && s.Peer != 0 && !isLog && !src.isToService(all[s.Peer]) {
 			if !s.Datagram { // nobody could connect a socket pair again
 				mine.What = cmp.Or(all[s.Peer].Name, s.Name)
 			}
@@ -58,7 +58,8 @@ func (src *Source) unixSockets() (all map[uint32]socktab.Unix, err error) {
 	return all, err
 }
 
-// isToService reports whether a unix socket of the tree with that peer outside it will be connected anew.
+// isToService reports whether the peer of a unix socket is one of the host's well-known daemons, and if so records the
+// use.
 func (src *Source) isToService(peer socktab.Unix) bool {
 	service, is := external.AtPath(peer.Name)
 	if is {
@@ -69,12 +70,12 @@ func (src *Source) isToService(peer socktab.Unix) bool {
 
 // OtherEnd says who has the other end of one of the tree's unix sockets.
 type OtherEnd struct {
-	Cgroup string // absolute
-	// joins says that a set can take the connection along; see package pairs.
+	Cgroup string // the absolute path of that process's cgroup
+	// Joins is true if the connection survives when both workloads move together; see package pairs.
 	Joins bool
 }
 
-// noteOtherEnd notes that process pid has the socket of that name, which is the peer of o's.
+// noteOtherEnd records that process pid holds the named socket, which is the peer of o's socket.
 func (src *Source) noteOtherEnd(o base.Owner, name string, pid int) {
 	mount, _ := cgroup.Mount()
 	group, err := cgroup.Of(strconv.Itoa(pid))
@@ -85,7 +86,7 @@ func (src *Source) noteOtherEnd(o base.Owner, name string, pid int) {
 	src.OtherEnds[o] = OtherEnd{mount + group, src.tree.CanInject && beside && !src.datagrams[name]}
 }
 
-// Refusals returns the objections to a move of the tree alone that its unix connections raise.
+// Refusals returns the refusals that the connections cause if the tree moves without other workloads.
 func (c UnixConnections) Refusals(inv workerapi.Inventory) []workerapi.Finding {
 	f := &base.Findings{Host: inv.Host}
 	c.CheckPeers(f)
@@ -93,6 +94,7 @@ func (c UnixConnections) Refusals(inv workerapi.Inventory) []workerapi.Finding {
 	return f.List
 }
 
+// CheckPeers refuses the connections that no program could make again.
 func (c UnixConnections) CheckPeers(f *base.Findings) {
 	if len(c.Peers) > 0 {
 		f.Refuse("sockets", "close the connection (a log or a bus, mostly) before the move, or adopt the tree's common parent",
@@ -100,6 +102,7 @@ func (c UnixConnections) CheckPeers(f *base.Findings) {
 	}
 }
 
+// CheckResettable refuses the connections that --reset-connections would close.
 func (c UnixConnections) CheckResettable(f *base.Findings, inv workerapi.Inventory) {
 	checkStaying(f, inv, "sockets", c.Resettable, "close them before the move, or adopt the tree's common parent")
 }

@@ -57,14 +57,15 @@ func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeF
 	}
 }
 
-// checkReach refuses a volume that is the host's own, or lies behind a link which others than root may change.
+// checkReach refuses a volume that is a system directory, or lies behind a symbolic link that users other than root may
+// change.
 func checkReach(f *base.Findings, v volumeFacts) {
 	if v.forbidden != nil {
 		f.Refuse("volumes", errs.NextOf(v.forbidden), "volume %s: %s", v.dir, v.forbidden)
 	}
 }
 
-// checkOverlaps looks for what shares a volume's directory on one host.
+// checkOverlaps refuses a volume whose directory overlaps another workload's volume, or has a foreign mount below it.
 func checkOverlaps(f *base.Findings, v volumeFacts) {
 	if len(v.others) > 0 {
 		f.Refuse("volumes", "give each workload a directory of its own, or mark the volume :shared if every host sees the same files; remove a workload that has ended",
@@ -76,8 +77,8 @@ func checkOverlaps(f *base.Findings, v volumeFacts) {
 	}
 }
 
-// checkOwnMounts refuses a target where a volume of the workload is a mount point in another one: that cannot be set
-// aside.
+// checkOwnMounts refuses a target where one volume's directory is a mount point inside another's. The move could not
+// rename the outer directory's content out of the way.
 func checkOwnMounts(f *base.Findings, v volumeFacts) {
 	if len(v.own) > 0 {
 		f.Refuse("volumes", "mount it elsewhere, beside the other volume", "volume %s cannot be set aside, because another one is mounted in it here: %s", v.dir, base.Some(v.own))

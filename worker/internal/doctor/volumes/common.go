@@ -18,13 +18,13 @@ import (
 func sharersOf(name, dir string, here []workload.Status, m mounts.Table) (all []workload.Status) {
 	plain := func(dir string) bool { return mounts.Resolve(dir) == filepath.Clean(dir) && !volumes.IsFile(dir) }
 	for _, w := range here {
-		hinders := func(v workload.Volume) bool {
+		blocks := func(v workload.Volume) bool {
 			one := w.Spec
 			one.Volumes = []workload.Volume{v}
 			mountedIn := v.Inside != v.Host && mounts.Below(dir, filepath.Join("/", w.Spec.Rootfs, v.Inside))
 			return volumes.Meets(m, one, dir) && (v.Shared || mountedIn || !plain(v.Host) || !volumes.Nested(filepath.Clean(v.Host), filepath.Clean(dir)))
 		}
-		if w.Name != name && mayMove(w) && volumes.Meets(m, w.Spec, dir) && plain(dir) && !slices.ContainsFunc(w.Spec.Volumes, hinders) {
+		if w.Name != name && mayMove(w) && volumes.Meets(m, w.Spec, dir) && plain(dir) && !slices.ContainsFunc(w.Spec.Volumes, blocks) {
 			all = append(all, w)
 		}
 	}
@@ -36,12 +36,12 @@ func mayMove(w workload.Status) bool {
 	return w.Pid != 0 && w.Cgroup != "" && base.Alive(w.State) && w.State != workload.Fenced
 }
 
-// besides returns the workloads and the uses that are not those of the sharers.
+// besides removes the sharers from a list of workloads, and their processes from a list of uses.
 func besides(sharers, here []workload.Status, uses []use) ([]workload.Status, []use) {
 	for _, w := range sharers {
 		here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool { return o.Name == w.Name })
-		stranger := base.Outside(w)
-		uses = slices.DeleteFunc(uses, func(u use) bool { return !stranger(u.Pid) })
+		foreign := base.Outside(w)
+		uses = slices.DeleteFunc(uses, func(u use) bool { return !foreign(u.Pid) })
 	}
 	return here, uses
 }
@@ -67,7 +67,8 @@ func commonFIFO(pids []int, w workload.Status) string {
 	return ""
 }
 
-// checkCommonVolumes ties the tree to the workloads with which it has a volume in common, and takes them out of the facts.
+// checkCommonVolumes requires that workloads with a volume in common move together. It removes those workloads and
+// their processes from all, so that later checks do not report them as conflicts.
 func checkCommonVolumes(tree *base.Tree, all []volumeFacts, here []workload.Status) error {
 	m, err := mounts.Own()
 	if err != nil {

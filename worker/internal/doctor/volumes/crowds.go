@@ -9,11 +9,11 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// MostOfNeighbour is how many descriptors of another workload are looked through for a mere warning. Each takes the
-// kernel about 5 µs.
+// MostOfNeighbour is how many descriptors another workload may have and still be searched for writers to a volume. The
+// search yields only a warning, and each descriptor takes the kernel about 5 µs.
 const MostOfNeighbour = 2000
 
-// crowded returns the names and processes of the other workloads that have more descriptors than that.
+// crowded returns the names and processes of the other workloads that have more than MostOfNeighbour descriptors.
 func crowded(name string, here []workload.Status) (names []string, pids map[int]bool) {
 	pids = map[int]bool{}
 	for _, w := range here {

@@ -25,8 +25,8 @@ func Discovers(s workload.Spec) bool {
 	return s.FindVolumes && (!s.Traits().Sandboxed || s.SeesMounts())
 }
 
-// FindForMove is findVolumes. If the tree could not move without a directory in which another workload has a volume, it
-// takes that too. The two then move only together.
+// FindForMove discovers the directories that should move with a tree. If the tree could not move without a directory in
+// which another workload has a volume, it takes that too. The two then move only together.
 func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) (discover.Result, error) {
 	alone, err := findVolumes(ctx, tree, w, here, tolerance{})
 	if err != nil || !alone.Splits {
@@ -88,8 +88,7 @@ type tolerance struct {
 	members bool // workloads that could move together with this one, as a set
 }
 
-// findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not
-// count.
+// findVolumes searches for the directories that belong to the tree.
 func findVolumes(
 	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, allow tolerance,
 ) (discover.Result, error) {
@@ -121,7 +120,8 @@ func findVolumes(
 	})
 }
 
-// Holdings lists what the tree has outside its volumes.
+// Holdings lists the clues from which discovery works: the files that the tree writes outside its volumes, and its
+// sockets, program names, arguments and working directories.
 func Holdings(tree *base.Tree) discover.Tree {
 	t := discover.Tree{Names: []string{tree.Spec.Name}, Kept: tree.Spec.Found(), Sockets: resolved(tree.Inv.Sockets)}
 	for _, v := range tree.Spec.Volumes {
@@ -241,10 +241,10 @@ func nameVolumes(s workload.Spec, dirs []string) string {
 	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
 }
 
-// checkFoundHere refuses a target on which a volume that was found cannot take its directory's place.
+// checkFoundHere refuses a target on which a discovered volume cannot replace the existing directory.
 func checkFoundHere(f *base.Findings, inv workerapi.Inventory, all []foundFacts) {
 	for _, v := range all {
-		quiet := slices.DeleteFunc(v.users, func(u use) bool { return u.What != v.dir }) // judgeTargetVolumes names the others
+		quiet := slices.DeleteFunc(v.users, func(u use) bool { return u.What != v.dir }) // checkTargetVolumes names the others
 		switch {
 		case len(quiet) > 0:
 			f.Refuse("volumes", "stop it, or choose another target", "%s comes with the workload, and is used here by %s", v.dir, base.Who(ownersOf(quiet)))

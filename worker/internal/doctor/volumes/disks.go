@@ -9,7 +9,7 @@ import (
 	"drover/worker/internal/doctor/base"
 )
 
-// disk is a file system with room for volumes.
+// disk is a file system that will hold volumes.
 type disk struct {
 	device uint64
 	free   int64 // bytes

@@ -21,25 +21,24 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// volumeFacts is what a host has at the directory of a volume whose files are carried: plain data for
-// judgeSourceVolumes and judgeTargetVolumes.
+// volumeFacts describes what a host, source or target, has at the directory of a volume whose files are copied.
 type volumeFacts struct {
 	dir       string
-	forbidden error             // why the worker will not go there
-	disk      disk              // that its files lie or will lie on
-	notDir    bool              // something that is no directory stands there
-	isDir     bool              // a directory does
+	forbidden error             // why the worker refuses to use this path
+	disk      disk              // the file system that holds, or will hold, the files
+	notDir    bool              // the path exists and is not a directory
+	isDir     bool              // the path is a directory
 	others    []string          // this host's other workloads that have a volume there, above it or below it
 	mounts    []string          // file systems that are mounted below it, with their type
-	own       []string          // those of them that are volumes of the workload themselves
+	own       []string          // mounts below it that are volumes of the same workload; they are not in mounts
 	inner     bool              // it lies in another volume of the workload
-	users     []use             // processes of neither the tree nor a workload of its name
-	content   extent            // of a target only
-	origin    *workerapi.Origin // of one that other hosts may see too
+	users     []use             // processes outside the workload that use something in it
+	content   extent            // what it holds now; set only on a target
+	origin    *workerapi.Origin // set only if it is on a file system that other hosts may mount too
 }
 
-// inspectVolumes looks at the directories of the volumes that are carried with the workload. here are the workloads of
-// this host; mine says whether a process belongs to the workload.
+// inspectVolumes examines the directories of the volumes that are copied with a workload. here lists this host's
+// workloads, and mine reports whether a process belongs to the workload.
 func inspectVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeFacts, error) {
 	var all []volumeFacts
 	var dirs []string

@@ -51,8 +51,8 @@ func foreignUsers(ctx context.Context, dirs []string, which func(pid int) bool) 
 	return found, ctx.Err()
 }
 
-// socketsIn returns the paths of the unix sockets in these directories, by "socket:[inode]", that the network namespace
-// of a process has; nil if the process has ended.
+// socketsIn maps "socket:[inode]" to the path of each unix socket that is bound in one of dirs, in a process's network
+// namespace. It returns nil if the process has exited.
 func socketsIn(pid int, dirs []string) map[string]string {
 	bound, err := socktab.BoundUnix(pid)
 	if err != nil {
@@ -71,7 +71,7 @@ func socketsIn(pid int, dirs []string) map[string]string {
 	return found
 }
 
-// heldOf returns the paths of those of the sockets that a process has.
+// heldOf returns the paths of the sockets, out of a result of socketsIn, that a process has open.
 func heldOf(pid int, sockets map[string]string) (paths []string) {
 	if len(sockets) == 0 {
 		return nil
@@ -84,7 +84,7 @@ func heldOf(pid int, sockets map[string]string) (paths []string) {
 	return paths
 }
 
-// seesOurs reports whether a process has this host's directory at that path.
+// seesOurs reports whether a path leads to the same directory for a process as for the worker.
 func seesOurs(pid int, dir string) bool {
 	ours, err1 := os.Stat(dir)
 	its, err2 := os.Stat(proc.Path(pid, "root") + dir)

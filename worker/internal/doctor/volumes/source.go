@@ -62,7 +62,8 @@ func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []wor
 	return nil
 }
 
-// checkSingleFiles lists the volumes that are single files, and refuses those that could not be mounted as they are now.
+// checkSingleFiles lists the volumes that are single files, and refuses those that could not be mounted as they are
+// now.
 func checkSingleFiles(tree *base.Tree, f *base.Findings) {
 	root := tree.Procs[0].Pid
 	for _, v := range tree.Spec.Volumes {
@@ -72,8 +73,8 @@ func checkSingleFiles(tree *base.Tree, f *base.Findings) {
 		tree.Inv.SingleFiles = append(tree.Inv.SingleFiles, v.Host)
 		switch {
 		case tree.UsesPlaceholder:
-			seen, _ := mounts.Of(strconv.Itoa(root)) // a tree that has ended has none
-			if m, ok := seen.At(v.Inside); ok && m.Mountpoint == v.Inside {
+			table, _ := mounts.Of(strconv.Itoa(root)) // a tree that has ended has none
+			if m, ok := table.At(v.Inside); ok && m.Mountpoint == v.Inside {
 				f.Refuse("volumes", "have the unit name the directory that it is in, in ReadWritePaths= and the like",
 					"the sandbox has a mount for the file %s, which another host cannot make before the file is there", v.Host)
 				f.OnlyLive()

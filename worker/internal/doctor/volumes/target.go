@@ -30,8 +30,8 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	checkFoundHere(f, inv, dst.found)
 }
 
-// InspectTarget looks at the directories that the workload's volumes would take. What a workload of its name has left
-// here is replaced.
+// InspectTarget examines the directories that the workload's volumes would take on this host. It ignores the processes
+// of a leftover workload with the same name, which the move replaces. here lists this host's workloads.
 func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload.Status) (dst Target, err error) {
 	replaced := map[int]bool{os.Getpid(): true} // the worker may be measuring the directory for another check
 	for _, w := range here {
@@ -51,15 +51,15 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory, here []workload
 	return dst, measureVolumes(ctx, dst.volumes)
 }
 
-// foundFacts is what a target has at the directory of a volume that was found.
+// foundFacts describes what a target has at the directory of a discovered volume.
 type foundFacts struct {
 	dir    string
 	users  []use
-	mount  string // that the directory is in, or would be
+	mount  string // the mount point under which the directory is, or would be
 	remote bool   // other hosts may have that mount too
 }
 
-// inspectFound looks at the directories that volumes which were found would take.
+// inspectFound examines the directories that the discovered volumes would take.
 func (dst *Target) inspectFound(ctx context.Context, inv workerapi.Inventory) error {
 	dirs := inv.Spec.Found()
 	if len(dirs) == 0 {

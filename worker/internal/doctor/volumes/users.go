@@ -18,7 +18,7 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// use is something below a directory that a process has: owner.what is its path, as the process sees it.
+// use is a process's use of a file below a directory. What is the file's path as the process sees it.
 type use struct {
 	base.Owner
 	writes bool // open for writing, or mapped shared and writable
@@ -54,7 +54,7 @@ func usersOf(ctx context.Context, dirs []mounts.Place, which func(pid int) bool)
 	return found, nil
 }
 
-// view finds directories among the paths of a mount namespace.
+// view maps the paths of one mount namespace to the searched directories, which may be mounted elsewhere there.
 type view struct {
 	mounts  mounts.Table
 	dirs    []mounts.Place
@@ -153,7 +153,7 @@ func usersOfVolumes(ctx context.Context, host mounts.Table, paths []string, whic
 	return found, err
 }
 
-// wrote reports whether a process lived at a time.
+// wrote reports whether a living process was already running at a given time, and so may have written a pid file then.
 func wrote(pid int, at time.Time) bool {
 	const slack = 2 * time.Second
 	p, err := proc.Stat(pid)

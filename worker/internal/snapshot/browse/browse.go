@@ -109,16 +109,16 @@ func (v *view) leadTo(dir string) error {
 }
 
 func (v *view) Entry(e *repository.Entry) error {
-	seen := *e
-	seen.Path = path.Join(v.place, strings.TrimPrefix(e.Path, v.places[v.place]))
-	if v.hidden = v.placeOf(seen.Path) != v.place || !v.selects(seen.Path); v.hidden {
+	shown := *e
+	shown.Path = path.Join(v.place, strings.TrimPrefix(e.Path, v.places[v.place]))
+	if v.hidden = v.placeOf(shown.Path) != v.place || !v.selects(shown.Path); v.hidden {
 		return nil
 	}
-	if _, leads := v.above[seen.Path]; leads {
-		v.above[seen.Path] = true
+	if _, leads := v.above[shown.Path]; leads {
+		v.above[shown.Path] = true
 	}
 	v.found = true
-	return v.out.Entry(&seen)
+	return v.out.Entry(&shown)
 }
 
 func (v *view) Data(at int64, data []byte) error {

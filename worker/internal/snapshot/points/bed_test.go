@@ -53,8 +53,8 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 	}
 	defer dir.Close()
 	volume := mirror.Volume{Number: 0, Dir: dir, About: m.about, Skip: func(string) bool { return false }}
-	look := mirror.PassOptions{Writers: mirror.FindWriters(mirror.Running, nil, func() []int { return nil })}
-	if _, err := m.files.Pass(ctx, []mirror.Volume{volume}, look, out); err != nil {
+	options := mirror.PassOptions{Writers: mirror.FindWriters(mirror.Running, nil, func() []int { return nil })}
+	if _, err := m.files.Pass(ctx, []mirror.Volume{volume}, options, out); err != nil {
 		return Taken{}, err
 	}
 	if *m.fail != nil {

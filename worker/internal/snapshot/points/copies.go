@@ -24,7 +24,7 @@ import (
 
 const (
 	olderPrefix = "older-"
-	sizeEvery   = time.Minute // the size of a point is looked at again after that
+	sizeEvery   = time.Minute // how often the size of a point is measured
 	// The log is folded once it reaches both leastLog bytes and 1/logPart of the point. At mostLogs times that size the
 	// copy cannot keep up, and the next point is sent whole.
 	leastLog = 64 << 20
@@ -76,6 +76,7 @@ func (f *follower) wake() {
 	})
 }
 
+// hasWork reports whether the background task must make another pass. If not, it marks the task as ended.
 func (f *follower) hasWork() bool {
 	f.s.mu.Lock()
 	defer f.s.mu.Unlock()
@@ -84,8 +85,8 @@ func (f *follower) hasWork() bool {
 	return f.running
 }
 
-// bringNewest brings the second copy to the newest point that is not apart, and keeps older points by the rule.
-// k.copying is held.
+// bringNewest replays the log onto the second copy, up to the newest point that is not apart (see doc.go). It offers
+// each point to the history, and folds the log if it is long. The caller holds kept.copying.
 func (f *follower) bringNewest() error {
 	s, k := f.s, f.k
 	s.mu.Lock()
@@ -109,7 +110,7 @@ func (f *follower) bringNewest() error {
 	return f.fold(key)
 }
 
-// reached returns how many of the changes the second copy has, -1 if it has to be made anew.
+// reached returns how many entries of the log the second copy contains, or -1 if it must be copied from the base again.
 func (f *follower) reached() int {
 	f.s.mu.Lock()
 	defer f.s.mu.Unlock()
@@ -193,8 +194,9 @@ func (f *follower) advance(n int, key *atrest.Key) error {
 	return nil
 }
 
-// diagnose finds out why the change at index i of the log could not be replayed, on a copy that was just made anew or not.
-// It notes damage, and returns the error for bring.
+// diagnose finds out why entry i of the log could not be replayed: the entry, the second copy or the base may be
+// damaged. anew is true if the second copy was just copied from the base. It records any damage, and returns the error
+// for bring.
 func (f *follower) diagnose(i int, anew bool, key *atrest.Key, err error) error {
 	s, k := f.s, f.k
 	if s.ctx.Err() != nil || errors.Is(err, errNoKey) || errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
@@ -234,7 +236,7 @@ func (s *Store) setPoint(side *side, p *workerapi.Point) {
 	}
 }
 
-// measure looks now and then how much a copy takes.
+// measure updates kept.bytes from the size of a side, at most once in sizeEvery.
 func (f *follower) measure(dir string) {
 	if time.Since(f.measuredAt) < sizeEvery {
 		return
@@ -266,8 +268,8 @@ func (s *Store) removeChanges(all []changes) {
 	}
 }
 
-// rebase puts the second copy on the disk, if it is newer than the base, and makes it the base. It returns the changes
-// that the old one lacks, which are the caller's to remove. k.copying is held.
+// rebase flushes the second copy to the disk, if it is newer than the base, and makes it the base. It returns the log
+// entries that the new base contains, whose files the caller removes. The caller holds kept.copying.
 func (f *follower) rebase() ([]changes, error) {
 	s, k := f.s, f.k
 	s.mu.Lock()
@@ -387,7 +389,7 @@ func copyPoint(ctx context.Context, from, to string, size int64) error {
 	if err := beginPoint(to); err != nil {
 		return err
 	}
-	if err := hasRoom(size, to); err != nil {
+	if err := checkDiskSpace(size, to); err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(from)
@@ -406,8 +408,8 @@ func copyPoint(ctx context.Context, from, to string, size int64) error {
 	return nil
 }
 
-// hasRoom refuses to copy a point for which there is no room.
-func hasRoom(size int64, to string) error {
+// checkDiskSpace fails if the file system of the directory to has fewer than size bytes free.
+func checkDiskSpace(size int64, to string) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(to, &disk); err != nil {
 		return err

@@ -110,8 +110,8 @@ func (b *notebook) markDamaged(name, what string) {
 	})
 }
 
-// repair makes the newest point independent of a side, or for the base also of the log, and reports whether it could.
-// The caller holds k.copying.
+// repair replaces a damaged side from the other one, and reports whether it could. Replacing the base also removes the
+// log entries that the second copy contains. what describes the damage. The caller holds kept.copying.
 func (f *follower) repair(bad *side, key *atrest.Key, what string) (repaired bool) {
 	s, k := f.s, f.k
 	s.mu.Lock()

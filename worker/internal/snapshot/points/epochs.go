@@ -18,14 +18,14 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The last point of a tree outlives the first of the next, whatever the retention rule says: the next tree may have
+// The last point of a tree stays after the next tree's first, whatever the retention rule says: the next tree may have
 // been started from older data, or from none. So does the last point of an epoch, also if the tree has only moved.
 
 const (
 	// lastFile says until when each last point stays.
 	lastFile = "last.json"
 	// A workload that keeps crashing must not fill the disk. Of the trees that have ended within their epochs, only
-	// firmEnds keep their last points when room is short, and only mostEnds when it is not.
+	// firmEnds keep their last points when space is short, and only mostEnds when it is not.
 	firmEnds, mostEnds = 8, 256
 	// wholeEnds is how many last points there may be before they are packed.
 	wholeEnds = 2
@@ -41,7 +41,7 @@ type lastPoints struct {
 	evictable map[string]bool      // the point may be removed earlier if disk space is short
 }
 
-// stayOf names the time that a point's tree has spent in the point's epoch.
+// stayOf returns a key for the tree and the epoch that a point belongs to. A restart or a move changes it.
 func stayOf(p workerapi.Point) string {
 	if p.Started.IsZero() {
 		return fmt.Sprint(uint64(p.Epoch))
@@ -82,7 +82,7 @@ func (l *lastPoints) preserve(side *side) error {
 	return durable.Sync(k.dir)
 }
 
-// load reads until when the last points stay. If that cannot be read, their time begins again.
+// load reads the deadlines from lastFile. If that fails, each last point gets a new one.
 func (l *lastPoints) load() {
 	text, err := os.ReadFile(filepath.Join(l.k.dir, lastFile))
 	if err == nil {
@@ -96,7 +96,7 @@ func (l *lastPoints) load() {
 	}
 }
 
-// setDeadlines sets until when each last point stays that has no such time yet. The caller holds k.copying.
+// setDeadlines gives each last point that has none a deadline, until which it is kept. The caller holds kept.copying.
 func (l *lastPoints) setDeadlines() {
 	l.s.mu.Lock()
 	until, now, all := map[string]time.Time{}, time.Now().UTC(), l.k.points()
@@ -138,7 +138,8 @@ func byWorth(ends []workerapi.Point) []workerapi.Point {
 	return ends
 }
 
-// packOne packs a last point if there are many. A waiting restore interrupts it. The caller holds k.copying.
+// packOne moves one last point into the deduplicating repository, if there are many. A waiting restore interrupts it.
+// The caller holds kept.copying.
 func (l *lastPoints) packOne() {
 	k := l.k
 	ctx, stop := context.WithCancel(l.s.ctx)
@@ -158,7 +159,7 @@ func (l *lastPoints) packOne() {
 	}
 }
 
-// sparedLocked reports whether an older point must stay, whatever the rule or the room. Those are the newest point of
+// sparedLocked reports whether an older point must stay, whatever the rule or the space. Those are the newest point of
 // all, and the last one of a tree or an epoch until its time is over.
 func (l *lastPoints) sparedLocked(p workerapi.Point) bool {
 	var next *workerapi.Point
@@ -179,12 +180,12 @@ func (l *lastPoints) sparedLocked(p workerapi.Point) bool {
 	return !sameStay(p, *next) && (until.IsZero() || time.Now().Before(until))
 }
 
-// evictableLocked reports whether an older point is the last of a tree, and may go all the same when room is short.
+// evictableLocked reports whether an older point is the last of a tree, and may go all the same when space is short.
 func (l *lastPoints) evictableLocked(p workerapi.Point) bool {
 	return l.evictable[stayOf(p)] && l.k.history.pins[p.Dir] == 0 && p.Dir != l.k.uploader.staged.Dir && l.sparedLocked(p)
 }
 
-// expire ends the time of a last point that may go when room is short.
+// expire sets the deadline of an evictable last point to now, so that it can be removed.
 func (l *lastPoints) expire(p workerapi.Point) {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()

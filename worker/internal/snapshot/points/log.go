@@ -172,8 +172,8 @@ func (c changes) remove() error {
 	return errors.Join(os.Remove(c.Dir), os.Remove(c.Dir+logState))
 }
 
-// appendChanges takes in the changes that follow the newest point, and returns when they are on the disk. The caller
-// has the turn.
+// appendChanges receives the changes since the newest point into the log, and returns when they are on the disk. The
+// caller holds kept.turn.
 func (k *kept) appendChanges(o offer, key *atrest.Key, in *frames) (p workerapi.Point, err error) {
 	path := filepath.Join(k.dir, logNew)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)

@@ -115,11 +115,11 @@ func (s *sending) sendDir(ctx context.Context, dir string) error {
 	}
 	files := mirror.NewSource()
 	defer files.Close()
-	look := mirror.PassOptions{
+	options := mirror.PassOptions{
 		When: mirror.Still, Last: true, Writers: mirror.FindWriters(mirror.Still, nil, func() []int { return nil }),
 		Lend: func(int64) int64 { return 0 }, // there is no second pass
 	}
-	_, err = files.Pass(ctx, []mirror.Volume{{Number: whole, Dir: d, Skip: isState}}, look, out)
+	_, err = files.Pass(ctx, []mirror.Volume{{Number: whole, Dir: d, Skip: isState}}, options, out)
 	return errors.Join(err, out.Close())
 }
 

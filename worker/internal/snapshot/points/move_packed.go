@@ -108,7 +108,7 @@ func (s *Store) receivePacked(ctx context.Context, o offer, conn net.Conn) (err 
 }
 
 func receiveObject(conn net.Conn, size int64, disk string) ([]byte, error) {
-	if err := hasRoom(2*size, disk); err != nil {
+	if err := checkDiskSpace(2*size, disk); err != nil {
 		return nil, err
 	}
 	if err := say(conn, answer{}); err != nil {

@@ -32,7 +32,7 @@ type storedRule struct {
 	Rule retention.Rule `json:"rule,omitempty"`
 }
 
-// finding is what is known of a point's state.
+// finding is the result of verifying a point. A verification is called a reading, because it reads all of the point.
 type finding struct {
 	// Since is when it arrived, or when its last complete reading began. The next reading is timed from then.
 	Since    time.Time `json:"since,omitzero"`
@@ -63,7 +63,8 @@ type notebook struct {
 	written string     // the file's content at the last write
 }
 
-// load reads the notes. Without them nothing is removed until a point brings the rule, and all is read soon.
+// load reads notesFile. If it is missing, no point is removed until a new one brings the retention rule, and all are
+// verified soon.
 func (b *notebook) load() {
 	k := b.k
 	var n notes

@@ -157,7 +157,7 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 	if has {
 		return nil
 	}
-	if err := hasRoom(snapshot.Size, s.dir); err != nil { // to unpack it
+	if err := checkDiskSpace(snapshot.Size, s.dir); err != nil { // to unpack it
 		return err
 	}
 	err = k.history.repo.Copy(ctx, key, far, snapshot, func(done int64) {

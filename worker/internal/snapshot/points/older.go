@@ -77,7 +77,7 @@ func (h *history) tryWrite() (done func()) {
 	}
 }
 
-// load reads the notes, which only inform, and lists the packed points.
+// load reads historyFile, on which no point depends, and lists the packed points.
 func (h *history) load() {
 	text, err := os.ReadFile(filepath.Join(h.k.dir, historyFile))
 	if err == nil {
@@ -92,7 +92,7 @@ func (h *history) load() {
 	}
 }
 
-// note changes the notes, and stores them.
+// note changes the history's notes, and writes them to historyFile.
 func (h *history) note(change func(*historyNotes)) {
 	s := h.s
 	s.noting.Lock()
@@ -237,7 +237,7 @@ func (h *history) save(ctx context.Context, p workerapi.Point, ring *atrest.Key)
 }
 
 // remove removes the older points of a workload that are unwanted, not in use and not spared, and returns their
-// number. The caller may change the repository, and prunes it afterwards.
+// number. The caller holds history.writing, and prunes afterwards.
 func (h *history) remove(unwanted func(workerapi.Point) bool) int {
 	s := h.s
 	s.mu.Lock()
@@ -262,6 +262,7 @@ func (h *history) remove(unwanted func(workerapi.Point) bool) int {
 	return len(gone)
 }
 
+// removableLocked reports whether an older point is neither in use, nor protected, nor staged for the off-site copy.
 func (h *history) removableLocked(p workerapi.Point) bool {
 	return h.pins[p.Dir] == 0 && !h.k.last.sparedLocked(p) && p.Dir != h.k.uploader.staged.Dir
 }

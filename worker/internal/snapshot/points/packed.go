@@ -82,7 +82,7 @@ func contentOf(dir string, key *atrest.Key) repository.Dir {
 	return repository.Dir{Path: dir, Key: key, Skip: unsealed}
 }
 
-// pack stores the whole point in a directory as a snapshot. The caller may change the repository.
+// pack stores the whole point in a directory as a snapshot. The caller holds history.writing.
 func (h *history) pack(ctx context.Context, p workerapi.Point, from string, key *atrest.Key) error {
 	if err := cmp.Or(checkIdentity(from, p, key.Secret()), CheckLayout(ctx, from, key)); err != nil { // packing would hide it
 		return err
@@ -108,12 +108,12 @@ func (s sparing) Walk(ctx context.Context, q repository.Query, to repository.Sin
 type sparingSink struct {
 	repository.Sink
 	disk string
-	left int // bytes until the next look at the disk
+	left int // bytes until free disk space is checked again
 }
 
 func (s *sparingSink) Data(at int64, data []byte) error {
 	if s.left -= len(data); s.left < 0 {
-		if err := hasRoom(2*repository.MostPack, s.disk); err != nil {
+		if err := checkDiskSpace(2*repository.MostPack, s.disk); err != nil {
 			return err
 		}
 		s.left = repository.MostPack
@@ -122,7 +122,7 @@ func (s *sparingSink) Data(at int64, data []byte) error {
 }
 
 // listPacked gives each snapshot of the repository its directory and its place among the older points, with its share
-// of the disk. The caller may change the repository.
+// of the disk. The caller holds history.writing.
 func (h *history) listPacked(ctx context.Context) error {
 	s, k := h.s, h.k
 	all, err := h.repo.Snapshots(ctx)
@@ -179,7 +179,7 @@ func (h *history) addPacked(of repository.Snapshot, l label) error {
 }
 
 // packWhole packs one older point that is whole, such as the last of an epoch. It leaves alone those of releases without
-// repositories, which have no number. The caller may change the repository.
+// repositories, which have no number. The caller holds history.writing.
 func (h *history) packWhole(ctx context.Context, ring *atrest.Key) {
 	h.s.mu.Lock()
 	older := slices.DeleteFunc(slices.Clone(h.k.older), func(p workerapi.Point) bool { return p.Number == 0 || p.Damage != "" || h.pins[p.Dir] > 0 })
@@ -213,14 +213,14 @@ func (h *history) replaceWhole(p workerapi.Point) error {
 	return h.listPacked(s.ctx)
 }
 
-// prune frees what removed points have used. The caller may change the repository.
+// prune frees what removed points have used. The caller holds history.writing.
 func (h *history) prune(ctx context.Context, how repository.Pruning) {
 	if err := errors.Join(h.repo.Prune(ctx, how), h.listPacked(h.s.ctx)); err != nil && ctx.Err() == nil {
 		h.s.warn("the room of removed restore points is not free yet", "dir", h.k.dir, "error", err)
 	}
 }
 
-// open is Use for an older point. It unpacks one that is packed.
+// open implements Store.Use for an older point. It unpacks a packed one into a temporary directory.
 func (h *history) open(dir string, secret atrest.Secret) (at string, release func(), err error) {
 	done, err := h.pin(dir)
 	if _, packed := packedIn(dir); err != nil || !packed {
@@ -257,7 +257,7 @@ func (h *history) unpack(ctx context.Context, dir, to string, secret atrest.Secr
 	}
 	l, err := labelOf(snapshot)
 	if err == nil {
-		err = hasRoom(snapshot.Size, to)
+		err = checkDiskSpace(snapshot.Size, to)
 	}
 	if err == nil {
 		err = repository.Dir{Path: to, Key: key}.Fill(ctx, from)

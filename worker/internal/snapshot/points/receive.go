@@ -102,7 +102,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	return k.awaitVerdict(p, conn)
 }
 
-// arrived removes the changes that a new point has superseded, and stores its rule. The caller has the turn.
+// arrived removes the changes that a new point has superseded, and stores its rule. The caller holds kept.turn.
 func (k *kept) arrived() {
 	k.s.mu.Lock()
 	var orphans []string
@@ -171,14 +171,14 @@ func (k *kept) awaitVerdict(p workerapi.Point, conn net.Conn) error {
 	return k.s.write(p.Dir, p)
 }
 
-// receiveWhole takes in a point that does not follow another one, and returns when it is on the disk. The caller has
-// the turn.
+// receiveWhole receives a point that is a complete copy rather than changes, and returns when it is on the disk. The
+// caller holds kept.turn.
 func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn net.Conn, in *frames) (p workerapi.Point, err error) {
 	k.s.mu.Lock()
 	first := k.newest() == nil
 	k.s.mu.Unlock()
 	if first {
-		if err := k.s.checkRoom(0); err != nil {
+		if err := k.s.checkQuota(0); err != nil {
 			return p, err
 		}
 	}
@@ -213,7 +213,7 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	p = o.point(end.Time, sized(to.dir))
 	p.Dir, p.Hold, p.Number, p.Contents, p.Started = to.dir, end.Hold, end.Number, end.Contents, end.Started
 	if first {
-		if err := k.s.checkRoom(p.Bytes); err != nil {
+		if err := k.s.checkQuota(p.Bytes); err != nil {
 			return p, err
 		}
 	}

@@ -39,7 +39,7 @@ type Store struct {
 	write    func(dir string, p workerapi.Point) error
 	verifier verifier
 
-	noting sync.Mutex // for the notes of histories; taken before mu
+	noting sync.Mutex // held while a workload's history.json is written; taken before mu
 
 	mu  sync.Mutex
 	all map[string]*kept // by workload
@@ -94,12 +94,13 @@ func newKept(s *Store, name string) *kept {
 	return k
 }
 
-// side is one of the two copies of a workload.
+// side is one of the two directories, "a" and "b", that hold a complete copy of a workload's recent state. One is the
+// base, and the other, the second copy, follows the log. They swap roles when the log is folded.
 type side struct {
 	dir string
 	// use is read-locked to restore from the side, and write-locked to change it.
 	use sync.RWMutex
-	// point is what it has; nil if it is not whole. Guarded by Store.mu.
+	// point is the point that the side holds; nil while it is incomplete. Guarded by Store.mu.
 	point *workerapi.Point
 	seal  *seal // nil until it is needed; guarded by copying
 }
@@ -148,7 +149,7 @@ func (s *Store) Close() {
 	}
 }
 
-// of returns the points of a workload.
+// of returns the state of a workload's points, creating it if needed.
 func (s *Store) of(name string) *kept {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +161,7 @@ func (s *Store) of(name string) *kept {
 	return k
 }
 
-// load finds out what is whole of a workload's points.
+// load reads a workload's points from the disk, and removes incomplete ones.
 func (k *kept) load() {
 	for i := range k.sides {
 		side, other := &k.sides[i], k.sides[1-i].dir
@@ -366,7 +367,7 @@ func (k *kept) holds(dir string) (*side, bool) {
 	return k.copy(), k.copy().point != nil && (n == 0 || k.reachedLocked() == n)
 }
 
-// releaseFunc returns what ends the use of a side.
+// releaseFunc returns the function that ends a restore's use of a side.
 func (k *kept) releaseFunc(side *side) func() {
 	return func() {
 		side.use.RUnlock()
@@ -374,7 +375,7 @@ func (k *kept) releaseFunc(side *side) func() {
 	}
 }
 
-// take waits for its turn to change a workload's points.
+// take acquires the lock kept.turn, or fails when ctx ends.
 func (k *kept) take(ctx context.Context) (done func(), err error) {
 	select {
 	case k.turn <- struct{}{}:

@@ -20,8 +20,9 @@ var (
 	errAlone = errors.New("the point is not of one instant with the others'")
 )
 
-// lookForOthers is how soon a workload looks again for those that its order names.
-const lookForOthers = time.Second
+// retryForOthers is how long a workload waits before it checks again for the others that must be in the same restore
+// point.
+const retryForOthers = time.Second
 
 // round takes a point of w, and of those that share its instants, and says when w's loop is to do so again.
 func (g *Guard) round(w *guarded) (next time.Time) {
@@ -34,7 +35,7 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 	all, missing := g.together(w)
 	switch {
 	case len(missing) > 0:
-		return time.Now().Add(lookForOthers)
+		return time.Now().Add(retryForOthers)
 	case len(all) == 1:
 		w.hands.Lock()
 		defer w.hands.Unlock()
@@ -49,7 +50,7 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 			for _, held := range all[:i] {
 				held.hands.Unlock()
 			}
-			return time.Now().Add(lookForOthers)
+			return time.Now().Add(retryForOthers)
 		}
 	}
 	b := NewBarrier(len(all))

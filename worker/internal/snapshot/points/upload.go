@@ -16,16 +16,16 @@ import (
 // slow link or an outage never holds up a side. Every storing host does this. They choose the same points, as do the
 // members of a set, and whoever comes second finds the point there. upload_task.go does the copying.
 
-// uploader is the state of a workload's off-site copy. Store.mu guards it.
+// uploader copies a workload's points to its off-site target. Store.mu guards its fields.
 type uploader struct {
 	s *Store
 	k *kept
 
-	order   *workerapi.Offsite // nil if there is none
+	order   *workerapi.Offsite // the target, interval and retention rule; nil if nothing goes off-site
 	ring    *atrest.Key
-	staged  workerapi.Point     // the last one; it stays, so that the next costs only its changes
-	first   workerapi.Point     // that has come with the order or its key; an earlier one is not staged
-	wrapped recoverykey.Wrapped // of the last offer
+	staged  workerapi.Point     // the point last chosen for copying; it is kept, so that the next costs only its changes
+	first   workerapi.Point     // the first point since the order or the key changed; earlier ones are not staged
+	wrapped recoverykey.Wrapped // the workload's key, encrypted for the recovery key, from the last offer
 	stop    context.CancelFunc
 	ended   chan struct{} // closed when the last task has ended; nil before the first
 	wake    chan struct{}
@@ -39,7 +39,7 @@ func (u *uploader) wants(p workerapi.Point) bool {
 	return u.order != nil && compare(p, u.first) >= 0 && (u.staged.Dir == "" || u.staged.Epoch != p.Epoch || period(u.staged) != period(p))
 }
 
-// noteOffer takes over the off-site order of a point that has arrived.
+// noteOffer adopts the off-site settings and the key that came with a new point.
 func (u *uploader) noteOffer(o offer, p workerapi.Point, ring *atrest.Key) {
 	if o.Offsite != nil && o.Offsite.Check() != nil {
 		o.Offsite = nil
@@ -120,7 +120,7 @@ func (u *uploader) stage(p workerapi.Point, failed error) {
 	}
 }
 
-// again has the staged point copied, unless it is intact at the target.
+// again wakes the upload task, which copies the staged point unless it is intact at the target.
 func (u *uploader) again() {
 	select {
 	case u.wake <- struct{}{}:

@@ -103,12 +103,13 @@ func (v *verifier) dueLocked(k *kept, name string) bool {
 	return known && (age >= v.period/2 || age < 0) // the clock may have been set back
 }
 
-// hasten makes a point due.
+// hasten makes a point due for verification now.
 func (v *verifier) hasten(f *finding) {
 	f.Since = wallclock.Earlier(f.Since, time.Now().Add(-v.period/2))
 }
 
-// doubt makes the damaged points of a workload due, and also the one in dir: another host has just sent data.
+// doubt makes the point in dir, and the workload's damaged older points, due for verification. It is called when
+// another host has sent points, whose data may have repaired them.
 func (v *verifier) doubt(k *kept, dir string) {
 	v.s.mu.Lock()
 	for _, name := range k.namesLocked() {
@@ -155,7 +156,7 @@ func (s *Store) Unlock(name string, secret atrest.Secret) error {
 	return errs.Wrap(err, "verify the restore points of %s", name)
 }
 
-// summarizeLocked adds the state of a workload's points, all of them, to their summary.
+// summarizeLocked adds the results of verification to the summary of a workload's points.
 func (v *verifier) summarizeLocked(k *kept, sum *workerapi.KeptPoints, newest workerapi.Point, all []workerapi.Point) {
 	sum.Verified, sum.Damage, sum.NeedsKey = newest.Verified, newest.Damage, k.key == nil || k.locked
 	for _, p := range all {

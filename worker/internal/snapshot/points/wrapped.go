@@ -53,7 +53,7 @@ func noteWrapped(dir string, wrapped recoverykey.Wrapped) error {
 }
 
 // rewrap gives the sides an offer's wrapped key, if theirs is another or is damaged. So a new recovery key needs no whole
-// point. It waits for no copy in progress: a side that misses it gets it with the next point. The caller has the turn.
+// point. It waits for no copy in progress: a side that misses it gets it with the next point. The caller holds kept.turn.
 func (k *kept) rewrap(wrapped recoverykey.Wrapped, key *atrest.Key) error {
 	for i := range k.sides {
 		dir := k.sides[i].dir

@@ -15,7 +15,7 @@ import (
 // to go back to, and the filler continues when the restore point's disk responds.
 func (fo *Follower) watchFilling(e *registry.Entry) {
 	reported := false
-	err := snapshot.FillerOf(fo.Here, e.Name).Await(fo.Registry.Context(), snapshot.LookRunning, func(f tree.Filling, still time.Duration) (bool, error) {
+	err := snapshot.FillerOf(fo.Here, e.Name).Await(fo.Registry.Context(), snapshot.PollRunning, func(f tree.Filling, still time.Duration) (bool, error) {
 		switch stalled := still >= tree.StillFor; {
 		case stalled && !reported:
 			what := snapshot.StandsStill(f, still)

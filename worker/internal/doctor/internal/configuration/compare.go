@@ -45,8 +45,8 @@ func sumOf(f *workerapi.ConfigurationFile) string {
 
 func isLocal(f *workerapi.ConfigurationFile) bool { return f != nil && !f.Shipped }
 
-// LeavesDefaults reports whether somebody has made these changes on the source alone. A link on the target does not count,
-// because packages enable their default sites with links.
+// LeavesDefaults reports whether somebody has made these changes on the source alone. A link on the target does not
+// count, because packages enable their default sites with links.
 func LeavesDefaults(changed []Difference) bool {
 	onSource := func(d Difference) bool { return isLocal(d.Source) }
 	onTarget := func(d Difference) bool { return isLocal(d.Target) && !d.Target.Link }

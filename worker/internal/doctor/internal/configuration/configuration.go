@@ -1,5 +1,5 @@
-// Package configuration finds the files in /etc that configure a program, and compares those of two hosts. It tells what
-// somebody has changed from what another version of the package has, by dpkg's records. It changes nothing.
+// Package configuration finds the files in /etc that configure a program, and compares those of two hosts. It tells
+// what somebody has changed from what another version of the package has, by dpkg's records. It changes nothing.
 package configuration
 
 import (

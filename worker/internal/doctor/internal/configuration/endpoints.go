@@ -9,8 +9,8 @@ import (
 // endpoint matches a port on loopback, or the path of a Unix socket as servers' configurations write it.
 var endpoint = regexp.MustCompile(`(?:^|[^\w.-])((?:127(?:\.\d{1,3}){3}|localhost|\[::1\]):\d{1,5})\b|unix:/*(/[\w./@+-]+)|(/[\w./@+-]+\.sock(?:et)?)\b`)
 
-// Endpoints returns the ports on loopback and the Unix sockets that a program's configuration names outside comments, or
-// that occur in words, such as its arguments and variables. It may connect to those, or listen there.
+// Endpoints returns the ports on loopback and the Unix sockets that a program's configuration names outside comments,
+// or that occur in words, such as its arguments and variables. It may connect to those, or listen there.
 func (h Host) Endpoints(p Program, words []string) (all []string) {
 	for _, word := range words {
 		all = append(all, endpointsIn(word)...)

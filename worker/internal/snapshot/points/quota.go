@@ -15,7 +15,7 @@ import (
 // diskKept makes points leave 1/diskKept of the disk free.
 const diskKept = 20
 
-// excess returns by how much all points take more than they may; 0 if they do not.
+// excess returns how many bytes must be freed to respect Limit and the disk's reserve, or 0.
 func (s *Store) excess() int64 {
 	over := int64(0)
 	if s.Limit > 0 {
@@ -49,8 +49,8 @@ func (s *Store) taken() (bytes int64) {
 // Full reports whether there is no room for another workload's points.
 func (s *Store) Full() bool { return s.excess() > 0 }
 
-// checkRoom refuses a workload's first point if there is no room. size is 0 while it is unknown.
-func (s *Store) checkRoom(size int64) error {
+// checkQuota refuses a workload's first point if there is no room. size is 0 while it is unknown.
+func (s *Store) checkQuota(size int64) error {
 	const next = "protect the workload on another host, or "
 	if has := s.taken(); s.Limit > 0 && has+2*size > s.Limit {
 		return errs.New(errs.Refused, "this host gives restore points %s, and %s are taken: a further workload's have no room", megabytes(s.Limit), megabytes(has)).
@@ -65,9 +65,9 @@ func (s *Store) checkRoom(size int64) error {
 
 func megabytes(n int64) string { return fmt.Sprintf("%d MB", (n+1e6-1)/1e6) }
 
-// reclaim removes older points until the others have room, the oldest first, and counts them for the leader. It spares
-// the points that history.remove spares, and all of a workload that sends none: it may be lost. The caller may change the
-// repository of own, which may be nil.
+// reclaim removes older points, the oldest first, until the store is within its limits. It spares the points that
+// history.remove spares, and all points of a workload that has sent none since the store was opened, because that
+// workload may be lost. The caller holds history.writing of own, unless own is nil.
 func (s *Store) reclaim(ctx context.Context, own *kept) {
 	busy := map[*kept]bool{}
 	for ctx.Err() == nil && s.excess() > 0 {
@@ -86,6 +86,7 @@ func (s *Store) reclaim(ctx context.Context, own *kept) {
 	}
 }
 
+// evict removes an older point to free disk space, and counts that for the leader.
 func (h *history) evict(ctx context.Context, p workerapi.Point) {
 	h.k.last.expire(p)
 	if h.remove(func(q workerapi.Point) bool { return q.Dir == p.Dir }) == 0 {
