@@ -39,7 +39,7 @@ func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	if e.others, err = d.list(ctx, id); err != nil {
 		return container.Report{}, err
 	}
-	e.Report.Needs = workerapi.Container{ID: id, Origin: e.is.origin(), Name: e.Container.Name, Image: e.Container.Image, Runtime: e.Container.Runtime, AppArmor: e.is.AppArmorProfile}
+	e.Report.Needs = workerapi.Container{ID: id, Origin: e.is.origin(), Name: c.Name, Image: c.Image, Runtime: c.Runtime, AppArmor: e.is.AppArmorProfile}
 	e.Findings = e.is.check()
 	return e.Run(ctx, e.process, e.setup, e.volumes, e.networks, e.project)
 }

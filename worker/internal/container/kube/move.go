@@ -39,7 +39,7 @@ func (k manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	if err != nil {
 		return container.Report{}, err
 	}
-	e.Report = container.Report{Monitor: e.Container.Monitor, Renumbered: true, Needs: workerapi.Container{ID: id, Name: e.Container.Name, Runtime: e.Container.Runtime, Setup: setupOf(e.Container.Pod)}}
+	e.Report = container.Report{Monitor: c.Monitor, Renumbered: true, Needs: workerapi.Container{ID: id, Name: c.Name, Runtime: c.Runtime, Setup: setupOf(c.Pod)}}
 	if e.Report.Needs.Cgroup, err = cgroup.Of(strconv.Itoa(e.Container.Pid)); err != nil {
 		return container.Report{}, err
 	}
