@@ -38,7 +38,7 @@ func (c *Client) Dumped() bool {
 	return err == nil
 }
 
-// Images returns that dump's image directory, or "".
+// Images returns the image directory of a dump that has been started and not yet forgotten, or "".
 func (c *Client) Images() string {
 	images, err := os.Readlink(c.Dir.dump())
 	if err != nil {

@@ -238,7 +238,8 @@ func (h *Holder) checkFences(context.Context) (problems []reason.Reason) {
 	return problems
 }
 
-// restoreFence leaves a workload whose tree has ended to follow.
+// restoreFence raises the fence of a lease again if it was removed. It skips a workload whose tree has ended, which the
+// method follow handles.
 func (h *Holder) restoreFence(name string) error {
 	h.changing.Lock()
 	defer h.changing.Unlock()
