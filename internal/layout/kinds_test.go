@@ -31,6 +31,8 @@ var (
 	managerName = regexp.MustCompile(`^workload\.(Docker|Podman|Kube)$|^"drover/worker/internal/container/(docker|dockerapi|podman|kube)"$`)
 	// containerTest matches the trait that only says "is a container", also through a variable with the usual names.
 	containerTest = regexp.MustCompile(`(\.Traits\(\)|^t|\btraits)\.Container$`)
+	// containerDataTest matches the test whether there is a description of a container.
+	containerDataTest = regexp.MustCompile(`\.Container [!=]= nil$`)
 )
 
 func TestOnlyDriversAskForAWorkloadsKind(t *testing.T) {
@@ -48,7 +50,12 @@ func TestNoGeneralCodeAsksForAContainersManager(t *testing.T) {
 }
 
 func TestFewerThanFivePlacesAskWhetherAWorkloadIsAContainer(t *testing.T) {
-	if found := matching(t, containerTest, knowManagers); len(found) >= 5 {
+	// These test the pointer because they go on to use the description.
+	useData := append([]string{
+		"coordinator/internal/protection/pointhosts.go", "worker/internal/doctor/checks.go", "worker/internal/doctor/files/source.go",
+		"worker/internal/doctor/sets/bridges.go", "worker/internal/doctor/sets/sets.go",
+	}, knowManagers...)
+	if found := slices.Concat(matching(t, containerTest, knowManagers), matching(t, containerDataTest, useData)); len(found) >= 5 {
 		t.Errorf("ask for the trait that names the reason in one of these: %q", found)
 	}
 }

@@ -220,7 +220,7 @@ func (s *set) addressesBeside(name string) (all []string) {
 func (s *set) isBridged() bool {
 	containers := 0
 	for _, m := range s.members {
-		if m.inv.Container != nil {
+		if m.inv.Spec.Traits().Bridged {
 			containers++
 		}
 		if len(m.inv.Container.Addresses()) > 0 && slices.ContainsFunc(m.inv.Findings, func(f workerapi.Finding) bool { return f.With != "" }) {

@@ -27,7 +27,7 @@ type Target struct {
 // InspectTarget reads this host's ports and addresses, and asks its network who has the workload's address.
 func InspectTarget(ctx context.Context, inv workerapi.Inventory) (Target, error) {
 	dst := Target{Addrs: map[netip.Addr]bool{}}
-	if !inv.OwnNetNS || inv.Container != nil {
+	if !inv.OwnNetNS || inv.Spec.Traits().Bridged {
 		dst.Ports = Listening(0)
 	}
 	err := dst.inspectAddress(ctx, inv)
@@ -78,7 +78,7 @@ func (dst *Target) inspectAddress(ctx context.Context, inv workerapi.Inventory) 
 	}
 	if err == nil && len(dst.Holders) == 0 && answersFor(inv, address.Addr()) {
 		var heard bool
-		heard, err = network.Reaches(ctx, dst.Link, address.Addr(), inv.OwnNetNS && inv.Container == nil)
+		heard, err = network.Reaches(ctx, dst.Link, address.Addr(), inv.OwnNetNS && !inv.Spec.Traits().Bridged)
 		dst.Unheard = !heard
 	}
 	return err
@@ -113,7 +113,7 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	default:
 		f.OK("address", "%s can live on %s and nobody else has it", address.Addr(), dst.Link)
 	}
-	if inv.OwnNetNS && inv.Container == nil { // a container publishes host ports
+	if inv.OwnNetNS && !inv.Spec.Traits().Bridged { // a container publishes host ports
 		return
 	}
 	clear := true

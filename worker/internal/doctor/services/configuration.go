@@ -43,7 +43,7 @@ func unitFiles(ctx context.Context, h configuration.Host, unit string) (all []wo
 // InspectConfiguration records the files in /etc, and the unit's files, that the tree would read at a reload or a
 // restart.
 func InspectConfiguration(ctx context.Context, tree *base.Tree) error {
-	if tree.Container != nil || tree.Spec.Rootfs != "" {
+	if tree.Spec.Traits().OwnRoot {
 		return nil
 	}
 	h, has := configuredBy(tree.Spec), volumes.Holdings(tree)

@@ -39,7 +39,7 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 	})
 	all := ties{}
 	set.unixTies(all, w.Name, here)
-	if !set.tree.Inv.OwnNetNS || set.tree.Container != nil {
+	if !set.tree.Inv.OwnNetNS || set.tree.Spec.Traits().Bridged {
 		neighbours := inHostNetwork(here)
 		found, err := finder.Find(ctx, append(onBridges(here), neighbours...))
 		if err != nil {
