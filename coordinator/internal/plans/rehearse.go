@@ -37,12 +37,12 @@ func refusedMoves(m plan.Move, err error) []plan.Move {
 
 // rehearsal collects the doctor's findings during the dry run of a plan.
 type rehearsal struct {
-	mu       sync.Mutex
-	looked   map[plan.Move]error
-	refused  map[plan.Move]string
-	refusals map[string]int // by workload
-	examined map[string]plan.Seen
-	warnings map[plan.Move][]api.Warning
+	mu        sync.Mutex
+	inspected map[plan.Move]error
+	refused   map[plan.Move]string
+	refusals  map[string]int // by workload
+	examined  map[string]plan.Seen
+	warnings  map[plan.Move][]api.Warning
 }
 
 // rehearse reports what a plan would do, with the doctor's findings for each move.
@@ -87,7 +87,7 @@ func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) 
 // their workloads are placed anew: a plan does the same.
 func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict func(plan.State, map[string]plan.Seen) []api.PlanResult) (warnings []api.Warning, _ error) {
 	s.Refused = map[plan.Move]string{}
-	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, examined: map[string]plan.Seen{}}
+	r := rehearsal{inspected: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, examined: map[string]plan.Seen{}}
 	r.warnings = map[plan.Move][]api.Warning{}
 	for {
 		items := predict(s, r.examined)
@@ -140,7 +140,7 @@ func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources i
 	from := map[string]bool{}
 	for i, item := range items {
 		move := plan.Move{Workload: item.Workload, Host: item.To}
-		switch err, known := r.looked[move]; {
+		switch err, known := r.inspected[move]; {
 		case item.From == "": // it does not move
 		case !known:
 			ask, from[item.From] = append(ask, move), true
@@ -155,13 +155,13 @@ func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources i
 func (r *rehearsal) accept(move plan.Move) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.looked[move] = nil
+	r.inspected[move] = nil
 }
 
 func (r *rehearsal) note(move plan.Move, examined moves.Examination, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.looked[move] = err; !plan.Refusal(err) {
+	if r.inspected[move] = err; !plan.Refusal(err) {
 		r.warnings[move] = api.WarningsOf(move.Workload, examined.OwnFindings())
 		r.examined[move.Workload] = plan.Seen{Target: move.Host, Files: examined.Inventory.Dirty, With: strings.Join(examined.OtherMembers(), " "), Cold: examined.Cold()}
 		return

@@ -44,7 +44,7 @@ func offsitePoint(name string, s repository.Snapshot) workerapi.OffsitePoint {
 	return workerapi.OffsitePoint{Point: l.Point, Key: s.Key, Wrapped: l.Wrapped}
 }
 
-// CheckOffsite implements workerapi.Archive.
+// CheckOffsite implements a call of workerapi.Calls.
 func (s *Store) CheckOffsite(ctx context.Context, name, target string) error {
 	store, err := objects.Open(target, name, s.Credentials)
 	if err != nil {
@@ -64,7 +64,7 @@ func (s *Store) CheckOffsite(ctx context.Context, name, target string) error {
 	return cmp.Or(err, store.Delete(ctx, probe))
 }
 
-// OffsitePoints implements workerapi.Archive.
+// OffsitePoints implements a call of workerapi.Calls.
 func (s *Store) OffsitePoints(ctx context.Context, name, target string) (all []workerapi.OffsitePoint, err error) {
 	names := []string{name}
 	if name == "" {
@@ -131,7 +131,7 @@ func (s *Store) findOffsite(ctx context.Context, name string, of workerapi.Point
 	return far, all[i], ring.For(all[i].Key), nil
 }
 
-// FetchPoint implements workerapi.Archive. The point is packed here. After an outage its packs stay for the next call.
+// FetchPoint implements a call of workerapi.Calls. The point is packed here. After an outage its packs stay for the next call.
 func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) (err error) {
 	far, snapshot, key, err := s.findOffsite(ctx, name, from)
 	if err != nil {

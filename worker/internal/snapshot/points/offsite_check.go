@@ -70,7 +70,7 @@ func (h *history) noteTarget(target string, change func(*historyNotes)) {
 	})
 }
 
-// VerifyOffsite implements workerapi.Archive. If this host has copied points there, it reports what is damaged and copies
+// VerifyOffsite implements a call of workerapi.Calls. If this host has copied points there, it reports what is damaged and copies
 // its last point again if that is. It reports a failure until it has read everything, which it goes on trying.
 func (s *Store) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
 	ring, err := atrest.NewKey(at.Key)
