@@ -76,7 +76,7 @@ func exists(t *testing.T, target string) bool {
 }
 
 func TestLinksLeadToPagesAndHeadings(t *testing.T) {
-	for _, page := range glob(t, "*.md", "docs/*.md", "docs/*/*.md") {
+	for _, page := range glob(t, "*.md", "*/*.md", "*/*/README.md", "docs/*/*.md") {
 		for _, target := range links(page, read(t, page)) {
 			if !exists(t, target) {
 				t.Errorf("%s links to %s, which does not exist", page, target)

@@ -12,10 +12,10 @@ import (
 )
 
 // mayGrow holds the beginnings of the public names that a release may add.
-var mayGrow = []string{"client.", "coordinator/api.", "worker/api."}
+var mayGrow = []string{"client.", "coordinator/api.", "worker/api.", "testenv/"}
 
 // Breaks returns the changes of the exported Go API, from a release to the present source, that the project does not
-// allow: the incompatible ones, and new names outside client and the two api packages.
+// allow: the incompatible ones, and new names outside client, the two api packages and the test support.
 func Breaks(ctx context.Context, commit string) ([]string, error) {
 	root, err := rootfs.ModuleRoot()
 	if err != nil {

@@ -16,14 +16,14 @@ func newTopic(files, tests string) topic {
 }
 
 var topics = []topic{
-	newTopic(`^engine/|keeper`, `^testenv/engine/|^testenv/vm/|likeness|state_test|unnoticed|suites`),
+	newTopic(`^engine/|linux/image/|/hooks/|keeper`, `^testenv/engine/|^testenv/vm/|likeness|state_test|unnoticed|suites`),
 	newTopic(`^transfer/|session|moves/|/drive/|journal`, `e2e/moves/`),
 	newTopic(`cold`, `cold`),
 	newTopic(`docker|compose`, `docker|compose`),
 	newTopic(`podman|container|/oci/`, `container|podman|quadlet`),
 	newTopic(`kube|/pod`, `e2e/kube/`),
 	newTopic(`/unit|systemd|supervis|restart|workloads/`, `service|unit|restart|^testenv/year/`),
-	newTopic(`network|netstate|routes|fence`, `network|connection|address|firewall`),
+	newTopic(`network|netstate|routes|fence|nft|conntrack|rawnl|socktab`, `network|connection|address|firewall`),
 	newTopic(`snapshot|points|protection|recover|lease|backup`, `e2e/recovery/|point|protected|recovered`),
 	newTopic(`drill`, `drill`),
 	newTopic(`/files/|volume`, `files|volume|database|root`),

@@ -1,8 +1,6 @@
 // Code generated from the API of release ef5b2146. DO NOT EDIT.
 
-// Package keeper forwards to worker/internal/keeper.
-//
-// Deprecated: drover no longer uses this path.
+// Package keeper forwards to worker/internal/keeper. cmd/drover calls Main through it.
 package keeper
 
 import "drover/worker/internal/keeper"

@@ -1,5 +1,5 @@
 // Command api compares the exported Go API of this source with that of the newest release, and fails if a program that
-// was written against the release could break. Internal packages and commands have no API.
+// was written against the release could break, or if a package has a new public name that may not have one.
 //
 //	go run ./testenv/release/api
 package main
@@ -37,7 +37,7 @@ func run(ctx context.Context) error {
 	}
 	if len(breaks) > 0 {
 		return errs.New(errs.Refused, "the Go API of release %.7s is broken:\n  %s", newest, strings.Join(breaks, "\n  ")).
-			WithNext("keep the old declaration beside the new one, and mark it Deprecated")
+			WithNext("keep a frozen copy of what has changed, and put new names below internal: see \"Released names\" in CONTRIBUTING.md")
 	}
 	fmt.Printf("the Go API of release %.7s is kept\n", newest)
 	return nil

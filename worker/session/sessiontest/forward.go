@@ -1,8 +1,6 @@
 // Code generated from the API of release ef5b2146. DO NOT EDIT.
 
-// Package sessiontest forwards to worker/internal/session/sessiontest.
-//
-// Deprecated: drover no longer uses this path.
+// Package sessiontest forwards to worker/internal/session/sessiontest. Tests outside the worker get Fence here.
 package sessiontest
 
 import "drover/worker/internal/session/sessiontest"
