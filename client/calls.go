@@ -157,12 +157,12 @@ func (c *Client) RemoveNetwork(ctx context.Context, name string) error {
 }
 
 // Passing calls [api.Calls.Passing].
-func (c *Client) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
+func (c *Client) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
 	return orUpgrade(c.Calls().Passing(ctx, c.HostName(ctx, host)))
 }
 
 // CutPassing calls [api.Calls.CutPassing].
-func (c *Client) CutPassing(ctx context.Context, host string) ([]routes.Passing, error) {
+func (c *Client) CutPassing(ctx context.Context, host string) ([]routes.Transit, error) {
 	return orUpgrade(c.Calls().CutPassing(ctx, c.HostName(ctx, host)))
 }
 

@@ -60,7 +60,7 @@ type (
 	// Announce says how the network outside learns where an address is.
 	Announce = routes.Announce
 	// Passing is transit traffic: the connections that a host forwards for a workload on another host.
-	Passing = routes.Passing
+	Passing = routes.Transit
 	// Connection is a TCP connection as its workload sees it.
 	Connection = routes.Connection
 	// TunnelReport is what a host says of its part in the networks.

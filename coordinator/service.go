@@ -144,10 +144,10 @@ func (s service) RemoveNetwork(ctx context.Context, name string) error {
 	return doAsLeader(s.Coordinator, func(l *lead) error { return l.networks.Remove(ctx, name) })
 }
 
-func (s service) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
-	return asLeader(s.Coordinator, func(l *lead) ([]routes.Passing, error) { return l.networks.Transit(ctx, host) })
+func (s service) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
+	return asLeader(s.Coordinator, func(l *lead) ([]routes.Transit, error) { return l.networks.Transit(ctx, host) })
 }
 
-func (s service) CutPassing(ctx context.Context, host string) ([]routes.Passing, error) {
-	return asLeader(s.Coordinator, func(l *lead) ([]routes.Passing, error) { return l.networks.Cut(ctx, host) })
+func (s service) CutPassing(ctx context.Context, host string) ([]routes.Transit, error) {
+	return asLeader(s.Coordinator, func(l *lead) ([]routes.Transit, error) { return l.networks.Cut(ctx, host) })
 }

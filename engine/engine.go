@@ -127,7 +127,7 @@ const Init = "init"
 const IPC = "ipc"
 
 // Lender is the key in RestoreRequest.Inherit for a pidfd of a process that passes further descriptors to the restore.
-// They need not exist before AtReady returns. The process lists them with image.Lend, and keeps them open until the
+// They need not exist before AtReady returns. The process lists them with image.WritePassedFDs, and keeps them open until the
 // restored tree is held.
 const Lender = "lender"
 

@@ -140,7 +140,7 @@ func exitsWith(ts *testscript.TestScript, neg bool, args []string) {
 func await(ts *testscript.TestScript, neg bool, args []string) {
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
-	deadline := time.After(testwait.Patience)
+	deadline := time.After(testwait.Limit)
 	for {
 		if _, err := os.Stat(ts.MkAbs(args[0])); (err != nil) == neg {
 			return
@@ -159,7 +159,7 @@ func eventually(ts *testscript.TestScript, neg bool, args []string) {
 	pattern := regexp.MustCompile(args[0])
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
-	deadline := time.After(testwait.Patience)
+	deadline := time.After(testwait.Limit)
 	for {
 		if err := ts.Exec("drover", args[1:]...); (err != nil) == neg && pattern.MatchString(ts.ReadFile("stdout")) {
 			return

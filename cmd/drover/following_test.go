@@ -49,7 +49,7 @@ func (k keyboard) answer(t *testing.T, line string) {
 // until reads what is printed until it says so.
 func (b *lockedBuffer) until(t *testing.T, say string) {
 	t.Helper()
-	deadline := time.After(testwait.Patience)
+	deadline := time.After(testwait.Limit)
 	for {
 		select {
 		case piece := <-b.lines:
@@ -90,7 +90,7 @@ func (w watched) ends(t *testing.T) error {
 			return err
 		case piece := <-w.out.lines:
 			w.out.buf.WriteString(piece)
-		case <-time.After(testwait.Patience):
+		case <-time.After(testwait.Limit):
 			t.Fatalf("it does not end:\n%s", testwait.Goroutines())
 		}
 	}

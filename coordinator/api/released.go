@@ -141,8 +141,8 @@ type Networker interface {
 	Networks(ctx context.Context) ([]Network, error)
 	AddNetwork(ctx context.Context, n routes.Network) (Network, error)
 	RemoveNetwork(ctx context.Context, name string) error
-	Passing(ctx context.Context, host string) ([]routes.Passing, error)
-	CutPassing(ctx context.Context, host string) ([]routes.Passing, error)
+	Passing(ctx context.Context, host string) ([]routes.Transit, error)
+	CutPassing(ctx context.Context, host string) ([]routes.Transit, error)
 }
 
 // NetworkerOf returns the Networker of c. If it has none, each call fails with errs.Unavailable.

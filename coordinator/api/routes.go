@@ -96,9 +96,9 @@ type Calls interface {
 	AddNetwork(ctx context.Context, n routes.Network) (Network, error)
 	RemoveNetwork(ctx context.Context, name string) error
 	// Passing returns a host's transit traffic: the connections that it forwards for workloads on other hosts.
-	Passing(ctx context.Context, host string) ([]routes.Passing, error)
+	Passing(ctx context.Context, host string) ([]routes.Transit, error)
 	// CutPassing resets a host's transit connections at both ends, and returns them.
-	CutPassing(ctx context.Context, host string) ([]routes.Passing, error)
+	CutPassing(ctx context.Context, host string) ([]routes.Transit, error)
 
 	// Calls for recovering a whole site.
 
@@ -426,11 +426,11 @@ func (c client) RemoveNetwork(ctx context.Context, name string) error {
 	return err
 }
 
-func (c client) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
+func (c client) Passing(ctx context.Context, host string) ([]routes.Transit, error) {
 	return callTransit(ctx, c.http, host)
 }
 
-func (c client) CutPassing(ctx context.Context, host string) ([]routes.Passing, error) {
+func (c client) CutPassing(ctx context.Context, host string) ([]routes.Transit, error) {
 	return callCutTransit(ctx, c.http, host)
 }
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )

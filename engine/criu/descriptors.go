@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 )
 
@@ -21,7 +21,7 @@ func (r *restore) passDescriptors(ctx context.Context, given []*rpc.InheritFd) (
 	if holder < 0 {
 		return nil, nil
 	}
-	offered, err := image.Loans(osfile.Path(r.s.images, "."))
+	offered, err := image.ReadPassedFDs(osfile.Path(r.s.images, "."))
 	if err == nil && len(offered) > 0 {
 		err = withPidfd(r.s.cmd.Process.Pid, func(pid, pidfd int) error {
 			if err := r.prepareForDescriptors(ctx, pid); err != nil {

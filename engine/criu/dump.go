@@ -11,9 +11,9 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/freezer"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
 	"drover/internal/wait"

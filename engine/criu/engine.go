@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 func TestPrivateMemoryOfAProcessIsFoundInItsMaps(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // withoutHugePages makes CRIU rebuild the processes of a lazy restore without transparent huge pages.

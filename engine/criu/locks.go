@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // Options that CRIU neither dumps nor restores, by level. Some are newer than golang.org/x/sys.

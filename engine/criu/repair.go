@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sysv"
 )
@@ -20,7 +20,7 @@ import (
 
 // amendImages adds to the images of a tree that is still frozen.
 func amendImages(root int, images string, s survey) error {
-	all, err := image.ReadFragile(images)
+	all, err := image.ReadRepairs(images)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func amendImages(root int, images string, s survey) error {
 	if err != nil {
 		return errs.New(errs.Failed, "dump pid %d: read the state of its open files: %w", root, err)
 	}
-	if err := image.WriteFragile(images, all); err != nil {
+	if err := image.WriteRepairs(images, all); err != nil {
 		return err
 	}
 	err = image.RepairEntries(images, proc.Path(root, "root"))
@@ -51,7 +51,7 @@ func amendImages(root int, images string, s survey) error {
 	return errors.Join(err, saveCreators(root, images), saveTerminals(root, images), s.unsearched, saveList(images, databasesImage, s.databases))
 }
 
-func amendFiles(root int, images string, all image.Fragile, s survey) error {
+func amendFiles(root int, images string, all image.Repairs, s survey) error {
 	m, err := membersOf(root, images)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func amendFiles(root int, images string, all image.Fragile, s survey) error {
 
 // repairs are what a restored tree needs before it may run.
 type repairs struct {
-	image.Fragile
+	image.Repairs
 	locks     []image.Lock
 	creators  []sysv.Object
 	databases []database
@@ -79,7 +79,7 @@ type repairs struct {
 
 func readRepairs(images string) (r repairs, err error) {
 	r.images = images
-	if r.Fragile, err = image.ReadFragile(images); err != nil {
+	if r.Repairs, err = image.ReadRepairs(images); err != nil {
 		return r, err
 	}
 	r.Timers = slices.DeleteFunc(r.Timers, func(t image.Timer) bool { return !restoredWrongly(t) })

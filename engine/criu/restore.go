@@ -11,10 +11,10 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/mqueue"
 	"drover/internal/linux/proc"
 )

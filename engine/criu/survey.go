@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

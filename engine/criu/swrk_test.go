@@ -139,7 +139,7 @@ func TestWhatAPreDumpsCRIUHasForkedDoesNotStayForEver(t *testing.T) {
 	if <-s.gone; !s.cutShort {
 		t.Error("what did not end was not cut short")
 	}
-	s.workers.SetReadDeadline(time.Now().Add(testwait.Patience))
+	s.workers.SetReadDeadline(time.Now().Add(testwait.Limit))
 	if _, err := s.workers.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("its child lives: %v", err)
 	}
@@ -162,7 +162,7 @@ func TestAConversationGoesOnAfterAContextHasEnded(t *testing.T) {
 	if err := s.answer(true); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel = context.WithTimeout(t.Context(), testwait.Patience)
+	ctx, cancel = context.WithTimeout(t.Context(), testwait.Limit)
 	defer cancel()
 	resp, err := s.receive(ctx)
 	if err != nil || resp.GetType() != rpc.CriuReqType_NOTIFY || !resp.GetSuccess() {

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/testwait"
 )
@@ -52,7 +52,7 @@ type Process struct {
 }
 
 // eventTimeout limits every wait for an expected event.
-const eventTimeout = testwait.Patience
+const eventTimeout = testwait.Limit
 
 // bench is one test's tree and engine.
 type bench struct {

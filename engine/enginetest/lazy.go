@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 )
 

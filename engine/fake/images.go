@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 )
 

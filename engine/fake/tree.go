@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // Spec describes a tree to start: a root with pid 1 and its children.

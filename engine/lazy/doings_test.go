@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/testwait"
 )
@@ -49,7 +49,7 @@ func TestTheEndMayComeWhileTheTreeIsBusy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(testwait.Patience):
+		case <-time.After(testwait.Limit):
 			t.Fatalf("Fill hangs:\n%s", testwait.Goroutines())
 		}
 		stop.Store(true)
@@ -175,7 +175,7 @@ func runTree(t *testing.T, mode string, n int, progress func(uint64, uint64)) (o
 	must(t, err)
 	must(t, cmd.Start())
 	done := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*testwait.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testwait.Limit)
 	defer cancel()
 	go func() { _, err := f.Fill(ctx, progress); done <- err }()
 	testwait.Until(t, "the tree is released", func() bool { return r.Release() == nil })
@@ -183,14 +183,14 @@ func runTree(t *testing.T, mode string, n int, progress func(uint64, uint64)) (o
 		c.Close()
 	}
 	stdin.Write([]byte("g"))
-	stop := time.AfterFunc(testwait.Patience, func() { t.Log("the tree hangs"); cmd.Process.Kill() })
+	stop := time.AfterFunc(testwait.Limit, func() { t.Log("the tree hangs"); cmd.Process.Kill() })
 	err = cmd.Wait()
 	stop.Stop()
 	select {
 	case filled = <-done:
 		f.Close()
 		t.Logf("reason: %v", f.err)
-	case <-time.After(testwait.Patience):
+	case <-time.After(testwait.Limit):
 		t.Errorf("Fill hangs:\n%s", testwait.Goroutines())
 	}
 	return said.String(), kills.Load(), filled, err

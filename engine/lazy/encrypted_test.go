@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"drover/engine/image"
 	"drover/internal/crypto/atrest"
+	"drover/internal/linux/image"
 )
 
 func TestPagesComeFromAnEncryptedFile(t *testing.T) {

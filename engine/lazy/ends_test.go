@@ -58,7 +58,7 @@ func TestTheLastWordIsSaidAgain(t *testing.T) {
 	select {
 	case err := <-done:
 		must(t, err)
-	case <-time.After(testwait.Patience):
+	case <-time.After(testwait.Limit):
 		t.Errorf("the keeper goes on, and the filler still waits for it:\n%s", testwait.Goroutines())
 		b.filler.mu.Lock()
 		b.filler.engine.Close()

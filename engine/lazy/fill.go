@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/wait"
 )

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/notify"
 	"drover/internal/wait"
 )

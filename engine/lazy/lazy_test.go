@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/testwait"
 )
@@ -166,7 +166,7 @@ func (b *bed) say(n int32) {
 func (b *bed) ready() { b.send(pid, b.register(0, len(b.mem)/image.PageSize)) }
 
 func (b *bed) fill() (Stats, error) {
-	ctx, cancel := context.WithTimeout(b.Context(), 2*testwait.Patience)
+	ctx, cancel := context.WithTimeout(b.Context(), 2*testwait.Limit)
 	defer cancel()
 	return b.filler.Fill(ctx, nil)
 }

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // include/uapi/linux/userfaultfd.h

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 func TestARangeIsSplitWhereItIsKnown(t *testing.T) {

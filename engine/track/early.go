@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // HandOver emits the changed pages of a frozen tree, so that they can be sent while the engine is still dumping.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // brittle is a tracker whose rounds emit one page and then return a configured error.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // unchanged returns the sorted ranges that certainly still hold what emitChanges last emitted. The process must be

@@ -7,8 +7,8 @@ import (
 	"os"
 	"slices"
 
-	"drover/engine/image"
 	"drover/internal/crypto/blocksum"
+	"drover/internal/linux/image"
 	"drover/internal/linux/mapped"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // include/uapi/linux/fs.h: PAGEMAP_SCAN (Linux 6.7) and its categories of pages.

@@ -3,7 +3,7 @@ package track
 import (
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // Limits of one batch. Batching lets many small ranges share a system call.

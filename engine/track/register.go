@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // stretch is a group of neighbouring private mappings plus the gaps around them, up to the next mapping that must not

@@ -8,8 +8,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/fake"
-	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 )
 
 func TestSoftDirtyHandsOverWhatWasWritten(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // span is a page-aligned address range.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // Tracker finds the changed pages of a running tree, round by round. It stops the tree for microseconds at most and

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/engine/track/inject"
+	"drover/internal/linux/image"
 )
 
 // include/uapi/linux/userfaultfd.h

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // The probe runs inside the worker, where Go's runtime maps memory at any time.

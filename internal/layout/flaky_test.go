@@ -127,7 +127,7 @@ func TestNoTestAsksTheMachineToBeFast(t *testing.T) {
 		if !found || generous.MatchString(limit) || f.explained(n) || f.hasBubbles() {
 			return ""
 		}
-		return "limits real time to " + limit + ": use synctest or testwait.Patience, or say on the line why a busy machine passes"
+		return "limits real time to " + limit + ": use synctest or testwait.Limit, or say on the line why a busy machine passes"
 	})
 }
 

@@ -11,12 +11,12 @@ import (
 	"drover/internal/wait"
 )
 
-// Patience is the limit for whatever must happen. It only detects a hang, so a busy machine does not reach it.
-const Patience = 2 * time.Minute
+// Limit is the limit for whatever must happen. It only detects a hang, so a busy machine does not reach it.
+const Limit = 2 * time.Minute
 
-// Holds asks every millisecond until the condition is true. It returns false if that is still not so after Patience.
+// Holds asks every millisecond until the condition is true. It returns false if that is still not so after Limit.
 func Holds(condition func() bool) bool {
-	for end := time.Now().Add(Patience); !condition(); wait.For(time.Millisecond) {
+	for end := time.Now().Add(Limit); !condition(); wait.For(time.Millisecond) {
 		if time.Now().After(end) {
 			return false
 		}
@@ -24,11 +24,11 @@ func Holds(condition func() bool) bool {
 	return true
 }
 
-// Until waits for a condition, which what describes. After Patience it fails the test and prints all goroutines.
+// Until waits for a condition, which what describes. After Limit it fails the test and prints all goroutines.
 func Until(tb testing.TB, what string, condition func() bool) {
 	tb.Helper()
 	if !Holds(condition) {
-		tb.Fatalf("not within %s: %s\n%s", Patience, what, Goroutines())
+		tb.Fatalf("not within %s: %s\n%s", Limit, what, Goroutines())
 	}
 }
 

@@ -15,9 +15,9 @@ type failing struct {
 
 func (f *failing) Fatalf(format string, args ...any) { f.said = fmt.Sprintf(format, args...) }
 
-func TestAWaitFailsOnlyAfterPatienceAndShowsTheGoroutines(t *testing.T) {
+func TestAWaitFailsOnlyAfterLimitAndShowsTheGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, due := &failing{TB: t}, time.Now().Add(Patience)
+		f, due := &failing{TB: t}, time.Now().Add(Limit)
 		if Until(f, "it is late", func() bool { return !time.Now().Before(due) }); f.said != "" {
 			t.Errorf("what came in time has failed: %s", f.said)
 		}

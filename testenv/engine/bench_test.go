@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // BenchmarkHolds measures what a migration pays in the engine alone: a tree of three processes is dumped through the page

@@ -209,7 +209,7 @@ func (w *waiting) await(parts ...string) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for from := time.Now(); len(w.pending(parts...)) > 0 || !w.asleep(); <-tick.C {
-		if time.Since(from) > testwait.Patience {
+		if time.Since(from) > testwait.Limit {
 			w.Fatalf("these hang: %s", w.pending(parts...))
 		}
 	}

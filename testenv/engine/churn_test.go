@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 	"drover/internal/testseed"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/image"
 	"drover/engine/lazy"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 	"drover/internal/testseed"
 )
 

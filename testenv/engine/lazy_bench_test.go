@@ -14,8 +14,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/image"
 	"drover/engine/lazy"
+	"drover/internal/linux/image"
 )
 
 // BenchmarkLazyHolds measures what memory costs in a blackout: a process is dumped and restored on one host, once with its memory

@@ -18,9 +18,9 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // Documentation/admin-guide/mm/pagemap.rst

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 )
 

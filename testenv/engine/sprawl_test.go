@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 )
 
 // startSprawl starts a process with little memory in a large address space.

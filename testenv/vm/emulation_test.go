@@ -15,7 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // BenchmarkEmulation says how fast this machine does what a move mostly consists of, and how fast a virtual one does: the latter

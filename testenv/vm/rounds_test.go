@@ -15,8 +15,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 	"drover/testenv/host/hosttest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // target is what a target has of a tree's memory: of each page what was emitted last.

@@ -150,7 +150,7 @@ func DiscovererOf(w Worker) Discoverer {
 
 // Router is the part of Calls for transit traffic in cluster networks.
 type Router interface {
-	Passing(ctx context.Context, q PassingQuery) ([]routes.Passing, error)
+	Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, error)
 	Reset(ctx context.Context, workload string, connections []routes.Connection) error
 }
 

@@ -96,7 +96,7 @@ type Calls interface {
 	// Calls for transit traffic in cluster networks.
 
 	// Passing returns the host's transit traffic: the connections that it forwards for workloads on other hosts.
-	Passing(ctx context.Context, q PassingQuery) ([]routes.Passing, error)
+	Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, error)
 	// Reset resets connections of a workload on the host, at both ends. Those that it does not have are no error.
 	Reset(ctx context.Context, workload string, connections []routes.Connection) error
 
@@ -398,7 +398,7 @@ func (c client) Stale(ctx context.Context) (map[string][]string, error) {
 	return callStale(ctx, c.http)
 }
 
-func (c client) Passing(ctx context.Context, q PassingQuery) ([]routes.Passing, error) {
+func (c client) Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, error) {
 	return callTransit(ctx, c.http, q)
 }
 

@@ -13,7 +13,7 @@ import (
 // Networks finds and ends the traffic that depends on hosts.
 type Networks interface {
 	Depends(ctx context.Context, hosts []string) []reason.Reason
-	Cut(ctx context.Context, host string) ([]routes.Passing, error)
+	Cut(ctx context.Context, host string) ([]routes.Transit, error)
 }
 
 // noteTraffic adds to f what still passes through the hosts that are about to get their orders. It first resets the

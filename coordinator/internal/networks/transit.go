@@ -21,12 +21,12 @@ import (
 const askWithin = 10 * time.Second
 
 // Transit returns the connections that a host forwards for workloads on other hosts.
-func (ns *Networks) Transit(ctx context.Context, host string) ([]routes.Passing, error) {
+func (ns *Networks) Transit(ctx context.Context, host string) ([]routes.Transit, error) {
 	return ns.ask(ctx, host, workerapi.PassingQuery{})
 }
 
 // ask returns nothing for a host that has never been part of a network.
-func (ns *Networks) ask(ctx context.Context, host string, q workerapi.PassingQuery) ([]routes.Passing, error) {
+func (ns *Networks) ask(ctx context.Context, host string, q workerapi.PassingQuery) ([]routes.Transit, error) {
 	h, err := ns.node.Host(host)
 	if err != nil || h.Tunnel.Number == 0 {
 		return nil, err
@@ -48,9 +48,9 @@ const (
 )
 
 // Cut implements api.Calls. The owners reset their ends while the host still translates, so that the peers hear it.
-func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Passing, error) {
+func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Transit, error) {
 	all, err := ns.ask(ctx, host, workerapi.PassingQuery{List: true})
-	all = slices.DeleteFunc(all, func(p routes.Passing) bool { return p.Count() == 0 })
+	all = slices.DeleteFunc(all, func(p routes.Transit) bool { return p.Count() == 0 })
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Passing, err
 	return all, err
 }
 
-func (ns *Networks) reset(ctx context.Context, p routes.Passing) error {
+func (ns *Networks) reset(ctx context.Context, p routes.Transit) error {
 	w, err := ns.node.Workload(p.Workload)
 	if err != nil || w.Ended() { // it has gone, and its end of each with it
 		return nil
@@ -117,7 +117,7 @@ func (ns *Networks) through(ctx context.Context, host string) []reason.Reason {
 	return reasonsOf(host, transit)
 }
 
-func reasonsOf(host string, transit []routes.Passing) (all []reason.Reason) {
+func reasonsOf(host string, transit []routes.Transit) (all []reason.Reason) {
 	for _, p := range transit {
 		if p.Count() > 0 {
 			all = append(all, reason.New(reason.ConnectionsPass, "%s through %s (%s)", counted(p), host, kinds(p)).
@@ -131,14 +131,14 @@ func reasonsOf(host string, transit []routes.Passing) (all []reason.Reason) {
 	return all
 }
 
-func counted(p routes.Passing) string {
+func counted(p routes.Transit) string {
 	if p.Count() == 1 {
 		return "1 connection of " + p.Workload + " passes"
 	}
 	return fmt.Sprintf("%d connections of %s pass", p.Count(), p.Workload)
 }
 
-func kinds(p routes.Passing) string {
+func kinds(p routes.Transit) string {
 	var parts []string
 	for _, port := range slices.Sorted(maps.Keys(p.Incoming)) {
 		parts = append(parts, fmt.Sprintf("%d to port %d", p.Incoming[port], port))

@@ -9,7 +9,7 @@ import (
 )
 
 func TestWhatPassesThroughAHostIsNamed(t *testing.T) {
-	all := reasonsOf("alpha", []routes.Passing{
+	all := reasonsOf("alpha", []routes.Transit{
 		{Workload: "db", Incoming: map[uint16]int{5432: 12, 80: 1}, Outgoing: 2},
 		{Workload: "web", Enters: true},
 	})

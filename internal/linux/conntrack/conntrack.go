@@ -117,7 +117,7 @@ func DeleteFunc(like netip.Addr, del func(Flow) bool) error {
 		return err
 	}
 	defer c.Close()
-	bodies, err := c.socket.DumpOnce(msgGet, rawnl.NetfilterBody(familyOf(like).number))
+	bodies, err := c.socket.Dump(msgGet, rawnl.NetfilterBody(familyOf(like).number))
 	if err != nil {
 		return err
 	}

@@ -107,8 +107,8 @@ type Unclaimed struct {
 	Why      string `json:"why,omitempty"`   // the hook's failure; "" while the provider may still be at work
 }
 
-// Passing is what goes through a host for a workload that is elsewhere.
-type Passing struct {
+// Transit is what goes through a host for a workload that is elsewhere.
+type Transit struct {
 	Workload string `json:"workload"`
 	// Incoming counts the connections to each published port of the host, and Outgoing those that the workload has opened
 	// while it was there.
@@ -121,7 +121,7 @@ type Passing struct {
 }
 
 // Count returns the number of its connections.
-func (p Passing) Count() int {
+func (p Transit) Count() int {
 	n := p.Outgoing
 	for _, incoming := range p.Incoming {
 		n += incoming

@@ -109,7 +109,7 @@ func (s *site) relays(passing, ofSix []*client) {
 			c.end()
 		}
 		fixture.Await(t, s.Cluster, "connections that have ended no longer count", fixture.Of((*droverclient.Client).Passing, "alpha"),
-			func(all []routes.Passing) bool {
+			func(all []routes.Transit) bool {
 				open := map[string]int{}
 				for _, p := range all {
 					open[p.Workload] = p.Count()

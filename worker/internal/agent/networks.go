@@ -24,7 +24,7 @@ func (a *Agent) openRouter() {
 	})
 }
 
-func (s service) Passing(_ context.Context, q workerapi.PassingQuery) ([]routes.Passing, error) {
+func (s service) Passing(_ context.Context, q workerapi.PassingQuery) ([]routes.Transit, error) {
 	return s.router.Transit(q.List, q.Forget)
 }
 

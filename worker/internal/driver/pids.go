@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track/inject"
+	"drover/internal/linux/image"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/keeper"

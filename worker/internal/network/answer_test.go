@@ -202,11 +202,11 @@ func fenced(t *testing.T, l *lan, address netip.Prefix, n int) (ns string, clien
 	ns = l.workload("alpha", "redis", Config{Address: address})
 	echo(l.listen(ns, port(address.Addr())))
 	for range n {
-		c, err := l.dial(l.path("client"), port(address.Addr()), testwait.Patience)
+		c, err := l.dial(l.path("client"), port(address.Addr()), testwait.Limit)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ok, err := says(c, "before", testwait.Patience); !ok {
+		if ok, err := says(c, "before", testwait.Limit); !ok {
 			t.Fatalf("no answer: %v", err)
 		}
 		clients = append(clients, c)
@@ -230,7 +230,7 @@ func TestEveryConnectionIsToldThatItsSegmentsDoNotArriveAndGoesOn(t *testing.T) 
 				t.Fatal(err)
 			}
 		}
-		for late := time.After(testwait.Patience); len(waiting) > 0; {
+		for late := time.After(testwait.Limit); len(waiting) > 0; {
 			select {
 			case p := <-ports:
 				delete(waiting, p)
@@ -245,7 +245,7 @@ func TestEveryConnectionIsToldThatItsSegmentsDoNotArriveAndGoesOn(t *testing.T) 
 			t.Fatal(err)
 		}
 		for _, c := range clients {
-			if ok, err := hears(c, "behind", testwait.Patience); !ok {
+			if ok, err := hears(c, "behind", testwait.Limit); !ok {
 				t.Fatalf("what was said behind the fence never came: %v", err)
 			}
 		}
@@ -268,7 +268,7 @@ func TestNoAttemptToConnectIsAnswered(t *testing.T) {
 			if p != localPort(clients[0]) {
 				t.Errorf("port %d was answered, not only the connection's %d", p, localPort(clients[0]))
 			}
-		case <-time.After(testwait.Patience):
+		case <-time.After(testwait.Limit):
 			t.Error("the connection got no answer")
 		}
 	})
@@ -288,7 +288,7 @@ func TestOnlyAClientThatAskedForErrorsSeesThem(t *testing.T) {
 		if failed := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), level, option, 1) }); failed != nil || err != nil {
 			t.Fatal(failed, err)
 		}
-		if ok, err := says(clients[0], "behind", testwait.Patience); ok || !errors.Is(err, want) {
+		if ok, err := says(clients[0], "behind", testwait.Limit); ok || !errors.Is(err, want) {
 			t.Errorf("with the option: %v, %v; want %v", ok, err, want)
 		}
 		if ok, err := says(clients[1], "behind", 300*time.Millisecond); ok || err != nil {
@@ -301,9 +301,9 @@ func TestOnlyAClientThatAskedForErrorsSeesThem(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, c := range clients {
-			ok, err := hears(c, "behind", testwait.Patience)
+			ok, err := hears(c, "behind", testwait.Limit)
 			for errors.Is(err, want) { // one more of the errors from behind the fence
-				ok, err = hears(c, "behind", testwait.Patience)
+				ok, err = hears(c, "behind", testwait.Limit)
 			}
 			if !ok {
 				t.Errorf("what was said behind the fence never came: %v", err)

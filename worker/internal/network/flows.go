@@ -8,9 +8,9 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/conntrack"
+	"drover/internal/linux/image"
 	"drover/internal/linux/nft"
 )
 

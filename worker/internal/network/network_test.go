@@ -343,7 +343,7 @@ func TestWhoHasAsksAgainInCaseAFrameIsLost(t *testing.T) {
 	questions, listened := 0, make(chan error, 1)
 	go func() {
 		defer stop()
-		listened <- listen(ctx, heard, testwait.Patience, func(frame []byte) bool {
+		listened <- listen(ctx, heard, testwait.Limit, func(frame []byte) bool {
 			if len(frame) >= 42 && netip.AddrFrom4([4]byte(frame[38:42])) == address {
 				questions++
 			}
@@ -351,7 +351,7 @@ func TestWhoHasAsksAgainInCaseAFrameIsLost(t *testing.T) {
 		})
 	}()
 	l.in("client", func() error {
-		_, _ = WhoHas(asking, eth0, address, testwait.Patience) // it is cancelled
+		_, _ = WhoHas(asking, eth0, address, testwait.Limit) // it is cancelled
 		return nil
 	})
 	if err := <-listened; err != nil || questions < 3 {

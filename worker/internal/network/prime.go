@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 )
 
 // A restored socket has no round-trip sample, so the kernel gives it a retransmission timeout of 3 s (tcp_init_metrics).

@@ -6,9 +6,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/conntrack"
+	"drover/internal/linux/image"
 )
 
 // Tracked returns the conntrack entry of each TCP connection, or an untranslated flow where this host has none. It

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/conntrack"
+	"drover/internal/linux/image"
 )
 
 // Track tells the host's connection tracker of connections that are about to be restored in the host's network. A

@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/lazy"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/testwait"
 	workerapi "drover/worker/api"

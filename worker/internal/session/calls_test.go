@@ -101,7 +101,7 @@ func TestOnlyTheSourceOfAnOpenMigrationGetsIn(t *testing.T) {
 	connect := func(sent pki.Transfer) error {
 		here, there := net.Pipe()
 		defer here.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), testwait.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testwait.Limit)
 		defer cancel()
 		return p.target.TakePages(ctx, sent, there)
 	}

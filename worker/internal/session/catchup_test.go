@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 )

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"

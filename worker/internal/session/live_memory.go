@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/worker/internal/session/cutover"
 	"drover/worker/internal/tree"

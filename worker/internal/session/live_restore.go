@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/wait"
 	"drover/worker/internal/hooks"
 )

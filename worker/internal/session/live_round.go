@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/transfer"
 	workerapi "drover/worker/api"

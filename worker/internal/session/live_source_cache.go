@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/transfer"
 	"drover/worker/internal/host/pace"

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/transfer"
 	"drover/transfer/link"
 	"drover/worker/internal/files"

@@ -3,7 +3,7 @@ package session_test
 import (
 	"testing"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/session"

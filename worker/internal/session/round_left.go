@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/transfer"
 )
 

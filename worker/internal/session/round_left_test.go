@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/transfer"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/session/hostmem"

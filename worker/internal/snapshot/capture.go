@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/internal/wait"

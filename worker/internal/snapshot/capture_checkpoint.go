@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 	"drover/worker/internal/snapshot/points"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/shmfiles"

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"testing"
 
-	"drover/engine/image"
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/recoverykey"
+	"drover/internal/linux/image"
 	"drover/internal/linux/sysv"
 	"drover/testenv/release/kept"
 	workerapi "drover/worker/api"

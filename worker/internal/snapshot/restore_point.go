@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"

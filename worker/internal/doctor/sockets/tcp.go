@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/services"

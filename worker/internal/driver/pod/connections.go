@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 )

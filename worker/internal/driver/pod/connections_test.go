@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/worker/internal/network"
 )
 

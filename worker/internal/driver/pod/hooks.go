@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/kube"

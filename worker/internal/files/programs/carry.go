@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/linux/filelock"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 )
 
 // mostPlan bounds the size of a plan's file.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/worker/internal/host/mounts"

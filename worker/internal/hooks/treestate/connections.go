@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"

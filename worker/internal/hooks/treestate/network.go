@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"

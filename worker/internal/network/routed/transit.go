@@ -49,7 +49,7 @@ func forgetDatagramsTo(like netip.Addr, ports []uint16) {
 
 // census counts the connections that this host translates for workloads on other hosts, by the workloads' addresses.
 type census struct {
-	of   map[netip.Addr]*routes.Passing
+	of   map[netip.Addr]*routes.Transit
 	list bool
 }
 
@@ -77,12 +77,12 @@ func (c census) count(f conntrack.Flow) bool {
 // Transit returns the traffic that this host forwards for workloads on other hosts, sorted by workload. With list, the
 // result names each connection. With forget, their conntrack entries are deleted, so that they are no longer
 // translated.
-func (r *Router) Transit(list, forget bool) ([]routes.Passing, error) {
+func (r *Router) Transit(list, forget bool) ([]routes.Transit, error) {
 	r.mu.Lock()
-	c, families := census{map[netip.Addr]*routes.Passing{}, list}, familiesOf(r.view.Networks)
+	c, families := census{map[netip.Addr]*routes.Transit{}, list}, familiesOf(r.view.Networks)
 	for name, route := range r.view.Routes {
 		if route.Owner != r.cfg.Host {
-			c.of[route.Address] = &routes.Passing{Workload: name, Incoming: map[uint16]int{}}
+			c.of[route.Address] = &routes.Transit{Workload: name, Incoming: map[uint16]int{}}
 		}
 	}
 	r.mu.Unlock()
@@ -97,13 +97,13 @@ func (r *Router) Transit(list, forget bool) ([]routes.Passing, error) {
 			}
 		}
 	}
-	var all []routes.Passing
+	var all []routes.Transit
 	for p := range maps.Values(c.of) {
 		if p.Count() > 0 || p.Enters {
 			all = append(all, *p)
 		}
 	}
-	slices.SortFunc(all, func(a, b routes.Passing) int { return strings.Compare(a.Workload, b.Workload) })
+	slices.SortFunc(all, func(a, b routes.Transit) int { return strings.Compare(a.Workload, b.Workload) })
 	return all, nil
 }
 

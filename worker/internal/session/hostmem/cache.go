@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	"drover/transfer"

@@ -9,9 +9,9 @@ import (
 	"sync"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/worker/internal/tree"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // describeShared writes the images in which CRIU says what memory processes share.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/engine/track"
+	"drover/internal/linux/image"
 	"drover/worker/internal/tree"
 )
 

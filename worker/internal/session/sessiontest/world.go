@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 // State is the run state of a copy.

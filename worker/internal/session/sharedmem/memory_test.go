@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/transfer"
 	"drover/transfer/transfertest"
 	"drover/worker/internal/session/sharedmem"

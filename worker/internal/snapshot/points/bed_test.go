@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/pki"
+	"drover/internal/linux/image"
 	"drover/internal/model/retention"
 	"drover/internal/testwait"
 	workerapi "drover/worker/api"

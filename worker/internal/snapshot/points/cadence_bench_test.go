@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/pki"
+	"drover/internal/linux/image"
 	workerapi "drover/worker/api"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/worker/internal/files/mirror"
 )
 

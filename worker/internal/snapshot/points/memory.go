@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/crypto/atrest"
 	"drover/internal/crypto/blocksum"
+	"drover/internal/linux/image"
 	"drover/worker/internal/files/mirror"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"drover/engine/image"
 	"drover/internal/crypto/pki"
+	"drover/internal/linux/image"
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
 )

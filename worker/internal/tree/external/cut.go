@@ -12,8 +12,8 @@ import (
 	"slices"
 
 	"drover/engine"
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/workload"
 	"drover/worker/internal/network/sockets"
 	"drover/worker/internal/tree/pairs"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"drover/engine"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/worker/internal/network"
 )
 

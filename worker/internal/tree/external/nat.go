@@ -3,7 +3,7 @@ package external
 import (
 	"net/netip"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 	"drover/worker/internal/network"
 )
 

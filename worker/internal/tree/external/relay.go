@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/routed"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 func TestConnectionsStayApartAtTheWorkloadsAddress(t *testing.T) {

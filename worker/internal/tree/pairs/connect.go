@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/thread"
 )
@@ -85,7 +85,7 @@ func (s Sockets) Pass(images string, ends []End) (release func(), err error) {
 	for _, e := range ends {
 		passed[fmt.Sprintf("socket:[%d]", e.Inode)], own = s.fd(e.Inode), append(own, s[e.Inode])
 	}
-	return func() { osfile.CloseAll(own) }, errs.WrapAs(errs.Failed, image.Lend(images, passed), "list its connections for the restore")
+	return func() { osfile.CloseAll(own) }, errs.WrapAs(errs.Failed, image.WritePassedFDs(images, passed), "list its connections for the restore")
 }
 
 // fd returns a socket's descriptor. It was blocking when its File was made, so that does not change its mode.

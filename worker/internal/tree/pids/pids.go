@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/image"
 	"drover/engine/track/inject"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 

@@ -30,8 +30,8 @@ const (
 	ownCount    = 1002
 )
 
-// Fragile lists the open files of a dump that may need repair, because CRIU would not restore them as they were.
-type Fragile struct {
+// Repairs lists the open files of a dump that may need repair, because CRIU would not restore them as they were.
+type Repairs struct {
 	Timers   []Timer
 	FIFOs    []FIFO
 	Sockets  []Socket
@@ -87,9 +87,9 @@ type Eventfd struct {
 // Key returns the key under which CRIU must be given a semaphore.
 func (e Eventfd) Key() string { return fmt.Sprint("drover-semaphore-", e.ID) }
 
-// ReadFragile reads the open files that may need repair from the images in dir. It leaves out FIFOs whose name was
+// ReadRepairs reads the open files that may need repair from the images in dir. It leaves out FIFOs whose name was
 // deleted.
-func ReadFragile(dir string) (all Fragile, err error) {
+func ReadRepairs(dir string) (all Repairs, err error) {
 	var f, inner fields
 	flags := map[uint64]int{} // of regular entries, by id
 	err = eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
@@ -147,9 +147,9 @@ func socketOf(id uint64, f fields) Socket {
 	return s
 }
 
-// WriteFragile writes changed files into the images of the dump from which they were read: all timers, the options of
+// WriteRepairs writes changed files into the images of the dump from which they were read: all timers, the options of
 // sockets, and what has become Unwritten or a Semaphore. It must be called only once for a dump.
-func WriteFragile(dir string, all Fragile) error {
+func WriteRepairs(dir string, all Repairs) error {
 	type change func(inner []byte) []byte
 	changes, regular, paths := map[uint64]change{}, map[uint64]bool{}, map[uint64][]byte{}
 	for _, t := range all.Timers {

@@ -9,8 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
-
-	"drover/engine"
 )
 
 const (
@@ -23,7 +21,7 @@ const (
 )
 
 // RepairEntries corrects the descriptions of open files that CRIU writes without an error but cannot restore. It fails
-// with engine.ErrMoment if a description cannot be corrected. root is a path to the root directory of the tree, which
+// with ErrMoment if a description cannot be corrected. root is a path to the root directory of the tree, which
 // must be frozen.
 func RepairEntries(dir, root string) error {
 	e, err := readEntries(dir, root)
@@ -82,7 +80,7 @@ func readEntries(dir, root string) (entries, error) {
 		}
 		switch {
 		case inner.num != fieldRegular && flags&unix.O_PATH != 0:
-			return fmt.Errorf("it has a pipe or a memfd open with O_PATH, which CRIU cannot restore: %w", engine.ErrMoment)
+			return fmt.Errorf("it has a pipe or a memfd open with O_PATH, which CRIU cannot restore: %w", ErrMoment)
 		case kind == unix.S_IFREG && flags&unix.O_PATH != 0:
 			e.located[id] = slices.Clone(inner.bytes)
 		case kind == unix.S_IFDIR:

@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
-
-	"drover/engine"
 )
 
 // writeInventory writes an inventory by a CRIU that stood in namespaces of those numbers.
@@ -77,7 +75,7 @@ func TestNamespacesThatCRIUStoodInAreTheTreesOwn(t *testing.T) {
 func TestAnInventoryWithoutNamespacesIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	writeInventory(t, dir, 0, 4)
-	if err := AddNamespaces(dir, Namespaces{}); !errors.Is(err, engine.ErrBadImage) {
+	if err := AddNamespaces(dir, Namespaces{}); !errors.Is(err, ErrBadImage) {
 		t.Errorf("it says %v", err)
 	}
 }

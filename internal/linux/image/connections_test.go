@@ -11,8 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
-
-	"drover/engine"
 )
 
 // socketEntry is an entry of files.img for a socket, as CRIU writes it.
@@ -67,7 +65,7 @@ func TestConnectionsAreThoseWhosePeersMayWait(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, filesImage), b[:len(b)-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Connections(dir); !errors.Is(err, engine.ErrBadImage) {
+	if _, err := Connections(dir); !errors.Is(err, ErrBadImage) {
 		t.Errorf("torn images: %v", err)
 	}
 }

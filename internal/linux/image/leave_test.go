@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"pgregory.net/rapid"
 
-	"drover/engine"
 	"drover/internal/testseed/property"
 )
 
@@ -77,7 +76,7 @@ func TestPagesLeftOutAreNotedInThePagemap(t *testing.T) {
 			}
 			err = AddLazy(dir, 7, c.left)
 			if c.refuse {
-				if !errors.Is(err, engine.ErrBadImage) {
+				if !errors.Is(err, ErrBadImage) {
 					t.Errorf("got %v", err)
 				}
 				return

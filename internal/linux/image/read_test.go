@@ -14,7 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/fake"
-	"drover/engine/image"
+	"drover/internal/linux/image"
 )
 
 func space(pid uint64) image.Space { return image.Space{Kind: image.Process, ID: pid} }

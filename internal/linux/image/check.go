@@ -14,7 +14,7 @@ var perProcess = map[string]uint32{"mm": 0x57492820, "ids": 0x54432030, "fs": 0x
 
 // Check verifies that dir holds a complete dump for CRIU 4.2: an inventory, the images of each process, a pagemap for
 // each live process, and page files of exactly the right size. It reads no pages. A truncated, foreign or missing file
-// yields an engine.ErrBadImage that names it.
+// yields an ErrBadImage that names it.
 func Check(dir string) error { return check(dir, false) }
 
 // CheckLazy is like Check, but allows the pages that a lazy dump omits.

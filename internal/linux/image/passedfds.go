@@ -12,9 +12,9 @@ import (
 // is not that of an image, so the source of a move cannot send one.
 const passedFDsFile = "drover-loans.json"
 
-// Lend records which descriptors the process named by engine.Lender passes to a restore from dir. descriptors maps the
+// WritePassedFDs records which descriptors the process named by engine.Lender passes to a restore from dir. descriptors maps the
 // key under which CRIU inherits each file to its number in that process.
-func Lend(dir string, descriptors map[string]int) error {
+func WritePassedFDs(dir string, descriptors map[string]int) error {
 	text, err := json.Marshal(descriptors)
 	if err != nil {
 		return err
@@ -22,8 +22,8 @@ func Lend(dir string, descriptors map[string]int) error {
 	return os.WriteFile(filepath.Join(dir, passedFDsFile), text, 0o600)
 }
 
-// Loans returns the passed descriptors that Lend has recorded in dir, or nil if there are none.
-func Loans(dir string) (descriptors map[string]int, err error) {
+// ReadPassedFDs returns the passed descriptors that WritePassedFDs has recorded in dir, or nil if there are none.
+func ReadPassedFDs(dir string) (descriptors map[string]int, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, passedFDsFile))
 	if err == nil {
 		err = json.Unmarshal(text, &descriptors)

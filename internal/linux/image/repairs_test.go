@@ -41,7 +41,7 @@ func dirWithFiles(t *testing.T, image []byte) string {
 
 func TestARestoreReadsWhatADumpHasAdded(t *testing.T) {
 	dir := dirWithFiles(t, filesToRepair())
-	want, err := ReadFragile(dir)
+	want, err := ReadRepairs(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,10 +49,10 @@ func TestARestoreReadsWhatADumpHasAdded(t *testing.T) {
 	want.FIFOs[0].Unwritten, want.FIFOs[0].Size = true, 8192
 	want.Sockets[0].Options = []SocketOption{{unix.SOL_TCP, unix.TCP_CONGESTION, []byte("reno\x00")}}
 	want.Eventfds[0].Semaphore = true
-	if err := WriteFragile(dir, want); err != nil {
+	if err := WriteRepairs(dir, want); err != nil {
 		t.Fatal(err)
 	}
-	got, err := ReadFragile(dir)
+	got, err := ReadRepairs(dir)
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(FIFO{}, "Pipe", "path")); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
@@ -62,12 +62,12 @@ func FuzzFragile(f *testing.F) {
 	f.Add(filesToRepair())
 	f.Fuzz(func(t *testing.T, image []byte) {
 		dir := dirWithFiles(t, image)
-		all, err := ReadFragile(dir)
+		all, err := ReadRepairs(dir)
 		if err != nil {
 			return
 		}
-		if err := WriteFragile(dir, all); err == nil {
-			if _, err := ReadFragile(dir); err != nil {
+		if err := WriteRepairs(dir, all); err == nil {
+			if _, err := ReadRepairs(dir); err != nil {
 				t.Errorf("what was written cannot be read: %v", err)
 			}
 		}

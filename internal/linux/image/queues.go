@@ -27,7 +27,7 @@ func Queues(dir string) (map[uint32][][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	files, err := ReadFragile(dir)
+	files, err := ReadRepairs(dir)
 	all := map[uint32][][]byte{}
 	for _, s := range files.Sockets {
 		if packets := byID[s.ID]; packets != nil {

@@ -12,7 +12,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"drover/engine"
 	"drover/internal/linux/osfile"
 )
 
@@ -27,9 +26,9 @@ const (
 // maxRecord bounds one record of an image read here; CRIU's own are below 100 KiB.
 const maxRecord = 1 << 20
 
-// bad returns an engine.ErrBadImage that names the file and the problem.
+// bad returns an ErrBadImage that names the file and the problem.
 func bad(name, format string, args ...any) error {
-	return fmt.Errorf("image %s: %s: %w", name, fmt.Sprintf(format, args...), engine.ErrBadImage)
+	return fmt.Errorf("image %s: %s: %w", name, fmt.Sprintf(format, args...), ErrBadImage)
 }
 
 // eachRecord opens dir/name, checks its magic numbers and calls f for each length-prefixed record. A record is valid
