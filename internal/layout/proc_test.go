@@ -80,6 +80,12 @@ func onlySleeps(s ast.Stmt) bool {
 	return sleeps
 }
 
+// The tests run in turn, and share the parsed files.
+var (
+	parsed    = map[string]*ast.File{}
+	positions = token.NewFileSet()
+)
+
 // eachNode calls f with the syntax of the product, which is all but tests and testenv, except below those paths.
 func eachNode(t *testing.T, except []string, f func(token.Position, ast.Node)) {
 	t.Helper()
@@ -87,13 +93,15 @@ func eachNode(t *testing.T, except []string, f func(token.Position, ast.Node)) {
 		if strings.HasSuffix(file, "_test.go") || below(file, "testenv") || slices.ContainsFunc(except, func(e string) bool { return below(file, e) }) {
 			return
 		}
-		set := token.NewFileSet()
-		src, err := parser.ParseFile(set, filepath.Join("..", "..", file), nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
+		if parsed[file] == nil {
+			src, err := parser.ParseFile(positions, filepath.Join("..", "..", file), nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			parsed[file] = src
 		}
-		for n := range ast.Preorder(src) {
-			f(set.Position(n.Pos()), n)
+		for n := range ast.Preorder(parsed[file]) {
+			f(positions.Position(n.Pos()), n)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"flag"
 	"slices"
 	"testing"
 	"time"
@@ -12,10 +13,12 @@ import (
 	"drover/testenv/release"
 )
 
-// BenchmarkPause moves an idle redis of 64 MiB with the last release and with this source, in turn.
+var beside = flag.String("beside", release.Commits[len(release.Commits)-1], "the commit that BenchmarkPause compares this source with")
+
+// BenchmarkPause moves an idle redis of 64 MiB with an earlier commit and with this source, in turn.
 func BenchmarkPause(b *testing.B) {
 	const moves, address = 40, "10.77.0.50"
-	last, err := release.Build(b.Context(), release.Commits[len(release.Commits)-1], release.Drover)
+	last, err := release.Build(b.Context(), *beside, release.Drover)
 	fixture.Check(b, err)
 	var clusters []*fixture.Cluster
 	for _, program := range []string{last, hosttest.Build(b, built.Drover)} {
@@ -34,7 +37,7 @@ func BenchmarkPause(b *testing.B) {
 		}
 	}
 	var medians [2]float64
-	for i, name := range []string{"the last release", "this source"} {
+	for i, name := range []string{*beside, "this source"} {
 		slices.Sort(pauses[i])
 		ms := func(at int) float64 { return pauses[i][at].Seconds() * 1000 }
 		medians[i] = ms(moves / 2)
