@@ -14,7 +14,7 @@ func withoutSignals(start func() error) error {
 	started := make(chan error, 1)
 	go func() { // the thread stays locked, so that it ends with its goroutine
 		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() { // the first thread cannot end: another one has to go
+		if unix.Gettid() == unix.Getpid() { // the main thread cannot exit: occupy it, and use another thread
 			defer runtime.UnlockOSThread()
 			started <- withoutSignals(start)
 			return

@@ -25,7 +25,7 @@ type Config struct {
 	Debug   bool   `json:"debug,omitempty"`
 	// Apart gives the keeper IPC and UTS namespaces of its own, and keeps it and its tree from signalling others.
 	Apart bool `json:"apart,omitempty"`
-	// OwnPids says that a pid namespace already keeps them from signalling other processes.
+	// OwnPids says that the tree gets a pid namespace, which already keeps it from signalling other processes.
 	OwnPids bool `json:"own_pids,omitempty"`
 }
 
@@ -49,8 +49,8 @@ func (d Dir) dump() string { return filepath.Join(string(d), "dump") }
 // lock returns the path of the file that the living keeper locks, which allows one keeper per directory.
 func (d Dir) lock() string { return filepath.Join(string(d), "lock") }
 
-// filling returns the path of the filler's progress file. The filler locks fillLock while it lives, and writes its
-// pulse there.
+// filling returns the path of the filler's progress file. The filler also locks the file at fillLock while it lives,
+// and writes its heartbeat (see pulse) into the locked file.
 func (d Dir) filling() string  { return filepath.Join(string(d), "filling.json") }
 func (d Dir) fillLock() string { return filepath.Join(string(d), "filling.lock") }
 

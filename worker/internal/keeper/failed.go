@@ -15,14 +15,15 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// Bounds of the kept logs, which are in memory.
+// Limits on the kept logs of failed dumps and restores. The logs are in the run directory, and so take up memory.
 const (
-	failedLogSize  = 256 << 10 // of each, from its end
+	failedLogSize  = 256 << 10 // bytes kept from the end of each log
 	mostFailedLogs = 64
 )
 
-// keepLog copies CRIU's log out of the images of a dump or restore that has failed with cause, and returns an error that
-// says where it is. The log of a call that was given up says nothing new, and replaces none.
+// keepLog copies CRIU's log from the image directory of a failed dump or restore to c.FailedLog. It returns cause, with
+// the log's path added if cause mentions CRIU. The log of a cancelled or aborted call says nothing new, so it does not
+// replace an earlier log.
 func (c *Client) keepLog(cause error, images *os.File, name string) error {
 	if c.FailedLog == "" || errors.Is(cause, context.Canceled) || errs.KindOf(cause) == errs.Aborted {
 		return cause
@@ -38,7 +39,8 @@ func (c *Client) keepLog(cause error, images *os.File, name string) error {
 	return errs.New(errs.KindOf(cause), "%w; CRIU's log is %s on %s", cause, c.FailedLog, cmp.Or(host, "that host"))
 }
 
-// copyEnd replaces the file to with the end of the file from. Only root may read it: it has the tree's paths and addresses.
+// copyEnd copies the last failedLogSize bytes of a log, replacing the destination. Only root may read the copy, because
+// it contains the tree's paths and addresses.
 func copyEnd(from, to string) error {
 	f, err := osfile.OpenPlain(from, os.O_RDONLY, 0)
 	if err != nil {
@@ -56,7 +58,8 @@ func copyEnd(from, to string) error {
 	return os.WriteFile(to, end, 0o600)
 }
 
-// dropOldest bounds the number of logs. A host on which a restore has failed may never hear of that workload again.
+// dropOldest removes all but the newest mostFailedLogs logs in dir. The limit is needed because a host on which a
+// restore has failed may never hear of the workload again.
 func dropOldest(dir string) {
 	entries, _ := os.ReadDir(dir) // the next failure tries again
 	var logs []fs.FileInfo

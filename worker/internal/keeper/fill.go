@@ -166,7 +166,7 @@ func fill(eager, spilled bool, dir Dir, images, group string) int {
 		Eager:  eager,
 		Scarce: scarce,
 	}, images)
-	_ = json.NewEncoder(ready).Encode(orNone(toWire(err))) // a worker that misses this closes the leash
+	_ = json.NewEncoder(ready).Encode(orNone(toWire(err))) // a worker that misses this closes the pipe at fillLeashFD
 	ready.Close()
 	if err != nil {
 		return errs.KindOf(err).ExitCode()

@@ -118,7 +118,7 @@ func (k *keeper) dump(cl *call, r request, files []*os.File) (any, error) {
 	}
 	if b.Early {
 		req.BeforeFreeze = func(ctx context.Context) error {
-			go runtime.GC() // now, so that none is due while the tree is frozen
+			go runtime.GC() // collect now, so that no collection is due while the tree is frozen
 			return cl.ask(ctx, true, nil)
 		}
 	}
@@ -153,7 +153,7 @@ func (k *keeper) restore(cl *call, r request, files []*os.File) (any, error) {
 	}
 	if b.Ask {
 		b.Request.AtReady = func(ctx context.Context) (lazy bool, err error) {
-			runtime.GC() // now, so that none is due while the tree is frozen
+			runtime.GC() // collect now, so that no collection is due while the tree is frozen
 			err = cl.ask(ctx, false, &lazy)
 			return lazy, err
 		}

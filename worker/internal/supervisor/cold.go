@@ -14,9 +14,10 @@ import (
 	"drover/worker/internal/container/managers"
 )
 
-// disarmedCold takes the place of disarmed in a cold move. The service keeps its own commands, and starts only while a
-// file in /run exists. So neither the stop nor the start needs a reload, and no boot starts it. systemd does not
-// kill a program that fails to stop, and remembers the failure.
+// disarmedCold is the drop-in that disarms a unit for a cold move, in which the program is stopped on the source and
+// started anew on the target. Unlike with the drop-in of a live move (disarmed), the service keeps its own commands,
+// and starts only while its startToken file in /run exists. So neither the stop nor the start needs a reload, and no
+// boot starts the service. systemd does not kill a program that fails to stop, and remembers the failure.
 const disarmedCold = coldMark + `: a start here would make a second copy.
 # drover removes this file when the service is this host's again. By hand: drover rearm UNIT --host HOST, or, if
 # drover is gone, remove the file and run systemctl daemon-reload.
@@ -80,7 +81,7 @@ func (s Service) StartDisarmed(ctx context.Context) error {
 	if s.Manager != systemdName {
 		return errs.Wrap(managers.For(s.Manager).Runner.StartDisarmed(ctx, s.Name), "start %s", s)
 	}
-	if s.HasPin() { // of an earlier stay, and perhaps of an earlier boot
+	if s.HasPin() { // the pin is from an earlier stay on this host, and a reboot may have removed its token
 		if err := s.Pin(ctx); err != nil {
 			return err
 		}

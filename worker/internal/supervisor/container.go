@@ -77,7 +77,7 @@ func (c containers) awaitMonitor(ctx context.Context, id string) error {
 		if err != nil || main == 0 {
 			return err
 		}
-		if args, _ := proc.Head(main, "cmdline"); len(args) > 0 && !bytes.Contains(args, []byte(id)) { // it was started again
+		if args, _ := proc.Head(main, "cmdline"); len(args) > 0 && !bytes.Contains(args, []byte(id)) { // another monitor: the unit was started again
 			return nil
 		}
 		if !wait.Sleep(ctx, 20*time.Millisecond) {
@@ -182,7 +182,8 @@ func (c containers) Unpin(ctx context.Context, id string) error {
 	return startguard.Unpin(id)
 }
 
-// A container's manager takes part in the restore: nothing is taken over.
+// Offer implements Manager. It offers nothing: a container's manager takes part in the restore, so it has no tree to
+// take over afterwards.
 
 func (containers) Offer(context.Context, string) (Offer, error) { return Offer{}, nil }
 func (containers) TakeOver(context.Context, string, int) error  { return errors.ErrUnsupported }

@@ -15,7 +15,7 @@ var (
 	stoppedBy   = []string{"Requires", "Requisite", "BindsTo", "PartOf", "StopPropagatedFrom"}
 )
 
-// related returns the units that any of those properties lists.
+// related returns the units that the named properties list. general holds all of a unit's properties.
 func related(general map[string]any, properties ...string) (names []string) {
 	for _, p := range properties {
 		some, _ := general[p].([]string)
@@ -24,7 +24,7 @@ func related(general map[string]any, properties ...string) (names []string) {
 	return names
 }
 
-// isUp reports whether a unit with those properties is active, or about to be.
+// isUp reports whether a unit is active, or about to be. general holds the unit's properties.
 func isUp(general map[string]any) bool {
 	return general["ActiveState"] != "inactive" && general["ActiveState"] != "failed" && general["ActiveState"] != "deactivating"
 }
@@ -59,7 +59,7 @@ func dependents(ctx context.Context, c *dbus.Conn, name string, first ...string)
 }
 
 // StoppedWith returns a unit whose stop systemd has passed on to the service, or "". ended is when the service's tree
-// did so.
+// ended.
 func (s Service) StoppedWith(ctx context.Context, ended time.Time) (name string) {
 	if s.unit() == "" {
 		return ""
@@ -111,7 +111,7 @@ func (d dependency) passedStopOn(ended time.Time) bool {
 		return true
 	case state != "inactive" && state != "failed":
 		return false
-	case left == 0: // it was never active, or systemd has unloaded it since, and has forgotten
+	case left == 0: // it was never active, or systemd has unloaded it and lost its timestamps
 		skipped, _ := d.general["ConditionTimestamp"].(uint64)
 		return d.needed && d.daemon && down == 0 && skipped == 0
 	}

@@ -13,7 +13,8 @@ import (
 // assertion matches the line by which the drop-ins of earlier releases failed a start.
 var assertion = regexp.MustCompile(`(?m)^AssertPathExists=(.+)$`)
 
-// UpdateDropIns brings the drop-ins of earlier releases up to date, also those that no record knows any more.
+// UpdateDropIns brings the drop-ins that earlier releases of drover wrote up to date, including drop-ins that no
+// workload's record refers to any more.
 func UpdateDropIns(ctx context.Context) error {
 	if !Booted() {
 		return nil

@@ -21,22 +21,24 @@ type Restraint struct {
 	Disarmed bool
 	Cold     bool // it is disarmed for a cold move
 	Pinned   bool
-	Idle     bool // it must not run either
+	Idle     bool // the unit must not be running either
 }
 
 // UnitName returns the unit of systemd that starts the service, "" if none does.
 func (s Service) UnitName() string { return s.unit() }
 
-// Guard compares one unit's drop-ins, and what systemd has made of them, with a Restraint. The zero value is ready.
+// Guard checks that one unit's drop-ins, both on disk and as systemd has loaded them, enforce a Restraint. The zero
+// value is ready to use.
 type Guard struct {
-	held     Restraint // what was last found to hold,
-	stamp    string    // with these files,
-	at       time.Time // and when
-	watchdog uint64    // what the drop-in had saved then
-	reloaded bool      // systemd has read its units again since
+	held     Restraint // the restraint that the last successful check found in force
+	stamp    string    // the result of stampOf at the last successful check
+	at       time.Time // the time of the last successful check
+	watchdog uint64    // the watchdog timeout saved in the drop-in at the last successful check
+	reloaded bool      // Repair has reloaded systemd since the last successful check
 }
 
-// askAgainAfter is how long a Guard believes unchanged files. Others, such as a template's drop-ins, count too.
+// askAgainAfter is how long a Guard goes without asking systemd while the unit's stamp is unchanged. It must ask at
+// times, because files that stampOf does not cover, such as a template's drop-ins, also affect the unit.
 const askAgainAfter = time.Minute
 
 // stampOf returns a text that changes with a unit's drop-ins, and with each reload of systemd, which makes the
@@ -105,7 +107,8 @@ func (g *Guard) Repair(ctx context.Context, r Restraint) (changed, runs bool, er
 	return changed, runs, err
 }
 
-// write writes the drop-ins that are missing or changed. It leaves their files in /run alone: those allow a start.
+// write writes the drop-ins that are missing or changed. It does not touch the token files in /run that their
+// conditions name, because a token allows the unit to start.
 func (g *Guard) write(ctx context.Context, r Restraint) (written bool, err error) {
 	name := r.unit()
 	put := func(path, text string) error {
@@ -117,7 +120,7 @@ func (g *Guard) write(ctx context.Context, r Restraint) (written bool, err error
 	}
 	if has, _ := os.ReadFile(dropIn(name)); r.Disarmed && !r.isDisarming(string(has)) {
 		s, watchdog := systemd{monitor: r.Unit != "", cold: r.Cold && r.Unit == ""}, max(watchdogIn(has), g.watchdog)
-		if r.Idle { // a copy that somebody has started keeps its own way to stop
+		if r.Idle { // if somebody has started the unit, use the cold drop-in, which keeps the unit's stop commands
 			_, runs, _ := s.Runs(ctx, name)
 			s.cold = s.cold || runs
 		}
@@ -156,10 +159,12 @@ func (r Restraint) isLoaded(u unit) bool {
 		(!r.Disarmed || has("!"+dropIn(name), startToken(u.name))) && (!r.Pinned || has(pinToken(u.name)))
 }
 
-// serves reports whether a unit has been started, and is neither over nor on its way there.
+// serves reports whether a unit is running or starting. A unit that is active only by RemainAfterExit=, or that waits
+// for RestartSec=, does not count.
 func (u unit) serves() bool { return u.active && !u.remains || u.state == "activating" && !u.waits }
 
-// needsPathsOf returns the values of a unit's ConditionPathExists=, but for those that others can make up for.
+// needsPathsOf returns the values of a unit's ConditionPathExists=, with "!" before negated ones. It leaves out
+// triggering conditions (prefix "|"), of which only one has to hold.
 func needsPathsOf(general map[string]any) (all []string) {
 	conditions, _ := general["Conditions"].([][]any) // type, whether it is one of alternatives, whether it is negated, value, result
 	for _, c := range conditions {

@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// madeByHost are the settings that a tree gets from the unit on the host that it is restored on, besides sandboxes.
+// madeByHost lists the settings that a restored tree gets from the unit on its new host. The settings in sandboxes work
+// the same way, and are not repeated here.
 var madeByHost = []string{
 	"User", "Group", "ProtectHostname", "ProtectClock", "DevicePolicy", "DeviceAllow", "IPAddressAllow", "IPAddressDeny",
 	"SocketBindAllow", "SocketBindDeny", "RestrictNetworkInterfaces", "RestrictFileSystems",
 }
 
-// keptByTree are the settings that are part of a tree, and matter on another host only at the next start there.
+// keptByTree lists the settings that are part of the processes' state, and so move with a tree. Their values in another
+// host's unit matter only when the service is next started there.
 var keptByTree = []string{
 	"NoNewPrivileges", "MemoryDenyWriteExecute", "LockPersonality", "RestrictRealtime", "RestrictSUIDSGID", "RestrictAddressFamilies",
 	"SystemCallFilter", "SystemCallArchitectures", "RestrictNamespaces", "CapabilityBoundingSet",
@@ -51,7 +53,7 @@ func valueOf(property any) string {
 			return ""
 		}
 		return p
-	case uint64: // what is allowed; every kernel has the capabilities and namespaces among these bits
+	case uint64: // a mask of what is allowed; the constants below cover the capabilities and namespaces that every kernel has
 		const everything = 1<<38 - 1
 		if p&everything == everything || p == 0x7e020080 {
 			return ""

@@ -26,7 +26,7 @@ var others = []struct{ process, manager, stop string }{
 	{"supervise", "daemontools", "svc -d SERVICEDIR"},
 }
 
-// groups are parts of the cgroup paths in which such managers put their trees.
+// groups lists the prefixes of cgroup names by which the trees of container managers are recognised.
 var groups = []struct{ part, manager, stop string }{
 	{"libpod", "podman", ""},
 	{"docker", "docker", ""},
@@ -43,7 +43,7 @@ var launchers = []string{
 
 // Watch describes what supervises a tree.
 type Watch struct {
-	Service Service  // that can be disarmed, zero if there is none
+	Service Service  // the service that drover can disarm, zero if there is none
 	Starts  []string // units that systemd starts when the service ends; drover cannot prevent that
 	// Bound are the active units that systemd stops when the service ends, for whatever reason.
 	Bound []string
@@ -57,7 +57,7 @@ type Watch struct {
 	Boots bool
 	// Dirs are the directories that systemd makes for the service.
 	Dirs []string
-	// PidFile is its PIDFile=.
+	// PidFile is the service's PIDFile=.
 	PidFile string
 	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
 	Command   string
@@ -164,7 +164,7 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	defer c.Close()
 	name, err := c.GetUnitNameByPID(ctx, uint32(root)) //nolint:gosec // a pid is positive
 	if err != nil || !strings.HasSuffix(name, ".service") {
-		return w, nil // it is nobody's
+		return w, nil // the process belongs to no service
 	}
 	u, err := inspectUnit(ctx, c, name)
 	if err != nil || u.main != 0 && !within(u.main, root) {

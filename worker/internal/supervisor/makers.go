@@ -73,7 +73,7 @@ func unitText(unit string) string {
 	return all
 }
 
-// headOf returns the beginning of a regular file, or "" unless that has the prefix.
+// headOf returns the first 64 KiB of a regular file if they start with prefix, and "" otherwise.
 func headOf(path, prefix string) string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return ""
@@ -94,8 +94,8 @@ func wordsOf(line string) []string {
 	return strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\n\"';=", r) })
 }
 
-// creates reports whether a line of a unit or a script has that manager create a container of that name, which may be the
-// value of a variable that the text sets.
+// creates reports whether text, a unit file or a script, has a line like `MANAGER run --name NAME` or `MANAGER create
+// --name NAME`. The name may also be given by a variable that text sets.
 func creates(text, manager, name string) bool {
 	names := []string{name}
 	for line := range strings.Lines(text) {

@@ -26,15 +26,15 @@ type Now struct {
 	// Coming says that a start is under way or scheduled. Settling says that the manager has not decided about a
 	// restart yet.
 	Coming, Settling bool
-	// Ordered says that its last main process was ended on an order. Automatic says that Restart= has started the
-	// present one.
+	// Ordered says that the service's last main process was ended on request, as by `systemctl stop`. Automatic says
+	// that the restart policy started the present main process.
 	Ordered, Automatic bool
 	Failure            string    // why its last run has failed, in the manager's word, or ""
-	Began              time.Time // of its last start
+	Began              time.Time // the time of the service's last start
 	Boots              bool      // a boot starts it
 }
 
-// Now asks the service's manager.
+// Now returns the service's present state, as its manager reports it.
 func (s Service) Now(ctx context.Context) (now Now, err error) {
 	if unit := s.unit(); unit != "" {
 		now, err = unitNow(ctx, unit)
@@ -52,8 +52,8 @@ func (s Service) unit() string {
 	return s.Unit
 }
 
-// errJobEnded says that a unit's job has ended after its state was read. Together the two would make a unit that has just
-// started look like one that nothing starts.
+// errJobEnded says that a unit's job ended between reading the unit's state and listing the jobs. The old state without
+// the job would make a unit that has just started look as if nothing were starting it.
 var errJobEnded = errors.New("its state keeps changing")
 
 func unitNow(ctx context.Context, name string) (now Now, err error) {
@@ -109,7 +109,7 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 	}
 	const bySignal = 128
 	switch {
-	case err != nil || now.Up || c.ExitCode < 0: // podman does not know
+	case err != nil || now.Up || c.ExitCode < 0: // a negative code means that podman does not know it
 	case c.ExitCode > bySignal && c.ExitCode <= bySignal+64:
 		now.Exit = Exit{Known: true, Signal: c.ExitCode - bySignal}
 	default:
@@ -168,7 +168,7 @@ func (s Service) Restart(ctx context.Context, grace time.Duration) (err error) {
 // Enable makes this host's boots start a unit, as `systemctl add-wants multi-user.target` does, unless they do so
 // already. `systemctl disable` undoes it.
 func (s Service) Enable(ctx context.Context) error {
-	if s.Manager != systemdName { // a container's policy or its unit's file say so
+	if s.Manager != systemdName { // for a container, the restart policy or its unit's file decides
 		return nil
 	}
 	err := withUnit(ctx, s.Name, func(c *dbus.Conn, u unit) error {
@@ -180,8 +180,8 @@ func (s Service) Enable(ctx context.Context) error {
 	return errs.Wrap(err, "have boots start %s", s)
 }
 
-// Blocked returns since when drover keeps a unit of this host from being started, whatever workload has caused that, and
-// the directories that systemd makes for it. since is zero if it can be started.
+// Blocked returns the time since which drover has kept the service's unit from starting on this host, on behalf of any
+// workload, and the directories that systemd makes for the unit. Both are zero if the unit can be started.
 func (s Service) Blocked(ctx context.Context) (since time.Time, dirs []string, err error) {
 	name := s.unit()
 	if name == "" {

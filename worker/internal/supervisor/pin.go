@@ -74,7 +74,7 @@ func (s Service) HasPin() bool {
 	return exists(pinDropIn(s.unit()))
 }
 
-// HasDropIn reports whether the service's unit is disarmed. It is false for a container without one.
+// HasDropIn reports whether the service's unit is disarmed. It is false for a container that has no unit.
 func (s Service) HasDropIn() bool { return s.unit() != "" && exists(dropIn(s.unit())) }
 
 // EndBoot keeps a pinned service from being started from now on, as if the host had booted.

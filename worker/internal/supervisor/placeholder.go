@@ -52,7 +52,8 @@ KillMode=control-group
 KillSignal=SIGKILL
 `
 
-// placeholderCommand runs the program of package pid1, for a command that cannot exist.
+// placeholderCommand executes its standard input, which is the init program of package pid1. The argument is the pid
+// whose exit the program waits for. No process can have this pid, so the program waits forever.
 const placeholderCommand = "/proc/self/fd/0 2147483647"
 
 // placeholderDropIn returns the path of the drop-in with placeholderText. It sorts after dropIn, and does not outlast a
@@ -67,8 +68,8 @@ func isPlaceholder(pid int, unit string) bool {
 	return strings.ReplaceAll(string(line), "\x00", " ") == placeholderCommand+" "+unit+" "
 }
 
-// Seat starts the placeholder of a disarmed unit, unless it has one, and returns its pid. program is the file of
-// package pid1.
+// Seat starts the placeholder process of a disarmed unit, unless the unit has one, and returns the placeholder's pid.
+// program is the path of a file that holds pid1.Program.
 func (s Service) Seat(ctx context.Context, program string) (pid int, err error) {
 	defer func() { err = errs.Wrap(err, "have systemd make the sandbox of %s", s.Name) }()
 	c, err := connect(ctx)
@@ -90,7 +91,7 @@ func (s Service) Seat(ctx context.Context, program string) (pid int, err error) 
 	if err := reload(ctx, c); err != nil {
 		return 0, err
 	}
-	how, err := startUnit(ctx, c, s.Name, "ignore-dependencies") // they may be sockets that the tree has
+	how, err := startUnit(ctx, c, s.Name, "ignore-dependencies") // dependencies may be units for sockets that the tree has
 	if err == nil {
 		u, err = inspectUnit(ctx, c, s.Name)
 	}
@@ -108,7 +109,7 @@ func (s Service) Seat(ctx context.Context, program string) (pid int, err error) 
 	return u.placeholder, setWatchdog(ctx, c, s.Name, u.placeholder, never)
 }
 
-// OpenSeat returns a pidfd of the service's placeholder, which has that pid.
+// OpenSeat returns a pidfd for pid. It fails if pid is no longer the service's placeholder process.
 func (s Service) OpenSeat(pid int) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == nil && isPlaceholder(pid, s.Name) {
@@ -120,7 +121,8 @@ func (s Service) OpenSeat(pid int) (*os.File, error) {
 	return nil, errs.New(errs.Failed, "%s has been stopped while it was kept ready for the tree", s).WithNext("try again")
 }
 
-// Unseat removes the placeholder and its drop-in. Unless systemd has taken a tree over, that stops the unit.
+// Unseat removes the placeholder process and its drop-in. It also stops the unit, unless a restored tree has become the
+// unit's main process.
 func (s Service) Unseat(ctx context.Context) error {
 	if s.Manager != systemdName || writtenAt(placeholderDropIn(s.Name)).IsZero() {
 		return nil
@@ -170,7 +172,7 @@ func replacePlaceholder(ctx context.Context, c *dbus.Conn, u unit, root int) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
-	for u.main != root { // systemd says nothing when it has taken a message
+	for u.main != root { // poll: systemd does not acknowledge notifications
 		var err error
 		if u, err = inspectUnit(ctx, c, u.name); err != nil {
 			return err
@@ -187,7 +189,7 @@ func replacePlaceholder(ctx context.Context, c *dbus.Conn, u unit, root int) err
 		err = u.reload.keepWorking(u.name, root)
 	}
 	if err == nil {
-		_, err = c.StartUnitContext(ctx, u.name, "replace", nil) // it runs: only what it wants is started
+		_, err = c.StartUnitContext(ctx, u.name, "replace", nil) // the unit is active, so this starts only its dependencies
 	}
 	return err
 }

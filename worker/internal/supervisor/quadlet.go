@@ -24,7 +24,8 @@ import (
 // retired is the suffix of a unit's files on a host that its container has left.
 const retired = container.Retired
 
-// quadlet lists what a container's unit is made of. own is empty unless the unit can be carried.
+// quadlet lists the files and dependencies of a container's unit. own is empty unless the unit's files can be copied to
+// another host ("carried").
 type quadlet struct {
 	unit
 	own    []string // its drop-ins, and last its .container
@@ -231,7 +232,7 @@ func (s Service) InstallUnit(ctx context.Context, files []container.UnitFile) er
 				return err
 			}
 			if old, err := os.ReadFile(f.Path + retired); err == nil && slices.Equal(old, f.Content) {
-				_ = os.Remove(f.Path + retired) // it does no harm
+				_ = os.Remove(f.Path + retired) // a leftover file does no harm
 			}
 		}
 		return c.ReloadContext(ctx)
@@ -241,7 +242,7 @@ func (s Service) InstallUnit(ctx context.Context, files []container.UnitFile) er
 // RetireUnit renames the files of a unit whose container has left, so that Quadlet no longer generates it.
 func (s Service) RetireUnit(ctx context.Context) error {
 	return withQuadlet(ctx, s.Unit, func(c *dbus.Conn, q quadlet) error {
-		_ = containers{unit: s.Unit}.awaitMonitor(ctx, s.Name) // until then the doctor refuses a move back
+		_ = containers{unit: s.Unit}.awaitMonitor(ctx, s.Name) // the doctor refuses a move back until the monitor has exited
 		if len(q.own) == 0 {
 			return nil
 		}

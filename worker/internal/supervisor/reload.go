@@ -14,7 +14,8 @@ import (
 // Advancing it would end all of the tree's timeouts at once. So systemd is told to send the signal without waiting for
 // that confirmation, for as long as this tree lives.
 
-// reloadsBySignal is the drop-in that does so. It removes itself when the service ends. ($$ is a literal dollar sign.)
+// reloadsBySignal is the drop-in that makes systemd reload a Type=notify-reload service by sending the signal, without
+// waiting for confirmation. It removes itself when the service ends. ($$ is a literal dollar sign.)
 const reloadsBySignal = `# drover has brought this service from a host whose monotonic clock was behind, so systemd would ignore its RELOADING=1.
 # This file is removed when the service ends.
 [Service]
@@ -46,7 +47,8 @@ func reloadingOf(service map[string]any) (r reloading) {
 	return r
 }
 
-// keepWorking writes reloadsBySignal if the unit needs it for the tree of root.
+// keepWorking keeps `systemctl reload` working after a move. It writes reloadsBySignal if the unit is of
+// Type=notify-reload and the monotonic clock of process root is behind the host's.
 func (r reloading) keepWorking(unit string, root int) error {
 	if r.signal == 0 || proc.ClockOffset(root, "monotonic") >= proc.ClockOffset(1, "monotonic") {
 		return nil

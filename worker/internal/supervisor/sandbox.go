@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// sandboxes are the settings that give a service a file system of its own, or users (exec_needs_mount_namespace in
-// systemd's src/core/exec-invoke.c), with what turns each off.
+// sandboxes lists the settings that give a service its own view of the file system or its own users
+// (exec_needs_mount_namespace in systemd's src/core/exec-invoke.c), each with the value that turns it off.
 var sandboxes = []struct{ setting, off string }{
 	{"DynamicUser", "no"},
 	{"PrivateTmp", "no"},
@@ -39,8 +39,8 @@ var sandboxes = []struct{ setting, off string }{
 // noPlaceholder lists the sandbox settings with which no tree can be restored into a placeholder's sandbox.
 var noPlaceholder = []string{"RootDirectory=", "RootImage=", "TemporaryFileSystem=", "PrivateNetwork=no", "PrivatePIDs=no"}
 
-// Unseated returns the lines of Sandbox that a tree needs if it cannot have a placeholder: those that may be the cause,
-// or else all.
+// Unseated returns the lines of w.Sandbox to add to a unit whose tree cannot be restored into a placeholder's sandbox:
+// the lines that are in noPlaceholder, which are the likely cause, or all lines if there are none.
 func (w Watch) Unseated() []string {
 	if causes := slices.DeleteFunc(slices.Clone(w.Sandbox), func(line string) bool { return !slices.Contains(noPlaceholder, line) }); len(causes) > 0 {
 		return causes

@@ -20,8 +20,8 @@ import (
 
 // Stopping is what a manager says of a service that is to stop.
 type Stopping struct {
-	Signal unix.Signal   // that asks its program to stop
-	Limit  time.Duration // its own time for the stop, 0 if it has none
+	Signal unix.Signal   // the signal that asks the program to stop
+	Limit  time.Duration // the service's own stop timeout, 0 if it has none
 	// Busy says that the manager is stopping the service, and has a timeout of its own. GaveUp says that the timeout
 	// has passed, or the stop has finished.
 	Busy, GaveUp bool
@@ -33,7 +33,7 @@ type Stopping struct {
 	failedCmd string // a command of its stop that has failed
 }
 
-// Stopping asks the service's manager.
+// Stopping asks the service's manager how it stops the service, and how far a stop has come.
 func (s Service) Stopping(ctx context.Context) (Stopping, error) {
 	if s.Manager != systemdName {
 		c, err := managers.For(s.Manager).Runner.Inspect(ctx, s.Name)
@@ -95,8 +95,8 @@ func (st Stopping) unclean(left bool) string {
 	return st.exit.String()
 }
 
-// BeginStop asks a service that was disarmed by DisarmCold to stop, in such a way that nothing kills it. st is its
-// Stopping. processes is how many it has, and signalRoot signals the first.
+// BeginStop asks a service that was disarmed by DisarmCold to stop, in such a way that nothing kills it. st is the
+// result of s.Stopping, processes is the number of the service's processes, and signalRoot signals its root process.
 func (s Service) BeginStop(ctx context.Context, st Stopping, processes int, signalRoot func(unix.Signal) error) error {
 	if s.Manager != systemdName {
 		return signalRoot(st.Signal)
@@ -114,8 +114,9 @@ func (s Service) BeginStop(ctx context.Context, st Stopping, processes int, sign
 	return errs.Wrap(err, "stop %s", s)
 }
 
-// FinishStop lets the manager complete the stop of a service whose first process has ended, and says why that was not
-// clean, or returns "". exit is what else is known of that process, and left reports whether others remain.
+// FinishStop lets the manager complete the stop of a service whose root process has ended. It returns why the stop was
+// not clean, or "". exit is the root's exit status, if the caller knows it, and left reports whether other processes
+// remain.
 func (s Service) FinishStop(ctx context.Context, exit Exit, left func() bool) (unclean string, err error) {
 	if err := s.Stop(ctx); err != nil {
 		return "", err

@@ -1,6 +1,9 @@
 // Package supervisor controls the service managers that start and restart programs. When an adopted tree moves away,
 // its end on the source must not make the manager start a second copy.
 //
+// To disarm a service is to prevent every start of it, and to rearm it is to undo that. To pin a service is to prevent
+// starts only after the host's next boot.
+//
 // Of finds what supervises a tree. A Manager can be disarmed; see systemd.go and container.go. known.go lists the
 // managers that cannot, whose trees are not adopted.
 package supervisor
@@ -63,7 +66,8 @@ type Manager interface {
 	TakeOver(ctx context.Context, name string, root int) error
 }
 
-// Offer is what a host has for an incoming service. The zero value means that its manager does not know the service.
+// Offer describes how a host's manager has configured a service whose tree is about to move there. The zero value means
+// that the manager does not know the service.
 type Offer struct {
 	Cgroup string // below the mount point; its processes live there when it runs
 	Runs   bool   // the service is already running here
@@ -99,7 +103,7 @@ func (s Service) manager() (Manager, error) {
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }
 
-// call calls f with the service's Manager. what describes that for an error, with %s for the service.
+// call calls f with the service's Manager. what names the operation in an error message, with %s for the service.
 func (s Service) call(what string, f func(Manager) error) error {
 	m, err := s.manager()
 	if err == nil {

@@ -27,8 +27,8 @@ const systemdName = "systemd"
 // whose own file is there, which `systemctl mask` refuses.
 const units = "/etc/systemd/system"
 
-// systemd is the host's first process. It is asked over D-Bus, not by systemctl: the connection needs no bus daemon,
-// and properties need no parsing.
+// systemd implements Manager for units of systemd. It uses D-Bus on systemd's private socket rather than systemctl: the
+// connection needs no bus daemon, and properties need no parsing.
 type systemd struct {
 	// monitor says that the main process of the unit is the monitor of a container.
 	monitor bool
@@ -240,18 +240,18 @@ func Unit(ctx context.Context, name string) (path string, err error) {
 type unit struct {
 	name    string
 	known   bool // it has a file
-	loaded  bool // and that is valid
+	loaded  bool // its file is valid
 	masked  bool
 	stale   bool // its files have changed since systemd read them
 	active  bool
 	state   string // ActiveState=
-	waits   bool   // for RestartSec=
+	waits   bool   // it is waiting for RestartSec= to pass
 	remains bool   // active without a process, by RemainAfterExit=
 	hasJob  bool
 	// leftFirst says that the unit left the active state before its main process ended, so somebody has stopped it.
 	leftFirst   bool
 	began       time.Time
-	restarts    uint32 // by Restart=, since somebody last started it
+	restarts    uint32 // automatic restarts since somebody last started it
 	result      string
 	wantedBy    []string
 	file        string
@@ -264,13 +264,13 @@ type unit struct {
 	dropIns     []string
 	started     []string // units that are started when it ends
 	triggers    []string // sockets, timers and the like that start it
-	sandbox     []string // sandboxOf
-	hardening   []string // hardeningOf
-	dirs        []string // dirsOf
-	command     string   // commandLineOf
-	env         []string // variablesOf
-	envFiles    []string // envFilesOf
-	variables   []string // variableFilesOf
+	sandbox     []string // unit lines that would turn its sandbox off
+	hardening   []string // settings that confine it
+	dirs        []string // directories that systemd makes for it
+	command     string   // ExecStart=
+	env         []string // names that Environment= sets
+	envFiles    []string // environment files that it cannot start without
+	variables   []string // all of EnvironmentFile=, including optional files
 	source      string   // the file that it was generated from
 	requires    []string
 	bound       []string // units with which it ends
@@ -280,7 +280,7 @@ type unit struct {
 	exit        Exit
 	reload      reloading
 
-	needsPaths  []string // needsPathsOf
+	needsPaths  []string // ConditionPathExists=; see needsPathsOf
 	hasOpenFile bool     // this systemd knows OpenFile=
 }
 
@@ -355,7 +355,7 @@ func (u *unit) inspectRun(general, service map[string]any) {
 	u.file, _ = general["FragmentPath"].(string)
 }
 
-// wantedBy returns the units whose start also starts the one with those properties.
+// wantedBy returns the units whose start also starts a unit. general holds the unit's properties.
 func wantedBy(general map[string]any) []string {
 	wanted, _ := general["WantedBy"].([]string)
 	required, _ := general["RequiredBy"].([]string)
@@ -413,7 +413,7 @@ func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, micro
 		if err != nil || u.watchdog == microseconds || max(u.main, u.placeholder) != main {
 			return err
 		}
-		if !wait.Sleep(ctx, 10*time.Millisecond) { // systemd says nothing when it has taken a message
+		if !wait.Sleep(ctx, 10*time.Millisecond) { // poll: systemd does not acknowledge notifications
 			return ctx.Err()
 		}
 	}

@@ -116,7 +116,7 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	return err
 }
 
-// startUnit starts a unit that runs no program of its own, and returns how that has ended.
+// startUnit starts a unit that runs no program of its own, and returns the result of the start job, such as "done".
 func startUnit(ctx context.Context, c *dbus.Conn, name, mode string) (how string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()

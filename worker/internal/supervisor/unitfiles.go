@@ -14,7 +14,7 @@ import (
 	"drover/worker/internal/container"
 )
 
-// mostUnitFile bounds each of the files of a unit that go into a checkpoint.
+// mostUnitFile is the size in bytes of the largest unit file that is put into a checkpoint.
 const mostUnitFile = 1 << 20
 
 // unitDirs are where systemd looks for the files of a system's units (systemd.unit(5)).
@@ -107,7 +107,7 @@ func (s Service) InstallOwnFiles(ctx context.Context, files []container.UnitFile
 		if filepath.Clean(f.Path) != f.Path || f.Mode != f.Mode.Perm() || !own && !isVariablesFile(f.Path) {
 			return written, errs.New(errs.Invalid, "%q is not a file of %s", f.Path, s.Name)
 		}
-		path := strings.Replace(f.Path, "/run/systemd/transient/", "/run/systemd/system/", 1) // systemd clears the first
+		path := strings.Replace(f.Path, "/run/systemd/transient/", "/run/systemd/system/", 1) // systemd clears the transient directory
 		named := slices.ContainsFunc(u.dropIns, func(has string) bool { return filepath.Base(has) == filepath.Base(path) })
 		if exists(path) || u.known && (!own || filepath.Ext(path) != ".conf" || named) {
 			continue

@@ -2,8 +2,8 @@ package pid1
 
 import "golang.org/x/sys/unix"
 
-// own is the bit set of signals that are not forwarded: init's own faults, and SIGCONT. That resumes a stopped tree,
-// and must not wake a command that was stopped earlier.
+// own is the bit set of signals that are not forwarded: init's own faults, and SIGCONT. SIGCONT is sent to resume a
+// stopped tree, and must not wake a command that was stopped earlier.
 const own = 1<<(unix.SIGILL-1) | 1<<(unix.SIGTRAP-1) | 1<<(unix.SIGBUS-1) | 1<<(unix.SIGFPE-1) | 1<<(unix.SIGSEGV-1) | 1<<(unix.SIGSYS-1) |
 	1<<(unix.SIGCONT-1)
 

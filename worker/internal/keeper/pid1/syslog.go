@@ -14,7 +14,8 @@ const LogFD = 4
 //nolint:unused // program_GOARCH.s uses them
 const (
 	messageRoom = 8192 // for a message and its newline; longer ones are cut
-	// messagesInTurn keeps a flood of messages from delaying signals. It is more than a socket queues.
+	// messagesInTurn is how many messages init reads before it checks for signals again, so that a flood does not delay
+	// them. It is more than a socket queues.
 	messagesInTurn = 1024
 
 	// The struct sockaddr_un of /run/systemd/journal/dev-log, as little-endian words.
@@ -25,8 +26,8 @@ const (
 	journal3    = 0x676f6c2d7665
 )
 
-// ListenForLog replaces LogFD with a datagram socket at path, which is closed on exec. The calling process is to become
-// the program. Each message sends it SIGCHLD, which wakes it and is not forwarded.
+// ListenForLog replaces LogFD with a close-on-exec datagram socket bound to path. Call it in the process that will
+// execute Program. Each message sends the process SIGCHLD, which wakes init and is not forwarded to the command.
 func ListenForLog(path string) error {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

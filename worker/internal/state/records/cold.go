@@ -7,16 +7,18 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Cold is what a host remembers of its part in a cold move.
+// Cold is what a host remembers of its part in a cold move, which stops the program on the source and starts it anew on
+// the target.
 type Cold struct {
 	// Stops is when the source began to stop the program. Stopped says that no process of it is left.
 	Stops   time.Time `json:"stops,omitzero"`
 	Stopped bool      `json:"stopped,omitempty"`
-	// Grace is how long the program may take to stop, 0 for the default. Told says that it has got the order.
+	// Grace is how long the program may take to stop, 0 for the default. Told says that the program has been told to
+	// stop.
 	Grace time.Duration `json:"grace_ns,omitempty"`
 	Told  bool          `json:"told,omitempty"`
-	// Deaf says that the program has no handler for its stop signal, and was spared only for being pid 1. SIGKILL took
-	// the place of that signal.
+	// Deaf says that the program has no handler for its stop signal, and survived the signal only because it is pid 1
+	// of its namespace. It was sent SIGKILL instead.
 	Deaf bool `json:"deaf,omitempty"`
 
 	// Blocked are the ports that the target's barrier closes, and Probed those that the program is to listen on. They differ
@@ -31,7 +33,8 @@ type Cold struct {
 // NotBegun reports whether the source has yet to stop its program. c may be nil.
 func (c *Cold) NotBegun() bool { return c == nil || c.Stops.IsZero() }
 
-// ChangeCold applies f to a copy of r.Cold, which copies of the record share.
+// ChangeCold replaces r.Cold with a copy that f has changed. The old value must stay as it is, because copies of the
+// record point to it.
 func (r *Record) ChangeCold(f func(*Cold)) {
 	c := *r.Cold
 	f(&c)

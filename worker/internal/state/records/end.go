@@ -12,14 +12,15 @@ type Between struct {
 	// End says how the tree has ended, and Last how the one before it did. End.Armed is not stored; see Record.Armed.
 	End  *workload.End `json:"end,omitempty"`
 	Last *workload.End `json:"last,omitempty"`
-	// Stopping is set from the moment that drover begins to end the tree on purpose, until another starts. It says how.
+	// Stopping says why drover is ending the tree on purpose, such as ByOrder. It is set from the moment that drover
+	// begins to do so until the next tree starts.
 	Stopping string `json:"stopping,omitempty"`
 	// Again says that drover starts the command again whatever its policy, because somebody has asked for a restart.
-	// NextSpec is the spec to try then, if it is another.
+	// NextSpec is the spec to try at the restart, if it differs from the present spec.
 	Again    bool           `json:"again,omitempty"`
 	NextSpec *workload.Spec `json:"next_spec,omitempty"`
-	// StopPending says that a cold move has told the tree to stop, and was rolled back while that still lived. If it ends
-	// after all, another is started.
+	// StopPending says that a cold move has told the tree to stop, and was rolled back while the tree was still alive.
+	// If the tree ends after all, a new one is started.
 	StopPending bool `json:"stop_pending,omitempty"`
 	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.
 	Probation bool `json:"probation,omitempty"`
@@ -29,7 +30,7 @@ type Between struct {
 	StartDue bool `json:"start_due,omitempty"`
 	// Asks says that the workload is to start once the cluster's record confirms this host as its owner.
 	Asks bool `json:"asks,omitempty"`
-	// Settled is the last boot at which it was decided whether to start it.
+	// Settled is the id of the last boot for which the worker has decided whether to start the workload.
 	Settled string `json:"settled,omitempty"`
 	// AddressKept is the boot in which the host holds the address for the service's next tree.
 	AddressKept string `json:"address_kept,omitempty"`
@@ -45,17 +46,19 @@ const (
 	Relinquished = restart.Relinquished // another host gets the workload
 )
 
-// GiveUp notes that the workload of a tree that has ended lives elsewhere, so that no other follows here.
+// GiveUp notes, after a tree has ended, that its workload now lives on another host, so that no new tree is started
+// here.
 func (r *Record) GiveUp() { r.Apply(r.Boot, restart.MovedOn{}) }
 
 // HasEnded reports whether the workload is on this host without a tree.
 func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
 
-// Armed reports whether this host, in that boot, may start the ended workload again without a new epoch.
+// Armed reports whether this host may start the ended workload again without a new epoch. boot is the kernel's present
+// boot id.
 func (r Record) Armed(boot string) bool { return r.RestartState(boot).Armed() }
 
-// MayStart reports whether a worker that reads r in that boot may start the workload without a new epoch, once its tree
-// has ended.
+// MayStart reports whether a worker that reads r may start the workload without a new epoch, once its tree has ended.
+// boot is the boot id under which the worker runs.
 func (r Record) MayStart(boot string) bool {
 	if r.Alive() {
 		r.State, r.End = workload.Exited, &workload.End{Cause: workload.Crashed}
@@ -76,8 +79,8 @@ func (r Record) Next(boot string) Record {
 	return next
 }
 
-// ServiceFor returns the service that r remembers, if it is that of a workload with that spec. An earlier workload of the
-// same name may have had another.
+// ServiceFor returns r.Service if it belongs to the workload that s describes, and the zero Service otherwise. r may be
+// left from an earlier workload that had the same name and another service.
 func (r Record) ServiceFor(s workload.Spec) Service {
 	unit, was := s.Find.Unit, r.Spec.Find
 	unknown := was == workload.Find{} && (unit == "" || r.Service.Name == unit || r.Service.Name == unit+".service")

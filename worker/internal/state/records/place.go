@@ -20,7 +20,8 @@ type Place struct {
 	// HasPlaceholder says that the cgroup has only a placeholder process, which the arriving tree will replace.
 	HasPlaceholder bool             `json:"-"`
 	Volumes        []volumes.Volume `json:"volumes,omitempty"`
-	// CommonVolumes is set if the tree has volumes in common with others that move with it. It counts only in that migration.
+	// CommonVolumes is set if the tree shares volumes with other workloads that move together with it. It is valid only
+	// during the migration that it names.
 	CommonVolumes *volumes.Common `json:"company,omitempty"`
 	// Made are directories that drover made in the host's file system, outermost first; they go with the tree if they
 	// are empty.
@@ -29,10 +30,11 @@ type Place struct {
 	Points []string `json:"points,omitempty"`
 	// Root is the tree's own copy of its root file system, "" if it has none.
 	Root string `json:"root,omitempty"`
-	// Wanted is what this host has asked the tree's source for, nil if nothing.
+	// Wanted lists the programs or root file system that this host lacks and has asked the source for. It is nil if
+	// there are none.
 	Wanted *workerapi.Wanted `json:"wanted,omitempty"`
-	// Covered are the paths in the tree's root that copies of its programs are mounted at. Stubs are the files and
-	// directories that drover made for that, outermost first.
+	// Covered are the paths in the tree's root at which copies of its programs are mounted. Stubs are the files and
+	// directories that drover created as mount points for the copies, outermost first.
 	Covered []string `json:"covered,omitempty"`
 	Stubs   []string `json:"stubs,omitempty"`
 	// Container is set if the tree is a container.
@@ -51,13 +53,15 @@ func (p Place) Rooted(s workload.Spec) workload.Spec {
 	return s
 }
 
-// AwayNotes returns the files that exist while the files that define the tree are retired for it.
+// AwayNotes returns the paths of marker files, which exist while the files that define the tree's container on this
+// host are retired. See container.Container.AwayNotes.
 func (p Place) AwayNotes() []string { return p.Container.AwayNotes() }
 
-// AwaitsRoot reports whether the tree's root is filled by a migration, mount points and all.
+// AwaitsRoot reports whether the tree's root file system, including its mount points, is received in a migration.
 func (p Place) AwaitsRoot() bool { return p.Wanted != nil && p.Wanted.Root }
 
-// Mounted returns the volumes that are mounted for the tree. Each has the index that it has among all.
+// Mounted returns the volumes that are mounted for the tree, which excludes the discovered ones. The result is a prefix
+// of p.Volumes, so the indexes match.
 func (p Place) Mounted() []volumes.Volume {
 	if i := slices.IndexFunc(p.Volumes, func(v volumes.Volume) bool { return v.Found }); i >= 0 {
 		return p.Volumes[:i]

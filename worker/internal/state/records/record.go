@@ -40,7 +40,7 @@ type Record struct {
 
 	Migration migration.ID   `json:"migration,omitempty"`
 	Role      migration.Role `json:"role,omitempty"`
-	// Cold is set while that migration is a cold move.
+	// Cold is set while Migration is a cold move.
 	Cold *Cold `json:"cold,omitempty"`
 	// Options are the options of the tree's dump, which its restore must match.
 	Options engine.Options `json:"options,omitzero"`
@@ -48,14 +48,14 @@ type Record struct {
 	Restoring *Restoring `json:"restoring,omitempty"`
 	// Notes tell the user which settings the tree lost when it was adopted or restored.
 	Notes []string `json:"-"`
-	// Before is the state that a source tree returns to.
+	// Before is the state that a migration's source tree returns to on a rollback.
 	Before workload.State `json:"before,omitempty"`
 	// Added is the number of trailing volumes that were discovered for this migration.
 	Added int `json:"added,omitempty"`
 	// KeepStopped lists the pids, in the tree's namespace, that were already stopped. They stay stopped when the tree
 	// continues.
 	KeepStopped []int `json:"keep_stopped,omitempty"`
-	// OutputHeld says that its network namespace may have the rules of worker/internal/network/heldoutput.
+	// OutputHeld says that the tree's network namespace may have the rules of worker/internal/network/heldoutput.
 	OutputHeld bool `json:"output_held,omitempty"`
 
 	ExitKnown bool      `json:"exit_known,omitempty"`
@@ -95,7 +95,8 @@ func (r Record) Left(epoch migration.Epoch) Record {
 	return left
 }
 
-// AllAwayNotes returns the files that exist while the files that define the workload here are retired for it.
+// AllAwayNotes returns r.AwayNotes and r.Place.AwayNotes, sorted and without duplicates. These marker files exist while
+// the files that define the workload on this host are retired.
 func (r Record) AllAwayNotes() []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.AwayNotes, r.Place.AwayNotes()))))
 }
@@ -130,7 +131,8 @@ func (r Record) IsSource() bool {
 	return r.Role == migration.Source && (r.State == workload.Migrating || r.State == workload.HeldState)
 }
 
-// IsAbandoned reports whether it is a migration's source whose workload has moved on, so that a rollback fences it.
+// IsAbandoned reports whether r's tree is the source of a migration while its workload has moved on without it. A
+// rollback then fences the tree instead of resuming it.
 func (r Record) IsAbandoned() bool { return r.IsSource() && r.Before == workload.Fenced }
 
 // Ended notes how a tree ended.
@@ -142,8 +144,8 @@ func (r *Record) Ended(s keeper.State) {
 	}
 }
 
-// LeaveCgroup drops the cgroup of a tree that has ended if it is a service's: the manager may have started the service
-// again in it.
+// LeaveCgroup makes r forget the cgroup of an ended tree if the cgroup belongs to a service: the manager may have
+// started the service again in it.
 func (r *Record) LeaveCgroup() {
 	if r.Place.Foreign && r.Service.Name != "" {
 		r.Place.Cgroup = ""

@@ -35,7 +35,8 @@ func (r *Record) Apply(boot string, e restart.Event) restart.Action {
 	return do
 }
 
-// setBoot makes a field name the present boot, or not name it. The id of an earlier boot stays.
+// setBoot stores a flag in a field that holds a boot id. It sets the field to boot if present is true, and otherwise
+// clears the field if it equals boot. In the latter case the id of an earlier boot is kept.
 func setBoot(field *string, boot string, present bool) {
 	if present {
 		*field = boot

@@ -23,8 +23,8 @@ type Service struct {
 	// Boots says that the service was enabled at boot on the host where it last ran under its manager. It is enabled
 	// here too, once this host's manager has taken the tree over.
 	Boots bool `json:"boots,omitempty"`
-	// Cold says that the service is disarmed for a cold move. Enables says that Boots applies although this host has
-	// started it.
+	// Cold says that the service is disarmed for a cold move. Enables says that Boots applies even though this host's
+	// manager has started the service itself, rather than taken a tree over.
 	Cold    bool `json:"cold,omitempty"`
 	Enables bool `json:"enables,omitempty"`
 	// Data are the directories that the workload had when it left.

@@ -39,8 +39,9 @@ func OpenStore(dir string) (*Store, error) {
 	return s, err
 }
 
-// ForgetOldCluster drops the epochs at which workloads have left this host, if it has joined a cluster since the last
-// call. They were kept to refuse late orders of the cluster before, and would refuse the new one's, which counts anew.
+// ForgetOldCluster resets the epochs of workloads that have left this host, if the host has joined a cluster since the
+// last call. The epochs were kept to refuse late orders of the previous cluster. The new cluster counts epochs from the
+// beginning, so its orders would be refused too.
 func (s *Store) ForgetOldCluster() error {
 	joined := filepath.Join(s.dir, workload.JoinedFile)
 	if _, err := os.Stat(joined); errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +95,8 @@ func (s *Store) Put(r Record) error {
 	return nil
 }
 
-// Keep is Put, but r becomes the record even after an error. Unsaved then returns the earlier one until a Put succeeds.
+// Keep is like Put, but r becomes the record in memory even if it cannot be saved. Unsaved then returns the previous
+// record until a Put succeeds.
 func (s *Store) Keep(r Record) error {
 	err := s.Put(r)
 	if err == nil {
@@ -133,12 +135,12 @@ func (s *Store) Dir() string { return s.dir }
 // Home returns the directory of a workload's record and output.
 func (s *Store) Home(name string) string { return filepath.Join(s.dir, "workloads", name) }
 
-// Output returns the directory of its stdout and stderr.
+// Output returns the directory of a workload's stdout and stderr.
 func (s *Store) Output(name string) string {
 	return filepath.Join(s.Home(name), "output")
 }
 
-// Root returns the directory of its own root file system.
+// Root returns the directory of a workload's own root file system.
 func (s *Store) Root(name string) string { return filepath.Join(s.Home(name), "root") }
 
 func (s *Store) file(name string) string { return filepath.Join(s.Home(name), "record.json") }
@@ -150,7 +152,7 @@ func (s *Store) save(r Record) error {
 	if err != nil {
 		return err
 	}
-	if _, err := os.Lstat(s.file(r.Spec.Name)); err != nil { // a power cut must not take the first record with its directory
+	if _, err := os.Lstat(s.file(r.Spec.Name)); err != nil { // first save: sync the new directory, or a power cut could lose it
 		if err := cmp.Or(os.MkdirAll(s.Home(r.Spec.Name), 0o700), durable.Sync(filepath.Join(s.dir, "workloads"))); err != nil {
 			return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
 		}

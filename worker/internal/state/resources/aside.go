@@ -65,12 +65,13 @@ func (l *Asides) note(name string, v volumes.Volume) error {
 	})
 }
 
-// Add lists dir, into which a driver has moved files of the named workload from the directory of.
+// Add lists dir as set aside. A driver has moved files of the named workload there; of is the directory that they came
+// from.
 func (l *Asides) Add(name, of, dir string) error {
 	return l.note(name, volumes.Volume{Volume: workload.Volume{Host: of}, SetAside: dir})
 }
 
-// remove removes what has been set aside of one of drover's own directories.
+// remove deletes every directory that was set aside from dir, which must be one of drover's own directories.
 func (l *Asides) remove(dir string) error {
 	all, err := l.List()
 	for _, a := range all {

@@ -35,7 +35,8 @@ func PlanCommonVolumes(p *records.Place, c *volumes.Common) {
 	}
 }
 
-// CheckCommonVolumes refuses volumes in common that comparing their paths would get wrong.
+// CheckCommonVolumes refuses a common volume that is a single file or lies behind a symbolic link. Members of a set
+// match their volumes by path, which would give wrong results for these.
 func CheckCommonVolumes(p records.Place) error {
 	for _, v := range p.Volumes {
 		if !v.Shared && p.CommonVolumes.Shares(v.Host) && (v.File || mounts.Resolve(v.Host) != filepath.Clean(v.Host)) {
@@ -114,7 +115,8 @@ type departure struct {
 
 func (h *Host) departureList() string { return filepath.Join(h.Store.Dir(), "departures.json") }
 
-// changeDepartures calls f with the list, and saves its result unless it fails. No other call runs meanwhile.
+// changeDepartures calls f with the stored list of departures, and saves the list that f returns unless f fails. Calls
+// are serialised.
 func (h *Host) changeDepartures(f func([]departure) ([]departure, error)) error {
 	h.departures.Lock()
 	defer h.departures.Unlock()
@@ -179,7 +181,7 @@ func (h *Host) leaveCommonVolumes(s workload.Spec, p records.Place) error {
 	return errors.Join(err, failed, h.leaveVolumes(s, own))
 }
 
-// stillUsed reports whether a workload that has not left has one of the volumes of those that have.
+// stillUsed reports whether a workload that is still on this host uses a volume of one of the departed members.
 func (h *Host) stillUsed(left []departure) bool {
 	hasLeft := func(r records.Record) bool {
 		return slices.ContainsFunc(left, func(d departure) bool { return d.Workload == r.Spec.Name && d.Migration == r.Migration })
@@ -191,7 +193,7 @@ func (h *Host) stillUsed(left []departure) bool {
 
 // cleanUp removes the volumes that members had in common, and restores what those replaced.
 func (h *Host) cleanUp(left []departure) (all error) {
-	for _, brought := range []bool{false, true} { // what comes back must not be taken for a directory that drover has made
+	for _, brought := range []bool{false, true} { // received volumes last: what they put back must not be removed as made by drover
 		for _, d := range left {
 			for _, v := range d.Place.Volumes {
 				if v.Brought == brought {

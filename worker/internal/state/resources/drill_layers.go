@@ -56,7 +56,8 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 	return external, nil
 }
 
-// MakeLayers mounts memory for a drill's layers, and returns where. Call it in the mount namespace of its keeper.
+// MakeLayers mounts a tmpfs for the overlay layers of a drill (a trial restore), and returns its path. Call it in the
+// mount namespace of the drill's keeper.
 func (h *Host) MakeLayers(name string) (dir string, err error) {
 	dir = filepath.Join(string(h.KeeperDir(name)), "layers")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -65,8 +66,8 @@ func (h *Host) MakeLayers(name string) (dir string, err error) {
 	return dir, unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID, "mode=700")
 }
 
-// CoverRoot mounts a view of directories, the top one first, over the mount that the tree is restored into. Changes to
-// the view go to dir.
+// CoverRoot mounts an overlay of the directories lower, topmost first, over root, the mount that the tree is restored
+// into. Changes to the overlay are stored below dir.
 func CoverRoot(root, dir string, lower ...string) (err error) {
 	var at string
 	if len(lower) == 1 {
@@ -83,7 +84,8 @@ func CoverRoot(root, dir string, lower ...string) (err error) {
 	return unix.Mount("", root, "", unix.MS_PRIVATE, "")
 }
 
-// overlay mounts a view of directories below dir, the top one first. Changes to the view do not reach them.
+// overlay mounts an overlay of the directories lower, topmost first, and returns its mount point. The mount point and
+// all changes are below dir, so lower is not modified.
 func overlay(dir string, lower ...string) (at string, err error) {
 	at, upper, work := filepath.Join(dir, "at"), filepath.Join(dir, "upper"), filepath.Join(dir, "work")
 	info, err := os.Stat(lower[0])
@@ -102,7 +104,7 @@ func overlay(dir string, lower ...string) (at string, err error) {
 		short = append(short, osfile.Path(f))
 	}
 	options := "lowerdir=" + strings.Join(short, ":") + ",upperdir=" + upper + ",workdir=" + work
-	if len(lower) == 1 || unix.Mount("overlay", at, "overlay", 0, options+",metacopy=on") != nil { // a container's layer may need that
+	if len(lower) == 1 || unix.Mount("overlay", at, "overlay", 0, options+",metacopy=on") != nil { // a container's layer may need metacopy
 		if err := unix.Mount("overlay", at, "overlay", unix.MS_NOSUID, options); err != nil {
 			return "", fmt.Errorf("%w: %w", errNoOverlay, err)
 		}

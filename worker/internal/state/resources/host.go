@@ -43,7 +43,8 @@ type Host struct {
 	// drill's.
 	Peers *Peers
 	Drill bool
-	// DrillLog is the FailedLog of the workload that is drilled, which outlasts the drill's directories.
+	// DrillLog is, for a drill's Host, the FailedLog path of the original workload. A log there outlasts the drill's
+	// directories.
 	DrillLog string
 
 	// Wants returns the programs or root that this host lacks for an incoming tree. Vacant fails if a restore must not

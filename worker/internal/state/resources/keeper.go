@@ -62,8 +62,9 @@ func (h *Host) lockSpawning(name string) (unlock func()) {
 	return lock.(*sync.Mutex).Unlock
 }
 
-// QuitKeeper ends the keeper of a tree that lives on, and waits until it is gone. Spawn waits meanwhile: whoever follows
-// the tree replaces its keeper at once, and the new one would be taken for the old.
+// QuitKeeper ends the keeper of a tree that lives on, and waits until the keeper is gone. It blocks Spawn meanwhile:
+// the code that watches the tree replaces a missing keeper at once, and QuitKeeper would mistake the new keeper for the
+// old.
 func (h *Host) QuitKeeper(ctx context.Context, name string) error {
 	defer h.lockSpawning(name)()
 	ctx, cancel := context.WithTimeout(ctx, EndTime)

@@ -101,7 +101,7 @@ func (h *Host) mountsAt(name, dir string) bool {
 func (h *Host) madePoint(s workload.Spec, dir string) bool {
 	return h.anyOther(s.Name, func(r records.Record) bool {
 		return Rootfs(r.Spec) == Rootfs(s) &&
-			(slices.Contains(r.Place.Points, dir) || slices.Contains(r.Place.Made, filepath.Join(Rootfs(s), dir))) // as the first release noted it
+			(slices.Contains(r.Place.Points, dir) || slices.Contains(r.Place.Made, filepath.Join(Rootfs(s), dir))) // the first release listed mount points in Made
 	})
 }
 

@@ -16,7 +16,7 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// EndTime bounds the ending of keepers and cgroups.
+// EndTime is the timeout for ending a keeper or tearing down a tree.
 const EndTime = 20 * time.Second
 
 // Rootfs returns the directory that becomes the tree's root, or "" for a tree in the host's mount namespace.
@@ -58,8 +58,8 @@ func MayUse(p records.Place) error {
 		WithNext("see whose they are: cat %s/cgroup.procs; another worker on this machine may have a workload of that name", p.Cgroup)
 }
 
-// Make creates what p lists: the volumes, what own adds, the address and the keeper. After an error the caller calls
-// TearDown.
+// Make creates a tree's host resources: it makes the volumes in p, calls own for the driver's additions, attaches the
+// address and starts the keeper. After an error the caller calls TearDown.
 func (h *Host) Make(ctx context.Context, s workload.Spec, p *records.Place, fenced bool, own func() error) (*keeper.Client, error) {
 	if err := makeVolumes(p, s); err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	}
 	all = errors.Join(all, keeper.KillOrphanedCRIU(h.Images(s.Name), dumped))
 	keeper.SweepTemp(h.Images(s.Name), h.Log)
-	if own != nil { // before the fence goes: its dead sockets still send
+	if own != nil { // before the fence is removed: the dead tree's sockets still send packets
 		all = errors.Join(all, own(ctx))
 	}
 	all = errors.Join(all, h.Disconnect(ctx, s), h.RemoveLock(s, p.Lock), h.RemoveLock(s, lock), h.RemoveImages(s.Name))
@@ -124,7 +124,8 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	return nil
 }
 
-// LetGo takes a living tree out of the cgroup that drover has made for it, into the host's topmost one.
+// LetGo moves a living tree from the cgroup that drover made for it to the host's root cgroup, and removes the emptied
+// cgroup.
 func (h *Host) LetGo(ctx context.Context, p records.Place) error {
 	if group := cgroup.Group(p.Cgroup); p.Cgroup != "" && !p.Foreign {
 		if err := group.MoveAll(cgroup.Group(h.Mount)); err != nil {
@@ -157,7 +158,7 @@ func (h *Host) Claim(r *records.Record) error {
 	if err != nil {
 		return err
 	}
-	if r.Service.Name != "" && r.Place.Cgroup != "" { // it is restored into its service's
+	if r.Service.Name != "" && r.Place.Cgroup != "" { // the tree is restored into its service's cgroup
 		r.Place.Volumes = p.Volumes // its driver has planned the rest
 		p = r.Place
 	}

@@ -42,7 +42,7 @@ func (h *Host) RefreshPrograms(ctx context.Context, r records.Record) ([]string,
 	if r.State != workload.Running && r.State != workload.Stopped || !programs.HasStore(output) || GonePid(r.Pid) {
 		return nil, nil
 	}
-	if !r.Spec.Traits().Sandboxed { // it has them as deleted files
+	if !r.Spec.Traits().Sandboxed { // the tree keeps using the copies as deleted files
 		return nil, programs.Unlink(output)
 	}
 	external, err := programs.Refresh(ctx, ProgramTree(r), output)
@@ -121,7 +121,7 @@ func (h *Host) RemoveStubs(s workload.Spec, p records.Place) {
 	}
 	h.Peers.mountPoints.Lock()
 	defer h.Peers.mountPoints.Unlock()
-	h.Store.Change(s.Name, func(r *records.Record) { r.Place.Stubs = nil }) // else two trees that leave at once would leave them to each other
+	h.Store.Change(s.Name, func(r *records.Record) { r.Place.Stubs = nil }) // otherwise, of two trees that leave at once, each would keep the stubs for the other
 	root, err := openRoot(s)
 	if err != nil {
 		return // the root is gone, and the stubs with it

@@ -13,22 +13,23 @@ import (
 	"drover/worker/internal/state/records"
 )
 
-// A tree has its own root (place.Root) if it was started from an image or has moved with its --rootfs. That root is
-// then copied like a volume. When the tree moves away, the root goes into the root cache, where the next incoming tree
-// with that --rootfs finds most of its files.
+// A tree has its own root (records.Place.Root) if it was started from an image or has moved with its --rootfs. That
+// root is then copied like a volume. When the tree moves away, the root goes into the root cache, where the next
+// incoming tree with the same --rootfs finds most of its files.
 
 const (
 
-	// Limits of an image, and what it must leave free of the disk.
+	// Limits on an unpacked image's bytes and file names, and the disk space that unpacking must leave free.
 	mostImageBytes = 64 << 30
 	mostImageNames = 1_000_000
 	imageReserve   = 256 << 20
 
-	// unpacking ends the name of a root that is only unpacked to be read.
+	// unpacking is the suffix of the temporary directory into which ReadImage unpacks an image.
 	unpacking = ".image"
 )
 
-// PrepareRoot makes what the tree's mounts need in its root, or the empty directory that the root comes into.
+// PrepareRoot creates the mount points that the tree needs in its root. If the root is to be received in a migration,
+// it creates an empty directory for the root instead.
 func (h *Host) PrepareRoot(s workload.Spec, p *records.Place) error {
 	if p.AwaitsRoot() {
 		return errors.Join(h.DropRoot(s.Name), os.Mkdir(p.Root, 0o700))
@@ -104,7 +105,7 @@ func (h *Host) RetireRoot(r records.Record) error {
 	return nil
 }
 
-// DropRoot removes a workload's own root. Those that are set aside stay.
+// DropRoot removes a workload's own root. Earlier roots that SetRootAside has kept are not removed.
 func (h *Host) DropRoot(name string) error {
 	return errors.Join(volumes.RemoveAll(h.Store.Root(name)), volumes.RemoveAll(h.Store.Root(name)+unpacking))
 }

@@ -25,7 +25,7 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 	var all []volumes.Volume
 	var table mounts.Table
 	if len(s.Volumes) > 0 {
-		table, _ = mounts.Own() // without them, HasData checks less
+		table, _ = mounts.Own() // without the mount table, HasData checks less
 	}
 	for _, v := range s.Volumes {
 		vol := volumes.Volume{Volume: v}
@@ -52,7 +52,8 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 	return all, nil
 }
 
-// inspectVolume notes whether a volume is a single file. What is yet to come says that itself.
+// inspectVolume checks a volume's path on this host, and sets v.File if it is a single file. For a volume that is yet
+// to be received, the caller's v.File is kept.
 func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 	info, err := os.Lstat(v.Host)
 	switch {
@@ -82,8 +83,8 @@ func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 	return nil
 }
 
-// Awaited returns the place to pass to Plan as the earlier one of an incoming workload. files are the workload's
-// volumes that are single files.
+// Awaited returns the value of Plan's argument before for an incoming workload. files are the workload's volumes that
+// are single files.
 func Awaited(files []string) (p records.Place) {
 	for _, file := range files {
 		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: file}, File: true})
@@ -240,8 +241,8 @@ func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error)
 	return planVolumes(s, false, before)
 }
 
-// HasData fails if a volume of r's last tree is gone, or is empty and no longer on its file system: that may not be
-// mounted yet. The next tree would start on nothing.
+// HasData fails if a volume of r's last tree is gone, or is empty and on another mount than before. The volume's file
+// system may not be mounted yet, and the next tree would start without its data.
 func HasData(r records.Record) error {
 	table, err := mounts.Own()
 	if err != nil {
