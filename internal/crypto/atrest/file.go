@@ -24,8 +24,8 @@ const (
 	nonceSize = 16
 	tagSize   = 16
 	rowSize   = nonceSize + tagSize
-	rows      = BlockSize / rowSize // of a table
-	group     = rows + 1            // blocks of the file
+	rows      = BlockSize / rowSize // rows per table
+	group     = rows + 1            // blocks on disk per group: a table and its content
 )
 
 // SizeOf returns the size of the content of an encrypted file with that size.
@@ -54,7 +54,7 @@ func blocksOf(size int64) int64 { return (size + BlockSize - 1) / BlockSize }
 func placeOf(block int64) int64 { return (block + block/rows + 1) * BlockSize }
 func rowOf(block int64) int64   { return block/rows*group*BlockSize + block%rows*rowSize }
 
-// blockAt returns the first block that does not lie before a place in the file.
+// blockAt returns the number of the first content block stored at or after an offset in the underlying file.
 func blockAt(place int64) int64 {
 	n := blocksOf(place)
 	return n/group*rows + max(0, n%group-1)
@@ -101,7 +101,7 @@ func (f *File) Truncate(size int64) error {
 	if err != nil {
 		return err
 	}
-	if size < old { // if it grows again, what lay beyond must not come back
+	if size < old { // clear the cut-off content, so that it does not reappear if the file grows again
 		end := blocksOf(size) * BlockSize
 		if err := errors.Join(f.clearFrom(size), f.Punch(end, max(0, old-end)), f.os.Truncate(sizeFor(end))); err != nil {
 			return err
@@ -173,7 +173,8 @@ type Damage struct{ What string }
 
 func (d Damage) Error() string { return d.What }
 
-// unreadable returns the Damage that a failed read stands for, nil if err is.
+// unreadable turns the error of a read into a Damage if it means that data is lost. It returns nil and other errors
+// unchanged.
 func (f *File) unreadable(err error) error {
 	switch {
 	case err == nil:
@@ -254,7 +255,7 @@ func (f *File) write(first int64, b, buf []byte) error {
 		}
 		copy(row, nonces[i*nonceSize:][:nonceSize])
 		sealed := f.key.aead.Seal(buf[i*BlockSize:i*BlockSize], row[:nonceSize], plain, number(first+int64(i)))
-		copy(row[nonceSize:], sealed[BlockSize:]) // the next block takes its place
+		copy(row[nonceSize:], sealed[BlockSize:]) // save the tag, which the next block overwrites in buf
 	}
 	if err := f.replaceRows(first, table[:count*rowSize]); err != nil {
 		return err
@@ -282,7 +283,7 @@ func (f *File) Punch(at, size int64) error {
 	for block, end := at/BlockSize, blocksOf(at+size); block < end; {
 		next := min(end, (block/rows+1)*rows)
 		from := placeOf(block)
-		if block%rows == 0 && next-block == rows { // with their table, and all groups that follow
+		if block%rows == 0 && next-block == rows { // punch all whole groups at once, with their tables
 			next = end / rows * rows
 			if err := punch(f.os, rowOf(block), rowOf(next)-rowOf(block)); err == nil {
 				block = next

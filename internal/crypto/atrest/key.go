@@ -14,7 +14,7 @@ import (
 // SecretSize is the length of one key in a Secret, in bytes.
 const SecretSize = 32
 
-// Secret is the material of a Key, and of those that it has replaced (ring.go). Only its JSON encoding reveals it.
+// Secret is the material of a Key, and of the keys that it has replaced (ring.go). Only its JSON encoding reveals it.
 type Secret []byte
 
 // NewSecret returns a random secret.

@@ -24,7 +24,7 @@ func (s Secret) Check() error {
 // Count returns the number of keys.
 func (s Secret) Count() int { return len(s) / SecretSize }
 
-// Newest returns the secret without the replaced keys. Releases before 0.3.0 take no other.
+// Newest returns the secret without the replaced keys. Releases before 0.3.0 accept only a single key.
 func (s Secret) Newest() Secret { return slices.Clip(s[:min(len(s), SecretSize)]) }
 
 // With returns s followed by those keys of older that it lacks.

@@ -18,8 +18,9 @@ import (
 )
 
 // A row authenticates one block at one position. It does not say that the block belongs to this file, that it is the
-// newest version, or that a hole is one. The Sum of a segment does: it adds up a keyed digest of each row, so a write
-// changes it at the cost of that write alone. Its owner must keep it secret, and authentic.
+// newest version, or that a hole is not an erased block. The Sum of a segment does: it adds up a keyed digest of each
+// row, so a write can update it without reading the rest of the segment. The caller must keep Sums secret and protect
+// them from tampering.
 
 const (
 	segmentGroups = 32
@@ -28,7 +29,7 @@ const (
 	SegmentSize = segmentBlocks * BlockSize
 )
 
-// Sum is a number modulo 2^128, low word first. That of holes is 0.
+// Sum is a number modulo 2^128, low word first. The Sum of a segment that has only holes is 0.
 type Sum [2]uint64
 
 // Plus returns s + t.
@@ -48,7 +49,7 @@ type Segment struct {
 	Sum    Sum
 }
 
-// Sums lists the segments of a file that are more than holes, in order.
+// Sums lists the segments of a file that contain data, in order.
 type Sums []Segment
 
 func (all Sums) find(number int64) (int, bool) {
@@ -116,7 +117,8 @@ func (f *File) Track(add func(segment int64, by Sum)) {
 	_ = unix.Fadvise(int(f.os.Fd()), 0, 0, unix.FADV_RANDOM) // only rows are read
 }
 
-// replaceRows reports that the rows from block first on, all of one table, are about to become now.
+// replaceRows tells the callback of Track that the rows from block first on, all in one table, are about to be replaced
+// by the rows in now.
 func (f *File) replaceRows(first int64, now []byte) error {
 	if f.add == nil {
 		return nil
@@ -129,7 +131,7 @@ func (f *File) replaceRows(first int64, now []byte) error {
 	return nil
 }
 
-// dropRows reports that the blocks from first up to end are about to become holes.
+// dropRows tells the callback of Track that the blocks from first up to end are about to become holes.
 func (f *File) dropRows(first, end int64) error {
 	if f.add == nil {
 		return nil
@@ -149,7 +151,7 @@ func (f *File) dropRows(first, end int64) error {
 	return nil
 }
 
-// noGroup is what nextGroup returns after the last one.
+// noGroup is what nextGroup returns after the last group.
 const noGroup = 1 << 62
 
 // nextGroup returns the first block of the next group that has anything on the disk, beginning with that of block.
@@ -172,7 +174,7 @@ func (f *File) nextGroup(block int64) (int64, error) {
 	return first, err
 }
 
-// Segments lists those that have anything on the disk. The others are holes.
+// Segments lists the numbers of the segments that have anything on the disk. The others are holes.
 func (f *File) Segments() (all []int64, err error) {
 	for next := int64(0); ; next = (all[len(all)-1] + 1) * segmentBlocks {
 		block, err := f.nextGroup(next)

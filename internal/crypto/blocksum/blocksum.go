@@ -54,8 +54,8 @@ func New(kind Kind, key [KeySize]byte) *Summer {
 		return nil
 	}
 	s := &Summer{kind: kind}
-	block, _ := aes.NewCipher(key[:]) // 16 bytes are a key
-	s.mac, _ = cipher.NewGCM(block)   // nor can this fail
+	block, _ := aes.NewCipher(key[:]) // cannot fail: 16 bytes is a valid key size
+	s.mac, _ = cipher.NewGCM(block)   // cannot fail for AES
 	cipher.NewCTR(block, stretching[:]).XORKeyStream(s.key[:], s.key[:])
 	return s
 }

@@ -24,7 +24,7 @@ import (
 )
 
 // Instant is a time on CLOCK_MONOTONIC, in nanoseconds. It is the kernel's own clock unless a time namespace is named.
-// The zero Instant is no time.
+// The zero Instant means that the time is not set.
 type Instant int64
 
 // Now returns the present Instant.
@@ -33,7 +33,7 @@ func Now() Instant { return Instant(clock(unix.CLOCK_MONOTONIC)) }
 // clock reads one of the kernel's clocks, without what this process's time namespace adds.
 func clock(id int32) time.Duration {
 	var ts unix.Timespec
-	_ = unix.ClockGettime(id, &ts) // the kernel has named it
+	_ = unix.ClockGettime(id, &ts) // cannot fail: the id is a constant or comes from the kernel
 	return time.Duration(ts.Nano()) - ownOffsets()[id]
 }
 
@@ -69,10 +69,11 @@ const (
 
 // Wait is what only the kernel knows about the call of a stopped thread.
 type Wait struct {
-	// Deadline is when the timeout would have ended that the stop has cancelled.
+	// Deadline is when the call would have timed out, if stopping the thread had not cancelled its timer.
 	Deadline Instant `json:"deadline,omitempty"`
 
-	// The restart block is that of the thread's last call that had one. Only the registers tell whether it is current.
+	// Block and the following fields describe the thread's restart block, which may be left over from an earlier call.
+	// Only the registers tell whether it belongs to the current call.
 	Block         Block   `json:"block,omitempty"`
 	BlockDeadline Instant `json:"block_deadline,omitempty"`
 	Clock         int32   `json:"clock,omitempty"`     // of a Sleep
@@ -96,7 +97,7 @@ type Resumption struct {
 	Waits  Waits  `json:"waits"`
 	// Since, if it is not 0, is when the freeze began. The injector then asks its own Watcher for the waits.
 	Since Instant `json:"since,omitempty"`
-	// Detaching says that another tracer is about to let the threads go, and that they are to be waited for.
+	// Detaching says that another tracer is about to detach from the threads, and that the injector must wait for it.
 	Detaching bool `json:"detaching,omitempty"`
 	// Faulted, if it is not nil, lists threads that have a fault's signal pending. They only enter their handlers, and
 	// the tree stays frozen.

@@ -17,11 +17,11 @@ const (
 	futexCommand               = 0x7f
 )
 
-// futexLocks are those for locks with priority inheritance, which no signal interrupts.
+// futexLocks are the futex commands for locks with priority inheritance. No signal interrupts them.
 var futexLocks = []uint64{6, 11, 13}
 
 // Decide changes the registers of a stopped thread so that the kernel continues its call, or interrupts it if a handler
-// runs. They are safe to resume with, also if the Plan is not carried out.
+// runs. The thread can safely resume with the new registers even if the Plan is not carried out.
 func Decide(r *unix.PtraceRegs, t Thread, now Instant) Plan {
 	d := decision{r: r, t: t, now: now}
 	rewound := r.Rcx == r.Rip+callSize
@@ -114,8 +114,8 @@ func (d *decision) shortenRestarted() {
 	}
 }
 
-// continueFailed restarts a call that has failed with EINTR although no handler has run. Those that are listed have
-// done nothing by then.
+// continueFailed restarts a call that has failed with EINTR although no handler has run. The calls listed here have had
+// no effect when they fail this way, so they are safe to repeat.
 func (d *decision) continueFailed() {
 	switch d.r.Orig_rax {
 	case unix.SYS_NANOSLEEP, unix.SYS_CLOCK_NANOSLEEP, unix.SYS_POLL, unix.SYS_FUTEX, unix.SYS_RESTART_SYSCALL:

@@ -45,7 +45,8 @@ func ignoresR10(from uint64, memory func(uint64, []byte) int) bool {
 	return true
 }
 
-// step returns where r10 still matters after the instruction at an address. It fails if that may read r10.
+// step decodes the instruction at an address, and returns the addresses that can run next with the old value still in
+// r10. ok is false if the instruction may read r10 or cannot be followed.
 func step(code []byte, at uint64) (next []uint64, ok bool) {
 	if bytes.HasPrefix(code, endbr64) {
 		return []uint64{at + uint64(len(endbr64))}, true

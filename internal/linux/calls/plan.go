@@ -8,7 +8,7 @@ const (
 	restartSys       = -512 // EINTR if a handler without SA_RESTART runs
 	restartNoIntr    = -513 // never EINTR
 	RestartNoHandler = -514 // EINTR if a handler runs
-	restartBlock     = -516 // likewise; the restart goes through the restart block
+	restartBlock     = -516 // EINTR if a handler runs; otherwise restarted through the restart block
 )
 
 // Thread is what is known about a stopped thread besides its registers.
@@ -19,14 +19,15 @@ type Thread struct {
 	// KeptBlock says that the restart block is as the stop left it. A restored thread has none, and CRIU resets that of
 	// a process's first thread by rt_sigreturn.
 	KeptBlock bool
-	// Once says that the stop will not be repeated soon. A timeout whose rest cannot be set then starts over. After
-	// repeated stops it would never end, so the call fails with EINTR instead.
+	// Once says that the stop will not be repeated soon. A timeout that cannot be shortened to the time left then
+	// starts over. With repeated stops such a timeout would never expire, so without Once the call fails with EINTR
+	// instead.
 	Once bool
 	// Memory reads the process's memory, and returns how many bytes it has got.
 	Memory func(address uint64, into []byte) int
 }
 
-// Plan is what a thread needs besides the registers that Decide has changed. It has at most one part.
+// Plan is what a thread needs besides the registers that Decide has changed. At most one field is set.
 type Plan struct {
 	Rearm   *Rearm
 	Timeout *Timeout
@@ -49,13 +50,14 @@ type Timeout struct {
 	// Address is that of a timespec, or of a timeval if Micro is set.
 	Address uint64
 	Micro   bool
-	// Register says that it is in milliseconds, in the register of the fourth argument.
+	// Register says that the timeout is in milliseconds, in the register of the fourth argument.
 	Register bool
-	// Scratch says that the program does not read it again. Any other timeout is put back once the call has read it.
+	// Scratch says that the program does not read the timeout again. Any other timeout is put back once the call has
+	// read it.
 	Scratch bool
 	// Option is the timeout's socket option if it is not 0, and FD the socket.
 	FD, Option int
-	// Terminal says that it is the VTIME of FD, if that is a terminal.
+	// Terminal says that the timeout is the VTIME setting of FD, provided FD is a terminal.
 	Terminal bool
 }
 

@@ -10,7 +10,7 @@ import (
 	"drover/internal/linux/kerneltypes"
 )
 
-// The programs put a thread's record together on their stack, at these offsets from its start. The name of the restart
+// The BPF programs build a thread's record on their stack, at these offsets from its start. The name of the restart
 // block's function and a newline follow it in the output.
 const (
 	atCancelled = 8 * iota // when its timer was cancelled
@@ -20,7 +20,7 @@ const (
 	atBlock
 
 	timeoutSize = atThread // the part that is noted at the cancellation
-	blockSize   = 96       // above that of struct restart_block
+	blockSize   = 96       // larger than struct restart_block
 	recordSize  = atBlock + blockSize
 
 	onStack = -recordSize
@@ -55,8 +55,10 @@ func (a assembler) mapAndKey(task asm.Register) asm.Instructions {
 
 var end = asm.Instructions{asm.Mov.Imm(asm.R0, 0).WithSymbol("end"), asm.Return()}
 
-// noteTimeout returns a program for the cancellation of a kind of timer. A thread that sleeps with a timeout has such a
-// timer with its own address behind it: a struct hrtimer_sleeper or process_timer. It cancels the timer when it wakes.
+// noteTimeout returns a BPF program that runs when a timer of the given kind is cancelled, and records the timer's
+// expiry if the current thread is being stopped or frozen. A thread that sleeps with a timeout cancels its timer when
+// it wakes. Such a timer is recognized by the pointer to the thread that follows it, in a struct hrtimer_sleeper or
+// process_timer.
 func (a assembler) noteTimeout(kind, expires string) asm.Instructions {
 	const timer, task = asm.R6, asm.R7
 	jiffies := asm.Mov.Imm(asm.R0, 0)
@@ -84,7 +86,7 @@ func (a assembler) listStopped() asm.Instructions {
 			asm.LoadMem(asm.R0, task, int16(a.Offset("task_struct", "jobctl")), asm.DWord), asm.And.Imm(asm.R0, trapFreeze),
 			asm.LoadMem(asm.R1, task, int16(a.Offset("task_struct", "ptrace")), asm.Word), asm.Or.Reg(asm.R0, asm.R1),
 			asm.JEq.Imm(asm.R0, 0, "end"),
-			asm.FnGetCurrentTask.Call(), // the reader, in whose pid namespace the id is to be
+			asm.FnGetCurrentTask.Call(), // the reading task: thread ids are reported in its pid namespace
 		},
 		a.read(asm.R0, "task_struct", "thread_pid"), a.read(asm.R0, "pid", "level"),
 		asm.Instructions{asm.Mov.Reg(level, asm.R0), asm.Mul.Imm(level, a.Size("upid"))},

@@ -144,7 +144,7 @@ func (r record) deadline() Instant {
 	return Instant(r.long(atCancelled)).Add(time.Duration(ticks * tick.Nano()))
 }
 
-// decode reads a restart block, whose function has that name.
+// decode reads a restart block. function is the name of the kernel function that would restart the call.
 func (l blockLayout) decode(b record, function []byte) (w Wait) {
 	function, _, _ = bytes.Cut(function, []byte(".")) // compilers add suffixes
 	switch string(function) {

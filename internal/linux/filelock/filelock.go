@@ -50,7 +50,8 @@ func (d descriptor) path(dir string) string {
 // file identifies an inode.
 type file struct{ major, minor, inode uint64 }
 
-// identify returns the regular file at a name in dir, or dir itself for "". It asks no server.
+// identify returns the regular file at a name in dir, or dir itself for "". It uses cached attributes, so that it does
+// not wait for the server of a network file system.
 func identify(dir int, name string) (id file, regular bool) {
 	var st unix.Statx_t
 	err := unix.Statx(dir, name, unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)

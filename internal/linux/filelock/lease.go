@@ -19,7 +19,7 @@ type Lease struct {
 	file      file
 }
 
-// LeaseFix says how to do without a lease that is in the way.
+// LeaseFix is the advice given to the user when a write lease blocks an operation.
 const LeaseFix = "try again when the file is closed, or keep the program from taking leases (Samba: kernel oplocks = no)"
 
 // Leases returns the write leases of the processes, one for each file, sorted by path.
@@ -88,6 +88,6 @@ func Holders() (pids []int) {
 	if err == nil && !strings.Contains(string(locks), " LEASE ") {
 		return nil
 	}
-	pids, _ = proc.All() // the list names who took a lease, which a child may have inherited
+	pids, _ = proc.All() // /proc/locks names only who took a lease, and a child may have inherited it
 	return pids
 }

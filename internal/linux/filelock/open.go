@@ -17,9 +17,10 @@ import (
 var ErrIrregular = errors.New("it is no regular file")
 
 // Opener opens regular files for reading, without breaking a write lease of certain processes. It may be used by
-// several goroutines. nil spares no lease.
+// several goroutines. A nil Opener ignores leases.
 //
-// The kernel has no open that spares leases, so one that is taken just before an open is still broken.
+// The kernel cannot open a file without breaking its write lease, so an Opener duplicates the holder's descriptor
+// instead. A lease that is taken just before an open is still broken.
 type Opener struct {
 	pids   func() []int
 	frozen bool
@@ -32,7 +33,7 @@ type Opener struct {
 // staleAfter is how long a list of descriptors is used, in multiples of the time that it took to make.
 const staleAfter = 10
 
-// Sparing returns an Opener for running processes, which pids lists.
+// Sparing returns an Opener that preserves the leases of the running processes that pids lists.
 func Sparing(pids func() []int) *Opener { return &Opener{pids: pids} }
 
 // SparingFrozen returns an Opener that lists the processes' descriptors at most once.
@@ -41,8 +42,8 @@ func SparingFrozen(pids func() []int) *Opener { return &Opener{pids: pids, froze
 // File is a file that is open for reading.
 type File struct {
 	*os.File
-	// Shared says that it is the lease holder's own open file. Read it only with ReadAt, because the holder shares its
-	// offset. Do not map it, and close it soon: the lease lasts as long as the file is open.
+	// Shared says that the file is a duplicate of the lease holder's descriptor. Read it only with ReadAt, because the
+	// holder shares its offset. Do not map it, and close it soon: the lease lasts as long as the file is open.
 	Shared bool
 }
 
@@ -84,7 +85,8 @@ func (o *Opener) Reopen(held int, name string) (File, error) {
 		WithNext("try again; `lslocks` names the process")
 }
 
-// descriptors returns those that the processes have for a file.
+// descriptors returns the processes' descriptors for a file. It uses a cached list, unless the list is stale or anew is
+// set.
 func (o *Opener) descriptors(id file, anew bool) []descriptor {
 	if o == nil {
 		return nil

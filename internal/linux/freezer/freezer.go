@@ -1,5 +1,6 @@
-// Package freezer shares a cgroup's one freezer between holds (dumps, migrations, throttling) and a lease. A tree runs
-// only if nothing holds it and its lease, if it has one, has not ended. Neither side undoes the other's freeze.
+// Package freezer shares a cgroup's one freezer between holds (dumps, migrations, throttling) and a lease, which is a
+// time-limited permission to run. A tree runs only if nothing holds it and its lease, if it has one, has not ended.
+// Neither side undoes the other's freeze.
 //
 // The state is in extended attributes of the cgroup, so all processes see it and it outlives them. Thawing takes a
 // lock. Freezing does not wait for it, because the process that has the lock may hang.
@@ -30,7 +31,7 @@ const (
 	deadline attr = "trusted.drover.lease"   // the lease's end by Now, in nanoseconds
 	held     attr = "trusted.drover.held"    // Hold has frozen it
 	paused   attr = "trusted.drover.paused"  // the lease's end has frozen it
-	dumping  attr = "trusted.drover.dumping" // the pids of its root and of the CRIU that has stopped all of it
+	dumping  attr = "trusted.drover.dumping" // "ROOT CRIU": the pids of the tree's root and of the CRIU that has stopped the tree
 )
 
 func (a attr) get(cgroup string) string {
@@ -79,14 +80,14 @@ func Frozen(cgroup string) bool {
 
 // Hold freezes a cgroup until Release. No task runs user code once it returns.
 func Hold(cgroup string) error {
-	leased := deadline.get(cgroup) != "" // a lease may be dropped, or begin, beside the write
+	leased := deadline.get(cgroup) != "" // checked again below: a lease may be dropped or begin during the write
 	if err := write(cgroup, "1"); err != nil || !leased && deadline.get(cgroup) == "" {
 		return err
 	}
 	return locked(cgroup, 0, func() error { return errors.Join(held.set(cgroup, "1"), write(cgroup, "1")) })
 }
 
-// Release ends a hold. If the lease has ended, the cgroup stays frozen until that is renewed.
+// Release ends a hold. If the lease has ended, the cgroup stays frozen until the lease is renewed.
 func Release(cgroup string) error {
 	if deadline.get(cgroup) == "" && held.get(cgroup) == "" {
 		return write(cgroup, "0")
@@ -134,12 +135,13 @@ func pause(cgroup string) error {
 	return errors.Join(paused.set(cgroup, "1"), write(cgroup, "1"), paused.set(cgroup, "1"))
 }
 
-// resumeLocked thaws a cgroup that only its lease kept frozen, if that allows it now.
+// resumeLocked thaws a cgroup that has the paused mark, provided its lease is valid again and nothing holds it.
 func resumeLocked(cgroup string) error {
 	if Lapsed(cgroup) || held.get(cgroup) != "" || paused.get(cgroup) == "" {
 		return nil
 	}
-	// The second write is for a late pause whose marks were just removed.
+	// pause takes no lock, so a concurrent call may freeze the cgroup after the first write and then lose its paused
+	// mark. The second write undoes such a freeze.
 	err := errors.Join(write(cgroup, "0"), paused.remove(cgroup), write(cgroup, "0"))
 	if Lapsed(cgroup) {
 		return pause(cgroup)
@@ -160,7 +162,7 @@ func BeginDump(cgroup string, root int) bool {
 // EndDump ends what BeginDump began. It may be repeated.
 func EndDump(cgroup string) {
 	if dumping.get(cgroup) != "" {
-		_ = errors.Join(dumping.remove(cgroup), Enforce(cgroup)) // the guards try again
+		_ = errors.Join(dumping.remove(cgroup), Enforce(cgroup)) // Enforce is called periodically, and tries again
 	}
 }
 
@@ -179,7 +181,8 @@ func traced(pid int) string {
 	return "-"
 }
 
-// locked calls f with the cgroup's lock. That is on cgroup.kill, the only file there that not every user can open.
+// locked calls f with the cgroup's lock held. The lock is a flock on cgroup.kill, the only file of a cgroup that not
+// every user can open.
 func locked(cgroup string, flags int, f func() error) error {
 	lock, err := os.OpenFile(filepath.Join(cgroup, "cgroup.kill"), os.O_WRONLY, 0)
 	if err != nil {

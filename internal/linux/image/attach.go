@@ -77,7 +77,7 @@ type attacher struct {
 	sizes  map[uint64]uint64 // of the segments, in whole pages
 	others bool              // mappings of other segments are left to CRIU
 
-	id, next, end uint64 // of an attachment that has further mappings: its segment, where they begin, and where it ends
+	id, next, end uint64 // of an attachment split into several mappings: its segment, the next mapping's start, and its end
 }
 
 // rewrite returns an mm_entry (images/mm.proto) in which each mapping of a segment is as attach returns it.

@@ -56,7 +56,8 @@ func Blank(dir string, chosen func(path string) bool, head []byte) error {
 	return errors.Join(changeFiles(dir, changes), dropRemaps(dir, changes), os.WriteFile(filepath.Join(dir, blankImage), described, 0o600))
 }
 
-// blanked returns the entry of a regular file as that of an external one, which CRIU does not compare with anything.
+// blanked rewrites the entry of a regular file as an external file named BlankKey, which CRIU restores without checking
+// its size or mode.
 func blanked(entry []byte) []byte {
 	f, _ := parse(entry)
 	return withText(withNumbers(without(entry, 7, 8, 10, 11), 2, f.number(2)&^unix.O_NOFOLLOW, 9, 1), 6, BlankKey)
@@ -96,7 +97,7 @@ func FillBlank(dir string, blank *os.File) error {
 			return bad(blankImage, "its entry cannot be read")
 		}
 		_, err := blank.WriteAt([]byte(f.text(2)), 0)
-		// No process of the tree may put anything there for another one.
+		// The file is read-only, so that no process of the tree can change what another one reads from it.
 		return errors.Join(err, blank.Truncate(int64(f.number(1))), blank.Chmod(0o444))
 	})
 }

@@ -23,11 +23,11 @@ type Confinement struct {
 	DenyWriteExec int `json:"deny_write_exec,omitempty"`
 	// Users is the tree's user namespace, nil if that is its host's.
 	Users *Users `json:"users,omitempty"`
-	// Outside has the paths of files that the manager has opened for the tree before it made the sandbox, by their
-	// ExternalFile. They are bytes because a path need not be text.
+	// Outside has the paths of files that the service manager has opened for the tree before it made the sandbox, by
+	// their ExternalFile. They are bytes because a path need not be text.
 	Outside map[string][]byte `json:"outside,omitempty"`
-	// HostPids maps the pids that its host saw to those of the images, if the tree had a pid namespace that these do not
-	// describe. Pid files have the former.
+	// HostPids maps pids as the source host saw them to the pids in the images. It is set if the tree had a pid
+	// namespace that the images do not describe. Pid files contain the host's pids.
 	HostPids map[int]int `json:"host_pids,omitempty"`
 }
 
@@ -37,8 +37,8 @@ type Users struct {
 	Groups []uint32 `json:"groups,omitempty"` // the tree's supplementary ones, by the host's numbers
 }
 
-// WriteConfinement adds c to the images in dir. They then say that the tree was in CRIU's user namespace, and that it has
-// opened devices among its outside files by their paths: every sandbox has them.
+// WriteConfinement adds c to the images in dir. It also rewrites the images to say that the tree was in CRIU's user
+// namespace, and to reopen the devices in c.Outside by their paths, because every sandbox has these devices.
 func WriteConfinement(dir string, c Confinement) error {
 	devices, outside := map[string]string{}, map[string][]byte{}
 	for key, path := range c.Outside {

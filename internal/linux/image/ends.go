@@ -52,8 +52,8 @@ type End struct {
 func Ends(dir string) (all []End, err error) {
 	var f, s fields
 	var local []End                  // unix sockets
-	peers := map[uint64]uint32{}     // of those, by id
-	outside := map[uint32]string{}   // the names of their peers outside the tree
+	peers := map[uint64]uint32{}     // the peer's inode for each unix socket, by id
+	outside := map[uint32]string{}   // the names of unix sockets outside the tree, by inode
 	listens := map[uint16]bool{}     // ports
 	tcp := map[Connection]struct{}{} // without Accepted
 	err = eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
@@ -102,7 +102,8 @@ func Ends(dir string) (all []End, err error) {
 	return all, err
 }
 
-// inetEnd completes e from an inet_sk_entry. It sets no Transport unless that is of a connected TCP or UDP socket.
+// inetEnd completes e from an inet_sk_entry. It sets no Transport unless the entry describes a connected TCP or UDP
+// socket.
 func inetEnd(e End, s fields) End {
 	e.Local, _ = address(s, 11, 7)
 	e.Peer, _ = address(s, 12, 8)

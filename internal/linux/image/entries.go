@@ -37,18 +37,18 @@ func RepairEntries(dir, root string) error {
 	return separatePrograms(dir, e.located, e.last)
 }
 
-// entries are those of the files image that need a repair.
+// entries collects the entries of the files image that need a repair.
 type entries struct {
 	located map[uint64][]byte // the reg_file_entry of each regular file that is open with O_PATH, by its id
-	names   map[uint64]string // the right ones, by id
+	names   map[uint64]string // corrected paths, by id
 	// early has the ids of unaccepted unix clients that precede their listeners. A restore looks for the listener only among
 	// the entries that it has read (try_resolve_unix_peer in criu/sk-unix.c).
 	early map[uint64]bool
 	last  uint64 // the highest id of all
 }
 
-// inProcess matches a path below the directory of a process. CRIU describes that directory itself so, with whatever its
-// buffer has after the slash (check_path_remap in criu/files-reg.c).
+// inProcess matches a path below /proc/PID. CRIU records such a path even for the directory /proc/PID itself: a slash
+// follows, and then whatever was left in its buffer (check_path_remap in criu/files-reg.c).
 var inProcess = regexp.MustCompile(`^(/proc/\d+)/`)
 
 func readEntries(dir, root string) (entries, error) {
@@ -59,7 +59,7 @@ func readEntries(dir, root string) (entries, error) {
 		if f, _ = parseInto(f, b); len(f) == 0 {
 			return bad(filesImage, "its entry cannot be read")
 		}
-		id, inner := f.number(2), f[len(f)-1] // its last field is the one of its kind
+		id, inner := f.number(2), f[len(f)-1] // the last field is the message specific to the kind of file
 		if e.last = max(e.last, id); !slices.Contains([]protowire.Number{fieldRegular, fieldUnixSocket, fieldPipe, fieldMemfd}, inner.num) {
 			return nil
 		}
@@ -136,7 +136,7 @@ func separatePrograms(dir string, located map[uint64][]byte, last uint64) error 
 	if err != nil {
 		return err
 	}
-	copies := map[uint64]uint64{} // the id of a new entry, by that of the descriptor's
+	copies := map[uint64]uint64{} // the id of each new entry, by the id of the O_PATH entry that it copies
 	var added [][]byte
 	for _, t := range slices.DeleteFunc(tasks, func(t Task) bool { return t.State != Alive && t.State != Stopped }) {
 		name := fmt.Sprintf("mm-%d.img", t.Pid)
@@ -163,7 +163,8 @@ func separatePrograms(dir string, located map[uint64][]byte, last uint64) error 
 	return copyRemaps(dir, copies)
 }
 
-// copyRemaps lets copied entries of files whose names are gone lead to the same files as their originals.
+// copyRemaps gives each copied entry the remap record of its original, by which CRIU finds a file whose name was
+// deleted. copies maps the ids of the originals to the ids of the copies.
 func copyRemaps(dir string, copies map[uint64]uint64) error {
 	var remaps [][]byte
 	err := eachRecordIfAny(dir, remapsImage, magicRemaps, func(b []byte) error {

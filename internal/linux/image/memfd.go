@@ -159,7 +159,7 @@ func openMemfds(dir string) (map[uint64][]OpenFile, error) {
 // ReadOnlyMemfds returns the IDs of the memory files that a process has mapped from a read-only description. Such a
 // mapping cannot be made writable.
 func ReadOnlyMemfds(dir string) (map[uint64]bool, error) {
-	inodes, spaces := map[uint64]uint64{}, map[uint64]uint64{} // of descriptions, and of inodes
+	inodes, spaces := map[uint64]uint64{}, map[uint64]uint64{} // inode ids by description id, and Space IDs by inode id
 	err := eachRecord(dir, filesImage, magicFiles, func(b []byte) error {
 		f, _ := parse(b)
 		if m, is := f.message(20); is {

@@ -75,7 +75,8 @@ func dropMounts(path string, list []mount, keep func(mount) bool) error {
 	return replace(path, out)
 }
 
-// restricts reports whether a mount shows what its parent has at that place, but allows less with it.
+// restricts reports whether a mount shows the same files that its parent has at the mount point, but adds ro, nosuid,
+// nodev or noexec.
 func (m mount) restricts(parent mount) bool {
 	const restrictions = unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
 	f, _ := parse(m.record)

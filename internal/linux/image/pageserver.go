@@ -15,7 +15,7 @@ const (
 	psHole       = 2 // the pages are in the parent
 	psOpen       = 3
 	psOpen2      = 4 // answered by one byte: 1 if there is a parent
-	psParent     = 5 // answered by an int32 likewise
+	psParent     = 5 // answered by an int32: 1 if there is a parent
 	psAddF       = 6 // data follows if the flags have PEPresent
 	psClose      = 0x1023
 	psForceClose = 0x1024

@@ -14,8 +14,8 @@ type ReadFile struct {
 	External bool
 	Size     int64
 	Mode     uint32
-	// Mount is the point of the mount that it is in, and Key the name of that mount if it is external. Both are "" for a
-	// tree in its host's mount namespace.
+	// Mount is the mount point of the mount that contains the file, and Key is the mount's name if it is external. Both
+	// are "" for a tree in its host's mount namespace.
 	Mount, Key string
 }
 
@@ -57,7 +57,8 @@ func ReadFiles(dir string) (all []ReadFile, namespaces int, err error) {
 	return slices.DeleteFunc(all, func(f ReadFile) bool { return written[f.Name] }), len(tables), err
 }
 
-// Redirect makes a restore of a tree without a mount namespace open other files. paths has them by ReadFile.Name.
+// Redirect makes a restore of a tree without a mount namespace open other files. paths maps a ReadFile.Name to the path
+// to open instead.
 func Redirect(dir string, paths map[string]string) error {
 	remapped, err := remappedFiles(dir)
 	if err != nil {

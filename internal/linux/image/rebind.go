@@ -62,7 +62,7 @@ type rebinder struct {
 	Rebinding
 	at      map[string]mount  // the mounts that stay, by their mount points
 	dropped map[uint64]uint64 // the parent id of each removed mount
-	covers  map[string]uint64 // the new ones, by their mount points
+	covers  map[string]uint64 // the ids of the added mounts, by mount point
 }
 
 // mounts returns the new image of mounts. Field numbers are those of images/mnt.proto.

@@ -52,7 +52,7 @@ type Timer struct {
 
 // FIFO is an open named pipe.
 type FIFO struct {
-	ID, Pipe uint64 // Pipe is the same for all that have one pipe open
+	ID, Pipe uint64 // Pipe is the same for all open files of one pipe
 	Flags    int    // of open(2)
 	// Unwritten says that no writer has come and gone, so that poll(2) reports no hang-up. CRIU would open a writer
 	// and close it. Such a FIFO is therefore described as a regular file that is opened with O_NONBLOCK. Flags and Size
@@ -66,7 +66,7 @@ type FIFO struct {
 // Socket is an internet or unix socket.
 type Socket struct {
 	ID, Inode uint64
-	Options   []SocketOption // those that CRIU does not know
+	Options   []SocketOption // only the options that CRIU does not save
 }
 
 // SocketOption is a value for setsockopt(2).
@@ -79,8 +79,8 @@ type SocketOption struct {
 type Eventfd struct {
 	ID, Count uint64
 	Flags     int // of fcntl(2)
-	// Semaphore says that it has EFD_SEMAPHORE, which CRIU drops. It is therefore described as a regular file that
-	// CRIU inherits by Key. Count and Flags are left to the restore.
+	// Semaphore says that the eventfd has EFD_SEMAPHORE, which CRIU drops. It is therefore described as a regular file
+	// that CRIU inherits by Key. Count and Flags are left to the restore.
 	Semaphore bool
 }
 
@@ -98,7 +98,7 @@ func ReadRepairs(dir string) (all Repairs, err error) {
 			return bad(filesImage, "its entry cannot be read")
 		}
 		inner = inner[:0]
-		if len(f) > 0 { // its last field is the one of its kind
+		if len(f) > 0 { // the last field is the message specific to the kind of file
 			inner, _ = parseInto(inner, f[len(f)-1].bytes)
 		}
 		switch id := f.number(2); f.number(1) {

@@ -55,11 +55,12 @@ func StackPointer(dir string, thread int) (sp uint64, err error) {
 	return sp, err
 }
 
-// AddSignals adds the signals that have come after CRIU has read them, for a thread or, if shared is set, for process
-// pid. pending has the siginfo_t of all that wait now, in order; none was taken meanwhile.
+// AddSignals adds to the images the signals that arrived after CRIU read the queue of a thread or, if shared is set, of
+// process pid. pending has the siginfo_t of every signal that is pending now, in order; none was delivered meanwhile.
 //
-// CRIU reads a process's timers later than its signals. A timer that expires in between is in neither. If it expires
-// after both, it runs out again in the restored tree, and its signal is left out.
+// CRIU reads a process's timers later than its signals, so a timer that expires in between is recorded neither as
+// running nor as a signal. A timer that expires after both reads will expire again in the restored tree, so its signal
+// is left out.
 func AddSignals(dir string, pid, thread int, shared bool, pending [][]byte) error {
 	part, queue := protowire.Number(coreThread), protowire.Number(threadSignals)
 	if shared {

@@ -20,7 +20,7 @@ type Types struct {
 	modules []string
 }
 
-// New returns the types of the kernel and of those modules. It reads them at the first lookup.
+// New returns the types of the kernel and of the named modules. It reads them at the first lookup.
 func New(modules ...string) *Types { return &Types{cache: btf.NewCache(), modules: modules} }
 
 // Cache returns what was read, for the loader of a program.

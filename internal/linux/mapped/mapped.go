@@ -80,7 +80,7 @@ func (m *File) View(from, to int64, use func([]byte)) (ok bool) {
 func (m *File) Touch(from, to int64) {
 	from -= from % int64(os.Getpagesize())
 	if to = min(to, int64(len(m.data))); from < to {
-		_ = unix.Madvise(m.data[from:to], unix.MADV_POPULATE_READ) // else View does (before Linux 5.14, say)
+		_ = unix.Madvise(m.data[from:to], unix.MADV_POPULATE_READ) // on failure (before Linux 5.14, say) View faults them in
 	}
 }
 

@@ -37,8 +37,8 @@ type attributes struct {
 	_                                         [4]int64
 }
 
-// Copy reads the queue at a path, and leaves the name to the caller. If the queue has messages, it calls peek, which
-// works as Peek does.
+// Copy reads the queue at a path, and leaves Name for the caller to set. If the queue has messages, it calls peek,
+// which works as Peek does.
 func Copy(path string, peek func(fd int) ([]Message, error)) (q Queue, err error) {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -139,7 +139,7 @@ func (q Queue) create(name *byte) (int, error) {
 	a := attributes{maxMessages: q.MaxMessages, messageSize: q.MessageSize}
 	const flags = unix.O_RDWR | unix.O_CREAT | unix.O_EXCL | unix.O_NONBLOCK
 	fd, _, e := unix.Syscall6(unix.SYS_MQ_OPEN, uintptr(unsafe.Pointer(name)), flags, 0, uintptr(unsafe.Pointer(&a)), 0, 0)
-	_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, uintptr(was), keep, keep) // it is the effective user too
+	_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, uintptr(was), keep, keep) // cannot fail: was is also the effective uid
 	if e != 0 {
 		return -1, e
 	}

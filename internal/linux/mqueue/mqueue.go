@@ -20,7 +20,7 @@ const Magic = 0x19800202
 
 // Namespace gives access to the queues of an IPC namespace.
 type Namespace struct {
-	mount  *os.File // attached nowhere; nil if the kernel has no queues
+	mount  *os.File // a detached mount; nil if the kernel has no message queues
 	device uint64
 }
 
@@ -98,7 +98,8 @@ func (n *Namespace) MountPoints(pid int) (points []string, err error) {
 	return points, err
 }
 
-// IsQueue reports whether a descriptor is of a queue, in any namespace. It asks no file system whose path rules that out.
+// IsQueue reports whether a descriptor refers to a message queue, in any namespace. It skips statfs(2) if the
+// descriptor's path cannot be a queue's.
 func IsQueue(d proc.Descriptor) bool {
 	target := d.Target()
 	if strings.LastIndexByte(target, '/') != 0 && !strings.Contains(target, "/mqueue/") || strings.HasPrefix(target, "/memfd:") {

@@ -19,7 +19,7 @@ import (
 	"drover/internal/linux/rawnl"
 )
 
-// linger is longer than the usual grace period.
+// linger is how long closing a netfilter socket is delayed. It is longer than the usual RCU grace period.
 const linger = 50 * time.Millisecond
 
 // Open connects in the calling thread's network namespace, unless an option names another. Call done after the last use.

@@ -10,8 +10,8 @@ import (
 	"drover/internal/linux/rawnl"
 )
 
-// Own makes tables in the calling thread's network that only the returned connection can change. They last until the
-// closer is closed or this process dies.
+// Own makes tables in the calling thread's network namespace that only the returned connection can change. They last
+// until the closer is closed or this process dies.
 func Own(tables ...*nftables.Table) (*nftables.Conn, io.Closer, error) {
 	var owner *netlink.Conn
 	c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
@@ -30,8 +30,8 @@ func Own(tables ...*nftables.Table) (*nftables.Conn, io.Closer, error) {
 	return c, owner, nil
 }
 
-// addOwnedTable makes a table that goes when its netlink socket is closed (NFT_TABLE_F_OWNER, since Linux 5.12). The
-// library cannot give a table flags.
+// addOwnedTable makes a table that the kernel removes when its netlink socket is closed (NFT_TABLE_F_OWNER, since Linux
+// 5.12). The library cannot give a table flags.
 func addOwnedTable(c *netlink.Conn, t *nftables.Table) error {
 	const owned = 2
 	table := rawnl.NetfilterBody(byte(t.Family),

@@ -18,8 +18,8 @@ type Twin struct {
 	chains []*nftables.Chain
 }
 
-// NewTwin makes the tables in the calling thread's network. fill adds their rules, and returns their base chains. It is
-// given the tables under their final names, which no other Twin of this process has.
+// NewTwin makes the tables in the calling thread's network namespace. fill adds their rules, and returns their base
+// chains. It is given the tables under their final names, which no other Twin of this process has.
 func NewTwin(tables []*nftables.Table, fill func(*nftables.Conn, []*nftables.Table) ([]*nftables.Chain, error)) (_ *Twin, err error) {
 	t, suffix := &Twin{}, "-twin-"+strconv.FormatUint(twins.Add(1), 10)
 	var own []*nftables.Table

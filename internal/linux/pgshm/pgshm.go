@@ -23,8 +23,8 @@ const (
 
 var order = binary.NativeEndian
 
-// Handles lists the dynamic segments that a server has, if memory of that size is its control segment. Some of them may
-// be mapped by no process.
+// Handles lists a server's dynamic segments, if memory, which is size bytes long, is its control segment. Some of the
+// segments may be mapped by no process.
 func Handles(memory io.ReaderAt, size int64) (all []uint32) {
 	head := make([]byte, controlHead)
 	if _, err := memory.ReadAt(head, 0); err != nil || order.Uint32(head) != controlMagic || size > mostControl {
@@ -48,7 +48,8 @@ func Handles(memory io.ReaderAt, size int64) (all []uint32) {
 }
 
 // Guard says where a server's System V segment names its data directory, by device and inode. A starting server refuses
-// to run while processes are attached to a segment that names its own, so a restore must write the new numbers.
+// to run while processes are attached to a segment that names the same data directory, so a restore must write the new
+// numbers.
 type Guard struct {
 	Dir    []byte `json:"dir"` // bytes, because a path need not be text
 	Offset int64  `json:"offset"`
@@ -72,8 +73,8 @@ func GuardOf(segment io.ReaderAt, pid int) *Guard {
 	return nil
 }
 
-// Identify returns the numbers by which a server knows a directory. It also takes the inode as its segment's key, or the
-// next number that is free.
+// Identify returns the device and inode by which PostgreSQL identifies a directory. PostgreSQL also uses the inode as
+// the key of its System V segment, or the next number that is free.
 func Identify(dir string) (device, inode uint64, err error) {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -83,7 +84,7 @@ func Identify(dir string) (device, inode uint64, err error) {
 	return st.Dev, st.Ino, nil
 }
 
-// Renew makes a segment name the directory with these numbers.
+// Renew writes the data directory's new device and inode into a segment.
 func (g Guard) Renew(segment []byte, device, inode uint64) {
 	if g.Offset >= 0 && g.Offset <= int64(len(segment))-16 {
 		order.PutUint64(segment[g.Offset:], device)

@@ -89,7 +89,7 @@ func (f Fields) Int(key string) int {
 	return n
 }
 
-// Last returns the last number of a key's value. Of NSpid and its like, that is the id in the innermost namespace.
+// Last returns the last number of a key's value. For NSpid and similar keys, this is the id in the innermost namespace.
 func (f Fields) Last(key string) int {
 	value := f.Value(key)
 	n, _ := strconv.Atoi(value[strings.LastIndexAny(value, " \t")+1:])

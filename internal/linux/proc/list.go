@@ -14,7 +14,7 @@ func All() ([]int, error) { return numbered("/proc") }
 // Threads lists the threads of a process, the leader first.
 func Threads(pid int) ([]int, error) { return numbered(Path(pid, "task")) }
 
-// Tree lists the processes in a tree's cgroup or, if that is "", its root and descendants.
+// Tree lists the processes in a tree's cgroup or, if cgroup is "", its root and descendants.
 func Tree(root int, cgroup string) []int {
 	if cgroup != "" {
 		return InCgroup(cgroup)

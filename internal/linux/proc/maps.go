@@ -120,8 +120,8 @@ func flagged(smaps io.Reader, flag string) (has bool, err error) {
 	return has, err
 }
 
-// Layout tells where single mappings of a process lie, without listing all. It keeps to the address space that the
-// process had when it was opened.
+// Layout looks up single mappings of a process, without listing them all. It refers to the address space that the
+// process had when the Layout was opened.
 type Layout struct{ maps *os.File }
 
 // OpenLayout opens the layout of a process. The caller closes it.

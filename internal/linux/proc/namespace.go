@@ -56,8 +56,8 @@ const (
 	UndoList    Part = 6 // what SEM_UNDO has to undo
 )
 
-// Compare orders two threads by the identity of a part: 0 says that it is the same, or that both lack it. Nothing is
-// known if one of them is gone.
+// Compare orders two threads by the identity of a kernel resource, with kcmp(2). order is 0 if they share the resource
+// or both lack it. known is false if the comparison fails, for example because a thread has exited.
 func Compare(a, b int, part Part) (order int, known bool) {
 	result, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(a), uintptr(b), uintptr(part), 0, 0, 0)
 	if errno != 0 || result > 2 {

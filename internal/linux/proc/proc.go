@@ -2,7 +2,7 @@
 // fdinfo (fields.go), mappings (maps.go), descriptors (fd.go), namespaces and cgroups (namespace.go). Start with Path.
 //
 // Some of it runs while a tree is frozen, and a process decides how long its files are. So long files are read line by
-// line or cut off. A function without an error treats a process that has ended as one that has nothing.
+// line or cut off. A function that returns no error gives an empty result for a process that has ended.
 package proc
 
 import (
@@ -38,8 +38,8 @@ func Path(pid int, file string) string {
 }
 
 const (
-	// headSize holds two arguments of a command line that are paths, and all but the lists at the end of a
-	// descriptor's fdinfo.
+	// headSize is how much of a long file is read. It is enough for two paths on a command line, and for a descriptor's
+	// fdinfo without the lists at its end.
 	headSize = 16 << 10
 	// longestLine is how much of a line is read. A mapping's path may be longer: it is cut off.
 	longestLine = 64 << 10

@@ -36,7 +36,7 @@ func Stat(pid int) (Process, error) { return readStat(Path(pid, "stat")) }
 // ThreadStat reads the stat of one thread. Unlike Stat, it does not make the kernel add up all threads.
 func ThreadStat(pid, tid int) (Process, error) { return readStat(threadPath(pid, tid, "stat")) }
 
-// HasThread reports whether is returns true for the stat of a thread of a process.
+// HasThread reports whether the stat of any thread of a process satisfies the predicate.
 func HasThread(pid int, is func(Process) bool) bool {
 	tids, _ := Threads(pid)
 	return slices.ContainsFunc(tids, func(tid int) bool {

@@ -71,7 +71,7 @@ func (r *Resumer) take() (Injector, error) {
 	return i, nil
 }
 
-// giveBack keeps an injector if the freeze before has ended less than keepIdle ago, and else closes it.
+// giveBack keeps an injector for reuse if the previous freeze ended less than keepIdle ago, and otherwise closes it.
 func (r *Resumer) giveBack(i Injector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,14 +86,14 @@ func (r *Resumer) giveBack(i Injector) {
 	r.idle, r.ends = i, time.AfterFunc(keepIdle, i.Close)
 }
 
-// Freeze follows a tree from before a freeze until its thaw, and may then begin again. If its injector fails, the tree
-// is thawed all the same. It is not safe for concurrent use.
+// Freeze tracks a tree's system calls from before a freeze until the thaw, and can be reused for the next freeze. If
+// its injector fails, the tree is thawed all the same. It is not safe for concurrent use.
 type Freeze struct {
 	// Recurs says that another freeze may follow soon. Close may then keep the injector for a while.
 	Recurs bool
 
 	resumer *Resumer
-	ready   func() // waits for the next two fields
+	ready   func() // waits until injector and watches are set
 
 	injector Injector // nil if there is none
 	watches  bool
@@ -153,8 +153,8 @@ func (f *Freeze) Begin() {
 	f.since, f.noted, f.waits = calls.Now(), false, nil
 }
 
-// Waits returns what the stopped tree was waiting for, among other threads of the host. The first call after Begin asks the
-// kernel, and must come before CRIU runs code in the tree.
+// Waits returns the deadlines and restart blocks of the stopped tree's threads, and of any other stopped threads of the
+// host. The first call after Begin asks the kernel, and must come before CRIU runs code in the tree.
 func (f *Freeze) Waits() calls.Waits {
 	if f.ready(); !f.noted && f.watches {
 		var err error
@@ -168,7 +168,7 @@ func (f *Freeze) Waits() calls.Waits {
 
 // Thaw ends the hold on the tree's cgroup, as freezer.Release does. After Begin, the Freeze supplies the waits.
 func (f *Freeze) Thaw(r calls.Resumption) error {
-	if f.Injector() == nil || len(r.Pids) == 0 || !freezer.Frozen(r.Cgroup) { // a tree that has run is in other calls
+	if f.Injector() == nil || len(r.Pids) == 0 || !freezer.Frozen(r.Cgroup) { // if the tree has run since, the recorded calls are out of date
 		return freezer.Release(r.Cgroup)
 	}
 	if f.noted {

@@ -38,7 +38,7 @@ func isRecord(pid int, at uint64, id ID) bool {
 	if err != nil || !r.inUse(id) {
 		return false
 	}
-	const noMutex = 8 // what SQLite uses for one if it has no threads
+	const noMutex = 8 // the dummy mutex pointer of an SQLite without threads
 	dangles := func(pointer uint64) bool { return pointer > noMutex && read(pid, pointer, b[:1]) == 0 }
 	return !slices.ContainsFunc([]uint64{r.Mutex, r.Unused, r.Memory, r.Next, r.Prev}, dangles)
 }
@@ -52,8 +52,8 @@ type Change struct {
 // stackDepth is how far above a thread's stack pointer SQLite has the result of its last stat(2).
 const stackDepth = 1024
 
-// Apply writes the new IDs into a stopped process. stacks has the stack pointers of its threads: one that was stopped
-// as it returned from stat(2) is about to compare or note the old ID.
+// Apply writes the new IDs into a stopped process. stacks has the stack pointers of its threads: a thread that was
+// stopped as it returned from stat(2) is about to compare or note the old ID.
 func Apply(pid int, changes []Change, stacks []uint64) error {
 	const size = 16
 	replacements := map[string][]byte{}

@@ -54,7 +54,8 @@ type search struct {
 	buffer  []byte
 }
 
-// mapping searches the pages that a mapping has. Reading the others would give it page tables.
+// mapping searches the pages of a mapping that are present or swapped out. Reading the other pages would allocate page
+// tables for them.
 func (s *search) mapping(pagemap *os.File, m proc.Mapping) error {
 	const presentOrSwapped = 3 << 62
 	page := uint64(os.Getpagesize())

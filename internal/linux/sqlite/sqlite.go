@@ -1,8 +1,8 @@
 // Package sqlite keeps the SQLite library in a process working when its databases get other inodes.
 //
 // SQLite notes the device and inode of each open database in its memory (struct unixInodeInfo in src/os_unix.c). It
-// refuses to write if the file has other ones, and its connections share their locks only if they have noted the same.
-// This package finds those records and writes the new numbers into them.
+// refuses to write if the file's numbers have changed, and its connections share their locks only if they have noted
+// the same numbers. This package finds those records and writes the new numbers into them.
 package sqlite
 
 import (
@@ -29,8 +29,8 @@ func (id ID) bytes() []byte {
 	return binary.NativeEndian.AppendUint64(binary.NativeEndian.AppendUint64(nil, id.Device), id.Inode)
 }
 
-// OpensWith reports whether SQLite opens its files with these flags. It does so since 3.31, and has had its present
-// records since 3.25.
+// OpensWith reports whether SQLite opens its files with these flags. It does so since 3.31, and struct unixInodeInfo
+// has had its present layout since 3.25.
 func OpensWith(flags int) bool {
 	const always, never = unix.O_NOFOLLOW | unix.O_CLOEXEC, unix.O_APPEND | unix.O_PATH | unix.O_WRONLY
 	return flags&(always|never) == always

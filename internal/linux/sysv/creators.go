@@ -165,7 +165,7 @@ func actAs(uid, gid uint32, f func() error) error {
 		return failure(e)
 	}
 	user, group := unix.Geteuid(), unix.Getegid()
-	dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0) // the kernel clears it for the whole process
+	dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0) // changing ids clears this flag for the whole process
 	if err = errors.Join(err, set(unix.SYS_SETRESGID, int(gid)), set(unix.SYS_SETRESUID, int(uid))); err == nil {
 		err = f()
 	}

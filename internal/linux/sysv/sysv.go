@@ -23,24 +23,24 @@ type Segment struct {
 	ID      int    `json:"id"`
 	Key     int32  `json:"key,omitempty"`
 	Size    int64  `json:"size"`
-	Mode    uint32 `json:"mode"` // with the bits removed and locked
+	Mode    uint32 `json:"mode"` // includes the bits SHM_DEST (removed) and SHM_LOCKED (locked)
 	UID     uint32 `json:"uid"`
 	GID     uint32 `json:"gid"`
 	Creator int    `json:"creator"` // a pid
-	// Guard is set if it is PostgreSQL's.
+	// Guard is set if the segment is the one in which PostgreSQL records its data directory.
 	Guard *pgshm.Guard `json:"guard,omitempty"`
 
 	Attached int   `json:"-"` // the number of its mappings in all processes
-	changed  int64 // when it was made or given away, in seconds since 1970
+	changed  int64 // shm_ctime: when it was created or last changed by IPC_SET, in Unix seconds
 }
 
 // From include/linux/shm.h and include/uapi/linux/shm.h.
 const (
-	removed   = 0o1000 // it ends with its last mapping
+	removed   = 0o1000 // SHM_DEST: the segment is destroyed at its last detach
 	locked    = 0o2000
 	noReserve = 0o10000
 	lock      = 11
-	slots     = 1 << 15 // ids that are equal modulo this exclude each other
+	slots     = 1 << 15 // two ids that are equal modulo slots cannot exist at once
 )
 
 // table returns the numbers in each row of a file in /proc/sysvipc, with at least that many columns. The third is octal.
@@ -62,7 +62,7 @@ func table(kind string, columns int) (rows [][]int64, err error) {
 			if i == 2 {
 				base = 8
 			}
-			row[i], _ = strconv.ParseInt(words[i], base, 64) // digits
+			row[i], _ = strconv.ParseInt(words[i], base, 64) // the kernel writes only numbers
 		}
 		rows = append(rows, row)
 	}
@@ -140,7 +140,7 @@ func Give(id int, uid, gid, mode uint32) error {
 	return err
 }
 
-// Remove makes a segment end with its last mapping. One that is gone is no error.
+// Remove marks a segment to be destroyed at its last detach. A segment that no longer exists is not an error.
 func Remove(id int) error {
 	if _, err := unix.SysvShmCtl(id, unix.IPC_RMID, nil); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EIDRM) {
 		return fmt.Errorf("remove System V segment %d: %w", id, err)

@@ -21,10 +21,11 @@ type Held struct {
 	Mappings int  // in the tree
 	Huge     bool // it is mapped, and has huge pages
 	pid      int
-	link     string // to one of those mappings
+	link     string // the link in /proc/PID/map_files to one of the tree's mappings
 }
 
-// Shared reports whether a process outside the tree has it attached. That is certain only while the tree is frozen.
+// Shared reports whether a process outside the tree has the segment attached. The answer is certain only while the tree
+// is frozen.
 func (h Held) Shared() bool { return h.Attached > h.Mappings }
 
 // IDOf returns the id of the segment that a mapping shows.
@@ -83,7 +84,7 @@ func (h *Held) readHeader() []uint32 {
 	return pgshm.Handles(f, h.Size)
 }
 
-// madeByOneOf reports whether its creator is among these processes, and not an earlier one with the same pid.
+// madeByOneOf reports whether the segment's creator is among these processes, and not an earlier one with the same pid.
 func (s Segment) madeByOneOf(pids []int) bool {
 	if !slices.Contains(pids, s.Creator) {
 		return false
@@ -98,8 +99,8 @@ func (s Segment) madeByOneOf(pids []int) bool {
 	return s.changed >= born.Add(-tick).Unix()
 }
 
-// Open opens the segment's memory for reading. It adds no attachment to one that the tree has attached: PostgreSQL counts
-// them.
+// Open opens the segment's memory for reading. If the tree has the segment attached, Open does not attach it again,
+// because PostgreSQL counts the attachments.
 func (h Held) Open() (*os.File, error) {
 	if h.link != "" {
 		return os.Open(h.link)

@@ -20,8 +20,9 @@ func In(pid int, f func() error) error {
 	return thread.Doomed(func() error { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC) }, f)
 }
 
-// Undo is what can be told of SEM_UNDO from outside. The kernel shows no adjustment, only whether a process has a list for
-// them. It gets one with its first use of SEM_UNDO, and also with its first thread.
+// Undo describes a tree's use of SEM_UNDO, as far as another process can see it. The kernel does not show the pending
+// adjustments, only whether a process has an undo list. A process gets the list when it first uses SEM_UNDO, but also
+// when it first creates a thread.
 type Undo struct {
 	Users []int // the processes that have a list, if there is a semaphore set
 	// Certain lists the single-threaded processes that have an undo list, and so must have used SEM_UNDO. The tree's root
@@ -31,7 +32,7 @@ type Undo struct {
 	// Holder is one of Certain that has made the last operation on a semaphore which is 0: it has most likely taken a lock
 	// with SEM_UNDO. It is 0 if there is none.
 	Holder int
-	Held   Object // the set of that semaphore
+	Held   Object // the set that contains Holder's semaphore
 }
 
 // UndoOf inspects the processes of a tree for the use of SEM_UNDO. pids begins with the root. Call it inside In, whose

@@ -27,7 +27,7 @@ type Watch struct {
 // inode identifies a file as stat(2) does.
 type inode struct{ device, number uint64 }
 
-// mostNames bounds the search.
+// mostNames limits how many directory entries the search for watched files visits.
 const mostNames = 200_000
 
 // OnOverlays returns the watches of the processes on the overlays that root has mounted, the longest path first.
