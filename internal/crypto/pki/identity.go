@@ -160,7 +160,7 @@ func readIdentity(dir string) (*Identity, error) {
 	if id.UserCert, err = readCertificate(filepath.Join(dir, userCertFile)); err != nil {
 		return nil, err
 	}
-	p, err := checkUser(id.UserCert, id.Trust, time.Unix(int64(id.UserCert.ValidAfter), 0)) // whether it still holds is asked later
+	p, err := checkUser(id.UserCert, id.Trust, time.Unix(int64(id.UserCert.ValidAfter), 0)) // expiry is checked later, by load
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", userCertFile, err)
 	}

@@ -24,7 +24,7 @@ const (
 	LevelAdmin    = "admin"
 )
 
-// levels lists what may stand in Level, by role; the order is that of their power.
+// levels lists the valid values of Level for each role. An operator's levels are in order of increasing rights.
 var levels = map[string][]string{
 	RoleWorker:      {""},
 	RoleCoordinator: {""},

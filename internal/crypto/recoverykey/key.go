@@ -70,8 +70,8 @@ func (k Key) Text() []byte {
 	return text
 }
 
-// Parse reads keys, one a line. It skips comments and blank lines, and takes them as any system saves or a person types
-// them. Its errors never repeat the text.
+// Parse reads keys, one per line. It skips comments and blank lines, and tolerates the text encodings and line endings
+// of other systems, lower case and extra spaces. Its errors never repeat the text.
 func Parse(content []byte) (k Key, err error) {
 	text, ok := textfile.Decode(content)
 	if !ok {
@@ -79,7 +79,7 @@ func Parse(content []byte) (k Key, err error) {
 	}
 	for n, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		if line = strings.ToUpper(strings.Join(strings.Fields(strings.ReplaceAll(line, "\ufeff", "")), "")); line == "" { // an appended file has its own mark
+		if line = strings.ToUpper(strings.Join(strings.Fields(strings.ReplaceAll(line, "\ufeff", "")), "")); line == "" { // each appended file may have a byte order mark
 			continue
 		}
 		id, err := age.ParseX25519Identity(line)
@@ -124,7 +124,7 @@ func Load(file string, stdin io.Reader) (Key, error) {
 	return k, errs.WrapAs(errs.Invalid, err, "read the recovery key from %s", name)
 }
 
-// CheckFileName refuses the key itself in the place of its file's name.
+// CheckFileName returns an error if the user has given the secret key itself instead of a file name.
 func CheckFileName(file string) error {
 	if strings.Contains(strings.ToUpper(file), secretPrefix) {
 		return errs.New(errs.Invalid, "the recovery key itself is on the command line, where other users can see it").

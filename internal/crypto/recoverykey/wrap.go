@@ -19,11 +19,12 @@ const wrapFormat = 1
 // Wrapped is a workload's Contents, encrypted for a recovery key. It is stored with each restore point.
 type Wrapped []byte
 
-// Contents is what a cluster needs of a lost record to use a workload's restore points.
+// Contents is what a cluster needs in order to use a workload's restore points after the coordinators' record is lost.
 type Contents struct {
 	Workload string        `json:"workload"`
 	Keys     atrest.Secret `json:"keys"`
-	// Protection is the workload's, as the coordinators encode it. It is left out if it is too large.
+	// Protection holds the workload's settings for restore points, as the coordinators encode them. It is left out if
+	// it is too large.
 	Protection json.RawMessage `json:"protection,omitempty"`
 }
 
@@ -32,7 +33,7 @@ type formatted struct {
 	Contents
 }
 
-// Wrap encrypts c. Each call has another result.
+// Wrap encrypts c. The encryption is randomized, so each call returns different bytes.
 func (p Public) Wrap(c Contents) (Wrapped, error) {
 	var out bytes.Buffer
 	w, err := p.Encrypt(&out)

@@ -99,7 +99,7 @@ func (g *Gate) Newest() uint64 {
 	return g.newest
 }
 
-// admit refuses an older generation and adopts a newer one. It registers c, unless that is nil.
+// admit refuses an older generation and adopts a newer one. It registers c, unless c is nil.
 func (g *Gate) admit(n uint64, c *call) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

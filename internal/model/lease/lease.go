@@ -36,7 +36,7 @@ func RenewEvery(length time.Duration) time.Duration { return min(length/8, 2*tim
 
 // Lease is the permission to run a workload at one epoch, as the record has it.
 type Lease struct {
-	ID    uint64          `json:"id"` // no other lease of the workload has had it
+	ID    uint64          `json:"id"` // unique among all leases that the workload has had
 	Epoch migration.Epoch `json:"epoch"`
 	For   time.Duration   `json:"for_ns"`
 	// Confirmed is set once the host enforces the lease. Only then does its expiry prove that the tree has stopped.
@@ -76,7 +76,7 @@ type Answer struct {
 	Released bool          `json:"released,omitempty"` // the record has no lease any more, and the tree is this host's
 }
 
-// Held is a lease as its host has it. The zero Held is none.
+// Held is a host's view of a lease. The zero Held means no lease.
 type Held struct {
 	ID    uint64          `json:"id"`
 	Epoch migration.Epoch `json:"epoch"`

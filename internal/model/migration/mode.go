@@ -12,10 +12,10 @@ const (
 	Auto Mode = "auto" // Live if the doctor allows that, else Cold
 )
 
-// ColdGuess is the predicted stop and start of a program that has never moved cold.
+// ColdGuess is the predicted time to stop and start a program that has never moved cold.
 const ColdGuess = 2 * time.Second
 
-// Defaults of a cold move's time limits. Its --freeze-deadline replaces both.
+// Defaults of a cold move's time limits. The option --freeze-deadline replaces both.
 const (
 	DefaultStopTime  = 5 * time.Minute // from the order to stop to the verdict
 	DefaultStartTime = 2 * time.Minute // from the start on the target until it has passed its probe

@@ -21,7 +21,7 @@ type Part struct {
 	For   time.Duration `json:"for_ns"`
 }
 
-// Most bounds how many parts a rule has, and how many points one of them keeps.
+// Limits on the number of parts in a rule, and on the Count of a part.
 const (
 	mostParts = 16
 	mostCount = 1000
@@ -112,7 +112,7 @@ func (r Rule) Wants(kept []time.Time, at time.Time) bool {
 // period numbers the periods of a part's length.
 func (p Part) period(at time.Time) int64 { return at.UnixNano() / int64(p.For) }
 
-// keeps says whether a part keeps the i-th of all points, which stand by falling time.
+// keeps reports whether the part keeps all[i]. all is sorted newest first.
 func (p Part) keeps(all []time.Time, i int, now time.Time) bool {
 	if p.Count == 0 {
 		return now.Sub(all[i]) < p.For
@@ -129,8 +129,9 @@ func (p Part) keeps(all []time.Time, i int, now time.Time) bool {
 	return n < p.Count
 }
 
-// SameTree reports whether a point and a later one are of one tree. taken is the first point's instant, and started and
-// later are when the trees of the two were started. An older release leaves those zero.
+// SameTree reports whether two restore points come from the same tree, with no restart between them. taken is the time
+// of the earlier point. started and later are the start times of the trees in the earlier and in the later point. Older
+// releases leave the start times zero.
 func SameTree(taken, started, later time.Time) bool {
 	if started.IsZero() || later.IsZero() {
 		return !later.After(taken)
@@ -138,8 +139,8 @@ func SameTree(taken, started, later time.Time) bool {
 	return started.Equal(later)
 }
 
-// Grace returns how long the last point of a tree or an epoch stays at least, once a later one has a point. moved says
-// that the tree has only moved since, so that the later point has all that the last one has.
+// Grace returns the minimum time for which the last point of a tree or an epoch is kept, once a later tree or epoch has
+// a point. moved says that the tree has only moved since, so that the later point has all the state of the earlier one.
 func Grace(moved bool) time.Duration {
 	if moved {
 		return 10 * time.Minute
@@ -151,7 +152,7 @@ func Grace(moved bool) time.Duration {
 func (r Rule) Covers(other Rule) bool {
 	return !slices.ContainsFunc(other, func(q Part) bool {
 		return !slices.ContainsFunc(r, func(p Part) bool {
-			if p.Count == 0 { // it keeps every point of its time
+			if p.Count == 0 { // p keeps every point younger than p.For
 				return p.For/time.Duration(max(q.Count, 1)) >= q.For
 			}
 			return q.Count > 0 && p.For == q.For && p.Count >= q.Count

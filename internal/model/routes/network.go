@@ -97,8 +97,8 @@ func (n Network) Check() error {
 	return nil
 }
 
-// Addresses yields those that the record gives out, lowest first. It leaves out the first and the last of a range with
-// more than two, because other machines may take them for the subnet's and for broadcast.
+// Addresses yields the addresses that can be assigned to workloads, lowest first. It leaves out the first and the last
+// of a range with more than two, because other machines may treat them as the network and broadcast addresses.
 func (n Network) Addresses() iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
 		small := n.Range.Addr().BitLen()-n.Range.Bits() <= 1

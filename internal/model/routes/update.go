@@ -11,7 +11,7 @@ import (
 
 // Version names a state of the cluster's routes. It is zero if the cluster has never had a network.
 type Version struct {
-	// Line tells records apart: counts of different lines cannot be compared.
+	// Line identifies the record that Count belongs to. Counts of versions with different Lines cannot be compared.
 	Line  uint64 `json:"line"`
 	Count uint64 `json:"count"`
 }
@@ -51,15 +51,16 @@ func (v View) NetworkOf(addr netip.Addr) (Network, bool) {
 	return Network{}, false
 }
 
-// Update brings a host's View up to date. It has all networks, and of the members and routes those that have changed.
-// One that is gone has the zero value.
+// Update brings a host's View up to date. It lists all networks, but only the members and routes that have changed. A
+// removed member or route has the zero value.
 type Update struct {
 	View
-	// Since is the version that it changes. It is zero if the update is the whole View.
+	// Since is the version that the update applies to. It is zero if the update is the whole View.
 	Since Version `json:"since,omitzero"`
 }
 
-// Follows reports whether a host with that version can take the update. A deposed leader's may be older.
+// Follows reports whether the update can be applied by a host whose View has the version have. An update from a deposed
+// leader may be older than the host's View.
 func (u Update) Follows(have Version) bool {
 	if u.Since != (Version{}) {
 		return u.Since == have
@@ -92,7 +93,8 @@ func (v *View) Apply(u Update) {
 
 // Report is what a host says of its end of the tunnel.
 type Report struct {
-	// Member has the number that the host knows, or 0. A record that lacks it gives it again, if it is free.
+	// Member has the host's number as the host remembers it, or 0. If the record has no number for the host, it assigns
+	// this one again, provided it is free.
 	Member
 	MTU int `json:"mtu,omitempty"` // of the link with the tunnel's address
 	// Problem says why the host does not carry out its View, or is "".
@@ -107,20 +109,20 @@ type Unclaimed struct {
 	Why      string `json:"why,omitempty"`   // the hook's failure; "" while the provider may still be at work
 }
 
-// Transit is what goes through a host for a workload that is elsewhere.
+// Transit describes the traffic that passes through a host for a workload that runs on another host.
 type Transit struct {
 	Workload string `json:"workload"`
 	// Incoming counts the connections to each published port of the host, and Outgoing those that the workload has opened
 	// while it was there.
 	Incoming map[uint16]int `json:"incoming,omitempty"`
 	Outgoing int            `json:"outgoing,omitempty"`
-	// Enters says that the network outside has just delivered packets for its announced address to the host.
+	// Enters says that the network outside has just delivered packets for the workload's announced address to the host.
 	Enters bool `json:"enters,omitempty"`
-	// Connections are those that are counted. They are listed on request.
+	// Connections lists the connections that Incoming and Outgoing count. It is filled only on request.
 	Connections []Connection `json:"connections,omitempty"`
 }
 
-// Count returns the number of its connections.
+// Count returns the total number of incoming and outgoing connections.
 func (p Transit) Count() int {
 	n := p.Outgoing
 	for _, incoming := range p.Incoming {

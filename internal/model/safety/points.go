@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// NoNewerUnheard checks that a recovery did not pass over a newer restore point on a host that does not answer, unless a
-// person named the point. Hosts of one order may differ by a point that was under way.
+// NoNewerUnheard checks that a recovery did not pass over a newer restore point on a host that does not answer, unless
+// a person named the point. A newer point of the same epoch and order is allowed, because it may have been on its way
+// to the other hosts.
 func NoNewerUnheard(from Point, all []Point, named bool) error {
 	for _, p := range all {
 		if !named && p.Whole && !p.Lives && p.Made > from.Made && (p.Epoch != from.Epoch || p.Order != from.Order) {
@@ -17,7 +18,8 @@ func NoNewerUnheard(from Point, all []Point, named bool) error {
 	return nil
 }
 
-// Recorded checks that the record names each host before it gets a restore point. hosts are those that it names.
+// Recorded checks that restore points are sent only to a host that the record lists. hosts is the record's list, and to
+// is the receiver.
 func Recorded(hosts []string, to string) error {
 	if !slices.Contains(hosts, to) {
 		return fmt.Errorf("%s is to get restore points, and the record does not say so", to)

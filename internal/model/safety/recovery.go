@@ -12,10 +12,11 @@ type Point struct {
 	Made  int  // sequence number
 	Whole bool // the workload can be started from it
 	Lives bool // its host is up and reachable
-	// Epoch and Order say under which order to which hosts it was taken, and Age how long ago.
+	// Epoch and Order identify the coordinators' order under which the point was taken. An order names the hosts that
+	// store the points. Age is how long ago the point was taken.
 	Epoch, Order uint64
 	Age          time.Duration
-	Branch       int // numbers the cluster that took it, of those that have had the workload
+	Branch       int // which cluster took it, if several have had the workload
 }
 
 // ProvenDead checks that a workload is recovered only from a host that runs no copy or was declared off.

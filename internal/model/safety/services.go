@@ -16,7 +16,8 @@ func OnlyOwnerStarts(able []string, owner string, wrongly []string) error {
 	return nil
 }
 
-// EndStands checks that the owner cannot undo an end on which a recovery may rest without asking it.
+// EndStands checks that the owner cannot restart a workload whose recorded end counts as proof that it is not running.
+// A recovery may rely on this proof without asking the owner. able lists the hosts that can start the workload.
 func EndStands(able []string, owner string) error {
 	if slices.Contains(able, owner) {
 		return fmt.Errorf("the end of its tree counts as a proof, and %s can start another", owner)
@@ -37,7 +38,7 @@ func StartsOnNewest(host string, has, newest int) error {
 type Service struct {
 	Owner      string
 	Runs       bool
-	Followed   bool // the owner's worker has the tree that runs
+	Followed   bool // the owner's worker tracks the running tree
 	Recorded   bool // the record says that it runs, at the epoch that the owner has
 	Supervised bool // a crash or a boot would start it again
 }

@@ -55,7 +55,7 @@ func (s Spec) checkContainer() error {
 	return nil
 }
 
-// mayBeFound says whether a search can find that directory. For a container it finds the named volumes.
+// mayBeFound reports whether volume discovery could return dir. For a container, discovery returns only named volumes.
 func (s Spec) mayBeFound(dir string) bool {
 	if s.IsContainer() {
 		return path.Clean(dir) == dir && namedVolume.MatchString(dir)

@@ -27,14 +27,14 @@ type End struct {
 	By    string    `json:"by,omitempty"`
 	// Detail says how it crashed or why it was killed, such as "signal SEGV".
 	Detail string `json:"detail,omitempty"`
-	// Restarting says that another tree is on its way, with nobody asked.
+	// Restarting says that the workload is being restarted automatically.
 	Restarting bool `json:"restarting,omitempty"`
-	// Armed says that its host may start another tree without the coordinators. While that host is silent, the end
-	// proves nothing.
+	// Armed says that the workload's host may start another tree without the coordinators. While the host is silent,
+	// this end therefore does not prove that the workload is down.
 	Armed bool `json:"armed,omitempty"`
 }
 
-// Failed reports whether nobody wanted this end, although the host lives. e may be nil.
+// Failed reports whether the tree crashed or drover had to kill it. The loss of its host does not count. e may be nil.
 func (e *End) Failed() bool { return e != nil && (e.Cause == Crashed || e.Cause == Killed) }
 
 // Unfilled reports whether a recovered tree is lost because its memory could not be read. Its recovery has failed.
@@ -52,7 +52,7 @@ func (e *End) String() string {
 		Finished: "finished", StoppedBy: "was stopped", Restarted: "was stopped for a restart", Crashed: "crashed",
 		HostDown: "went down with its host", Killed: "was killed by drover",
 	}[e.Cause]
-	if text == "" { // of a later release
+	if text == "" { // a cause added by a later release
 		text = "ended"
 	}
 	if e.By != "" {

@@ -2,7 +2,7 @@ package workload
 
 import "strings"
 
-// who returns By for people: an operator's principal, operator:NAME:ROLE, becomes the name.
+// who returns By for display. It shortens an operator's principal, operator:NAME:LEVEL, to the name.
 func (e *End) who() string {
 	if parts := strings.Split(e.By, ":"); len(parts) == 3 && parts[0] == "operator" {
 		return parts[1]
@@ -29,7 +29,8 @@ func (e *End) Brief() string {
 	return text
 }
 
-// Shown returns the state's word in every view: "restarting" for an exit that another tree follows. end may be nil.
+// Shown returns the name under which all views display the state. It is "restarting" if the tree has exited and is
+// being restarted. end may be nil.
 func (s State) Shown(end *End) string {
 	if s == Exited && end.Restarts() {
 		return "restarting"
@@ -37,7 +38,7 @@ func (s State) Shown(end *End) string {
 	return string(s)
 }
 
-// Text returns Shown, with the cause of an exit that lasts: "exited (crashed, signal SEGV)".
+// Text returns Shown, with the cause of an exit that no restart follows: "exited (crashed, signal SEGV)".
 func (s State) Text(end *End) string {
 	if s == Exited && end != nil && !end.Restarting {
 		return "exited (" + end.Brief() + ")"

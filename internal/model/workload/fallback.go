@@ -7,7 +7,7 @@ type Fallback string
 
 const (
 	MoveCold Fallback = "cold" // it moves cold, also in other plans
-	Stay     Fallback = "stay" // it goes down with its host, and starts again when that has booted
+	Stay     Fallback = "stay" // it goes down with its host, and starts again when the host has booted
 )
 
 // ParseFallback reads a fallback as users write it.

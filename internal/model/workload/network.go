@@ -54,7 +54,7 @@ func (p *Port) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Clashes reports whether two ports take the same one of the hosts.
+// Clashes reports whether two published ports use the same host port and protocol.
 func (p Port) Clashes(o Port) bool { return p.Host == o.Host && p.UDP == o.UDP }
 
 // Published returns the text of each published port.
@@ -65,7 +65,8 @@ func (s Spec) Published() (texts []string) {
 	return texts
 }
 
-// Routed returns the workload's address in a cluster network. A drill's copy has none.
+// Routed returns the workload's address in a cluster network. The isolated copy that a recovery drill restores has
+// none.
 func (s Spec) Routed() (addr netip.Addr, ok bool) {
 	prefix, err := netip.ParsePrefix(s.Address)
 	return prefix.Addr(), err == nil && s.Network != "" && s.Link != Nowhere
@@ -77,8 +78,8 @@ func (s Spec) At(addr netip.Addr) Spec {
 	return s
 }
 
-// Addressed returns the spec with its address in a network as drover stores it. If it names none, it keeps the one
-// that the record has given to have, the same workload as it was.
+// Addressed returns the spec with its address in a cluster network in the stored form, a single-address prefix. have is
+// the workload's previous spec. If s names the same network but no address, it keeps the address of have.
 func (s Spec) Addressed(have Spec) Spec {
 	switch addr, err := netip.ParseAddr(s.Address); {
 	case s.Network == "":

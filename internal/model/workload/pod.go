@@ -13,16 +13,19 @@ import (
 const (
 	// Kube is the manager of a pod's containers. Their names have the form UID.NAME, with the pod's UID.
 	Kube = "kube"
-	// PodAnnotation has a Replacement in JSON, on a pod whose containers are to get the trees of another.
+	// PodAnnotation is the annotation that holds a Replacement as JSON. It is set on a pod whose containers are to
+	// receive the processes of another pod.
 	PodAnnotation = "drover.dev/seats"
-	// PodRuntime is the script by which containerd runs the containers of such a pod. A host without it takes none.
+	// PodRuntime is the script by which containerd runs the containers of a pod that has PodAnnotation. A host without
+	// the script cannot receive pods.
 	PodRuntime = "/usr/local/libexec/drover/pod-runc"
 )
 
-// Pod is what Kubernetes' API says of the pod of a container, which is a workload for one move.
+// Pod describes a container's pod, as the Kubernetes API reports it. Such a container is a workload only for the
+// duration of one move.
 type Pod struct {
-	// Next is the UID of the pod that replaces it on the target, and NextIPs are that one's addresses. They are empty if
-	// it is only examined.
+	// Next is the UID of the replacement pod on the target, and NextIPs are the replacement's addresses. Both are empty
+	// if the pod is only examined, not moved.
 	Next    string       `json:"next,omitempty"`
 	NextIPs []netip.Addr `json:"next_ips,omitempty"`
 	// First is set for the one container that takes the pod's own directories along.
@@ -59,7 +62,8 @@ type Replacement struct {
 
 var podContainer = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9a-f-]{32,36}\.[a-z0-9][a-z0-9-]{0,62}$`) })
 
-// SplitPodContainer returns the parts of the name of a container of Kube, or "" if it is none.
+// SplitPodContainer splits a name of the form UID.NAME into the pod's UID and the container's name. It returns empty
+// strings for any other name.
 func SplitPodContainer(name string) (uid, container string) {
 	if podContainer().MatchString(name) {
 		uid, container, _ = strings.Cut(name, ".")
@@ -75,7 +79,7 @@ func (s Spec) PodContainer() (uid, container string) {
 	return "", ""
 }
 
-// Relays reports whether the host that it leaves passes all its TCP connections on.
+// Relays reports whether the source of a move forwards all of the workload's TCP connections to the replacement pod.
 func (s Spec) Relays() bool { return s.Pod != nil && s.Pod.Relay }
 
 func (s Spec) checkPod() error {

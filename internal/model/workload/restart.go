@@ -25,8 +25,8 @@ func ParseRestart(text string) (Restart, error) {
 	return "", errs.New(errs.Invalid, "%.40q is no restart policy", text).WithNext("write no, on-failure or always")
 }
 
-// After reports whether the policy starts a tree again that has ended for that cause. One that drover had to kill lacks
-// memory or files, so a person decides between a start and a recovery.
+// After reports whether the policy restarts a tree that ended for cause c. A tree that drover had to kill is not
+// restarted: it lacked memory or files, so a person decides between a start and a recovery.
 func (r Restart) After(c Cause) bool {
 	return r != "" && (c == Crashed || c == HostDown) || r == Always && c == Finished
 }
@@ -38,7 +38,8 @@ const (
 	SteadyAfter  = 10 * time.Second
 )
 
-// NextDelay returns how long to wait before a restart. last is the delay before the tree that has ended after ran.
+// NextDelay returns how long to wait before a restart. last is the previous delay, and ran is how long the tree ran
+// before it ended.
 func NextDelay(last, ran time.Duration) time.Duration {
 	if ran >= SteadyAfter {
 		return FirstDelay

@@ -1,7 +1,7 @@
 package workload
 
-// WithSettingsOf returns the spec with the revision of another, and with those of its settings that a running tree can
-// take. The spec of another program gives nothing.
+// WithSettingsOf returns s with the revision of o, and with the settings of o that can change while a tree runs. It
+// returns s unchanged if o has another Kind or Find.
 func (s Spec) WithSettingsOf(o Spec) Spec {
 	if s.Kind != o.Kind || s.Find != o.Find {
 		return s
@@ -13,7 +13,7 @@ func (s Spec) WithSettingsOf(o Spec) Spec {
 	return s
 }
 
-// Revised returns the spec of a tree with the settings of recorded, if that is a later revision. A tree that comes
+// Revised returns the spec of a tree with the settings of recorded, if recorded is a later revision. A tree that comes
 // from a restore point or a checkpoint has the spec of that instant.
 func (s Spec) Revised(recorded Spec) Spec {
 	if recorded.Revision <= s.Revision {

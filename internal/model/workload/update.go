@@ -8,7 +8,8 @@ import (
 )
 
 // Updated returns the spec that a workload has after a user has asked for want. It keeps what hosts have found or
-// looked up. restart says that a running tree cannot take the change. It fails for a change that makes another workload.
+// looked up. restart says that a running tree cannot take the change. Updated fails if want changes what identifies the
+// workload, such as its name, kind or root file system.
 func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 	next = want.WithFound(nil).Unresolved().Addressed(s)
 	next.Revision = max(s.Revision, want.Revision)
@@ -38,7 +39,7 @@ func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 		next.Resolved = &Resolved{Image: s.Resolved.Image}
 	}
 	next.Volumes = slices.Clone(next.Volumes)
-	for _, dir := range s.Found() { // their files are on no other host
+	for _, dir := range s.Found() { // keep discovered volumes: their files are on no other host
 		if !slices.ContainsFunc(next.Volumes, func(v Volume) bool { return v.Host == dir }) {
 			next = next.WithFound(append(next.Found(), dir))
 		}

@@ -34,8 +34,8 @@ type Spec struct {
 	User    string   `json:"user,omitempty"`    // kind run: USER[:GROUP], default 0:0; see UserName
 	Rootfs  string   `json:"rootfs,omitempty"`  // kind run: directory or OCI image that becomes "/"; default the host's own "/"
 
-	// UserName is User as it was given, if that had a name in it. The host that starts the tree sets it, and replaces
-	// the names in User by their numbers there.
+	// UserName is User as it was given, if it contained a user or group name. The host that starts the tree sets it,
+	// and replaces the names in User by their numbers there.
 	UserName string `json:"user_name,omitempty" since:"4"`
 
 	// Address moves with the tree: "10.0.0.50/24" or an IPv6 prefix. Kind run: the tree has a network namespace of its
@@ -50,13 +50,13 @@ type Spec struct {
 	// Publish (kind run, with a Network) are the ports of all hosts that lead to the workload.
 	Publish []Port `json:"publish,omitempty" since:"8,needed"`
 
-	Volumes []Volume `json:"volumes,omitempty"` // those that were found come last
+	Volumes []Volume `json:"volumes,omitempty"` // discovered volumes come last
 	// FindVolumes makes each move discover the tree's directories and carry them as volumes.
 	FindVolumes bool `json:"find_volumes,omitempty" since:"3"`
 
 	// ResetConnections lets every move reset the connections that cannot move with the tree.
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
-	// Fallback says what a drain does if it cannot move live.
+	// Fallback says what a drain does if the workload cannot move live.
 	Fallback Fallback `json:"fallback,omitempty" since:"7,needed"`
 
 	// Init (kind run) starts the command under drover's init, which reaps orphans and forwards signals.
@@ -161,14 +161,16 @@ type Status struct {
 	Signal    int             `json:"signal,omitempty"`    // state exited: the signal that ended it, 0 if none
 	Started   time.Time       `json:"started,omitzero"`
 	Exited    time.Time       `json:"exited,omitzero"`
-	// CPU is its use during the last seconds, in per cent of one processor. An older worker reports none.
+	// CPU is the tree's CPU usage during the last seconds, in per cent of one processor. An older worker reports none.
 	CPU int `json:"cpu_percent,omitempty" since:"8"`
-	// KeepStopped are the processes of a stopped tree that were stopped before it was, in its own pid namespace.
+	// KeepStopped lists the processes that were already stopped when the whole tree was stopped, by their pids in the
+	// tree's namespace.
 	KeepStopped []int `json:"-"`
 	// Trouble describes a problem with the tree that its host keeps retrying, or is "".
 	Trouble      string    `json:"trouble,omitempty"`
 	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when it was first seen since the worker started
-	// Filling says that a recovered tree runs, but does not have all its memory yet. It is lost if that cannot be read.
+	// Filling says that a recovered tree runs, but does not have all its memory yet. The tree is lost if the remaining
+	// memory cannot be read.
 	Filling bool `json:"filling,omitempty" since:"5"`
 	// Root is the directory on its host that has the tree's own copy of its root file system, "" if it has none.
 	Root string `json:"root,omitempty" since:"3"`
@@ -176,7 +178,7 @@ type Status struct {
 	Points *Points `json:"points,omitempty" since:"2"`
 	// Pinned is set if the service is kept from starting at boot because the workload is protected.
 	Pinned bool `json:"pinned,omitempty" since:"3"`
-	// OutputHeld says that its packets wait for restore points.
+	// OutputHeld says that the workload's outgoing packets are held back until a restore point covers them.
 	OutputHeld bool `json:"output_held,omitempty" since:"3"`
 	// Abandoned is set for a migration's source whose workload has moved on, once a rollback would only fence it.
 	Abandoned bool `json:"abandoned,omitempty" since:"3"`
@@ -199,13 +201,14 @@ type Points struct {
 	Every time.Duration `json:"every_ns"` // the requested interval
 	// Newest is the time of the newest point that is complete on some host, or zero. Late names the hosts that lack it.
 	Newest time.Time     `json:"newest,omitzero"`
-	Pause  time.Duration `json:"pause_ns,omitempty"` // how long that point paused the tree
+	Pause  time.Duration `json:"pause_ns,omitempty"` // how long the newest point paused the tree
 	Sent   int64         `json:"sent,omitempty"`     // bytes, of changes
 	// Late explains why a newer point is overdue, or is "".
 	Late string `json:"late,omitempty"`
-	// Covered says that the newest point has the connections, and all that their peers have seen.
+	// Covered says that the newest point includes the workload's connections, and reflects everything that their peers
+	// have received.
 	Covered bool `json:"covered,omitempty" since:"3"`
-	// Order is the number of the order that the host follows.
+	// Order is the number of the coordinators' order under which the host takes restore points.
 	Order uint64 `json:"order,omitempty" since:"5"`
 	// Failing has the hosts of the order that did not store the last point that was offered to them.
 	Failing map[string]Failures `json:"failing,omitempty" since:"5"`

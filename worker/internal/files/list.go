@@ -47,15 +47,15 @@ type Dir struct {
 	Picked bool // see mirror.Volume
 	// Opener opens the directory. If Opener is nil, Host is opened.
 	Opener func() (*os.File, error)
-	// Volume is nil unless it is one of the spec's volumes.
+	// Volume is nil unless the directory is one of the spec's volumes.
 	Volume *volumes.Volume
 
 	inner []string // the paths of other volumes in it, which are copied separately
 	again bool     // an earlier volume is the same directory
 }
 
-// List has all directories that go with a workload, in moves, checkpoints and restore points alike. Its tmpfs mounts
-// come and go, so a sender lists those.
+// List has all directories that go with a workload, in moves, checkpoints and restore points alike. It omits the tree's
+// tmpfs mounts, which come and go: a Sender lists them itself.
 type List []Dir
 
 // OutputDir returns the directory of a tree's stdout and stderr.
@@ -155,7 +155,8 @@ func (d Dir) openRoot() (*os.Root, error) {
 	return os.OpenRoot(d.Host)
 }
 
-// Sync flushes the output and the volumes to disk. A root is on the disk of the output.
+// Sync flushes the output and the volumes to disk. A root file system needs no flush of its own, because it is on the
+// same disk as the output.
 func (l List) Sync(ctx context.Context) error {
 	for _, d := range l {
 		if err := ctx.Err(); err != nil || d.Number >= Root {

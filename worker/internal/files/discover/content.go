@@ -17,7 +17,8 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// check adds a doubt for each directory that others use, that holds others' files, or that links to files elsewhere.
+// check adds to Doubts each directory that other programs use or that holds other users' files, and each directory that
+// a link leads to and that would stay behind.
 func (s *search) check(ctx context.Context) error {
 	taken := Paths(s.Taken)
 	if len(taken) > 0 {
@@ -39,7 +40,8 @@ func (s *search) check(ctx context.Context) error {
 	return nil
 }
 
-// checkContent walks a directory. A kept one moves regardless of who owns its files, because they exist nowhere else.
+// checkContent walks a directory, and looks for links that lead out of it and for files that are not the tree's. A
+// directory in Kept moves regardless of who owns its files, because they exist nowhere else.
 func (s *search) checkContent(ctx context.Context, dir string) error {
 	kept := slices.Contains(s.Kept, dir)
 	return filepath.WalkDir(s.Root+dir, func(at string, d fs.DirEntry, err error) error {
@@ -71,7 +73,8 @@ func (s *search) checkContent(ctx context.Context, dir string) error {
 	})
 }
 
-// leadsOut returns the directory that a link leads to or into, if that would stay behind; "" otherwise.
+// leadsOut returns the directory that a link leads to or into, if a move would leave the directory behind; ""
+// otherwise.
 func (s *search) leadsOut(file string, d fs.DirEntry) string {
 	switch {
 	case d.Type().IsRegular() && strings.HasSuffix(file, tableLink):
@@ -139,8 +142,8 @@ func (s *search) isFileOfUser(file string) bool {
 	return owner > 0 && slices.Contains(s.Users, owner)
 }
 
-// mayWrite reports whether a user of the tree may write in a directory, or has something in it. Every group counts as
-// theirs.
+// mayWrite reports whether a user of the tree may write in a directory, or has something in it. The users are assumed
+// to be members of every group.
 func (s *search) mayWrite(dir string) bool {
 	info, err := os.Lstat(s.Root + dir)
 	return err == nil && (info.Mode()&0o022 != 0 || slices.Contains(s.Users, 0) || s.isFileOfUser(dir) || s.hasFileOfTree(dir))

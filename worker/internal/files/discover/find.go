@@ -20,8 +20,8 @@ type Tree struct {
 	Programs []string
 	Users    []int
 	Writes   []string // files that are open for writing
-	Filled   []string // those of them that are not empty
-	Sockets  []string // that it has bound
+	Filled   []string // the files in Writes that are not empty
+	Sockets  []string // paths of the Unix sockets that it has bound
 	Cwds     []string // working directories
 	Args     []string // paths on its command lines
 	UnitDirs []string // StateDirectory= and the like
@@ -199,7 +199,8 @@ func (s *search) addMentioned(dir, why string) {
 	}
 }
 
-// addAround adds the whole of the program's directory that a used one lies in.
+// addAround takes the whole program directory that contains the directory used, or adds it to Doubts if it may not
+// belong to the tree alone.
 func (s *search) addAround(used, why string) {
 	if isGeneral(used) || !s.isOpen(used) {
 		return
@@ -254,7 +255,7 @@ func (s *search) add(dir, why string) {
 	}
 }
 
-// doubt notes a directory that cannot be taken, unless it lies in one that is noted.
+// doubt adds a directory that cannot be taken to Doubts, unless it lies in a directory that is already there.
 func (s *search) doubt(dir, why string) {
 	if !within(s.Doubts, dir) && len(s.Doubts) < workload.MostFound {
 		s.Doubts = append(s.Doubts, Dir{dir, why})
@@ -281,8 +282,8 @@ func (s *search) clusterOf(dir string) string {
 	return ""
 }
 
-// holdsCluster reports whether a directory is where Debian keeps all of a host's clusters, or lies above one that is
-// taken.
+// holdsCluster reports whether a directory is where Debian keeps all of a host's PostgreSQL clusters, or lies above a
+// cluster that moves with the tree.
 func (s *search) holdsCluster(dir string) bool {
 	return dir == "/var/lib/postgresql" || slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), func(d string) bool {
 		return d != dir && mounts.Below(dir, d) && s.clusterOf(d) == d

@@ -41,7 +41,7 @@ const (
 	sessions = "/var/lib/php/sessions"
 )
 
-// visitors are the stems of the programs that use these.
+// visitors maps each directory that is used without open files to the programs that use it, named as stem returns them.
 var visitors = map[string][]string{
 	pages:    {"nginx", "apache", "httpd", "lighttpd", "caddy", "php"},
 	sessions: {"php", "apache"},
@@ -50,7 +50,7 @@ var visitors = map[string][]string{
 // Visits reports whether a program may use a directory although it has nothing open there.
 func Visits(program, dir string) bool { return slices.Contains(visitors[dir], stem(program)) }
 
-// webLogs are written by the web servers that run with Debian's configuration, which serves pages.
+// webLogs are the log directories of web servers that run with Debian's configuration, which serves /var/www/html.
 var webLogs = []string{"/var/log/nginx", "/var/log/apache2"}
 
 // JavaCounters is the path prefix of the directory in which all JVMs of a user keep their counters.

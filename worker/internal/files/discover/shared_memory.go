@@ -13,10 +13,11 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// sharedMemoryDirs are where programs keep single files among those of others.
+// sharedMemoryDirs are system directories in which programs keep single files, such as logs and pid files, next to the
+// files of other programs.
 var sharedMemoryDirs = []string{"/var/log", "/run", "/run/lock"}
 
-// hostsFiles are the names of files there that tell of the host, whoever writes them.
+// hostsFiles are the names of logs and other files in system directories that describe the host, whoever writes them.
 var hostsFiles = []string{
 	"alternatives.log", "auth.log", "boot.log", "btmp", "cron.log", "daemon.log", "debug", "dpkg.log", "faillog", "kern.log",
 	"lastlog", "messages", "secure", "syslog", "user.log", "utmp", "wtmp", "wtmp.db", "xtables.lock",
@@ -28,8 +29,8 @@ func IsHosts(file string) bool {
 		strings.HasPrefix(file, JavaCounters) || slices.Contains(conventional, path.Dir(path.Dir(file))) && workload.ProgramDir(file) == ""
 }
 
-// addSharedMemory takes the single files that the tree writes in sharedMemoryDirs, and its pid files there. One that others use is
-// left to be compared on the target.
+// addSharedMemory takes the single files that the tree writes in sharedMemoryDirs, and its pid files there. A file that
+// other programs use too stays, and is compared with the target's version instead.
 func (s *search) addSharedMemory(ctx context.Context) error {
 	var all []Dir
 	note := func(file, why string) {

@@ -31,7 +31,8 @@ func (v *volume) unlist(n *node) {
 // coarsest is more than the coarsest time stamp that a kernel gives.
 const coarsest = 20 * time.Millisecond
 
-// sameNames reports whether the volume surely has the names that the pass before has found: no directory was changed.
+// sameNames reports whether no directory has changed since the previous pass, so that the volume certainly has the same
+// names.
 func (v *volume) sameNames() bool {
 	for path, n := range v.names {
 		if n.kind != unix.S_IFDIR {

@@ -63,10 +63,10 @@ type applier struct {
 	open func(Copy) (Volume, error)
 	top  Volume
 	file *atrest.File // the file being written, or nil
-	size int64        // that file's size
+	size int64        // the size of the file being written
 	// fromLayer says that the volume is a Layer on the other side.
 	fromLayer bool
-	// listedTop and listedFile are the volume and that file in the volume's Inventory, if it has one.
+	// listedTop and listedFile are the volume and the file being written in the volume's Inventory, if it has one.
 	listedTop, listedFile *item
 }
 
@@ -166,8 +166,8 @@ func (a *applier) place(s spot, number int) error {
 	return nil
 }
 
-// makeDir makes a directory unless there is one: another volume may lie in it. One that somebody else has put there is
-// removed.
+// makeDir creates a directory. It keeps an existing one that this user owns, because another volume may lie in it.
+// Anything else with that name is removed first.
 func (s spot) makeDir() error {
 	var st unix.Stat_t
 	if unix.Fstatat(s.dir, s.name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR && int(st.Uid) == os.Geteuid() {
@@ -203,7 +203,7 @@ func (a *applier) begin(s spot, r record) error {
 	if err := a.noteFile(s, r); err != nil {
 		return err
 	}
-	if size, err := a.file.Size(); err != nil || size == r.Size { // the call would change its time
+	if size, err := a.file.Size(); err != nil || size == r.Size { // a needless truncate would change the file's mtime
 		return err
 	}
 	return a.file.Truncate(r.Size)

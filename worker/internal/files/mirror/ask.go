@@ -16,7 +16,7 @@ import (
 const (
 	// leastKnown is the smallest file that Ask asks about. Sending smaller ones is faster.
 	leastKnown = 256 << 10
-	// mostKnown bounds how many files it asks for.
+	// mostKnown bounds how many files Ask asks about.
 	mostKnown = 10_000
 	// mostOfAll replaces mostKnown for a Root, which is never sent to older releases.
 	mostOfAll = 200_000
@@ -25,8 +25,8 @@ const (
 // Root is the Volume.About of a root file system. Ask asks for its small files too: a target is likely to have them.
 const Root = "root"
 
-// Part is the Volume.About of some files in a directory that is not the copy's own. Apply leaves the directory's
-// attributes as they are.
+// Part is the Volume.About of a volume that consists of selected files in a directory that belongs to the host. Apply
+// leaves the directory's attributes as they are.
 const Part = "part"
 
 // earlier is an earlier version of a file, which the copy holds under a temporary name.
@@ -58,7 +58,7 @@ func (s *Source) Ask(ctx context.Context, all []Volume, reserve func(need int64)
 		}
 	}()
 	for _, v := range all {
-		if tmpfs, err := onTmpfs(v.Dir); err != nil || tmpfs || v.About == Part { // a tmpfs went with the mount
+		if tmpfs, err := onTmpfs(v.Dir); err != nil || tmpfs || v.About == Part { // a tmpfs leaves no earlier version once it is unmounted
 			continue
 		}
 		entries, err := scan(ctx, v.Dir, v.Skip)
@@ -128,7 +128,8 @@ func (s *Source) Ask(ctx context.Context, all []Volume, reserve func(need int64)
 	}
 }
 
-// adopt makes the copy's earlier version of a file, if there is one, the file itself. It returns nil if there is none.
+// adopt renames the target's earlier version of a file to the file's path, so that only differences need to be sent. It
+// returns nil if there is no earlier version.
 func (v *volume) adopt(e *entry) (*node, error) {
 	had := v.earlier[e.path]
 	if had == nil || e.kind() != unix.S_IFREG {
@@ -147,7 +148,7 @@ func (v *volume) dropSpare(number int) error {
 	return v.say(record{Do: doDrop, Path: keptName(number)})
 }
 
-// dropOne drops a path's earlier version, if that was not used.
+// dropOne drops a path's earlier version, if it was not used.
 func (v *volume) dropOne(path string) error {
 	had := v.earlier[path]
 	if had == nil {

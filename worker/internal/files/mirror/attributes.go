@@ -45,7 +45,7 @@ func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 	case unix.S_IFLNK:
 		buf := make([]byte, unix.PathMax)
 		n, e := unix.Readlinkat(s.dir, s.name, buf)
-		if errors.Is(e, unix.EINVAL) { // something else has its name by now
+		if errors.Is(e, unix.EINVAL) { // the link has been replaced by another kind of file
 			e = unix.ENOENT
 		}
 		a.Link, err = string(buf[:max(n, 0)]), e
@@ -56,7 +56,7 @@ func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 	return a, err
 }
 
-// attributesOfOpen returns the attributes of an open file, whatever has its name by now.
+// attributesOfOpen returns the attributes of an open file, even if its name now refers to another file.
 func attributesOfOpen(f *os.File, st *unix.Stat_t) (*Attributes, error) {
 	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
 	var err error

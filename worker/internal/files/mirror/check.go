@@ -25,7 +25,7 @@ type Piece struct {
 	segment int64
 }
 
-// itself is the segment of the Piece that is an item.
+// itself is the segment number of a Piece that stands for an item's names and attributes, not for content.
 const itself = -1
 
 // Compare orders pieces as Pieces does.
@@ -48,10 +48,11 @@ func (v *Inventory) Pieces() (all []Piece) {
 type Reading int
 
 const (
-	// Tables shows that each block that decrypts is the right one, and reads a 129th of the file.
+	// Tables reads only the tables of nonces and tags, a 129th of the file. This proves that any block that decrypts is
+	// the right one.
 	Tables Reading = iota
-	Blocks         // also decrypts them
-	Disk           // likewise, past the page cache
+	Blocks         // also reads and decrypts the blocks
+	Disk           // like Blocks, but bypasses the page cache
 )
 
 // Checker compares an encrypted directory with its Inventory. A difference is an atrest.Damage.
@@ -108,7 +109,7 @@ func (c Checker) spotOf(n name) (spot, error) {
 	if at := n.path(); len(at) <= maxPath {
 		return inParent(c.Dir, at, 0)
 	}
-	above, err := c.spotOf(n.dir.names[0]) // the path of a volume has made it too long
+	above, err := c.spotOf(n.dir.names[0]) // with the volume's prefix, the path exceeds PATH_MAX
 	if err != nil {
 		return spot{}, err
 	}
@@ -179,7 +180,7 @@ func (c Checker) item(it *item) error {
 		case id != first:
 			return damaged("%s is no longer a link of %s", n.path(), it.path())
 		case it.kind == unix.S_IFDIR:
-			if err := c.names(it); err != nil { // first: a missing name explains another time
+			if err := c.names(it); err != nil { // before the mtime, which a missing name would also change
 				return err
 			}
 		}
@@ -193,7 +194,7 @@ func (c Checker) item(it *item) error {
 	case it.kind != unix.S_IFREG, it.size <= atrest.SegmentSize && len(it.sums) > 0, it.size == 0:
 		return nil
 	}
-	return c.segments(it, func(f *atrest.File) ([]int64, error) { // those that should be holes
+	return c.segments(it, func(f *atrest.File) ([]int64, error) { // the segments that should be holes
 		all, err := f.Segments()
 		return slices.DeleteFunc(all, func(n int64) bool { return it.sums.Of(n) != atrest.Sum{} }), err
 	})
@@ -227,7 +228,7 @@ func (c Checker) names(it *item) error {
 	return nil
 }
 
-// segments checks the segments of a file that the function which selects.
+// segments checks the sums of a file's segments. The function which chooses the segments.
 func (c Checker) segments(it *item, which func(*atrest.File) ([]int64, error)) error {
 	flags, each := 0, func(int64, []byte) error { return nil }
 	switch c.Reading {
@@ -258,8 +259,8 @@ func (c Checker) segments(it *item, which func(*atrest.File) ([]int64, error)) e
 	return err
 }
 
-// TakeInventory lists an encrypted directory as it is. It is for one that was just written, or to read the blocks of one
-// that has no Inventory.
+// TakeInventory builds an Inventory from the current content of an encrypted directory. Use it for a directory that was
+// just written, or to read the blocks of a directory that has no Inventory.
 func TakeInventory(ctx context.Context, what Volume) (*Inventory, error) {
 	all, err := scan(ctx, what.Dir, what.Skip)
 	if err != nil {

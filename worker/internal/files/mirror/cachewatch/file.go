@@ -14,10 +14,10 @@ import (
 // Volume watches files of one file system. It and its files are used by one goroutine at a time.
 type Volume struct {
 	listener *listener
-	device   uint64 // as stat(2) shows it
-	super    uint64 // as the events do
+	device   uint64 // the device number as stat(2) reports it
+	super    uint64 // the device number as the events report it
 	btrfs    bool
-	// direct says that whatever changes a part that is not in the cache is reported.
+	// direct says that changes which bypass the page cache, such as O_DIRECT writes, cause events too.
 	direct bool
 }
 
@@ -86,9 +86,9 @@ type File struct {
 
 // evictLocked notes that a folio has left the cache.
 //
-// On btrfs that is the only sign of a hole or a cut. The kernel clears the part of a clean folio that goes, and evicts
-// either the folio or, after a split, at least the first cleared page (truncate_inode_partial_folio). So all counts as
-// changed from there up to where the largest folio would end.
+// On btrfs an eviction is the only sign of a punched hole or a truncation. The kernel zeroes the removed part of a
+// clean folio, and evicts either the folio or, after a split, at least the first cleared page
+// (truncate_inode_partial_folio). So all counts as changed from there up to where the largest folio would end.
 func (w *File) evictLocked(folio Range) {
 	if w.btrfs {
 		page := int64(os.Getpagesize())
@@ -137,7 +137,7 @@ func (w *File) Close() {
 	l.files[w.key] = slices.DeleteFunc(l.files[w.key], func(other *File) bool { return other == w })
 	if len(l.files[w.key]) == 0 {
 		delete(l.files, w.key)
-		_ = l.watched.Delete(w.key) // else events come that nobody takes
+		_ = l.watched.Delete(w.key) // on failure, the events keep coming and are ignored
 	}
 }
 

@@ -38,8 +38,8 @@ type listener struct {
 	programs map[tracepoint]*ebpf.Program // changed with shared held, too
 	files    map[key][]*File
 	stamps   map[key][]*Stamps
-	lost     uint64 // events, as last counted
-	missed   uint64 // direct reads and writes, as last counted
+	lost     uint64 // the number of lost events at the last count
+	missed   uint64 // the number of lost events about direct I/O at the last count
 	unread   uint64 // how often the ring could not be read
 }
 
@@ -218,7 +218,7 @@ func (l *listener) countLostLocked(kinds ...int32) (lost uint64, err error) {
 	return lost + l.unread, nil
 }
 
-// distrustLocked assumes that anything has happened to every file.
+// distrustLocked marks every watched file as entirely changed.
 func (l *listener) distrustLocked() {
 	for _, same := range l.files {
 		for _, f := range same {

@@ -79,7 +79,8 @@ func (v *Volume) probe(dir *os.File) error {
 	return nil
 }
 
-// reportsDirectWrites reports whether a direct write to a scratch file gives its event. Some mounts make none directly.
+// reportsDirectWrites reports whether a direct write to a scratch file gives its event. Some mounts send even O_DIRECT
+// writes through the page cache.
 func (v *Volume) reportsDirectWrites(dir *os.File) bool {
 	fd, err := openScratch(dir)
 	if err != nil {

@@ -23,7 +23,7 @@ func keyOf(device, inode uint64) key {
 const (
 	dirtied = iota
 	evicted
-	reshaped // cut, punched, zeroed or shifted
+	reshaped // truncated, punched, zeroed or shifted
 	stamped  // given a ctime
 	bypassed // read or written directly, or given other blocks
 )
@@ -33,7 +33,7 @@ const (
 	atInode = 8 * iota
 	atDevice
 	atKind
-	atPage  // the folio's first
+	atPage  // the index of the folio's first page
 	atOrder // the folio has 1<<order pages
 	eventSize
 
@@ -63,7 +63,7 @@ var ofFileSystem = map[int64][]tracepoint{
 		{"ext4_collapse_range", reshaped, 0, "inode"},
 		{"ext4_insert_range", reshaped, 0, "inode"},
 		{"iomap_dio_rw_begin", bypassed, 0, "kiocb"},
-		{"iomap_dio_complete", bypassed, 0, "kiocb"},    // of one that has begun before the watch
+		{"iomap_dio_complete", bypassed, 0, "kiocb"},    // catches direct I/O that began before the watch
 		{"ext4_es_remove_extent", bypassed, 0, "inode"}, // also when two files exchange blocks, by EXT4_IOC_MOVE_EXT
 	},
 	unix.BTRFS_SUPER_MAGIC: nil, // it has no such tracepoints: see File.evictLocked

@@ -20,8 +20,9 @@ func (w *File) Dirty(size int64) (bytes int64) {
 	return bytes
 }
 
-// Settle starts writeback of the files' dirty parts until flushing is done, and then checks which are clean. The next
-// Take returns those one last time. Each file's function opens it, or returns nil.
+// Settle starts writeback of the files' dirty parts until the context flushing ends, and then checks which parts are
+// clean. The next Take returns the clean parts one last time. files maps each file to a function that opens it, or
+// returns nil.
 func (v *Volume) Settle(flushing context.Context, files map[*File]func() *os.File) error {
 	l := v.listener
 	dirty := map[*File][]Range{}
@@ -74,7 +75,7 @@ func flush(ctx context.Context, f *os.File, parts []Range) {
 	}
 }
 
-// stillDirty appends to found what is dirty of these parts, or may be.
+// stillDirty appends to found the ranges within parts that are dirty, or whose state cannot be read.
 func stillDirty(found []Range, f *os.File, parts ...Range) []Range {
 	page := int64(os.Getpagesize())
 	for _, r := range parts {

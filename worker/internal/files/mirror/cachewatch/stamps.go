@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ofStamps are the places in fs/inode.c where an inode gets its ctime, even the one that it has already.
+// ofStamps are the tracepoints in fs/inode.c that fire when an inode's ctime is set, even to its current value.
 var ofStamps = []tracepoint{
 	{"inode_set_ctime_to_ts", stamped, 0, "inode"},
 	{"ctime_ns_xchg", stamped, 0, "inode"},
@@ -25,7 +25,7 @@ type Stamps struct {
 	listener *listener
 	key      key             // has no inode
 	inodes   map[uint64]bool // nil if some are missing
-	lost     uint64          // events, as last counted
+	lost     uint64          // the number of lost events at the last count
 }
 
 // OpenStamps begins to collect on the file system of a directory. It fails where events cannot be had or trusted.
@@ -67,7 +67,7 @@ func (s *Stamps) Close() {
 	l.stamps[s.key] = slices.DeleteFunc(l.stamps[s.key], func(other *Stamps) bool { return other == s })
 	if len(l.stamps[s.key]) == 0 {
 		delete(l.stamps, s.key)
-		_ = l.watched.Delete(s.key) // else events come that nobody takes
+		_ = l.watched.Delete(s.key) // on failure, the events keep coming and are ignored
 	}
 	l.mu.Unlock()
 	release()
@@ -122,7 +122,7 @@ func (s *Stamps) probe(dir *os.File) error {
 func (s *Stamps) expect(fd int, change func() error) error {
 	for range 3 {
 		s.Take()
-		var st unix.Stat_t // once a time has been asked for, the next change gets another
+		var st unix.Stat_t // after a stat, the kernel gives the next change a different ctime
 		if err := errors.Join(unix.Fstat(fd, &st), change()); err != nil {
 			return err
 		}
