@@ -61,7 +61,7 @@ func (all joinTokens) use(hash, role, name, key string, now time.Time) (used Tok
 	return t, again, err
 }
 
-// dropUsedTokens forgets the tokens by which a member that is removed has joined: they may not let it in again.
+// dropUsedTokens deletes the tokens with which a removed host or coordinator joined, so that it cannot reuse them.
 func (s *State) dropUsedTokens(role, name string) {
 	if s.FormatNow() >= 2 {
 		maps.DeleteFunc(s.Tokens, func(_ string, t Token) bool { return t.Role == role && t.UsedBy == name })

@@ -86,8 +86,8 @@ const (
 	TypeHostTunnel    Type = "host-tunnel"
 )
 
-// since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
-// it meets a type that it does not know.
+// since maps each command type that the first record format lacks to the format that introduced it. An older
+// coordinator stops when it meets a type that it does not know.
 var since = map[Type]int{
 	TypeWorkloadReturn:  2,
 	TypeWorkloadProtect: 2,
@@ -284,7 +284,8 @@ func (s *State) Apply(index uint64, c Command) error {
 	return nil
 }
 
-// newEnd returns the end of a tree that a change reports, unless the record has it already or cannot hold it.
+// newEnd returns the tree exit that a change reports, for the audit trail. It returns nil if there is none, if the exit
+// is already recorded, or if the record's format is too old to store it.
 func (s *State) newEnd(change Change) (end *workload.End) {
 	switch c := change.(type) {
 	case WorkloadExited:

@@ -7,7 +7,7 @@ import (
 	"drover/internal/model/reason"
 )
 
-// WhyCordoned says who has cordoned a host, and what ends that.
+// WhyCordoned explains why a host is cordoned (closed to new workloads), and how to lift the cordon.
 func (s *State) WhyCordoned(h Host) reason.Reason {
 	why := reason.New(reason.HostCordoned, "host %s is cordoned", h.Name).WithCommand("drover uncordon %s", h.Name)
 	why.Since = h.CordonAt
@@ -32,7 +32,7 @@ func (s *State) WhyCordoned(h Host) reason.Reason {
 	return why
 }
 
-// RefuseCordoned returns the error for a workload that is to come to a host, nil unless the host is cordoned.
+// RefuseCordoned returns an error if the host is cordoned, and so may not receive workloads.
 func (s *State) RefuseCordoned(host string) error {
 	if !s.Hosts[host].Cordoned {
 		return nil

@@ -5,8 +5,8 @@ import "slices"
 // maxDrained bounds Workload.Drained.
 const maxDrained = 8
 
-// drainedAfter returns the hosts that a workload can be returned to once a migration of it is done. A move that no
-// drain made puts it where somebody wants it.
+// drainedAfter returns the value of w.Drained once migration m is done: the hosts to which w can be returned. A move
+// back to one of them shortens the list. Any other move outside a drain clears it, because the user chose that host.
 func (s *State) drainedAfter(m Migration, w Workload) []string {
 	before := w.Drained
 	back := slices.Index(before, m.Target)

@@ -25,7 +25,7 @@ func (h *HeldOutput) Names(hosts []string) bool {
 	return h != nil && slices.Equal(slices.Sorted(maps.Keys(h.Since)), slices.Sorted(slices.Values(hosts)))
 }
 
-// Covers reports whether a point has all that the workload's clients have seen. h may be nil.
+// Covers reports whether restore point p includes every state that the workload's clients have observed. h may be nil.
 func (h *HeldOutput) Covers(p api.Point) bool {
 	if h == nil {
 		return false

@@ -27,7 +27,7 @@ func (s *State) leaseFor(w Workload) *lease.Lease {
 // nextLeaseID returns a number that no earlier command has used.
 func (s *State) nextLeaseID() uint64 { return s.Index + 1 }
 
-// changeLease applies change to a workload's lease, if that has the ID.
+// changeLease applies change to a workload's lease. It fails unless the current lease has the given ID.
 func (s *State) changeLease(name string, id uint64, change func(*lease.Lease)) error {
 	w := s.Workloads[name]
 	if w.Lease == nil || w.Lease.ID != id {
@@ -74,7 +74,8 @@ type Expiry struct {
 	Term uint64 `json:"term"` // in any other term another leader may have granted it
 }
 
-// proves refuses an expiry that does not show that w's tree has stopped.
+// proves returns an error unless e is about w's current lease and from the current Raft term. Only then does the expiry
+// prove that w's tree has stopped.
 func (e Expiry) proves(w Workload, c meta) error {
 	switch {
 	case w.Lease == nil || w.Lease.ID != e.ID:

@@ -100,7 +100,7 @@ type MaintenanceStep struct {
 	Plan *api.Plan `json:"plan,omitempty"`
 	// By is the admin who takes the maintenance over from a former one.
 	By string `json:"by,omitempty" since:"4,needed"`
-	// Stale sets its stale workloads, and Restart changes one of them.
+	// Stale replaces the maintenance's list of stale workloads. Restart updates one entry of the list.
 	Stale   *api.Staleness     `json:"stale,omitempty" since:"7"`
 	Restart *api.StaleWorkload `json:"restart,omitempty" since:"7"`
 }
@@ -196,7 +196,7 @@ func (s *State) InUse(host string) string {
 	return slices.Min(why)
 }
 
-// Stays reports whether a workload may go down with its host, and starts again when that has booted.
+// Stays reports whether a workload may go down with its host, and starts again when the host has booted.
 func (w Workload) Stays() bool { return w.Spec.Fallback == workload.Stay }
 
 // HostsOut returns the hosts that a maintenance's command may take down at any moment, with that maintenance's name.

@@ -103,7 +103,7 @@ type Step struct {
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // freeze: by the rounds so far
 	Pause  api.Pause  `json:"pause,omitzero" since:"9"`  // released: the longest steps of Blackout
-	// Alone takes a RECLAIM for this member of a set only. The others end each by itself.
+	// Alone limits a RECLAIM to this member of a set. The other members' migrations then finish independently.
 	Alone bool `json:"alone,omitempty" since:"6,needed"`
 }
 
@@ -160,7 +160,7 @@ func (t Step) result(s *State, c meta) (m Migration, w Workload, err error) {
 	case len(t.Events) == 0:
 		return m, w, errs.New(errs.Invalid, "a step of migration %s has no event", m.ID)
 	}
-	m.Transitions = slices.Clip(m.Transitions) // earlier views keep what they saw
+	m.Transitions = slices.Clip(m.Transitions) // so that append does not write into an array shared with clones
 	for i, ev := range t.Events {
 		to, err := migration.Next(m.Phase, ev)
 		if err != nil {
@@ -234,7 +234,7 @@ func (b Bandwidth) apply(s *State, _ meta) error {
 		return errs.New(errs.Invalid, "a bandwidth of %d bytes a second is not possible", b.BytesPerSecond)
 	}
 	if m.Options.Bandwidth = b.BytesPerSecond; b.BytesPerSecond == 0 {
-		m.Options.Bandwidth = workerapi.Unlimited // not what the policy says
+		m.Options.Bandwidth = workerapi.Unlimited // 0 would select the policy's limit
 	}
 	s.Migrations[m.ID] = m
 	return nil

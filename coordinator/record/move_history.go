@@ -44,7 +44,7 @@ func (h moveHistory) rollbacks(plans map[string]bool) (all []api.Warning) {
 	return all
 }
 
-// prune keeps the newest maxEnded of those that have ended.
+// prune deletes ended migrations except for the newest maxEnded.
 func (h moveHistory) prune() {
 	if len(h) <= maxEnded {
 		return

@@ -73,7 +73,7 @@ func (s *State) machines() (all []string) {
 	return all
 }
 
-// firstWorkload returns the lowest name of the workloads for which is holds, or "".
+// firstWorkload returns the alphabetically first name among the workloads that match the predicate, or "".
 func (s *State) firstWorkload(is func(Workload) bool) (first string) {
 	for name, w := range s.Workloads {
 		if (first == "" || name < first) && is(w) {
@@ -156,8 +156,8 @@ func (s *State) mayPublish(spec workload.Spec) error {
 	return nil
 }
 
-// HostTunnel records a host's end of the tunnel. The host keeps its number. Otherwise it gets the one that it has
-// named if that is free, or else the lowest that is.
+// HostTunnel records a host's tunnel endpoint. A host that already has a tunnel number keeps it. Any other host gets
+// the number that it asked for if that is free, or else the lowest free number.
 type HostTunnel struct {
 	Name string `json:"name"`
 	routes.Member

@@ -18,11 +18,13 @@ const PointsFormat = 5
 // KnowsPoints reports whether the record says where restore points are, and which are to be dropped.
 func (s *State) KnowsPoints() bool { return s.FormatNow() >= PointsFormat }
 
-// Points says where a workload's restore points are. A host is recorded before it can get one, and the record changes
-// with the hosts, not with each point. All methods accept nil.
+// Points records which hosts may store a workload's restore points. A host is added before it can receive a point, so
+// the record changes only when the hosts do, not with each point. An "order" is the leader's instruction that tells the
+// owner where to send points. All methods accept a nil receiver.
 type Points struct {
 	Version uint64 `json:"version"` // the index of the last change
-	// Order numbers the newest order, which names the hosts To for Epoch. Each point carries the number of its order.
+	// Order is the number of the newest order, which sends the points of Epoch to the hosts in To. Each point carries the
+	// number of the order under which it was taken.
 	Order uint64          `json:"order"`
 	Epoch migration.Epoch `json:"epoch"`
 	To    []string        `json:"to,omitempty"`
@@ -36,9 +38,10 @@ type Store struct {
 	Host  string          `json:"host"`
 	Epoch migration.Epoch `json:"epoch"`
 	Order uint64          `json:"order"`
-	// Behind is since when it has missed points that the other hosts of its order may have.
+	// Behind is when this host began to miss points that the other hosts of its order may have.
 	Behind time.Time `json:"behind,omitzero"`
-	// Until is set once another host has a newer point. It orders this host's dropped then, as far as no rule keeps them.
+	// Until is set once another host has a newer point. At that time this host's points are to be dropped, except for
+	// those that a retention rule keeps.
 	Until time.Time `json:"until,omitzero"`
 }
 
@@ -55,7 +58,7 @@ func (p *Points) All() []Store {
 	return p.Stores
 }
 
-// On returns what is recorded of a host; its Host is "" if nothing is.
+// On returns the entry for a host, or the zero Store if there is none.
 func (p *Points) On(host string) Store {
 	if i := slices.IndexFunc(p.All(), func(s Store) bool { return s.Host == host }); i >= 0 {
 		return p.Stores[i]
@@ -111,7 +114,8 @@ func (s *State) wanted(w Workload, c meta) *Points {
 	return w.Points
 }
 
-// lineOf returns the Line of a workload that is being put.
+// lineOf returns the value of w.Line for put to store. It becomes w's epoch unless the epoch is unchanged or was raised
+// by a live migration. Older formats treat a cold move like a live one.
 func (s *State) lineOf(w Workload) migration.Epoch {
 	switch was := s.Workloads[w.Name]; {
 	case !s.KnowsPoints():
@@ -164,7 +168,7 @@ func byHost(a, b Store) int { return strings.Compare(a.Host, b.Host) }
 type PointsNote struct {
 	Name    string          `json:"name"`
 	Epoch   migration.Epoch `json:"epoch"`   // as the proposer saw it
-	Version uint64          `json:"version"` // likewise; 0 if nothing was recorded
+	Version uint64          `json:"version"` // Points.Version as the proposer saw it; 0 if nothing was recorded
 	Stores  []Store         `json:"stores"`
 }
 
@@ -198,7 +202,7 @@ type Discard struct {
 	Time  time.Time       `json:"time,omitzero"` // of the order
 }
 
-// discard orders the restore points of a workload dropped that is being removed.
+// discard adds a Discard for each host that may have restore points of w, which is being removed.
 func (s *State) discard(w Workload, c meta) {
 	for _, on := range w.Points.All() {
 		s.Discards = append(s.discardsBut(w.Name, on.Host), Discard{w.Name, on.Host, w.Epoch, c.time})

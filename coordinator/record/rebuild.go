@@ -33,7 +33,8 @@ type Rebuilt struct {
 	Off        []string  `json:"off"`      // machines that By vouched for
 	Replaced   []Member  `json:"replaced"` // the other coordinators
 	// Unclaimed names the workloads that the lost record had and this one lacks, because no host had their newest trees.
-	// What hosts have of them is no leftover of a removed workload. The list is sorted, and replaced, not changed.
+	// Their data on the hosts must not be mistaken for the leftovers of removed workloads. The list is sorted, and
+	// replaced, not changed.
 	Unclaimed []string `json:"unclaimed,omitempty" since:"9"`
 }
 
@@ -45,7 +46,7 @@ func (s *State) Generation() uint64 {
 	return s.Rebuilt.Generation
 }
 
-// rebuilder corrects a record by what hosts say.
+// rebuilder corrects a record to match the hosts' surveys, in which they report their trees, moves and restore points.
 type rebuilder struct {
 	*State
 	c       meta
@@ -53,7 +54,7 @@ type rebuilder struct {
 	trees   map[string]map[string]workload.Status // by workload and host
 	points  map[string]migration.Epoch            // by workload: of its newest restore point
 	notes   []string
-	// branches are by workload: the latest among its restore points.
+	// branches maps each workload to the latest branch among its restore points; see Workload.Branch.
 	branches map[string]time.Time
 }
 
@@ -73,7 +74,7 @@ type Findings struct {
 	Stale bool
 }
 
-// RebuildWith is Rebuild with more than the surveys.
+// RebuildWith is like Rebuild, but also takes decrypted keys, and can start from an old backup; see Findings.
 func (s *State) RebuildWith(self string, how Rebuilt, found Findings) ([]string, error) {
 	s.Index += skippedIndexes
 	surveys := found.Surveys
@@ -229,8 +230,8 @@ func (r *rebuilder) takeSpec(w *Workload, spec workload.Spec, epoch migration.Ep
 	w.Spec = spec
 }
 
-// firstOf returns First for a workload that the record lacks, and that has reached an epoch. It began above the removed
-// workloads, unless it was taken over.
+// firstOf estimates Workload.First for a workload that the record lacks and that a host has at the given epoch. A
+// workload starts above State.Retired, unless it was taken over from another cluster.
 func (r *rebuilder) firstOf(epoch migration.Epoch) migration.Epoch {
 	if epoch > r.Retired {
 		return r.Retired + 1
@@ -238,8 +239,8 @@ func (r *rebuilder) firstOf(epoch migration.Epoch) migration.Epoch {
 	return 1
 }
 
-// leftBehind reports whether a tree that the record lacks has ended, and may be of a workload that it has removed. It
-// notes where the files are, so that a new workload of that name does not start without them.
+// leftBehind reports whether a tree that the record lacks has ended and may belong to a removed workload. If so, it
+// records where the files are, so that a new workload with the same name does not start without them.
 func (r *rebuilder) leftBehind(host string, st workload.Status) bool {
 	if life := lives[st.State]; life == Started || life == Starting || st.Epoch > r.Retired || r.IsUnclaimed(st.Name) {
 		return false
@@ -258,7 +259,7 @@ func (r *rebuilder) unclaimed() (names []string) {
 	for _, name := range slices.Compact(all) {
 		_, epoch := r.lastTrace(name)
 		if _, known := r.Workloads[name]; !known && (epoch > r.Retired || r.IsUnclaimed(name)) {
-			names, r.Format = append(names, name), max(r.Format, workload.RevisionsFormat) // no other coordinator is left to read it
+			names, r.Format = append(names, name), max(r.Format, workload.RevisionsFormat) // safe: no older coordinator is left
 		}
 	}
 	return names

@@ -10,8 +10,8 @@ import (
 	"drover/internal/errs"
 )
 
-// unaccounted refuses a rebuild from an old record if a workload has gone to a host that the record lacks, and that is
-// not vouched for. It would count as lost while it runs there.
+// unaccounted refuses a rebuild from an old record if a workload has moved to a host that the record lacks and that the
+// operator has not declared off. The workload would count as lost while it still runs there.
 func (r *rebuilder) unaccounted(off []string) error {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(r.Workloads)), maps.Keys(r.trees))
 	slices.Sort(names)
@@ -38,7 +38,8 @@ type Unwrapped struct {
 	Protection *api.Protection
 }
 
-// catchUp takes the keys and protections that the record lacks from the restore points, and says what is left to do.
+// catchUp copies missing keys and protection settings from the restore points into the record, and adds notes on what
+// the operator still has to do.
 func (r *rebuilder) catchUp(found Findings) {
 	for _, name := range slices.Sorted(maps.Keys(r.Workloads)) {
 		w, has := r.Workloads[name], found.Unwrapped[name]

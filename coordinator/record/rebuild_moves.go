@@ -14,8 +14,8 @@ import (
 // NoteReconstructed is the note of the last transition that a rebuild or a takeover has written for a migration.
 const NoteReconstructed = "reconstructed from what the hosts had done"
 
-// Reconstructed reports whether a rebuild or a takeover has recorded m. The lost record may have ended its probation, and
-// no host can tell: they learn of that only when they are told to finish.
+// Reconstructed reports whether a rebuild or a takeover has recorded m. The lost record may have ended its probation,
+// and no host can tell: hosts learn that probation is over only when they are told to finish.
 func (m Migration) Reconstructed() bool {
 	return slices.ContainsFunc(m.Transitions, func(t api.Transition) bool { return t.Note == NoteReconstructed })
 }
@@ -69,7 +69,8 @@ func (r *rebuilder) openMoves(off []string) (map[string]*move, error) {
 	return open, nil
 }
 
-// age orders the migrations of one epoch: all but the last were aborted, and their source has rolled back.
+// age is a sort key for the migrations of one epoch: 0 for the latest, 1 for earlier ones. The earlier ones were all
+// aborted, and their source has rolled back.
 func (m *move) age() int {
 	if m.source.Open() || m.heard(migration.Commit) {
 		return 0
@@ -81,7 +82,7 @@ func (m *move) age() int {
 func (r *rebuilder) overtaken(m *move) bool {
 	name := m.Spec.Name
 	most := map[string]migration.Epoch{m.Target: m.Epoch + 1, m.Source: m.Epoch + 2}
-	if m.heard(migration.Abort) { // which gives no epoch
+	if m.heard(migration.Abort) { // an abort does not raise the epoch
 		most = nil
 	}
 	if host, st := r.newestTree(name); st.Epoch > max(m.Epoch, most[host]) || r.points[name] > max(m.Epoch, st.Epoch) {

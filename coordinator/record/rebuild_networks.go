@@ -22,8 +22,8 @@ func (r *rebuilder) newestView() (newest routes.View, ok bool) {
 	return newest, newest.Version.Line != 0 && (newest.Version.Line != own.Line || newest.Version.Count > own.Count)
 }
 
-// correctNetworks takes the networks from the hosts, if they have a later revision. A network that they lack stays while
-// a workload needs it and it is in no other's way.
+// correctNetworks takes the networks from the hosts, if they have a later revision. A network that the hosts lack is
+// kept if a workload uses it and its range overlaps no other network.
 func (r *rebuilder) correctNetworks() {
 	view, later := r.newestView()
 	if !later {
@@ -52,7 +52,8 @@ func (r *rebuilder) correctNetworks() {
 	r.correctTunnels()
 }
 
-// correctTunnels gives the hosts the numbers that they have in the tunnel. Connections through them depend on those.
+// correctTunnels records the tunnel number that each host is using, because connections routed through a host depend on
+// its number.
 func (r *rebuilder) correctTunnels() {
 	for _, host := range slices.Sorted(maps.Keys(r.surveys)) {
 		if own := r.surveys[host].Routes.Members[host]; own.Number != 0 && r.Hosts[host].Tunnel.Number == 0 {
@@ -73,7 +74,7 @@ func (r *rebuilder) claimRank(w Workload) int {
 	return 2
 }
 
-// correctRoutes leaves each address of a network, and each published port, to one workload.
+// correctRoutes resolves conflicts, so that each network address and published port belongs to only one workload.
 func (r *rebuilder) correctRoutes() {
 	all := slices.SortedFunc(maps.Values(r.Workloads), func(a, b Workload) int {
 		return cmp.Or(cmp.Compare(r.claimRank(a), r.claimRank(b)), cmp.Compare(b.First, a.First), strings.Compare(a.Name, b.Name))

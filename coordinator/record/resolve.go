@@ -54,8 +54,8 @@ func (r Resolve) apply(s *State, c meta) error {
 		return err
 	}
 	entry := c.transition(m.Phase, s.Workloads[m.Workload], "", r.Answers)
-	if r.Decision != api.TargetIsDead && m.reclaimable() { // nobody goes on with the source's tree
-		s.dissolve(m.ID) // the person's word is about this workload only
+	if r.Decision != api.TargetIsDead && m.reclaimable() { // the source's tree will never resume
+		s.dissolve(m.ID) // the decision does not apply to the rest of the set
 		m = s.Migrations[m.ID]
 		entry.Note = probationOver
 		m.Passed, m.ProbationOver = &entry, true
@@ -79,7 +79,7 @@ func (r Resolve) events(m Migration) []migration.Event {
 	return nil
 }
 
-// reclaimed says whether a decision gave the workload back to the source, in a migration whose verdict that is.
+// reclaimed reports whether r is the decision that caused a RECLAIM. It assumes that the migration has this verdict.
 func reclaimed(r api.Resolution) bool {
 	return r.Decision == api.TargetIsDead && (r.Phase == migration.Committed || r.Phase == migration.Released)
 }

@@ -7,8 +7,9 @@ import (
 	"drover/internal/model/workload"
 )
 
-// specAfterStart returns w's spec once its owner has started a tree with the spec found. That may be from a restore point
-// or a checkpoint, and older than the record's. It never takes a port from another workload.
+// specAfterStart returns the spec to record once w's owner has started a tree. found is the spec that the tree was
+// started with. It may come from a restore point or a checkpoint, and so be older than the record's. The result omits
+// ports that another workload has published since.
 func (s *State) specAfterStart(w Workload, found workload.Spec) workload.Spec {
 	if s.FormatNow() < workload.RevisionsFormat {
 		return found
@@ -24,9 +25,9 @@ func (s *State) specAfterStart(w Workload, found workload.Spec) workload.Spec {
 	return spec
 }
 
-// Unroutable returns an error for the first workload whose clients cannot reach it because of the record: its network is
-// missing, or another workload has its address or one of its ports. A rebuild or a recovery of an earlier release, or
-// with its workers, can leave that.
+// Unroutable returns an error for the first workload whose clients cannot reach it because of the record: its network
+// is missing, or another workload has its address or one of its ports. This can result from a rebuild or a recovery
+// that involved coordinators or workers of an earlier release.
 func (s *State) Unroutable() error {
 	var routed []string
 	for name, w := range s.Workloads {

@@ -7,7 +7,7 @@ import (
 // Routing has the cluster's networks, and counts the changes of what hosts must know about them.
 type Routing struct {
 	Networks []routes.Network `json:"networks,omitempty"` // by name; the list is replaced, not changed
-	Line     uint64           `json:"line"`               // not 0 once there has been a network
+	Line     uint64           `json:"line"`               // identifies the series that Count numbers; 0 until the first network
 	Count    uint64           `json:"count"`
 }
 
@@ -41,7 +41,8 @@ func (w Workload) route() routes.Route {
 	return routes.Route{Address: addr, Owner: w.Owner, Epoch: w.Epoch, Publish: w.Spec.Publish}
 }
 
-// RoutesVersion returns the version that a host has if it is up to date. A rebuild begins another line.
+// RoutesVersion returns the version that a host has if it is up to date. A rebuild changes the version's Line, so that
+// all hosts get the complete routes again.
 func (s *State) RoutesVersion() routes.Version {
 	if s.Routing.Line == 0 {
 		return routes.Version{}

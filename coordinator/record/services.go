@@ -10,8 +10,9 @@ import (
 	"drover/internal/model/workload"
 )
 
-// MayRestart reports whether the owner may start the ended workload again without the coordinators. Its end then proves
-// nothing unless the owner answers. An older worker does not say, so there every supervised workload may.
+// MayRestart reports whether the owner may start the ended workload again without the coordinators. If so, a recorded
+// exit does not prove that the workload is still down; the owner must be asked. Older workers do not report this, so
+// all their supervised workloads are assumed to restart.
 func (w Workload) MayRestart() bool {
 	if w.End != nil {
 		return w.Ended() && w.End.Armed
@@ -22,7 +23,7 @@ func (w Workload) MayRestart() bool {
 // Active reports whether the workload has a tree, or is about to get one on a host that has not gone down.
 func (w Workload) Active() bool { return !w.Ended() || w.Life == Exited && w.End.Restarts() }
 
-// follows notes that a new tree has followed the one that ended with last, which may be nil.
+// follows records a restart of the workload. last says how the previous tree ended; if it is nil, nothing changes.
 func (w *Workload) follows(last *workload.End) {
 	if last == nil {
 		return
@@ -85,14 +86,14 @@ type LeftFiles struct {
 	Name    string            `json:"name"`
 	Host    string            `json:"host"`
 	Volumes []workload.Volume `json:"volumes"`
-	Program string            `json:"program,omitempty"` // another one would not find the same directories
+	Program string            `json:"program,omitempty"` // automatically found volumes apply only to the same program
 	Time    time.Time         `json:"time"`
 }
 
 // maxLeft is how many removed workloads the record remembers the files of.
 const maxLeft = 10_000
 
-// filesOf returns the volumes that a workload has on its owner alone.
+// filesOf returns the location of a workload's unshared volumes, which exist only on its owner.
 func filesOf(w Workload) LeftFiles {
 	own := slices.DeleteFunc(slices.Clone(w.Spec.Volumes), func(v workload.Volume) bool { return v.Shared })
 	return LeftFiles{Name: w.Name, Host: w.Owner, Volumes: own, Program: programOf(w.Spec), Time: w.Since}

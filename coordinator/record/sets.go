@@ -11,9 +11,9 @@ import (
 	"drover/internal/model/migration"
 )
 
-// A set moves as one migration for each member. They take four steps together, each in one entry of the log. The
-// freeze, COMMIT and the end of probation wait until every member has asked for them. ABORT and RECLAIM of one member
-// are those of all.
+// A set is a group of workloads that must move together. Each member has a migration of its own, but the following
+// steps are taken for all members in one log entry. The freeze, COMMIT and the end of probation wait until every member
+// is ready for them. An ABORT or a RECLAIM of one member applies to all.
 
 // SetOf returns the other workloads of w's set, by name, wherever they are.
 func (s *State) SetOf(w Workload) (members []Workload) {
@@ -58,7 +58,8 @@ func (a Admit) applyToSet(s *State, c meta) error {
 	return nil
 }
 
-// setName returns the set of the first member that has one, or else an unused name like the first member's.
+// setName returns the set label of the first member that has one, or else an unused name derived from the first
+// member's name.
 func (s *State) setName(members []Admit) string {
 	for _, a := range members {
 		if set := s.Workloads[a.Workload].Labels[api.SetLabel]; set != "" {
@@ -78,8 +79,8 @@ func (s *State) setName(members []Admit) string {
 	return name
 }
 
-// Joining returns the change that makes one set of a workload, those of the others that are on its host, and their sets.
-// It names no workload if there is nothing to change.
+// Joining returns the label change that merges into one set: the named workload, the workloads in others that are alive
+// on the same host, and all members of their current sets. The change lists no workload if none is needed.
 func (s *State) Joining(name string, others []string) (l Label) {
 	first, known := s.Workloads[name]
 	members := []Admit{{Workload: name}}
@@ -154,7 +155,7 @@ func (s *State) passes(m Migration, entry api.Transition) {
 	}
 }
 
-// dissolve lets the committed migrations of a set end each by itself.
+// dissolve unlinks the committed migrations of a set, so that each finishes independently.
 func (s *State) dissolve(id migration.ID) {
 	m := s.Migrations[id]
 	for _, one := range append(s.Mates(m), m) {

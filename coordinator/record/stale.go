@@ -6,7 +6,7 @@ import (
 	"drover/coordinator/api"
 )
 
-// staleAfter returns a maintenance's stale workloads as the step leaves them. It does not change those before.
+// staleAfter returns a maintenance's stale workloads as the step leaves them. It does not change its argument.
 func (p MaintenanceStep) staleAfter(before *api.Staleness) *api.Staleness {
 	if p.Stale != nil {
 		return p.Stale

@@ -36,7 +36,7 @@ type State struct {
 	// Retired is the highest epoch of any removed workload. New workloads start above it, because hosts remember old
 	// epochs and would reject a reused name as outdated.
 	Retired migration.Epoch `json:"retired,omitempty"`
-	// Groups are those that have rules. The map is replaced, not changed.
+	// Groups holds the rules of each group that has any. The map is replaced, not changed.
 	Groups    map[string]api.GroupRules `json:"groups,omitempty" since:"3"`
 	PlanLimit int                       `json:"plan_limit,omitempty" since:"3"` // see api.PlanLimit
 	// Format is the record's format; 0 means the first. The record contains nothing from a newer format.
@@ -51,7 +51,8 @@ type State struct {
 	Mutes map[string]Mute `json:"mutes,omitempty" since:"3"`
 	// Left are the files of removed workloads, oldest first. The list is replaced, not changed.
 	Left []LeftFiles `json:"left,omitempty" since:"4"`
-	// RecoveryKey is what the keys of restore points and backups of the record are encrypted for; "" if there is none.
+	// RecoveryKey is the public key that encrypts backups of the record and the keys of restore points; "" if none is
+	// set.
 	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
 	// Discards are the orders to drop restore points that are still to be carried out. The list is replaced, not changed.
 	Discards []Discard `json:"discards,omitempty" since:"5"`
@@ -64,7 +65,7 @@ type State struct {
 	index index
 }
 
-// Bounds of what is kept for looking back.
+// Limits on the history that the record keeps.
 const (
 	maxAudit   = 1000
 	maxApplied = 1000
@@ -96,7 +97,7 @@ type Host struct {
 	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
 	// Keep names the unmanaged services that may go down with it. The list is replaced, not changed.
 	Keep []string `json:"keep,omitempty" since:"7"`
-	// Tunnel is zero until it has reported to a cluster with a network.
+	// Tunnel is the host's tunnel endpoint. It is zero until the cluster has a network and the host has reported.
 	Tunnel routes.Member `json:"tunnel,omitzero" since:"8"`
 }
 
@@ -140,17 +141,19 @@ type Workload struct {
 	Drained []string `json:"drained,omitempty" since:"3"`
 	// Output says which restore points its packets wait for, nil if they may pass without one.
 	Output *HeldOutput `json:"output,omitempty" since:"3"`
-	// End is the owner's word on how the tree has ended, and Last on how the one before it did. Both may be nil.
+	// End is the owner's report of how the current tree ended, and Last of how the previous tree did. Both may be nil.
 	End      *workload.End `json:"end,omitempty" since:"4"`
 	Last     *workload.End `json:"last,omitempty" since:"4"`
 	Restarts int           `json:"restarts,omitempty" since:"4"`
-	// FilesUnsure says that the owner's files may be from an earlier stay, so that only a restore or a recovery may start
-	// the workload. The owner was declared off before it said whether it had taken over, or a rebuild has not found it.
+	// FilesUnsure means that the files on the owner may be left over from an earlier time that the workload ran there, so
+	// only a restore or a recovery may start it. It is set if a new owner was declared off before it confirmed the start,
+	// or if a rebuild did not find the workload's newest tree.
 	FilesUnsure bool `json:"files_unsure,omitempty" since:"4"`
-	// Line is an epoch since which the workload has only moved. It is set anew by a recovery, a restore or a start.
+	// Line is the epoch at which the current tree's unbroken history began. Live migrations keep it. A recovery, a
+	// restore, a start or a cold move at a new epoch resets it; see lineOf.
 	Line migration.Epoch `json:"line,omitempty" since:"5"`
 	// Branch is when this record took the workload over, or declared it lost in a rebuild; zero if it never did. Another
-	// record may have gone on with it, and its off-site points are told from this one's by that.
+	// cluster may still run the workload, and Branch distinguishes the off-site points of the two clusters.
 	Branch time.Time `json:"branch,omitzero" since:"5"`
 	// Points says where its restore points are. It is nil if it has never had any.
 	Points *Points `json:"points,omitempty" since:"5"`
@@ -207,8 +210,8 @@ type Migration struct {
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // until the freeze
 	Pause  api.Pause  `json:"pause,omitzero" since:"9"`  // the longest steps of Blackout
 
-	// With are the migrations that share its verdict. Ballot is its freeze or its COMMIT, and Proven the end of its
-	// probation, while that waits for them.
+	// With lists the migrations of the other members of the set, which share this one's verdict. While this migration
+	// waits for them, Ballot holds its pending freeze or COMMIT step, and Proven its pending end of probation.
 	With   []migration.ID  `json:"with,omitempty" since:"6"`
 	Ballot *Step           `json:"ballot,omitempty" since:"6"`
 	Proven *api.Transition `json:"proven,omitempty" since:"6"`

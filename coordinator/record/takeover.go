@@ -68,9 +68,9 @@ func (k PointsKeysLearn) apply(s *State, _ meta) error {
 	return nil
 }
 
-// Reconstruct works out a workload that the record lacks from what hosts have of it, as Rebuild would. surveys has
-// every host that answers, and off the machines that are vouched for. It refuses if a host that may have the newest tree
-// is neither. The spec is empty if only a restore point has it. s is not changed.
+// Reconstruct derives a workload that the record lacks from the hosts' surveys, as Rebuild would. surveys has every
+// host that answers, and off lists the machines that the operator has declared off. It fails if a host that may have
+// the newest tree is in neither. The spec is empty if only a restore point has it. s is not changed.
 func (s *State) Reconstruct(name string, surveys map[string]workerapi.Survey, off []string, by string, now time.Time) (WorkloadTakeOver, error) {
 	scratch := New()
 	scratch.Format, scratch.Hosts = s.Format, s.Hosts

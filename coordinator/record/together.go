@@ -7,7 +7,8 @@ import (
 	"drover/internal/errs"
 )
 
-// share gives a workload's protection to those that share its instants, too. Each keeps its own probes.
+// share applies a protection to the named workload and to those in set.With, whose restore points are taken at the same
+// instants. Each workload keeps its own probes.
 func (s *State) share(name string, set api.Protection, c meta) error {
 	group := append([]string{name}, set.With...)
 	slices.Sort(group)
@@ -42,7 +43,7 @@ func (s *State) share(name string, set api.Protection, c meta) error {
 	return nil
 }
 
-// unshare has no other workload share the instants of the named one any more.
+// unshare removes the named workload from Protection.With of all other workloads.
 func (s *State) unshare(name string) {
 	for _, w := range s.Workloads {
 		if w.Protection == nil || !slices.Contains(w.Protection.With, name) {

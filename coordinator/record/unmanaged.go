@@ -28,7 +28,7 @@ func (u UnmanagedSet) apply(s *State, _ meta) error {
 	if u.Refuse != nil {
 		rules.Refuse = *u.Refuse
 	}
-	if len(u.Hosts) == 0 { // each first undoes the other
+	if len(u.Hosts) == 0 { // adding a name first cancels its earlier removal, and vice versa
 		rules.Own = edited(rules.Own, edited(u.Add, nil, s.Unmanaged.NotOwn), u.Remove)
 		rules.NotOwn = edited(rules.NotOwn, edited(u.Remove, nil, s.Unmanaged.Own), u.Add)
 	}

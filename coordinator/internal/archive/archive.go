@@ -35,13 +35,13 @@ type Archive struct {
 	fetches sync.Map // api.Fetching, by workload
 }
 
-// New returns the Archive of a term that begins.
+// New returns the Archive for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, pr *protection.Protector) *Archive {
 	return &Archive{node: n, fleet: f, protection: pr}
 }
 
-// workloadFor returns the workload whose points a choice means, with the keys to use, and their off-site target or "".
-// Only the name is set in one that the record lacks.
+// workloadFor resolves a PointChoice. It returns the workload, with PointsKey set to the keys to use, and the off-site
+// target or "". For a workload that the record lacks, only Name and PointsKey are set.
 func (a *Archive) workloadFor(name string, c api.PointChoice) (w record.Workload, target string, err error) {
 	w, err = a.node.Workload(name)
 	switch {
@@ -110,11 +110,12 @@ func (a *Archive) reported(w record.Workload) []api.Point {
 // opened returns the points that a workload's keys decrypt. The other points belong to another workload of the same
 // name.
 func opened(all []workerapi.OffsitePoint, keys atrest.Secret) []workerapi.OffsitePoint {
-	ring, _ := atrest.NewKey(keys) // a bad one opens nothing
+	ring, _ := atrest.NewKey(keys) // invalid keys match no point
 	return slices.DeleteFunc(all, func(p workerapi.OffsitePoint) bool { return ring.For(p.Key) == nil })
 }
 
-// list returns a workload's points at a target, and the host that has listed them: only, unless that is "".
+// list returns a workload's points at an off-site target, and the host that listed them. If only is not "", no other
+// host is asked.
 func (a *Archive) list(ctx context.Context, w record.Workload, target, only string) (_ []workerapi.OffsitePoint, host string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, listWithin)
 	defer cancel()
@@ -130,7 +131,7 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 			if all, failed = worker.OffsitePoints(ctx, w.Name, target); failed == nil {
 				return all, host, nil
 			}
-			if errs.KindOf(failed) != errs.Refused { // which is quick
+			if errs.KindOf(failed) != errs.Refused { // a refusal is quick, so it does not count
 				tried++
 			}
 			failed = errs.Wrap(failed, "host %s cannot list %s", host, target)
@@ -145,8 +146,8 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 	return nil, "", err
 }
 
-// hostsFor returns the hosts that answer, the best one for recovering a workload first. It gives a cluster that has just
-// been founded the time to hear of them.
+// hostsFor returns the hosts that answer, the best one for recovering a workload first. It waits briefly for a first
+// heartbeat, because the cluster may have just been founded.
 func (a *Archive) hostsFor(ctx context.Context, w record.Workload) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, fleet.Silence)
 	defer cancel()
@@ -168,8 +169,9 @@ func (a *Archive) hostsFor(ctx context.Context, w record.Workload) (names []stri
 	return names
 }
 
-// Find returns the newest off-site point of a workload that is not after at, unless that is zero. Its Host can fetch it,
-// and is to unless that is "". Find takes no older point in the place of one that cannot be read, unless at is given.
+// Find returns a workload's newest off-site point. A non-zero at excludes later points. The result's Host is a host
+// that can fetch the point; a non-empty to selects it. If the newest point is unreadable, Find falls back to an older
+// one only when at is given.
 func (a *Archive) Find(ctx context.Context, w record.Workload, target string, at time.Time, to string) (api.Point, error) {
 	all, host, err := a.list(ctx, w, target, to)
 	if err != nil {
@@ -218,8 +220,8 @@ func (a *Archive) FetchPoint(ctx context.Context, name string, req api.FetchRequ
 	return progress(api.Fetching{Point: p})
 }
 
-// Fetch has the host of a result of Find copy that point, and returns the host's copy once it has reported it. progress
-// may be nil.
+// Fetch tells p.Host to download p, a point that Find returned. It waits briefly for the host to report its local copy,
+// and returns that copy. progress may be nil.
 func (a *Archive) Fetch(ctx context.Context, w record.Workload, p api.Point, progress func(api.Fetching) error) (api.Point, error) {
 	worker, err := a.fleet.AwakeForArchive(p.Host)
 	if err != nil {

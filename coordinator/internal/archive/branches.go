@@ -10,8 +10,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// A cluster that takes a workload over goes on with a branch of its own at the same target. If that is a rehearsal, the
-// first cluster goes on too. Epochs then no longer say which point is the newest.
+// A cluster that takes over a workload writes its own series of points, a "branch", to the same off-site target. If the
+// takeover is only a rehearsal, the original cluster keeps writing too. Epochs then no longer say which point is the
+// newest.
 
 // notLater returns the points without those of clusters that have taken w over from this one.
 func notLater(all []workerapi.OffsitePoint, w record.Workload) []workerapi.OffsitePoint {
@@ -20,9 +21,10 @@ func notLater(all []workerapi.OffsitePoint, w record.Workload) []workerapi.Offsi
 
 func known(w record.Workload) bool { return w.Epoch != 0 }
 
-// oneBranch returns the points that w's keys open and that are unreadable or of one branch. That is w's own if it has a
-// point that is not after at, or else that of the latest such point. It refuses to choose between two branches that
-// have both gone on, unless at names a point to the second, or is from before they parted.
+// oneBranch narrows the points that w's keys decrypt to a single branch, and keeps the unreadable ones too. To choose
+// the branch, it ignores points after a non-zero at. It prefers w's own branch, and otherwise takes the branch of the
+// latest point. In the second case it fails if two branches were written concurrently, unless at identifies a point to
+// the second or precedes the fork.
 func oneBranch(all []workerapi.OffsitePoint, w record.Workload, at time.Time) ([]workerapi.OffsitePoint, error) {
 	all = notLater(all, w)
 	mine := opened(slices.Clone(all), w.PointsKey)

@@ -13,7 +13,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// PointFiles implements api.Calls. The activity records a copy before it begins.
+// PointFiles implements api.Calls. A copy is recorded in the audit trail before it begins, or logged if the record
+// lacks the workload.
 func (a *Archive) PointFiles(ctx context.Context, name string, req api.FilesRequest, send func(api.FilesPiece) error) error {
 	w, target, err := a.workloadFor(name, req.PointChoice)
 	if err != nil {
@@ -45,13 +46,14 @@ func (a *Archive) PointFiles(ctx context.Context, name string, req api.FilesRequ
 			begun = true
 			return send(api.FilesPiece{FilesPiece: piece})
 		})
-		if begun || try == 5 || errs.KindOf(err) != errs.Conflict { // which says that a newer point has replaced it
+		if begun || try == 5 || errs.KindOf(err) != errs.Conflict { // Conflict means that a newer point has replaced p
 			return errs.Wrap(err, "read the restore point of %s from %s on %s", name, p.Time.UTC().Format(time.RFC3339), cmp.Or(p.Offsite, p.Host))
 		}
 	}
 }
 
-// choose returns the point that a choice means. It takes an off-site one only if that fits better than the hosts'.
+// choose returns the point that c selects. Unless c asks for an off-site point, it takes one only if it fits better
+// than the points on the hosts.
 func (a *Archive) choose(ctx context.Context, w record.Workload, target string, c api.PointChoice) (api.Point, error) {
 	if c.Offsite || c.From != "" {
 		return a.Find(ctx, w, target, c.Point, "")
@@ -84,7 +86,8 @@ func (a *Archive) choose(ctx context.Context, w record.Workload, target string, 
 	return best, nil
 }
 
-// Better returns the result of Find if that is newer than a host's point. It asks only if there can be one.
+// Better looks with Find for an off-site point that is newer than the given point on a host, and reports whether it
+// found one. It skips the search if no such point can exist.
 func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point, at time.Time, to string) (api.Point, bool) {
 	if w.Protection == nil || w.Protection.Offsite == nil || !at.IsZero() && at.Sub(than.Time) < time.Second {
 		return than, false

@@ -9,7 +9,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// VerifyOffsite implements api.Calls. It prefers the host that has copied the newest point, which can repair that.
+// VerifyOffsite implements api.Calls. It prefers the host that has copied the newest point, because that host can
+// repair the copy.
 func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(api.VerifyingOffsite) error) error {
 	w, target, err := a.workloadFor(name, api.PointChoice{})
 	if err != nil {

@@ -33,7 +33,7 @@ type Backups struct {
 	hosts map[string]progress
 }
 
-// New returns the Backups of a term that begins. founding is the recovery key for a record that has none, or "".
+// New returns the Backups for a new leadership term. founding is the recovery key for a record that has none, or "".
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, founding recoverykey.Public) *Backups {
 	return &Backups{node: n, members: mb, fleet: f, founding: founding, hosts: map[string]progress{}}
 }
@@ -73,7 +73,8 @@ func errNoKey() error {
 		WithNext("drover cluster recovery-key FILE")
 }
 
-// found gives the record the recovery key of drover cluster init. A record begins in a format that cannot hold one.
+// found records the recovery key that was given to drover cluster init. It first waits for the record's format to be
+// raised, because a new record's format cannot store the key.
 func (b *Backups) found(ctx context.Context) {
 	for b.founding != "" && ctx.Err() == nil {
 		changed, has, can := b.node.Changed(), false, false

@@ -28,7 +28,7 @@ const (
 // progress is what this leader has sent to one host.
 type progress struct {
 	stored  api.StoredBackup
-	basis   [sha256.Size]byte // of that backup
+	basis   [sha256.Size]byte // the result of basis when stored was made
 	tried   time.Time
 	failed  error // of the last try
 	failing time.Time
@@ -55,7 +55,8 @@ func (b *Backups) Run(ctx context.Context) {
 	})
 }
 
-// Schedule sets or ends the schedule, and stores a backup at once. The schedule stays if a host fails at that.
+// Schedule sets or ends the schedule, and stores a backup at once. The schedule stays if a host fails to store the
+// backup.
 func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backups, error) {
 	if s.Every == 0 {
 		return api.Backups{}, b.node.Record(ctx, record.BackupsSet{})

@@ -122,7 +122,7 @@ func (n *Node) NoLeader() error {
 		WithNext("try again; if it stays so, see that a majority of the coordinators runs")
 }
 
-// RefuseCordoned returns the error for a workload that is to come to a host, nil unless the host is cordoned.
+// RefuseCordoned returns an error if the host is cordoned, and so may not receive workloads.
 func (n *Node) RefuseCordoned(host string) (err error) {
 	n.Read(func(s *record.State) { err = s.RefuseCordoned(host) })
 	return err

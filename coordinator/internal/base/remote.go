@@ -63,7 +63,7 @@ func (n *Node) TakesConnections(ctx context.Context, address string) bool {
 	}
 }
 
-// Listed joins names, the first few of many.
+// Listed joins names with commas. It shows at most five, followed by a count of the rest.
 func Listed(names []string) string {
 	const most = 5
 	if len(names) <= most {

@@ -33,7 +33,7 @@ type Discovery struct {
 	moves *moves.Moves
 }
 
-// New returns the Discovery of a term that begins.
+// New returns the Discovery for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, mv *moves.Moves) *Discovery { return &Discovery{n, f, mv} }
 
 // Rules returns the rules, with the built-in list and with what each host keeps.
@@ -105,7 +105,8 @@ func (d *Discovery) ask(ctx context.Context, host string) ([]workerapi.Service, 
 		if _, unknown := d.node.Workload(st.Name); unknown == nil || !lives(st) {
 			continue
 		}
-		// The record lacks it, as after the host has joined a new cluster; or it was removed since the heartbeat.
+		// The record lacks this workload. Either the host has joined a new cluster, or the workload was removed after the
+		// heartbeat, so ask the host again.
 		if now, err := d.fleet.StatusOn(ctx, host, st.Name); err == nil && lives(now) {
 			all = append(all, workerapi.Service{Name: "unknown:" + st.Name, Kind: workerapi.ServiceTree, Pid: now.Pid})
 		} else if err != nil && errs.KindOf(err) != errs.NotFound {

@@ -93,14 +93,14 @@ func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 	_ = sets.Wait() // each has its error in its services
 }
 
-// give says how a service moves, for one reason.
+// give sets the way in which a service can move, with a single finding as the explanation.
 func give(s *api.Service, way api.Way, host, why, fix string) {
 	s.Moves = way
 	s.Why = []workerapi.Finding{{Check: "tree", Host: host, Verdict: workerapi.NoGo, Detail: base.Short(why), Mend: base.Short(fix)}}
 }
 
-// tied parts the examined trees into those that must stay together, each part sorted. A part also has the workloads that
-// its trees are tied to. Only ties between trees that can move count.
+// tied partitions the inspected trees into sorted groups that must move together. A group also includes the existing
+// workloads that its trees are tied to. A tie counts only if both sides can move.
 func tied(inspected map[string]workerapi.Inventory, moves func(name string) bool) (parts [][]string) {
 	ties := map[string][]string{}
 	for name, inv := range inspected {

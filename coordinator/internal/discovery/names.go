@@ -13,7 +13,7 @@ import (
 
 var notInName = regexp.MustCompile(`(\\x[0-9a-f]{2}|[^a-z0-9])+`)
 
-// stem returns the name that a service would have as the only one of its kind.
+// stem returns the workload name to suggest for a service, before name clashes are resolved.
 func stem(s workerapi.Service) string {
 	name := strings.TrimSuffix(s.Name, ".service")
 	switch i := strings.LastIndex(name, ":"); {
@@ -31,7 +31,7 @@ func label(text string, n int) string {
 }
 
 // name gives each service that can be adopted a spec, under a name that is not taken on its host. Services that would
-// share a name get that of their host added.
+// share a name get their host's name added.
 func name(all []api.Unmanaged, taken func(name, host string) bool) {
 	wanted, given := map[string]int{}, map[string]bool{}
 	each := func(f func(host string, s *api.Service)) {

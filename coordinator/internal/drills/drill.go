@@ -38,7 +38,7 @@ type Drills struct {
 	reservations reservations
 }
 
-// New returns the Drills of a term that begins.
+// New returns the Drills for a new leadership term.
 func New(
 	n *base.Node, f *fleet.Fleet, v *status.Status, pr *protection.Protector, rc *recovery.Recovery,
 ) *Drills {
@@ -46,12 +46,12 @@ func New(
 }
 
 const (
-	capacityPoll   = 500 * time.Millisecond // hosts say once a second what they have free
-	capacityWithin = 30 * time.Second       // for memory that no other drill has
+	capacityPoll   = 500 * time.Millisecond // hosts report their free memory once a second
+	capacityWithin = 30 * time.Second       // wait for free memory while no other drill runs there
 	hostWithin     = 10 * time.Second       // for a host with a point to answer
-	pointTries     = 10                     // for a point that is not just being replaced
+	pointTries     = 10                     // attempts, because a newer point may replace the chosen one
 	restoreIn      = time.Hour              // bounds what a host takes besides the probes
-	endWithin      = 10 * time.Second       // for how a drill ended
+	endWithin      = 10 * time.Second       // time limit for recording a drill's result
 )
 
 // Drill restores isolated copies of workloads from their restore points and reports the progress of each.
@@ -114,7 +114,7 @@ func (ds *Drills) ToDrill(req api.DrillRequest) (all []record.Workload, err erro
 		if err != nil {
 			return nil, err
 		}
-		if why := noDrill(w); why != "" && len(req.Groups) == 0 { // of a site, the others are drilled
+		if why := noDrill(w); why != "" && len(req.Groups) == 0 { // a site drill skips it and drills the rest
 			return nil, errs.New(errs.Refused, "%s cannot be drilled: %s", name, why).WithNext("leave it out")
 		}
 		if w.Protection == nil && len(ds.fleet.PointHosts(name)) == 0 && noDrill(w) == "" {
@@ -245,7 +245,7 @@ func (d *drill) together(ctx context.Context, first int, workloads []record.Work
 	work.Wait()
 }
 
-// result returns how a workload does.
+// result returns the current result of the workload at index i.
 func (d *drill) result(i int) api.DrillResult {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -356,8 +356,8 @@ func (d *drill) awaitCapacity(
 	}
 }
 
-// restore has a host drill a workload. A point that is replaced by a newer one before the host has begun is gone: then
-// it takes the newer one.
+// restore tells a host to drill a workload. If a newer point replaces the chosen one before the host has begun, restore
+// tries again with the newer point.
 func (d *drill) restore(
 	ctx context.Context, w record.Workload, host string, p api.Probing,
 ) (report workerapi.DrillReport, err error) {

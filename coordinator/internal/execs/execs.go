@@ -15,7 +15,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Open starts a command or a copy in a workload, and returns its stream. Nothing starts unless the record has it.
+// Open starts a command or a copy in a workload, and returns its stream. Nothing starts unless the audit entry was
+// recorded.
 func Open(ctx context.Context, n *base.Node, f *fleet.Fleet, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
 	w, err := n.Workload(name)
 	if err != nil {

@@ -63,7 +63,8 @@ func (p *presence) showLocked(host, name string, st *workload.Status) {
 	p.noteLocked(host, st)
 }
 
-// overruleLocked forgets the answers that the host's newest heartbeat agrees with, and shows the others in its place.
+// overruleLocked reconciles a host's newest heartbeat with its answers to direct queries. An answer that agrees with
+// the heartbeat is forgotten. One that disagrees replaces the heartbeat's status, which may be older.
 func (p *presence) overruleLocked(host string) {
 	for name, a := range p.answers[host] {
 		if a.agrees(p.trees[name][host]) {
@@ -74,21 +75,22 @@ func (p *presence) overruleLocked(host string) {
 	}
 }
 
-// disputed returns the workloads of which no heartbeat of a host has agreed with its answer yet.
+// disputed returns the workloads for which a host gave a direct answer that no heartbeat has confirmed yet.
 func (p *presence) disputed(host string) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Keys(p.answers[host]))
 }
 
-// yield lets a host's next heartbeat replace its answers to the questions before asked.
+// yield drops a host's answers to the questions numbered below asked, so that its next heartbeat prevails.
 func (p *presence) yield(host string, asked uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.answers[host], func(_ string, a answer) bool { return a.asked < asked })
 }
 
-// Refresh asks a host how some workloads are, for all views to show. If it does not answer, what it said last stays.
+// Refresh asks a host for the status of the named workloads and caches the answers. If the host does not answer, its
+// last report stays in place.
 func (f *Fleet) Refresh(ctx context.Context, host string, names ...string) (answered bool) {
 	h, err := f.node.Host(host)
 	if err != nil {
@@ -115,7 +117,7 @@ func (f *Fleet) Refresh(ctx context.Context, host string, names ...string) (answ
 	return true
 }
 
-// RefreshHosts is like refresh, for one workload on those of several hosts that are not silent.
+// RefreshHosts calls Refresh for one workload on several hosts in parallel. It skips silent hosts.
 func (f *Fleet) RefreshHosts(ctx context.Context, name string, hosts ...string) {
 	var asking sync.WaitGroup
 	for _, host := range hosts {
@@ -129,7 +131,7 @@ func (f *Fleet) RefreshHosts(ctx context.Context, name string, hosts ...string) 
 // SettleDisputes asks a host again about the answers that its heartbeat has contradicted. It does not block.
 func (f *Fleet) SettleDisputes(host string) {
 	if names := f.disputed(host); len(names) > 0 {
-		f.disputes.Go(host, func() { // ends with the lead
+		f.disputes.Go(host, func() { // ends with the leadership term
 			if asked := f.nextQuestion(); !f.Refresh(f.Lead, host, names...) {
 				f.yield(host, asked)
 			}

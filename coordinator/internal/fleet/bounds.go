@@ -66,8 +66,8 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 	return hb, err
 }
 
-// boundProblems returns a copy with short texts. A code that no host can decide, such as a newer release's, becomes the
-// general one: views and plans act on some codes.
+// boundProblems returns a copy with truncated texts. Any code that a host is not expected to report, such as a newer
+// release's, becomes reason.RepairFailed, because views and plans act on some codes.
 func boundProblems(all []reason.Reason) (out []reason.Reason) {
 	for _, p := range all[:min(len(all), maxProblems)] {
 		if p.Code != reason.NetworkOverlaps {
@@ -88,7 +88,7 @@ func boundEnd(e *workload.End) *workload.End {
 	return &end
 }
 
-// boundFailures returns a copy with short texts, and without what no order can have named.
+// boundFailures returns a copy with truncated texts. It returns nil if there are more hosts than an order can name.
 func boundFailures(all map[string]workload.Failures) (out map[string]workload.Failures) {
 	if len(all) == 0 || len(all) > api.MaxCopies {
 		return nil

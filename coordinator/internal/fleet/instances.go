@@ -67,7 +67,7 @@ func (s *instances) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
 }
 
 // distrust returns how long the latest worker must be the only one before it is trusted, or 0 if there is no doubt. It
-// tolerates two returns, which one late report of an ended worker can cause.
+// tolerates two reappearances of a replaced worker, which one late report of an ended worker can cause.
 func (s *instances) distrust() time.Duration {
 	switch {
 	case s.returns < 3:

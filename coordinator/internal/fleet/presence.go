@@ -29,7 +29,7 @@ type presence struct {
 	// points indexes the reported restore points in the same way.
 	points    map[string]map[string]workerapi.KeptPoints
 	instances map[string]*instances // by host
-	// taking are the workloads of which a host has said that it takes points, or pins their services; by host.
+	// taking lists, by host, the workloads for which the host reports taking points, pinning a service or holding output.
 	taking map[string][]string
 	// answers overrule heartbeats, by host and workload; see answers.go.
 	answers   map[string]map[string]answer
@@ -41,7 +41,8 @@ type Report struct {
 	Facts workerapi.HostFacts
 	At    time.Time // of its last heartbeat
 	names []string  // of the workloads of which it has said something
-	// Trees are those of its last heartbeat, and pulse is its ID if it came as a pulse. The next pulse builds on them.
+	// Trees are the statuses in the last heartbeat. Pulse is the heartbeat's ID if it came as an api.Pulse. The next
+	// pulse carries only the differences from Trees.
 	Trees []workload.Status
 	Pulse uint64
 }

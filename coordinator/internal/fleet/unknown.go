@@ -106,7 +106,8 @@ func (p *presence) Older(host string) bool {
 	return !said.At.IsZero() && said.Facts.Format < DisasterFormat
 }
 
-// AskAgain has a host's next pulse be a whole one. Its last report lacks the details of workloads that were unknown.
+// AskAgain makes a host send its next pulse in full, not as a difference. Its stored report lacks the details of
+// workloads that the record did not know at the time.
 func (p *presence) AskAgain(host string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,7 +117,8 @@ func (p *presence) AskAgain(host string) {
 	}
 }
 
-// Restore gives an older worker only the newest key. It has stored no point by another since it joined.
+// Restore passes only the newest key to a worker of an older release. Since it joined, such a worker has stored no
+// point under any other key.
 func (p workerClient) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 ) (workload.Status, error) {

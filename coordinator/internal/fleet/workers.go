@@ -74,7 +74,8 @@ func (f *Fleet) StateOn(ctx context.Context, host, name string) (workload.State,
 	return st.State, err
 }
 
-// Worker reaches a host's worker. A source that it opens gets the certificate of its transfer.
+// Worker returns a client for a host's worker. When the client opens a source's session, it adds the transfer
+// certificate.
 func (f *Fleet) Worker(h record.Host) workerapi.Calls {
 	if f.reach != nil {
 		return workerClient{workerapi.CallsOf(f.reach(f.node.Pool, h)), f, h.Name}

@@ -117,7 +117,7 @@ func (e *explainer) addMigrations(match func(record.Migration) bool) {
 	}
 }
 
-// outstanding calls f with each item that matches and that a plan has yet to move, or has failed to.
+// outstanding calls f for each plan item whose workload satisfies match and whose move is pending or has failed.
 func (e *explainer) outstanding(match func(*record.State, string) bool, f func(api.Plan, api.PlanResult)) {
 	plans, items := map[string]api.Plan{}, map[string][]int{}
 	e.node.Read(func(s *record.State) {

@@ -15,8 +15,8 @@ import (
 
 const (
 	checkMutesEvery = 2 * time.Second
-	// FixedAfter is how long a muted problem must be gone before its return counts as a new one. A new leader has heard
-	// of every problem long before that.
+	// FixedAfter is how long a muted problem must be gone before its return counts as a new one. A new leader learns of
+	// every problem well within this time.
 	FixedAfter = 5 * time.Minute
 )
 
@@ -34,7 +34,7 @@ func (hl *Health) problems() ([]api.Problem, error) {
 	return append(overview.ClusterProblems(cluster, fleet.Time), fleet.Problems...), nil
 }
 
-// Mute mutes the problems that a code has now, or ends its mute.
+// Mute mutes the current problems that have the request's reason code, or ends the mute of that code.
 func (hl *Health) Mute(ctx context.Context, req api.MuteRequest) (api.Health, error) {
 	err := req.Check()
 	if err != nil {
@@ -67,7 +67,8 @@ func (hl *Health) setMute(ctx context.Context, req api.MuteRequest) error {
 	return hl.node.Record(ctx, record.MuteSet{Code: req.Code, For: req.For, Extent: extent})
 }
 
-// Run removes the mutes that have run out or whose problems have got worse, and their subjects that are fixed.
+// Run ends mutes that have expired or whose problems have become worse, until ctx is done. It also removes from each
+// mute the subjects whose problem is fixed.
 func (hl *Health) Run(ctx context.Context) {
 	var seen map[uint64]map[string]time.Time // when each subject last had its problem, by the mute's index
 	for ; ctx.Err() == nil; wait.Sleep(ctx, checkMutesEvery) {

@@ -74,7 +74,8 @@ type expiring[T any] struct {
 	age   uint64
 }
 
-// get returns the value, and computes it unless the last one is recent and of that age.
+// get returns the cached value, and recomputes it if it has expired or was cached under a different age. age is a
+// counter that invalidates the cache, not a duration; see status.Status.Age.
 func (r *reused[T]) get(age uint64, compute func() T) T {
 	if last := r.last.Load(); last != nil && last.age == age && time.Now().Before(last.until) {
 		return last.value
@@ -89,7 +90,8 @@ func (r *reused[T]) get(age uint64, compute func() T) T {
 	return v.(T)
 }
 
-// ReuseAtLeast has snapshots of the fleet reused for d. It is for tests, in whose time a snapshot costs nothing.
+// ReuseAtLeast caches snapshots of the fleet for at least d. It is for tests with a fake clock, where computing a
+// snapshot takes no time.
 func (hl *Health) ReuseAtLeast(d time.Duration) { hl.lastFleet.least.Store(int64(d)) }
 
 // Overview returns the rows that a query asks for.
@@ -131,7 +133,7 @@ func (hl *Health) surveyFleet() *overview.Fleet {
 		Workload: func(w record.Workload) api.Workload { return hl.status.WorkloadShown(w, drills, now) },
 		Plan:     func(p api.Plan) api.Plan { return hl.plans.PlanNow(p) },
 	}
-	// Both fail only once the lead is over, which survey checks.
+	// Both calls fail only after the leadership has ended, which survey checks.
 	s.Maintenances, _ = hl.maintenances.Maintenances(hl.fleet.Lead)
 	if len(s.Record.Groups) > 0 {
 		s.Groups, _ = hl.status.Groups(hl.fleet.Lead)

@@ -60,9 +60,10 @@ func (rc *Receiver) directSilent(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, directEvery) {
 		silent := rc.silentHosts()
 		if len(silent) == 0 {
-			continue // a new pool verifies two certificates
+			continue // skip creating a pool, which verifies two certificates
 		}
-		// In the coordinator's own pool, a call to a host that comes back would wait for an attempt from here.
+		// Use a separate pool. In the shared one, other calls to a returning host would wait for the pending connection
+		// attempts of this loop.
 		pool := link.NewPool(rc.members.Certs.Identity(), link.WithDial(rc.node.Dial))
 		told := workerapi.Directions{Coordinators: rc.members.Addresses()}
 		var calls errgroup.Group

@@ -29,7 +29,7 @@ type Receiver struct {
 	lifecycle *lifecycle.Lifecycle
 	moves     *moves.Moves
 
-	learning   base.Claims // hosts whose news is being recorded
+	learning   base.Claims // hosts whose reported changes are being recorded
 	directions directions
 }
 
@@ -65,14 +65,14 @@ func (rc *Receiver) hearPulse(host string, p api.Pulse) (api.PulseReply, error) 
 	if err == nil && hb.Facts.Name != host {
 		err = errs.New(errs.Forbidden, "%s cannot speak for host %s", pki.Worker(host), hb.Facts.Name)
 	}
-	if err == nil && (p.Facts != nil || p.Workloads != nil || p.Points != nil) { // else it has only numbers
+	if err == nil && (p.Facts != nil || p.Workloads != nil || p.Points != nil) { // else the pulse has only numbers, which need no validation
 		hb, err = rc.fleet.Bound(hb)
 	}
 	if err != nil {
 		return api.PulseReply{}, err
 	}
 	reply, news, err := rc.HearHost(hb, p.ID)
-	if p.Base == 0 { // it has started again, or has missed a reply
+	if p.Base == 0 { // the worker has restarted, or has missed a reply
 		last.At = time.Time{}
 	}
 	reply.Coordinators = rc.directions.since(last.At)
@@ -127,7 +127,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	rc.lifecycle.StartBooted(asking)
 	rc.lifecycle.Revise(outdated)
 	rc.moves.EndOrphanSessions(host, hb)
-	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // also if it names a workload many times
+	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // bounded even if a heartbeat repeats a workload
 }
 
 // expected returns the reply to a heartbeat, and the host's workloads whose start has an unknown outcome.

@@ -22,8 +22,8 @@ const (
 	RelayPath  = "/v1/self/pulses"
 	relayEvery = 50 * time.Millisecond
 	batchBytes = 1 << 20 // a batch is full beyond that, and a larger pulse goes alone
-	// HoldFor is how long a pulse is held, and how long after the last word of a leader. A host whose coordinator is
-	// cut off must reach another before it counts as silent.
+	// HoldFor limits how long a follower holds a pulse. A follower without a leader also refuses pulses once its last
+	// contact with one is this old. A host whose coordinator is cut off must reach another before it counts as silent.
 	HoldFor = 2500 * time.Millisecond
 )
 
@@ -144,7 +144,7 @@ func (rl *Relay) gather(first relayed) (batch []relayed, full bool) {
 	return batch, true
 }
 
-// sendBatch gives every pulse of a batch an answer. It waits for a leader only as long as that one leads.
+// sendBatch gives every pulse of a batch an answer. It waits for a leader only until the leadership changes.
 func (rl *Relay) sendBatch(ctx context.Context, batch []relayed) {
 	ctx, cancel := context.WithTimeout(ctx, HoldFor)
 	defer cancel()

@@ -44,15 +44,15 @@ func (l *Lifecycle) mayHave(spec workload.Spec, addr netip.Addr) (err error) {
 	return err
 }
 
-// giveAddress is ClaimAddress for a spec that may leave its address in a network to the record. It chooses the lowest
-// that is free.
+// giveAddress is like ClaimAddress. If the spec names a cluster network but no address, it first assigns the lowest
+// free address of the network.
 func (l *Lifecycle) giveAddress(spec *workload.Spec) (release func(), err error) {
 	if spec.Network == "" || spec.Address != "" {
 		return l.ClaimAddress(*spec)
 	}
 	var n routes.Network
 	var chosen netip.Addr
-	l.node.Read(func(s *record.State) { // claims end after their workloads are recorded, so one of the two shows here
+	l.node.Read(func(s *record.State) { // an address in use is always either claimed or recorded
 		if n, err = s.Network(spec.Network); err != nil {
 			return
 		}

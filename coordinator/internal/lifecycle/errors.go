@@ -7,14 +7,14 @@ import (
 	"drover/internal/errs"
 )
 
-// failedOn returns the error for an order that a workload's owner has failed at. It names the order once, although the
-// host may have named it too.
+// failedOn wraps the error with which a workload's owner failed an order. It removes the host's own prefix, so that the
+// message names the operation only once.
 func failedOn(what string, w record.Workload, err error) *errs.Error {
 	cause := shortened{err, strings.TrimPrefix(err.Error(), what+" workload "+w.Name+": ")}
 	return errs.New(errs.KindOf(err), "%s %s on %s: %w", what, w.Name, w.Owner, cause)
 }
 
-// shortened is an error with a part of its text.
+// shortened wraps an error and replaces its message with a shorter one.
 type shortened struct {
 	err  error
 	text string

@@ -12,9 +12,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// byItsFiles returns the host on which a new workload must start because a lost or removed one of its name has left
-// files there, or req.Host if there are none. It refuses a start on empty or older data, and one whose restore points
-// would replace the last ones of a lost workload.
+// byItsFiles chooses the host for a new workload. If a lost or removed workload with the same name has left files on a
+// host, the new one must start there; otherwise the result is req.Host. It refuses a start on empty or older data, and
+// a start whose restore points would replace the last ones of a lost workload.
 func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string, error) {
 	name := req.Spec.Name
 	w, err := l.node.Workload(name)
@@ -31,7 +31,7 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 	}
 	if err == nil { // it is lost
 		if _, silent := l.fleet.Awake(w.Owner); req.Host == "" && silent == nil && l.node.RefuseCordoned(w.Owner) == nil {
-			req.Host = w.Owner // which also has its output, and the directories that no move has looked for yet
+			req.Host = w.Owner // the owner also has the logs, and any volumes that no move has detected yet
 		}
 		if w.Spec.Rootfs != "" && !l.lostAsIs(req) {
 			return "", errs.New(errs.Refused, "%s is lost, and what it has written to its root is on %s; this would start without that", name, w.Owner).
@@ -69,8 +69,8 @@ func (l *Lifecycle) areGone(ctx context.Context, left record.LeftFiles) bool {
 	return err == nil && !slices.ContainsFunc(all, func(d workerapi.DataSeen) bool { return !d.Changed.IsZero() })
 }
 
-// lostAsIs reports whether a request repeats the start of a lost workload on its own host. That keeps its root and its
-// output.
+// lostAsIs reports whether a request repeats the start of a lost workload on its own host. Such a start keeps the
+// workload's root file system and logs.
 func (l *Lifecycle) lostAsIs(req api.RunRequest) bool {
 	w, err := l.node.Workload(req.Spec.Name)
 	return err == nil && !req.Fresh && w.Life == record.Lost && req.Host == w.Owner && (w.End != nil || w.Spec.Rootfs != "") &&

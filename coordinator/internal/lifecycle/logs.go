@@ -52,9 +52,9 @@ func (l *Lifecycle) Logs(ctx context.Context, name string, opts workerapi.LogOpt
 type logFollower struct {
 	*Lifecycle
 	out    io.Writer
-	pieces bool                 // out is to get pieces, and notes
+	pieces bool                 // out takes framed workerapi.Piece values, including notes
 	opts   workerapi.LogOptions // From is how far each stream has been copied
-	on     record.Workload      // whose host is asked
+	on     record.Workload      // the workload as recorded when its current owner was chosen as the source
 	left   departure
 	begun  bool      // some host has answered
 	heard  time.Time // no host has answered since
@@ -110,7 +110,8 @@ func (f *logFollower) recovered(now record.Workload) bool {
 	return r != nil && (before == nil || before.Epoch < r.Epoch)
 }
 
-// copy copies from the present owner until that ends the stream or the workload is another host's, and says whether any output was there.
+// copy copies output from the current owner until the owner ends the stream or the workload changes hosts. It reports
+// whether the owner sent anything.
 func (f *logFollower) copy(ctx context.Context) (answered bool, err error) {
 	h, err := f.node.Host(f.on.Owner)
 	if err != nil {
@@ -191,7 +192,7 @@ func (f *logFollower) moveTo(ctx context.Context, now record.Workload) error {
 	return nil
 }
 
-// beginAt has the present owner asked for what was written since a time, and says why.
+// beginAt makes the next request ask for the output written since t, and sends the reader a note with the reason.
 func (f *logFollower) beginAt(t time.Time, why string, args ...any) error {
 	f.opts.From, f.opts.Tail, f.opts.Since = nil, 0, t
 	return f.note("%s: its output goes on from %s", fmt.Sprintf(why, args...), t.Format(time.RFC3339))

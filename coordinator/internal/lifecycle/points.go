@@ -25,8 +25,8 @@ func (l *Lifecycle) pointHosts(w record.Workload) []string {
 	return slices.Compact(hosts)
 }
 
-// keepsLastPoints refuses to remove a workload whose restore points may be all that is left of it. there says that its
-// owner still has it.
+// keepsLastPoints refuses to remove a workload whose restore points may be all that is left of it. The argument there
+// is true if the owner still has the workload.
 func (l *Lifecycle) keepsLastPoints(w record.Workload, there bool) error {
 	hosts := l.pointHosts(w)
 	if len(hosts) == 0 || there && !w.FilesUnsure && w.Life != record.Lost && w.Life != record.Starting {
@@ -36,8 +36,8 @@ func (l *Lifecycle) keepsLastPoints(w record.Workload, there bool) error {
 		WithNext("drover recover %s brings it back; if it is not wanted, add --force", w.Name)
 }
 
-// removePoints orders a host to drop the restore points that it has under a name, and that are of no workload in the
-// record. found is false if it has none.
+// removePoints orders o.Host to drop the restore points that it stores under w's name but that belong to no recorded
+// workload. found is false if the host has no such points.
 func (l *Lifecycle) removePoints(ctx context.Context, w record.Workload, o api.RemoveOptions) (gone api.Removal, found bool, err error) {
 	kept := l.fleet.Kept(o.Host, w.Name)
 	if kept.Workload == "" || w.Owner != "" && w.Explains(o.Host, kept) {

@@ -21,7 +21,7 @@ import (
 // the remains there.
 func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
 	var stays api.Removal
-	if err := l.node.Fresh(ctx); err != nil { // a leader that was deposed must not take the workload for its copy
+	if err := l.node.Fresh(ctx); err != nil { // a deposed leader could mistake the live tree for a leftover copy
 		return stays, err
 	}
 	w, err := l.node.Workload(name)
@@ -98,8 +98,8 @@ func (l *Lifecycle) visitedBy(w record.Workload) []string {
 	return slices.Compact(hosts)
 }
 
-// removeLogs has those hosts that know nothing else of a removed workload drop the log of its last failed dump or restore.
-// A host that does not answer in time keeps it.
+// removeLogs tells hosts to delete the log of a removed workload's last failed dump or restore. It skips hosts that
+// still have anything else of the workload. A host that does not answer in time keeps its log.
 func (l *Lifecycle) removeLogs(ctx context.Context, w record.Workload, hosts []string) {
 	const within = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, within)
@@ -124,8 +124,8 @@ func (l *Lifecycle) removeLogs(ctx context.Context, w record.Workload, hosts []s
 // forgetWithin bounds forget. The owner may have to end a tree first.
 const forgetWithin = 10 * time.Minute
 
-// forget has a workload's owner let go of it by order, and then removes it from the record. It goes on if the caller
-// hangs up, because the workload counts as lost between the two.
+// forget calls order, which tells the owner to give up the workload, and then removes the workload from the record. It
+// continues if the caller disconnects, because the workload counts as lost between the two steps.
 func (l *Lifecycle) forget(ctx context.Context, w record.Workload, order func(context.Context) *errs.Error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetWithin)
 	defer cancel()
@@ -157,7 +157,8 @@ func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.Rem
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch})
 }
 
-// keep notes that a host keeps the files of a workload's volumes. older says that it has run elsewhere since.
+// keep adds a workload's unshared volumes on a host to the files that r reports as kept. older is true if the workload
+// has run elsewhere since.
 func keep(r *api.Removal, host string, s workload.Spec, older bool) {
 	for _, v := range s.Volumes {
 		if !v.Shared {
@@ -172,7 +173,7 @@ func keep(r *api.Removal, host string, s workload.Spec, older bool) {
 func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners workload.Status, force bool) (stays api.Removal, err error) {
 	var copies []workload.Status
 	var on []string
-	for _, left := range l.fleet.Copies(w.Name, w.Owner) { // what it said last may be from before the end of a migration
+	for _, left := range l.fleet.Copies(w.Name, w.Owner) { // a host's last report may predate the end of a migration
 		if l.fleet.Silent(left.Host, time.Now()) {
 			stays.Unheard = append(stays.Unheard, left.Host)
 			continue
@@ -192,7 +193,7 @@ func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners 
 	for i, left := range copies {
 		err := l.removeCopy(ctx, w, on[i], left, mayBeLast(w, left, owners), &stays)
 		switch errs.KindOf(err) {
-		case errs.Unavailable, errs.Timeout: // it went away just now, or is of the first release, which can only remove the files too
+		case errs.Unavailable, errs.Timeout: // the host just went down, or runs the first release, which cannot keep the files
 			stays.Unheard = append(stays.Unheard, on[i])
 		default:
 			if err != nil {
@@ -259,8 +260,7 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 	return stays, l.removeCopy(ctx, w, o.Host, left, !o.Force && mayBeLast(w, left, owners), &stays)
 }
 
-// removeCopy has a host forget what it has left of a workload, with the files in its volumes unless they are to be
-// kept.
+// removeCopy tells a host to remove its leftovers of a workload, including the volume files unless keepFiles is set.
 func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string, left workload.Status, keepFiles bool, stays *api.Removal) error {
 	h, err := l.node.Host(on)
 	if err != nil {

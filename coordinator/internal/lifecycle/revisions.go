@@ -11,11 +11,11 @@ import (
 	"drover/internal/wait"
 )
 
-// reviseAgain is how long a host is left alone that could not take a workload's settings.
+// reviseAgain is the delay before a retry after a host has failed to apply a workload's settings.
 const reviseAgain = time.Minute
 
-// Outdated reports whether a workload's owner lacks settings of a later revision in the record. That follows a recovery
-// from a restore point that is older than an update.
+// Outdated reports whether a workload's owner lacks settings of a later revision in the record. This happens after a
+// recovery from a restore point that is older than an update.
 func Outdated(w record.Workload, st workload.Status) bool {
 	return st.Spec.Revision < w.Spec.Revision && st.Spec.Name == w.Name && st.Epoch == w.Epoch && w.Life == record.Started &&
 		w.Migration == "" && !st.Spec.Revised(w.Spec).Equal(st.Spec)
@@ -33,8 +33,9 @@ func (l *Lifecycle) Revise(outdated []record.Workload) {
 	}
 }
 
-// reviseUnclaimed asks the owner before it claims the workload. A heartbeat may be older than an update that has just
-// ended, and the claim would refuse the user's next command.
+// reviseUnclaimed claims the workload and calls revise, but only after the owner has confirmed that its spec is
+// outdated. A heartbeat may predate an update that has just ended, and a needless claim would make the user's next
+// command fail.
 func (l *Lifecycle) reviseUnclaimed(name string) error {
 	ctx, cancel := context.WithTimeout(l.fleet.Lead, settleLimit)
 	defer cancel()
@@ -80,8 +81,9 @@ func (l *Lifecycle) revise(ctx context.Context, name string) error {
 	return nil
 }
 
-// reviseStarted gives a tree that has just come from a restore point or a checkpoint the settings that are newer than
-// that, and returns notes on what has changed. was is the workload before the start, and st the owner's reply.
+// reviseStarted applies the record's newer settings to a tree that was just restored from a restore point or a
+// checkpoint. It returns notes for the user on what could not be applied. was is the workload before the start, and st
+// is the owner's reply.
 func (l *Lifecycle) reviseStarted(ctx context.Context, was record.Workload, st workload.Status) (notes []string) {
 	w, err := l.node.Workload(was.Name)
 	if err != nil || st.Spec.Name != w.Name {

@@ -19,10 +19,11 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// serviceFormat is the format with which the record and the hosts know why a tree has ended.
+// serviceFormat is the first format in which the record and the hosts store why a tree has ended.
 const serviceFormat = 4
 
-// services returns a workload and the Services of its owner. It refuses one that moves, and an older release.
+// services returns a workload and a client for its owner. It fails if the workload is being migrated, or if the record
+// or the owner predates serviceFormat. what names the operation in errors.
 func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Calls, error) {
 	w, _, err := l.owner(name, what)
 	if err != nil {
@@ -62,7 +63,7 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 		return api.Workload{}, errs.New(errs.Conflict, "%s has a %s tree on %s", name, st.State, w.Owner).WithNext("drover continue %s lets it go on", name)
 	case !fleet.Ended(st.State):
 		return l.Current(ctx, name)
-	case !w.Ended(): // its host's next heartbeat would say so
+	case !w.Ended(): // record the exit now, without waiting for a heartbeat
 		if w, err = l.Give(ctx, name, life.Ended(w, st)); err != nil {
 			return api.Workload{}, err
 		}
@@ -94,7 +95,7 @@ func started(w api.Workload, err error) error {
 	return err
 }
 
-// StartBooted starts the workloads for which a host that has booted asks, as far as life.MayStart allows. It does not
+// StartBooted starts the workloads that a rebooted host asks to start again, if life.MayStart allows it. It does not
 // block.
 func (l *Lifecycle) StartBooted(asking []record.Workload) {
 	for _, w := range asking {
@@ -272,7 +273,8 @@ func unitLeft(w record.Workload) string {
 	return w.Spec.Find.Unit
 }
 
-// Rearm lets a host start a unit again, unless the workload that has taken it away still exists.
+// Rearm allows a host to start a systemd unit again that drover disarmed when its workload left. It refuses while that
+// workload still exists.
 func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
 	host, err := l.fleet.AwakeForServices(name)
 	if err == nil {

@@ -45,7 +45,7 @@ func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change)
 		return record.Workload{}, err
 	}
 	w, err := l.node.Workload(name)
-	if _, isNew := change.(record.WorkloadAdd); isNew && w.Before == nil { // a record of the first release does not say so
+	if _, isNew := change.(record.WorkloadAdd); isNew && w.Before == nil { // the first record format does not store Before
 		w.Before = &record.Tenure{}
 	}
 	return w, err
@@ -105,7 +105,7 @@ func (l *Lifecycle) settle(ctx context.Context, w record.Workload, refused bool)
 // host that has just reported.
 func (l *Lifecycle) SettleStarts(owned []record.Workload) {
 	for _, w := range owned {
-		if w.Life != record.Starting || w.Before == nil { // in a record of the first release it waits for somebody to say
+		if w.Life != record.Starting || w.Before == nil { // the first record format leaves this to an operator
 			continue
 		}
 		l.starts.Go(w.Name, func() { // ends with the lead
@@ -164,8 +164,8 @@ func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target strin
 // relinquishWithin bounds how long Relinquish waits for the host.
 const relinquishWithin = 30 * time.Second
 
-// Relinquish asks the owner of an ended workload not to start it again. It runs before the workload is given to another host.
-// If the owner may restart it, it must answer, unless the caller has declared it off.
+// Relinquish asks the owner of an ended workload not to start it again. It runs before the workload is given to another
+// host. An owner that might restart the workload must answer, unless the caller has declared the host off (vouched).
 func (l *Lifecycle) Relinquish(ctx context.Context, w record.Workload, to string, vouched bool) error {
 	host, removed := l.node.Host(w.Owner)
 	if removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
@@ -180,12 +180,13 @@ func (l *Lifecycle) Relinquish(ctx context.Context, w record.Workload, to string
 		defer cancel()
 		err = owner.Cede(ctx, w.Name)
 	}
-	// The host has let go of it, and the record has missed that. One that has joined since is another installation.
+	// NotFound means that the host has released the workload without the record learning of it. This does not apply to a
+	// host that joined after the workload's last change, which is a new installation.
 	if errs.KindOf(err) == errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) && w.Spec.Supervised() && !host.Joined.After(w.Since) {
 		return errs.New(errs.Refused, "host %s manages %s no longer, so its systemd or container manager may start a second copy", w.Owner, w.Name).
 			WithNext("drover recover %s --to %s, and move it from there; or drover rm %[1]s, and adopt it anew", w.Name, w.Owner)
 	}
-	if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release
+	if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // an earlier release lacks the call
 		return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
 	}
 	return nil

@@ -12,21 +12,21 @@ import (
 	"drover/internal/model/workload"
 )
 
-// mayGive refuses a new epoch for a workload of which hosts have more than the record explains. The order could meet a
-// tree of that very epoch and take it for its own, or fence a newer one.
+// mayGive refuses to assign a new epoch if hosts have trees or restore points of the workload that the record cannot
+// account for. The start order could mistake an existing tree with the same epoch for its own, or fence a newer one.
 func (l *Lifecycle) mayGive(ctx context.Context, name string) error {
 	if w, err := l.node.Workload(name); err == nil {
 		return l.fleet.Behind(w)
 	}
 	var retired migration.Epoch
 	l.node.Read(func(s *record.State) {
-		if !s.IsUnclaimed(name) { // else a rebuild has raised it
+		if !s.IsUnclaimed(name) { // else a rebuild has raised Retired past this workload's epochs
 			retired = s.Retired
 		}
 	})
 	for _, t := range l.fleet.Traces(name) {
 		lives := t.State != "" && !fleet.Ended(t.State) && t.State != workload.Fenced && !l.fleet.Silent(t.Host, time.Now())
-		if t.Epoch > retired || lives && l.stillLives(ctx, t) { // else a workload that was removed has left it
+		if t.Epoch > retired || lives && l.stillLives(ctx, t) { // else t is a leftover of a removed workload
 			return errs.New(errs.Conflict, "%s that this cluster does not know", t).
 				WithNext("drover take-over %s --dry-run shows what it is; or choose another name", name)
 		}
@@ -34,7 +34,7 @@ func (l *Lifecycle) mayGive(ctx context.Context, name string) error {
 	return nil
 }
 
-// stillLives asks a host for a tree. Its report may be from before the workload was removed.
+// stillLives asks a host whether a tree is still alive. The host's last report may predate the workload's removal.
 func (l *Lifecycle) stillLives(ctx context.Context, t fleet.Trace) bool {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()

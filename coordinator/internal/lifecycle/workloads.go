@@ -28,7 +28,7 @@ type Lifecycle struct {
 	fleet  *fleet.Fleet
 	status *status.Status
 
-	starts     base.Claims   // workloads of which a tree is being started, restored or continued, or is asked for because of that
+	starts     base.Claims   // workloads with a start, restore or continue under way, or whose outcome is being checked
 	revising   base.Claims   // workloads whose hosts are being given newer settings
 	placements chan struct{} // see placing
 }
@@ -53,7 +53,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 		return api.Workload{}, errs.New(errs.Unavailable, "containers of %s need a newer release than a coordinator of this cluster runs", manager).
 			WithNext("upgrade the coordinators that drover status names")
 	}
-	if err == nil && was.Taken() != nil { // whatever has become of req.Host
+	if err == nil && was.Taken() != nil { // report this before any problem with req.Host
 		return api.Workload{}, was.Taken()
 	}
 	if req.Host, err = l.byItsFiles(ctx, req); err != nil {
@@ -104,7 +104,8 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	return l.Order(ctx, w, "start", func(host workerapi.Calls) (workload.Status, error) { return host.Start(ctx, req.Spec, w.Epoch) })
 }
 
-// Current returns a workload as Workload does, once its host has been asked how it is. Use it for the reply to an order.
+// Current is like status.Status.Workload, but first asks the owner for the workload's current status. Use it for the
+// reply to an order.
 func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, error) {
 	w, err := l.node.Workload(name)
 	if err != nil {
@@ -235,8 +236,8 @@ func (l *Lifecycle) place(req api.RunRequest) (string, error) {
 	return host, nil
 }
 
-// placing has members of groups placed one at a time, so that each sees where the one before went. The caller calls
-// done, once or more, when the record has the workload.
+// placing serializes the placement of group members, so that each decision sees the previous one. The caller calls done
+// when the workload is recorded; further calls have no effect.
 func (l *Lifecycle) placing(req api.RunRequest) (done func()) {
 	if req.Group == "" || req.Host != "" {
 		return func() {}

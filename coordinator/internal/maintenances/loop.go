@@ -50,8 +50,8 @@ func (ms *Maintenances) Run(ctx context.Context) {
 	}
 }
 
-// advanceMaintenance decides and acts until the record stays as it is. Then it gives the hosts their orders, and returns
-// their answers.
+// advanceMaintenance decides and acts until the record needs no further change. Then it gives the hosts their orders,
+// and returns their answers.
 func (ms *Maintenances) advanceMaintenance(
 	ctx context.Context, name string, answers map[string]maintain.Answer,
 ) map[string]maintain.Answer {
@@ -125,7 +125,7 @@ func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
 	return f
 }
 
-// recordDecision makes a decision's changes of the record.
+// recordDecision applies a decision to the record.
 func (ms *Maintenances) recordDecision(ctx context.Context, m api.Maintenance, d maintain.Decision) error {
 	if d.CancelPlan {
 		if _, err := ms.plans.SteerPlan(ctx, m.Plan, api.PlanCancelled); err != nil {

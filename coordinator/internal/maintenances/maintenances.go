@@ -150,7 +150,7 @@ func (ms *Maintenances) drainable(s *record.State, forecast api.Maintenance) err
 func (ms *Maintenances) awaitEnd(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, 3*maintenanceTick)
 	defer cancel()
-	_ = ms.WatchMaintenance(ctx, name, func(api.Maintenance) error { return nil }) // a command that runs takes longer
+	_ = ms.WatchMaintenance(ctx, name, func(api.Maintenance) error { return nil }) // may time out if a command is still running
 }
 
 // SteerMaintenance pauses, resumes or cancels a maintenance, and the plan that it has under way.
@@ -221,7 +221,7 @@ type waitsAt struct {
 // WatchMaintenance calls f with every change of a maintenance until it has ended.
 func (ms *Maintenances) WatchMaintenance(ctx context.Context, name string, f func(api.Maintenance) error) error {
 	signals := func() (<-chan struct{}, <-chan struct{}) {
-		tick := make(chan struct{}) // what it waits for changes without the record
+		tick := make(chan struct{}) // the wait reasons can change without a change of the record
 		time.AfterFunc(maintenanceTick, func() { close(tick) })
 		return ms.node.Changed(), tick
 	}
@@ -240,7 +240,8 @@ func (ms *Maintenances) Maintenance(ctx context.Context, name string) (api.Maint
 	return api.FindMaintenance(all, name)
 }
 
-// orphaned returns why a maintenance must order no further command. It has no code if the maintenance may go on.
+// orphaned returns a reason to pause a maintenance whose author is no longer an admin, if it still has hosts to run the
+// command on. Otherwise it returns the zero Reason.
 func orphaned(r base.RecordReader, m api.Maintenance) reason.Reason {
 	ahead := func(h api.MaintainedHost) bool { return h.Step == api.StepWaiting || h.Step == api.StepDraining }
 	err := base.StillEntitled(r, m.By, api.NeedAdmin)

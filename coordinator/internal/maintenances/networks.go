@@ -16,8 +16,8 @@ type Networks interface {
 	Cut(ctx context.Context, host string) ([]routes.Transit, error)
 }
 
-// noteTraffic adds to f what still passes through the hosts that are about to get their orders. It first resets the
-// connections that have had their time.
+// noteTraffic adds to f the network traffic that still passes through drained hosts that are about to run the command.
+// It first resets those connections if Spec.CutAfter has elapsed.
 func (ms *Maintenances) noteTraffic(ctx context.Context, m api.Maintenance, f maintain.Facts) {
 	for _, h := range m.Hosts {
 		host, member := f.Hosts[h.Name]

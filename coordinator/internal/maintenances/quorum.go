@@ -11,8 +11,8 @@ import (
 	"drover/coordinator/record"
 )
 
-// quorum asks the coordinators that have a vote how they are, and finds the hosts that share their machines: by the
-// kernel's boot id, and by the address for one that does not tell it.
+// quorum queries the voting coordinators, and finds the hosts that run on the same machine as each. It matches them by
+// the kernel's boot id, or by address, which covers a coordinator that reports no boot id.
 func (ms *Maintenances) quorum(ctx context.Context) (q maintain.Quorum) {
 	for _, server := range ms.node.Servers() {
 		if !server.Voter {
@@ -37,7 +37,7 @@ func (ms *Maintenances) quorum(ctx context.Context) (q maintain.Quorum) {
 				}
 			}
 		})
-		for name := range ms.node.HostsOut() { // one that this leader has not heard of may be on any machine
+		for name := range ms.node.HostsOut() { // a host that has not reported to this leader may be on any machine
 			v.Up = v.Up && !ms.fleet.Report(name).At.IsZero()
 		}
 		q = append(q, v)

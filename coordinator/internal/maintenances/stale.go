@@ -45,7 +45,8 @@ type restarts struct {
 
 type restartKey struct{ maintenance, workload string }
 
-// finish puts the stale workloads before a decision that ends a maintenance. It returns any other as it is.
+// finish defers a decision to end a maintenance until its stale workloads, which still map replaced files, have been
+// dealt with. It returns any other decision unchanged.
 func (ms *Maintenances) finish(ctx context.Context, m api.Maintenance, f maintain.Facts, d maintain.Decision) maintain.Decision {
 	if d.Step == nil || !d.Step.Ended || ms.node.Format() < record.UnmanagedFormat {
 		return d
@@ -146,7 +147,7 @@ func (ms *Maintenances) blocker(name string) (why reason.Reason) {
 }
 
 // restart restarts a workload that still runs on its host with replaced files, and waits until it is steady. An earlier
-// leader may have done a part of that.
+// leader may have done some of these steps.
 func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.StaleWorkload {
 	end := func(step api.StaleStep, format string, args ...any) api.StaleWorkload {
 		w.Step, w.Why = step, base.Short(fmt.Sprintf(format, args...))
@@ -179,8 +180,8 @@ func (ms *Maintenances) restart(ctx context.Context, w api.StaleWorkload) api.St
 	return end(api.StaleRestarted, "")
 }
 
-// graceOf returns how long a workload has to save its data in a restart: for a command as long as in a shutdown, and for a
-// service 0, which is its own time.
+// graceOf returns how long a workload has to save its data in a restart. A command that drover runs under an init gets
+// as long as in a host shutdown. Others get 0, which for a service selects its own stop timeout.
 func graceOf(s workload.Spec) time.Duration {
 	if s.Traits().Sandboxed && s.Init { // without an init it may never get the signal
 		return 90 * time.Second
@@ -188,8 +189,8 @@ func graceOf(s workload.Spec) time.Duration {
 	return 0
 }
 
-// awaitSteady returns a workload's status once one tree has lived for a time. It fails if a tree ends meanwhile, or if none
-// comes.
+// awaitSteady returns a workload's status once the same tree has been alive for steadyPeriod. It fails if the tree ends
+// meanwhile, or if backWithin elapses.
 func (ms *Maintenances) awaitSteady(ctx context.Context, w api.StaleWorkload, steadyPeriod time.Duration) (st workload.Status, err error) {
 	var first workload.Status
 	var since time.Time

@@ -12,7 +12,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// noteDown adds to f the workloads that the last drain has left on hosts which are back, and that do not run steadily.
+// noteDown adds to f the workloads that the last drain left in place and that do not run steadily although their host
+// is back.
 func (ms *Maintenances) noteDown(m api.Maintenance, f maintain.Facts) {
 	back := map[string]bool{}
 	for _, h := range m.Hosts {
@@ -40,7 +41,8 @@ func hadEnded(item api.PlanResult) bool {
 	return reason.Find(item.Reasons, reason.WorkloadExited).Code != "" || reason.Find(item.Reasons, reason.WorkloadLost).Code != ""
 }
 
-// downOf says how a workload is that has not come back. Its host has confirmed its state for the time lasted.
+// downOf reports whether a workload is still down after its host came back, and why. lasted is how long the host has
+// been reporting the workload's current state.
 func downOf(w api.Workload, lasted time.Duration) (_ maintain.Down, is bool) {
 	down := func(failed bool, command, format string, args ...any) (maintain.Down, bool) {
 		return maintain.Down{Failed: failed, Why: reason.New(reason.WaitsForRestart, format, args...).WithCommand("%s", command)}, true

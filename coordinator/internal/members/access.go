@@ -49,7 +49,7 @@ func (mb *Members) SetOperator(ctx context.Context, op api.Operator) error {
 		if err != nil {
 			return errs.New(errs.Invalid, "the key of %s: %w", op.Name, err)
 		}
-		op.Key = pki.Format(key) // without its comment: one key, one text
+		op.Key = pki.Format(key) // drop the key's comment, so that keys compare as strings
 	}
 	return mb.node.Record(ctx, record.OperatorSet{Operator: op})
 }

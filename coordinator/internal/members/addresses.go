@@ -17,9 +17,9 @@ import (
 	"drover/internal/wait"
 )
 
-// This file lets coordinators find each other at new addresses. One that has moved or knows no leader greets every
-// address that it knows. The receiver reaches it at the new address from then on, which is enough for an election. The
-// leader then makes the change permanent.
+// This file lets coordinators find each other at new addresses. A coordinator that has a new address or knows no leader
+// sends its address (a greeting) to every address that it knows. The receiver reaches the sender at the new address
+// from then on, which is enough for an election. The leader then makes the change permanent.
 
 const (
 	// GreetingPath is the route on which a coordinator tells another its address.
@@ -162,7 +162,8 @@ func (mb *Members) recordAddresses(ctx context.Context) error {
 	return nil
 }
 
-// adviseOnAddresses adds advice to the reason for a missing majority if this coordinator has moved. The others may have too.
+// adviseOnAddresses adds advice to the reason for a missing majority if this coordinator has moved. The other
+// coordinators may have new addresses too.
 func (mb *Members) adviseOnAddresses(reasons []reason.Reason) []reason.Reason {
 	for i, why := range reasons {
 		if why.Code == reason.NoMajority && mb.moved() {

@@ -77,7 +77,7 @@ func mayRepeat(s *record.State, t record.Token) bool {
 func (mb *Members) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	text := pki.Format(key)
 	check := func(s *record.State) {
-		// It has not got the record yet, or one from before its leader joined.
+		// This coordinator has no record yet, or is catching up and its record may predate the leader's join.
 		if gone = false; s.Cluster == "" || p.Role == pki.RoleCoordinator && mb.node.Novice() {
 			return
 		}
@@ -92,7 +92,8 @@ func (mb *Members) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 			gone = !in || m.Key != "" && m.Key != text
 		}
 	}
-	// A coordinator that the log lacks may have joined meanwhile, and be the leader that brings the rest of it.
+	// A coordinator that is missing from the local log may have joined since, and may be the leader that is about to
+	// deliver the rest of the log.
 	if mb.node.ReadLatest(check); gone && p.Role == pki.RoleCoordinator {
 		mb.node.Read(check)
 	}

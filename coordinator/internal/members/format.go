@@ -64,7 +64,8 @@ func (mb *Members) mayRead(req api.JoinRequest) error {
 	return nil
 }
 
-// AwaitOutdated fails once the node must stop, as for a command that only a newer release knows.
+// AwaitOutdated blocks until ctx is done, or returns an error when the Raft node must stop, for example at a command
+// that only a newer release knows.
 func (mb *Members) AwaitOutdated(ctx context.Context) error {
 	select {
 	case <-ctx.Done():

@@ -22,7 +22,7 @@ import (
 // keyring holds this coordinator's private keys of the cluster's authority: usually one, and two during a key rotation.
 // The record says which one signs and which are trusted.
 type keyring struct {
-	save func(now, next *pki.Authority) error // nil keeps them nowhere
+	save func(now, next *pki.Authority) error // if nil, the keys are not persisted
 
 	mu        sync.Mutex
 	now, next *pki.Authority // next is nil unless there is a new one
@@ -159,7 +159,7 @@ func (mb *Members) RotateKeys(ctx context.Context, facts Facts, step string, for
 	if err := mb.node.Fresh(ctx); err != nil {
 		return err
 	}
-	mb.membership.Lock() // who joins meanwhile would lack the new key
+	mb.membership.Lock() // a coordinator that joined meanwhile would lack the new key
 	defer mb.membership.Unlock()
 	keys := mb.node.View().Keys
 	pending := len(keys) == 2 && !keys[1].Signs
@@ -266,7 +266,7 @@ func (mb *Members) keyStates(facts Facts, members []api.CoordinatorState) (out [
 				return !slices.Contains(trusts, state.Fingerprint)
 			}
 			for _, m := range members {
-				lacks := i > 0 && !slices.Contains(m.Holds, state.Fingerprint) // a leader that was deposed meanwhile may have brought another one
+				lacks := i > 0 && !slices.Contains(m.Holds, state.Fingerprint) // a deposed leader may have delivered a different key
 				if waits(m.Trusts, m.SignedBy) || lacks {
 					state.Waiting = append(state.Waiting, "coordinator "+m.Name)
 				}

@@ -14,7 +14,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// maxWorkerConns lets one coordinator take all of 10,000 hosts, also while each renews its certificates.
+// maxWorkerConns lets one coordinator serve 10,000 hosts, even while each renews its certificates.
 const maxWorkerConns = 32 << 10
 
 // Config is the part of coordinator.Config that concerns membership.
@@ -39,7 +39,7 @@ type Members struct {
 	node  *base.Node
 	keys  keyring
 	leads atomic.Bool
-	// replaced gets a token when a rebuild has replaced this coordinator.
+	// replaced receives a value when a rebuild has replaced this coordinator.
 	replaced chan struct{}
 	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a
 	// vote.

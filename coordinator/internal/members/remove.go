@@ -100,7 +100,7 @@ func (mb *Members) askSuccessor(ctx context.Context, name string) (api.ClusterSt
 			st, err := api.NewClient(&http.Client{Transport: onBehalf{base.By(ctx), transport}}).RemoveCoordinator(ctx, name)
 			if errs.KindOf(err) != errs.Unavailable || err == nil {
 				return st, err
-			} // it may not have begun to lead
+			} // else the successor may not be leading yet
 		}
 		select {
 		case <-ctx.Done():
@@ -112,7 +112,7 @@ func (mb *Members) askSuccessor(ctx context.Context, name string) (api.ClusterSt
 	}
 }
 
-// onBehalf names the caller for whom a coordinator asks another one.
+// onBehalf is an http.RoundTripper that adds the original caller's name to a request between coordinators.
 type onBehalf struct {
 	caller string
 	next   http.RoundTripper

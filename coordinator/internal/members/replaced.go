@@ -19,7 +19,7 @@ import (
 // ReplacedPath is the route on which a coordinator receives a replacement.
 const ReplacedPath = "/v1/replaced"
 
-// replacement tells a coordinator that those of a newer generation have taken its place.
+// replacement tells a coordinator that a cluster rebuild has replaced it with coordinators of a newer generation.
 type replacement struct {
 	Generation uint64 `json:"generation"`
 }
@@ -37,7 +37,7 @@ func (mb *Members) ServeReplaced(w http.ResponseWriter, r *http.Request, caller 
 		if caller.Role != pki.RoleCoordinator {
 			return none, errs.New(errs.Forbidden, "%s may not replace a coordinator", caller)
 		}
-		// Without a log it has joined the new generation just now, under the name of a replaced one.
+		// A coordinator without a log has just joined the new generation under a replaced one's name, and must not stop.
 		if stop = mb.node.HasLog() && mb.node.Generation() < in.Generation; stop {
 			err = generation.Save(mb.cfg.ReplacedFile, in.Generation)
 		}
@@ -52,7 +52,7 @@ func (mb *Members) ServeReplaced(w http.ResponseWriter, r *http.Request, caller 
 	}
 }
 
-// AwaitReplaced fails once this coordinator has been replaced.
+// AwaitReplaced blocks until ctx is done, or returns an error when a rebuild has replaced this coordinator.
 func (mb *Members) AwaitReplaced(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -62,7 +62,7 @@ func (mb *Members) AwaitReplaced(ctx context.Context) error {
 	}
 }
 
-// TellReplaced tells a coordinator that those of a newer generation have taken its place.
+// TellReplaced tells a coordinator that coordinators of a newer generation have taken its place.
 func TellReplaced(ctx context.Context, pool *link.Pool, m record.Member, generation uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()

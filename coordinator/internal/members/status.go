@@ -144,7 +144,8 @@ func (mb *Members) ServeSelf(w http.ResponseWriter, caller pki.Principal) {
 	_ = json.NewEncoder(w).Encode(self) // a coordinator that hung up asks again
 }
 
-// CertificateReasons says that a member has failed to renew its certificates. It tries from a third of their life on.
+// CertificateReasons returns a reason if a member's certificates are close to expiry. That means renewal has failed,
+// because members start renewing after a third of the lifetime.
 func CertificateReasons(role, name string, end, now time.Time) []reason.Reason {
 	const soon = pki.MemberLife / 4
 	if end.IsZero() || end.Sub(now) > soon {

@@ -6,7 +6,8 @@ import (
 	"drover/internal/model/migration"
 )
 
-// tooLateToAbort returns the error for an abort after COMMIT. owner has the workload now, and is "" if that is gone.
+// tooLateToAbort returns the error for an abort after COMMIT. owner is the workload's current host, or "" if the
+// workload was removed.
 func tooLateToAbort(m record.Migration, owner string) error {
 	err := errs.New(errs.Conflict, "migration %s can no longer be aborted: its verdict is %s", m.ID, m.Verdict())
 	switch {

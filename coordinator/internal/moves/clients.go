@@ -10,7 +10,8 @@ import (
 // ClientsFormat is the first format whose record has workerapi.MoveOptions.Clients.
 const ClientsFormat = 7
 
-// forClients returns a member's findings. Clients that it would leave behind are an objection, if the move is to keep them.
+// forClients returns a member's findings. If the move must keep its clients, a finding that clients would lose the
+// workload becomes a NO-GO, unless the workload's label allows that.
 func (s *set) forClients(m member) []workerapi.Finding {
 	all := slices.Clone(m.inv.Findings)
 	for i, f := range all {

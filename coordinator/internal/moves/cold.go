@@ -42,7 +42,7 @@ func (mv *Moves) checkModes(ctx context.Context, all *set, to string) (Examinati
 		return live, refused
 	}
 	if all.picks && !live.unmovable() {
-		if _, err := mv.checkTargets(ctx, all, Anywhere); err == nil { // the plan goes on to that host
+		if _, err := mv.checkTargets(ctx, all, Anywhere); err == nil { // the plan will move it live to another host
 			return live, refused
 		}
 	}
@@ -53,8 +53,8 @@ func (mv *Moves) checkModes(ctx context.Context, all *set, to string) (Examinati
 	return mv.checkTargets(ctx, all.forCold(why), to)
 }
 
-// picksTargets reports whether a request is from a plan that tries another host after a refusal. One that is only rehearsed
-// counts as such.
+// picksTargets reports whether a request is from a plan that tries another host after a refusal. A plan that is not
+// recorded, as in a dry run, is assumed to do so.
 func (mv *Moves) picksTargets(req api.MigrateRequest) (picks bool) {
 	mv.node.Read(func(s *record.State) {
 		p, recorded := s.Plans[req.Plan]
@@ -63,7 +63,8 @@ func (mv *Moves) picksTargets(req api.MigrateRequest) (picks bool) {
 	return picks
 }
 
-// forCold returns the set with the inventories of a cold move. notLive says why it falls back to that, if it does.
+// forCold returns the set with the inventories of a cold move. If the cold move is a fallback, notLive says why a live
+// move is impossible.
 func (s *set) forCold(notLive string) *set {
 	first := s.members[0]
 	first.inv = first.inv.ForCold()

@@ -23,7 +23,7 @@ const (
 	dryCall = 30 * time.Second
 )
 
-// errDryRun refuses what would disturb the dry run of a workload.
+// errDryRun returns the error for an operation that conflicts with a workload's ongoing dry run.
 func errDryRun(workload string) error {
 	return errs.New(errs.Conflict, "a dry run of %s is under way", workload).WithNext("wait until it is over, or interrupt it where it was begun")
 }
@@ -73,7 +73,7 @@ type dryRun struct {
 	workload record.Workload
 	exam     Examination
 	options  workerapi.MoveOptions
-	opened   []workerapi.Calls // also those that may have been
+	opened   []workerapi.Calls // workers that were sent Open, even if the call failed
 }
 
 func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {

@@ -40,7 +40,8 @@ func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.Migrate
 	return mv.checkModes(ctx, all, req.To)
 }
 
-// checkTargets has the target check a set as its inventories are.
+// checkTargets asks the target to check a set with its current inventories. For Anywhere it tries hosts, the best
+// first, until one accepts.
 func (mv *Moves) checkTargets(ctx context.Context, all *set, to string) (Examination, error) {
 	w := all.members[0].Workload
 	checkOn := func(target string) (Examination, error) {
@@ -234,7 +235,8 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	return report(w, exam, err)
 }
 
-// report returns an examination as the API has it. err, the examination's, counts only if the target has not checked.
+// report converts an examination to the API's type. err is the examination's error, and is returned only if the target
+// has not added its findings.
 func report(w record.Workload, exam Examination, err error) (api.DoctorReport, error) {
 	if err != nil && !exam.targetChecked {
 		return api.DoctorReport{}, err
@@ -268,8 +270,9 @@ func (e UnmovableError) Unwrap() error { return e.error }
 // networkFormat is the first format whose workers carry what a tree has set in its network.
 const networkFormat = 4
 
-// networkNotKept warns of the network settings that an older target drops. It refuses a tree with firewall rules, links,
-// addresses or routes of its own by itself, because it does not know Inventory.Network.
+// networkNotKept warns of the network settings that an older target drops. No warning is needed for a tree with its own
+// firewall rules, links, addresses or routes: such a target refuses the tree, because it does not know
+// Inventory.Network.
 func networkNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
 	if target.Format >= networkFormat || len(inv.NetworkSettings) == 0 {
 		return nil

@@ -26,7 +26,7 @@ func (mv *Moves) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migra
 	return mv.MigrateIf(ctx, req, func(workerapi.Inventory) error { return nil })
 }
 
-// MigrateIf is like Migrate, but lets agrees veto the move after the doctor has inspected the tree.
+// MigrateIf is like Migrate, but lets the callback agrees veto the move after the doctor has inspected the tree.
 func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees func(workerapi.Inventory) error) (api.Migration, error) {
 	if err := req.Options.Check(); err != nil {
 		return api.Migration{}, err
@@ -150,7 +150,7 @@ func (mv *Moves) AbortMigration(ctx context.Context, id migration.ID, why string
 		err = mv.node.Record(ctx, record.Step{Migration: id, From: m.Phase, Epoch: m.Epoch, Events: []migration.Event{migration.EvAbort}, Reason: why, Code: reason.AskedFor})
 		if err != nil && (errs.KindOf(err) != errs.Conflict || refused == m.Phase) {
 			return api.Migration{}, err
-		} // after a first conflict the phase is another one: read it again
+		} // a first conflict means that the phase has changed: read it again
 		if err != nil {
 			refused = m.Phase
 		}

@@ -77,8 +77,9 @@ func (mv *Moves) PredictDrain(ctx context.Context, host string, trees []Tree, wo
 	return out, nil
 }
 
-// findingsOf returns the findings about one of the first members, which are trees that are not adopted. The very first
-// also has those about the set, and the objections to its workloads. err is the examination's.
+// findingsOf returns the findings about member i. The set's first members, up to index trees, are unadopted trees, and
+// i is one of them. Member 0 also gets the findings about the whole set, and the objections to the members that are
+// already workloads. err is the examination's error.
 func (s *set) findingsOf(i, trees int, exam Examination, err error) []workerapi.Finding {
 	switch m := s.members[i]; {
 	case !exam.targetChecked: // no host is there to ask

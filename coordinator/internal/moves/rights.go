@@ -12,8 +12,9 @@ import (
 	"drover/transfer/link"
 )
 
-// MayMoveCold refuses a cold move to a caller who may not restart the workload, because it loses its memory. With
-// --fallback cold an operator has accepted that. A call that names no person comes from a coordinator.
+// MayMoveCold refuses a cold move to a caller who may not restart the workload, because a cold move discards the
+// workload's memory. The exception is a workload with --fallback cold, for which an operator has accepted the loss. A
+// call that names no person comes from a coordinator.
 func MayMoveCold(ctx context.Context, w record.Workload) error {
 	p, _ := link.PeerFrom(ctx)
 	if p.Role != pki.RoleOperator || api.NeedOperator.Admits(p) || w.Spec.Fallback == workload.MoveCold {
@@ -23,7 +24,8 @@ func MayMoveCold(ctx context.Context, w record.Workload) error {
 		WithNext("move it live; or ask an operator to move it, or to allow that with drover update %s --fallback cold", w.Name)
 }
 
-// mayAdmitCold is MayMoveCold for a request. A plan's author must still have the role, and no other target can help.
+// mayAdmitCold applies MayMoveCold to a request. For a plan it also checks that the author still has the role, and
+// returns an UnmovableError, because trying another target cannot help.
 func (mv *Moves) mayAdmitCold(ctx context.Context, w record.Workload, req api.MigrateRequest) error {
 	err := MayMoveCold(ctx, w)
 	if req.Plan == "" {

@@ -23,7 +23,8 @@ const setFormat = 6
 type member struct {
 	record.Workload
 	inv workerapi.Inventory
-	// asked is false if only the doctor has brought it in, and the request does not take such ones.
+	// asked is false if the workload is a member only because the doctor found it tied to another, and the request does
+	// not allow such additions. The move is then refused.
 	asked bool
 }
 
@@ -186,7 +187,8 @@ func (e Examination) OwnFindings() []workerapi.Finding {
 	})
 }
 
-// weigh returns a member's findings, without the objections that the set's other members settle by moving along.
+// weigh returns a member's findings, after clearing the objections and warnings that no longer apply because the other
+// members move too.
 func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 	for _, f := range findings {
 		switch {

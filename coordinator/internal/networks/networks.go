@@ -50,7 +50,7 @@ func (ns *Networks) List(ctx context.Context) (all []api.Network, err error) {
 	return all, nil
 }
 
-// notYet is why a host lacks the networks that will have them after its next heartbeats.
+// notYet is the result of lacks for a host that will get the networks with its next heartbeats.
 const notYet = "it has not taken the networks yet"
 
 // lacks says why a host does not route the cluster's networks, or returns "".
@@ -104,8 +104,9 @@ func (ns *Networks) Add(ctx context.Context, n routes.Network) (api.Network, err
 	return api.Network{}, cmp.Or(err, error(errs.New(errs.Conflict, "network %s has just been removed", n.Name)))
 }
 
-// chooseMTU checks that the hosts' links carry an MTU. For 0 it returns the largest that they do, up to what Ethernet
-// leaves: a path may be narrower than the links at its ends. The least MTU is always possible, in fragments.
+// chooseMTU checks that the hosts' links can carry the requested MTU. If asked is 0, it returns the largest MTU that
+// all can carry, capped at Ethernet's minus the tunnel overhead, because a path may be narrower than the links at its
+// ends. routes.MinMTU is always accepted, since packets can be fragmented.
 func (ns *Networks) chooseMTU(s *record.State, asked int) (int, error) {
 	const ethernet = 1500
 	mtu := cmp.Or(asked, ethernet-routes.Overhead(netip.IPv4Unspecified()))
@@ -134,7 +135,8 @@ func (ns *Networks) Remove(ctx context.Context, name string) error {
 // followWithin is how long a call waits for the hosts to take a change of the routes, and to say so.
 const followWithin = 3 * time.Second
 
-// Await waits for the hosts to take the routes as they are now, and returns those that have not, apart from some.
+// Await waits briefly for the hosts to apply the current routes, and returns the hosts that have not. It ignores the
+// hosts in except.
 func (ns *Networks) Await(ctx context.Context, except ...string) (late []string) {
 	var now routes.Version
 	ns.node.Read(func(s *record.State) { now = s.RoutesVersion() })

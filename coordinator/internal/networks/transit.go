@@ -25,7 +25,7 @@ func (ns *Networks) Transit(ctx context.Context, host string) ([]routes.Transit,
 	return ns.ask(ctx, host, workerapi.PassingQuery{})
 }
 
-// ask returns nothing for a host that has never been part of a network.
+// ask sends a host a query about its transit connections. It returns nothing if the host was never in a network.
 func (ns *Networks) ask(ctx context.Context, host string, q workerapi.PassingQuery) ([]routes.Transit, error) {
 	h, err := ns.node.Host(host)
 	if err != nil || h.Tunnel.Number == 0 {
@@ -47,7 +47,8 @@ const (
 	resetsPass   = 200 * time.Millisecond
 )
 
-// Cut implements api.Calls. The owners reset their ends while the host still translates, so that the peers hear it.
+// Cut implements api.Calls. The workloads' owners reset the connections while the host still translates their
+// addresses, so that the resets reach the peers.
 func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Transit, error) {
 	all, err := ns.ask(ctx, host, workerapi.PassingQuery{List: true})
 	all = slices.DeleteFunc(all, func(p routes.Transit) bool { return p.Count() == 0 })
@@ -68,7 +69,7 @@ func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Transit, err
 
 func (ns *Networks) reset(ctx context.Context, p routes.Transit) error {
 	w, err := ns.node.Workload(p.Workload)
-	if err != nil || w.Ended() { // it has gone, and its end of each with it
+	if err != nil || w.Ended() { // the workload is gone, and so are its sockets
 		return nil
 	}
 	if w.Migration != "" {
@@ -88,8 +89,8 @@ func (ns *Networks) reset(ctx context.Context, p routes.Transit) error {
 	return nil
 }
 
-// Depends returns what would break in the networks if the hosts were switched off now. A host that is silent carries
-// nothing that is known.
+// Depends returns what would break in the networks if the hosts were switched off now. Silent hosts are not asked about
+// their traffic.
 func (ns *Networks) Depends(ctx context.Context, hosts []string) (all []reason.Reason) {
 	var used bool
 	ns.node.Read(func(s *record.State) { used = len(s.Routing.Networks) > 0 })

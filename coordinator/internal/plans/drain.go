@@ -68,7 +68,8 @@ func (ps *Plans) ForClients(o workerapi.MoveOptions) workerapi.MoveOptions {
 	return o
 }
 
-// takeOverCordons makes the cordons that a maintenance has set in advance the operator's, so that it does not lift them.
+// takeOverCordons turns cordons that a maintenance has set in advance into operator cordons, so that the maintenance
+// does not lift them.
 func (ps *Plans) takeOverCordons(ctx context.Context, hosts []string) error {
 	for _, host := range hosts {
 		if h, _ := ps.node.Host(host); h.CordonFor == record.ForDrain {

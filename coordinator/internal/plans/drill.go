@@ -24,9 +24,9 @@ func (ps *Plans) ScheduleDrill(ctx context.Context, name, cron string, req api.D
 	return ps.put(ctx, spec)
 }
 
-// drill does the drill that a plan calls for, unless it is under way, and records how it went. One that is cancelled
-// ends at once. What a leader that has died leaves open is done again by the next one. The plan fails once its author
-// is no longer an operator, because its probes run commands.
+// drill runs a plan's drill, unless it is already running, and records the result. Cancelling the plan ends the drill
+// at once. If the leader dies, the next leader repeats the drill. The plan fails once its author is no longer an
+// operator, because its probes run commands.
 func (p *planner) drill(ctx context.Context, name string) {
 	release, free := p.drilling.Take(name)
 	if !free {

@@ -23,9 +23,9 @@ import (
 
 const (
 	planTick     = time.Second // clocks, silent hosts and freed memory do not change the record
-	forgetAfter  = time.Minute // a doctor's refusal is asked for again after that
+	forgetAfter  = time.Minute // how long a doctor's refusal is remembered
 	startLimit   = time.Minute // for the doctor's inspection before one move
-	heavyFiles   = 128 << 20   // bytes of volumes that count for the pace
+	heavyFiles   = 128 << 20   // volumes of at least this many bytes affect a plan's pacing
 	marksAtOnce  = 100         // in one entry of the log
 	planProposer = "plan:"     // before a plan's name, in the audit trail
 )
@@ -234,7 +234,7 @@ func (p *planner) settle(name string, m plan.Move, err error) {
 	p.stirLocked(name)
 }
 
-// stirLocked has a plan decide again soon.
+// stirLocked wakes the loop to reevaluate the named plan.
 func (p *planner) stirLocked(name string) {
 	p.settled = append(p.settled, name)
 	select {

@@ -22,7 +22,7 @@ const (
 	pruneEvery    = time.Minute
 )
 
-// removeOldPlans removes ended plans by that rule, until ctx is done.
+// removeOldPlans removes ended plans that oldPlans selects, until ctx is done.
 func (ps *Plans) removeOldPlans(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, pruneEvery) {
 		var old []string

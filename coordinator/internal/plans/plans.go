@@ -33,7 +33,8 @@ type Plans struct {
 
 	// waits maps a plan's name to a map[int]reason.Reason: why each item waits, as of the plan's last decision.
 	waits sync.Map
-	// surveys maps the name of a drain that has begun with nobody looking to its survey.
+	// surveys maps a drain's name to its survey of the unmanaged services on its hosts. Only scheduled drains and those
+	// from Apply have one, because no caller gets a report when they begin.
 	surveys sync.Map
 }
 
@@ -64,7 +65,8 @@ func (ps *Plans) Plan(_ context.Context, name string) (p api.Plan, err error) {
 	return ps.PlanNow(p), err
 }
 
-// PlanNow joins a plan's record with why its items wait, and why nobody knows whether the host is empty that it drains.
+// PlanNow adds live information to a recorded plan: why its items wait, and why a drained host is not known to be
+// empty.
 func (ps *Plans) PlanNow(p api.Plan) api.Plan {
 	waits, _ := ps.waits.Load(p.Spec.Name)
 	now, _ := waits.(map[int]reason.Reason)
@@ -100,7 +102,7 @@ func (ps *Plans) WatchPlan(ctx context.Context, name string, f func(api.Plan) er
 
 // Apply puts a plan into the record; the plan loop begins it. One that drains is checked as by Drain.
 func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
-	if spec.Drill != nil { // that takes another role
+	if spec.Drill != nil { // a drill requires a different role
 		return api.Plan{}, errs.New(errs.Invalid, "plan %s drills, and moves nothing", spec.Name).
 			WithNext("drover drill WORKLOAD --name NAME --cron SCHEDULE makes such a plan")
 	}
@@ -119,7 +121,7 @@ func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error)
 	if err != nil {
 		return p, err
 	}
-	if !isScheduledDrain(spec) { // that makes its own survey
+	if !isScheduledDrain(spec) { // a scheduled drain makes its survey when it begins
 		ps.surveys.Store(spec.Name, survey{created: p.Created, done: true, left: left})
 	}
 	return ps.Plan(ctx, spec.Name)
@@ -139,7 +141,7 @@ func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 	return ps.Plan(ctx, p.Spec.Name)
 }
 
-// knows says whether the workloads and hosts that a plan names exist.
+// knows returns an error if a plan names a workload or a host that does not exist.
 func (ps *Plans) knows(p api.Plan) (err error) {
 	ps.node.Read(func(s *record.State) {
 		for _, host := range slices.Concat(p.Spec.DrainAlso, p.Spec.DrainTo) {

@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// A dry run has the doctor inspect so many workloads together for each source, and at so many in all.
+	// Limits on a dry run's concurrent inspections: per source host, and in total.
 	inspectionsPerHost = 8
 	maxInspections     = 128
-	// manyRefusals is after how many hosts that refuse a workload a dry run asks no further one.
+	// manyRefusals is the number of hosts that may refuse a workload before a dry run stops trying others.
 	manyRefusals = 32
 )
 
-// refusedMoves returns the moves that the refusal of one speaks against.
+// refusedMoves returns the moves that a refusal of m rules out: m itself, and for an UnmovableError any other target.
 func refusedMoves(m plan.Move, err error) []plan.Move {
 	if errors.As(err, new(moves.UnmovableError)) {
 		return []plan.Move{m, {Workload: m.Workload, Host: plan.Anywhere}}
@@ -83,8 +83,8 @@ func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) 
 	return all, warnings, err
 }
 
-// consult has the doctor inspect the moves that predict returns, and returns its warnings. While it refuses moves,
-// their workloads are placed anew: a plan does the same.
+// consult asks the doctor to check the moves that predict returns, and returns the doctor's warnings. After a refusal
+// it calls predict again to choose other targets, as a real plan would.
 func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict func(plan.State, map[string]plan.Seen) []api.PlanResult) (warnings []api.Warning, _ error) {
 	s.Refused = map[plan.Move]string{}
 	r := rehearsal{inspected: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, examined: map[string]plan.Seen{}}
@@ -134,8 +134,8 @@ func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict
 	}
 }
 
-// annotate says of items what they would wait for. It returns the moves that the doctor has yet to check, and from
-// how many hosts they are.
+// annotate adds a wait reason to each item whose check failed temporarily. It returns the moves that the doctor has yet
+// to check, and the number of their source hosts.
 func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources int) {
 	from := map[string]bool{}
 	for i, item := range items {
