@@ -58,7 +58,7 @@ type Agent struct {
 	kept         *points.Store // stores other hosts' restore points
 	backups      backups.Store
 	images       func() error // releases the image directory
-	nice         *pace.Nice   // of copying
+	nice         *pace.Nice   // lowers the worker's priority while it copies
 	started      time.Time
 	asked        asked
 	warden       *quarantine.Warden

@@ -15,7 +15,7 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 		return workerapi.SessionState{}, errs.New(errs.KindOf(err), "open migration %s: %w", req.Migration, err)
 	}
 	if req.Role == migration.Source {
-		if req.DryRun && a.workloads.HoldsOutput(req.Spec.Name) { // the record would not know that its output passes
+		if req.DryRun && a.workloads.HoldsOutput(req.Spec.Name) { // the cluster's record would not show that its output is no longer held
 			return workerapi.SessionState{}, errs.New(errs.Refused,
 				"a dry run would interrupt the restore points that the output of %s waits for", req.Spec.Name).
 				WithNext("drover doctor %s --to %s checks it without copying", req.Spec.Name, req.Target.Host)

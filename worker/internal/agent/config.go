@@ -17,7 +17,7 @@ import (
 	"drover/worker/internal/tree"
 )
 
-// Config is what a worker is started with. worker/agent has a public copy, which a new field must join.
+// Config is what a worker is started with. Package worker/agent has a public copy; add each new field there too.
 type Config struct {
 	Name         string // the host's
 	Listen       string // "[address]:port" of the SSH port
@@ -38,8 +38,8 @@ type Config struct {
 	OutputLimit int64
 	// PointsLimit caps the disk bytes for other hosts' restore points; 0 allows all but a reserve.
 	PointsLimit int64
-	// VerifyEvery is the period within which each stored point is read, and VerifyShare the part of the time that may
-	// take, up to 1. 0 stands for a day, and for a tenth.
+	// VerifyEvery is the period within which each stored restore point is read and verified; 0 means a day. VerifyShare
+	// is the fraction of the time that verifying may take, up to 1; 0 means a tenth.
 	VerifyEvery time.Duration
 	VerifyShare float64
 	// OffsiteCredentials is the file with the endpoints and keys of the buckets for off-site points.

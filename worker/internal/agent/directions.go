@@ -7,7 +7,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// directed takes the coordinators' addresses from a leader that gets no heartbeats from this host.
+// directed handles the call in which a leader that gets no heartbeats from this host sends it the coordinators'
+// addresses.
 func (a *Agent) directed(_ *http.Request, in workerapi.Directions) (rpc.None, error) {
 	a.learnAddresses(in.Coordinators)
 	return rpc.None{}, nil

@@ -15,7 +15,8 @@ import (
 	"drover/worker/internal/snapshot"
 )
 
-// surveyOf returns what this host has of the workloads that wanted selects, with at most so many wrapped keys of each.
+// surveyOf lists this host's trees, migrations and restore points for the workloads that wanted selects. keys limits
+// the number of wrapped (encrypted) keys for each workload.
 func (a *Agent) surveyOf(ctx context.Context, wanted func(name string) bool, keys int) (out workerapi.Survey, err error) {
 	out.Generation, out.Key = a.generation.Newest(), pki.Format(a.certs.Identity().Signer.PublicKey())
 	out.Points = slices.DeleteFunc(a.kept.Summary(), func(k workerapi.KeptPoints) bool { return !wanted(k.Workload) })

@@ -9,8 +9,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// endExecs ends the commands of a workload that is about to move, and refuses new ones until lift is called. From then
-// on the workload's state refuses them. A dry run leaves them alone.
+// endExecs ends the `drover exec` and `drover cp` commands in a workload that is about to move, and refuses new ones
+// until lift is called. By then the workload is migrating, which also refuses them. A dry run ends nothing.
 func (a *Agent) endExecs(ctx context.Context, req workerapi.OpenRequest) (lift func(), err error) {
 	if req.DryRun {
 		return func() {}, nil

@@ -7,11 +7,11 @@ import (
 	"drover/internal/errs"
 )
 
-// errNotNewest says that a point that was to be resumed has been followed by another.
+// errNotNewest says that a newer restore point has arrived after the one that was to be resumed.
 var errNotNewest = errors.New("it is no longer the newest")
 
-// withPoint is points.Store.With for a path that may be a Point.Resume. It tells f whether it is, and returns the
-// directory under which the point was listed.
+// withPoint is like points.Store.With, but path may also be the Resume path of a workerapi.Point, in which case f's
+// argument resume is true. It returns the directory under which the point was listed.
 func (a *Agent) withPoint(name, path string, key atrest.Secret, f func(at string, resume bool) error) (dir string, release func(), err error) {
 	for range 3 { // the store may exchange its two copies between Resolve and With
 		dir, resume, err := a.kept.Resolve(name, path)

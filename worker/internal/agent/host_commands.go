@@ -24,8 +24,9 @@ func (a *Agent) takesCommands() error {
 	return nil
 }
 
-// objectToCommand returns why no command may begin. Whatever the record says, a host with a living tree is not empty.
-// Only a workload that stays may go down with its host, and not while it migrates.
+// objectToCommand returns why no maintenance command may begin on this host, or nil. It checks the local trees,
+// whatever the cluster's record says. Only a workload whose fallback is workload.Stay may go down with its host, and
+// not while it migrates.
 func (a *Agent) objectToCommand() error {
 	here, err := a.Workloads(context.Background())
 	if err != nil {

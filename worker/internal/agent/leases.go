@@ -26,7 +26,8 @@ func (a *Agent) openLeases() (err error) {
 
 func (a *Agent) leaseDir() string { return filepath.Join(a.cfg.RunDir, "leases") }
 
-// renewLeases renews leases in the background until stop is called. In a shutdown, that waits for the leased trees.
+// renewLeases renews leases in the background until stop is called. If the host is shutting down, stop first waits for
+// the leased trees to end.
 func (a *Agent) renewLeases(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})

@@ -16,7 +16,7 @@ import (
 func (a *Agent) openRouter() {
 	settings := a.cfg.Network
 	if settings.Address == "" {
-		settings.Address, _, _ = net.SplitHostPort(a.cfg.Advertise) // the router says if there is none
+		settings.Address, _, _ = net.SplitHostPort(a.cfg.Advertise) // the router reports a missing address
 	}
 	a.router = routed.Open(context.Background(), routed.Config{
 		Settings: settings, Host: a.cfg.Name, StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, Log: a.log, Drift: a.drift,

@@ -31,7 +31,8 @@ func (a *Agent) openPoints() (err error) {
 	return nil
 }
 
-// newGuard returns the guard that takes restore points. It uses the agent's parts only once it has an order.
+// newGuard returns the guard that takes restore points. It may be called before the agent's other parts exist, because
+// the guard uses them only once it is told to protect a workload.
 func (a *Agent) newGuard() *points.Guard {
 	return points.NewGuard(points.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
@@ -81,7 +82,8 @@ func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error
 // DropPoints implements workerapi.Worker.
 func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
 
-// atOnce is how long Holder waits for an answer. The restore waits for the full probe that starts with it.
+// atOnce is how long Holder waits for another machine to answer for the address. The probe that Holder starts goes on,
+// and the restore waits for its full result.
 const atOnce = 20 * time.Millisecond
 
 // Holder implements workerapi.Worker.
@@ -143,7 +145,8 @@ func (a *Agent) Restore(
 	return st, nil
 }
 
-// Drill implements workerapi.Worker. It first reads all of the point, also what the probes would never touch.
+// Drill implements workerapi.Worker. It first verifies the whole restore point, including data that the drill's probes
+// would never read.
 func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
 	release, err := a.kept.With(req.Dir, req.Key, func(at string) error {
 		req.Dir = at

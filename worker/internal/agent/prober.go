@@ -71,7 +71,8 @@ func newProber(e engine.Engine, log *slog.Logger) *prober {
 	return p
 }
 
-// now returns the latest answer without blocking. It starts a new probe if that has expired, or if CRIU was replaced.
+// now returns the latest answer without blocking. It starts a new probe if the answer has expired, or if CRIU was
+// replaced.
 func (p *prober) now() answer {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -39,7 +39,8 @@ func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	context.AfterFunc(ctx, func() { api.Close() })
 }
 
-// dial opens a channel of that type to another worker by the certificate that the coordinator gave for that transfer.
+// dial opens a channel of the given type to another worker. It authenticates with permit, the certificate that the
+// coordinator issued for the transfer t.
 func (a *Agent) dial(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error) {
 	cert, err := pki.ParseCertificate(permit)
 	if err != nil {

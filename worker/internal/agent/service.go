@@ -25,19 +25,20 @@ func (a *Agent) served() workerapi.Calls {
 	return all
 }
 
-// Update also has a restore point taken with the new spec within seconds.
+// Update implements workerapi.Calls. For a protected workload, it also causes a restore point with the new spec to be
+// taken within seconds.
 func (s service) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	began := time.Now()
 	st, err := s.workloads.Update(ctx, spec, epoch, grace)
 	if err == nil && (!spec.Traits().Sandboxed || st.Started.After(began)) {
-		err = s.guard.Unprotect(ctx, spec.Name) // the leader repeats its order, which begins with a point
+		err = s.guard.Unprotect(ctx, spec.Name) // the leader then calls Protect again, which takes a point at once
 	} else if err == nil {
 		s.guard.Hurry(spec.Name)
 	}
 	return st, err
 }
 
-// StartOnFiles keeps the restore point unchanged while it is in use.
+// StartOnFiles implements workerapi.Calls. It keeps the restore point unchanged while it is in use.
 func (s service) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
 	dir, release, err := s.kept.Use(req.Dir, req.Key)
 	if err != nil {
@@ -51,7 +52,8 @@ func (s service) StartOnFiles(ctx context.Context, name string, req workerapi.Fi
 	return s.workloads.StartOnFiles(ctx, name, req)
 }
 
-// Release first detaches the tracker of restore points.
+// Release implements workerapi.Calls. It first stops taking restore points, which detaches their page tracker from the
+// tree.
 func (s service) Release(ctx context.Context, name string, epoch migration.Epoch) error {
 	if err := s.guard.Unprotect(ctx, name); err != nil {
 		return err

@@ -7,7 +7,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// handler serves the API to coordinators of the newest generation, and the survey to those of any generation.
+// handler serves the API. Each rebuild of the cluster begins a new generation, and only coordinators of the newest
+// generation may call. The exception is the survey of what this host has, which is open to every generation.
 func (a *Agent) handler() http.Handler {
 	mux, newest := http.NewServeMux(), http.NewServeMux()
 	newest.Handle("/", workerapi.NewHandler(a.served()))

@@ -74,7 +74,7 @@ func begin(ctx context.Context, dir Dir, c Config, binary string) error {
 	if c.Apart {
 		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWIPC | unix.CLONE_NEWUTS
 	}
-	if c.Apart && !c.OwnPids { // it could not enter that namespace
+	if c.Apart && !c.OwnPids { // a keeper confined by Landlock could not enter the tree's pid namespace
 		err = withoutSignals(func() error { return pace.Normally(cmd.Start) })
 	} else {
 		err = pace.Normally(cmd.Start)

@@ -118,7 +118,7 @@ const reapTime = 5 * time.Second
 // howEnded returns the root's exit status. It reaps the root if that is the keeper's child, and otherwise asks the
 // pidfd (Linux 6.15 and later).
 func howEnded(fd, pid int) (known bool, code, signal int) {
-	for end := time.Now().Add(reapTime); time.Now().Before(end); wait.For(10 * time.Millisecond) { // no event says that another has reaped it
+	for end := time.Now().Add(reapTime); time.Now().Before(end); wait.For(10 * time.Millisecond) { // poll: no event says that another process has reaped it
 		var ws unix.WaitStatus
 		got, err := unix.Wait4(pid, &ws, unix.WNOHANG, nil)
 		if err == nil && got == pid {

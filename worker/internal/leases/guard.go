@@ -39,7 +39,7 @@ func Guard(ctx context.Context, dir string, watchdog *os.File) {
 	switchOff(watchdog)
 }
 
-// enforce freezes the trees whose leases have ended, and returns the cgroups of all.
+// enforce freezes the trees whose leases have ended. It returns the cgroups of all leased trees, frozen or not.
 func (s store) enforce(all map[string]entry) (cgroups []string, err error) {
 	for name, e := range all {
 		if e.ID == 0 {

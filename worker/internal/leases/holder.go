@@ -1,8 +1,9 @@
-// Package leases asks for the leases of a host's trees, and has them enforced.
+// Package leases asks for the leases of a host's trees, and has them enforced. A lease is the coordinators' permission
+// for a tree to run until a certain time.
 //
 // Three processes each freeze a tree at its lease's end: its keeper, the host's guard (guard.go) and the worker. The
-// kernel fences it without any of them (network.TimedFence), and a watchdog resets a machine whose guard hangs. Only
-// the worker renews. Start with Holder.
+// kernel fences the tree without any of them (network.TimedFence), and a watchdog resets a machine whose guard hangs.
+// Only the worker renews. Start with Holder.
 package leases
 
 import (
@@ -63,10 +64,10 @@ type Holder struct {
 
 	changing sync.Mutex // is held while leases and their fences are changed, and not while a coordinator is asked
 
-	mu  sync.Mutex // guards changes of all, and its reads without changing
+	mu  sync.Mutex // guards the map all; a holder of the mutex changing may read the map without mu
 	all map[string]entry
 
-	starting sync.Mutex // is held while the guard is looked for
+	starting sync.Mutex // serialises ensureGuard
 }
 
 // Open takes over the leases that an earlier worker has left.
@@ -221,8 +222,8 @@ func (h *Holder) follow(name string, e entry) error {
 	return h.replaceFence(name, e, st, group)
 }
 
-// checkFences raises each fence again that was removed, as with its link, and returns the problems that remain. It does
-// not wait for a renewal, since the fence matters most when none comes.
+// checkFences raises again each fence that has been removed, for example together with its network link, and returns
+// the problems that remain. It does not wait for a renewal, since the fence matters most when no renewal comes.
 func (h *Holder) checkFences(context.Context) (problems []reason.Reason) {
 	h.mu.Lock()
 	all := maps.Clone(h.all)
@@ -251,7 +252,8 @@ func (h *Holder) restoreFence(name string) error {
 	return h.replaceFence(name, e, st, inode(st.Cgroup))
 }
 
-// replaceFence gives a lease a new fence around a tree, whose cgroup has that inode.
+// replaceFence gives a lease a new fence around the tree of st, and then removes the old fence. group is the inode of
+// the tree's cgroup.
 func (h *Holder) replaceFence(name string, e entry, st workload.Status, group uint64) error {
 	fence, err := h.cfg.Fence(st)
 	if err != nil {
@@ -278,7 +280,8 @@ func (h *Holder) setUp(name string, held lease.Held) (err error) {
 	if e.Fence, err = h.cfg.Fence(st); err != nil {
 		return err
 	}
-	// The fence stays open until all has succeeded.
+	// Give the fence a distant end, so that it lets packets pass until every step has succeeded. extend sets the real
+	// end.
 	if err := e.Fence.Raise(held.Until+lease.Max, func() error { return h.put(name, e) }); err != nil {
 		return errs.New(errs.Refused, "put up the kernel's fence, which needs BPF, and Linux 6.6 for an address: %w", err)
 	}

@@ -44,7 +44,7 @@ func inode(group string) uint64 {
 	return st.Ino
 }
 
-// save replaces an entry at once. It need not survive a crash of the machine.
+// save replaces an entry atomically. It does not sync, because an entry need not survive a crash of the machine.
 func (s store) save(name string, e entry) error {
 	text, err := json.Marshal(e)
 	if err == nil {
@@ -67,7 +67,7 @@ func (s store) read(name string) (e entry, err error) {
 	return e, err
 }
 
-// load returns the entries that it can read, by workload, and an error if those are not all.
+// load returns the entries that it can read, by workload, and an error if any could not be read.
 func (s store) load() (all map[string]entry, failed error) {
 	all = map[string]entry{}
 	files, err := os.ReadDir(string(s))

@@ -19,7 +19,7 @@ const feed, magicClose = ".", "V"
 // setTimeout asks a watchdog for a timeout, and returns the one that it has then. Tests replace it.
 var setTimeout = func(f *os.File, seconds int) (int, error) {
 	if err := unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, seconds); err != nil && !errors.Is(err, unix.EINVAL) &&
-		!errors.Is(err, unix.EOPNOTSUPP) { // else it keeps its own
+		!errors.Is(err, unix.EOPNOTSUPP) { // with these two errors the device keeps its own timeout
 		return 0, err
 	}
 	has, err := unix.IoctlGetUint32(int(f.Fd()), unix.WDIOC_GETTIMEOUT)
@@ -47,7 +47,7 @@ func openWatchdog(path string) (*os.File, time.Duration, error) {
 	}
 	seconds, err := setTimeout(f, watchdogSeconds)
 	switch {
-	case errors.Is(err, unix.ENOTTY): // nothing may be written to it
+	case errors.Is(err, unix.ENOTTY): // not a watchdog, so nothing may be written to it
 		f.Close()
 		return nil, 0, errors.New("it is no watchdog")
 	case err != nil:
@@ -60,7 +60,7 @@ func openWatchdog(path string) (*os.File, time.Duration, error) {
 	return f, time.Duration(seconds) * time.Second, nil
 }
 
-// switchOff has a watchdog, which may be nil, stop when it is closed.
+// switchOff tells a watchdog to stop when its file is closed. watchdog may be nil.
 func switchOff(watchdog *os.File) {
 	if watchdog != nil {
 		_, _ = watchdog.WriteString(magicClose) // there is no other way to stop it

@@ -17,7 +17,7 @@ import (
 const (
 	timesFile  = ".drover-times"
 	TendEvery  = time.Second
-	mostOfFile = 256 << 10 // then the older half of the notes is thinned out
+	mostOfFile = 256 << 10 // above this size in bytes, the older half of timesFile is thinned out
 )
 
 // streams names a tree's streams, in the order of note.sizes.
@@ -135,7 +135,7 @@ type Tender struct {
 	full  bool     // it has warned that trimming fails
 }
 
-// Tend does both for the output in dir, of which each stream keeps limit bytes. Call it every TendEvery.
+// Tend records the size of the output in dir, and trims each stream to at most limit bytes. Call it every TendEvery.
 func (k *Tender) Tend(dir string, limit int64, now time.Time, log *slog.Logger) {
 	if err := k.note(dir, now); err != nil {
 		log.Debug("cannot record the size of a workload's output", "error", err)

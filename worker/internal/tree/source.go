@@ -114,11 +114,12 @@ type SourceContainer interface {
 
 // SourceProgram stops the program in a cold move. Its methods are idempotent, also across a crash.
 type SourceProgram interface {
-	// Stop ends the program in its own way, waits until no process is left, and fences the address. Nothing starts it here
-	// until Resume. It fails unless the program has ended cleanly within grace, for which 0 is a default, and never kills
-	// its root.
+	// Stop asks the program to shut down, waits until no process is left, and fences the address. Nothing starts the
+	// program here until Resume. Stop fails unless the program has ended cleanly within grace (0 selects a default),
+	// and never kills its root process.
 	Stop(ctx context.Context, grace time.Duration) error
-	// Resume takes the place of Return. If Stop was begun, it is completed, and a program that has ended is started again.
+	// Resume rolls a cold move back, and is called instead of SourceTree.Return. If Stop was begun, it is completed,
+	// and a program that has ended is started again.
 	Resume(ctx context.Context, epoch migration.Epoch) error
 }
 

@@ -1,5 +1,5 @@
-// Package drift collects what a worker has set up on its host, has found changed, and cannot repair. Heartbeats carry
-// the list, and `drover health` shows it. Start with Board.
+// Package drift collects problems with a worker's setup of its host, such as a fence, that something has changed and
+// the worker cannot repair. Heartbeats carry the list, and `drover health` shows it. Start with Board.
 package drift
 
 import (
@@ -19,7 +19,7 @@ import (
 // promises.
 const Every = time.Second
 
-// most is how many problems a host reports. The rest appear as those are fixed.
+// most limits how many problems a host reports. Further problems appear as older ones are fixed.
 const most = 32
 
 // Board has a host's present problems, by the check that has found them. It is safe for concurrent use. A nil Board

@@ -33,7 +33,7 @@ const (
 	notRunFile = "not-run" // why it was refused; empty if it was withdrawn
 	outputFile = "output"
 	exitFile   = "exit"
-	beforeFile = "packages" // as they were
+	beforeFile = "packages" // the installed packages before the command
 	changeFile = "patched"
 )
 

@@ -26,8 +26,9 @@ func (r *Runner) packages() string {
 	return text.String()
 }
 
-// patched returns api.CommandState.Patched and Packages of a command that has ended. It compares only once, so that
-// later upgrades do not count.
+// patched lists the packages that a finished command has changed: first has as many lines as fit into
+// api.CommandState.Patched, and all is the total number. The list is computed once and saved, so that later upgrades do
+// not count.
 func (r *Runner) patched(dir string) (first string, all int) {
 	text, err := os.ReadFile(filepath.Join(dir, changeFile))
 	if err != nil {

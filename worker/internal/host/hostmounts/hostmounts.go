@@ -27,7 +27,8 @@ var transientDirs = []string{
 	"/var/lib/containers/storage/overlay-containers", "/var/lib/docker/containers", "/var/lib/docker/overlay2", "/var/lib/kubelet/pods",
 }
 
-// Mounts lists the host mount points that a tree sees, outermost first. It omits those in the directories apart.
+// Mounts lists the host mount points that a tree sees, outermost first. apart names directories whose mounts are
+// omitted.
 func Mounts(s workload.Spec, apart ...string) ([]string, error) {
 	if !s.SeesMounts() {
 		return nil, nil

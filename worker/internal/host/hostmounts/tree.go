@@ -47,7 +47,7 @@ func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 		if ok && at == (mounts.Place{Device: strconv.Itoa(m.Major) + ":" + strconv.Itoa(m.Minor), Path: m.Root}) {
 			paths = append(paths, m.Mountpoint)
 			known[deviceOf(m)] = true
-		} else if m.FSType != "tmpfs" && m.FSType != "overlay" && !strings.HasPrefix(m.FSType, "fuse") { // which a tree can mount itself
+		} else if m.FSType != "tmpfs" && m.FSType != "overlay" && !strings.HasPrefix(m.FSType, "fuse") { // a tree can mount these types itself
 			rest = append(rest, m)
 		}
 	}

@@ -16,7 +16,7 @@ func Inside(pid int, f func() error) error {
 	done := make(chan error, 1)
 	go func() { // the thread stays locked, so that it ends with its goroutine
 		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() { // /proc/self is this thread's: another one has to go
+		if unix.Gettid() == unix.Getpid() { // /proc/self shows the main thread: occupy it, and use another thread
 			defer runtime.UnlockOSThread()
 			done <- Inside(pid, f)
 			return

@@ -33,8 +33,8 @@ func Of(pid string) (Table, error) {
 	return t, nil
 }
 
-// Own reads the mounts that the calling thread sees: another one of this process may have been left in another
-// namespace.
+// Own reads the mounts that the calling thread sees. It avoids /proc/self, because another thread of this process may
+// have been left in a different namespace.
 func Own() (Table, error) { return Of("thread-self") }
 
 // Place is a file's location in its file system, independent of mount points.

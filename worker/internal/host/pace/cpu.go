@@ -17,8 +17,8 @@ const (
 	// longest caps the wait for past overuse. Unpaced work, such as receiving trees and cut-overs, could otherwise
 	// build up hours of debt.
 	longest = 10 * time.Second
-	// shortest is the least that a wait sleeps. Waking costs CPU time too, which a shorter sleep may not earn. What it
-	// earns beyond the debt is saved up.
+	// shortest is the minimum sleep in Wait. Waking costs CPU time too, possibly more than a shorter sleep saves.
+	// Sleeping longer than needed is credited to later work.
 	shortest = time.Millisecond
 )
 

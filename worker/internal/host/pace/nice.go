@@ -22,7 +22,7 @@ type Priority int
 // The priorities, the least urgent first.
 const (
 	Yielding Priority = iota // copying, while the host's programs come first
-	Pressing                 // likewise, with a larger share
+	Pressing                 // like Yielding, with a larger share of the CPUs
 	Closing                  // the short rounds before a freeze
 	Hurrying                 // a tree is paused
 	priorities

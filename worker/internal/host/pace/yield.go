@@ -26,10 +26,11 @@ const (
 	// cpuBound is how many CPUs a cgroup must have used in some sample for its waits to count. One that uses less mostly
 	// waits for requests, and its wait for a CPU says little about the work that it gets done.
 	cpuBound = 0.8
-	// saturated is the part of all CPUs from which every wait of a cgroup counts, even if it waited before.
+	// saturated is the fraction of all CPUs that a cgroup must use or wait for so that all its waiting counts as harm,
+	// even if it waited as much before copying began.
 	saturated = 0.75
-	// spare is how many CPUs must have been idle for no wait to count. A program then waits for a CPU to wake up, or for
-	// its own threads, and not for copying.
+	// spare is the number of idle CPUs from which the programs' waits are ignored. A program then waits for a CPU to
+	// wake up, or for its own threads, and not for copying.
 	spare = 0.2
 	// recent is the weight of the latest sample in the moving average of idle CPUs, which the kernel counts in ticks.
 	recent = 0.3
@@ -37,9 +38,9 @@ const (
 	shrink, grow = 0.6, 1.1
 )
 
-// Yield returns a CPU whose share shrinks while copying makes one of these cgroups wait, and grows again while it does
-// not or CPUs are idle. All moves on a host count towards it. It never waits for a priority that does not yield, or
-// without pressure information (psi=0).
+// Yield returns a CPU limit whose share shrinks while copying makes one of the cgroups wait, and grows again while none
+// waits or CPUs are idle. All moves on a host count towards the share. The limit has no effect for priorities other
+// than Yielding and Pressing, or on a kernel without pressure information (psi=0).
 func Yield(s Priority, groups ...string) *CPU {
 	m, ok := yields[s]
 	if !ok {

@@ -29,7 +29,7 @@ func Processes(managed func(cgroup string) bool) (all []Process, err error) {
 			continue
 		}
 		p, network := Process{Pid: pid, Parent: st.Parent, Comm: st.Comm, Cgroup: group}, proc.Namespace(pid, "net")
-		if len(listening[network]) == 0 { // also if the last one ended while it was read
+		if len(listening[network]) == 0 { // also retries if the previous process ended while its tables were read
 			listening[network] = listeners(pid)
 		}
 		for d := range proc.Descriptors(pid) {

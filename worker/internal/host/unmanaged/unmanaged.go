@@ -21,7 +21,8 @@ type Process struct {
 	Comm        string
 	Cgroup      string // below the mount point
 	Ports       []Port
-	// Monitors is the id of the container for which it holds the streams and the published ports, or "".
+	// Monitors is, for a conmon process, the id of the container whose streams and published ports it holds. Otherwise
+	// it is "".
 	Monitors string
 }
 

@@ -118,7 +118,8 @@ func (db database) groupsOf(ctx context.Context, name string, primary int) ([]in
 	return slices.Compact(slices.Sorted(slices.Values(gids))), err
 }
 
-// file returns a table without the lines whose IDs are no numbers, which the parser would take for root's.
+// file returns /etc/passwd or /etc/group without the lines whose IDs are not numbers. The parser would read such an ID
+// as 0, which is root's.
 func (db database) file(table string) io.Reader {
 	text, _ := io.ReadAll(File(db.root, "etc/"+table)) // it is in memory
 	var valid bytes.Buffer
@@ -132,8 +133,8 @@ func (db database) file(table string) io.Reader {
 	return &valid
 }
 
-// ask queries the host's name service, such as SSSD, which a static program cannot load. It returns "" if that has no
-// answer, and for another root.
+// ask runs getent to query the host's name service, such as SSSD, whose modules a static program cannot load. It
+// returns "" if the name is unknown, or if db is not the host's root.
 func (db database) ask(ctx context.Context, table, name string) (string, error) {
 	if db.root != "/" {
 		return "", nil
@@ -147,7 +148,8 @@ func (db database) ask(ctx context.Context, table, name string) (string, error) 
 	return string(answer), nil
 }
 
-// File returns the content of a file in a root, which no link can leave. One that cannot be read is empty.
+// File returns the content of a file below root. Symbolic links are resolved inside root. A file that cannot be read
+// counts as empty.
 func File(root, name string) io.Reader {
 	dir, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -17,8 +17,8 @@ type Meter struct {
 	percent int
 }
 
-// Percent returns what the groups use together, in per cent of one CPU. A new tree, which has started at another time,
-// counts as idle until it has been measured twice.
+// Percent returns the CPU use of the groups together, in per cent of one CPU. started is the tree's start time: when it
+// changes, the tree is new, and counts as idle until it has been measured twice.
 func (m *Meter) Percent(groups []Group, started, now time.Time) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

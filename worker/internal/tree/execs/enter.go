@@ -49,7 +49,7 @@ func (p plan) enter() error {
 	// The tree may have a lower score than this worker can give, and then the command keeps the worker's.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte(p.OOMScore), 0)
 	unix.Umask(p.Umask)
-	if err := changeRoot(); err != nil { // of all threads, so that no link in /proc leads to the host's
+	if err := changeRoot(); err != nil { // for all threads, so that no link in /proc leads to the host's root
 		return err
 	}
 	if p.Copy == nil {
@@ -98,7 +98,7 @@ func (p plan) dropPrivileges() error {
 		if p.Bounding&(1<<c) != 0 {
 			continue
 		}
-		if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil && !errors.Is(err, unix.EINVAL) { // else the kernel has no such capability
+		if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil && !errors.Is(err, unix.EINVAL) { // EINVAL: the kernel has no such capability
 			return fmt.Errorf("drop capability %d: %w", c, err)
 		}
 	}
@@ -160,7 +160,7 @@ func (p plan) copy() (err error) {
 		fmt.Fprintf(os.Stderr, "note: %q is left out: it is no file, directory or link\n", name)
 	}
 	if c := p.Copy; c.In {
-		signal.Ignore(unix.SIGHUP) // its input ends too, and then it cleans up
+		signal.Ignore(unix.SIGHUP) // a hang-up also closes the input, and Unpack then cleans up
 		_, err = filecopy.Unpack(os.Stdin, c.Path, filecopy.Unpacking{Top: c.Top, Owners: c.Owners, FollowDest: true, Skipped: skipped})
 	} else {
 		_, err = filecopy.Pack(os.Stdout, c.Path, filecopy.Packing{Follow: c.Follow, Skipped: skipped})

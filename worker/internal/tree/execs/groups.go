@@ -11,7 +11,7 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// groupPrefix begins the names of the commands' cgroups. No workload's name can begin so.
+// groupPrefix starts the name of each command's cgroup. No workload's name can have this prefix.
 const groupPrefix = "_exec."
 
 // groups is the cgroup of one session. It has one below it for the reaper, and one for the command.
@@ -36,18 +36,20 @@ func (g groups) remove() error {
 	return errors.Join(g.command().Kill(ctx), cgroup.Group(g).Remove(ctx))
 }
 
-// Has reports whether a process belongs to a command in the named workload. A move ends it before the freeze.
+// Has reports whether a process belongs to a command in the named workload. A move ends such processes before it
+// freezes the tree.
 func Has(name string, pid int) bool {
 	group, _ := cgroup.Of(strconv.Itoa(pid)) // one that has ended has none
 	return IsGroup(name, group)
 }
 
-// IsGroup is Has for the result of cgroup.Of.
+// IsGroup reports whether group, a path as cgroup.Of returns it, belongs to a command in the named workload.
 func IsGroup(name, group string) bool {
 	return strings.HasPrefix(group, string(cgroup.For("/", groupPrefix+name+".")))
 }
 
-// Sweep removes the cgroups of a dead worker's commands. It waits for their reapers, which end them.
+// Sweep removes the cgroups that a dead worker's commands have left. It waits briefly for the reapers to end the
+// commands.
 func Sweep(ctx context.Context, mount string) {
 	left, _ := filepath.Glob(string(cgroup.For(mount, groupPrefix+"*")))
 	ctx, cancel := context.WithTimeout(ctx, 2*grace)

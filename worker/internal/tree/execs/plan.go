@@ -58,7 +58,8 @@ func newPlan(ctx context.Context, t Tree, req workerapi.ExecRequest) (plan, erro
 		}
 	}
 	if proc.Namespace(t.Pid, "user") != proc.Namespace(proc.ThisThread, "user") {
-		// A program with threads cannot enter it, and outside it the tree's capabilities would count on the whole host.
+		// A multithreaded program cannot enter the tree's user namespace, and outside the namespace the tree's
+		// capabilities would apply to the whole host.
 		if p.Bounding, p.Ambient = 0, 0; req.User != "" {
 			return p, errs.New(errs.Refused, "workload %s has a user namespace, so commands run only as its own user", t.Name).WithNext("leave out --user")
 		}
@@ -142,7 +143,8 @@ func rlimitsOf(pid int) (all []unix.Rlimit) {
 	return all
 }
 
-// file returns a file in memory with the plan. Arguments would show its secrets in the process list.
+// file returns a memfd that holds the plan as JSON. As command-line arguments, the plan's secrets would show in the
+// process list.
 func (p plan) file() (*os.File, error) {
 	fd, err := unix.MemfdCreate("drover-exec", unix.MFD_CLOEXEC)
 	if err != nil {

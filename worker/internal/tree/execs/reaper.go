@@ -17,12 +17,12 @@ import (
 
 // The reaper's descriptors after the standard ones. The command's process gets those before orderFD.
 const (
-	resultFD = 3 + iota // takes results
+	resultFD = 3 + iota // pipe for results, to the worker
 	planFD
 	treeFD // a pidfd of the tree's root
 	rootFD
 	dirFD
-	orderFD // gives orders; its end means that the worker has died
+	orderFD // pipe for the worker's orders; EOF means that the worker has died
 	inputFD // the writing end of the standard input, if that is a command's pipe
 	programFD
 	fileCount
@@ -132,7 +132,8 @@ func offer[T any](c chan<- T, v T) {
 	}
 }
 
-// reapAll returns the command's exit code once all its processes have ended. They are ended when the first has.
+// reapAll reaps the command's processes until none is left, and returns the exit code of the process first. When that
+// process exits, reapAll has the others ended.
 func (r reaper) reapAll(first int) (code int) {
 	for {
 		var status unix.WaitStatus

@@ -44,7 +44,7 @@ type session struct {
 	files   [fileCount]*os.File // the reaper's descriptors
 	streams streams
 	orders  *os.File // to the reaper
-	results *os.File // from it
+	results *os.File // from the reaper
 	reaper  *exec.Cmd
 
 	why  atomic.Pointer[error] // the reason for ending it early
@@ -64,7 +64,7 @@ func prepare(ctx context.Context, t Tree, req workerapi.ExecRequest) (_ *session
 	if err == nil {
 		p, err = newPlan(ctx, t, req)
 	}
-	if now, gone := proc.Stat(t.Pid); gone != nil || now.Birth != t.Birth || now.Zombie() { // else all of that was the tree's
+	if now, gone := proc.Stat(t.Pid); gone != nil || now.Birth != t.Birth || now.Zombie() { // check last, to be sure that what was read came from the tree
 		return nil, treeEnded(t.Name)
 	}
 	if err != nil {
@@ -159,7 +159,8 @@ func readOnlyProgram() (*os.File, error) {
 		os.NewSyscallError("mount_setattr", unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}))
 }
 
-// start starts the reaper. That of a copy stays out of the tree's pid namespace, because a copy starts no processes.
+// start starts the reaper in the tree's pid namespace. The reaper of a file copy stays outside the namespace, because a
+// copy starts no processes.
 func (s *session) start() error {
 	group, err := os.OpenFile(string(s.groups.reaper()), unix.O_PATH, 0)
 	if err != nil {
@@ -233,7 +234,8 @@ func (s *session) end(why error) {
 	}
 }
 
-// serve connects the command with its client, until both have ended. It calls gone once the processes have.
+// serve connects the command with its client, until both have ended. It calls gone once the command's processes have
+// ended.
 func (s *session) serve(life context.Context, conn io.ReadWriteCloser, gone func()) {
 	defer s.release()
 	peer := execwire.Accept(conn, s.streams.resize)
@@ -273,7 +275,7 @@ func drain(to io.Writer, from *os.File) {
 	}
 }
 
-// wait returns how the command has ended, once the reaper has.
+// wait waits for the reaper to exit, and returns how the command ended.
 func (s *session) wait() (int, error) {
 	var first result // the command's own process writes first, if it has something to say
 	unread := json.NewDecoder(s.results).Decode(&first)
@@ -285,13 +287,13 @@ func (s *session) wait() (int, error) {
 		return 0, *why
 	case unread == nil:
 		return first.Code, first.err()
-	case awaitExit(s.files[treeFD], time.Second): // the kernel kills all in the pid namespace of a root that ends
+	case awaitExit(s.files[treeFD], time.Second): // when pid 1 ends, the kernel kills its whole pid namespace
 		return 0, treeEnded(s.tree.Name)
 	}
 	return 0, errs.New(errs.Failed, "the process that watched over the command has ended: %w", cmp.Or(died, unread))
 }
 
-// awaitExit reports whether a process ends within that time. A negative one has no limit.
+// awaitExit reports whether the process of pidfd exits before the timeout within. A negative timeout means no limit.
 func awaitExit(pidfd *os.File, within time.Duration) bool {
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd.Fd()), Events: unix.POLLIN}}, int(within.Milliseconds()))

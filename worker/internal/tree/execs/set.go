@@ -41,7 +41,8 @@ type Open struct {
 	Since time.Time
 }
 
-// Start starts a command beside t, and returns the stream for its client. ctx limits the start, and life the command.
+// Start starts a command in t's namespaces, and returns the stream for its client. ctx applies only to starting; the
+// command is ended when life is done.
 func (s *Set) Start(ctx, life context.Context, t Tree, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
 	one, err := prepare(ctx, t, req)
 	if err != nil {

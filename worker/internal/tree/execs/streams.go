@@ -55,7 +55,8 @@ func (s *session) openTerminal(size execwire.Size) error {
 	})
 }
 
-// openMaster makes a pseudo-terminal: in the tree's /dev if that can, so that the command finds it there by its name.
+// openMaster creates a pseudo-terminal and returns its master. It prefers the tree's /dev/ptmx to the host's, so that
+// the command can find its terminal by name.
 func openMaster(root *os.File) (*os.File, error) {
 	const flags = os.O_RDWR | unix.O_NOCTTY
 	fd, err := unix.Openat2(int(root.Fd()), "dev/ptmx", &unix.OpenHow{

@@ -76,8 +76,8 @@ type end struct {
 	At sockets.Descriptor `json:"at"`
 }
 
-// Cut takes what a policy leaves behind out of the images of a dump, and the caches of the host's services too. It does
-// not touch the tree.
+// Cut removes from a dump's images the connections that p leaves behind, and blanks the mapped caches of the host's
+// services. It does not touch the tree.
 func Cut(images string, p Policy) error {
 	if err := image.Blank(images, func(path string) bool { _, is := OfCache(p.Spec, path); return is }, staleCache()); err != nil {
 		return errs.WrapAs(errs.Failed, err, "take the host's caches out of the images")

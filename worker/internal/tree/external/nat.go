@@ -7,11 +7,11 @@ import (
 	"drover/worker/internal/network"
 )
 
-// NAT holds the connections that a host forwards to a container from the workload's address, or within its set. They move
-// with it.
+// NAT holds the connections that a host forwards to a container from the workload's address, or within its set. These
+// connections move with the container.
 type NAT map[image.Connection]bool
 
-// NewNAT returns the NAT of those flows, which is never nil.
+// NewNAT returns a NAT that holds the connections of flows. The result is never nil.
 func NewNAT(flows []network.Flow) NAT {
 	n := NAT{}
 	for _, f := range flows {

@@ -12,8 +12,9 @@ import (
 	"drover/worker/internal/network/routed"
 )
 
-// Relayable returns those TCP connections in this host's network that it can relay to a workload's address in a cluster
-// network. They join an address of the host in the same family to another machine, and no firewall here translates them.
+// Relayable reports which of the TCP connections this host can relay to addr, a workload's address in a cluster
+// network. A relayable connection runs between another machine and an address of this host in addr's family, and is not
+// translated by this host's firewall.
 func Relayable(addr netip.Addr, all []image.Connection) (map[image.Connection]bool, error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(c image.Connection) bool {
 		local := c.Local.Addr()
@@ -70,8 +71,10 @@ func connectionOf(e image.End) image.Connection {
 // firstSpare is the first port above those that Linux chooses by default.
 const firstSpare = 61000
 
-// readdressed returns the chosen ends as they are at addr. One gets another port if it would be like a second connection.
-// An accepted one always does: to its peer the two addresses differ, so it may later connect to addr from the same port.
+// readdressed changes the local address of the chosen ends to addr. It returns the changed ends, and the connections
+// among them that are still open. An end also gets a new port if it would otherwise collide with another connection. An
+// accepted end always gets one: the peer sees two different addresses, so it may later connect to addr from the same
+// port.
 func readdressed(ends []image.End, chosen map[image.Connection]bool, addr netip.Addr) (changed []image.End, open []routed.Relayed, err error) {
 	taken := map[image.Connection]bool{}
 	for _, e := range ends {

@@ -18,7 +18,8 @@ import (
 // passMark lets a packet through CRIU's lock of a connection (SOCCR_MARK in soccr/soccr.h).
 const passMark = 0xc114
 
-// each calls f with a duplicate of each socket in the tree of those processes, and returns the first error.
+// each calls f with a duplicate of each connection's socket, and returns the first error. pids are the processes of the
+// tree that has the sockets.
 func (all Connections) each(pids []int, f func(e end, fd, pid int) error) (first error) {
 	tree := sockets.NewTree(pids)
 	for _, e := range all {
@@ -63,12 +64,12 @@ func resetTCP(fd int) error {
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, passMark),
 		osfile.Disconnect(fd),
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, mark),
-		errs.Except(unix.Shutdown(fd, unix.SHUT_RDWR), unix.ENOTCONN), // which takes effect all the same
+		errs.Except(unix.Shutdown(fd, unix.SHUT_RDWR), unix.ENOTCONN), // shutdown takes effect despite ENOTCONN
 	)
 }
 
-// Resume prepares the sockets of a rebuilt tree that is held, where they are unconnected. They get the error ECONNRESET,
-// because a program would take a plain end of file for the end of the data.
+// Resume resets the sockets of the cut connections in a restored tree that is still held. The restore has left them
+// unconnected. They get the error ECONNRESET, because a program would take a plain end of file for the end of the data.
 func (all Connections) Resume(pids []int) error {
 	return all.each(pids, func(e end, fd, pid int) error {
 		if e.Transport == image.TCP {
@@ -78,7 +79,8 @@ func (all Connections) Resume(pids []int) error {
 	})
 }
 
-// breakTCP resets an unconnected socket. In repair mode it is connected without a handshake, and nobody has port 0.
+// breakTCP makes an unconnected socket look reset. It connects the socket in repair mode, which needs no handshake, to
+// port 0 on loopback, which nobody can have, and then resets the connection.
 func breakTCP(fd int) error {
 	var nobody unix.Sockaddr = &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}
 	if family, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN); family == unix.AF_INET6 {
@@ -90,14 +92,14 @@ func breakTCP(fd int) error {
 	if unix.Connect(fd, nobody) == nil {
 		return resetTCP(fd)
 	}
-	return errors.Join( // without a route, the nearest is ECONNABORTED
+	return errors.Join( // without a route, ECONNABORTED is the closest error available
 		osfile.Disconnect(fd),
 		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, unix.TCP_REPAIR_OFF_NO_WP),
 		errs.Except(unix.Shutdown(fd, unix.SHUT_RDWR), unix.ENOTCONN),
 	)
 }
 
-// breakUnix resets an unconnected socket, as a listener does that closes without accepting it.
+// breakUnix makes an unconnected socket look reset, by connecting it to a listener that closes without accepting.
 func breakUnix(fd int) error {
 	kind, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE)
 	if err != nil {

@@ -18,10 +18,10 @@ import (
 // Service is a service of the host whose clients connect again by themselves when their connection is reset.
 type Service struct {
 	Name    string
-	Unit    string   // of systemd, which provides it
+	Unit    string   // the systemd unit that provides it
 	Sockets []string // the paths that it listens at
 	Port    uint16   // or its TCP port on loopback
-	Caches  []string // how the paths of the files begin that its clients map
+	Caches  []string // path prefixes of the cache files that its clients map
 	// Optional says that clients get the same answers without it.
 	Optional bool
 }

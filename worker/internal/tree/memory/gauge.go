@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// atOnce is the resident memory, in bytes, of a tree that is measured while the caller waits.
+	// atOnce is the resident memory, in bytes, of the largest tree that is measured while the caller waits. Larger
+	// trees are measured in the background.
 	atOnce = 1 << 30
 	// share limits measuring a tree to 1/share of the time.
 	share = 100
@@ -18,11 +19,11 @@ const (
 type Gauge struct {
 	mu   sync.Mutex
 	last workload.Memory
-	next time.Time // not before then is it measured again
+	next time.Time // the earliest time of the next measurement
 	busy bool
 }
 
-// Read returns the tree's memory. It measures again when that is due and the tree is calm, which it is not during a
+// Read returns the tree's memory use. It measures again if a measurement is due and calm is true; pass false during a
 // move. resident, the sum of the resident sets, is used until the first measurement.
 func (g *Gauge) Read(pids []int, resident int64, calm bool) workload.Memory {
 	g.mu.Lock()

@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// worthAWalk is the least memory possibly shared through fork for which the sharing is measured.
+	// worthAWalk is how many bytes a tree's processes must possibly share through fork before Of measures the sharing,
+	// which makes the kernel walk their page tables.
 	worthAWalk = 64 << 20
-	// mostWalked is the resident memory, in bytes, of the largest tree that is walked for it. The kernel takes some 20
-	// ms for each GiB of each process, in which that can map nothing.
+	// mostWalked is the resident memory, in bytes, of the largest tree whose page tables are walked to measure sharing.
+	// The kernel takes some 20 ms for each GiB of each process, and the process cannot map memory meanwhile.
 	mostWalked = 32 << 30
 )
 
@@ -62,7 +63,7 @@ func addShared(pid int, sizes map[[2]uint64]int64) {
 			return // it was unmapped meanwhile
 		}
 		sizes[id] = 0
-		if fs.Type == unix.TMPFS_MAGIC { // else a file's, which is not the tree's own
+		if fs.Type == unix.TMPFS_MAGIC { // other mappings are of ordinary files, and are not the tree's own memory
 			sizes[id] = st.Blocks * 512
 		}
 	})

@@ -35,8 +35,9 @@ func Load(images string) (a Arrived, err error) {
 // Sockets are the new ends of connections, by the inodes of the old ones.
 type Sockets map[uint32]*os.File
 
-// Connect makes the connections of a set in its network. None of its trees may be restored before, because their
-// abstract names must be free. Each tree's restore closes its own ends (Sockets.Pass).
+// Connect recreates the Unix connections between the trees of a set, in the set's network namespace. Call it before any
+// of the trees is restored, because the sockets' abstract names must be free. Each tree's restore closes its own ends
+// (Sockets.Pass).
 func Connect(trees []Arrived) (made Sockets, err error) {
 	ends, queues := map[uint32]End{}, map[uint32][][]byte{}
 	for _, t := range trees {
@@ -47,7 +48,7 @@ func Connect(trees []Arrived) (made Sockets, err error) {
 	if made = (Sockets{}); len(ends) == 0 {
 		return made, nil
 	}
-	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err == nil { // a thread that changes its user resets that
+	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err == nil { // changing a thread's user resets this flag
 		defer unix.Prctl(unix.PR_SET_DUMPABLE, uintptr(dumpable), 0, 0, 0) //nolint:errcheck // it only allows core dumps
 	}
 	err = thread.Doomed(trees[0].enterNetwork, enterScratch, func() error {
@@ -88,7 +89,8 @@ func (s Sockets) Pass(images string, ends []End) (release func(), err error) {
 	return func() { osfile.CloseAll(own) }, errs.WrapAs(errs.Failed, image.WritePassedFDs(images, passed), "list its connections for the restore")
 }
 
-// fd returns a socket's descriptor. It was blocking when its File was made, so that does not change its mode.
+// fd returns a socket's descriptor. File.Fd does not change the socket's mode, because the socket was blocking when its
+// File was made.
 func (s Sockets) fd(inode uint32) int { return int(s[inode].Fd()) }
 
 func (s Sockets) keep(e End, fd int) { s[e.Inode] = os.NewFile(uintptr(fd), "socket") }
@@ -153,7 +155,8 @@ func (s Sockets) connect(server, client End) error {
 	return errs.Wrap(s.accept(server, client), "at %q", server.Name)
 }
 
-// accept connects two ends through a listener. Each is told the user that the other had.
+// accept connects two ends through a temporary listener. It listens and connects as the original users, so that
+// SO_PEERCRED reports the same user on each end as before.
 func (s Sockets) accept(server, client End) error {
 	listener, err := server.bound()
 	if err != nil {
@@ -170,7 +173,7 @@ func (s Sockets) accept(server, client End) error {
 	if err := client.PeerUser.does(func() error { return unix.Listen(listener, 1) }); err != nil {
 		return err
 	}
-	// Anybody can call an abstract name. Such a call must not block this one, nor be taken for it.
+	// Any process can connect to an abstract name. Its connection must neither block ours nor be mistaken for it.
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return err
 	}
@@ -215,7 +218,8 @@ func (e End) unlink() {
 	}
 }
 
-// does calls f with the effective ids of a user. Only the calling thread changes, and it does not get its groups back.
+// does calls f with u's effective ids and groups, on the calling thread only. Afterwards it restores the effective uid,
+// but not the groups.
 func (u User) does(f func() error) error {
 	const same = math.MaxUint32
 	set := func(call uintptr, id uint32) error {

@@ -30,10 +30,10 @@ type holder struct {
 	pid, fd int
 }
 
-// Sight is what Look has seen of a set's unix sockets.
+// Sight is the snapshot of a set's unix sockets that Inspect returns.
 type Sight struct {
 	netns   string
-	sockets map[uint32]socktab.Unix // of that network
+	sockets map[uint32]socktab.Unix // all unix sockets in netns, by inode
 	holders map[uint32]holder
 	shared  map[uint32]string // a second tree that has the socket
 	waiting []waiting
@@ -124,7 +124,8 @@ func (s *Sight) Ends(tree string) (all []End, err error) {
 	return all, nil
 }
 
-// complete adds what only the socket itself tells.
+// complete fills in the fields that must be read from the socket's descriptor. It fails if the socket is in a state
+// that cannot move.
 func (e *End) complete(h holder, socket socktab.Unix) error {
 	fd, err := osfile.DuplicateFrom(h.pid, h.fd)
 	if err != nil {

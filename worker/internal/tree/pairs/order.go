@@ -11,8 +11,8 @@ import (
 // acceptTime bounds how long clients stand still while their servers accept connections.
 const acceptTime = 250 * time.Millisecond
 
-// Order decides which members of a set freeze before the others, so that a busy server can empty its backlog. It is the
-// same for all members that have learnt from the same sights. The zero value lets all freeze at once.
+// Order decides which members of a set freeze before the others, so that a busy server can empty its backlog. Members
+// that have passed the same snapshots to Learn get the same order. The zero value lets all freeze at once.
 type Order struct {
 	noted []waiting
 	netns string
@@ -31,13 +31,14 @@ func (o *Order) Learn(s *Sight) {
 // Staged reports whether some members have to wait.
 func (o *Order) Staged() bool { return len(o.noted) > 0 }
 
-// First reports whether a tree freezes before the others. Those run on, because a server may need any of them.
+// First reports whether a tree freezes before the others: it was the client of an unaccepted connection, and the server
+// of none. All other trees keep running, because a server may need any of them.
 func (o *Order) First(tree string) bool {
 	return slices.ContainsFunc(o.noted, func(w waiting) bool { return w.client == tree }) &&
 		!slices.ContainsFunc(o.noted, func(w waiting) bool { return w.server == tree })
 }
 
-// AwaitAccepted waits a short while for those backlogs to be empty.
+// AwaitAccepted waits at most acceptTime until the listeners that Learn has noted have empty backlogs.
 func (o *Order) AwaitAccepted(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, acceptTime)
 	defer cancel()

@@ -1,10 +1,11 @@
-// Package pairs moves the unix connections between the trees of a set.
+// Package pairs moves the unix connections between the trees of a set, a group of workloads that move together.
 //
-// CRIU restores a connection only if one dump has both ends. So Look describes the ends while all trees are frozen, and
-// CRIU dumps each without its peer, with the data that waits in it. On the target, Connect makes the connections anew,
-// and each restore inherits its ends. Nothing changes on the source, so a rollback loses nothing.
+// CRIU restores a connection only if one dump has both ends. So Inspect and Sight.Ends describe the ends while all
+// trees are frozen, and CRIU dumps each without its peer, with the data that waits in it. On the target, Connect makes
+// the connections anew, and each restore inherits its ends. Nothing changes on the source, so a rollback loses nothing.
 //
-// Data in a connection that is not accepted yet cannot be read. Order lets the servers accept those before they freeze.
+// Data in a connection that is not accepted yet cannot be read. Order lets the servers accept such connections before
+// they freeze.
 package pairs
 
 import (

@@ -28,9 +28,11 @@ type file struct {
 
 const (
 	largest = 4096 // bytes of a pid file
-	// A search for pid files is part of the pause. It ends so deep below a volume, or after so many entries or directories.
+	// The search for pid files runs while the tree is paused, so its depth and its numbers of entries and directories
+	// are limited for each volume.
 	deepest, mostEntries, mostDirectories = 4, 4000, 100
-	// rereads is the pid file whose server reads it again, and stops if it finds another pid.
+	// rereads is the name of PostgreSQL's pid file. The server reads the file again while it runs, and stops if it
+	// finds a pid other than its own.
 	rereads = "postmaster.pid"
 )
 
@@ -43,8 +45,8 @@ func isNamed(name string) bool {
 	return (strings.Contains(strings.ToLower(name), "pid") || strings.HasSuffix(name, ".lock")) && names().MatchString(name)
 }
 
-// search returns the files that have such names in the upper levels of volumes, and the directories that it has read.
-// A volume may be a file.
+// search returns the files in the upper levels of volumes that are named like pid files, and the directories that it
+// has read. A volume may be a file.
 func search(volumes []string) (found, read []string) {
 	for _, top := range volumes {
 		top = resolved(top)
@@ -108,18 +110,19 @@ func (f file) read(root int) (pid int, rest []byte, stat unix.Stat_t) {
 	return pidIn(at)
 }
 
-// pidIn is read for a file that is open.
+// pidIn returns the pid on the first line of an open file, or 0 if it has none, and the text that follows the pid.
 func pidIn(at *os.File) (pid int, rest []byte, stat unix.Stat_t) {
 	if unix.Fstat(int(at.Fd()), &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Nlink != 1 || stat.Size > largest {
 		return 0, nil, stat
 	}
-	text, _ := io.ReadAll(io.LimitReader(at, largest)) // then it has no pid
+	text, _ := io.ReadAll(io.LimitReader(at, largest)) // an unreadable file has no pid
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	pid, _ = strconv.Atoi(string(bytes.TrimSpace(line)))
 	return max(pid, 0), text[len(line):], stat
 }
 
-// replace changes the pid in the file, if it is from. The file stays the same one, because the tree may have locked it.
+// replace writes the pid to into the file, if the file holds the pid from. It writes in place, because the tree may
+// have locked the file.
 func (f file) replace(root, from, to int) error {
 	pid, rest, was := f.read(root)
 	if pid != from || from == to {
@@ -143,8 +146,9 @@ func write(at *os.File, pid int, rest []byte) error {
 	return errors.Join(err, at.Truncate(int64(len(text))))
 }
 
-// removeIfStopped removes a covered file, which its server cannot do, if that has shut down in order. After a crash the
-// file must stay: it tells the next server which memory the old processes use.
+// removeIfStopped removes a covered pid file after its server has shut down cleanly. The server cannot remove the file,
+// because a copy is mounted over it. After a crash the file must stay: it tells the next server which memory the old
+// processes use.
 func (f file) removeIfStopped() {
 	if !f.Covered {
 		return
@@ -174,7 +178,7 @@ func onlyZombies() bool {
 type Tree struct {
 	Root    int      // on this host
 	Volumes []string // where its files are on this host
-	// Before maps the pids that it had on its last host to its own, if they differed.
+	// Before maps the tree's pids as its last host saw them to the pids that the tree itself sees, if they differed.
 	Before map[int]int
 	// PidFile is where its service manager is about to write the root's pid, or "".
 	PidFile string

@@ -19,7 +19,7 @@ import (
 type follower struct {
 	order
 	volumes int              // inotify, for Files and Directories: whoever writes there does it for the tree
-	paths   map[int32]string // what its watches are for
+	paths   map[int32]string // the watched paths, by watch descriptor
 	written map[string]bool  // the paths of its events since the last check
 	// run is a fanotify for the tree's mounts of /run. Other programs keep their pid files there too, but use other
 	// mounts.
@@ -27,7 +27,8 @@ type follower struct {
 	buf []byte
 }
 
-// follow answers the order, and then corrects the pid files whenever the tree writes them, until its root has ended.
+// follow acknowledges the order to the worker, and then corrects the pid files whenever the tree writes them, until the
+// tree's root has ended.
 func (o order) follow() {
 	root, err := unix.PidfdOpen(o.Root, 0)
 	if err != nil {
@@ -45,7 +46,7 @@ func (o order) follow() {
 	say(nil)
 	watched := []unix.PollFd{{Fd: int32(root), Events: unix.POLLIN}, {Fd: int32(w.volumes), Events: unix.POLLIN}, {Fd: int32(w.run), Events: unix.POLLIN}}
 	for timeout := w.correctFiles(); watched[0].Revents == 0; {
-		_, _ = unix.Poll(watched, timeout) // an interruption is one more look
+		_, _ = unix.Poll(watched, timeout) // an interruption only causes an extra check
 		if w.readVolumes() || timeout >= 0 {
 			timeout = w.correctFiles()
 		}
@@ -129,7 +130,7 @@ func watchRun() int {
 	if err != nil {
 		return -1
 	}
-	table, _ := mounts.Of("self") // then nothing is watched
+	table, _ := mounts.Of("self") // after an error nothing is watched
 	for _, m := range table {
 		if m.FSType == "tmpfs" && mounts.Below("/run", m.Mountpoint) {
 			_ = unix.FanotifyMark(events, unix.FAN_MARK_ADD|unix.FAN_MARK_MOUNT, unix.FAN_MODIFY, unix.AT_FDCWD, m.Mountpoint) // it may be hidden
@@ -155,7 +156,8 @@ func (w *follower) readRun() {
 	}
 }
 
-// correct replaces the pid in a file by the host's, if it is one of this namespace and would lead a reader outside it.
+// correct replaces a pid of this namespace in a pid file with the host's pid for the same process. It leaves a number
+// alone that, read as a pid of the host, already names a process in this namespace.
 func correct(at *os.File, name string) {
 	if about, err := at.Stat(); err != nil || !about.Mode().IsRegular() || name == rereads {
 		return
@@ -167,7 +169,7 @@ func correct(at *os.File, name string) {
 	defer file.Close()
 	if pid, rest, _ := pidIn(file); pid > 1 && !isInside(pid) {
 		if host := onHost(pid); host > 0 {
-			_ = write(file, host, rest) // nobody could be told
+			_ = write(file, host, rest) // there is nobody to report an error to
 		}
 	}
 }

@@ -18,9 +18,10 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// Main is the first process of a namespace. counter is Plan.Counter, and copied says that it has got a new mount namespace.
+// Main is the main function of `drover keeper init`, pid 1 of the namespace. counter is Plan.Counter, and copied says
+// that the process was started in a new mount namespace.
 func Main(counter string, copied bool) int {
-	signal.Ignore() // its end would be the tree's; and without SIGCHLD the kernel reaps the orphans
+	signal.Ignore() // init's death would kill the tree; with SIGCHLD ignored, the kernel reaps the orphans
 	signal.Ignore(unix.SIGCHLD)
 	unix.Close(programFD)
 	_ = os.WriteFile("/proc/self/comm", []byte("drover-init"), 0)    // for ps

@@ -14,9 +14,10 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// Some services repeat their pid to systemd at each reload, as MAINPID= of sd_notify(3). systemd believes root, and
-// would then supervise and stop an unrelated process. So the tree finds a socket of the init in the place of systemd's,
-// and the init passes the messages on with the host's pids.
+// notifySocket is where systemd receives the messages of sd_notify(3). Some services repeat their pid there at each
+// reload, as MAINPID=. systemd trusts root, so with a pid from the namespace it would supervise and stop an unrelated
+// process. Therefore a socket of the init is mounted over this path for the tree, and the init forwards the messages
+// with the host's pids.
 
 const notifySocket = "/run/systemd/notify"
 
@@ -33,7 +34,7 @@ func listenForNotes(path string) (*os.File, error) {
 		return nil, err
 	}
 	socket := os.NewFile(uintptr(fd), path)
-	at := &unix.SockaddrUnix{Name: osfile.Path(dir, filepath.Base(path))} // an address is short
+	at := &unix.SockaddrUnix{Name: osfile.Path(dir, filepath.Base(path))} // socket paths are limited in length
 	if err := errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PASSCRED, 1), unix.Bind(fd, at), unix.Chmod(path, 0o777)); err != nil {
 		return nil, errors.Join(err, socket.Close())
 	}
@@ -42,7 +43,7 @@ func listenForNotes(path string) (*os.File, error) {
 
 // passNotesOn sends systemd each message in the name of its sender, with its descriptors.
 func passNotesOn() {
-	const longest, mostFDs = 4096, 253 // as for systemd and the kernel
+	const longest, mostFDs = 4096, 253 // the limits of systemd and of the kernel
 	text, control := make([]byte, longest), make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4*mostFDs))
 	systemd := &unix.SockaddrUnix{Name: fmt.Sprintf("/proc/self/fd/%d%s", rootFD, notifySocket)}
 	for {
@@ -57,7 +58,7 @@ func passNotesOn() {
 		}
 		parts, _ := unix.ParseSocketControlMessage(control[:m]) // the kernel has written them
 		for _, part := range parts {
-			fds, _ := unix.ParseUnixRights(&part) // or it has credentials
+			fds, _ := unix.ParseUnixRights(&part) // fails for the part with the credentials
 			for _, fd := range fds {
 				unix.Close(fd)
 			}
@@ -91,7 +92,7 @@ func onHost(inner int) (pid int) {
 	}
 	info := os.NewFile(uintptr(fd), "fdinfo")
 	defer info.Close()
-	text, _ := io.ReadAll(info) // then it names no pid
+	text, _ := io.ReadAll(info) // after an error no pid is found
 	_, rest, _ := bytes.Cut(text, []byte("\nPid:"))
 	_, _ = fmt.Sscan(string(rest), &pid)
 	return pid

@@ -35,8 +35,8 @@ func Has(pid int) bool {
 	return proc.InnerPid(pid) != 1 && strings.HasPrefix(string(line), strings.Join(command, "\x00")+"\x00")
 }
 
-// Counter returns the last pid with which a namespace for a tree with these pids begins, so that CRIU and its helpers
-// get others. It is never 0.
+// Counter returns the initial ns_last_pid of a namespace for a tree with these pids. It is chosen so that CRIU and its
+// helpers take none of the tree's pids, and is never 0.
 func Counter(pids []int) int {
 	const helpers, growth = 200, 5000
 	if len(pids) == 0 || slices.Min(pids) > helpers {
@@ -53,7 +53,8 @@ type Plan struct {
 	Home     string // a directory of the workload's, for what is mounted in the namespace
 	Counter  int
 	Notifies bool // the tree is a service that may talk to systemd
-	// Placeholder is the process whose mount namespace the tree gets. If it is 0, it gets a copy of that of Like, or of this one.
+	// Placeholder is the pid of the process whose mount namespace the tree gets. If it is 0, the tree gets a copy of
+	// the mount namespace of the process Like, or of this process if Like is 0 too.
 	Placeholder, Like int
 }
 
@@ -154,7 +155,7 @@ func (n *Namespace) answer() error {
 	return nil
 }
 
-// order tells an init of its tree.
+// order is the message in which the worker describes the restored tree to the namespace's init.
 type order struct {
 	Root, Last  int // pids in the namespace
 	Files       []file
@@ -169,7 +170,7 @@ func (n *Namespace) tell(o order) error {
 	return n.answer()
 }
 
-// Close leaves the namespace to its processes. Without any it ends.
+// Close releases the worker's handles on the namespace. The init exits as soon as the namespace has no other process.
 func (n *Namespace) Close() {
 	n.orders.Close()
 	n.Init.Close()

@@ -20,13 +20,13 @@ import (
 // Counter holds the last pid that the kernel assigned. The next process gets the next free one.
 const Counter = "/proc/sys/kernel/ns_last_pid"
 
-// margin is how many processes and threads may begin on a host while a tree comes.
+// margin is how many processes and threads a host is assumed to start, at most, while a tree moves there.
 const margin = 2000
 
 // Host is a snapshot of a host's pids.
 type Host struct {
 	used      map[int]string // by whom
-	last, end int            // the counter, and the first number that is no pid
+	last, end int            // ns_last_pid and pid_max
 }
 
 // Read returns this host's pids. Processes that exit meanwhile are omitted.
@@ -81,7 +81,7 @@ func (h Host) Taken(wanted []int) map[int]string {
 
 // FitInNamespace reports whether a tree can get the pids in a namespace that package pidns makes.
 func (h Host) FitInNamespace(wanted []int) bool {
-	const ofInit = 10 // its threads
+	const ofInit = 10 // pids reserved for the threads of the namespace's init
 	return inject.Supported && !slices.ContainsFunc(wanted, func(pid int) bool { return pid > 0 && pid <= ofInit || pid >= h.end })
 }
 
@@ -99,7 +99,8 @@ func (h Host) Roomy() (pid int) {
 	return pid
 }
 
-// Avoid sets the counter past the pids if it is about to reach them, as it is on hosts that have booted alike.
+// Avoid moves the kernel's pid counter past the wanted pids if it is about to reach them. This is common when two hosts
+// have booted in the same way.
 func (h Host) Avoid(wanted []int) error {
 	if to := h.past(wanted); to != h.last {
 		return os.WriteFile(Counter, []byte(strconv.Itoa(to)), 0)
@@ -107,7 +108,8 @@ func (h Host) Avoid(wanted []int) error {
 	return nil
 }
 
-// past returns the counter's next value that is a margin away from all the pids. The tree's next ones follow its last.
+// past returns the next value of the pid counter that is at least margin away from every wanted pid. The margin also
+// applies above a pid, because the tree's new processes get the pids that follow its last.
 func (h Host) past(wanted []int) int {
 	to := h.last
 	for _, pid := range slices.Sorted(slices.Values(wanted)) {

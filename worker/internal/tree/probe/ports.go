@@ -10,19 +10,21 @@ import (
 )
 
 const (
-	// livesFor is how long a program without a fixed port must last.
+	// livesFor is how long a program without a fixed port must run to pass the check.
 	livesFor = time.Second
-	// someFor is how long a program must have listened on some of its ports. Others may have been opened on demand.
+	// someFor is how long a program that listens on only some of its ports must do so to pass the check. Its last tree
+	// may have opened the other ports on demand.
 	someFor = 5 * time.Second
 )
 
 // Ports checks whether a program that is starting listens as its last tree did.
 type Ports struct {
 	all, fixed []workerapi.Listener
-	since      time.Time // it has listened on some fixed port, or has run without any
+	since      time.Time // since when it has listened on some fixed port, or has run if it has none
 }
 
-// NewPorts returns a Ports for a program that had these listeners. Those that the kernel may have chosen are not required.
+// NewPorts returns a Ports for a program that had these listeners. Ports in the ephemeral range are not required,
+// because the kernel may have chosen them.
 func NewPorts(had []workerapi.Listener) *Ports {
 	first, last := 32768, 60999
 	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {

@@ -26,7 +26,7 @@ import (
 type Tree struct {
 	Pid     int
 	Address address.Address
-	Status  func() workload.Status // returns its current one
+	Status  func() workload.Status // returns the workload's current status
 	// Inner, if set, returns the tree's own port for one that its host would publish, or "".
 	Inner func(port string) string
 }

@@ -63,10 +63,11 @@ func writable(m *mountinfo.Info) bool {
 	return !slices.Contains(strings.Split(m.Options+","+m.VFSOptions, ","), "ro")
 }
 
-// Reach returns the path by which this host reaches one in the sandbox.
+// Reach translates a path in the sandbox to a path by which the worker can open the same file.
 func (s Sandbox) Reach(path string) string { return proc.Path(s.pid, "root") + path }
 
-// HasOwn reports whether one of Private is the service's own.
+// HasOwn reports whether dir, which is one of Private, is a writable mount that the service does not share with the
+// host.
 func (s Sandbox) HasOwn(dir string) bool {
 	m, ok := s.table.At(dir)
 	return ok && m.Mountpoint == dir && writable(m) && !s.isHosts(dir)

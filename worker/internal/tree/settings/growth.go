@@ -10,8 +10,9 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// outgrows returns how many bytes more a tree takes once it is rebuilt, if it is then above its memory.max; else 0.
-// Pages that processes have shared since a fork become each one's own, and what was swapped out is in memory again.
+// outgrows returns by how many bytes a restore makes a tree grow, if the tree then exceeds its memory.max, and 0
+// otherwise. A tree grows because each process gets its own copy of the pages shared since a fork, and swapped pages
+// return to memory.
 func outgrows(g cgroup.Group, l Limits, pids []int) int64 {
 	limit, err := strconv.ParseInt(l["memory.max"], 10, 64)
 	if err != nil {
@@ -32,8 +33,8 @@ func outgrows(g cgroup.Group, l Limits, pids []int) int64 {
 	return max(0, private-figure(stat, "anon "))
 }
 
-// raisedBy returns the limits with that many bytes more of memory, and a sentence that says so. Under the old limit the
-// kernel would kill a process of the tree.
+// raisedBy returns the limits with memory.max raised by bytes, and a note for the user. Under the old limit the kernel
+// would kill a process of the tree.
 func (l Limits) raisedBy(bytes int64) (raised Limits, note string) {
 	limit, err := strconv.ParseInt(l["memory.max"], 10, 64)
 	if err != nil || bytes <= 0 {

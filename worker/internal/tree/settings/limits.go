@@ -33,10 +33,11 @@ var defaults = map[string]string{
 	"pids.max": "max", "cgroup.max.depth": "max", "cgroup.max.descendants": "max",
 }
 
-// hugePages matches the other files that are carried. Their default is "max".
+// hugePages matches the hugetlb limits, which move with a tree like the files in defaults. Their default is "max".
 var hugePages = regexp.MustCompile(`^hugetlb\.\d+[KMG]B(\.rsvd)?\.max$`)
 
-// hostBound lists files that name a host's devices or claim its CPUs. A line of one is set unless it matches unset.
+// hostBound lists the cgroup files that cannot move, because they name a host's devices or claim its CPUs. unset
+// matches a line in such a file that sets nothing.
 var (
 	hostBound = []string{"io.max", "io.latency", "rdma.max", "misc.max", "dmem.max", "cpuset.cpus.partition"}
 	unset     = regexp.MustCompile(`^(|member|\S+( (\w+=)?max)+ ?)$`)
@@ -113,7 +114,7 @@ func readLimits(g cgroup.Group) (limits Limits, left []string) {
 			}
 		}
 	}
-	if limits["cpu.idle"] != "" { // the kernel shows a weight then, and takes none
+	if limits["cpu.idle"] != "" { // an idle cgroup shows a weight, but the kernel refuses to set one
 		delete(limits, "cpu.weight")
 	}
 	return limits, left

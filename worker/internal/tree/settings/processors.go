@@ -16,7 +16,7 @@ type List string
 // maxProcessors is the most that Linux can be built for.
 const maxProcessors = 8192
 
-// Covers reports whether l has all of other, which is not empty.
+// Covers reports whether other is a non-empty subset of l.
 func (l List) Covers(other List) bool {
 	have, want := l.mask(), other.mask()
 	for i := range want {
@@ -27,7 +27,7 @@ func (l List) Covers(other List) bool {
 	return want.Count() > 0
 }
 
-// mask returns the list as system calls take it. It leaves out what is no number.
+// mask returns the list as the bit mask that system calls take. It skips malformed entries.
 func (l List) mask() unix.CPUSetDynamic {
 	set := unix.NewCPUSet(maxProcessors)
 	for part := range strings.SplitSeq(string(l), ",") {

@@ -91,10 +91,11 @@ func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) 
 	return slices.Compact(missed), nil
 }
 
-// fileName ends in .img, as all files of a dump that are sent and kept. CRIU and earlier releases ignore it.
+// fileName is the name of the settings file among a dump's images. It ends in .img, like every file of a dump that is
+// sent and kept. CRIU and earlier releases ignore it.
 const fileName = "drover-settings.img"
 
-// maxFile bounds what is read of it, in bytes: enough for half a million threads.
+// maxFile limits how many bytes of the settings file are read: enough for half a million threads.
 const maxFile = 64 << 20
 
 // Save writes the settings into a directory of images.

@@ -135,8 +135,8 @@ func (id threadID) set(want Thread, usual, offered List) (failed []error) {
 	return failed
 }
 
-// dropInheritedScore takes the worker's protection from the OOM killer off rebuilt processes whose own score is not
-// known. CRIU restores every score but 0.
+// dropInheritedScore resets the OOM score of restored processes that have inherited the worker's negative score. It is
+// for images without saved settings. CRIU restores every score except 0.
 func dropInheritedScore(pids []int) error {
 	own := content("/proc/self", oomFile)
 	if !strings.HasPrefix(own, "-") {

@@ -29,12 +29,12 @@ func Uncarried(g cgroup.Group) (all []string) {
 // isClamped reports whether a thread has other clamps than the default ones. A kernel without clamps reports 0-0.
 func isClamped(a *unix.SchedAttr) bool {
 	const full = 1024
-	realTime := a.Policy == unix.SCHED_FIFO || a.Policy == unix.SCHED_RR // the host chooses their least
+	realTime := a.Policy == unix.SCHED_FIFO || a.Policy == unix.SCHED_RR // their minimum clamp is a setting of the host
 	return a.Util_max != 0 && (a.Util_max != full || a.Util_min != 0 && !realTime)
 }
 
-// memoryPolicies names the NUMA policy of a thread, which its first mapping shows, or those of all its mappings. The
-// kernel walks through the pages of each mapping that is read.
+// memoryPolicies names a thread's NUMA policies other than the default. Unless ofAll is set, it reads only the first
+// mapping, which shows the thread's policy: the kernel walks through the pages of each mapping that is read.
 func memoryPolicies(tid int, ofAll bool) (names []string) {
 	f, err := os.Open(procDir(tid) + "/numa_maps")
 	if err != nil {
