@@ -180,7 +180,8 @@ type Status struct {
 	Pinned bool `json:"pinned,omitempty" since:"3"`
 	// OutputHeld says that the workload's outgoing packets are held back until a restore point covers them.
 	OutputHeld bool `json:"output_held,omitempty" since:"3"`
-	// Abandoned is set for a migration's source whose workload has moved on, once a rollback would only fence it.
+	// Abandoned is set for a migration's source whose workload has moved on to a later epoch without it. A rollback
+	// then fences the tree instead of resuming it.
 	Abandoned bool `json:"abandoned,omitempty" since:"3"`
 	// Restartable is set if the tree has ended and its host is free to start another.
 	Restartable bool `json:"restartable,omitempty" since:"3"`

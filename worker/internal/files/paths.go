@@ -16,7 +16,7 @@ func OpenIn(root int, path string) (int, error) {
 	})
 }
 
-// OpenFileIn is OpenIn for what is no directory.
+// OpenFileIn is OpenIn for any file but a directory.
 func OpenFileIn(root int, path string) (int, error) {
 	fd, err := unix.Openat2(root, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS})
 	var st unix.Stat_t

@@ -18,7 +18,7 @@ import (
 type Receiver struct {
 	Workload string
 	List     List
-	// Staging finds the place of its tmpfs mounts. It is nil if the tree has none of its own.
+	// Staging finds where the tree's tmpfs mounts are staged. It is nil if the tree has none of its own.
 	Staging func(context.Context) (tmpfs.Place, error)
 
 	inMemory atomic.Int64

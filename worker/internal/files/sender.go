@@ -63,7 +63,7 @@ func (s *Sender) Tmpfs() (all []Tmpfs) {
 	return s.tmpfs.list()
 }
 
-// External returns the options that exclude those mounts from a dump. s may be nil.
+// External returns the options that exclude the tmpfs mounts that s sends from a dump. s may be nil.
 func (s *Sender) External() (all []string) {
 	for _, t := range s.Tmpfs() {
 		all = append(all, "mnt["+t.Inside+"]:"+TmpfsKey(t.Number))
@@ -71,8 +71,8 @@ func (s *Sender) External() (all []string) {
 	return all
 }
 
-// Pass writes to out what has changed in the directories and the tmpfs mounts. pids lists the tree's processes. The
-// longest file of the result has the path at which the tree sees it.
+// Pass writes to out what has changed in the directories and the tmpfs mounts. pids lists the tree's processes.
+// found.Longest, the slowest file, has the path at which the tree sees it.
 func (s *Sender) Pass(ctx context.Context, list List, pids func() []int, opts mirror.PassOptions, out io.Writer) (found mirror.Found, err error) {
 	memory := s.mounts()
 	opts.Writers = mirror.FindWriters(opts.When, memory.watched(), pids)

@@ -53,7 +53,7 @@ func (m *inMemory) meet(here []tmpfs.Opened) (changed bool) {
 	return changed
 }
 
-// watched returns the watch over them, nil if there is none.
+// watched returns the watch over the tmpfs mounts, nil if there is none.
 func (m *inMemory) watched() *mirror.Watch {
 	if m == nil {
 		return nil

@@ -36,7 +36,8 @@ type signature struct {
 // settledAfter is more than the coarsest time stamp a kernel gives (a jiffy of 10 ms).
 const settledAfter = 100 * time.Millisecond
 
-// WholeSender sends files whole, as a host of the first release takes them. Its zero value is ready.
+// WholeSender sends files whole, which is the only form that a host of drover's first release accepts. Its zero value
+// is ready.
 type WholeSender struct {
 	Now  func() time.Time // nil is time.Now
 	sent map[fileKey]signature
@@ -236,7 +237,7 @@ func signed(st *unixStat, now time.Time) signature {
 func mappedFiles(pids []int) map[uint64]bool {
 	inodes := map[uint64]bool{}
 	for _, pid := range pids {
-		_ = proc.EachMapping(pid, func(m proc.Mapping) { // one that has ended writes nothing
+		_ = proc.EachMapping(pid, func(m proc.Mapping) { // a process that has ended writes nothing
 			if m.WritesFile() && m.Inode != 0 {
 				inodes[m.Inode] = true
 			}

@@ -30,11 +30,11 @@ type comparer struct {
 	changes  int // data and hole records written
 	budget   int // further digests allowed; negative if some were dropped
 	longest  File
-	again    bool // the file will be looked at again
+	again    bool // the next pass will compare the file again
 	sharedFD bool // the file is read through a descriptor that is shared with the tree (filelock.File)
-	waiting  int  // buffers that have a piece
+	waiting  int  // how many buffers hold a queued piece
 
-	names     int // that were looked at
+	names     int // how many names were examined
 	scanned   error
 	noEvents  error
 	listening time.Duration
@@ -47,7 +47,7 @@ type piece struct {
 	to     int
 	data   []byte
 	sums   []digest
-	same   bool // all of it is as the copy has it
+	same   bool // the copy already has the whole piece
 	err    error
 }
 
@@ -71,7 +71,7 @@ func (c *comparer) file(
 	if c.sharedFD {
 		next = sharedExtent
 	} else if size >= worthMapping && f.Plain() && (c.again || len(has.more) > 0) {
-		_ = has.mapped.Cover(f.OS(), size) // else it is read
+		_ = has.mapped.Cover(f.OS(), size) // on failure the file is read with pread instead
 	}
 	var data, hole int64 // the next extent
 	for _, part := range parts {
@@ -104,7 +104,7 @@ const smallPiece = 64 << 10
 // add queues part of one chunk for comparison.
 func (c *comparer) add(f *atrest.File, at, end int64, has *content) error {
 	n := at / chunk
-	if c.waiting > 0 && c.buffers[c.waiting-1].number == n { // its digests change with the part before
+	if c.waiting > 0 && c.buffers[c.waiting-1].number == n { // the previous piece is of the same chunk, and changes its digests
 		if err := c.flush(f, has); err != nil {
 			return err
 		}
@@ -137,7 +137,7 @@ func extent(f *os.File, at, size int64) (data, end int64, err error) {
 		return 0, 0, &os.PathError{Op: "look for holes in", Path: f.Name(), Err: err}
 	}
 	end, err = unix.Seek(int(f.Fd()), data, unix.SEEK_HOLE)
-	if errors.Is(err, unix.ENXIO) { // it was cut short just now
+	if errors.Is(err, unix.ENXIO) { // the file was just truncated
 		return size, size, nil
 	}
 	if err != nil {
@@ -147,7 +147,7 @@ func extent(f *os.File, at, size int64) (data, end int64, err error) {
 	return min(data, size), min((end+block-1)/block*block, size), nil
 }
 
-// hole sends the holes from one offset to another where the copy has content.
+// hole sends hole records for the blocks in [from, to) in which the copy still has content.
 func (c *comparer) hole(from, to, size int64, has *content) error {
 	if from >= to {
 		return nil
@@ -208,7 +208,8 @@ func (c *comparer) chunks(f *atrest.File, pieces []piece, has *content) error {
 	return nil
 }
 
-// comparePiece reads a piece unless all of it is as the copy has it.
+// comparePiece sets p.same if the file's mapping shows that the copy already has the piece. Otherwise it reads the
+// piece and computes its digests.
 func (c *comparer) comparePiece(p *piece, f *atrest.File, has *content) {
 	_, _ = f.OS().ReadAt(make([]byte, 1), p.number*chunk+int64(p.from)) // waits for a write in progress; on XFS, reading the mapping does not
 	sums := has.chunk(p.number)
@@ -235,7 +236,7 @@ func (p *piece) equal(d *blocksum.Summer, m *mapped.File, sums []digest) (same b
 func (p *piece) read(f *atrest.File, d *blocksum.Summer) {
 	p.data = slices.Grow(p.data[:0], p.to-p.from)[:p.to-p.from]
 	n, err := f.ReadAt(p.data, p.number*chunk+int64(p.from))
-	if errors.Is(err, io.EOF) { // it was cut short meanwhile, and is looked at again
+	if errors.Is(err, io.EOF) { // the file was truncated meanwhile; the next pass examines it again
 		err = nil
 	}
 	p.data, p.err, p.sums = p.data[:n], err, p.sums[:0]

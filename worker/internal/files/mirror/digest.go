@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	// block is what is compared, and sent if it differs.
+	// block is the unit in which content is compared and sent, in bytes.
 	block = 4 << 10
-	// chunk is what is read at once, and what digests are kept together for.
+	// chunk is the unit in which files are read and digests are grouped, in bytes.
 	chunk = 1 << 20
-	// MostMemory bounds the memory that a source takes for digests, in bytes: those of 64 GiB of files.
+	// MostMemory bounds the memory that a source takes for digests, in bytes. It is enough for 64 GiB of files.
 	MostMemory = 256 << 20
 )
 
@@ -21,7 +21,7 @@ type digest = blocksum.Sum
 type content struct {
 	first []digest           // of the first chunk: most files have no more
 	more  map[int64][]digest // of the others, by their number
-	// mapped is the file itself, if it is a large one that changes.
+	// mapped is a mapping of the source file, if the file is large and keeps changing.
 	mapped mapped.File
 }
 

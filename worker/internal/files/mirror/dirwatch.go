@@ -22,12 +22,13 @@ type dirWatch struct {
 
 func (w *dirWatch) close() {
 	if w.dirs != nil {
-		go unix.Close(w.fd) // waits for a grace period of the kernel
+		go unix.Close(w.fd) // closing an inotify descriptor waits for a kernel grace period
 	}
 	*w = dirWatch{}
 }
 
-// add returns the watch of an open directory, which it begins if need be; 0 if the directory cannot have one.
+// add returns the watch descriptor of an open directory, and starts watching it if necessary. It returns 0 if the
+// directory cannot be watched.
 func (w *dirWatch) add(dir int, inode uint64) int32 {
 	const respelled = 0x40000000 | 0x800 // FS_CASEFOLD_FL, FS_ENCRYPT_FL: an event's name need not be the listed one
 	flags, err := unix.IoctlGetUint32(dir, unix.FS_IOC_GETFLAGS)
@@ -61,13 +62,13 @@ func (w *dirWatch) retain(wanted func(inode uint64) bool) {
 	}
 }
 
-// take reports the names that came or went since the last call, and reports whether these are all. The name is "" if a
-// directory's watch has ended.
+// take calls report for each name that was added or removed since the last call, and returns false if events were lost.
+// The name is "" if a directory's watch has ended.
 func (w *dirWatch) take(report func(dir uint64, name string)) (complete bool) {
 	if w.dirs == nil {
 		return true
 	}
-	left, err := unix.IoctlGetInt(w.fd, unix.TIOCINQ) // FIONREAD: busy programs must not keep this reading
+	left, err := unix.IoctlGetInt(w.fd, unix.TIOCINQ) // FIONREAD: read only what is queued now, or a busy program could keep the loop going
 	complete = err == nil
 	for left > 0 {
 		n, err := unix.Read(w.fd, w.buf)

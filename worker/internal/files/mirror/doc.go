@@ -17,8 +17,8 @@
 //
 // The copy is changed in place, so nothing else may use it meanwhile.
 //
-// An encrypted copy can have an Inventory, which follows what Apply does and later shows whether the copy is still that
-// (inventory.go, check.go). Unpack makes a plain copy of an encrypted one.
+// An encrypted copy can have an Inventory, which records what Apply writes and later shows whether the copy is still
+// intact (inventory.go, check.go). Unpack makes a plain copy of an encrypted one.
 //
 // A source needs 16 bytes of memory per 4 KiB of data, up to MostMemory and what PassOptions.Lend grants; files beyond
 // that are sent whole when they change. It also needs a few hundred bytes per name and a few 1 MiB buffers. Apply needs

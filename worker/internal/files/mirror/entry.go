@@ -50,7 +50,8 @@ func (v *volume) say(r record) error {
 	return v.out.out.record(r, nil)
 }
 
-// top keeps the copy's own directory closed to everybody else until all is in it.
+// top handles the volume's root directory. It keeps the copy's root private until the end of the last pass, and then
+// gives it its real attributes.
 func (v *volume) top(e *entry) error {
 	n := v.names["."]
 	if n == nil {
@@ -75,7 +76,7 @@ func (v *volume) directory(e *entry) error {
 	if n.statKey == now && !v.stirred[e.path] && (v.opts.When == Again || !n.young) {
 		return nil
 	}
-	n.statKey = statKey{} // if it is away just now, the next pass sets its attributes
+	n.statKey = statKey{} // if the directory is missing right now, the next pass sets its attributes
 	a, err := v.attributes(e)
 	if err != nil {
 		return vanished(err)
@@ -108,7 +109,7 @@ func (v *volume) leaf(ctx context.Context, e *entry) error {
 		n = nil
 	}
 	kept := v.places[e.path]
-	if kept.node != nil && kept.node != n { // the scan has met the number twice
+	if kept.node != nil && kept.node != n { // the scan found two files with this inode number
 		if err := v.dropSpare(kept.number); err != nil {
 			return err
 		}
@@ -124,7 +125,7 @@ func (v *volume) leaf(ctx context.Context, e *entry) error {
 	case kept.node == n:
 	case v.names[e.path] == n:
 		number = 0
-	default: // it has come under another name just now
+	default: // the file was sent under another name earlier in this pass
 		var err error
 		if number, err = v.keepOne(n, e.path); err != nil {
 			return err
@@ -169,7 +170,7 @@ func (v *volume) mayHaveChanged(e *entry, n *node) bool {
 	}
 }
 
-// changed carries what is new, or may have changed.
+// changed sends an entry that is new (fresh is set) or may have changed.
 func (v *volume) changed(ctx context.Context, e *entry, n *node, fresh bool) error {
 	if n.kind == unix.S_IFREG {
 		return v.file(ctx, e, n, fresh)
@@ -186,7 +187,7 @@ func (v *volume) changed(ctx context.Context, e *entry, n *node, fresh bool) err
 	return v.say(record{Do: doSetAttributes, Path: e.path, New: fresh, Attributes: a})
 }
 
-// met notes that the copy has a node as it was when the entry was looked at.
+// met records that the copy's node now matches the entry as it was examined.
 func (v *volume) met(e *entry, n *node, fresh bool) {
 	if fresh {
 		v.nodes[n.id] = n

@@ -13,11 +13,11 @@ import (
 // thresholds are the sizes above which using kernel events pays off.
 type thresholds struct {
 	file   int64 // a smaller file is read whole
-	volume int64 // of such files together
-	dirty  int64 // less is read again in each pass, and not flushed
+	volume int64 // the least total size of a volume's large files
+	dirty  int64 // fewer dirty bytes are read again in each pass instead of being flushed
 
-	entries   int // a volume with no more is scanned
-	directory int // one with fewer names is listed when it changes
+	entries   int // a volume with at most this many entries is scanned in full
+	directory int // a directory with fewer names gets no inotify watch, and is listed when it changes
 }
 
 var usualThresholds = thresholds{file: 2 << 20, volume: 64 << 20, dirty: 16 << 20, entries: 512, directory: 128}
@@ -27,7 +27,7 @@ const flushFor = time.Second
 
 // events narrows what is read of a volume's large files to the parts that the kernel has reported.
 type events struct {
-	cache  *cachewatch.Volume // nil until it pays, and where it cannot be had
+	cache  *cachewatch.Volume // nil while the volume is below the threshold, or if events are unavailable
 	failed bool
 	files  map[inode]*cachewatch.File
 }
@@ -72,7 +72,7 @@ func (v *volume) listen(ctx context.Context, all []entry) {
 	for id, e := range large {
 		open := func() *os.File {
 			e := e                                           // reopen changes it
-			f, _ := reopen(v.dir, &e, v.opts.Writers.opener) // the pass meets the same error
+			f, _ := reopen(v.dir, &e, v.opts.Writers.opener) // the pass opens the file again, and reports the error
 			return f.File
 		}
 		if w := ev.watch(id, open); w != nil {
@@ -83,11 +83,11 @@ func (v *volume) listen(ctx context.Context, all []entry) {
 	if dirty >= least.dirty {
 		flushing, stop := context.WithTimeout(ctx, flushFor)
 		defer stop()
-		_ = ev.cache.Settle(flushing, watched) // else all stays dirty, and is read
+		_ = ev.cache.Settle(flushing, watched) // on failure the parts stay dirty, and are read again
 	}
 }
 
-// watch returns the watch of a file, which it begins if need be; nil if the file cannot have one.
+// watch returns the watch of a file, and starts one if necessary. It returns nil if the file cannot be watched.
 func (ev *events) watch(id inode, open func() *os.File) *cachewatch.File {
 	if ev.files[id] == nil {
 		if f := open(); f != nil {

@@ -48,7 +48,7 @@ func Fingerprint(ctx context.Context, v Volume, depth Depth) (sum string, read i
 type fingerprint struct {
 	top   *os.File
 	sum   hash.Hash
-	names map[inode]string // by which files have been met
+	names map[inode]string // the last path under which each inode was seen
 	read  int64
 	buf   []byte
 }
@@ -94,13 +94,13 @@ func (f *fingerprint) entry(ctx context.Context, e *entry, depth Depth) error {
 	return f.content(ctx, e)
 }
 
-// write adds a number and what belongs to it.
+// write hashes a number, such as a length or an offset, followed by b.
 func (f *fingerprint) write(n int64, b []byte) {
 	f.sum.Write(binary.BigEndian.AppendUint64(nil, uint64(n)))
 	f.sum.Write(b)
 }
 
-// content adds a file's blocks that are not all zeros, each with its place.
+// content adds a file's blocks that are not all zeros, each with its offset.
 func (f *fingerprint) content(ctx context.Context, e *entry) error {
 	opened, err := reopen(f.top, e, nil) // no tree runs on these files
 	file := opened.File

@@ -18,15 +18,17 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// follower knows which of a volume's many names a pass must look at. A scan finds a change by its ctime, and the kernel
-// reports each inode whose ctime it sets. So the follower finds what a scan would, however the change was made.
+// follower uses kernel events to tell which names of a large volume a pass must examine. A scan finds a change by its
+// ctime, and the kernel reports each inode whose ctime it sets. So the follower finds what a scan would, however the
+// change was made.
 type follower struct {
-	top    *os.File // held, so that no other directory or mount gets its numbers
+	top    *os.File // kept open, so that its inode number and mount id are not reused
 	id     inode
 	mount  uint64
 	stamps *cachewatch.Stamps
 	watch  dirWatch
-	// current is true if the previous pass succeeded and left everything unsettled in pending.
+	// current is true if the previous pass succeeded and listed in pending every path that must be examined again even
+	// without an event.
 	current bool
 	pending []string
 	recent  map[uint64]time.Time // inodes that were reported, and when: the report may precede the change
@@ -67,7 +69,7 @@ func (f *follower) close() {
 	}
 }
 
-// check fails if mounts have changed what the volume shows, which no event tells.
+// check fails if the volume's directory was replaced or something is mounted in it. No event reports these changes.
 func (f *follower) check(what Volume) error {
 	var e entry
 	mount, err1 := statAt(int(what.Dir.Fd()), "", &e)
@@ -137,7 +139,7 @@ func (v *volume) missing(all []entry) (gone []string) {
 	return gone
 }
 
-// suspects are the paths that a walk must look at.
+// suspects are the paths that may have changed, and that a walk must therefore examine.
 type suspects struct {
 	in      map[string]map[string]bool // by their directory, which is a suspect too
 	stamped map[uint64]bool            // inodes that were reported since the walk before
@@ -154,7 +156,8 @@ func (s suspects) add(name string) {
 	}
 }
 
-// suspects takes the events, and reports whether nothing else can have changed.
+// suspects consumes the pending events and returns the paths that may have changed. complete is false if other paths
+// may have changed too, for example because events were lost.
 func (v *volume) suspects() (s suspects, complete bool) {
 	f := v.follower
 	s.in = map[string]map[string]bool{}
@@ -232,8 +235,8 @@ func (v *volume) settled(e *entry) bool {
 	return n != nil && n.statKey == e.statKey() && !n.young && !n.written && (n.kind == unix.S_IFDIR || n == v.nodes[e.id()])
 }
 
-// statAfterWrites waits for a write that is under way, and then looks at the file. A write sets the ctime when it
-// begins, and the size that it leaves gives no further event.
+// statAfterWrites waits for a write in progress, and then stats the file. A write sets the ctime when it begins, and no
+// further event reports the size that the file has when it ends.
 func statAfterWrites(f filelock.File, st *unix.Stat_t) error {
 	fd := int(f.Fd())
 	offset := st.Size
@@ -241,6 +244,6 @@ func statAfterWrites(f filelock.File, st *unix.Stat_t) error {
 		offset = beyondAll
 	}
 	_, _ = unix.Seek(fd, offset, unix.SEEK_DATA)    // takes the file's lock on ext4 and btrfs
-	_, _ = unix.Pread(fd, make([]byte, 1), st.Size) // and this on XFS
+	_, _ = unix.Pread(fd, make([]byte, 1), st.Size) // takes the file's lock on XFS
 	return unix.Fstat(fd, st)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Inventory says what an encrypted directory must have: its names, links, attributes and sizes, and the sums of its
-// files. It is learned from what Apply writes, never from what a later look finds, so damage cannot enter it. It needs
+// files. It is updated from what Apply writes, never from a later scan of the disk, so damage cannot enter it. It needs
 // about 250 bytes a name. Several goroutines may read it, or one change it.
 type Inventory struct {
 	items map[uint64]*item // by their numbers
@@ -37,7 +37,7 @@ type item struct {
 	in      map[string]*item // of a directory
 	leads   string           // a link's target or a node's device
 	attrSum [16]byte         // digest of the owner, the mode and the extended attributes
-	dated   bool             // it was not changed since its attributes were set
+	dated   bool             // mtime is valid: the item has not changed since its attributes were set
 	mtime   int64            // in seconds: some file systems keep no more
 	size    int64
 	sums    atrest.Sums
@@ -130,14 +130,14 @@ func (v *Inventory) create(n name, s spot) (*item, error) {
 	return it, nil
 }
 
-// undate notes that an item's time has changed. v may be nil.
+// undate marks an item's recorded mtime as no longer valid. v may be nil.
 func (v *Inventory) undate(it *item) {
 	if v != nil && it.dated {
 		it.dated, v.touched[it] = false, struct{}{}
 	}
 }
 
-// inspectItem describes what is at a spot, but for its names and sums.
+// inspectItem describes the file at a spot as an item, without its names and sums.
 func inspectItem(s spot) (it item, id inode, err error) {
 	var st unix.Stat_t
 	if err := unix.Fstatat(s.dir, s.name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -177,7 +177,7 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// unlisted is the error for a name that a pass can use although no earlier pass has made it.
+// unlisted returns the Damage for a name that exists in the copy although the Inventory does not list it.
 func unlisted(path string) error { return atrest.Damage{What: path + " does not belong to it"} }
 
 // noteVolume finds the open volume in its Inventory, and notes the directories that were made for it.
@@ -202,7 +202,8 @@ func (a *applier) noteVolume() error {
 	return nil
 }
 
-// listed returns a path of the open volume as a name of its Inventory, and what has that name, if anything does.
+// listed looks up a path of the open volume in its Inventory. It returns the path's name there, and the item with that
+// name or nil.
 func (a *applier) listed(at string) (name, *item, error) {
 	dir := a.listedTop.below(path.Dir(at))
 	if dir == nil || dir.kind != unix.S_IFDIR {

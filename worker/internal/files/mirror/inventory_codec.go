@@ -15,7 +15,7 @@ import (
 // Numbers are varints, and a text follows its length.
 const (
 	entryName = 1 + iota // directory, item or 0 for none, its kind, the name
-	entryItem            // item, dated, mtime, size, looks, leads
+	entryItem            // item, dated, mtime, size, attrSum, leads
 	entrySum             // item, segment, the two words of its sum
 	entryLast            // the highest number that an item has had
 )
@@ -41,7 +41,8 @@ func appendSum(b []byte, it *item, segment int64) []byte {
 	return appendNumbers(b, entrySum, it.number, uint64(segment), sum[0], sum[1])
 }
 
-// Changes encodes what has changed since the last call of Changes or Encode. It may be appended to what those returned.
+// Changes encodes what has changed since the last call of Changes or Encode. The result can be appended to the results
+// of the earlier calls.
 func (v *Inventory) Changes() []byte {
 	b := v.journal
 	for it := range v.touched {
@@ -56,7 +57,7 @@ func (v *Inventory) Changes() []byte {
 	return b
 }
 
-func (v *Inventory) forgetChanges() { // not by clear: a map that was large once is slow to go through
+func (v *Inventory) forgetChanges() { // new maps, not clear: a map that was once large stays slow to iterate
 	v.journal, v.touched, v.resummed = nil, map[*item]struct{}{}, map[Piece]struct{}{}
 }
 
@@ -64,7 +65,7 @@ func (v *Inventory) forgetChanges() { // not by clear: a map that was large once
 func (v *Inventory) Encode() []byte {
 	v.forgetChanges()
 	b := appendNumbers(nil, entryLast, v.last)
-	for _, number := range slices.Sorted(maps.Keys(v.items)) { // a directory is older than those in it
+	for _, number := range slices.Sorted(maps.Keys(v.items)) { // a directory has a lower number than its subdirectories
 		if it := v.items[number]; it.kind == unix.S_IFDIR {
 			for base, below := range it.in {
 				b = appendName(b, name{it, base}, below)
@@ -93,7 +94,7 @@ func DecodeInventory(b []byte) (*Inventory, error) {
 	return v, nil
 }
 
-// decode applies the next entry, and reports whether that makes sense.
+// decode applies the next entry, and reports whether it is valid.
 func (v *Inventory) decode(in *decoder) bool {
 	what, number := in.number(), in.number()
 	it := v.items[number]

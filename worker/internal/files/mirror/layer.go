@@ -14,8 +14,8 @@ import (
 // layers.
 const Layer = "layer"
 
-// layerMarks are the attributes that say how a name relates to the lower layers. Overlay's others name inodes of one
-// host.
+// layerMarks are overlayfs's extended attributes that say how a name relates to the lower layers. Its other attributes
+// refer to inodes of one host, and are not copied.
 var layerMarks = []string{"trusted.overlay.opaque", "trusted.overlay.redirect", "trusted.overlay.metacopy"}
 
 // addMarks adds overlayfs's own extended attributes to a record that sets attributes.
@@ -41,11 +41,12 @@ func (v *volume) addMarks(r record) error {
 	return nil
 }
 
-// storedMark is the prefix that the marks have in a copy of a layer that is no layer itself, such as a restore point's.
-// They are then attributes like any other, which every further copy keeps.
+// storedMark replaces the prefix overlayMark of the layerMarks in a stored copy of a layer, such as a restore point's.
+// They are then ordinary extended attributes, which every further copy keeps.
 const overlayMark, storedMark = "trusted.overlay.", "trusted.drover.overlay."
 
-// storedWhiteout is the device number of a whiteout in such a copy, which may lie on an overlay itself. No driver has it.
+// storedWhiteout is the device number that stands for a whiteout in a stored copy of a layer. The real number, 0,
+// cannot be used, because the copy may itself lie on an overlay. No driver has this number.
 const storedWhiteout = 0xff
 
 // renameMarks gives a record's marks and whiteouts the form that they have in a layer, or else in a stored copy.
@@ -94,7 +95,7 @@ func (w *Writers) InLayer(upper string, pids []int) {
 		}
 	}
 	for _, pid := range pids {
-		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { add(m.Inode, m.Path) }) // one that has ended writes nothing
+		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { add(m.Inode, m.Path) }) // a process that has ended writes nothing
 		for d := range proc.Descriptors(pid) {
 			var st unix.Stat_t
 			if unix.Fstatat(d.Dir, d.Name, &st, 0) == nil && w.files[st.Ino] {

@@ -31,7 +31,7 @@ const (
 type record struct {
 	Do     string `json:"do"`
 	Volume int    `json:"volume,omitempty"`
-	About  string `json:"about,omitempty"` // the volume
+	About  string `json:"about,omitempty"` // see Volume.About
 	Path   string `json:"path,omitempty"`
 	Number int    `json:"number,omitempty"`
 	New    bool   `json:"new,omitempty"`
@@ -43,7 +43,7 @@ type record struct {
 	RawLink []byte `json:"raw_link,omitempty"`
 }
 
-// encoded returns the record as JSON can have it.
+// encoded returns the record with a path or link that is not UTF-8 moved to RawPath or RawLink.
 func (r record) encoded() record {
 	if !utf8.ValidString(r.Path) {
 		r.Path, r.RawPath = "", []byte(r.Path)

@@ -23,13 +23,13 @@ type entry struct {
 	stat  unix.Stat_t
 	at    time.Time // just before it was looked at
 	after bool
-	watch int32 // of a dirWatch, which has seen all since the directory was listed; 0 if none has
+	watch int32 // the dirWatch descriptor that has covered the directory since it was listed, or 0
 }
 
 func (e *entry) id() inode    { return inode{e.stat.Dev, e.stat.Ino} }
 func (e *entry) kind() uint32 { return e.stat.Mode & unix.S_IFMT }
 
-// inode tells files apart that are there at the same time.
+// inode identifies a file among the files that exist at the same time. A deleted file's number may be reused.
 type inode struct{ device, number uint64 }
 
 // scan lists all that is in a directory, and the directory itself as ".". What goes away meanwhile is left out, as are
@@ -118,7 +118,7 @@ func vanished(err error) error {
 	return errs.Except(err, unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE, unix.EXDEV)
 }
 
-// reopen opens an entry's file through o. It returns no file if that was replaced.
+// reopen opens an entry's file through o. It returns no file if the entry was removed or replaced.
 func reopen(top *os.File, e *entry, o *filelock.Opener) (filelock.File, error) {
 	held, err := unix.Openat2(int(top.Fd()), e.path, &unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,

@@ -35,7 +35,7 @@ const (
 type Found struct {
 	Looked  int64 // read and compared
 	Sent    int64
-	Names   int // that were looked at; a directory counts twice
+	Names   int // how many names were examined; a directory counts twice
 	Longest File
 	// NoEvents is why a volume's large files are read whole when they change. It is reported only once.
 	NoEvents error
@@ -58,12 +58,12 @@ type Source struct {
 	key     [blocksum.KeySize]byte
 	digests *blocksum.Summer
 	volumes map[int]*volume
-	kept    int // digests
-	most    int // digests that it may keep
+	kept    int // how many digests are kept
+	most    int // how many digests may be kept
 	first   int // the last temporary name's number; random, to avoid real names
 	least   thresholds
 
-	// Of the pass before:
+	// Kept from the previous pass:
 	writers *Writers
 	out     *bufio.Writer
 	buffers []piece
@@ -156,7 +156,7 @@ func (s *Source) number() int {
 	return s.first
 }
 
-// volume returns what the copy of that number has.
+// volume returns the state of the copy of the volume with that number, and creates it on first use.
 func (s *Source) volume(number int) *volume {
 	v := s.volumes[number]
 	if v == nil {
@@ -169,7 +169,7 @@ func (s *Source) volume(number int) *volume {
 	return v
 }
 
-// volume is what the copy of one directory has.
+// volume is the source's record of what the copy of one directory contains.
 type volume struct {
 	source *Source
 	names  map[string]*node
@@ -177,11 +177,13 @@ type volume struct {
 	dirs   map[inode][]*node // several if it was renamed during a pass
 	passes int
 	open   bool // the copy's root has its real permissions
-	// earlier are the files that the first pass may begin with.
+	// earlier holds the target's earlier versions of files, by path. The first pass sends only the differences from
+	// them.
 	earlier map[string]*earlier
-	spare   []int // numbers of what the copy may have besides
+	spare   []int // numbers of temporary names that a failed Ask may have left in the copy
 	events  events
-	// follower is nil until it pays. scanned says that none can be had or trusted.
+	// follower is nil until the volume has enough entries to be worth following by events. scanned says that events are
+	// unavailable or unreliable, so that every pass scans the volume.
 	follower *follower
 	scanned  bool
 
@@ -193,29 +195,29 @@ type volume struct {
 	opts    PassOptions
 	layer   bool             // it is a Layer
 	always  bool             // timestamps are unreliable here
-	places  map[string]place // names for content that is kept under a number
+	places  map[string]place // files that have a temporary name in the copy, by the path that they are to get
 	stirred map[string]bool  // directories of the copy in which something was made or removed
-	bare    []*node          // that have lost a name
+	bare    []*node          // nodes that have lost a name
 }
 
-// place is a node that the copy keeps under a number.
+// place is a node that has a temporary name in the copy, with the number of that name.
 type place struct {
 	node   *node
 	number int
 }
 
-// node is a file, directory, link or whatever has names in the copy.
+// node is a file of any type in the copy, with all its names.
 type node struct {
 	id      inode
 	kind    uint32
 	names   []string // a directory has one
 	statKey statKey
-	young   bool // a later change could bear the times that were seen
-	written bool // somebody might have written it without a sign when it was looked at
-	unknown bool // its content is not remembered
+	young   bool // it changed so recently that another change could leave the same timestamps
+	written bool // when it was examined, a process could write it without changing its timestamps
+	unknown bool // its digests were dropped for lack of memory
 	content content
-	watch   *cachewatch.File // that has seen all since the content was read; nil if none has
-	pass    int              // in which it was looked at last
+	watch   *cachewatch.File // the watch that has covered the file since its content was read, or nil
+	pass    int              // the last pass that examined it
 	link    string           // where a symbolic link leads
 	listed  *listed          // nil but for a directory
 }
@@ -224,14 +226,14 @@ func newDirectory() *node {
 	return &node{kind: unix.S_IFDIR, listed: &listed{paths: map[string]struct{}{}}}
 }
 
-// listed is how a directory was when its names were read.
+// listed is the state of a directory at the time when its names were read.
 type listed struct {
 	id      inode
 	statKey statKey
-	// fresh says that it had been changed so shortly before that a later change could bear the same time.
+	// fresh says that the directory had changed so recently that another change could leave the same ctime.
 	fresh bool
 	watch int32               // as entry.watch
-	paths map[string]struct{} // that the copy has in it
+	paths map[string]struct{} // the paths of the directory's entries in the copy
 }
 
 // statKey tells whether something may have changed since it was looked at.
@@ -355,7 +357,7 @@ func onTmpfs(d *os.File) (bool, error) {
 	return st.Type == unix.TMPFS_MAGIC, err
 }
 
-// known returns what the copy has of an entry's content, nil if it has nothing.
+// known returns the copy's node for an entry's inode, or nil if the copy has none.
 func (v *volume) known(e *entry) *node {
 	if n := v.nodes[e.id()]; n != nil && n.kind == e.kind() && len(n.names) > 0 {
 		return n

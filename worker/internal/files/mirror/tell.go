@@ -62,15 +62,15 @@ func Tell(ctx context.Context, conn io.ReadWriter, open func(number int) (Volume
 		t.undo()
 		return 0, err
 	}
-	return t.bytes, nil // if the source has not heard all of it, its first pass removes them
+	return t.bytes, nil // if the source misses part of the answer, its first pass removes the temporary files
 }
 
-// teller prepares earlier versions of files and tells of them.
+// teller copies earlier versions of files into the copy, and sends their digests to the source.
 type teller struct {
 	digests *blocksum.Summer
 	out     writer
 	open    func(number int) (Volume, *os.File, error)
-	volume  int // that is open
+	volume  int // the number of the open volume
 	copy    Volume
 	from    *os.File
 	made    []record
@@ -86,7 +86,7 @@ func (t *teller) leave() {
 	t.copy.Dir, t.from = nil, nil
 }
 
-// undo removes what was made. What it cannot remove goes with the copy.
+// undo removes the temporary files. Any that it cannot remove stay until the whole copy is removed.
 func (t *teller) undo() {
 	for _, r := range t.made {
 		if t.turnTo(r.Volume) == nil {
@@ -115,7 +115,7 @@ func (t *teller) tell(ctx context.Context, r record) (err error) {
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV,
 	})
 	if err != nil {
-		return nil // there is none, or none that may be taken
+		return nil // there is no earlier version, or it is behind a link or a mount point
 	}
 	from := os.NewFile(uintptr(fd), r.Path)
 	defer from.Close()
@@ -168,7 +168,7 @@ func clone(ctx context.Context, from, to *os.File, size int64) error {
 	return nil
 }
 
-// copyPart copies up to n bytes, by the kernel itself if it does that between the two.
+// copyPart copies up to n bytes at an offset, with copy_file_range(2) if the two files support it.
 func copyPart(from, to *os.File, at, n int64) (int64, error) {
 	in, out := at, at
 	if done, err := unix.CopyFileRange(int(from.Fd()), &in, int(to.Fd()), &out, int(n), 0); err == nil {
@@ -177,7 +177,7 @@ func copyPart(from, to *os.File, at, n int64) (int64, error) {
 	return io.Copy(io.NewOffsetWriter(to, at), io.NewSectionReader(from, at, n))
 }
 
-// sums tells what the blocks of a prepared file are, chunk by chunk. Holes have the zero digest.
+// sums sends the block digests of a prepared file, chunk by chunk. Holes have the zero digest.
 func (t *teller) sums(ctx context.Context, r record, f *os.File, size int64) error {
 	if err := t.out.record(record{Do: doFile, Volume: r.Volume, Number: r.Number, Size: size}, nil); err != nil {
 		return err
@@ -218,7 +218,7 @@ func (t *teller) sums(ctx context.Context, r record, f *os.File, size int64) err
 	return nil
 }
 
-// flush tells of a chunk that has digests.
+// flush sends the digests collected for chunk n, if there are any, and empties the list.
 func (t *teller) flush(n int64, all *[]byte) error {
 	if len(*all) == 0 {
 		return nil

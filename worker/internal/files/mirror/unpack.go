@@ -44,15 +44,15 @@ func Unpack(ctx context.Context, from, to Volume) error {
 // unpacking is the work of Unpack. Directories stay private until all is in them.
 type unpacking struct {
 	from, to Volume
-	first    map[inode]string // the names by which files were met
+	first    map[inode]string // the first path of each file that has several links
 
-	content     []task         // in any order
-	leaves      []func() error // then these, in order
-	directories []func() error // and these
+	content     []task         // run first, in parallel
+	leaves      []func() error // run after content, in order
+	directories []func() error // run last, in order
 }
 
 type task struct {
-	turn int // how many of its file come before it
+	turn int // the task's position among the tasks of its file
 	do   func() error
 }
 

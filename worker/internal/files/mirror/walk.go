@@ -34,7 +34,7 @@ func (v *volume) walk(ctx context.Context, what Volume) (all []entry, gone []str
 	return w.all, w.gone, err
 }
 
-// statAt looks at a name in a directory, or at the directory for "". It returns the mount that it is on.
+// statAt stats a name in a directory, or the directory itself for "", into e. It returns the id of the file's mount.
 func statAt(dir int, name string, e *entry) (mount uint64, err error) {
 	var x unix.Statx_t
 	e.at = time.Now()
@@ -49,7 +49,8 @@ func statAt(dir int, name string, e *entry) (mount uint64, err error) {
 	return x.Mnt_id, err
 }
 
-// stat calls statAt, and refuses what the follower has no events for.
+// stat calls statAt, and returns errMounted for a file on another mount or device, for which the follower gets no
+// events.
 func (w *walker) stat(dir int, name string, e *entry) error {
 	mount, err := statAt(dir, name, e)
 	if f := w.volume.follower; err == nil && (mount != f.mount || e.stat.Dev != f.id.device) {
@@ -139,10 +140,11 @@ func (w *walker) directory(parent int, name string, whole bool) error {
 	return nil
 }
 
-// list returns the sorted paths in a directory. A long one gets a watch, which begins before its names are read.
+// list returns the sorted paths in a directory. A large directory gets an inotify watch, which begins before its names
+// are read.
 func (w *walker) list(d *os.File, e *entry) ([]string, error) {
 	v, watch := w.volume, &w.volume.follower.watch
-	if e.watch != 0 { // that may have been another directory's
+	if e.watch != 0 { // the old watch may belong to another directory that had this path
 		e.watch = watch.add(int(d.Fd()), e.stat.Ino)
 	}
 	names, err := d.Readdirnames(-1)

@@ -15,7 +15,7 @@ import (
 // the writer must either still have the file mapped or open, or have closed it.
 type Watch struct {
 	events  *os.File
-	devices map[uint64]bool // that are watched
+	devices map[uint64]bool // the devices of the watched file systems
 }
 
 // NewWatch returns an empty Watch.
@@ -70,7 +70,8 @@ func inodeOf(kind int32, handle []byte) (inode uint64, ok bool) {
 	return uint64(binary.NativeEndian.Uint32(handle[4:])) | uint64(binary.NativeEndian.Uint32(handle[8:]))<<32, true
 }
 
-// closed adds the files that were closed since it was called last. It returns false if they are not all known.
+// closed adds to files the inodes that writers have closed since the last call. It returns false if some may be
+// missing.
 func (w *Watch) closed(files map[uint64]bool) (known bool) {
 	known = true
 	for buf := make([]byte, 4<<10); ; {
@@ -98,7 +99,7 @@ func (w *Watch) closed(files map[uint64]bool) (known bool) {
 type event struct {
 	size  int
 	inode uint64
-	known bool // which file it is about
+	known bool // the event identifies a file, so inode is valid
 }
 
 // eventIn reads the first event in b, as fanotify(7) has it.
@@ -113,7 +114,7 @@ func eventIn(b []byte) (e event, ok bool) {
 	if e.size < head || e.size > len(b) || b[4] != unix.FANOTIFY_METADATA_VERSION {
 		return e, false
 	}
-	// One that says that others were lost has no file.
+	// An event that reports a queue overflow names no file.
 	if info := b[head:e.size]; len(info) >= before && info[0] == unix.FAN_EVENT_INFO_TYPE_FID {
 		if n := int(order.Uint32(info[12:])); n <= len(info)-before {
 			e.inode, e.known = inodeOf(int32(order.Uint32(info[16:])), info[before:before+n])

@@ -15,10 +15,10 @@ type Writers struct {
 	// at is when the listing started. Any later writer leaves a later timestamp.
 	at    time.Time
 	files map[uint64]bool
-	late  map[uint64]bool // those that may have been written since the pass before, although all processes stood still
-	aio   []uint64        // those of them that asynchronous writes may still reach
-	watch *Watch          // of file systems where writes through memory leave no time; nil if none is watched
-	lost  bool            // what was written there is not known
+	late  map[uint64]bool // inodes that may have been written since the previous pass, although the tree was frozen
+	aio   []uint64        // the inodes in late that asynchronous writes may still reach
+	watch *Watch          // covers file systems on which mapped writes set no timestamp; may be nil
+	lost  bool            // watch has lost events, so any file that it covers may have been written
 
 	opener *filelock.Opener // spares the leases of the processes
 }
@@ -34,7 +34,7 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 		w.opener = filelock.Sparing(list)
 	}
 	if watch != nil {
-		w.lost = !watch.closed(w.late) // the kernel may say it a moment after the process has been stopped
+		w.lost = !watch.closed(w.late) // a close event may arrive a moment after the process was stopped
 	}
 	if when == Again {
 		return w
@@ -43,7 +43,7 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 		asynchronous := false
 		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) {
 			asynchronous = asynchronous || strings.HasPrefix(m.Path, "/[aio]")
-			// On a watched file system one that is only read may have been written before.
+			// On a watched file system, a mapping that is read-only now may have been written to earlier.
 			if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device)) {
 				w.files[m.Inode] = true
 			}
@@ -58,7 +58,7 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	return w
 }
 
-// inherit takes over what was found at processes that have stood still since.
+// inherit reuses the result of an earlier FindWriters, for processes that have been frozen since.
 func (w *Writers) inherit(before *Writers) {
 	w.at, w.files, w.aio, w.opener = before.at, before.files, before.aio, before.opener
 	for _, inode := range w.aio {
@@ -71,7 +71,7 @@ func (w *Writers) watches(device uint64) bool { return w.watch != nil && w.watch
 // direct notes the files that a process has open for direct writes.
 func (w *Writers) direct(pid int, asynchronous bool) {
 	for d := range proc.Descriptors(pid) {
-		if d.Object() != "" { // no file, and that is cheaper to learn than its flags
+		if d.Object() != "" { // not a file; this is cheaper to check than the flags
 			continue
 		}
 		var st unix.Stat_t
@@ -86,8 +86,8 @@ func (w *Writers) direct(pid int, asynchronous bool) {
 	}
 }
 
-// mappable notes the files on watched file systems that a process has open so that it could map them to write them, and
-// may have done so.
+// mappable adds the files on watched file systems that a process has open with O_RDWR. The process may have written
+// them through a mapping that no longer exists.
 func (w *Writers) mappable(pid int) {
 	for d := range proc.Descriptors(pid) {
 		var st unix.Stat_t

@@ -15,7 +15,7 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// Lacking returns the programs of a checkpoint that a root does not have exactly as they were.
+// Lacking returns the programs of a checkpoint that are missing or different below root.
 func Lacking(ctx context.Context, root string, all []Kept) (lacking []Kept, err error) {
 	dir, err := os.OpenFile(root, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {

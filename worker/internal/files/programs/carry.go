@@ -43,10 +43,10 @@ type Carrier struct {
 	FromInside bool
 
 	tree     Tree
-	begun    time.Time           // the dump
-	root     *os.File            // the tree's
+	begun    time.Time           // when the current dump began
+	root     *os.File            // the tree's root directory
 	nameless map[string]*os.File // by image.ExternalFile
-	known    map[version]Kept    // what the other end has
+	known    map[version]Kept    // the copies that the receiver already has
 }
 
 // version identifies the content of a file without reading it.
@@ -58,12 +58,12 @@ type version struct {
 
 func versionOf(file string, st *unix.Stat_t) version { return version{file, st.Dev, st.Ino, st.Ctim} }
 
-// Begin precedes each dump. It returns the dump's external files: the programs that have lost their names, which CRIU
-// would copy during the pause.
+// Begin precedes each dump. It returns the dump's external files: the programs that were deleted or replaced, which
+// CRIU would copy during the pause.
 func (c *Carrier) Begin(t Tree) (external []string) {
 	c.Close()
 	c.tree, c.begun, c.nameless = t, time.Now(), map[string]*os.File{}
-	c.root, _ = os.OpenFile(proc.Path(t.Pid, "root"), unix.O_PATH|unix.O_DIRECTORY, 0) // the dump tells of a tree that is gone
+	c.root, _ = os.OpenFile(proc.Path(t.Pid, "root"), unix.O_PATH|unix.O_DIRECTORY, 0) // if the tree is gone, the dump reports it
 	nameless := t.Use().Nameless
 	if len(nameless) == 0 || !t.OneNamespace() || !t.Spec.Traits().Sandboxed && !c.FromInside && proc.Namespace(t.Pid, "mnt") != proc.Namespace(proc.ThisThread, "mnt") {
 		return nil
@@ -176,7 +176,8 @@ func replaced(file string) error {
 	return errs.New(errs.Conflict, "%s was replaced just when the tree was saved", file).WithNext("try again")
 }
 
-// send describes a file, and writes it to out unless the other end has one like it. now is what this dump has sent.
+// send describes a file, and writes it to out unless the receiver already has an identical copy. now holds the copies
+// of the current dump so far.
 func (c *Carrier) send(ctx context.Context, o *filelock.Opener, u used, now map[version]Kept, out *mirror.Steps) (Kept, error) {
 	from, err := o.Reopen(int(u.Fd()), u.Name())
 	if err != nil {
@@ -213,7 +214,8 @@ func hasCopy(all map[version]Kept, name string) bool {
 // would otherwise send them again and again.
 const mostIdle = 256
 
-// forget makes now what the other end has, besides idle copies of files that are still at their paths.
+// forget removes the receiver's copies that are no longer needed, and updates c.known. It keeps the copies in now,
+// which the current dump uses, and up to mostIdle unused copies of files that are unchanged at their paths.
 func (c *Carrier) forget(now map[version]Kept, out *mirror.Steps) error {
 	idle, gone := 0, map[string]bool{}
 	for v, k := range c.known {

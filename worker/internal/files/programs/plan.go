@@ -77,7 +77,8 @@ func (p *Plan) check(s store) error {
 	return nil
 }
 
-// write stores the plan, unless it is there: restore points would send it each time.
+// write stores the plan. It does not rewrite an unchanged plan, because every restore point would then send the file
+// again.
 func (p *Plan) write(s store) error {
 	b, err := json.Marshal(p)
 	if was, _ := s.readPlan(); err != nil || bytes.Equal(b, was) {

@@ -22,7 +22,7 @@ import (
 // Prepared is a store that is ready for a dump. nil is valid, and means that the tree needs none.
 type Prepared struct {
 	plan      Plan
-	spare     map[string]bool // copies that the tree uses here and does not need where it goes
+	spare     map[string]bool // copies that the tree uses on this host, and does not need on the target
 	originals []original
 	opener    *filelock.Opener
 }
@@ -33,8 +33,9 @@ type original struct {
 	was unix.Stat_t
 }
 
-// Prepare makes the store in a tree's output directory ready for a move to a host that lacks the files at those paths.
-// Programs that have lost their names come along, too. The caller closes the result after the dump.
+// Prepare makes the store in a tree's output directory ready for a move to a host that lacks the files at the paths in
+// lacking. Programs that the tree uses although they were deleted or replaced are copied too. The caller closes the
+// result after the dump.
 func Prepare(ctx context.Context, t Tree, output string, lacking []string) (*Prepared, error) {
 	use := t.Use()
 	if !HasStore(output) && len(lacking) == 0 && (len(use.Nameless) == 0 || !t.OneNamespace()) {
@@ -149,7 +150,8 @@ func (p *Prepared) addNameless(ctx context.Context, s store, use Use) (err error
 	return nil
 }
 
-// add returns the name of a file's copy, which it makes if the file is none itself. It takes over f.
+// add copies a file into the store, unless the file is itself a copy in the store, and returns the copy's name. It
+// takes ownership of f.
 func (p *Prepared) add(ctx context.Context, s store, f *os.File) (string, error) {
 	o := original{File: f}
 	err := unix.Fstat(int(f.Fd()), &o.was)

@@ -29,7 +29,7 @@ func (t Tree) Stale() []string {
 	}
 	names, checked := map[string]bool{}, map[string]bool{}
 	for _, pid := range t.Pids {
-		_ = proc.EachMapping(pid, func(m proc.Mapping) { // one that has ended maps nothing
+		_ = proc.EachMapping(pid, func(m proc.Mapping) { // a process that has ended maps nothing
 			if m.Inode == 0 || checked[m.Path] || !m.Executable() && !codeNames.MatchString(strings.TrimSuffix(m.Path, " (deleted)")) {
 				return
 			}
@@ -77,7 +77,8 @@ func staleName(file string, bound map[string]string, exists func(string) bool) s
 }
 
 const (
-	// A tree is looked at every staleEvery. One that takes long waits staleShare times that long, up to staleWithin.
+	// A tree is checked for stale files every staleEvery. After a slow check the interval is staleShare times the
+	// check's duration, but at most staleWithin.
 	staleEvery  = 10 * time.Second
 	staleShare  = 1000
 	staleWithin = 5 * time.Minute
@@ -86,14 +87,14 @@ const (
 // StaleGauge remembers what Stale has returned for a workload's present tree. The zero value is ready to use.
 type StaleGauge struct {
 	mu    sync.Mutex
-	of    time.Time // when that tree was started
+	of    time.Time // the start time of the tree that files belongs to
 	files []string
 	next  time.Time
 	busy  bool
 }
 
-// Read returns the last result for the tree that was started then. It has the tree looked at again in the background when
-// that is due and the tree is calm, which it is not during a move.
+// Read returns the last result for the tree with the given start time. It starts a new check in the background if one
+// is due and calm is set. calm is false during a move.
 func (g *StaleGauge) Read(t Tree, started time.Time, calm bool) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -112,7 +113,8 @@ func (g *StaleGauge) Read(t Tree, started time.Time, calm bool) []string {
 	return g.files
 }
 
-// Measure looks at the tree now.
+// Measure calls Stale now and returns the result. It also remembers the result, if the gauge is for the tree with this
+// start time.
 func (g *StaleGauge) Measure(t Tree, started time.Time) []string {
 	begun := time.Now()
 	files := t.Stale()

@@ -29,7 +29,7 @@ const (
 	Inside = "/dev/drover/" + Dir
 
 	planFile = "plan.json"
-	partFile = "part" // is being written
+	partFile = "part" // the temporary name of a file that is being written
 )
 
 var (
@@ -155,7 +155,7 @@ type Attributes struct {
 
 func attributesOf(file string, st *unix.Stat_t) Attributes {
 	a := Attributes{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Modified: time.Unix(st.Mtim.Unix()).UTC(), Extended: map[string][]byte{}}
-	if year := a.Modified.Year(); year < 0 || year > 9999 { // JSON has no other
+	if year := a.Modified.Year(); year < 0 || year > 9999 { // JSON can encode only the years 0 to 9999
 		a.Modified = time.Unix(0, 0).UTC()
 	}
 	value := make([]byte, 64<<10)
@@ -167,7 +167,7 @@ func attributesOf(file string, st *unix.Stat_t) Attributes {
 	return a
 }
 
-// set gives a file the attributes. A new owner clears the rest, so that comes first.
+// set gives a file the attributes. The owner comes first, because changing it clears set-id bits and capabilities.
 func (a Attributes) set(file string) error {
 	if err := errors.Join(unix.Chown(file, int(a.UID), int(a.GID)), unix.Chmod(file, a.Mode&0o7777)); err != nil {
 		return err

@@ -43,7 +43,7 @@ func makeStub(root int, file string, kind uint32) bool {
 		return false
 	}
 	defer unix.Close(dir)
-	if kind == unix.S_IFREG { // what is there afterwards counts
+	if kind == unix.S_IFREG { // errors are ignored: the stat below checks the result
 		_ = unix.Mknodat(dir, path.Base(file), unix.S_IFREG, 0)
 	} else if unix.Mkdirat(dir, path.Base(file), 0o755) == nil {
 		_ = unix.Fchmodat(dir, path.Base(file), 0o755, unix.AT_SYMLINK_NOFOLLOW) // whatever the umask is

@@ -95,7 +95,8 @@ func (t Tree) Use() Use {
 	return u
 }
 
-// note looks at one descriptor or mapping.
+// note records the file of one descriptor or mapping, if it is a copy in the store or a program without a path. link is
+// its link in /proc, and file is the link's target.
 func (u *Use) note(s workload.Spec, link, file string) {
 	file, deleted := strings.CutSuffix(file, " (deleted)")
 	if name, ok := strings.CutPrefix(file, Inside+"/"); ok && !deleted {
@@ -124,7 +125,8 @@ func (u *Use) note(s workload.Spec, link, file string) {
 	n.links, n.written = append(n.links, link), n.written || how.Mode&unix.S_IWUSR != 0
 }
 
-// inMemory reports whether a file is memory of the tree's, which moves as such.
+// inMemory reports whether a file is on a tmpfs or hugetlbfs, and so moves as the tree's memory. It also returns true
+// if statfs fails.
 func inMemory(link string) bool {
 	var fs unix.Statfs_t
 	return unix.Statfs(link, &fs) != nil || fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.HUGETLBFS_MAGIC

@@ -1,6 +1,6 @@
-// Package shmfiles handles the files that a tree keeps among other programs' in two directories of its host: shared memory in
-// /dev/shm, and a JVM's counters in /tmp. Of finds them. They are copied like a volume into a Staging, which then gives
-// them their names.
+// Package shmfiles handles the files that a tree keeps among other programs' in two directories of its host: shared
+// memory in /dev/shm, and a JVM's counters in /tmp. Of finds them. They are copied like a volume into a Staging, which
+// then links them to their final paths.
 package shmfiles
 
 import (
@@ -42,12 +42,14 @@ type File struct {
 	Owner uint32 `json:"-"`
 }
 
-// IsCounters reports whether a path is that of a JVM's counters. Others only watch those, and remove any that no JVM has.
+// IsCounters reports whether a path names a JVM's performance counters (hsperfdata). Other processes only read such
+// files, and remove any that no JVM is using.
 func IsCounters(file string) bool {
 	return strings.HasPrefix(file, discover.JavaCounters) && path.Dir(path.Dir(file)) == "/tmp"
 }
 
-// isSharedMemory reports whether a path can be that of such a file.
+// isSharedMemory reports whether this package handles a path: a clean UTF-8 path of a file directly in /dev/shm, or of
+// a JVM's counters.
 func isSharedMemory(file string) bool {
 	return file == path.Clean(file) && utf8.ValidString(file) && (path.Dir(file) == Memory || IsCounters(file))
 }
@@ -105,7 +107,7 @@ type search struct {
 	pids    []int
 	named   map[string]File // the candidates
 	written map[ID]bool
-	users   map[uint32]bool // as far as they were asked for
+	users   map[uint32]bool // caches the results of isUser
 }
 
 func (s *search) isUser(uid uint32) bool {
@@ -169,7 +171,8 @@ func handlesIn(file string) []uint32 {
 	return pgshm.Handles(f, info.Size())
 }
 
-// descriptors looks at those of the tree only if that could find more: it runs while the tree is frozen.
+// descriptors marks the candidates that the tree has open for writing. It runs while the tree is frozen, so it reads
+// the descriptors only if an unmarked candidate belongs to one of the tree's users.
 func (s *search) descriptors() {
 	open := map[ID]bool{}
 	for _, f := range s.named {
@@ -196,7 +199,8 @@ func idOf(d proc.Descriptor) ID {
 	return ID{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
 }
 
-// Users returns a process that has it mapped or open for each of the files that has one. which selects the processes.
+// Users maps each of the files that is in use to one process that has it mapped or open. which selects the processes to
+// search.
 func Users(all []File, which func(pid int) bool) (map[ID]int, error) {
 	if len(all) == 0 {
 		return map[ID]int{}, nil

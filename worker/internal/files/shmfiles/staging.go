@@ -26,8 +26,8 @@ type Staging struct {
 
 func (s Staging) home(place string) string { return s.Root + path.Join(place, ".drover-"+s.Workload) }
 
-// at returns where a file, or the directory of one, is staged. That is a level below home, because a copy gets the mode of
-// its original, which anybody may write.
+// at returns where a file, or the directory of one, is staged. The files are one level below the private directory
+// home, because the copy of /dev/shm or /tmp gets the original's mode, which lets anybody write.
 func (s Staging) at(file string) string {
 	place := places[0]
 	if !strings.HasPrefix(file, place) {
@@ -61,7 +61,7 @@ func (s Staging) isOurs(place string) bool {
 	return unix.Lstat(s.home(place), &st) == nil && st.Mode == unix.S_IFDIR|0o700 && int(st.Uid) == os.Geteuid()
 }
 
-// Clear removes what has arrived. Files that have their names keep them.
+// Clear removes the staging directories. Files that Put has linked to their final paths stay there.
 func (s Staging) Clear() (err error) {
 	for _, place := range places {
 		if s.isOurs(place) {
@@ -93,7 +93,8 @@ func (s Staging) Find(paths []string) (all []File, err error) {
 	return all, nil
 }
 
-// Put gives a staged file its name. It replaces only counters that no process has.
+// Put links a staged file to its final path. It replaces an existing file only in a drill's private view, or if the
+// file is a JVM's counters that no process uses.
 func (s Staging) Put(f File) error {
 	dir, err := s.openDir(f)
 	if err != nil {
@@ -104,7 +105,7 @@ func (s Staging) Put(f File) error {
 	if there, ok := At(osfile.Path(dir, name)); ok && there.ID == f.ID {
 		return nil
 	} else if ok && (s.Root != "" || IsCounters(f.Path) && !InUse(f.Path)) {
-		_ = unix.Unlinkat(int(dir.Fd()), name, 0) // else the link fails
+		_ = unix.Unlinkat(int(dir.Fd()), name, 0) // if this fails, Linkat reports the conflict
 	}
 	err = unix.Linkat(unix.AT_FDCWD, s.at(f.Path), int(dir.Fd()), name, 0)
 	if errors.Is(err, unix.EEXIST) {
@@ -118,7 +119,8 @@ func Aside(file string) string {
 	return "choose another host; or, if no program there needs it, rename it: mv -n " + workload.ShellWord(file) + " " + workload.ShellWord(file+".old")
 }
 
-// InUse reports whether a process has the file at a path, or that is unknown.
+// InUse reports whether a process has the file at a path open or mapped. It also returns true if the processes cannot
+// be listed.
 func InUse(file string) bool {
 	f, ok := At(file)
 	if !ok {
@@ -128,7 +130,8 @@ func InUse(file string) bool {
 	return err != nil || len(users) > 0
 }
 
-// openDir opens the directory in which a staged file gets its name. It makes that of counters if it is missing.
+// openDir opens the directory in which a staged file gets its name. It creates the directory of a JVM's counters if it
+// is missing.
 func (s Staging) openDir(f File) (*os.File, error) {
 	const how = os.O_RDONLY | unix.O_DIRECTORY
 	at := s.Root + path.Dir(f.Path)
@@ -155,7 +158,8 @@ func (s Staging) openDir(f File) (*os.File, error) {
 	return dir, nil
 }
 
-// Remove removes all names of the files that still exist, unless a process has them. Counters go even while one watches.
+// Remove removes all names of the given files, except for files that a process has open or mapped. A JVM's counters are
+// removed even while another process reads them.
 func Remove(all []File) error {
 	var there []File
 	for _, f := range inMemory() {

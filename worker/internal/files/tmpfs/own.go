@@ -91,7 +91,8 @@ func sameMounts(root int, pids []int) bool {
 	return first != "" && proc.InNamespace(pids, "mnt", first)
 }
 
-// open opens what is mounted, unless that is another one by now or the paths begin elsewhere.
+// open opens a mounted tmpfs. It fails if the mount point leads to another file system, because the mount was replaced
+// or the path is relative to another root.
 func open(i *mountinfo.Info) (o Opened, ok bool) {
 	fd, err := mounts.Bare(i.Mountpoint)
 	if err != nil {
@@ -117,7 +118,7 @@ func plain(t, host mounts.Table) (found []*mountinfo.Info) {
 		if i.FSType != "tmpfs" || i.Root != "/" || i.Optional != "" {
 			continue
 		}
-		if i.Mountpoint == "/" || strings.ContainsAny(i.Mountpoint, "[]:\\") { // which CRIU's options cannot name
+		if i.Mountpoint == "/" || strings.ContainsAny(i.Mountpoint, "[]:\\") { // CRIU's options cannot name such a path
 			continue
 		}
 		if _, ok := known(i.VFSOptions); !ok {
@@ -131,7 +132,7 @@ func plain(t, host mounts.Table) (found []*mountinfo.Info) {
 			continue
 		}
 		if !slices.ContainsFunc(t, func(o *mountinfo.Info) bool {
-			part := o.Root != "/" && !strings.HasSuffix(o.Root, "//deleted") // which the engine mounts from the whole, as a tree's /etc/hosts
+			part := o.Root != "/" && !strings.HasSuffix(o.Root, "//deleted") // a bind mount of a part, such as /etc/hosts, which CRIU recreates from the whole
 			return o != i && (o.Mountpoint == i.Mountpoint || same(o) && !part)
 		}) {
 			found = append(found, i)

@@ -17,7 +17,8 @@ import (
 // Most is how many tmpfs mounts can move with a tree. The engine gets all their paths before the number is known.
 const Most = 8
 
-// Place is where an incoming tree's tmpfs mounts are staged: in one process's mount namespace, with which they end.
+// Place is where an incoming tree's tmpfs mounts are staged: in one process's mount namespace, so that they disappear
+// with the namespace.
 type Place struct {
 	Pid int
 	Dir string // absolute; created if missing
@@ -97,8 +98,8 @@ func unmount(at string) error {
 	return errs.Except(err, unix.EINVAL, unix.ENOENT)
 }
 
-// limits multiplies the limits among options. A copy that is changed step by step may need more for a moment than it
-// has before and after.
+// limits multiplies the tmpfs options size and nr_inodes by times. It keeps the remaining options only if others is
+// set. A copy that is updated step by step may briefly need more space than it does before and after.
 func limits(options string, times int64, others bool) string {
 	var all []string
 	for _, o := range strings.Split(options, ",") {

@@ -36,7 +36,7 @@ func MemberOf(s workload.Spec, id migration.ID) Member {
 //
 // Paths are compared as text, so that both hosts come to the same result. A nil Common has nothing in common.
 type Common struct {
-	Set    migration.ID `json:"set"` // the least of the set's migrations
+	Set    migration.ID `json:"set"` // the smallest ID among the set's migrations
 	Own    Member       `json:"own"`
 	Others []Member     `json:"mates"`
 	// Ready says that the target has made the outermost of the workload's directories, and the other members'
@@ -102,7 +102,7 @@ func (c *Common) Inside(dir string) (paths []string) {
 	return paths
 }
 
-// Has reports whether a workload is one of the other members, and still in that move.
+// Has reports whether a workload is one of the other members, and still in the migration id.
 func (c *Common) Has(name string, id migration.ID) bool {
 	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool { return m.Name == name && m.Migration == id })
 }

@@ -10,7 +10,7 @@ import (
 type Earlier struct {
 	// Staged is where the files are, "" if they are at Host.
 	Staged string `json:"staged,omitempty"`
-	// Aside is where what stood at Host is until the tree is accepted.
+	// Aside is where the previous content of Host is kept until the tree is accepted.
 	Aside string `json:"aside,omitempty"`
 }
 

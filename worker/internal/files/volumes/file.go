@@ -16,23 +16,25 @@ import (
 	"drover/internal/model/workload"
 )
 
-// A volume may be a single file in a directory that stays the host's. It then has a family: the file, and those beside it
-// that are useless without it, or it without them. Programs replace and rename such files, so they count by their names.
+// A volume may be a single file in a directory that stays the host's. It then has a family: the file, and the files
+// beside it that must move with it, such as rotated logs and SQLite's journals. Programs replace and rename such files,
+// so they are identified by their names.
 //
-// A family that the host has is set aside entry by entry, as in within.go. If it has none, Volume.Dir says that the
-// names are the workload's.
+// If the host already has files of the family, they are set aside entry by entry, as in within.go. Otherwise a non-zero
+// Volume.Dir says that the names are the workload's.
 
 // relatives matches what follows a file's name in the names of its rotated logs and of SQLite's journals.
 var relatives = regexp.MustCompile(`(\.[0-9]{1,3}|-[0-9]{8}[0-9-]*|[.-][0-9]{4}-[0-9]{2}-[0-9]{2}[0-9_-]*)(\.(gz|bz2|xz|zst))?$|-(wal|shm|journal)$`)
 
-// Head returns the file to whose family a path belongs by its name; that may be the path itself.
+// Head returns the main file of a path's family, such as app.log for app.log.1 or db for db-wal. It returns any other
+// path unchanged.
 func Head(path string) string { return strings.TrimSuffix(path, relatives.FindString(path)) }
 
 // InFamily reports whether path is file, or one of its family.
 func InFamily(file, path string) bool { return path == file || Head(path) == file }
 
-// IsFile reports whether an existing volume at path is a single file. One that is missing is: logs and pid files come and
-// go.
+// IsFile reports whether an existing volume at path is a single file. A missing path counts as a file, because logs and
+// pid files come and go.
 func IsFile(path string) bool {
 	info, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular()

@@ -7,7 +7,8 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// hostsOwn lists what makes a host itself, or keeps a second copy of a workload from starting there.
+// hostsOwn lists the paths that hold a host's identity and configuration, or that keep a second copy of a workload from
+// starting there.
 var hostsOwn = []string{
 	"/etc/drover", "/etc/systemd", "/etc/tmpfiles.d", "/etc/containers/systemd", "/run/systemd",
 	"/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow", "/etc/sudoers", "/etc/nsswitch.conf", "/etc/pam.d",

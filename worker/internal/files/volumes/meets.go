@@ -10,7 +10,7 @@ import (
 )
 
 // Meets reports whether renaming or removing a host directory would affect a workload: one of its volumes overlaps dir
-// under any name, or has its mount point there. seen is the host's mount table.
+// under any name, or has its mount point there. table is the host's mount table.
 func Meets(table mounts.Table, s workload.Spec, dir string) bool {
 	dir = mounts.Resolve(dir)
 	at, known := table.Place(dir)

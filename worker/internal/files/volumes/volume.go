@@ -33,7 +33,7 @@ type Volume struct {
 	Was    Ownership `json:"was,omitzero"`
 	// File is true for a single file; see file.go. Within and Dir then refer to the directory that it is in.
 	File bool `json:"file,omitempty"`
-	// Inner is true if the directory is inside another volume of the workload, and moves with that.
+	// Inner is true if the directory is inside another volume of the workload, and moves with the outer volume.
 	Inner bool `json:"inner,omitempty"`
 	// Dir identifies the directory that was created for the workload.
 	Dir Identity `json:"dir,omitzero"`
@@ -250,7 +250,7 @@ func (v *Volume) removeBrought() error {
 		return nil
 	case err != nil:
 		return err
-	case v.Dir.IsZero(): // it was being made when the host or the worker died: it holds nothing, or was there before
+	case v.Dir.IsZero(): // a crash interrupted Receive: the directory is either empty or the host's own
 		if v.SetAside == "" || there(v.SetAside) {
 			_ = Remove(v.Host)
 		}
@@ -278,7 +278,7 @@ func (v *Volume) Sync() error {
 	if v.Within || v.File || v.Shared {
 		return nil
 	}
-	return syncDir(filepath.Dir(v.Host)) // its name may stand on another file system
+	return syncDir(filepath.Dir(v.Host)) // the parent directory may be on another file system
 }
 
 func syncDir(path string) error { return durable.SyncOpened(openDir(path)) }

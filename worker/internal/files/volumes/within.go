@@ -9,7 +9,7 @@ import (
 	"drover/internal/errs"
 )
 
-// What a directory holds that cannot be renamed is set aside entry by entry. These two names say how far that has come:
+// If a directory cannot be renamed, its content is set aside entry by entry. Two subdirectories show the progress:
 //
 //	underWay exists   entries are moving in or out of it; nothing has been brought yet, or all of that is removed
 //	SetAside exists   all that was there is in it; everything beside it was brought
@@ -21,7 +21,7 @@ func Own(name string) bool {
 	return name == "lost+found" || name == underWay || strings.HasPrefix(name, asideName)
 }
 
-// underWay returns the path of that directory.
+// underWay returns the path of the temporary directory that holds entries while they are being set aside or put back.
 func (v *Volume) underWay() string {
 	if v.File {
 		return v.beside("~")

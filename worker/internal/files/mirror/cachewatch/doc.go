@@ -7,7 +7,7 @@
 //     it clean;
 //   - its folio has left the cache. Direct writes, clones and the removal of a file all evict what they replace. ext4 has
 //     no clones, so there an eviction counts only once the file is read or written directly, or gives up blocks;
-//   - the file was cut, punched or zeroed. The kernel may then clear a part of a large folio in silence, so the whole
+//   - the file was truncated, punched or zeroed. The kernel may then clear a part of a large folio silently, so the whole
 //     file counts as changed; on btrfs, the rest of that folio.
 //
 // BPF programs on tracepoints report these, whichever process caused them. If an event is lost, all files count as
