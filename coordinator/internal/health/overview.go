@@ -37,7 +37,7 @@ type Health struct {
 	lastFleet   reused[*overview.Fleet]
 }
 
-// New returns the Health of a term that begins.
+// New returns the Health for a new leadership term.
 func New(
 	n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans, ms *maintenances.Maintenances,
 ) *Health {

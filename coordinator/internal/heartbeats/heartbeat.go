@@ -33,7 +33,7 @@ type Receiver struct {
 	directions directions
 }
 
-// New returns the Receiver of a term that begins.
+// New returns the Receiver for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, l *lifecycle.Lifecycle, mv *moves.Moves) *Receiver {
 	rc := &Receiver{node: n, members: mb, fleet: f, lifecycle: l, moves: mv}
 	rc.directions.publish(mb.Addresses())

@@ -24,7 +24,7 @@ func Outdated(w record.Workload, st workload.Status) bool {
 // Revise gives the owners of workloads that are Outdated the record's settings. It does not block.
 func (l *Lifecycle) Revise(outdated []record.Workload) {
 	for _, w := range outdated {
-		l.revising.Go(w.Name, func() { // ends with the lead
+		l.revising.Go(w.Name, func() { // ends with the leadership term
 			if err := l.reviseUnclaimed(w.Name); err != nil {
 				l.node.Log.Warn("a host has not taken the newer settings of a workload", "workload", w.Name, "host", w.Owner, "error", err)
 				wait.Sleep(l.fleet.Lead, reviseAgain)

@@ -99,7 +99,7 @@ func started(w api.Workload, err error) error {
 // block.
 func (l *Lifecycle) StartBooted(asking []record.Workload) {
 	for _, w := range asking {
-		l.starts.Go(w.Name, func() { // ends with the lead
+		l.starts.Go(w.Name, func() { // ends with the leadership term
 			ctx, cancel := context.WithTimeout(link.WithPeer(l.fleet.Lead, pki.Worker(w.Owner)), settleLimit)
 			defer cancel()
 			now, err := l.node.Workload(w.Name)

@@ -108,7 +108,7 @@ func (l *Lifecycle) SettleStarts(owned []record.Workload) {
 		if w.Life != record.Starting || w.Before == nil { // the first record format leaves this to an operator
 			continue
 		}
-		l.starts.Go(w.Name, func() { // ends with the lead
+		l.starts.Go(w.Name, func() { // ends with the leadership term
 			if now, err := l.node.Workload(w.Name); err != nil || now.Life != record.Starting || now.Epoch != w.Epoch {
 				return
 			}

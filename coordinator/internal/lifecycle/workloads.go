@@ -33,7 +33,7 @@ type Lifecycle struct {
 	placements chan struct{} // see placing
 }
 
-// New returns the Lifecycle of a term that begins.
+// New returns the Lifecycle for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
 	return &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1)}
 }

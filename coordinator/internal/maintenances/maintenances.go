@@ -46,7 +46,7 @@ type Maintenances struct {
 	voterBoots sync.Map // the last boot id of each coordinator, for when it answers late
 }
 
-// New returns the Maintenances of a term that begins.
+// New returns the Maintenances for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans, d *discovery.Discovery, r Restarter) *Maintenances {
 	v.SetUpcomingDrains(n.Maintenances())
 	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps, others: d, lifecycle: r}

@@ -29,7 +29,7 @@ type Moves struct {
 	orphans base.Claims // sessions that are just being ended; see EndOrphanSessions
 }
 
-// New returns the Moves of a term that begins.
+// New returns the Moves for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status) *Moves {
 	mv := &Moves{node: n, members: mb, fleet: f, status: v}
 	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, driveHosts{f}, n.Self(), n.Log)

@@ -34,7 +34,7 @@ func (mv *Moves) EndOrphanSessions(host record.Host, hb api.Heartbeat) {
 		if resumes && mv.MovedOn(m) {
 			continue
 		}
-		mv.orphans.Go(host.Name+" "+string(m.ID), func() { // ends with the lead
+		mv.orphans.Go(host.Name+" "+string(m.ID), func() { // ends with the leadership term
 			ctx, cancel := context.WithTimeout(mv.fleet.Lead, orphanLimit)
 			defer cancel()
 			if mv.node.Fresh(ctx) != nil || resumes && mv.MovedOn(m) { // a leader that was deposed must not thaw what was given away since

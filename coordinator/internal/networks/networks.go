@@ -24,7 +24,7 @@ type Networks struct {
 	fleet *fleet.Fleet
 }
 
-// New returns the Networks of a term that begins.
+// New returns the Networks for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet) *Networks { return &Networks{n, f} }
 
 // List returns all networks, by name.

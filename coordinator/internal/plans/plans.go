@@ -38,7 +38,7 @@ type Plans struct {
 	surveys sync.Map
 }
 
-// New returns the Plans of a term that begins.
+// New returns the Plans for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, v *status.Status, mv *moves.Moves, ds *drills.Drills, d *discovery.Discovery) *Plans {
 	return &Plans{node: n, fleet: f, status: v, moves: mv, drills: ds, others: d}
 }

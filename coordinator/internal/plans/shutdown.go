@@ -29,7 +29,7 @@ func (ps *Plans) Shutdown(ctx context.Context, step api.ShutdownStep) (string, e
 	case api.ShutdownBegins:
 		return name, ps.drainForShutdown(ctx, h)
 	case api.ShutdownLate, api.ShutdownOver:
-		if _, err := ps.SteerPlan(ctx, name, api.PlanCancelled); base.Unsure(err) { // else it has ended, or never was
+		if _, err := ps.SteerPlan(ctx, name, api.PlanCancelled); base.Unsure(err) { // other errors mean that the plan has ended or never existed
 			return "", err
 		}
 	default:
@@ -40,7 +40,7 @@ func (ps *Plans) Shutdown(ctx context.Context, step api.ShutdownStep) (string, e
 			return "", err
 		}
 	}
-	return name, mayDrainItself(h) // so that it is known long before the next shutdown
+	return name, mayDrainItself(h) // so that the host learns of a refusal long before its next shutdown
 }
 
 func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
@@ -58,7 +58,7 @@ func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
 		ctx, cancel := context.WithTimeout(ctx, surveyAtShutdown)
 		defer cancel()
 		ps.survey(ctx, p)
-	case errs.KindOf(err) != errs.Conflict: // else it has asked before
+	case errs.KindOf(err) != errs.Conflict: // Conflict: the plan exists from an earlier request
 		return err
 	}
 	return nil

@@ -9,25 +9,26 @@ import (
 	"drover/internal/model/reason"
 )
 
-// survey is what ran without drover on the hosts of a drain when it began.
+// survey lists the unmanaged services that ran on a drain's hosts when the drain began.
 type survey struct {
 	created, run time.Time // of the plan, and of the run that it is for
 	done         bool
 	left         []api.Unmanaged
 }
 
-// refusing returns the hosts whose services forbid a drain. One that cannot tell is drained all the same, since it may be
-// failing.
+// refusing returns the hosts whose services forbid a drain. A host that cannot list its services is drained anyway,
+// since it may be failing.
 func refusing(left []api.Unmanaged) []api.Unmanaged {
 	return slices.DeleteFunc(slices.Clone(left), func(u api.Unmanaged) bool { return u.Unknown != "" || !u.Refuses })
 }
 
-// isScheduledDrain reports whether a plan drains hosts at a time when nobody may be looking.
+// isScheduledDrain reports whether a plan drains hosts at a set time or on a cron schedule, and so possibly unattended.
 func isScheduledDrain(s api.PlanSpec) bool {
 	return s.Drain != "" && (s.Cron != "" || !s.StartAt.IsZero())
 }
 
-// surveyed returns why a plan whose time has come must not begin. While its hosts are asked, known is false.
+// surveyed checks the hosts of a scheduled drain that is due for unmanaged services, and returns the reason if they
+// forbid the drain. The check runs in the background; known is false until it has finished.
 func (p *planner) surveyed(ctx context.Context, pl api.Plan) (forbidden reason.Reason, known bool) {
 	if pl.State != api.PlanScheduled || !isScheduledDrain(pl.Spec) {
 		return reason.Reason{}, true

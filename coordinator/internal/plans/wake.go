@@ -12,8 +12,8 @@ import (
 	"drover/internal/model/migration"
 )
 
-// waker finds the plans that a change of the record concerns. What hosts say is not in the record: for that, plans that
-// have begun decide at each tick. Only the plan loop uses it.
+// waker finds the plans to reevaluate after a change of the record. The hosts' reports are not in the record, so plans
+// that have begun are also reevaluated at each tick. Only the plan loop uses a waker.
 type waker struct {
 	plans map[string]*watchedPlan
 	moves map[migration.ID]watchedMove // those that have not ended
@@ -91,7 +91,7 @@ func (k *waker) advanced(s *record.State) (news []watchedMove) {
 	return news
 }
 
-// wake has a plan decide at the loop's next pass.
+// wake marks a plan for reevaluation in the loop's next pass.
 func (k *waker) wake(name string) {
 	if w := k.plans[name]; w != nil {
 		w.again = true

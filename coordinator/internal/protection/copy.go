@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// CopyPoint has the host of a restore point send it to another host. It keeps its own copy.
+// CopyPoint tells the host of a restore point to send it to another host. The sender keeps its copy.
 func (pr *Protector) CopyPoint(ctx context.Context, w record.Workload, p api.Point, to string) error {
 	from, err := pr.node.Host(p.Host)
 	if err != nil {

@@ -10,23 +10,24 @@ import (
 )
 
 const (
-	// A host that answers is replaced when it has been full, or has stored no point, for troubleLasts. Held output cannot
-	// wait so long.
+	// A point host that still answers is replaced once it has been full, or has failed to store points, for troubleLasts.
+	// The shorter heldTroubleLasts applies to workloads with held output, whose clients wait meanwhile.
 	troubleLasts, heldTroubleLasts = 20 * time.Second, 5 * time.Second
-	// troubleHolds is how long such a host is not chosen again.
+	// troubleHolds is how long a host that failed to store points is excluded from storing the workload's points.
 	troubleHolds = 10 * time.Minute
-	// firstCheckAfter is how long a new leader leaves the doctor to recoveries before it asks about the point hosts.
+	// firstCheckAfter delays a new leader's first check of the point hosts, so that recoveries have priority for the
+	// doctor.
 	firstCheckAfter = time.Minute
 )
 
 // trouble is a point host's inability to store a workload's points.
 type trouble struct {
 	since, last time.Time // when the leader first and last saw it
-	failures    int       // that the owner had counted at first
+	failures    int       // the owner's count of failures when the trouble began
 	refusal     protect.Refusal
 }
 
-// watchLocked follows the trouble of the hosts that are told to store points.
+// watchLocked updates p.troubles for the hosts that are supposed to store points.
 func (p *protections) watchLocked(v protect.View) {
 	if p.troubles == nil {
 		p.troubles = map[candidate]trouble{}
@@ -76,7 +77,7 @@ func (t trouble) next(w record.Workload, h protect.Host, said *workload.Points, 
 
 // machine has the facts of a host whose change makes the doctor check the host again.
 type machine struct {
-	started time.Time // its worker
+	started time.Time // when its worker started
 	criu    string
 	unfit   bool
 }
@@ -86,7 +87,8 @@ func (pr *Protector) machine(host string) machine {
 	return machine{facts.Started.UTC(), facts.Engine.Version, facts.Engine.Unfit != ""}
 }
 
-// dueLocked returns the hosts that store a running workload's points, and that the doctor has not checked as they are now.
+// dueLocked returns the point hosts of running workloads that the doctor should check, because their last result is
+// missing or has expired. A result expires early if the host's machine facts have changed.
 func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 	p := &pr.protections
 	if p.opinions == nil {
@@ -103,7 +105,7 @@ func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 			switch o, checked := p.opinions[of]; {
 			case v.Hosts[host].Silent > 0:
 			case w.Protection.HoldOutput && o.refusal == (protect.Refusal{}) && (!checked || o.of == pr.machine(host)):
-				p.opinions[of] = opinion{until: v.Now.Add(opinionHolds), of: pr.machine(host)} // clients wait while the doctor inspects the tree
+				p.opinions[of] = opinion{until: v.Now.Add(opinionHolds), of: pr.machine(host)} // no check: clients would wait while the doctor inspects the tree
 			case !checked && v.Now.Sub(pr.fleet.Since) > firstCheckAfter, checked && v.Now.After(o.until):
 				all = append(all, of)
 			case checked && o.of != pr.machine(host):

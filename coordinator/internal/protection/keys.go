@@ -16,7 +16,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// addKeys gives an order to take points the workload's keys, also wrapped for the recovery key if there is one.
+// addKeys adds the workload's encryption keys to p, an order to take points. If the cluster has a recovery key, it also
+// adds a copy of the keys that is encrypted for the recovery key.
 func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi.Protection) (err error) {
 	if p.Key, err = pr.pointsKey(ctx, a.Workload); err != nil {
 		return err

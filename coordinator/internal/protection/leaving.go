@@ -10,14 +10,14 @@ import (
 	"drover/internal/model/reason"
 )
 
-// A drain stops waiting for a workload's points after mostFailures hand-overs, or when nothing has been under way for
-// idleAtMost. The leader still tries to move them.
+// A drain stops waiting for a workload's points after mostFailures failed transfers, or when nothing has been under way
+// for idleAtMost. The leader still tries to move them.
 const (
 	mostFailures = 3
 	idleAtMost   = 2 * time.Minute
 )
 
-// departure is how far a workload's points have got in leaving a cordoned host.
+// departure tracks the transfer of a workload's points away from a cordoned host.
 type departure struct {
 	busy     time.Time // when something was last under way for them
 	failures int
@@ -37,7 +37,7 @@ func (d departure) stuck(now time.Time) string {
 
 // stored is the leader's latest assessment of the restore points on a host.
 type stored struct {
-	checked          bool     // as a cordoned host
+	checked          bool     // the host was cordoned at the time of the assessment
 	leaving, staying []string // workloads
 	why              string   // of a hand-over that fails
 	unexplained      []string
@@ -76,7 +76,7 @@ func (p *protections) surveyLocked(v protect.View) {
 	}
 }
 
-// movedLocked notes the outcome of a hand-over.
+// movedLocked counts a failed transfer of points away from a host. It does nothing if err is nil.
 func (p *protections) movedLocked(call protect.Call, err error) {
 	if d, ok := p.departures[call]; ok && err != nil {
 		d.failures, d.why = d.failures+1, base.Short(err.Error())
@@ -99,8 +99,8 @@ func (pr *Protector) storedOn(h record.Host) stored {
 	return s
 }
 
-// HostReasons says which restore points are yet to leave a host or cannot, which it keeps that nothing explains, and
-// whether it has space.
+// HostReasons returns the problems with a host's restore points: points that are damaged, that have yet to leave the
+// host or cannot leave, or that belong to no recorded protection, and a lack of space.
 func (pr *Protector) HostReasons(h record.Host) (all []reason.Reason) {
 	all = damageReasons(h.Name, pr.fleet.Report(h.Name).Facts.Points, pr.reported)
 	s, because := pr.storedOn(h), ""

@@ -28,7 +28,7 @@ func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) erro
 	}
 	if was, err := pr.node.Workload(w.Name); err == nil && was.Protection != nil && was.Protection.Offsite != nil &&
 		was.Protection.Offsite.Target == w.Protection.Offsite.Target {
-		return nil // an outage there must not block other changes
+		return nil // an outage of the unchanged target must not block other changes
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
@@ -45,8 +45,8 @@ func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) erro
 	return nil
 }
 
-// Offsite sums up what the hosts say of a workload's off-site copy, and returns its problems. The result is nil if it is
-// to have none.
+// Offsite sums up what the hosts say of a workload's off-site copy, and returns its problems. The result is nil if the
+// workload has no off-site target.
 func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.OffsiteStatus, []reason.Reason) {
 	if w.Protection == nil || w.Protection.Offsite == nil {
 		return nil, nil
@@ -63,8 +63,9 @@ func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.Offsi
 	return &all, offsiteReasons(w, all, now)
 }
 
-// sumOffsite sums up the hosts' reports of a workload's off-site copy, and returns the hosts whose word counts: those that
-// store its points now, and those that know the newest copy. A leader that has sent no order yet goes by the record.
+// sumOffsite sums up the hosts' reports of a workload's off-site copy, and returns the hosts whose reports count: those
+// that store its points now, and those that know the newest copy. A leader that has sent no order yet goes by the
+// record.
 func sumOffsite(w record.Workload, said map[string]workerapi.OffsiteStatus, storing []string) (all workerapi.OffsiteStatus, counted []string) {
 	if all.Target = w.Protection.Offsite.Target; len(storing) == 0 && w.Points != nil {
 		storing = w.Points.To
@@ -113,8 +114,8 @@ func (pr *Protector) Copier(w record.Workload) string {
 	return ""
 }
 
-// offsiteReasons returns the problems of a workload's off-site copy. One that has ended needs no new copies, but those
-// that it has must be readable.
+// offsiteReasons returns the problems of a workload's off-site copy. An ended workload needs no new copies, but the
+// existing ones must be readable.
 func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time) (all []reason.Reason) {
 	every := max(w.Protection.Offsite.Every, w.Protection.Every)
 	age, since := w.Name+" has no off-site point yet", w.Protection.Since

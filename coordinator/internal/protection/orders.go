@@ -20,7 +20,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// propose records what the leader has made of its view. If the record has changed meanwhile, the next view decides anew.
+// propose records a change that was decided from a protect.View. It ignores Conflict and NotFound: the record has
+// changed meanwhile, and the next pass decides again.
 func (pr *Protector) propose(ctx context.Context, change record.Change) error {
 	if _, err := pr.node.Propose(ctx, pr.node.Self(), change); errs.KindOf(err) != errs.Conflict && errs.KindOf(err) != errs.NotFound {
 		return err
@@ -28,7 +29,8 @@ func (pr *Protector) propose(ctx context.Context, change record.Change) error {
 	return nil
 }
 
-// recordOrder records the hosts of an order before they can get a point, and adds to p what the points are to carry.
+// recordOrder records an order's point hosts before they can receive a point. It sets in p the order number, line and
+// branch with which the points are to be marked.
 func (pr *Protector) recordOrder(ctx context.Context, a protect.Action, p *workerapi.Protection) error {
 	if a.Change != nil {
 		if _, err := pr.node.Propose(ctx, pr.node.Self(), a.Change); err != nil {
@@ -72,11 +74,11 @@ const (
 	protectTick  = time.Second      // hosts that fall silent or fill up do not change the record
 	tellWithin   = 30 * time.Second // for one order about restore points
 	moveWithin   = time.Hour        // for the restore points of one workload to go to another host
-	moveAtOnce   = 2                // workloads whose points go to other hosts
-	tellAgain    = 5 * time.Second  // after an order that failed, or to drop points
-	tellAtOnce   = 16               // orders
-	checksAtOnce = 4                // point hosts
-	pointsPermit = 24 * time.Hour   // of a source to send restore points to a point host
+	moveAtOnce   = 2                // concurrent transfers of a workload's points between hosts
+	tellAgain    = 5 * time.Second  // pause after a failed order, or one to end, move or drop points
+	tellAtOnce   = 16               // concurrent orders
+	checksAtOnce = 4                // concurrent checks of point hosts
+	pointsPermit = 24 * time.Hour   // lifetime of the certificate for sending points to a point host
 )
 
 // protections holds the leader's orders about restore points, and their results.
@@ -84,14 +86,15 @@ type protections struct {
 	mu     sync.Mutex
 	told   map[string]protect.Order   // by workload
 	short  map[string]reason.Reason   // by workload: why it has too few point hosts
-	apart  map[string]reason.Reason   // by workload: whose points should be of the same instants, and are not
+	apart  map[string]reason.Reason   // by workload: why its points are not taken together with those of its set
 	failed map[string]reason.Reason   // by workload: why its owner does not take points
-	pauses map[protect.Call]time.Time // calls that are not made again before
+	pauses map[protect.Call]time.Time // the earliest time at which each call may be repeated
 	busy   base.Claims
 	// stored sums up the points on each host, and departures follows those that leave one; see leaving.go.
 	stored     map[string]stored
 	departures map[protect.Call]departure
-	// troubles are of the point hosts that cannot store, and due are those that the doctor is to check; see hostchecks.go.
+	// troubles tracks the point hosts that cannot store points, and due lists the point hosts that the doctor should
+	// check next; see hostchecks.go.
 	troubles map[candidate]trouble
 	due      []candidate
 	// opinions holds the doctor's results for the candidate point hosts.
@@ -120,7 +123,8 @@ func (p *protections) sentTo(name string) (hosts []string) {
 	return hosts
 }
 
-// whyApart says why a workload's restore points are not of one instant with others', if they should be.
+// whyApart returns a reason if a workload's restore points should be taken at the same instants as those of other
+// workloads, and are not.
 func (p *protections) whyApart(name string) []reason.Reason {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,7 +134,7 @@ func (p *protections) whyApart(name string) []reason.Reason {
 	return nil
 }
 
-// again forgets that a workload's host has refused to take points of it, so that it is told once more.
+// again forgets the refusals and failures concerning a workload's points, so that the order to take them is retried.
 func (p *protections) again(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,7 +146,7 @@ func (p *protections) again(name string) {
 	})
 }
 
-// Run keeps hosts told which restore points to take and to keep, until ctx is done.
+// Run tells the hosts which restore points to take and to keep, until ctx is done.
 func (pr *Protector) Run(ctx context.Context) {
 	tick := time.NewTicker(protectTick)
 	defer tick.Stop()
@@ -238,13 +242,14 @@ func (pr *Protector) nextOrders() []protect.Action {
 	}
 	maps.DeleteFunc(p.pauses, func(_ protect.Call, until time.Time) bool { return !now.Before(until) })
 	return slices.DeleteFunc(actions, func(a protect.Action) bool {
-		// A host that is just told to drop its points would drop a new one, too.
+		// Defer the order while one of its point hosts is busy with this workload: if that host is dropping the points, it
+		// would drop a new one too.
 		drops := slices.ContainsFunc(a.Order.To, func(to workerapi.Peer) bool { return p.busy.Taken(to.Host + " " + a.Workload) })
 		return drops || !p.pauses[a.Call].IsZero() || p.busy.Taken(a.Host+" "+a.Workload)
 	})
 }
 
-// sinceWhen returns reasons with the time since when they are so.
+// sinceWhen sets Since of each reason in all, to the time of the workload's reason in before, or else to now.
 func sinceWhen(before, all map[string]reason.Reason, now time.Time) map[string]reason.Reason {
 	for name, why := range all {
 		if why.Since = before[name].Since; why.Since.IsZero() {
@@ -349,7 +354,7 @@ func (pr *Protector) tellOfPoints(ctx context.Context, a protect.Action) {
 }
 
 func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
-	if err := pr.node.Fresh(ctx); err != nil { // a leader that was deposed has no say
+	if err := pr.node.Fresh(ctx); err != nil { // a deposed leader must not give orders
 		return err
 	}
 	if a.Do == protect.Note {
@@ -377,7 +382,7 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 	}
 	still, _ := protect.Next(pr.View(time.Now()))
 	if !slices.ContainsFunc(still, func(b protect.Action) bool { return a.Call == b.Call && a.To == b.To && a.Copy == b.Copy }) {
-		return nil // it was decided by a record that was not the newest
+		return nil // the action was based on an outdated record
 	}
 	switch a.Do {
 	case protect.End:

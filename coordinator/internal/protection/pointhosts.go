@@ -18,9 +18,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// asInPoints adjusts an inventory to what a restore point contains. whole says that the storing host takes points with
-// the tree's programs. Otherwise a point has only those that an earlier move copied. It has a root only if that is the
-// tree's own. The host that restores it must have the rest.
+// asInPoints adjusts an inventory to what a restore point contains. whole is true if the storing host accepts points
+// that include the tree's programs. Otherwise a point has only the programs that an earlier move copied. A point
+// includes the root file system only if the tree has its own. The restoring host must provide the rest.
 func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 	if !inv.OwnRoot {
 		inv.Root = nil
@@ -29,7 +29,7 @@ func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 	for i, f := range inv.Files {
 		inv.Files[i].Program = f.Bound
 	}
-	if inv.Container != nil { // a host that has lost it to a recovery still has it
+	if inv.Container != nil { // a former owner still has the container after a recovery elsewhere
 		needs := *inv.Container
 		needs.Replaces, inv.Container = []string{needs.ID}, &needs
 	}
@@ -71,7 +71,7 @@ type candidate struct {
 type opinion struct {
 	until    time.Time
 	refusal  protect.Refusal // zero if the host can restore the tree
-	refusals int             // one after the other
+	refusals int             // consecutive refusals
 	of       machine
 }
 
@@ -116,8 +116,8 @@ func (p *protections) missesLocked(of candidate, o opinion) bool {
 	return o.refusal != (protect.Refusal{}) && p.short[of.workload].Code != ""
 }
 
-// askAgain returns the hosts that the doctor should check again: those that store points, and those that it has
-// refused a workload with too few.
+// askAgain returns the hosts that the doctor should check again: those that store points, and refused candidates of a
+// workload that has too few point hosts.
 func (p *protections) askAgain(now time.Time) (all []candidate) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -235,7 +235,7 @@ func (pr *Protector) examinePointHost(
 		}
 	}
 	if left, _ := pr.fleet.Status(host, w.Name); w.Auto() && left.State == workload.Fenced {
-		return none, nil // it has run there. The doctor would object to the fenced tree, which a failover ends
+		return none, nil // the workload has run there; the doctor would object to the fenced tree, which a failover ends
 	}
 	for begun := time.Now(); ; {
 		inv, err := pr.moves.Inspect(ctx, w)

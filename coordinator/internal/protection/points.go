@@ -18,13 +18,13 @@ import (
 	"drover/internal/model/workload"
 )
 
-// PointReasons says why a protected workload that lives has no restore point as new as it should be.
+// PointReasons returns the problems of a live workload's protection, such as an overdue restore point.
 func (pr *Protector) PointReasons(
 	w record.Workload, st workload.Status, newest *api.NewestPoint, now time.Time,
 ) []reason.Reason {
 	why, apart := pr.protections.reasons(w.Name), append(pr.protections.whyApart(w.Name), pr.outputBlocked(w, st, now)...)
 	since := w.Protection.Since
-	if w.Since.After(since) { // its host has begun anew
+	if w.Since.After(since) { // the owner, epoch or life has changed since the protection was set
 		since = w.Since
 	}
 	text := w.Name + " has no restore point yet"
@@ -51,7 +51,7 @@ func (pr *Protector) PointReasons(
 	return slices.Concat(why, apart, []reason.Reason{late})
 }
 
-// stillSends reports whether a workload's points go to a host that answers, if only for want of a better one.
+// stillSends reports whether a workload's points go to a host that answers, even an unsuitable one.
 func (pr *Protector) stillSends(w record.Workload, now time.Time) bool {
 	return slices.ContainsFunc(pr.protections.sentTo(w.Name), func(host string) bool { return !pr.fleet.Silent(host, now) })
 }
@@ -92,7 +92,7 @@ func (pr *Protector) Points(ctx context.Context, name string) (api.PointList, er
 	return pr.PointsOf(ctx, all), ctx.Err()
 }
 
-// PointsOf asks for the restore points of workloads, each host for all of them.
+// PointsOf lists the restore points of the given workloads, querying their point hosts in parallel.
 func (pr *Protector) PointsOf(ctx context.Context, workloads []record.Workload) api.PointList {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()
@@ -127,7 +127,7 @@ func (pr *Protector) PointsOf(ctx context.Context, workloads []record.Workload) 
 // Hosts returns the members of the cluster that may have restore points of a workload, by name.
 func (pr *Protector) Hosts(w record.Workload) []string {
 	hosts := slices.DeleteFunc(pr.fleet.PointHosts(w.Name), func(host string) bool { return !w.Explains(host, pr.fleet.Kept(host, w.Name)) })
-	if len(hosts) == 0 { // the first point is whole before its host's next heartbeat says so
+	if len(hosts) == 0 { // the first point may be complete before a heartbeat reports it
 		hosts = pr.protections.sentTo(w.Name)
 	}
 	for _, on := range w.Points.All() {

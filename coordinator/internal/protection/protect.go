@@ -1,6 +1,6 @@
-// Package protection keeps the hosts told which restore points to take and to keep (coordinator/protect decides), and
-// finds the points that they have. It owns the orders given and the doctor's opinions of point hosts. Start with
-// Protector, then orders.go.
+// Package protection tells the hosts which restore points to take and to keep (coordinator/protect decides), and finds
+// the points that they have. It owns the orders given and the doctor's opinions of point hosts. Start with Protector,
+// then orders.go.
 package protection
 
 import (
@@ -31,7 +31,7 @@ type Protector struct {
 	losses      sync.Map // see noteLosses
 }
 
-// New returns the Protector of a term that begins.
+// New returns the Protector for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, mv *moves.Moves) *Protector {
 	return &Protector{node: n, members: mb, fleet: f, status: v, moves: mv}
 }
@@ -72,7 +72,7 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	case w.Spec.Traits().Transient:
 		return api.Workload{}, errs.New(errs.Refused, "%s is a container of a pod, and a workload only while that moves", name).WithNext("see docs/kubernetes.md")
 	}
-	pr.protections.again(name) // what its host has refused may be fixed
+	pr.protections.again(name) // the cause of an earlier refusal may have been fixed
 	if w.Protection != nil && w.Protection.Same(p) {
 		return pr.status.Workload(ctx, name)
 	}
@@ -116,7 +116,7 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 // Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.
 func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, error) {
 	w, err := pr.node.Workload(name)
-	unordered := pr.node.Format() >= record.PointsFormat && len(w.Points.All()) > 0 && !w.Points.Unwanted // as after a rebuild
+	unordered := pr.node.Format() >= record.PointsFormat && len(w.Points.All()) > 0 && !w.Points.Unwanted // points without an order to drop them, as after a rebuild
 	if err == nil && (w.Protection != nil || unordered) {
 		err = pr.node.Record(ctx, record.WorkloadProtect{Name: name})
 	}
@@ -126,7 +126,7 @@ func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, 
 	return pr.status.Workload(ctx, name)
 }
 
-// mayShare refuses a protection whose workloads cannot have restore points of one instant.
+// mayShare refuses a protection whose workloads cannot have restore points taken at the same instant.
 func (pr *Protector) mayShare(ctx context.Context, w record.Workload, p api.Protection) error {
 	for _, name := range p.With {
 		other, err := pr.node.Workload(name)

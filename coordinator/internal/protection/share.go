@@ -9,8 +9,8 @@ import (
 	"drover/internal/errs"
 )
 
-// mayJoin refuses to give a protection to a workload that would lose something of its own by that. A member of w's set
-// shares w's settings already, and changes with it.
+// mayJoin refuses to apply w's protection p to other if that would weaken other's current protection. A workload that
+// is already protected together with w passes, because it shares w's settings and changes with them.
 func mayJoin(w, other record.Workload, p api.Protection) error {
 	if other.Protection == nil || slices.Contains(other.Protection.With, w.Name) {
 		return nil

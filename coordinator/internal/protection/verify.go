@@ -69,11 +69,11 @@ func (pr *Protector) askToVerify(ctx context.Context, host string, w record.Work
 	return v.VerifyPoints(ctx, w.Name, workerapi.VerifyRequest{Key: w.PointsKey, Later: later})
 }
 
-// verifyHeir has a host read its points before another one hands the same over and deletes them. It would decline a
-// point of which it has a copy with damage that it has not noticed.
+// verifyHeir tells the host heir to verify its points before the host from transfers the same points to it and deletes
+// them. Otherwise heir could decline a point because it has a copy, without knowing that the copy is damaged.
 func (pr *Protector) verifyHeir(ctx context.Context, w record.Workload, from, heir string) {
 	theirs, err := pr.PointsOn(ctx, heir, []record.Workload{w})
-	ours, _ := pr.PointsOn(ctx, from, []record.Workload{w}) // without an answer it hands nothing over
+	ours, _ := pr.PointsOn(ctx, from, []record.Workload{w}) // a host that does not answer transfers nothing
 	if err == nil && slices.ContainsFunc(theirs, func(p api.Point) bool {
 		return slices.ContainsFunc(ours, func(q api.Point) bool { return p.Compare(q.Point) == 0 })
 	}) {
@@ -108,7 +108,8 @@ func (pr *Protector) repair(ctx context.Context, w record.Workload, points []api
 	return repaired
 }
 
-// renew has a workload's next point taken now. A host whose newest point is damaged asks for all of it.
+// renew asks the owner to take a workload's next point now. A point host whose newest point is damaged then requests
+// the full contents, not just the changes.
 func (pr *Protector) renew(ctx context.Context, w record.Workload) {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()
@@ -180,7 +181,8 @@ func (pr *Protector) KeepVerified(ctx context.Context) {
 	}
 }
 
-// reported returns what the hosts that answer keep of a workload. The caller may be reading the record.
+// reported returns the responding hosts' summaries of a workload's points. It does not read the record, so it may be
+// called within Node.Read.
 func (pr *Protector) reported(name string) (all []workerapi.KeptPoints) {
 	pr.protections.mu.Lock()
 	hosts := slices.Collect(maps.Keys(pr.protections.stored))
@@ -195,8 +197,9 @@ func (pr *Protector) reported(name string) (all []workerapi.KeptPoints) {
 	return all
 }
 
-// damageReasons says which of a host's restore points are damaged, or have not been verified in time. Its newest counts
-// as an older one when the workload has an intact point of a later epoch, for then this host may never get another.
+// damageReasons says which of a host's restore points are damaged, or have not been verified in time. If the workload
+// has an intact point of a later epoch, damage to the host's newest point is reported like damage to an older point,
+// because this host may never receive another.
 func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(name string) []workerapi.KeptPoints) (all []reason.Reason) {
 	for _, kept := range points {
 		name := kept.Workload

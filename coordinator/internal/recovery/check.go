@@ -77,7 +77,7 @@ func (rc *Recovery) forecast(
 	return nil
 }
 
-// PointNeed returns how much memory a workload takes that is restored from a point.
+// PointNeed returns the bytes of memory needed to restore a workload from a point.
 func (rc *Recovery) PointNeed(w record.Workload, p api.Point) int64 {
 	st, _ := rc.fleet.Status(w.Owner, w.Name)
 	memory := st.Memory()

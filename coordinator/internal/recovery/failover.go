@@ -82,7 +82,7 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 }
 
 // casualties returns the workloads to recover now, and when to check again. It revokes their leases at one instant, so
-// that a host that comes back just then does not thaw a part of them.
+// that a host that comes back just then does not thaw only some of its workloads.
 func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage) (found []casualty, next time.Time) {
 	ls := rc.leases
 	ls.mu.Lock()
@@ -228,14 +228,14 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	rc.node.Log.Warn("a workload is recovered automatically", "workload", w.Name, "from", w.Owner, "to", point.Host,
 		"point", point.Time, "lease_expired", w.expiry != nil)
 	out, err := rc.bringBack(ctx, given, point, final, change.FilesOnly)
-	if out.Owner != "" && change.FilesOnly { // a start that has failed is a crash of the workload, which now has its files there
+	if out.Owner != "" && change.FilesOnly { // the files are recovered; a failed start counts as a crash of the workload
 		return nil
 	}
 	return adviseFilesOnly(err, w.Name, api.RecoverOptions{})
 }
 
-// failoverPoint returns the newest restore point on a host that can take the workload over. Of hosts that have the
-// same point, one that has just failed at it comes last.
+// failoverPoint returns the newest restore point on a host that can take the workload over. Among hosts with the same
+// point, the one on which the last recovery failed is chosen last.
 func (rc *Recovery) failoverPoint(ctx context.Context, w casualty) (api.Point, error) {
 	if time.Since(rc.fleet.Since) < heardWithin && rc.protection.View(time.Now()).Early() {
 		return api.Point{}, errs.New(errs.Unavailable, "not all hosts have told the new leader which points they keep")

@@ -40,7 +40,7 @@ func (rc *Recovery) bringBack(
 	return out, err
 }
 
-// adviseFilesOnly adds the way out to the error of a recovery whose processes could not be restored.
+// adviseFilesOnly adds the advice to use --files-only to the error of a recovery whose processes could not be restored.
 func adviseFilesOnly(err error, name string, o api.RecoverOptions) error {
 	if !workerapi.IsUnrestorable(err) {
 		return err

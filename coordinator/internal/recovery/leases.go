@@ -47,7 +47,7 @@ func (rc *Recovery) Leases(ctx context.Context, req lease.Request) (lease.Reply,
 	from, _ := link.PeerFrom(ctx)
 	reply, news := rc.answerClaims(from.Name, req)
 	if len(news) > 0 {
-		// A renewal waits for no disk.
+		// Record in the background, so that a lease renewal never waits for a disk write.
 		rc.learning.Go(from.Name, func() { rc.fleet.Learn(rc.fleet.Lead, from.Name, news) })
 	}
 	return reply, nil

@@ -12,8 +12,8 @@ import (
 	"drover/internal/errs"
 )
 
-// chooseAnywhere is chooseFor, but returns an off-site point if no host has one that fits as well. Its Host is the one
-// to fetch it.
+// chooseAnywhere is chooseFor, but returns an off-site point if no host has one that fits as well. In that case the
+// result's Host is the host that is to fetch the point.
 func (rc *Recovery) chooseAnywhere(ctx context.Context, w record.Workload, o api.RecoverOptions) (api.Point, error) {
 	own, lacks := rc.chooseFor(ctx, w, o)
 	if w.Protection == nil || w.Protection.Offsite == nil {
@@ -26,7 +26,7 @@ func (rc *Recovery) chooseAnywhere(ctx context.Context, w record.Workload, o api
 			return own, lacks
 		}
 		best, err := protect.ChoosePoint(w, []api.Point{own, far}, api.RecoverOptions{Point: o.Point}, func(string) int64 { return 0 })
-		if err != nil || best.Offsite == "" { // it was given up, or held output is covered
+		if err != nil || best.Offsite == "" { // the off-site point was abandoned, or own covers the held output
 			return own, lacks
 		}
 	} else {
@@ -44,7 +44,7 @@ func (rc *Recovery) chooseAnywhere(ctx context.Context, w record.Workload, o api
 	hosts := rc.protection.PointsOf(ctx, []record.Workload{w})
 	err := onlyOffsite(w, far, o, hosts)
 	if err != nil && lacks != nil && slices.ContainsFunc(hosts.Points, func(p api.Point) bool { return p.Damage == "" && p.Compare(far.Point) >= 0 }) {
-		return own, lacks // it names a point on a host that is no older
+		return own, lacks // lacks names a point on a host that is at least as new
 	}
 	return far, err
 }

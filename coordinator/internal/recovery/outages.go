@@ -6,7 +6,7 @@ import (
 	"drover/internal/model/reason"
 )
 
-// Outage is a maintenance's turn on one host, as far as it explains why that host or its workloads are down.
+// Outage describes a maintenance's work on one host, which explains why the host or its workloads are down.
 type Outage struct {
 	Maintenance string
 	// Back says that the host is healthy again, and only its workloads have yet to start. Late says that it has not come
@@ -34,9 +34,9 @@ func Outages(s *record.State) map[string]Outage {
 	return all
 }
 
-// Spares reports whether a workload of the outage's host is left to that host, whose files are newer than any restore
-// point. One with held output that is lost never starts on its files, and loses nothing in a recovery. The zero Outage
-// spares none.
+// Spares reports whether a workload is exempt from failover during its host's outage, because the files on that host
+// are newer than any restore point. A lost workload with held output is not exempt: it never restarts from its files,
+// and loses nothing in a recovery. The zero Outage exempts nothing.
 func (o Outage) Spares(w record.Workload) bool {
 	switch {
 	case o.Maintenance == "", w.Protection.HoldOutput && w.Life == record.Lost:

@@ -45,7 +45,7 @@ type Recovery struct {
 	learning base.Claims // hosts whose confirmations of leases are being recorded
 }
 
-// New returns the Recovery of a term that begins.
+// New returns the Recovery for a new leadership term.
 func New(
 	n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle, pr *protection.Protector,
 	term uint64,
@@ -64,7 +64,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if err := o.Check(); err != nil {
 		return out, err
 	}
-	if err := rc.node.Fresh(ctx); err != nil { // what a leader that was deposed knows of the owner may be out of date
+	if err := rc.node.Fresh(ctx); err != nil { // a deposed leader's record may name an old owner
 		return out, err
 	}
 	release, err := rc.lifecycle.Starting(name)
@@ -129,7 +129,8 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	return out, err
 }
 
-// errEndUnrecorded means that the owner knows of a tree's end, and the record will with the next heartbeat.
+// errEndUnrecorded means that the owner knows that a tree has ended, but the record will learn it only from the next
+// heartbeat.
 var errEndUnrecorded = errors.New("the record has not learned it yet")
 
 // awaitEnd waits until the record has the end of w's tree, and updates w. It returns false if that takes too long.
@@ -221,7 +222,7 @@ func (rc *Recovery) isGone(
 	now := time.Now()
 	silent := unknown == nil && rc.fleet.Silent(w.Owner, now)
 	switch proof, err := protect.ProofOf(w, silent, o.Off); {
-	case errs.KindOf(err) == errs.Refused && (!o.Point.IsZero() || o.To != "" || o.FilesOnly): // its advice lacks these
+	case errs.KindOf(err) == errs.Refused && (!o.Point.IsZero() || o.To != "" || o.FilesOnly): // the command that err suggests would omit these options
 		return false, errs.New(errs.Refused, "%w", err).
 			WithNext("switch %s off, or cut it off for good, and repeat the command with --off %[1]s --reason TEXT", w.Owner)
 	case err != nil:
@@ -241,7 +242,7 @@ func (rc *Recovery) isGone(
 	return true, protect.SendsPoints(w, rc.fleet.NewestPoint(w), rc.fleet.SilentFor(w.Owner, now), now)
 }
 
-// livesOn says why a workload whose owner is heard of cannot be recovered.
+// livesOn returns the error that explains why a workload cannot be recovered while its owner still sends heartbeats.
 func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.RecoverOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
 	defer cancel()
@@ -259,7 +260,7 @@ func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.Recove
 			WithNext("try again in %s", fleet.Silence)
 	}
 	lives := errs.New(errs.Conflict, "%s is %s on %s: there is nothing to recover", w.Name, state, w.Owner)
-	if _, err := rc.chooseFor(ctx, w, o); err != nil { // nobody must be told to stop what cannot come back
+	if _, err := rc.chooseFor(ctx, w, o); err != nil { // do not advise stopping a workload that could not be recovered
 		return lives.WithNext("nor could it go back: %s", err)
 	}
 	return lives.WithNext("drover drill %s rehearses a recovery; to go back to the restore point: drover stop %[1]s, "+
@@ -332,7 +333,7 @@ func (rc *Recovery) ofOneInstant(ctx context.Context, points []api.Point) []api.
 		return points
 	}
 	theirs := rc.protection.PointsOf(ctx, others)
-	return protect.OneInstant(points, theirs.Points, rc.node.View().Workloads) // one that is recovered meanwhile says to what
+	return protect.OneInstant(points, theirs.Points, rc.node.View().Workloads) // the record shows the point of a member that was recovered meanwhile
 }
 
 // notBackAt returns the workloads that have a restore point of the same instant but were not recovered from it. last is

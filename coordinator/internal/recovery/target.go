@@ -11,12 +11,13 @@ import (
 	"drover/internal/wait"
 )
 
-// crowded is the part of a host's memory that must be free for a set to prefer it.
+// crowded is a divisor: a set prefers a host only if at least 1/crowded of the host's memory is free.
 const crowded = 10
 
-// preference ranks the hosts that have the same restore point of a workload; more is better. It is their free memory.
-// The members of a set are recovered one by one and must agree, so they follow one that has been recovered,
-// and otherwise go by the size of the hosts, which their recoveries do not change.
+// preference ranks a host among those that have the same restore point of a workload; higher is better. The rank is
+// normally the free memory. The members of a set are recovered one by one and must end up on the same host. They
+// therefore follow a member that is already alive, and otherwise rank hosts by total memory, which their own recoveries
+// do not change.
 func (rc *Recovery) preference(w record.Workload, host string) int64 {
 	if h, err := rc.node.Host(host); err != nil || h.Cordoned {
 		return 0
@@ -35,7 +36,7 @@ func (rc *Recovery) preference(w record.Workload, host string) int64 {
 	return facts.MemoryTotal
 }
 
-// otherMembers returns the other members of w's set and of its consistent set.
+// otherMembers returns the other members of w's set, and the workloads whose points are taken together with w's.
 func (rc *Recovery) otherMembers(w record.Workload) (all []record.Workload) {
 	rc.node.Read(func(s *record.State) {
 		all = s.SetOf(w)
@@ -62,7 +63,7 @@ func (rc *Recovery) awaitTurn(ctx context.Context, name string, o api.RecoverOpt
 	return done, nil
 }
 
-// hostOfSet returns an open host that answers, and on which another member of w's set lives; "" if there is none.
+// hostOfSet returns an uncordoned host that answers, and on which another member of w's set lives; "" if there is none.
 // off is a host that was declared off.
 func (rc *Recovery) hostOfSet(w record.Workload, off string) string {
 	var otherMembers []record.Workload

@@ -9,8 +9,9 @@ import (
 	"drover/coordinator/api"
 )
 
-// InOrder calls do with each stage and the index of its first workload, until one does not work and does not say to go
-// on. It then calls skip with each workload that is left, and the name of that stage. If ctx ended first, that is "".
+// InOrder calls do for each stage, with the index of the stage's first workload. It stops when ctx is done, or when a
+// stage fails whose OnFailure is not api.GroupContinue. It then calls skip for each remaining workload, with the name
+// of the failed stage, or "" if ctx ended first.
 func InOrder(
 	ctx context.Context, stages []api.Group, do func(first int, stage api.Group) (works bool), skip func(i int, failed string),
 ) {

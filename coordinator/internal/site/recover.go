@@ -27,7 +27,7 @@ const (
 	recoverAtOnce = 8
 )
 
-// Cluster is the calls that recovering a site takes. Each can be repeated.
+// Cluster is the set of calls needed to recover a site. Each is safe to repeat.
 type Cluster interface {
 	Workload(ctx context.Context, name string) (api.Workload, error)
 	Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error)
@@ -46,8 +46,8 @@ type run struct {
 	results []api.SiteResult
 }
 
-// Recover recovers the workloads of a site that are not running, probes all of them, and tells each change of a result.
-// If from becomes unavailable, find returns another coordinator. The leader passes nil.
+// Recover recovers the workloads of a site that are not running, probes all of them, and calls tell whenever a result
+// changes. If the coordinator from becomes unavailable, find returns another. The leader passes nil for find.
 //
 // A stage is over when all its workloads work, all have ended, or its time is up. Restores still in progress then
 // continue, and Recover waits for them at the end.
@@ -260,7 +260,7 @@ func (s *run) result(i int) api.SiteResult {
 	return s.results[i]
 }
 
-// set changes a result and tells the change.
+// set updates result i, and calls s.tell if it has changed.
 func (s *run) set(i int, change func(*api.SiteResult)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,13 +11,14 @@ import (
 	"drover/internal/errs"
 )
 
-// maxBehind is how many changes a follower may have yet to read. A slower one must start following again.
+// maxBehind is how many unread changes a client that follows a recovery may have. A slower client must reconnect.
 const maxBehind = 1024
 
 // Sites is the recoveries of sites that a leader runs. They outlast their callers, and end with the term.
 //
-// They are not in the record, because a person's word that a host is off must not be used again at some later time when
-// nobody is there. Whoever follows one repeats the request to the next leader, which finds what is done in the record.
+// The recoveries are not in the record, because an operator's declaration that a host is off must not be reused later
+// without anyone watching. After a change of leader the client repeats its request, and the new leader finds in the
+// record what is already done.
 type Sites struct {
 	lead    context.Context
 	cluster Cluster
@@ -34,7 +35,7 @@ type followed struct {
 	ended     chan struct{}
 }
 
-// New returns the Sites of a term that ends with lead.
+// New returns the Sites for a new leadership term. lead is done when the term ends.
 func New(lead context.Context, c Cluster) *Sites {
 	return &Sites{lead: lead, cluster: c, runs: map[string]*followed{}}
 }
@@ -42,7 +43,7 @@ func New(lead context.Context, c Cluster) *Sites {
 // Run returns when ctx is done and all recoveries have ended.
 func (s *Sites) Run(ctx context.Context) {
 	<-ctx.Done()
-	s.mu.Lock() // after that, none begins
+	s.mu.Lock() // no recovery can begin after this point
 	runs := slices.Collect(maps.Values(s.runs))
 	s.mu.Unlock()
 	for _, r := range runs {
@@ -53,7 +54,7 @@ func (s *Sites) Run(ctx context.Context) {
 // keyOf returns a key that is equal for all requests for the same recovery.
 func keyOf(req api.SiteRequest) string {
 	req.Off, req.Reason, req.Point = slices.Sorted(slices.Values(req.Off)), "", req.Point.UTC()
-	text, _ := json.Marshal(req) // it has come as JSON
+	text, _ := json.Marshal(req) // cannot fail: req was decoded from JSON
 	return string(text)
 }
 
@@ -95,14 +96,14 @@ func (s *Sites) RecoverSite(ctx context.Context, req api.SiteRequest, tell func(
 	return err
 }
 
-// follow tells the changes until they end.
+// follow passes each change to tell until the channel is closed.
 func (s *Sites) follow(ctx context.Context, changes <-chan api.SiteResult, tell func(api.SiteResult) error) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case change, more := <-changes:
-			if s.lead.Err() != nil { // what the term's end has interrupted is no result
+			if s.lead.Err() != nil { // do not report an interruption by the term's end as a result
 				return errs.New(errs.Unavailable, "the leader has changed during the recovery of the site").
 					WithNext("repeat the command: it goes on where it stopped")
 			}
@@ -151,7 +152,7 @@ func (s *Sites) publish(r *followed, change api.SiteResult) {
 	}
 }
 
-// StopSite ends a recovery, if it is under way, and waits for that.
+// StopSite ends a recovery, if it is under way, and waits until it has ended.
 func (s *Sites) StopSite(ctx context.Context, req api.SiteRequest) error {
 	s.mu.Lock()
 	r := s.runs[keyOf(req)]

@@ -42,7 +42,8 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 	return why
 }
 
-// whyExitedUnderOlder is whyExited if the owner or a coordinator runs a release that knows no causes.
+// whyExitedUnderOlder is whyExited for when the owner or a coordinator runs a release that does not record why a tree
+// ended.
 func whyExitedUnderOlder(w record.Workload, st workload.Status, pointed bool) reason.Reason {
 	why := reason.New(reason.WorkloadExited, "%s has ended on %s", w.Name, w.Owner).
 		WithCommand("drover logs %s shows its output; drover rm %[1]s forgets it", w.Name)

@@ -59,7 +59,7 @@ func (v *Status) WorkloadNow(w record.Workload, now time.Time) api.Workload {
 	return out
 }
 
-// statusNow returns how a workload is, and why it is not as it should be.
+// statusNow returns a workload's current status, and the reasons for any problems.
 func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status, why []reason.Reason) {
 	host := v.fleet.Report(w.Owner)
 	st, said := v.fleet.Status(w.Owner, w.Name)
@@ -79,7 +79,7 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 		left, has := v.fleet.Status(w.Owner, w.Name)
 		unknown := !has && host.At.After(w.Since) && !v.fleet.Silent(w.Owner, now)
 		lost := v.orRecover(w, whyLost(w, unknown && v.fleet.NewestPoint(w) == nil))
-		lost.Text = whyLost(w, unknown).Text // with restore points too, but the advice is then to recover it
+		lost.Text = whyLost(w, unknown).Text // this text applies even with restore points, where the advice is to recover
 		if w.End == nil && v.fleet.Silent(w.Owner, now) && v.fleet.NewestPoint(w) == nil {
 			lost = withoutHost(w, lost)
 		}

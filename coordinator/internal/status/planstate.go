@@ -15,7 +15,7 @@ import (
 
 // Scope says which workloads a decision is about. The others are not looked at.
 type Scope struct {
-	Hosts     []string // all that are on these
+	Hosts     []string // includes all workloads on these hosts
 	Workloads []string
 	Group     string
 	Past      bool // migrations that have ended matter too
@@ -35,10 +35,11 @@ type Excerpt struct {
 	drainsNext map[string]int // SetUpcomingDrains may lag behind the step that has begun a drain
 	workloads  map[string]record.Workload
 	migrations []record.Migration
-	state      plan.State // as far as the record alone says it
+	state      plan.State // the part that comes from the record alone
 }
 
-// Excerpt copies from the record what is in the scope, what moves, and the groups and sets of both.
+// Excerpt copies from the record the workloads that are in the scope or being migrated, the members of their groups and
+// sets, the migrations and the hosts.
 func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	e := Excerpt{hosts: base.Sorted(s.Hosts), drainsNext: maintain.DrainsNext(s.Maintenances), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}

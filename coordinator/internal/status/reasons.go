@@ -27,7 +27,7 @@ func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason)
 	return append(why, v.Points.HostReasons(h)...)
 }
 
-// troubleOf passes on what the workload's host says is wrong with it, and the advice that may follow an arrow in that.
+// troubleOf returns the problem that the workload's host reports, if any. Text after " → " becomes the advice.
 func troubleOf(w record.Workload, st workload.Status) []reason.Reason {
 	if st.Trouble == "" {
 		return nil
@@ -54,7 +54,7 @@ func Lost(w record.Workload) reason.Reason {
 	why := reason.New(reason.WorkloadLost, "%s went down with host %s", w.Name, w.Owner).
 		WithCommand("drover show %s prints the command that starts it anew; drover restore %[1]s --host HOST --dir DIR brings it "+
 			"back from a checkpoint; drover rm %[1]s forgets it", w.Name)
-	if why.Since = w.Since; w.End != nil && !w.FilesUnsure { // its host has told of it, and has its files
+	if why.Since = w.Since; w.End != nil && !w.FilesUnsure { // the host has reported the loss, and still has the files
 		why.Command = "drover start " + w.Name + " starts it from its files on " + w.Owner
 	}
 	if w.End.Restarts() && !w.FilesUnsure && (w.Protection == nil || !w.Protection.HoldOutput) {
@@ -84,8 +84,9 @@ func Missing(w record.Workload) reason.Reason {
 		WithCommand("look on %s whether it still runs; drover rm --force %s forgets it", w.Owner, w.Name)
 }
 
-// whyLost explains a workload that the record has as lost. unknown says that its host answers and does not have it. If a
-// rebuild has found it so, it was probably removed or released after the record's backup, and it may well run.
+// whyLost explains a workload that the record has as lost. unknown is true if its host answers and does not have it. If
+// a rebuild marked such a workload as lost, it was probably removed or released after the record's backup, and it may
+// well run.
 func whyLost(w record.Workload, unknown bool) reason.Reason {
 	if !unknown || !w.FilesUnsure {
 		return Lost(w)
@@ -130,7 +131,8 @@ func (v *Status) FleetReasons(now time.Time) (all []reason.Reason) {
 	return all
 }
 
-// DrainedUnheard says why nobody knows whether a host that is drained is empty; it has no code if the host is heard of.
+// DrainedUnheard returns a reason if a host is silent, so that nobody knows whether a drain has emptied it. Otherwise
+// it returns the zero Reason.
 func (v *Status) DrainedUnheard(host string) reason.Reason {
 	if _, err := v.node.Host(host); err != nil || !v.fleet.Silent(host, time.Now()) {
 		return reason.Reason{}

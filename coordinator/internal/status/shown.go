@@ -91,7 +91,7 @@ func (v *Status) whyHostSilent(s *record.State, host string) reason.Reason {
 	return why
 }
 
-// WorkloadShown returns a workload as every view shows it. drills are those of FailedDrills.
+// WorkloadShown returns a workload as every view shows it. drills is the result of FailedDrills.
 func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reason, now time.Time) api.Workload {
 	out := v.WorkloadNow(w, now)
 	switch {
@@ -175,7 +175,8 @@ func slowReasons(m record.Migration, p workerapi.Progress) (all []reason.Reason)
 	return all
 }
 
-// resolveFirst says what to do about a silent host that a migration waits for: only its end frees the workload.
+// resolveFirst says what to do about a silent host that a migration waits for: only the end of the migration frees the
+// workload.
 func resolveFirst(id migration.ID) string {
 	return fmt.Sprintf("%s; if the machine is off for good: drover resolve %s", fleet.SeeWorker, id)
 }

@@ -20,7 +20,8 @@ import (
 
 // Status makes the leader's views.
 type Status struct {
-	// The parts that act use Status, and Status shows what they know. Set these before the first view.
+	// These fields give Status access to other parts of the leader, which themselves depend on Status. Set them before
+	// the first call.
 	Moves  interface{ Live(migration.ID) drive.Live }
 	Leases interface {
 		LeaseReasons(record.Workload, time.Time) []reason.Reason
@@ -40,10 +41,10 @@ type Status struct {
 	age        atomic.Uint64 // see Invalidate
 }
 
-// New returns the Status of a term that begins.
+// New returns the Status for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet) *Status { return &Status{node: n, fleet: f} }
 
-// Invalidate ends the reuse of all snapshots of the fleet, so that what a command has reported is in the next one.
+// Invalidate expires all cached snapshots of the fleet, so that the next one includes what a command has just reported.
 func (v *Status) Invalidate() { v.age.Add(1) }
 
 // Age counts the calls of Invalidate. A snapshot may be reused only at the age at which it was begun.

@@ -95,7 +95,7 @@ func (t *Takeover) mayRoute(spec workload.Spec) (err error) {
 	return err
 }
 
-// ageNotes says how much of a workload that has no tree is left.
+// ageNotes returns a note on the age of a lost workload's newest restore point.
 func ageNotes(w record.Workload, found map[string]workerapi.Remains) []string {
 	hosts := byNewestPoint(found)
 	if w.Life != record.Lost || len(hosts) == 0 {
@@ -200,7 +200,7 @@ func vouched(w record.Workload, found map[string]workerapi.Remains, req api.Take
 		WithNext("see that all old hosts have joined or are off, and say so with --reason TEXT")
 }
 
-// pointSpec returns the spec in the newest restore point that opens.
+// pointSpec returns the spec in the newest restore point that the request's keys can decrypt.
 func (t *Takeover) pointSpec(ctx context.Context, name string, found map[string]workerapi.Remains, req api.TakeOverRequest) (workload.Spec, error) {
 	var first error
 	for _, host := range byNewestPoint(found) {
@@ -227,7 +227,7 @@ func (t *Takeover) pointSpec(ctx context.Context, name string, found map[string]
 	return workload.Spec{}, first
 }
 
-// protect gives w the protection that it had, as far as that holds in this cluster, and says what does not.
+// protect gives w its previous protection, as far as it applies in this cluster, and returns notes on the rest.
 func (t *Takeover) protect(w *record.Workload, found map[string]workerapi.Remains, req api.TakeOverRequest) (notes []string) {
 	hasPoints := len(byNewestPoint(found)) > 0
 	if hasPoints && len(req.Keys) == 0 {

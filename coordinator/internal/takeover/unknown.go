@@ -37,7 +37,7 @@ type Takeover struct {
 	lifecycle *lifecycle.Lifecycle
 }
 
-// New returns the Takeover of a term that begins.
+// New returns the Takeover for a new leadership term.
 func New(n *base.Node, f *fleet.Fleet, l *lifecycle.Lifecycle) *Takeover { return &Takeover{n, f, l} }
 
 // Report adds to the cluster's status which trees the record does not explain. Restore points have their own reason.
@@ -97,7 +97,7 @@ func (t *Takeover) Unknown(ctx context.Context) ([]api.Unknown, error) {
 	return all, calls.Wait()
 }
 
-// WrappedKeys returns the wrapped keys of the hosts that answer. That with the newest point comes first.
+// WrappedKeys returns the wrapped keys of the hosts that answer. The keys of the host with the newest point come first.
 func (t *Takeover) WrappedKeys(ctx context.Context, name string) ([]recoverykey.Wrapped, error) {
 	t.awaitHosts(ctx)
 	found, err := t.askAll(ctx, name, slices.DeleteFunc(t.fleet.PointHosts(name), func(host string) bool { return t.fleet.Silent(host, time.Now()) }))
@@ -108,7 +108,7 @@ func (t *Takeover) WrappedKeys(ctx context.Context, name string) ([]recoverykey.
 	return all, err
 }
 
-// byNewestPoint returns the hosts that have points, that with the newest first.
+// byNewestPoint returns the hosts that have points, sorted by their newest point, newest first.
 func byNewestPoint(found map[string]workerapi.Remains) []string {
 	hosts := slices.DeleteFunc(slices.Collect(maps.Keys(found)), func(host string) bool { return len(found[host].Points) == 0 })
 	slices.SortFunc(hosts, func(a, b string) int {
@@ -150,7 +150,7 @@ func (t *Takeover) askAll(ctx context.Context, name string, hosts []string) (map
 
 // awaitHosts gives hosts that have just joined, or have not met this leader yet, the time to report.
 func (t *Takeover) awaitHosts(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 3*fleet.Silence) // one that lists the old coordinators is told once it is silent
+	ctx, cancel := context.WithTimeout(ctx, 3*fleet.Silence) // a host with old coordinator addresses gets new ones only once it counts as silent
 	defer cancel()
 	wait.Until(ctx, 100*time.Millisecond, func() bool {
 		return !slices.ContainsFunc(t.node.Hosts(), func(h record.Host) bool {
