@@ -220,7 +220,7 @@ type Workload struct {
 	Protection *Protection  `json:"protection,omitempty" since:"2"`
 	Newest     *NewestPoint `json:"newest_point,omitempty" since:"2"`
 	Recovery   *Recovery    `json:"recovery,omitempty" since:"2"`
-	// Offsite is nil unless points are to go off-site, and Fetching unless one is being fetched from there.
+	// Offsite is nil if the workload has no off-site target. Fetching is nil unless a point is being downloaded from it.
 	Offsite  *workerapi.OffsiteStatus `json:"offsite,omitempty" since:"5"`
 	Fetching *Fetching                `json:"fetching,omitempty" since:"5"`
 	// Lease is nil unless the workload runs under one.
@@ -232,7 +232,8 @@ type Workload struct {
 	Drained []string `json:"drained,omitempty" since:"3"`
 	// Restarts counts the times that a new tree has followed an ended one. Status.Last says how the last one ended.
 	Restarts int `json:"restarts,omitempty" since:"4"`
-	// Losses are the doctor's warnings of state that its restore points lack. Only the answer to Protect has them.
+	// Losses are the doctor's warnings about state that the workload's restore points will not contain. They are set only
+	// in the reply to Protect.
 	Losses []workerapi.Finding `json:"losses,omitempty" since:"9"`
 }
 
@@ -246,7 +247,7 @@ type Copy struct {
 // RemoveOptions say what to remove of a workload.
 type RemoveOptions struct {
 	Host  string `json:"host,omitempty"`  // remove only the remains on this host; "" removes the workload
-	Force bool   `json:"force,omitempty"` // end it first, fenced copies too
+	Force bool   `json:"force,omitempty"` // end running and fenced trees first
 }
 
 // Removal lists what remains of a removed workload.
@@ -256,11 +257,12 @@ type Removal struct {
 	Unheard []string `json:"unheard,omitempty"`
 	// Rearmed lists the earlier hosts of an adopted service, which may start it again. Only release 0.2.0 rearms them.
 	Rearmed []string `json:"rearmed,omitempty" since:"3"`
-	// Unit is the unit of an adopted service that has been on other hosts. Those cannot start it; see Services.Rearm.
+	// Unit is the systemd unit of an adopted service that has run on other hosts. Those hosts cannot start the unit until
+	// Calls.Rearm allows it.
 	Unit string `json:"unit,omitempty" since:"4"`
-	// Address is that of a released workload. Its host has it until the next boot.
+	// Address is the IP address of a released workload. Its host keeps the address until the next boot.
 	Address string `json:"address,omitempty" since:"4"`
-	// Roots lists the hosts that have set the own root of a former tree aside.
+	// Roots lists the hosts that have kept the private root file system of one of the workload's former trees.
 	Roots []string `json:"roots,omitempty" since:"5"`
 	// Points lists the hosts that are ordered to drop its restore points.
 	Points []string `json:"points,omitempty" since:"5"`
@@ -272,7 +274,8 @@ type Directory struct {
 	Path string `json:"path"`
 	// Older says that the workload has run on another host since.
 	Older bool `json:"older,omitempty" since:"4"`
-	// Outlived says that the workload went on from a restore point or from other files, so these may have writes that it lacks.
+	// Outlived is true if these files were superseded: the workload continued from a restore point or from other files,
+	// so this directory may hold writes that the workload never got.
 	Outlived bool `json:"outlived,omitempty" since:"5"`
 }
 
@@ -292,7 +295,8 @@ type RunRequest struct {
 	// Labels are set on the new workload.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 	Group  string     `json:"group,omitempty" since:"3,needed"`
-	// Fresh starts it although a lost or removed workload of that name has files on another host, or restore points.
+	// Fresh starts the workload even if a lost or removed workload with the same name has restore points, or files on
+	// another host.
 	Fresh bool `json:"fresh,omitempty" since:"4"`
 }
 
@@ -393,7 +397,7 @@ type DoctorReport struct {
 	Cold bool `json:"cold,omitempty" since:"7"`
 }
 
-// WorstFirst returns the findings in the order in which they matter.
+// WorstFirst returns the findings sorted by severity, from NO-GO and warnings down to plain GO.
 func (r DoctorReport) WorstFirst() []workerapi.Finding {
 	rank := map[string]int{workerapi.NoGo: -2, "WARNING": -1, workerapi.Go: 1}
 	return slices.SortedStableFunc(slices.Values(r.Findings), func(a, b workerapi.Finding) int { return rank[a.Shown()] - rank[b.Shown()] })

@@ -13,7 +13,8 @@ type PointChoice struct {
 	Point   time.Time `json:"point,omitzero"`    // the newest at or before it; zero for the newest
 	Offsite bool      `json:"offsite,omitempty"` // only at the target of its protection
 	From    string    `json:"from,omitempty"`    // only at this off-site target
-	// Keys are what the recovery key has unwrapped. Without them the record must have the workload.
+	// Keys are the point keys that the caller has decrypted with the recovery key. If they are empty, the workload must
+	// be in the record.
 	Keys atrest.Secret `json:"keys,omitempty"`
 }
 
@@ -62,7 +63,8 @@ type FilesPiece struct {
 // OffsiteHealth sums up the off-site copies of all workloads that should have one.
 type OffsiteHealth struct {
 	Workloads int `json:"workloads"`
-	// Oldest is the workload whose newest off-site point is the oldest, and Newest that point's instant; zero if it has none.
+	// Oldest names the workload whose off-site copy is the most out of date. Newest is the time of that workload's newest
+	// off-site point, or zero if it has none.
 	Oldest string    `json:"oldest"`
 	Newest time.Time `json:"newest,omitzero"`
 }

@@ -12,7 +12,7 @@ import (
 	"drover/internal/model/workload"
 )
 
-// RecoveryKeyRequest asks for a recovery key.
+// RecoveryKeyRequest sets the public half of the cluster's recovery key.
 type RecoveryKeyRequest struct {
 	Key     recoverykey.Public `json:"key"`
 	Replace bool               `json:"replace,omitempty"` // else it is refused if the cluster has another
@@ -76,7 +76,8 @@ type Unknown struct {
 
 // TakeOverRequest is an admin's order to take a workload over.
 type TakeOverRequest struct {
-	// Keys and Protection are what the recovery key has unwrapped. A tree can do without.
+	// Keys and Protection were decrypted from the restore points with the recovery key. They are optional if a host still
+	// has the workload's tree.
 	Keys       atrest.Secret `json:"keys,omitempty"`
 	Protection *Protection   `json:"protection,omitempty"`
 	// Off are machines that are switched off: silent hosts, and hosts of the old cluster that have not joined.

@@ -111,7 +111,7 @@ const (
 	DrillRunning     DrillState = "running"
 	DrillPassed      DrillState = "passed"
 	DrillFailed      DrillState = "failed"      // the workload could not have been recovered, or would not have worked
-	DrillSkipped     DrillState = "skipped"     // a workload of a host that cannot be drilled
+	DrillSkipped     DrillState = "skipped"     // not attempted; Error says why
 	DrillInterrupted DrillState = "interrupted" // the outcome is unknown
 )
 

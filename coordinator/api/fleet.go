@@ -128,6 +128,6 @@ type StopReport struct {
 	Uncordoned []string `json:"uncordoned,omitempty"`
 	// Staying are the workloads that go down with the hosts and come back with them, as their fallback says.
 	Staying []string `json:"staying,omitempty" since:"7"`
-	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell.
+	// Unmanaged lists the hosts that run services which drover does not manage, or that could not list their services.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }

@@ -48,7 +48,8 @@ type MaintenanceSpec struct {
 	Options     workerapi.MoveOptions `json:"options"`
 	// RestartStale restarts, at the end, the workloads on these hosts that map replaced files.
 	RestartStale bool `json:"restart_stale,omitempty" since:"7,needed"`
-	// CutAfter is how long connections may pass through a drained host before they are reset. With nil it waits for them.
+	// CutAfter is how long connections may pass through a drained host before they are reset. If it is nil, the
+	// maintenance waits until they have closed.
 	CutAfter *time.Duration `json:"cut_after_ns,omitempty" since:"8,needed"`
 }
 
@@ -96,21 +97,25 @@ type Maintenance struct {
 	Version uint64           `json:"version"`        // the log index of its last change
 	Plan    string           `json:"plan,omitempty"` // the last one that it began
 	Hosts   []MaintainedHost `json:"hosts"`
-	// Stale is nil until it is done with all hosts. It is replaced, not changed.
+	// Stale lists the workloads that still map replaced files. It is nil until all hosts are done. The value is replaced,
+	// never modified in place.
 	Stale *Staleness `json:"stale,omitempty" since:"7"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
-	// Moves are those that it has made, once it has ended or failed. They are recorded as migrations.
+	// Moves lists the moves that the maintenance made. It is set once the maintenance has ended or failed, and is derived
+	// from the recorded migrations.
 	Moves []MaintenanceMove `json:"moves,omitempty" since:"7"`
 	// Forecast is the result of a dry run.
 	Forecast *MaintenanceForecast `json:"forecast,omitempty" since:"7"`
-	// Warnings are those of its plans.
+	// Warnings are the warnings about the moves of the maintenance's plans.
 	Warnings []Warning `json:"warnings,omitempty" since:"6"`
-	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell. Only Maintain returns it.
+	// Unmanaged lists the hosts that run services which drover does not manage, or that could not list their services.
+	// Only Maintain returns it.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }
 
-// WayStays is the way of a workload that goes down with its host. One with WayNone stops a maintenance.
+// WayStays means that a workload is not moved and goes down with its host. In contrast, a workload with WayNone stops a
+// maintenance.
 const WayStays Way = "stays"
 
 // MaintenanceMove is what a maintenance does with a workload on one host.
@@ -121,15 +126,15 @@ type MaintenanceMove struct {
 	To       string        `json:"to,omitempty"`
 	Way      Way           `json:"way"`
 	Pause    time.Duration `json:"pause_ns,omitempty"`
-	// Measured says that Pause is that of this move or, in a forecast, of the workload's last one.
+	// Measured is true if Pause was measured: in this move or, for a forecast, in the workload's last move.
 	Measured bool          `json:"measured,omitempty"`
-	Why      reason.Reason `json:"why,omitzero"` // it does not move, or has to wait
+	Why      reason.Reason `json:"why,omitzero"` // why the workload does not move, or has to wait
 }
 
 // MaintenanceForecast predicts a maintenance that begins now.
 type MaintenanceForecast struct {
 	Moves []MaintenanceMove `json:"moves"`
-	Waves int               `json:"waves"` // how many of the first ones Moves covers
+	Waves int               `json:"waves"` // the number of waves, from the first, that Moves covers
 	// HostTakes is the time from a host's command until it is back. It is a guess unless HostMeasured is set.
 	HostTakes    time.Duration `json:"host_takes_ns"`
 	HostMeasured bool          `json:"host_measured,omitempty"`
@@ -184,8 +189,8 @@ type MaintainedHost struct {
 	Due     time.Time              `json:"due,omitzero"` // it fails unless it is back by then
 	Command workerapi.CommandState `json:"command,omitzero"`
 	Took    time.Duration          `json:"took_ns,omitempty"` // from the order until it was back
-	Why     reason.Reason          `json:"why,omitzero"`      // it failed or was skipped
-	// Unmanaged names the services that ran there without drover when it got its order.
+	Why     reason.Reason          `json:"why,omitzero"`      // why the host failed or was skipped
+	// Unmanaged names the services outside drover's control that ran on the host when the command was ordered.
 	Unmanaged string `json:"unmanaged,omitempty" since:"7"`
 }
 
@@ -196,7 +201,7 @@ const (
 	SteerPause  Steering = "pause"
 	SteerCancel Steering = "cancel"
 	SteerResume Steering = "resume" // hosts that failed go on where they were; no command runs a second time
-	SteerAgain  Steering = "again"  // resume; hosts whose command failed begin anew, or else those that are late
+	SteerAgain  Steering = "again"  // resume; start over on hosts whose command failed, or else on late hosts
 	SteerSkip   Steering = "skip"   // resume without the hosts that failed
 )
 

@@ -28,7 +28,8 @@ type ClusterStatus struct {
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	// PlanLimit is how many moves may copy or cut over before plans wait; 0 is no limit.
 	PlanLimit int `json:"plan_limit,omitempty" since:"3"`
-	// RecoveryKey is its public half, and Backups is nil without a schedule. Only the leader sets them.
+	// RecoveryKey is the public half of the cluster's recovery key. Backups is nil without a schedule. Only the leader
+	// sets them.
 	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
 	Backups     *Backups           `json:"backups,omitempty" since:"5"`
 }
@@ -130,7 +131,7 @@ type HeartbeatReply struct {
 	Pulses bool `json:"pulses,omitempty" since:"3"`
 	// Coordinators are the coordinators' addresses. They are left out if the host has them already.
 	Coordinators []string `json:"coordinators,omitempty" since:"4"`
-	// Routes is what the host lacks of the cluster's networks, or nil.
+	// Routes holds the changes to the cluster's networks that the host does not have yet, or is nil.
 	Routes *routes.Update `json:"routes,omitempty" since:"8"`
 	// Cordoned tells a host that it takes no new connections for workloads that are elsewhere.
 	Cordoned bool `json:"cordoned,omitempty" since:"8"`

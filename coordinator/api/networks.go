@@ -8,6 +8,6 @@ import (
 type Network struct {
 	routes.Network
 	Workloads int `json:"workloads"`
-	// Lacking says for each host that does not route the network why it does not.
+	// Lacking maps each host that does not route the network to the reason.
 	Lacking map[string]string `json:"lacking,omitempty"`
 }

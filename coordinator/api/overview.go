@@ -27,7 +27,8 @@ type OverviewQuery struct {
 	Host      string `json:"host,omitempty"`      // keeps that host, its workloads, and moves from and to it
 	Protected bool   `json:"protected,omitempty"` // keeps only the protected ones of the workloads
 	Audit     bool   `json:"audit,omitempty"`     // asks for Overview.Audit
-	// Ends adds to Overview.Audit what nobody has asked for: ends and restarts of trees, and automatic recoveries.
+	// Ends adds to Overview.Audit the events that no user requested: ends and restarts of trees, and automatic
+	// recoveries.
 	Ends bool `json:"ends,omitempty" since:"8"`
 }
 
@@ -110,7 +111,7 @@ type WorkloadRow struct {
 	PointPause time.Duration   `json:"point_pause_ns,omitempty"`
 	Recovered  time.Time       `json:"recovered,omitzero"` // when it was last brought back from a point
 	Reasons    []reason.Reason `json:"reasons,omitempty"`
-	// End and Last are those of its Status.
+	// End and Last are copied from Workload.Status.
 	End      *workload.End `json:"end,omitempty" since:"4"`
 	Last     *workload.End `json:"last,omitempty" since:"4"`
 	Restarts int           `json:"restarts,omitempty" since:"4"`
@@ -118,7 +119,7 @@ type WorkloadRow struct {
 	Offsite time.Time `json:"offsite,omitzero" since:"5"`
 	// Stale says that it maps files which its host has replaced.
 	Stale bool `json:"stale,omitempty" since:"7"`
-	// CPU is that of its Status, and Verified that of its NewestPoint.
+	// CPU is copied from Workload.Status, and Verified from Workload.Newest.
 	CPU      int       `json:"cpu_percent,omitempty" since:"8"`
 	Verified time.Time `json:"verified,omitzero" since:"8"`
 }
@@ -136,7 +137,7 @@ type MoveRow struct {
 	Ended    time.Time       `json:"ended,omitzero"`
 	Downtime Downtime        `json:"downtime"`       // before the freeze, Predicted is for a cut-over now
 	Sent     int64           `json:"sent,omitempty"` // bytes, as Sent counts them
-	// Round, Rate and TimeLeft are those of its Progress while it copies.
+	// Round, Rate and TimeLeft are copied from Migration.Progress while the migration is copying.
 	Round    int             `json:"round,omitempty"`
 	Rate     float64         `json:"rate,omitempty"`
 	TimeLeft time.Duration   `json:"time_left_ns,omitempty"`

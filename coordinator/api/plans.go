@@ -32,7 +32,7 @@ type PlanSpec struct {
 	// ByLinks runs as many moves at once as it takes to keep the links busy. It replaces Parallel, PerSource and
 	// PerTarget.
 	ByLinks bool `json:"by_links,omitempty" since:"3"`
-	// DrainTo are the only hosts to which a drain moves workloads, if there are any.
+	// DrainTo, if not empty, restricts a drain's targets to these hosts.
 	DrainTo []string `json:"drain_to,omitempty" since:"7,needed"`
 }
 
@@ -77,7 +77,7 @@ type Plan struct {
 	Paused  time.Time    `json:"paused,omitzero" since:"2"` // when it was paused; zero if it is not, or if an older release did it
 	// Reasons explain why it starts no move. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
-	// Warnings are the doctor's about its moves. They are recorded with the migrations.
+	// Warnings are the doctor's warnings about the plan's moves. They are recorded with the migrations.
 	Warnings []Warning `json:"warnings,omitempty" since:"6"`
 }
 
@@ -123,6 +123,6 @@ type DrainReport struct {
 	Also     []string        `json:"also,omitempty" since:"3"`     // further hosts
 	Forecast *PlanForecast   `json:"forecast,omitempty" since:"3"` // nil if nothing would move
 	Warnings []Warning       `json:"warnings,omitempty" since:"6"` // the doctor's, in a dry run
-	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell.
+	// Unmanaged lists the hosts that run services which drover does not manage, or that could not list their services.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }

@@ -115,7 +115,7 @@ type NewestPoint struct {
 	Hosts []string        `json:"hosts"` // that have it
 	// Number is workerapi.Point.Number.
 	Number uint64 `json:"number,omitempty" since:"5"`
-	// Verified is when a host last read a point of the workload to its end.
+	// Verified is when a host last verified one of the workload's points completely.
 	Verified time.Time `json:"verified,omitzero" since:"8"`
 }
 
@@ -123,7 +123,8 @@ type NewestPoint struct {
 type Point struct {
 	workerapi.Point
 	Host string `json:"host"`
-	// Offsite is the target of a point that no host keeps. Host has listed it there, if it is not "".
+	// Offsite is the off-site target at which the point lies, or "" for a point on a host. For an off-site point, Host is
+	// the host that listed it, or "".
 	Offsite string `json:"offsite,omitempty" since:"5"`
 	// Earlier is Recovery.Earlier. It is set only in a point that was chosen for a recovery.
 	Earlier time.Time `json:"-"`
@@ -132,8 +133,8 @@ type Point struct {
 // PointList lists restore points.
 type PointList struct {
 	Points []Point `json:"points"` // by workload, the newest first
-	// Offsite has all off-site points of a single workload, and otherwise the newest of each. OffsiteError says why a
-	// workload's could not be listed.
+	// Offsite lists all off-site points if one workload was requested, and otherwise the newest of each workload.
+	// OffsiteError says why the requested workload's off-site points could not be listed.
 	Offsite      []Point `json:"offsite,omitempty" since:"5"`
 	OffsiteError string  `json:"offsite_error,omitempty" since:"5"`
 	// Unheard lists hosts that are believed to store points but did not answer.
@@ -144,7 +145,7 @@ type PointList struct {
 type RecoverOptions struct {
 	// use the newest point at or before this time; zero for the newest
 	Point time.Time            `json:"point,omitzero"`
-	To    string               `json:"to,omitempty"` // fetches the point if it lacks it; "" is a host that keeps it
+	To    string               `json:"to,omitempty"` // the new host, which fetches the point if needed; "" picks one that has it
 	Final migration.FinalState `json:"final_state,omitempty"`
 	// Off names the workload's host to declare it switched off or permanently disconnected. It is required if the host
 	// does not answer. Reason records how the caller knows.
@@ -195,8 +196,8 @@ type Recovery struct {
 	FilesOnly bool `json:"files_only,omitempty" since:"5"`
 	// PointNumber is the point's workerapi.Point.Number.
 	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
-	// Earlier is the time of the last point of a tree that had ended before the point's own was started, or zero. That
-	// point may have what the recovered tree lacks.
+	// Earlier is set if the restored point comes from a tree that was started afresh after an earlier tree ended. It is
+	// the time of the earlier tree's last point, which may have data that the recovered tree lacks.
 	Earlier time.Time `json:"earlier,omitzero" since:"9"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`

@@ -57,7 +57,7 @@ func NewPulse(id, base uint64, before, now Heartbeat) Pulse {
 	return p
 }
 
-// noteChanges fills in Usage, Points and CPU, and says whether those are all that differs.
+// noteChanges fills in Usage, Points and CPU, and reports whether they cover all differences between the lists.
 func (p *Pulse) noteChanges(before, now []workload.Status) bool {
 	if len(before) != len(now) {
 		return false

@@ -51,7 +51,7 @@ type Choice struct {
 	Then     string   `json:"then"`  // what follows from it
 }
 
-// ResolveRequest decides.
+// ResolveRequest submits an operator's decision about a migration that waits for a host.
 type ResolveRequest struct {
 	Decision Decision `json:"decision"`
 	Vouch    string   `json:"vouch"`  // the host's name, to confirm that Choice.First is done

@@ -32,11 +32,12 @@ type Calls interface {
 	// RestartWorkload ends the tree, if there is one, and starts another. grace is as for Stop.
 	RestartWorkload(ctx context.Context, name string, grace time.Duration) (Workload, error)
 	// UpdateWorkload gives a workload another spec, and keeps its files, output and restore points. It restarts a running
-	// tree if that cannot take the change. If the new spec does not start, the old one runs again.
+	// tree if the change cannot be applied to it in place. If the new spec does not start, the old one runs again.
 	UpdateWorkload(ctx context.Context, name string, req UpdateRequest) (Updated, error)
 	// Release forgets an adopted workload, and leaves its tree running.
 	Release(ctx context.Context, name string) (Removal, error)
-	// Rearm lets a host start a unit again that a workload has taken elsewhere. Without req.Confirm it only reports.
+	// Rearm allows a host to start a systemd unit again that drover disarmed when its workload moved away. Without
+	// req.Confirm it only reports the unit's state.
 	Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error)
 	// Examine is Doctor for a running tree that has not been adopted. It changes nothing.
 	Examine(ctx context.Context, req ExamineRequest) (DoctorReport, error)
@@ -63,13 +64,13 @@ type Calls interface {
 	// OffsitePoints lists the points of a workload at an off-site target, the newest first, or those of all workloads for
 	// the name "". The record need not have them.
 	OffsitePoints(ctx context.Context, name, from string) ([]workerapi.OffsitePoint, error)
-	// FetchPoint copies an off-site point to a host. The last progress has the point there. A repeated call copies only what
-	// is missing.
+	// FetchPoint copies an off-site point to a host. The last call of progress describes the host's copy. A repeated call
+	// copies only what is missing.
 	FetchPoint(ctx context.Context, name string, req FetchRequest, progress func(Fetching) error) error
 	// VerifyOffsite has a host read all of a workload's points at the target of its protection. Damage is not an error: the
 	// last progress lists the points.
 	VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error
-	// PointFiles lists or copies files of a point. The first piece says only which point that is.
+	// PointFiles lists or copies files of a point. The first piece only identifies the chosen point.
 	PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error
 
 	// Calls for verifying the restore points on hosts.
@@ -102,9 +103,9 @@ type Calls interface {
 
 	// Calls for recovering a whole site.
 
-	// RecoverSite begins a recovery, unless one with the same request but for its reason is under way. It calls f with
-	// the results so far and with each change, until the recovery ends. That goes on if the caller leaves. It ends if the
-	// leader changes, and repeating the call continues it.
+	// RecoverSite begins a recovery, unless one with an equal request (ignoring Reason) is under way. It calls f with the
+	// results so far and with each change, until the recovery ends. The recovery continues if the caller disconnects. It
+	// stops if the leader changes, and repeating the call resumes it.
 	RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error
 	// StopSite ends the recovery with that request, if there is one. What it has recovered keeps running.
 	StopSite(ctx context.Context, req SiteRequest) error

@@ -9,7 +9,7 @@ import (
 
 // UpdateRequest asks for another spec.
 type UpdateRequest struct {
-	Spec   workload.Spec `json:"spec"` // all of it
+	Spec   workload.Spec `json:"spec"` // the complete new spec
 	Grace  time.Duration `json:"grace_ns,omitempty"`
 	DryRun bool          `json:"dry_run,omitempty"`
 }
@@ -26,7 +26,8 @@ type ExamineRequest struct {
 	Spec   workload.Spec `json:"spec"`
 	Host   string        `json:"host"`
 	Target string        `json:"target"` // as for Doctor
-	// Mode is that of the move. Workload names one that exists, in place of Host; of Spec only ResetConnections counts then.
+	// Mode is the kind of move to check. Workload, if set, names an existing workload to check instead of a tree on Host;
+	// all of Spec except ResetConnections is then ignored.
 	Mode     migration.Mode `json:"mode,omitempty" since:"7,needed"`
 	Workload string         `json:"workload,omitempty" since:"7,needed"`
 	// Set says which others move along with Workload.

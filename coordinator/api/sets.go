@@ -11,7 +11,7 @@ const MaxSet = 32
 // SetRequest says which other workloads a migration takes along, besides those of the workload's set.
 type SetRequest struct {
 	With  []string `json:"with,omitempty"`  // on the same host; all become one set
-	Alone bool     `json:"alone,omitempty"` // none, even if that parts workloads that need each other
+	Alone bool     `json:"alone,omitempty"` // move no others, even if that separates workloads that need each other
 }
 
 // Checked returns the request, or an error if it makes no sense. A nil request is an empty one.

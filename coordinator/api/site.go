@@ -101,7 +101,7 @@ func Members(groups []Group) (names []string) {
 type SiteRequest struct {
 	Groups []Group   `json:"groups"`
 	Off    []string  `json:"off,omitempty"`    // hosts that the caller declares off
-	Reason string    `json:"reason,omitempty"` // as in RecoverOptions, like the rest
+	Reason string    `json:"reason,omitempty"` // this and the following fields are as in RecoverOptions
 	Point  time.Time `json:"point,omitzero"`
 	To     string    `json:"to,omitempty"`
 

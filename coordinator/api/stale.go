@@ -18,7 +18,7 @@ type StaleWorkload struct {
 	Host  string    `json:"host"`
 	Files []string  `json:"files"`
 	Step  StaleStep `json:"step"`
-	Why   string    `json:"why,omitempty"` // its restart was left out, or has failed
+	Why   string    `json:"why,omitempty"` // why the restart was skipped or failed
 }
 
 // Staleness lists the stale workloads that a maintenance found on its hosts at its end.

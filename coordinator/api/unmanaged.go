@@ -14,7 +14,7 @@ import (
 
 // UnmanagedQuery names the hosts to ask.
 type UnmanagedQuery struct {
-	Hosts []string `json:"hosts,omitempty"` // none is all
+	Hosts []string `json:"hosts,omitempty"` // empty means all hosts
 	Own   bool     `json:"own,omitempty"`   // also list the host's own services
 }
 
@@ -22,9 +22,10 @@ type UnmanagedQuery struct {
 type Unmanaged struct {
 	Host     string    `json:"host"`
 	Services []Service `json:"services"`
-	// Unknown says why the host has not told. Services is then empty, and proves nothing.
+	// Unknown says why the host's services could not be listed. Services is then empty, and proves nothing.
 	Unknown string `json:"unknown,omitempty"`
-	// Refuses says that the cluster does not let the host go down like this.
+	// Refuses is true if the cluster's rules forbid taking the host down, because of its services or because they are
+	// unknown; see UnmanagedRules.Refuse.
 	Refuses bool `json:"refuses,omitempty"`
 }
 
@@ -44,13 +45,13 @@ type Service struct {
 	Own  bool `json:"own,omitempty"`  // it is part of the host
 	Kept bool `json:"kept,omitempty"` // it may go down with the host
 
-	// The rest is set by Discover, and not for the host's own.
+	// Moves and the following fields are set only by Discover, and not for services with Own.
 
 	Moves Way    `json:"moves,omitempty"`
 	To    string `json:"to,omitempty"` // the host that would take it, or else the best of those that refuse
 	// Why are the doctor's objections to a live move, and its warnings.
 	Why []workerapi.Finding `json:"why,omitempty"`
-	// Spec adopts it under a free name. It is nil if it cannot be adopted.
+	// Spec is the spec that would adopt the service under an unused name. It is nil if the service cannot be adopted.
 	Spec *workload.Spec `json:"spec,omitempty"`
 	// With has the workloads that must stay on one host with it, also those that are yet to be adopted. Set is the value of
 	// SetLabel for all of them.
@@ -58,7 +59,7 @@ type Service struct {
 	Set  string   `json:"set,omitempty"`
 }
 
-// Names returns the services that are not the host's own: those that are kept, or the others.
+// Names returns the names of the services whose Kept field equals kept. It omits the host's own services.
 func (u Unmanaged) Names(kept bool) (names []string) {
 	for _, s := range u.Services {
 		if !s.Own && s.Kept == kept {
@@ -88,7 +89,7 @@ func (u Unmanaged) Reason() reason.Reason {
 		WithCommand("drover adopt --all --host %s; or name what may go down with it: drover host keep %[1]s SERVICE", u.Host)
 }
 
-// RefuseUnmanaged returns the error for hosts that may not go down for their services, or nil.
+// RefuseUnmanaged returns an error that names the hosts whose unmanaged services forbid taking them down, or nil.
 func RefuseUnmanaged(all []Unmanaged) error {
 	var texts []string
 	var first reason.Reason
@@ -111,18 +112,19 @@ func RefuseUnmanaged(all []Unmanaged) error {
 type UnmanagedRules struct {
 	// Refuse makes drains, maintenances and stop checks refuse a host with a service that is neither its own nor kept.
 	Refuse bool `json:"refuse"`
-	// Own are part of every host, besides Builtin. NotOwn are the exceptions to both.
+	// Own matches further services, besides Builtin, that count as part of every host. NotOwn lists exceptions to both.
 	Own    []string `json:"own,omitempty"`
 	NotOwn []string `json:"not_own,omitempty"`
-	// Builtin is the leader's list, and Kept has what may go down with each host. The record stores neither here.
+	// Builtin is the leader's built-in list of services that are part of a host. Kept lists, by host, the services that
+	// may go down with it. Both are filled in for replies; the record's copy of the rules has neither.
 	Builtin []string            `json:"builtin,omitempty"`
 	Kept    map[string][]string `json:"kept,omitempty"`
 }
 
-// MatchesService reports whether one of the patterns names a service. They are those of path.Match, and a unit's ".service" or a
-// program's port may be left out.
+// MatchesService reports whether one of the patterns names a service. The syntax is that of path.Match, and a unit's
+// ".service" or a program's port may be left out.
 func MatchesService(patterns []string, s workerapi.Service) bool {
-	name := strings.ReplaceAll(s.Name, "/", "\x00") // so that * matches it
+	name := strings.ReplaceAll(s.Name, "/", "\x00") // so that * also matches a slash
 	short := strings.TrimSuffix(name, ".service")
 	if i := strings.LastIndex(name, ":"); s.Kind == workerapi.ServiceProgram && i >= 0 {
 		short = name[:i]
@@ -137,7 +139,8 @@ func MatchesService(patterns []string, s workerapi.Service) bool {
 // UnmanagedChange changes the rules.
 type UnmanagedChange struct {
 	Refuse *bool `json:"refuse,omitempty"`
-	// Add and Remove are patterns: of what these hosts keep, or, without hosts, of every host's own services.
+	// Hosts selects the lists that the patterns in Add and Remove change: the services that may go down with each named
+	// host or, if Hosts is empty, the services that count as part of every host.
 	Hosts  []string `json:"hosts,omitempty"`
 	Add    []string `json:"add,omitempty"`
 	Remove []string `json:"remove,omitempty"`

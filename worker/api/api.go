@@ -68,8 +68,8 @@ type Worker interface {
 	Points(ctx context.Context, name string) ([]Point, error)
 	// DropPoints removes all of a workload's restore points from this host.
 	DropPoints(ctx context.Context, name string) error
-	// MovePoints hands a workload's restore points over to another host and returns once that has them. A repeated call
-	// resumes an interrupted one.
+	// MovePoints hands a workload's restore points over to another host and returns once the other host has them. A
+	// repeated call resumes an interrupted one.
 	MovePoints(ctx context.Context, name string, m PointsMove) error
 	// Cede stops the service manager from starting an exited workload. It refuses if the service is running again.
 	Cede(ctx context.Context, name string) error
@@ -140,7 +140,7 @@ type HostFacts struct {
 	Bridges bool `json:"bridges,omitempty" since:"6"`
 	// Pods is true if the host is set up to take the pods of Kubernetes.
 	Pods bool `json:"pods,omitempty" since:"8"`
-	// Tunnel is its end of the cluster's networks, and Routes the version that it has of them.
+	// Tunnel is the host's tunnel endpoint for the cluster's networks, and Routes is the version of its routes.
 	Tunnel routes.Report  `json:"tunnel,omitzero" since:"8"`
 	Routes routes.Version `json:"routes,omitzero" since:"8"`
 	// Problems are what the worker has found wrong on its host, and cannot repair. Their texts do not name the host.
@@ -401,19 +401,22 @@ type Finding struct {
 	Flag    string `json:"flag,omitempty"` // with GO-WITH-FLAG
 	Mend    string `json:"mend,omitempty"` // how to fix a NO-GO or a warning
 	Grade   string `json:"grade,omitempty" since:"2"`
-	// InPoints says that it hinders only moves, as when it is about programs that restore points hold.
+	// InPoints is true if the finding blocks only moves and not restore points, for example because it is about programs
+	// that restore points contain.
 	InPoints bool `json:"in_points,omitempty" since:"5"`
-	// Resettable says that it is about connections, and does not hinder a move that may reset them.
+	// Resettable is true if the finding is about connections, and does not block a move that may reset them.
 	Resettable bool `json:"resettable,omitempty" since:"6"`
-	// With names another workload of the source. The finding is no objection if that one moves along.
+	// With names another workload on the source. The finding does not block the move if the named workload moves too.
 	With string `json:"with,omitempty" since:"6"`
-	// Live says that it does not concern a cold move, although others of its check do.
+	// Live is true if the finding applies only to live moves, although other findings of its check apply to cold moves
+	// too.
 	Live bool `json:"live,omitempty" since:"7"`
-	// Strands says that it is about clients on other machines, which a move would leave behind.
+	// Strands is true if the finding is about clients on other machines that would no longer reach the workload after a
+	// move.
 	Strands bool `json:"strands,omitempty" since:"7"`
 }
 
-// Shown returns the verdict as people see it, where a warning counts as one.
+// Shown returns the verdict to display: "WARNING" for a finding with the grade Warning, and otherwise f.Verdict.
 func (f Finding) Shown() string {
 	if f.Grade == Warning {
 		return "WARNING"

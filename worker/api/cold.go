@@ -9,7 +9,8 @@ import (
 	"drover/internal/model/workload"
 )
 
-// CheckCold is the check of the findings that say whether and why a move is cold.
+// CheckCold is the Finding.Check of the findings that say whether and why a move is cold. A cold move stops the program
+// on the source and starts it afresh on the target.
 const CheckCold = "cold"
 
 // WayCold is the Expected.Way of a cold move, whose Own is the program's stop and start.
@@ -33,14 +34,14 @@ func (o MoveOptions) checkMode() error {
 	return nil
 }
 
-// aboutDumps are the source's checks that say only whether its processes can be dumped. A test of the doctor
-// fails for a check of which nobody has decided that.
+// aboutDumps are the source's checks that say only whether its processes can be dumped. A test of the doctor fails for
+// any check that has not been classified as belonging here or not.
 var aboutDumps = []string{
 	"tree", "processes", "namespaces", "descriptors", "sockets", "devices", "pipes", "terminal", "session", "tcp", "files", "locks",
 	"shared locks", "memory", "shm", "message queues", "semaphores", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services", "mounts",
 }
 
-// ForCold returns the inventory as it counts for a cold move: without what only the processes need, and without the
+// ForCold returns the inventory for a cold move. It omits what is needed only to restore the running processes, and the
 // volumes that are Volatile.
 func (i Inventory) ForCold() Inventory {
 	if i.Cold {
@@ -61,8 +62,8 @@ func (i Inventory) ForCold() Inventory {
 	return cold
 }
 
-// Volatile reports whether a volume stays behind in a cold move. What was found in /run describes processes that end, and
-// a start after a boot does without it too.
+// Volatile reports whether a volume stays behind in a cold move. Automatically found directories in /run do: they
+// describe the processes that the move ends, and the program also starts without them after a boot.
 func Volatile(v workload.Volume) bool { return v.Found && inRun(v.Host) }
 
 func inRun(path string) bool { return strings.HasPrefix(path, "/run/") }

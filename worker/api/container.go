@@ -24,17 +24,19 @@ type Container struct {
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
 
-	// Origin is the ID that it had on its first host, if its manager gives it a new one on each.
+	// Origin is the container's ID on its first host. It is set if the manager assigns a new ID on each host.
 	Origin string `json:"origin,omitempty" since:"8,needed"`
 
-	// Secrets has a digest of each of its secrets, by name. For docker it has one of each file that comes along, by path.
+	// Secrets maps the name of each of the container's secrets to a digest. For docker it maps the path of each file that
+	// moves with the container to a digest.
 	Secrets map[string]string `json:"secrets,omitempty" since:"6,needed"`
 
-	// Gateways are the host's addresses in its networks. Resolving names those of them that resolve the names of containers.
+	// Gateways are the host's addresses in the container's networks. Resolving lists the networks that provide DNS for
+	// container names.
 	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`
 	Resolving []string     `json:"resolving,omitempty" since:"6"`
 
-	// Replaces are the ids of a restoring host's containers that give way to this one, if they have ended.
+	// Replaces lists the IDs of containers on the restoring host that this one may replace, if they have ended.
 	Replaces []string `json:"replaces,omitempty" since:"5"`
 }
 

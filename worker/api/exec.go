@@ -12,9 +12,9 @@ import (
 type ExecRequest struct {
 	Command  []string  `json:"command,omitempty"`
 	Copy     *Copy     `json:"copy,omitempty"`
-	User     string    `json:"user,omitempty"` // USER[:GROUP]; "" is that of the tree's root
+	User     string    `json:"user,omitempty"` // USER[:GROUP]; "" is the user of the tree's root process
 	Env      []string  `json:"env,omitempty"`  // KEY=value, added to the tree's
-	Dir      string    `json:"dir,omitempty"`  // "" is that of the tree's root
+	Dir      string    `json:"dir,omitempty"`  // "" is the working directory of the tree's root process
 	Terminal *Terminal `json:"terminal,omitempty"`
 	By       string    `json:"by,omitempty"` // who asks; the leader sets it
 }

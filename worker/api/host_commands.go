@@ -33,8 +33,8 @@ type CommandState struct {
 	Exit   int          `json:"exit,omitempty"`
 	Output string       `json:"output,omitempty"`
 	Log    string       `json:"log,omitempty"` // the host's file with all of the output
-	// Patched has a line for each of the first packages that have changed since the command began: the name, the old version
-	// and the new one, of which one may be "-". Packages counts all of them.
+	// Patched lists the packages that have changed since the command began, and may be truncated. Each line has the name,
+	// the old version and the new version; a missing version is "-". Packages is the total count.
 	Patched  string `json:"patched,omitempty" since:"7"`
 	Packages int    `json:"packages,omitempty" since:"7"`
 }

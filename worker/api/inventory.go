@@ -31,7 +31,8 @@ type Inventory struct {
 	Options    engine.Options  `json:"options"`
 	Findings   []Finding       `json:"findings"` // the source's own: io_uring, userfaultfd, MPTCP, terminals, …
 	Truncated  bool            `json:"truncated,omitempty"`
-	// StoppedPids are those stopped by a signal before anything began, in the tree's own pid namespace.
+	// StoppedPids lists the processes that a signal had stopped before the operation began, by their pids in the tree's
+	// own pid namespace.
 	StoppedPids []int `json:"stopped_pids,omitempty"`
 	// Paused says that drover has left the tree stopped, so that it has to arrive stopped. KeepStopped are then those of
 	// StoppedPids that `drover continue` leaves alone.
@@ -49,10 +50,10 @@ type Inventory struct {
 	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 means equal to RSS
 	// Unit is the systemd service that the tree was adopted from. The target's systemd takes it over.
 	Unit string `json:"unit,omitempty" since:"3"`
-	// Boots says that the source starts that unit when it boots. So will the target.
+	// Boots is true if the source starts Unit at boot. The target will then do the same.
 	Boots bool `json:"boots,omitempty" since:"4"`
-	// Hardening lists the settings of that unit which confine it. DeniesWriteExec keeps a tree with
-	// MemoryDenyWriteExecute= from an older target, which would drop that.
+	// Hardening lists the sandboxing settings of Unit. DeniesWriteExec is set for a tree with MemoryDenyWriteExecute=. It
+	// prevents a move to a target of an older release, which would drop the restriction.
 	Hardening       []string `json:"hardening,omitempty" since:"6"`
 	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty" since:"6,needed"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
@@ -74,25 +75,27 @@ type Inventory struct {
 	Lends bool `json:"programs_that_are_lent,omitempty" since:"6,needed"`
 	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
 	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
-	// MappedLocks and Semaphores keep the tree from an older target, which would lose POSIX locks on files that their
-	// holders map, and cannot restore an eventfd with EFD_SEMAPHORE.
+	// MappedLocks and Semaphores prevent a move to a target of an older release, which would lose POSIX locks on files
+	// that their holders map, and cannot restore an eventfd with EFD_SEMAPHORE.
 	MappedLocks bool `json:"locks_on_mapped_files,omitempty" since:"4,needed"`
 	Semaphores  bool `json:"eventfd_semaphores,omitempty" since:"4,needed"`
 	// Mounts lists the host mount points that the tree uses and the target must have too, outermost first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
-	// HostServices names the services of its host, such as SSSD, to which the tree will connect anew. CutsServices keeps it
-	// from an older target, which cannot restore it without their connections and caches.
+	// HostServices names the services of its host, such as SSSD, to which the tree will connect anew. CutsServices
+	// prevents a move to a target of an older release, which cannot restore the tree without their connections and
+	// caches.
 	HostServices []string `json:"host_services,omitempty" since:"6"`
 	CutsServices bool     `json:"connections_to_host_services,omitempty" since:"6,needed"`
 	// Terminals lists the host pseudo-terminals that the tree has open, such as "/dev/pts/3".
 	Terminals []string `json:"terminals,omitempty" since:"3"`
 	// Found lists the tree's discovered directories. All other fields treat them as volumes.
 	Found []FoundVolume `json:"found,omitempty" since:"3"`
-	// Configuration is nil if the workload takes none from its host.
+	// Configuration is nil if the workload uses no configuration files of its host.
 	Configuration *Configuration `json:"configuration,omitempty" since:"6"`
-	// SingleFiles are the host paths of the carried volumes that are a file each, and no directory.
+	// SingleFiles lists the host paths of the copied volumes that are single files rather than directories.
 	SingleFiles []string `json:"volumes_that_are_files,omitempty" since:"6,needed"`
-	// SetAddresses are those that other members of its set bring into the target's network. A coordinator sets them.
+	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
+	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty" since:"6"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty" since:"3"`
@@ -100,8 +103,8 @@ type Inventory struct {
 	// a netstate.State in JSON. NetworkSettings names the lesser things that it has set, such as "sysctls".
 	Network         []byte   `json:"network,omitempty" since:"4,needed"`
 	NetworkSettings []string `json:"network_settings,omitempty" since:"4"`
-	// OwnListeners are those in a network of its own, and ColdFindings the source's findings that count only for a cold
-	// move. Cold says that this is the result of ForCold.
+	// OwnListeners are the listeners in the tree's own network namespace. ColdFindings are the source's findings that
+	// apply only to a cold move. Cold is true if this inventory is the result of ForCold.
 	OwnListeners []Listener `json:"own_listeners,omitempty" since:"7"`
 	ColdFindings []Finding  `json:"cold_findings,omitempty" since:"7"`
 	Cold         bool       `json:"cold,omitempty" since:"7,needed"`
@@ -162,7 +165,8 @@ type File struct {
 	// Program is true if the file is copied when the target's differs. Bound is true if it already is such a copy.
 	Program bool `json:"program,omitempty" since:"3"`
 	Bound   bool `json:"bound,omitempty" since:"3"`
-	// Lent is Program for an adopted tree. An older target does not know that such a one can bring its programs.
+	// Lent has the meaning of Program, for an adopted tree. It is a separate field because a target of an older release
+	// does not know that an adopted tree can bring its programs.
 	Lent bool `json:"lent,omitempty" since:"6"`
 	// InPoints is true if the tree's checkpoints and restore points have a copy of the file.
 	InPoints bool `json:"in_points,omitempty" since:"5"`

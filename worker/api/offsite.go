@@ -79,17 +79,17 @@ type OffsiteStatus struct {
 	Target string          `json:"target"`
 	Newest time.Time       `json:"newest,omitzero"` // the instant of the newest point that this host can read there
 	Epoch  migration.Epoch `json:"epoch,omitempty"` // of that point
-	// NoRecoveryKey says that only the coordinators can open that point.
+	// NoRecoveryKey is true if no recovery key can decrypt the newest point, so that only the coordinators have its key.
 	NoRecoveryKey bool   `json:"no_recovery_key,omitempty"`
 	Sending       Copied `json:"sending,omitzero"`
 	// Error is why the last copy or check has failed, and Next what to do about it.
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
-	// Unchecked says that a verification that a person has asked for has failed, and none has succeeded since.
+	// Unchecked is true if a verification that a user requested has failed, and none has succeeded since.
 	Unchecked bool `json:"unchecked,omitempty" since:"9"`
-	// Damage describes a point there that cannot be read or may not be restorable.
+	// Damage describes an off-site point that cannot be read or may not be restorable.
 	Damage string `json:"damage,omitempty"`
-	// KeepsVersions says that the bucket keeps what is deleted, and has no rule that ends that.
+	// KeepsVersions is true if the bucket keeps versions of deleted objects, and has no lifecycle rule that expires them.
 	KeepsVersions bool `json:"keeps_versions,omitempty" since:"9"`
 }
 
@@ -99,11 +99,11 @@ type Copied struct {
 	Total int64 `json:"total"`
 }
 
-// OffsitePoint is a restore point at an off-site target. Its Dir names it there. Its description is authenticated only
-// when it is read with its key.
+// OffsitePoint is a restore point at an off-site target. Dir identifies the point within the target. Its description is
+// authenticated only when it is read with its key.
 type OffsitePoint struct {
 	Point
 	Target  string              `json:"target"`
-	Key     string              `json:"key"` // the ID
+	Key     string              `json:"key"` // the ID of the key that encrypts the point
 	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
 }

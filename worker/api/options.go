@@ -44,7 +44,7 @@ type MoveOptions struct {
 
 // The values of MoveOptions.Clients.
 const (
-	KeepClients  = "keep" // it is refused
+	KeepClients  = "keep" // refuse the move
 	LeaveClients = "leave"
 )
 

@@ -24,10 +24,12 @@ type Protection struct {
 	Key atrest.Secret `json:"key,omitempty" since:"2"`
 	// Offsite is where the hosts in To copy points.
 	Offsite *Offsite `json:"offsite,omitempty" since:"5"`
-	// Wrapped is stored with each point, so that the secret half of RecoveryKey opens it without a coordinator.
+	// Wrapped holds the point keys, encrypted for RecoveryKey. It is stored with each point, so that the secret half of
+	// the recovery key can decrypt the point without a coordinator.
 	Wrapped     recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
 	RecoveryKey recoverykey.Public  `json:"recovery_key,omitempty" since:"5"`
-	// Wraps changes when the content of Wrapped does. A point is then taken at once, so that the stored one is current.
+	// Wraps changes when the content of Wrapped does. A point is then taken at once, so that the stored copy of Wrapped
+	// is current.
 	Wraps string `json:"wraps,omitempty" since:"5"`
 	// With lists other local workloads whose restore points are always taken together with this one's, at the same
 	// instant.
@@ -35,8 +37,9 @@ type Protection struct {
 	// Hold, if not 0, delays the workload's packets until all hosts in To have a point that covers them. It is the
 	// order's number; a later order with other hosts has a higher one.
 	Hold uint64 `json:"hold,omitempty" since:"3,needed"`
-	// Order is the number under which the record has the hosts in To; a later choice has a higher one. Line is the epoch
-	// since which the workload has only moved. Each point carries both.
+	// Order is the number that the record gave to this choice of the hosts in To; a later choice has a higher number.
+	// Line is the epoch at which the tree's unbroken history began: only migrations have raised the epoch since. Each
+	// point carries both.
 	Order uint64          `json:"order,omitempty" since:"5"`
 	Line  migration.Epoch `json:"line,omitempty" since:"5"`
 	// Branch is when this cluster took the workload over from a lost record, or zero. Each point carries it, so that the
@@ -54,7 +57,8 @@ type PointHost struct {
 type PointsMove struct {
 	Epoch migration.Epoch `json:"epoch"` // no point is newer
 	To    PointHost       `json:"to"`    // its permit has the direction pki.MovedPoints
-	// Key is the workload's, or nil. A host that has been restarted needs it to complete its newest point.
+	// Key is the key of the workload's points, or nil. A host that has been restarted needs it to complete its newest
+	// point.
 	Key *atrest.Secret `json:"key,omitempty" since:"5"`
 	// Copy leaves the points on this host too.
 	Copy bool `json:"copy,omitempty" since:"5,needed"`
@@ -83,7 +87,7 @@ type Point struct {
 	// Sealed says that the point's names, sizes, attributes and holes are authenticated, and that stale or swapped blocks
 	// are noticed. Otherwise only the content of each block is, and that only if the point is encrypted.
 	Sealed bool `json:"sealed,omitempty" since:"5"`
-	// Verified is when the last complete reading of this copy began, by the storing host's clock.
+	// Verified is when the last complete verification of this copy began, by the storing host's clock.
 	Verified time.Time `json:"verified,omitzero" since:"5"`
 	// Reading is how far a verification of this copy has come, in per cent; 0 if none is under way.
 	Reading int `json:"reading,omitempty" since:"5"`
@@ -92,14 +96,14 @@ type Point struct {
 	// Order and Line are those of the Protection that the point was taken under, or 0.
 	Order uint64          `json:"order,omitempty" since:"5"`
 	Line  migration.Epoch `json:"line,omitempty" since:"5"`
-	// Branch is that of the Protection too.
+	// Branch is the Protection.Branch under which the point was taken.
 	Branch time.Time `json:"branch,omitzero" since:"5"`
 	// KeyID names the key that encrypts it. It is "" if the point is plain, or the storing host has an older release.
 	KeyID string `json:"key_id,omitempty" since:"5"`
 	// Started is when the tree was started. It tells the trees of an epoch apart, and a live move keeps it. It is zero if
 	// the source or the storing host has an older release.
 	Started time.Time `json:"started,omitzero" since:"9"`
-	// Until is set in the last point of an earlier tree or epoch, which stays at least until then.
+	// Until is set in the last point of an earlier tree or epoch. The point is kept at least until this time.
 	Until time.Time `json:"until,omitzero" since:"5"`
 	// Contents is zero for a point that release 0.2.0 has taken or stored.
 	Contents Contents `json:"contents,omitzero" since:"5"`
@@ -107,9 +111,9 @@ type Point struct {
 
 // Contents says whether a restore point needs anything of the host that restores it.
 type Contents struct {
-	// Whole says that it has the tree's programs and libraries or its image, and its unit.
+	// Whole is true if the point contains the tree's programs and libraries, or its container image, and its unit.
 	Whole bool `json:"whole,omitempty"`
-	// Lacks says what it does not have, and why. It is "" for a whole point.
+	// Lacks says what the point does not contain, and why. It is "" if Whole is true.
 	Lacks string `json:"lacks,omitempty"`
 }
 
@@ -117,11 +121,11 @@ type Contents struct {
 type KeptPoints struct {
 	Workload string          `json:"workload"`
 	Epoch    migration.Epoch `json:"epoch"`                     // of the newest
-	Newest   time.Time       `json:"newest"`                    // that is not Apart, if there is one
-	Apart    bool            `json:"apart,omitempty" since:"2"` // as Point says of the newest
+	Newest   time.Time       `json:"newest"`                    // time of the newest point, preferring points without Apart
+	Apart    bool            `json:"apart,omitempty" since:"2"` // Point.Apart of the newest point
 	Count    int             `json:"count"`
 	Bytes    int64           `json:"bytes"`
-	// Number, Verified and Damage are as Point says of the newest.
+	// Number, Verified and Damage are copied from the newest Point.
 	Number   uint64    `json:"number,omitempty" since:"5"`
 	Verified time.Time `json:"verified,omitzero" since:"5"`
 	Damage   string    `json:"damage,omitempty" since:"5"`
@@ -129,24 +133,24 @@ type KeptPoints struct {
 	Damaged int `json:"damaged,omitempty" since:"5"`
 	// Overdue says that a point has not been read within the host's verification period.
 	Overdue bool `json:"overdue,omitempty" since:"5"`
-	// Unread is why the last reading of a point has failed without a finding. Overdue is then set too.
+	// Unread says why the last verification failed without showing whether the point is damaged. Overdue is then set too.
 	Unread string `json:"unread,omitempty" since:"9"`
-	// NeedsKey says that the host cannot verify a point until Verifier.VerifyPoints brings its key.
+	// NeedsKey says that the host cannot verify a point until Calls.VerifyPoints brings its key.
 	NeedsKey bool      `json:"needs_key,omitempty" since:"5"`
 	Order    uint64    `json:"order,omitempty" since:"5"`  // of the newest
-	Until    time.Time `json:"until,omitzero" since:"5"`   // the latest of all
+	Until    time.Time `json:"until,omitzero" since:"5"`   // the latest Point.Until among the points
 	KeyID    string    `json:"key_id,omitempty" since:"5"` // of the newest
-	// Evicted and Offsite are zero if no point was removed for lack of space, and if none is to go off-site.
+	// Evicted is zero if no point was removed for lack of space. Offsite is zero if there is no off-site target.
 	Evicted Evicted       `json:"evicted,omitzero" since:"5"`
 	Offsite OffsiteStatus `json:"offsite,omitzero" since:"5"`
-	// Started and Branch are those of the newest.
+	// Started and Branch are copied from the newest Point.
 	Started time.Time `json:"started,omitzero" since:"9"`
 	Branch  time.Time `json:"branch,omitzero" since:"9"`
 }
 
 // Evicted counts the points that a host has removed for lack of space, though their rule would keep them.
 type Evicted struct {
-	Count int       `json:"count"` // since the last pause of a day between two of them
+	Count int       `json:"count"` // restarts after a day without evictions
 	Last  time.Time `json:"last"`  // when the last one was removed
 }
 

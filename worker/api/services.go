@@ -22,7 +22,8 @@ type FilesRequest struct {
 // unrestorableText marks the errors of Unrestorable. Coordinators recognise them by it.
 const unrestorableText = "its processes cannot be restored: "
 
-// Unrestorable marks the error of a restore that Calls.StartOnFiles would not meet. It returns nil for nil.
+// Unrestorable marks a restore's error as a failure to restore the processes, which Calls.StartOnFiles would avoid. It
+// returns nil, a cancellation and an error of Damaged unchanged.
 func Unrestorable(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) || DamageIn(err) != "" {
 		return err
@@ -44,7 +45,7 @@ type RearmRequest struct {
 // Disarmed describes a unit that its host may not start because the workload has moved away, and the data that it would start on.
 type Disarmed struct {
 	Unit     string     `json:"unit"`
-	Workload string     `json:"workload,omitempty"` // that took it away, if the host still knows
+	Workload string     `json:"workload,omitempty"` // the workload that moved away, if the host still knows
 	Since    time.Time  `json:"since,omitzero"`
 	Data     []DataSeen `json:"data,omitempty"`
 	Rearmed  bool       `json:"rearmed"` // the host may start it now

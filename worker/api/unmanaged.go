@@ -21,7 +21,7 @@ type Service struct {
 	Kind  ServiceKind `json:"kind"`
 	Pid   int         `json:"pid"`
 	Ports []string    `json:"ports,omitempty"` // as "80", "127.0.0.1:6379" or "53/udp"
-	// Find adopts it. It is zero if drover has no driver for it.
+	// Find identifies the service in a spec that adopts it. It is zero if drover has no driver for the service.
 	Find workload.Find `json:"find,omitzero"`
 }
 

@@ -7,9 +7,9 @@ import (
 // VerifyRequest brings a host the key of a workload's points.
 type VerifyRequest struct {
 	Key atrest.Secret `json:"key,omitempty"`
-	// Later returns at once, and leaves the reading to the host's schedule.
+	// Later makes the call return at once. The host then verifies the points on its own schedule.
 	Later bool `json:"later,omitempty"`
-	// Renew is for the workload's own host. It reads nothing, and has the next point taken now.
+	// Renew is sent to the workload's owner. Instead of verifying, the owner takes the next point now.
 	Renew bool `json:"renew,omitempty"`
 }
 
