@@ -46,7 +46,10 @@ func NoNewer(w record.Workload, p api.Point, o api.RecoverOptions, unheard []Unh
 func mayBeNewer(w record.Workload, u Unheard, p api.Point) bool {
 	theirs, ours := w.Points.On(u.Host), w.Points.On(p.Host)
 	if r := w.Recovery.Stands(); r != nil && r.Asked && max(theirs.Epoch, u.Said.Epoch) < r.Epoch && w.Output == nil {
-		return false
+		// A person has given up what came after the point that they chose, but not that point itself.
+		if p.Compare(workerapi.Point{Epoch: r.PointEpoch, Number: r.PointNumber, Time: r.Point}) >= 0 {
+			return false
+		}
 	}
 	order := p.Order
 	if order == 0 && ours.Epoch == p.Epoch { // an older release has taken or stored it

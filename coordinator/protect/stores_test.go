@@ -140,6 +140,9 @@ func TestNoRecoveryPassesOverASilentHostWithANewerPoint(t *testing.T) {
 		"a person has given its points up": {func(s *state) {
 			s.theirs.Epoch, s.Recovery = 4, &api.Recovery{Asked: true, Epoch: 5}
 		}, false},
+		"ours is older than the point that the person chose": {func(s *state) {
+			s.theirs.Epoch, s.Recovery = 4, &api.Recovery{Asked: true, Epoch: 5, PointEpoch: 4}
+		}, true},
 		"held output waited for it, and ours may lack answers": {held, true},
 		"ours has all that clients have seen": {func(s *state) {
 			held(s)
