@@ -20,7 +20,7 @@ var measuring = []string{"testenv/bench", "testenv/e2e", "testenv/install", "tes
 var inBubbles = []string{"coordinator", "coordinator/consensus"}
 
 // generous matches a limit that only a hang reaches.
-var generous = regexp.MustCompile(`(?i)patience|time\.(Minute|Hour)`)
+var generous = regexp.MustCompile(`(?i)patience|testwait\.Limit|time\.(Minute|Hour)`)
 
 // testFile is the syntax of a file of tests.
 type testFile struct {

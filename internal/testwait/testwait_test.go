@@ -15,7 +15,7 @@ type failing struct {
 
 func (f *failing) Fatalf(format string, args ...any) { f.said = fmt.Sprintf(format, args...) }
 
-func TestAWaitFailsOnlyAfterLimitAndShowsTheGoroutines(t *testing.T) {
+func TestAWaitFailsOnlyAfterItsLimitAndShowsTheGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, due := &failing{TB: t}, time.Now().Add(Limit)
 		if Until(f, "it is late", func() bool { return !time.Now().Before(due) }); f.said != "" {
