@@ -81,11 +81,12 @@ func (ds *Drills) ForPlan(
 	for i, r := range (api.SiteRequest{Groups: req.Groups}).Waiting() {
 		d.now.Results[i].Group = r.Group
 	}
+	// A recorded drill that does not run is listed as interrupted, so it is marked as running first.
+	forget, _ := ds.running.Take(d.now.ID) // the ID is new: nobody else has it
+	defer forget()
 	if err := ds.node.Record(ctx, record.DrillPut{Drill: d.now}); err != nil {
 		return err
 	}
-	forget, _ := ds.running.Take(d.now.ID) // the ID is new: nobody else has it
-	defer forget()
 	d.run(ctx, workloads)
 	ended, done := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer done()
