@@ -12,7 +12,7 @@ import (
 
 // privateWords maps words that only drover has used in this sense to the field's own terms. The keys list a word's forms.
 var privateWords = map[string]string{
-	"seat seats seated seater":          "placeholder",
+	"seat seats seated unseat unseated": "placeholder",
 	"usher ushers":                      "tracer, or subreaper",
 	"standin":                           "CRIU shim, or seccomp interceptor",
 	"lend lends lent lender loan loans": "acquire, pass, reserve or mount",
@@ -74,9 +74,11 @@ var releasedWords = map[string]string{
 	"worker/internal/container":       "Remarks Mates Mend",
 	"worker/internal/doctor":          "Judge",
 	"worker/internal/files/mirror":    "DressAt Looked Lend",
+	"worker/internal/files/volumes":   "Mates",
+	"worker/internal/network/routed":  "Tails",
 	"worker/internal/session/cutover": "Patience Look",
 	"worker/internal/session/hostmem": "Lend",
-	"worker/internal/supervisor":      "Seat OpenSeat",
+	"worker/internal/supervisor":      "Seat OpenSeat Unseat Unseated",
 	"worker/internal/tree":            "Look LookAt",
 	"worker/session/rules":            "Lend Look",
 }

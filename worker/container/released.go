@@ -51,7 +51,7 @@ type Manager interface {
 }
 
 // For returns the manager named by a valid workload.Spec.
-func For(name string) Manager { return adapter{managers.For(name)} }
+var For = func(name string) Manager { return adapter{managers.For(name)} }
 
 // adapter implements the released Manager by the parts of a live one.
 type adapter struct{ live container.Manager }

@@ -62,7 +62,7 @@ func (x Restoration) usePrograms(ctx context.Context, r *records.Record, req *en
 	if err := programs.Unlink(h.Store.Home(name)); err != nil { // of a worker that died
 		return done, err
 	}
-	return done, programs.Mount(ctx, h.ForRestore(*r, h.Store.Home(name)), files.Through(req.Images), lacking, x.From.openProgram)
+	return done, programs.Provide(ctx, h.ForRestore(*r, h.Store.Home(name)), files.Through(req.Images), lacking, x.From.openProgram)
 }
 
 // programNotes tells the user that the tree runs with other programs than this host's.

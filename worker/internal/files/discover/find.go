@@ -84,7 +84,7 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 		s.Splits = s.Splits || len(s.Taken) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
 		s.Taken = nil
 	}
-	if err := s.addSharedMemory(ctx); err != nil {
+	if err := s.addSingleFiles(ctx); err != nil {
 		return Result{}, err
 	}
 	for _, cwd := range s.Cwds {

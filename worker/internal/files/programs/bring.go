@@ -128,10 +128,10 @@ func (p *Plan) add(k Kept) {
 	}
 }
 
-// Mount copies programs of a checkpoint into a store in dir, and makes a restore of the images open them there. It is
+// Provide copies programs of a checkpoint into a store in dir, and makes a restore of the images open them there. It is
 // for a tree in its host's mount namespace, where no copy can cover a path. Call Unlink after the restore. The tree
 // then has deleted files, as it would after an upgrade beneath it, and the kernel frees them when it ends.
-func Mount(ctx context.Context, dir, images string, all []Kept, open Opener) error {
+func Provide(ctx context.Context, dir, images string, all []Kept, open Opener) error {
 	if len(all) == 0 {
 		return nil
 	}

@@ -36,9 +36,9 @@ func MemberOf(s workload.Spec, id migration.ID) Member {
 //
 // Paths are compared as text, so that both hosts come to the same result. A nil Common has nothing in common.
 type Common struct {
-	Set    migration.ID `json:"set"` // the smallest ID among the set's migrations
-	Own    Member       `json:"own"`
-	Others []Member     `json:"mates"`
+	Set   migration.ID `json:"set"` // the smallest ID among the set's migrations
+	Own   Member       `json:"own"`
+	Mates []Member     `json:"mates"` // the other members
 	// Ready says that the target has made the outermost of the workload's directories, and the other members'
 	// directories in them.
 	Ready bool `json:"ready,omitempty"`
@@ -49,10 +49,10 @@ func NewCommon(own Member, others []Member) *Common {
 	c := &Common{Set: own.Migration, Own: own}
 	for _, m := range others {
 		if c.Set = min(c.Set, m.Migration); slices.ContainsFunc(own.Dirs, m.meets) {
-			c.Others = append(c.Others, m)
+			c.Mates = append(c.Mates, m)
 		}
 	}
-	if len(c.Others) == 0 {
+	if len(c.Mates) == 0 {
 		return nil
 	}
 	return c
@@ -66,7 +66,7 @@ func (m Member) meets(dir string) bool {
 }
 
 func (c *Common) any(is func(member, dir string) bool) bool {
-	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool {
+	return c != nil && slices.ContainsFunc(c.Mates, func(m Member) bool {
 		return slices.ContainsFunc(m.Dirs, func(dir string) bool { return is(m.Name, dir) })
 	})
 }
@@ -92,7 +92,7 @@ func (c *Common) Inside(dir string) (paths []string) {
 	if c == nil {
 		return nil
 	}
-	for _, m := range append([]Member{c.Own}, c.Others...) {
+	for _, m := range append([]Member{c.Own}, c.Mates...) {
 		for _, inner := range m.Dirs {
 			if path, err := filepath.Rel(dir, inner); err == nil && path != "." && filepath.IsLocal(path) {
 				paths = append(paths, path)
@@ -104,5 +104,5 @@ func (c *Common) Inside(dir string) (paths []string) {
 
 // Has reports whether a workload is one of the other members, and still in the migration id.
 func (c *Common) Has(name string, id migration.ID) bool {
-	return c != nil && slices.ContainsFunc(c.Others, func(m Member) bool { return m.Name == name && m.Migration == id })
+	return c != nil && slices.ContainsFunc(c.Mates, func(m Member) bool { return m.Name == name && m.Migration == id })
 }

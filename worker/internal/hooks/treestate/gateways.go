@@ -56,7 +56,7 @@ func relay(r *routed.Router, images *os.File, p external.Policy) error {
 	if err != nil {
 		return err
 	}
-	gateways.Translated = append(gateways.Translated, translated...)
+	gateways.Tails = append(gateways.Tails, translated...)
 	return writeImage(images, gatewaysImage, gateways)
 }
 
@@ -88,10 +88,10 @@ func restoreGateways(h *resources.Host, r records.Record, addr netip.Addr) hooks
 func connectionsToRoute(spec workload.Spec, gateways routed.Gateways, req engine.RestoreRequest) (open []routes.Connection, err error) {
 	switch {
 	case !spec.HasOwnNetwork(): // only relayed connections have a gateway; closed ones need it too, to send their resets
-		for _, t := range gateways.Translated {
+		for _, t := range gateways.Tails {
 			open = append(open, t.Connection)
 		}
-	case !req.Options.ClosedTCP && (gateways.Host != 0 || len(gateways.Translated) > 0):
+	case !req.Options.ClosedTCP && (gateways.Host != 0 || len(gateways.Tails) > 0):
 		all, err := image.Connections(files.Through(req.Images))
 		if err != nil {
 			return nil, err

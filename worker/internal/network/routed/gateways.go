@@ -22,8 +22,8 @@ import (
 type Gateways struct {
 	// Host is the host that masquerades the workload's outgoing connections, except those in Translated, or 0 if none
 	// will.
-	Host       int              `json:"host,omitempty"`
-	Translated []TranslatedConn `json:"tails,omitempty"`
+	Host  int              `json:"host,omitempty"`
+	Tails []TranslatedConn `json:"tails,omitempty"`
 	// Entry is the host to which the outside network delivers the workload's announced address, or 0.
 	Entry int `json:"entry,omitempty"`
 }
@@ -65,13 +65,13 @@ func (r *Router) GatewaysOf(addr netip.Addr, moves bool) (d Gateways, err error)
 	elsewhere, err := elementsOf(translatedBy(addr))
 	for _, e := range elsewhere {
 		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
-			d.Translated = append(d.Translated, TranslatedConn{connectionOf(e.Key), routes.NumberOf(addrOf(e.Val))})
+			d.Tails = append(d.Tails, TranslatedConn{connectionOf(e.Key), routes.NumberOf(addrOf(e.Val))})
 		}
 	}
 	here, unknown := elementsOf(relayed(addr)) // it has come back to where they began
 	for _, e := range here {
 		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
-			d.Translated = append(d.Translated, TranslatedConn{connectionOf(e.Key), r.tunnel.number})
+			d.Tails = append(d.Tails, TranslatedConn{connectionOf(e.Key), r.tunnel.number})
 		}
 	}
 	return d, errs.WrapAs(errs.Failed, cmp.Or(err, unknown), "list the connections of %s through other hosts", addr)
@@ -100,16 +100,16 @@ func (r *Router) Arrive(addr netip.Addr, d Gateways, open []routes.Connection) e
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	earlier := map[routes.Connection]int{}
-	for _, t := range d.Translated {
+	for _, t := range d.Tails {
 		earlier[t.Connection] = t.Host
 	}
 	here := Gateways{Entry: d.Entry}
 	for _, c := range open {
 		_, inside := r.view.NetworkOf(c.Peer.Addr())
 		if host, older := earlier[c]; older {
-			here.Translated = append(here.Translated, TranslatedConn{c, host})
+			here.Tails = append(here.Tails, TranslatedConn{c, host})
 		} else if c.Local.Addr() == addr && !inside && !routes.HostRange(addr).Contains(c.Peer.Addr()) {
-			here.Translated = append(here.Translated, TranslatedConn{c, d.Host})
+			here.Tails = append(here.Tails, TranslatedConn{c, d.Host})
 		}
 	}
 	return errs.WrapAs(errs.Failed, r.setGatewaysLocked(addr, here), "lead the connections of %s through the hosts where they began", addr)
@@ -118,7 +118,7 @@ func (r *Router) Arrive(addr netip.Addr, d Gateways, open []routes.Connection) e
 func (r *Router) setGatewaysLocked(addr netip.Addr, d Gateways) error {
 	elsewhere := func(host int) bool { return host != 0 && host != r.tunnel.number }
 	key, want := addr.AsSlice(), map[string][]byte{}
-	for _, t := range d.Translated {
+	for _, t := range d.Tails {
 		if elsewhere(t.Host) {
 			want[keyOf(t.Connection)] = routes.HostAddress(t.Host, addr).AsSlice()
 		}

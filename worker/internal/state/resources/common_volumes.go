@@ -93,7 +93,7 @@ func readied(c volumes.Common, ready bool) *volumes.Common {
 func (h *Host) awaitMembers(ctx context.Context, c *volumes.Common) error {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
-	for _, m := range c.Others {
+	for _, m := range c.Mates {
 		if !wait.Until(ctx, membersPoll, func() bool {
 			theirs := h.Store.Get(m.Name).Place.CommonVolumes
 			return theirs != nil && theirs.Own.Migration == m.Migration && theirs.Ready

@@ -36,7 +36,7 @@ func (src *sourceTree) commonVolumes() *volumes.Common {
 func (src *sourceTree) writers() []int {
 	pids := src.rec.Pids()
 	if c := src.commonVolumes(); c != nil {
-		for _, m := range c.Others {
+		for _, m := range c.Mates {
 			pids = append(pids, src.mover.Here.Store.Get(m.Name).Pids()...)
 		}
 	}

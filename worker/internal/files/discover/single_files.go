@@ -13,9 +13,9 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// sharedMemoryDirs are system directories in which programs keep single files, such as logs and pid files, next to the
+// singleFileDirs are system directories in which programs keep single files, such as logs and pid files, next to the
 // files of other programs.
-var sharedMemoryDirs = []string{"/var/log", "/run", "/run/lock"}
+var singleFileDirs = []string{"/var/log", "/run", "/run/lock"}
 
 // hostsFiles are the names of logs and other files in system directories that describe the host, whoever writes them.
 var hostsFiles = []string{
@@ -29,12 +29,12 @@ func IsHosts(file string) bool {
 		strings.HasPrefix(file, JavaCounters) || slices.Contains(conventional, path.Dir(path.Dir(file))) && workload.ProgramDir(file) == ""
 }
 
-// addSharedMemory takes the single files that the tree writes in sharedMemoryDirs, and its pid files there. A file that
+// addSingleFiles takes the single files that the tree writes in singleFileDirs, and its pid files there. A file that
 // other programs use too stays, and is compared with the target's version instead.
-func (s *search) addSharedMemory(ctx context.Context) error {
+func (s *search) addSingleFiles(ctx context.Context) error {
 	var all []Dir
 	note := func(file, why string) {
-		isSharedMemory := slices.Contains(sharedMemoryDirs, path.Dir(file)) && workload.ProgramDir(file) == file && !IsHosts(file)
+		isSharedMemory := slices.Contains(singleFileDirs, path.Dir(file)) && workload.ProgramDir(file) == file && !IsHosts(file)
 		if isSharedMemory && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
 			all = append(all, Dir{file, why})
 		}
