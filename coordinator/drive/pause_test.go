@@ -13,9 +13,9 @@ import (
 )
 
 func TestTheReleaseRecordsTheLongestStepsOfBothHosts(t *testing.T) {
-	steps := func(ms ...time.Duration) (all []workerapi.PauseStep) {
+	steps := func(ms ...int) (all []workerapi.PauseStep) {
 		for _, n := range ms {
-			all = append(all, workerapi.PauseStep{Name: "step", Took: n * time.Millisecond})
+			all = append(all, workerapi.PauseStep{Name: "step", Took: time.Duration(n) * time.Millisecond})
 		}
 		return all
 	}

@@ -1,6 +1,6 @@
 package rpc
 
-// Sealed, embedded in an exported interface, keeps other modules from implementing that interface from scratch. It can
+// Sealed is embedded in an exported interface to keep other modules from implementing that interface from scratch. It can
 // then gain methods without breaking their programs.
 type Sealed interface{ sealed() }
 

@@ -251,8 +251,8 @@ func TestATraceHasWhatRanInThePause(t *testing.T) {
 				t.Errorf("got %v, want %v: %v", got, want, err)
 			}
 		}
-		step := func(name string, took time.Duration, concurrent bool) workerapi.PauseStep {
-			return workerapi.PauseStep{Name: name, Took: took * ms, Concurrent: concurrent}
+		step := func(name string, took int, concurrent bool) workerapi.PauseStep {
+			return workerapi.PauseStep{Name: name, Took: time.Duration(took) * ms, Concurrent: concurrent}
 		}
 		// The dump takes as long as the slowest of the concurrent steps, not as their sum.
 		has(s.dump(ctx, Network, Pod),

@@ -36,7 +36,7 @@ type Restore struct {
 	BeforeCommit func() error
 }
 
-// ErrRestart, wrapped in the error of an ImagesReady, stops the engine and starts it again. The hooks below that hook in
+// ErrRestart stops the engine and starts it again, if the error of an ImagesReady wraps it. The hooks below that hook in
 // the list are cleaned up and begin again with Before. The others, and the caller's AtReady, are not repeated.
 var ErrRestart = errors.New("the restore must start again")
 

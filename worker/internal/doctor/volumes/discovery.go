@@ -115,7 +115,7 @@ func findVolumes(
 			return seesOurs(w.Pid, dir) && ok && !slices.Contains(base.Distributed, m.FSType)
 		},
 		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) {
-			return obstacles(ctx, tree, dirs, w, here, host, allow)
+			return obstacles(ctx, dirs, w, here, host, allow)
 		},
 	})
 }
@@ -175,7 +175,7 @@ func resolved(words []string) (paths []string) {
 
 // obstacles says for each directory why it cannot leave this host with w; "" if it can.
 func obstacles(
-	ctx context.Context, tree *base.Tree, dirs []string, w workload.Status, here []workload.Status, host mounts.Table, allow tolerance,
+	ctx context.Context, dirs []string, w workload.Status, here []workload.Status, host mounts.Table, allow tolerance,
 ) ([]string, error) {
 	users, err := foreignUsers(ctx, dirs, base.Outside(w))
 	if err != nil {

@@ -163,7 +163,7 @@ func MayRunIn(dir, program string) error {
 	return nil
 }
 
-// Redirect is Rebind for a tree whose mounts are not drover's: it opens the copies in the store in dir. See Mount.
+// Redirect is Rebind for a tree whose mounts are not drover's: it opens the copies in the store in dir. See Provide.
 func (p *Plan) Redirect(images, dir string) error {
 	paths := map[string]string{}
 	for id, name := range p.Nameless {

@@ -8,7 +8,7 @@
 // An adopted tree gets no mounts: Plan.Redirect makes CRIU open the copies, which are then deleted.
 //
 // A checkpoint or restore point has all of the tree's programs besides, because the host that will restore it is not
-// known: Carrier sends them. Bring and Mount restore the programs that the host lacks.
+// known: Carrier sends them. Bring and Provide restore the programs that the host lacks.
 //
 // Start at prepare.go. use.go finds what a tree uses, and stubs.go creates mount points for missing files.
 package programs

@@ -20,7 +20,7 @@ import (
 // Gateways names the hosts, by their numbers, through which a workload talks to the world outside the cluster's
 // networks. It is stored with the workload's images, so that its connections keep using those hosts after a move.
 type Gateways struct {
-	// Host is the host that masquerades the workload's outgoing connections, except those in Translated, or 0 if none
+	// Host is the host that masquerades the workload's outgoing connections, except those in Tails, or 0 if none
 	// will.
 	Host  int              `json:"host,omitempty"`
 	Tails []TranslatedConn `json:"tails,omitempty"`
