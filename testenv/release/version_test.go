@@ -44,7 +44,7 @@ func TestEveryReleaseHasItsNumberAndFormat(t *testing.T) {
 }
 
 func TestThePackagesOfLaterCommitsAreUpgrades(t *testing.T) {
-	files := map[string]string{"packaging/version": "", "internal/releases/releases.go": ""}
+	files := map[string]string{"go.mod": "", "packaging/version": "", "internal/releases/releases.go": ""}
 	for name := range files {
 		text, err := os.ReadFile("../../" + name)
 		if err != nil {
