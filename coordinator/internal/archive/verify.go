@@ -9,8 +9,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// VerifyOffsite implements api.Calls. It prefers the host that has copied the newest point, because that host can
-// repair the copy.
+// VerifyOffsite implements api.Calls. It prefers a host that reports a failed check or damage, which only a
+// verification there can clear, and then the host that has copied the newest point, which can repair the copy.
 func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(api.VerifyingOffsite) error) error {
 	w, target, err := a.workloadFor(name, api.PointChoice{})
 	if err != nil {

@@ -79,7 +79,7 @@ func (h hop) conclude(ctx context.Context, a decide.Action) error {
 	return h.finish(ctx, a)
 }
 
-// finish ends a hop.
+// finish ends a hop: one migration from a pod into its replacement. With decide.Continue, another hop follows.
 func (h hop) finish(ctx context.Context, a decide.Action) error {
 	if h.Record.Adopted {
 		h.failed(ctx, "release the containers of "+h.New.Name, release(ctx, h.drover, h.names...)) // sweep tries again
@@ -93,7 +93,8 @@ func (h hop) finish(ctx context.Context, a decide.Action) error {
 	return h.Kube.Mark(ctx, h.New, pods.Marks("", notes{pods.OutcomeNote: outcome, pods.ArrivalNote: nil, workload.PodAnnotation: nil}))
 }
 
-// drop deletes a pod that has no tree. A stopover first makes sure that the name which it frees is reserved.
+// drop deletes a pod that has no tree. If its replacement is a stopover, a temporary pod that holds the tree until the
+// original name is free, drop first checks that this name is reserved.
 func (h hop) drop(ctx context.Context, p *core.Pod) error {
 	if p == h.Old && h.New != nil && pods.IsStopover(h.New) {
 		if err := h.checkReserved(ctx); err != nil {

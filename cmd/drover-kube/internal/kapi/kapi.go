@@ -115,7 +115,8 @@ func (c Client) Mark(ctx context.Context, p *core.Pod, metadata Object) error {
 	return c.Patch(ctx, Path(p), Object{"metadata": metadata})
 }
 
-// Delete deletes a pod whose containers have nothing to finish, and no other of its name.
+// Delete deletes a pod with a grace period of one second, so the caller must know that its containers have nothing to
+// finish. It spares another pod of the same name. A missing pod is no error.
 func (c Client) Delete(ctx context.Context, p *core.Pod) error {
 	options := meta.DeleteOptions{GracePeriodSeconds: new(int64(1)), Preconditions: &meta.Preconditions{UID: &p.UID}}
 	return IgnoreMissing(do(ctx, c.rest.Delete().AbsPath(Path(p)).SetHeader("Content-Type", runtime.ContentTypeJSON), options, nil))

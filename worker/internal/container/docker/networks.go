@@ -142,7 +142,8 @@ func (h dockerHost) obstacle(name string, addresses []netip.Prefix, gateways []n
 	return ""
 }
 
-// checkNetworks checks that the container can keep its addresses. One that starts afresh may get others.
+// checkNetworks checks that the container can keep its addresses. old is the id of the stopped container that it
+// replaces, or "". afresh says that no tree is restored into it, so it may get other addresses.
 func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old string, afresh bool) (found container.Findings, err error) {
 	h, err := d.host(ctx, old)
 	if err != nil {

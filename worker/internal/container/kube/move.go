@@ -87,6 +87,7 @@ func measurePodDirs(ctx context.Context, e *checks.Source) error {
 
 // checkBinds adds the container's bind mounts to the report. It refuses none, because drover-kube has checked the pod's
 // volumes.
+// The pod's own mounts and all writable ones count as Carried: their paths are not required on the target.
 func checkBinds(e *checks.Source) {
 	for _, m := range e.Config.Mounts {
 		if !m.IsBind() {

@@ -105,7 +105,7 @@ func (s *arrival) RestoreHooks() []hooks.Restore {
 				req.Cgroup = filepath.Join(s.Host.Mount, group)
 			}
 			req.Options.Root, req.Options.External = created.Root, append(created.External(req.Cgroup), s.StagedTmpfs()...)
-			maps.Copy(req.Inherit, created.Inherit) // in place, so that the hooks above find the network namespace too
+			maps.Copy(req.Inherit, created.Inherit) // in place, so that earlier hooks in restoreOrder see the network namespace
 			return nil
 		},
 		EngineReady: func(engine.RestoreRequest) error {

@@ -25,7 +25,8 @@ func FixSegments(pids []int) error {
 		if six, ok := peer.(*unix.SockaddrInet6); !ok || isMapped(six.Addr) {
 			return unix.SetsockoptString(s.fd, unix.SOL_IP, unix.IP_OPTIONS, "")
 		}
-		// IPv6 does so only for a list that is not empty. It skips a message of another level.
+		// IPv6 recomputes the size only for a list of options that is not empty. So set an empty SCM_RIGHTS message,
+		// which IPv6 ignores, and then clear the list.
 		skipped := string(unix.UnixRights())
 		return errors.Join(
 			unix.SetsockoptString(s.fd, unix.SOL_IPV6, unix.IPV6_2292PKTOPTIONS, skipped),

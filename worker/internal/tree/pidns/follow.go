@@ -15,7 +15,7 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// follower is the part of the init that corrects the pid files which the tree writes.
+// follower runs in pid 1 of the tree's pid namespace. It rewrites the tree's pid files to hold the host's pids.
 type follower struct {
 	order
 	volumes int              // inotify, for Files and Directories: whoever writes there does it for the tree
@@ -158,6 +158,7 @@ func (w *follower) readRun() {
 
 // correct replaces a pid of this namespace in a pid file with the host's pid for the same process. It leaves a number
 // alone that, read as a pid of the host, already names a process in this namespace.
+// It skips PostgreSQL's pid file (rereads), because that server stops if it finds another pid there.
 func correct(at *os.File, name string) {
 	if about, err := at.Stat(); err != nil || !about.Mode().IsRegular() || name == rereads {
 		return

@@ -18,6 +18,7 @@ import (
 )
 
 // Update gives a workload another spec, and restarts it if the running tree cannot take the change.
+// grace is how long the old tree has to exit before it is killed; it is unrelated to updateGrace.
 func (ex *Executor) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	e, err := ex.Registry.Listed(spec.Name)
 	if err != nil {
