@@ -24,17 +24,6 @@ import (
 // membersPoll.
 const membersTimeout, membersPoll = time.Minute, 5 * time.Millisecond
 
-// PlanCommonVolumes marks those planned volumes of an incoming tree whose directories another member of its set makes.
-// c is nil if the tree has no volumes in common with others.
-func PlanCommonVolumes(p *records.Place, c *volumes.Common) {
-	p.CommonVolumes = c
-	for i, v := range p.Volumes {
-		if !v.Shared && c.Awaits(v.Host) {
-			p.Volumes[i] = volumes.Volume{Volume: v.Volume, Brought: true, Inner: true, On: v.On}
-		}
-	}
-}
-
 // CheckCommonVolumes refuses a common volume that is a single file or lies behind a symbolic link. Members of a set
 // match their volumes by path, which would give wrong results for these.
 func CheckCommonVolumes(p records.Place) error {

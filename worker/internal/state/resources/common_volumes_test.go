@@ -28,8 +28,7 @@ func arriveTogether(t *testing.T, h *Host, dirs map[string]string) {
 	for i, r := range all {
 		arrivals.Go(func() {
 			var err error
-			r.Place.Volumes, err = planVolumes(r.Spec, true, records.Place{})
-			PlanCommonVolumes(&r.Place, volumes.NewCommon(members[i], slices.Delete(slices.Clone(members), i, i+1)))
+			r.Place, err = h.Plan(r.Spec, true, Awaited(nil, volumes.NewCommon(members[i], slices.Delete(slices.Clone(members), i, i+1))))
 			save := func() error {
 				saved := r
 				saved.Place.Volumes = slices.Clone(r.Place.Volumes)
@@ -41,6 +40,22 @@ func arriveTogether(t *testing.T, h *Host, dirs map[string]string) {
 		})
 	}
 	arrivals.Wait()
+}
+
+// The members of a set arrive side by side, so what one of them sees in the place of another's directory means nothing.
+func TestAMemberDoesNotInspectWhatAnotherOneReplaces(t *testing.T) {
+	dir := t.TempDir()
+	h, site := hostIn(t, dir), filepath.Join(dir, "site")
+	uploads := filepath.Join(site, "uploads")
+	if err := errors.Join(os.Mkdir(site, 0o755), os.WriteFile(uploads, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	spec := workload.Spec{Name: "a", Volumes: []workload.Volume{{Host: uploads, Inside: uploads}}}
+	c := volumes.NewCommon(volumes.MemberOf(spec, "a-1"), []volumes.Member{{Name: "b", Migration: "b-1", Dirs: []string{site}}})
+	p, err := h.Plan(spec, true, Awaited(nil, c))
+	if err != nil || p.CommonVolumes != c || len(p.Volumes) != 1 || !p.Volumes[0].Inner || p.Volumes[0].SetAside != "" {
+		t.Errorf("the plan is %+v, %v; want an inner volume that sets nothing aside", p, err)
+	}
 }
 
 func TestTheLastMemberToLeaveCleansUpForAll(t *testing.T) {

@@ -37,6 +37,9 @@ func Rootfs(s workload.Spec) string {
 func (h *Host) Plan(s workload.Spec, incoming bool, before records.Place) (records.Place, error) {
 	p := records.Place{Cgroup: string(cgroup.For(h.Mount, s.Name)), Root: before.Root, Made: before.Made, Points: before.Points}
 	p.PidCounter = before.PidCounter
+	if incoming {
+		p.CommonVolumes = before.CommonVolumes
+	}
 	if root := Rootfs(s); root != "" && p.Root == "" {
 		if info, err := os.Stat(root); err != nil || !info.IsDir() {
 			return p, errs.New(errs.NotFound, "root file system %s of workload %s is not a directory on this host", root, s.Name).

@@ -33,13 +33,11 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 			vol = before.Volumes[i]
 			vol.Volume = v
 		}
-		err := inspectVolume(s, &vol, incoming)
-		switch {
-		case err != nil || !incoming || v.Shared:
-		case vol.File:
-			vol, err = volumes.IncomingFile(v)
-		default:
-			vol, err = volumes.Incoming(v, s.Volumes)
+		var err error
+		if incoming {
+			vol, err = planIncoming(s, vol, before.CommonVolumes)
+		} else {
+			err = inspectVolume(s, &vol, false)
 		}
 		if err != nil {
 			return nil, err
@@ -50,6 +48,20 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 		all = append(all, vol)
 	}
 	return all, nil
+}
+
+// planIncoming plans one volume of a tree that arrives with a migration. c may be nil.
+func planIncoming(s workload.Spec, v volumes.Volume, c *volumes.Common) (volumes.Volume, error) {
+	if !v.Shared && c.Awaits(v.Host) { // another member of the set may be replacing the directory right now: do not look at it
+		return volumes.Volume{Volume: v.Volume, Brought: true, Inner: true}, nil
+	}
+	switch err := inspectVolume(s, &v, true); {
+	case err != nil || v.Shared:
+		return v, err
+	case v.File:
+		return volumes.IncomingFile(v.Volume)
+	}
+	return volumes.Incoming(v.Volume, s.Volumes)
 }
 
 // inspectVolume checks a volume's path on this host, and sets v.File if it is a single file. For a volume that is yet
@@ -84,8 +96,9 @@ func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 }
 
 // Awaited returns the value of Plan's argument before for an incoming workload. files are the workload's volumes that
-// are single files.
-func Awaited(files []string) (p records.Place) {
+// are single files. c describes the volumes that it has in common with other members of its set, and may be nil.
+func Awaited(files []string, c *volumes.Common) records.Place {
+	p := records.Place{CommonVolumes: c}
 	for _, file := range files {
 		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: file}, File: true})
 	}

@@ -104,7 +104,7 @@ func (mv *Mover) reserve(
 		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
 		Began: inv.Started,
 	}
-	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles)
+	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles, c)
 	d := drivers.For(r.Spec)
 	if err := d.Target.Expect(ctx, mv.Here, &r, inv); err != nil {
 		return nil, err
@@ -112,7 +112,6 @@ func (mv *Mover) reserve(
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
-	resources.PlanCommonVolumes(&r.Place, c)
 	if !inv.Cold {
 		restores.PlanPids(mv.Log, &r, inv.HostPids())
 	} else if err := expectCold(&r, inv); err != nil {
