@@ -17,7 +17,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
-	layers-core layers-fixed failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
+	layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
 	demo demo-kube lab lint apidiff clean
 
 help: ## list the targets
@@ -59,7 +59,7 @@ test-core: layers-core ## the tests on hosts that make test has (needs root); PA
 test-race: ## with the race detector: the unit tests of what has changed, and the next quarter of all; make races runs all
 	$(SUITE_RUN) race
 
-test-fixed: layers-fixed ## the other tests on hosts that each run of CI has, some with the race detector (needs root)
+test-fixed: testbed ## the other tests on hosts that each run of CI has, some with the race detector (needs root)
 	$(SUITE_RUN) fixed
 
 test-rotating: testbed ## the tests on hosts that CI adds for this commit: its topics, and the next twelfth of all (needs root)
@@ -68,9 +68,6 @@ test-rotating: testbed ## the tests on hosts that CI adds for this commit: its t
 # A test would build a missing layer itself, but others would wait for it.
 layers-core:
 	for with in podman docker; do $(GO) run ./testenv/testbed build $$with || exit; done
-
-layers-fixed:
-	$(GO) run ./testenv/testbed build python
 
 test-long: testbed ## the slices of the long tier that have not passed on this commit; SLICE=zoo or SLICE=zoo/3 chooses, and so does make zoo
 	$(SUITE_RUN) long $(SLICE)

@@ -24,7 +24,6 @@ var coreTests = testList{
 		"TestTheLifeOfAWorkload", // with an adopted process
 	},
 	"testenv/e2e/recovery":           {"TestAProtectedWorkloadComesBackWhenItsHostDies"},
-	"testenv/e2e/upgrade":            {"TestCoordinatorsAreUpgradedFirst"},
 	"worker/internal/driver/drivers": {"TestThePodDriverKeepsTheContract"},
 	"testenv/engine":                 {"TestRealEngineKeepsTheContract"},
 
@@ -40,8 +39,9 @@ var coreTests = testList{
 
 // fixedTests are in every run of `.ci/run`, however long they take.
 var fixedTests = testList{
-	"testenv/e2e/moves": {"TestKillPoints"}, // each turn takes the next few
-	"testenv/e2e/races": nil,
+	"testenv/e2e/moves":   {"TestKillPoints"}, // each turn takes the next few
+	"testenv/e2e/races":   nil,
+	"testenv/e2e/upgrade": {"TestCoordinatorsAreUpgradedFirst"}, // a fresh clone compiles the last release for it
 }
 
 // raceTests run with the race detector in every run of `.ci/run`. Their packages have the flag -races for that.

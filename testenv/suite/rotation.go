@@ -10,9 +10,9 @@ import (
 const (
 	// shares is the number of turns in which every test on hosts runs once.
 	shares = 12
-	// changedSeconds limits the tests that a turn adds for changed topics. They run side by side, and take about two
-	// minutes.
-	changedSeconds = 300
+	// changedSeconds limits the tests that a turn adds for changed topics. They run side by side, and take about a
+	// minute.
+	changedSeconds = 180
 	// cheapSeconds is the time up to which a new test stays in every run, instead of getting a share.
 	cheapSeconds = 5
 )

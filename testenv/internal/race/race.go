@@ -18,6 +18,8 @@ func Flags() []string {
 		// The arithmetic of SSH's handshakes shares no memory, and checking it would take a third of the time.
 		"-gcflags=crypto/internal/fips140/edwards25519/...=-race=false",
 		"-gcflags=crypto/internal/fips140/mlkem=-race=false",
+		// Each worker indexes the kernel's types at its start, which the detector slows down tenfold.
+		"-gcflags=github.com/cilium/ebpf/btf=-race=false",
 	}
 }
 
