@@ -166,8 +166,8 @@ func (c *Client) CutPassing(ctx context.Context, host string) ([]routes.Transit,
 	return orUpgrade(c.Calls().CutPassing(ctx, c.HostName(ctx, host)))
 }
 
-// orUpgrade rewords an older coordinator's answer to a call that it lacks, whose kind would say that the workload is
-// missing. Only the text tells the two apart.
+// orUpgrade advises an upgrade if an older coordinator lacks a POST call. Such a coordinator answers NotFound, which
+// looks like a missing workload; only the text differs. A GET call keeps NotFound, as in earlier releases.
 func orUpgrade[T any](v T, err error) (T, error) {
 	if err != nil && KindOf(err) == NotFound && strings.Contains(err.Error(), "this coordinator has no POST /") {
 		err = errs.New(Unavailable, "a coordinator runs an older release: %w", err).

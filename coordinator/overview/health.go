@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/record"
 )
 
-// Health groups problems into checks. A mute applies if it has not expired and covers every problem with its code.
+// Health groups problems into checks. A mute applies until it expires, or until a problem with its code is new or worse.
 func Health(all []api.Problem, mutes map[string]record.Mute, now time.Time) api.Health {
 	byCode := map[string][]api.Problem{}
 	for _, p := range all {

@@ -47,7 +47,7 @@ func rehearse(spec api.PlanSpec, s State, examined map[string]Seen) (api.DrainRe
 		switch {
 		case why.Code != "":
 		case w.Migration != "":
-			why = d.moves(w)
+			why = d.awaitMigration(w)
 		default:
 			to, why = d.eventualTarget(item, w, examined[w.Name])
 			why = d.orStays(w, why)

@@ -92,7 +92,7 @@ func (d *decision) launch() {
 	items = items[:min(len(items), maxItems)]
 	if d.s.Forbidden.Code != "" {
 		for i, item := range items {
-			items[i] = d.as(item, skipped, d.s.Forbidden)
+			items[i] = d.withState(item, skipped, d.s.Forbidden)
 		}
 		set := d.ending(api.PlanFailed)
 		set.Items = items
@@ -134,9 +134,9 @@ func (d *decision) settle() {
 		case m.Phase == migration.Done:
 			item.State, item.To = moved, m.Target
 		case m.Phase == migration.RolledBack && back:
-			item = d.as(item, failed, notBack(undone(m)))
+			item = d.withState(item, failed, notBack(undone(m)))
 		case m.Phase == migration.RolledBack:
-			item = d.as(item, failed, undone(m))
+			item = d.withState(item, failed, undone(m))
 		default:
 			continue
 		}
@@ -158,7 +158,7 @@ func (d *decision) giveUp() {
 	}
 	for i, item := range d.plan.Items {
 		if item.State == waiting {
-			d.mark(i, d.as(item, skipped, why))
+			d.mark(i, d.withState(item, skipped, why))
 		}
 	}
 }
@@ -205,15 +205,15 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 	case why.Code != "":
 		d.setItem(i, item, d.cannot(), why)
 	case w.Migration != "":
-		d.setItem(i, item, waiting, d.moves(w))
+		d.setItem(i, item, waiting, d.awaitMigration(w))
 	case d.leader(w, nil) != "":
 		d.awaited[AnyMove] = true
-		d.hold(i, reason.New(reason.WaitsForSet, "it moves with another workload of its set"))
+		d.waitAndKeepOpen(i, reason.New(reason.WaitsForSet, "it moves with another workload of its set"))
 	case w.Status.End.Restarts():
 		d.setItem(i, item, waiting, restarting(w))
 	default:
 		if why := d.heldBack(w); why.Code != "" {
-			d.hold(i, why)
+			d.waitAndKeepOpen(i, why)
 			return
 		}
 		d.place(i, item, w)
@@ -296,7 +296,7 @@ func (d *decision) returnItem(i int, item api.PlanResult) {
 	case gone(w).Code != "":
 		d.setItem(i, item, failed, notBack(gone(w)))
 	case w.Migration != "":
-		d.setItem(i, item, moved, notYetBack(d.moves(w)))
+		d.setItem(i, item, moved, notYetBack(d.awaitMigration(w)))
 	default:
 		if why := cmp.Or(d.planFull(), d.heldBack(w)); why.Code != "" {
 			d.wait(i, notYetBack(why))

@@ -15,7 +15,7 @@ func (d *decision) place(i int, item api.PlanResult, w *api.Workload) {
 		item.From, item.To = w.Owner, to
 		d.start(i, item, w, to)
 	case why.Code == reason.WaitsForTurn:
-		d.hold(i, why)
+		d.waitAndKeepOpen(i, why)
 	case transient:
 		d.setItem(i, item, waiting, why)
 	default:
@@ -46,13 +46,13 @@ func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why 
 		return c.Now, why, false
 	case c.Now != "":
 		d.awaited[AnyMove] = true
-		return "", d.turn("%s is busy, and suits it better than the hosts that are not", c.Soon), true
+		return "", d.waitsForTurn("%s is busy, and suits it better than the hosts that are not", c.Soon), true
 	case c.Soon != "":
 		d.awaited[AnyMove] = true
 		if d.fleet.Host(c.Soon).Full && !d.plan.Spec.ByLinks {
-			return "", d.turn("the plan moves %d at once to a host, and each that could take it has as many", d.plan.Spec.PerTarget), true
+			return "", d.waitsForTurn("the plan moves %d at once to a host, and each that could take it has as many", d.plan.Spec.PerTarget), true
 		}
-		return "", d.turn("each host that could take it is busy"), true
+		return "", d.waitsForTurn("each host that could take it is busy"), true
 	}
 	text, transient := d.fleet.WhyNot(q)
 	return "", noHost(text), transient
@@ -90,9 +90,9 @@ func (d *decision) named(host string, q placement.Question) (to string, why reas
 		why, why.Text = r.Reason, r.String()
 		return "", why, r.Passing
 	case d.plan.Spec.ByLinks:
-		return "", d.turn("the link of %s is busy with other moves", host), true
+		return "", d.waitsForTurn("the link of %s is busy with other moves", host), true
 	}
-	return "", d.turn("the plan moves %d at once to %s", d.plan.Spec.PerTarget, host), true
+	return "", d.waitsForTurn("the plan moves %d at once to %s", d.plan.Spec.PerTarget, host), true
 }
 
 func (d *decision) placeBack(i int, item api.PlanResult, w *api.Workload) {

@@ -16,7 +16,7 @@ func (d *decision) setItem(i int, item api.PlanResult, state string, why reason.
 		d.wait(i, why)
 		return
 	}
-	d.mark(i, d.as(item, state, why))
+	d.mark(i, d.withState(item, state, why))
 }
 
 // sameCause says whether a recorded reason still holds. Free memory changes with every heartbeat, and is not worth an
@@ -28,15 +28,15 @@ func sameCause(recorded string, why reason.Reason) bool {
 	return slices.Equal(strings.FieldsFunc(recorded, unicode.IsDigit), strings.FieldsFunc(why.Text, unicode.IsDigit))
 }
 
-// hold says which limit an item waits for. The plan does not end meanwhile.
-func (d *decision) hold(i int, why reason.Reason) {
+// waitAndKeepOpen reports which limit an item waits for, and keeps the plan from ending meanwhile.
+func (d *decision) waitAndKeepOpen(i int, why reason.Reason) {
 	d.held = true
 	d.wait(i, why)
 }
 
-// as returns the item in a state, with the reason for it as the record keeps it.
-func (d *decision) as(item api.PlanResult, state string, why reason.Reason) api.PlanResult {
-	if why = since(item, why); why.Since.IsZero() {
+// withState returns the item in a state, with the reason for it as the record keeps it.
+func (d *decision) withState(item api.PlanResult, state string, why reason.Reason) api.PlanResult {
+	if why = withRecordedStart(item, why); why.Since.IsZero() {
 		why.Since = d.s.Now
 	}
 	item.State, item.Reason, item.Reasons = state, why.Text, nil
@@ -47,8 +47,8 @@ func (d *decision) as(item api.PlanResult, state string, why reason.Reason) api.
 	return item
 }
 
-// since returns the reason with the start time that the record has for it, if any.
-func since(item api.PlanResult, why reason.Reason) reason.Reason {
+// withRecordedStart returns the reason with the start time that the record has for it, if any.
+func withRecordedStart(item api.PlanResult, why reason.Reason) reason.Reason {
 	if before := reason.Find(item.Reasons, why.Code); why.Code != "" && !before.Since.IsZero() {
 		why.Since = before.Since
 	}
@@ -63,7 +63,7 @@ func (d *decision) wait(i int, why reason.Reason) {
 	if limit := d.plan.Spec.Deadline; limit > 0 && why.Until.IsZero() && d.plan.State == api.PlanRunning {
 		why.Until = d.plan.Started.Add(limit)
 	}
-	d.do(Wait{Index: i, Why: since(d.plan.Items[i], why)})
+	d.do(Wait{Index: i, Why: withRecordedStart(d.plan.Items[i], why)})
 }
 
 // waitToRetry says when a drain tries a move again that was undone.
@@ -75,8 +75,8 @@ func (d *decision) waitToRetry(i int, item api.PlanResult) {
 	}
 }
 
-// turn says which limit of the plan an item waits for.
-func (d *decision) turn(format string, args ...any) reason.Reason {
+// waitsForTurn returns the reason of an item that waits for one of the plan's limits.
+func (d *decision) waitsForTurn(format string, args ...any) reason.Reason {
 	why := reason.New(reason.WaitsForTurn, format, args...)
 	if d.plan.State == api.PlanRunning {
 		why.Since = d.plan.Started
@@ -84,16 +84,16 @@ func (d *decision) turn(format string, args ...any) reason.Reason {
 	return why
 }
 
-// moves says that another migration moves a workload.
-func (d *decision) moves(w *api.Workload) reason.Reason {
+// awaitMigration makes the plan wait for the workload's current migration, and returns the reason.
+func (d *decision) awaitMigration(w *api.Workload) reason.Reason {
 	why := reason.New(reason.WaitsForMigration, "migration %s moves it now", w.Migration).WithCommand("drover show %s", w.Migration)
 	d.awaited[Concern{Workload: w.Name}] = true
 	why.Since = began(d.migrations[w.Migration])
 	return why
 }
 
-// because returns why with the start time and the command of the workload's first reason.
-func because(w *api.Workload, why reason.Reason) reason.Reason {
+// withWorkloadCause returns why with the start time and the command of the workload's first reason.
+func withWorkloadCause(w *api.Workload, why reason.Reason) reason.Reason {
 	if len(w.Reasons) > 0 {
 		why.Since, why.Command = w.Reasons[0].Since, w.Reasons[0].Command
 	}
@@ -115,9 +115,9 @@ func gone(w *api.Workload) reason.Reason {
 		}
 		return reason.New(reason.WorkloadExited, "it has exited: there is nothing to move")
 	case workload.Lost:
-		return because(w, reason.New(reason.WorkloadLost, "it is lost: there is nothing to move"))
+		return withWorkloadCause(w, reason.New(reason.WorkloadLost, "it is lost: there is nothing to move"))
 	case workload.Silent:
-		return because(w, reason.New(reason.HostSilent, "host %s does not answer: whether it lives there is not known", w.Owner))
+		return withWorkloadCause(w, reason.New(reason.HostSilent, "host %s does not answer: whether it lives there is not known", w.Owner))
 	case workload.Fenced:
 		return reason.New(reason.WorkloadFenced, "it is fenced: its tree lives elsewhere")
 	}

@@ -144,10 +144,10 @@ func mostCopies(h *placement.Host) int { return max(defaultPerHost, min(2*h.Fact
 func (d *decision) planFull() reason.Reason {
 	switch spec := &d.plan.Spec; {
 	case !spec.ByLinks && d.own.moves >= spec.Parallel:
-		return d.turn("the plan moves %d at once", spec.Parallel)
+		return d.waitsForTurn("the plan moves %d at once", spec.Parallel)
 	case d.all.copies >= cmp.Or(d.s.Limit, api.MaxMoving):
 		d.awaited[AnyMove] = true
-		return d.turn("the fleet moves %d at once", cmp.Or(d.s.Limit, api.MaxMoving)).WithCommand("drover plan limit")
+		return d.waitsForTurn("the fleet moves %d at once", cmp.Or(d.s.Limit, api.MaxMoving)).WithCommand("drover plan limit")
 	}
 	return reason.Reason{}
 }
@@ -165,9 +165,9 @@ func (d *decision) heldBack(w *api.Workload) reason.Reason {
 	}
 	d.awaited[Concern{Source: w.Owner}] = true
 	if d.plan.Spec.ByLinks {
-		return d.turn("the link of %s is busy with other moves", w.Owner)
+		return d.waitsForTurn("the link of %s is busy with other moves", w.Owner)
 	}
-	return d.turn("the plan moves %d at once away from %s", d.plan.Spec.PerSource, w.Owner)
+	return d.waitsForTurn("the plan moves %d at once away from %s", d.plan.Spec.PerSource, w.Owner)
 }
 
 // groupFull says which moves of its group a workload waits for, and when the first of them is expected to end.
@@ -181,7 +181,7 @@ func (d *decision) groupFull(group string, limit int, others []flight) reason.Re
 		}
 	}
 	slices.Sort(names)
-	why := d.turn("group %s moves %d at once, and is moving %s", group, limit, strings.Join(names[:min(len(names), 5)], ", "))
+	why := d.waitsForTurn("group %s moves %d at once, and is moving %s", group, limit, strings.Join(names[:min(len(names), 5)], ", "))
 	why.Code, why.Until = reason.WaitsForGroup, until
 	return why
 }

@@ -13,7 +13,7 @@ import (
 
 // Track tells the host's connection tracker of connections that are about to be restored in the host's network. A
 // stateful firewall would otherwise drop their segments: as new ones to a closed port, or as invalid if the tracker has
-// an entry from an earlier stay, with old sequence numbers. Entries that translate are current, and stay.
+// an entry with old sequence numbers, from when the workload last ran here. NAT entries are still valid, and are kept.
 func Track(connections []image.Connection) error {
 	if len(connections) == 0 || !conntrack.InUse() { // a host that tracks connections has entries for the worker's own
 		return nil

@@ -142,7 +142,7 @@ func (dst *Target) checkChanges(f *base.Findings, inv workerapi.Inventory, chang
 	if len(roots) > 0 {
 		fix += "; or, for that to move along, " + inv.Spec.AgainWith(roots)
 	}
-	if c.Packaged && dst.HasUnit() && configuration.LeavesDefaults(own) {
+	if c.Packaged && dst.HasUnit() && configuration.OnlyOnSource(own) {
 		f.Refuse(configurationCheck, fix, "%s is configured only on %s, so a reload or restart here would load its package's defaults: %s",
 			inv.Unit, inv.Host, differences(own, inv.Host, f.Host))
 		f.List[len(f.List)-1].InPoints = true // a recovery with other settings is better than none

@@ -18,6 +18,8 @@ import (
 func sharersOf(name, dir string, here []workload.Status, m mounts.Table) (all []workload.Status) {
 	plain := func(dir string) bool { return mounts.Resolve(dir) == filepath.Clean(dir) && !volumes.IsFile(dir) }
 	for _, w := range here {
+		// A volume that overlaps dir prevents a joint move if it is :shared, is mounted inside dir, is a file or behind a
+		// symbolic link, or overlaps dir only through a mount.
 		blocks := func(v workload.Volume) bool {
 			one := w.Spec
 			one.Volumes = []workload.Volume{v}
@@ -36,8 +38,8 @@ func mayMove(w workload.Status) bool {
 	return w.Pid != 0 && w.Cgroup != "" && base.Alive(w.State) && w.State != workload.Fenced
 }
 
-// besides removes the sharers from a list of workloads, and their processes from a list of uses.
-func besides(sharers, here []workload.Status, uses []use) ([]workload.Status, []use) {
+// withoutSharers removes the sharers from a list of workloads, and their processes from a list of uses.
+func withoutSharers(sharers, here []workload.Status, uses []use) ([]workload.Status, []use) {
 	for _, w := range sharers {
 		here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool { return o.Name == w.Name })
 		foreign := base.Outside(w)
@@ -77,9 +79,10 @@ func checkCommonVolumes(tree *base.Tree, all []volumeFacts, here []workload.Stat
 	for i, v := range all {
 		sharers := sharersOf(tree.Spec.Name, v.dir, here, m)
 		var rest []workload.Status
-		rest, all[i].users = besides(sharers, here, v.users)
+		rest, all[i].users = withoutSharers(sharers, here, v.users)
 		all[i].others = neighbours(tree.Spec.Name, v.dir, rest, m)
 		for _, w := range sharers {
+			// The warning puts both workloads into one set. With lifts the refusal if both do move.
 			f := &base.Findings{Host: tree.Inv.Host}
 			f.Warn(workerapi.CheckSet, "move both to the same host", "%s and %s have a volume in common", min(tree.Spec.Name, w.Name), max(tree.Spec.Name, w.Name))
 			f.Refuse("volumes", "move it together with "+w.Name+", by --with", "the directory of volume %s also has a volume of workload %s", v.dir, w.Name)

@@ -18,7 +18,11 @@ import (
 const maxImageSize = 256 << 20
 
 // writeImage stores content as JSON in a file among the images. CRIU ignores the file, and it travels with the others.
+// The name must have the form drover-*.img, because a move sends only images.
 func writeImage(images *os.File, name string, content any) error {
+	if ok, _ := filepath.Match("drover-*.img", name); !ok {
+		return errs.New(errs.Failed, "write %s: only a file named drover-*.img travels with the images", name)
+	}
 	f, err := os.OpenFile(filepath.Join(files.Through(images), name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
 	if err == nil {
 		err = errors.Join(json.NewEncoder(f).Encode(content), f.Close())

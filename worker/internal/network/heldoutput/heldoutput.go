@@ -3,7 +3,7 @@
 // nftables rules send the packets to netfilter queues, which a Buffer reads. The rules outlive the process: with no
 // reader, nothing leaves the namespace until the next Open or Remove.
 //
-// Start at heldoutput.go.
+// Start with Open.
 package heldoutput
 
 import (
@@ -22,7 +22,7 @@ type Buffer struct {
 	queues  *queues
 	out     *sender
 	waiting chan struct{}
-	ended   chan struct{} // the reader has
+	ended   chan struct{} // closed when the goroutine that reads the queues has ended
 
 	mu       sync.Mutex
 	segments []segment // the oldest first
@@ -78,8 +78,8 @@ func Open(netns string) (*Buffer, error) {
 // Waiting returns a channel that has a token if output has come since the last Pause.
 func (p *Buffer) Waiting() <-chan struct{} { return p.waiting }
 
-// Pause delays incoming TCP segments until Resume, so that a dump finds the sockets at rest. It returns the output
-// that a dump covers which begins now.
+// Pause delays incoming TCP segments until Resume, so that a dump finds the sockets at rest. It returns the position
+// up to which a dump that starts now covers the output.
 func (p *Buffer) Pause() Mark {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,7 +99,7 @@ func (p *Buffer) Resume() {
 	defer p.mu.Unlock()
 	p.readLocked(queueLength)
 	p.paused = false
-	p.queues.decide(inputQueue, accept, p.input)
+	p.queues.decideUpTo(inputQueue, accept, p.input)
 }
 
 // Release sends the output up to a mark. After Close it does nothing.
@@ -134,7 +134,7 @@ func (p *Buffer) releaseLocked(to Mark) {
 		p.segments[0], p.segments = segment{}, p.segments[1:]
 	}
 	if to.datagram != p.released.datagram {
-		p.queues.decide(datagramQueue, accept, to.datagram)
+		p.queues.decideUpTo(datagramQueue, accept, to.datagram)
 		p.released.datagram = to.datagram
 	}
 }
@@ -164,16 +164,17 @@ func (p *Buffer) readLocked(n int) (more bool) {
 		}
 	}
 	if id, some := last[segmentQueue]; some {
-		p.queues.decide(segmentQueue, drop, id)
+		p.queues.decideUpTo(segmentQueue, drop, id)
 	}
 	if id, some := last[inputQueue]; some && !p.paused {
-		p.queues.decide(inputQueue, accept, id)
+		p.queues.decideUpTo(inputQueue, accept, id)
 	}
 	return n == 0
 }
 
 func (p *Buffer) keepLocked(s segment) {
-	// Each dump makes every connection send a window probe. If that asked for a point, points would never cease.
+	// Each dump makes every connection send a window probe. It must not signal Waiting, or each restore point would
+	// trigger the next.
 	if !p.acks.repeats(s.packet) || !p.paused {
 		p.notify()
 	}

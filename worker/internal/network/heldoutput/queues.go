@@ -148,8 +148,8 @@ func (q *queues) next() (p queued, err error) {
 	return p, nil
 }
 
-// decide gives a verdict on all packets of a queue up to an id. If it fails, the next one covers them.
-func (q *queues) decide(queue uint16, verdict, id uint32) {
+// decideUpTo gives a verdict on all packets of a queue up to an id. If it fails, the next one covers them.
+func (q *queues) decideUpTo(queue uint16, verdict, id uint32) {
 	_, _ = q.conn.Send(request(msgVerdictBatch, queue,
 		netlink.Attribute{Type: attrVerdict, Data: append(word(verdict), word(id)...)}))
 }

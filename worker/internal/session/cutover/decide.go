@@ -20,9 +20,10 @@ const (
 	extraTries = 4
 	// negligible is the part of a blackout that is not worth another round.
 	negligible = 3 * time.Millisecond
-	// long is the blackout of a tree whose processes, threads or sockets take much more time than the fixed costs.
-	long = 500 * time.Millisecond
-	// mostClosing is the number of pages (1 GiB) above which rounds keep yielding, as long as each halves what is left.
+	// longBlackout is the blackout of a tree whose processes, threads or sockets take much more time than the fixed costs.
+	longBlackout = 500 * time.Millisecond
+	// mostClosing is the number of pages (1 GiB) above which rounds still leave the CPUs to other processes, as long as
+	// each round halves what is left.
 	mostClosing = 1 << 18
 )
 
@@ -73,10 +74,10 @@ type State struct {
 	Throttle int           // the throttle to apply, in percent
 	Best     time.Duration // the shortest blackout predicted since rounds stopped helping, or the throttle was raised
 
-	settled   bool // rounds do not help any more
-	blameless bool // the last prediction would exceed the budget even without writes
-	rounds    int  // since then, or since the throttle was raised
-	tries     int  // rounds made in vain to reach Best again
+	settled            bool // rounds do not help any more
+	overBudgetWhenIdle bool // the last prediction would exceed the budget even without writes
+	rounds             int  // since settled became true, or since the throttle was raised
+	tries              int  // rounds made in vain to reach Best again
 }
 
 // Next returns the new state and what to do after the last of rounds. p is their prediction.
@@ -96,7 +97,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	} else {
 		s.Waited += last.Since
 	}
-	s.rounds, s.Best, s.blameless = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
+	s.rounds, s.Best, s.overBudgetWhenIdle = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
 	switch {
 	case s.Waited < l.Patience:
 		return s, Again
@@ -119,7 +120,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 // littleToGain reports whether the blackout would be long and over the budget without any writes, and they cause less
 // than a tenth of it. Neither rounds nor a throttle are then worth their time.
 func (p Prediction) littleToGain(l Limits) bool {
-	return p.idle > max(l.Downtime, long) && 10*(p.Blackout-p.idle) < p.Blackout
+	return p.idle > max(l.Downtime, longBlackout) && 10*(p.Blackout-p.idle) < p.Blackout
 }
 
 // worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.
@@ -142,8 +143,8 @@ func (s State) Closes(l Limits, rounds []Round) bool {
 	return last.Closing || last.Track.Emitted <= mostClosing || 2*last.Track.Emitted > rounds[n-2].Track.Emitted
 }
 
-// yieldedForSize reports whether the last round yielded only because much was left. If it has stalled, a closing round
-// may still catch up.
+// yieldedForSize reports whether the last round left the CPUs to others only because many pages were left. If such a
+// round has stalled, a closing round may still catch up.
 func yieldedForSize(l Limits, rounds []Round) bool {
 	n := len(rounds)
 	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > mostClosing
@@ -156,7 +157,7 @@ func (s State) Waits(l Limits, now time.Time) reason.Reason {
 	}
 	why := reason.New(reason.WaitsForQuiet, "it writes too much now: it would be paused for longer than %s", l.Downtime).
 		WithCommand("if this continues, move it when it writes less, or raise --downtime")
-	if s.blameless {
+	if s.overBudgetWhenIdle {
 		why = reason.New(reason.WaitsForQuiet, "it would be paused for longer than %s, even if it wrote nothing", l.Downtime).
 			WithCommand("unless its hosts become less busy, raise --downtime; --patience sets how long a move waits")
 	}

@@ -45,9 +45,9 @@ func sumOf(f *workerapi.ConfigurationFile) string {
 
 func isLocal(f *workerapi.ConfigurationFile) bool { return f != nil && !f.Shipped }
 
-// LeavesDefaults reports whether somebody has made these changes on the source alone. A link on the target does not
+// OnlyOnSource reports whether somebody has made these changes on the source alone. A link on the target does not
 // count, because packages enable their default sites with links.
-func LeavesDefaults(changed []Difference) bool {
+func OnlyOnSource(changed []Difference) bool {
 	onSource := func(d Difference) bool { return isLocal(d.Source) }
 	onTarget := func(d Difference) bool { return isLocal(d.Target) && !d.Target.Link }
 	return slices.ContainsFunc(changed, onSource) && !slices.ContainsFunc(changed, onTarget)

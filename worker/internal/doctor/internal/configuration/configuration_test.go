@@ -56,8 +56,8 @@ func TestChangesAreToldFromUpgrades(t *testing.T) {
 		for _, d := range changed {
 			said = append(said, d.Describe("a", "b"))
 		}
-		if strings.Join(said, " ") != c.changed || len(upgraded) != c.upgraded || LeavesDefaults(changed) != c.defaults {
-			t.Errorf("%s: changed %q, %d upgraded, defaults %t", c.name, said, len(upgraded), LeavesDefaults(changed))
+		if strings.Join(said, " ") != c.changed || len(upgraded) != c.upgraded || OnlyOnSource(changed) != c.defaults {
+			t.Errorf("%s: changed %q, %d upgraded, defaults %t", c.name, said, len(upgraded), OnlyOnSource(changed))
 		}
 	}
 }
