@@ -118,12 +118,16 @@ func (a *arena) close(t *testing.T) {
 // numbers are what differs between a process, a network namespace, a client's port or a database's memory and what takes its place.
 var numbers = regexp.MustCompile(`process \d+ |net:\[\d+\]|\(\d+\)|PostgreSQL\.\d+|drover-init \d+`)
 
+// failedLog matches CRIU's log of the tree's last failed dump or restore, and its folder. They stay for as long as the
+// workload does; end checks that they go with it.
+var failedLog = regexp.MustCompile(`: file /run/drover/failed(/` + struckTree + `\.log)?$`)
+
 // present counts what exists on the hosts, processes by their command lines.
 func (a *arena) present(t *testing.T) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
 	for thing := range a.footprint(t).things {
-		if strings.HasSuffix(thing, " descriptors") || expected(thing) {
+		if strings.HasSuffix(thing, " descriptors") || expected(thing) || failedLog.MatchString(thing) {
 			continue
 		}
 		seen[numbers.ReplaceAllString(thing, "… ")]++
