@@ -134,7 +134,7 @@ func (f *following) offerAbort(ctx context.Context) {
 // abort requests a rollback. The watch reports the outcome like any other end.
 func (f *following) abort(ctx context.Context) {
 	f.asked, f.aborting = true, true
-	f.Say("aborting: %s is rolled back to %s; ctrl-C again stops watching", f.last.Workload, f.last.Source)
+	f.Say("aborting: %s is rolled back to %s, unless the move is already decided; ctrl-C again stops watching", f.last.Workload, f.last.Source)
 	id := f.last.ID
 	go func() {
 		_, err := f.cluster.AbortMigration(ctx, id, "interrupted by the operator")
@@ -160,7 +160,11 @@ func outcome(m api.Migration) error {
 	}
 	next := m.Next
 	if next == "" {
-		next = m.Workload + " is on " + m.Source + " as before; drover show " + string(m.ID) + " tells the whole story"
+		state := " as before"
+		if m.Options.IsCold() {
+			state = ", and was restarted there if the move had stopped it"
+		}
+		next = m.Workload + " is on " + m.Source + state + "; drover show " + string(m.ID) + " tells the whole story"
 	}
 	reason := m.Reason
 	if reason == "" {

@@ -173,3 +173,13 @@ func TestWatchingSurvivesALostCoordinator(t *testing.T) {
 		return
 	}
 }
+
+func TestARollbackOfAColdMoveSaysThatTheProgramWasRestarted(t *testing.T) {
+	for mode, want := range map[migration.Mode]string{migration.Live: "as before", migration.Cold: "restarted"} {
+		m := api.Migration{ID: "m1", Workload: "web", Source: "alpha", Target: "beta", Phase: migration.RolledBack}
+		m.Options.Mode = mode
+		if next := errs.NextOf(outcome(m)); !strings.Contains(next, want) {
+			t.Errorf("after a %s move: %q, want %q in it", mode, next, want)
+		}
+	}
+}
