@@ -30,6 +30,7 @@ func (s suite) list(ctx context.Context) error {
 		line(one.name)
 	}
 	fmt.Fprintf(table, "%d of %d slices have not passed on %s\n", len(l.record.overdue(all, l.commit)), len(all), l.commit)
+	fmt.Fprintln(table, "A + after a commit means that the work tree had changes.")
 	fmt.Fprintln(table, "\nTEST THAT HAS FAILED\tTAKES\tLAST PASSED ON\tFAILED")
 	for _, name := range slices.Sorted(maps.Keys(l.record)) {
 		if !isSlice(name) && l.record[name].failures > 0 {
@@ -42,7 +43,8 @@ func (s suite) list(ctx context.Context) error {
 		return err
 	}
 	changed, share := t.rotating(tests)
-	fmt.Fprintf(s.out, "\nHEAD has turn %d, and so share %d. The shares' tests take %v seconds.\n", t.number, t.share(), t.record.secondsOfShares()[1:])
+	fmt.Fprintf(s.out, "\nThe other tests on hosts rotate in shares, which take %v seconds one after the other.\n", t.record.secondsOfShares()[1:])
+	fmt.Fprintf(s.out, "HEAD has turn %d. CI runs the tests of the topics that have changed, and share %d:\n", t.number, t.share())
 	for _, one := range changed {
 		fmt.Fprintf(s.out, "  changed  %s\n", one)
 	}
