@@ -78,7 +78,7 @@ func moves(s *scene) {
 	s.do("migrate web --to beta --detach --probation 5m")
 	s.explains("a move is on probation", "web", reason.WaitsForProbation, "alpha", "")
 	hosttest.Run(s.t, s.Beta.Host, "sh", "-c", "echo 1 >/sys/fs/cgroup/drover/web/cgroup.kill")
-	s.explains("a workload is killed on probation", "web", reason.KilledOnTarget, "signal 9", "log on beta")
+	s.explains("a workload is killed on probation", "web", reason.KilledOnTarget, "signal 9", "journalctl")
 
 	const restless = "migrate busy --to beta --detach --bandwidth 20MB --compression none --max-rounds 3 --strict"
 	s.large("busy", "20000")
@@ -182,7 +182,7 @@ func deaths(s *scene) {
 	s.do("recover db --off alpha --reason test")
 	s.shows("show db", "its state is unknown")
 	s.reboot(s.Alpha)
-	s.explains("a host has rebooted", "web", reason.WorkloadLost, "went down with host alpha", "drover show web")
+	s.explains("a host has rebooted", "web", reason.WorkloadLost, "went down with host alpha", "drover start web")
 	s.do("uncordon alpha")
 	s.AwaitWorkload(s.t, "db", "alpha has a point of db", func(w api.Workload) bool {
 		return w.Newest != nil && slices.Contains(w.Newest.Hosts, "alpha")
