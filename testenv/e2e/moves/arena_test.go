@@ -2,6 +2,7 @@ package moves
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"drover/testenv/cluster"
 	"drover/testenv/host/disk"
+	"drover/testenv/host/hosttest"
 	"drover/testenv/witness"
 )
 
@@ -42,9 +44,31 @@ func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 		a.Move(t, struckTree, to, append(slices.Clone(quick), "--max-rounds", "1")...)
 		a.service.lives(t, to)
 		a.rooms.settled(t, to)
+		if *inNetwork {
+			a.awaitRoutes(t, to)
+		}
 		a.clean[to] = a.present(t)
 	}
 	return a
+}
+
+// awaitRoutes waits until the record's route to the tree has reached the workers, a heartbeat after its move: all but
+// the owner then route its address through the tunnel.
+func (a *arena) awaitRoutes(t *testing.T, owner string) {
+	t.Helper()
+	address, _, _ := strings.Cut(a.service.address, ":")
+	hosttest.Eventually(t, "the workers route "+address+" to "+owner, func() bool {
+		things := slices.Collect(maps.Keys(a.present(t)))
+		for _, m := range a.Workers {
+			tunnelled := slices.ContainsFunc(things, func(thing string) bool {
+				return strings.HasPrefix(thing, m.Name+": route to "+address+"/32 ") && strings.HasSuffix(thing, " on drover-vx")
+			})
+			if tunnelled == (m.Name == owner) {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // bout is a test that strikes an arena's tree. Only the last one in an arena may lose the tree or its client's connection.

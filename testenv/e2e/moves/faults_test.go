@@ -3,6 +3,7 @@ package moves
 import (
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -196,6 +197,9 @@ const cutTable = `table inet cut {
 	chain out { type filter hook output priority 0; ip daddr %[1]s drop; }
 }`
 
+// noFileSize matches the /proc/PID/limits of a process that may not write to any file.
+var noFileSize = regexp.MustCompile(`(?m)^Max file size +0 `)
+
 // fillDisk lets a host's worker write nothing more to its disk, and nothing into the file system in memory that images lie in.
 func (c *trial) fillDisk(m *cluster.Member) (repair func(), err error) {
 	if _, err := m.Run(c.t.Context(), "sh", "-c", "for more in 4 64 256 1024; do mount -n -o remount,size=$(($(df -k --output=used /run | tail -n 1) + more))k /run && exit; done; exit 1"); err != nil {
@@ -213,8 +217,12 @@ func (c *trial) fillDisk(m *cluster.Member) (repair func(), err error) {
 		err = limit(pid, 0)
 	}
 	return func() {
-		for _, pid := range m.Processes(everybody) { // those that the worker has started have its limit
-			c.complain(limit(pid, unix.RLIM_INFINITY))
+		// Those that the worker has started have its limit. The others must be left alone: changing a limit of
+		// another user's process takes CAP_SYS_RESOURCE.
+		for _, pid := range m.Processes(everybody) {
+			if limits, _ := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid)); noFileSize.Match(limits) {
+				c.complain(limit(pid, unix.RLIM_INFINITY))
+			}
 		}
 		_, err := m.Run(c.t.Context(), "mount", "-n", "-o", "remount,size=50%", "/run")
 		c.complain(errors.Join(err, m.Restart(c.t.Context()))) // a journal that could not be written to asks for that
