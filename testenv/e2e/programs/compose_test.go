@@ -111,8 +111,9 @@ func moveComposeProject(t *testing.T, settings string, rounds int) {
 
 func TestAComposeProjectIsNotCreatedAnewOnItsFormerHost(t *testing.T) {
 	s := dockerCluster(t, "")
-	const project = "cd '/srv/100% $hop'; "
-	on(t, s.Alpha, `mkdir '/srv/100% $hop'; `+project+`cat > compose.yaml <<'END'
+	// systemd would expand %b. Compose 2.40 fails in a folder whose % is not followed by two hexadecimal digits.
+	const project = "cd '/srv/100%ba $hop'; "
+	on(t, s.Alpha, `mkdir '/srv/100%ba $hop'; `+project+`cat > compose.yaml <<'END'
 name: shop
 services:
   db: {image: small, container_name: db, restart: always, stop_grace_period: 0s, volumes: ["data:/data"], command: [redis-server, --dir, /data]}
