@@ -206,3 +206,21 @@ func TestAContainerIsDrilledRecoveredAndRestored(t *testing.T) {
 	s.Do(t, "recover", "db", "--files-only")
 	has(s.Alpha, files, strings.Join(strings.Split(want, "\n")[:4], "\n"))
 }
+
+// podman removes such a container when it ends. While drover blocks its starts, podman leaves the runtime's record of it.
+func TestAContainerThatRemovesItselfIsRestoredAndLeavesNothing(t *testing.T) {
+	s := podmanCluster(t, false)
+	on(t, s.Alpha, "podman run -d --rm --name db --network none -v data:/data"+redisInImage)
+	soon(t, s.Alpha, "podman exec db redis-cli set kept yes | grep -q OK")
+	s.Do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	s.Do(t, "checkpoint", "db", "--dir", "/srv/db")
+	s.Do(t, "stop", "db")
+	soon(t, s.Alpha, "! podman container exists db")
+	s.Do(t, "restore", "db", "--host", "alpha", "--dir", "/srv/db")
+	if got := on(t, s.Alpha, "podman exec db redis-cli get kept"); got != "yes" {
+		t.Errorf("the restored container has %q", got)
+	}
+	s.Do(t, "rm", "--force", "db")
+	soon(t, s.Alpha, "! podman container exists db")
+	hasNoContainer(t, s.Alpha)
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
+	"path/filepath"
 
 	"drover/internal/durable"
 	"drover/worker/internal/container"
@@ -37,4 +39,15 @@ func (p manager) unblock(ctx context.Context, c container.Container) error {
 		_ = p.ask(ctx, nil, "container", "cleanup", c.ID) // its next start or its removal does that too
 	}
 	return err
+}
+
+// deleteOrphan removes the runtime's record of a container that podman no longer has. podman leaves it when a container
+// with --rm ends while its starts are blocked, and the runtime would refuse to restore that id. Without --force the
+// runtime does not delete a container that runs.
+func deleteOrphan(ctx context.Context, id string) {
+	for _, runtime := range []string{"crun", "runc"} {
+		if container.IsDir(filepath.Join("/run", runtime, id)) {
+			_ = exec.CommandContext(ctx, runtime, "delete", id).Run() // if it stays, a restore says so
+		}
+	}
 }

@@ -201,6 +201,7 @@ func (p manager) Import(ctx context.Context, c container.Container, r container.
 	if err := errors.Join(p.labelVolumes(ctx, c, r), p.makeSecrets(ctx, r), writeRecords(archive, r.Files)); err != nil {
 		return nil, err
 	}
+	deleteOrphan(ctx, c.ID)
 	// The command must survive this worker, as the restore does. It ends when the CRIU shim does.
 	cmd := p.command(context.WithoutCancel(ctx), dir, "container", "restore", "--ignore-rootfs", "--ignore-volumes", "--import="+archive)
 	group, err := inUnit(cmd, c.Unit)

@@ -230,6 +230,7 @@ func (p manager) Disarm(ctx context.Context, id string) error {
 func (p manager) Rearm(ctx context.Context, id string) (string, error) {
 	i, err := inspect[podmanContainer](ctx, "container", id)
 	if container.IsMissing(err) {
+		deleteOrphan(ctx, id)
 		return "no", nil
 	} else if err != nil {
 		return "", err
