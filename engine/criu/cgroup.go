@@ -29,8 +29,8 @@ func setFrozen(cgroup string, on bool) error {
 	return nil
 }
 
-// kill ends every process of a cgroup and its descendants and waits until none is left.
-func kill(ctx context.Context, cgroup string) error {
+// sendKill sends SIGKILL to every process of a cgroup and its descendants. A missing cgroup is not an error.
+func sendKill(cgroup string) error {
 	f, err := os.OpenFile(filepath.Join(cgroup, "cgroup.kill"), os.O_WRONLY, 0)
 	if err == nil {
 		_, err = f.WriteString("1")
@@ -43,6 +43,14 @@ func kill(ctx context.Context, cgroup string) error {
 		return fmt.Errorf("kill cgroup %s: this kernel has no cgroup.kill: %w", cgroup, err)
 	case err != nil:
 		return fmt.Errorf("kill cgroup: %w", err)
+	}
+	return nil
+}
+
+// kill ends every process of a cgroup and its descendants and waits until none is left.
+func kill(ctx context.Context, cgroup string) error {
+	if err := sendKill(cgroup); err != nil {
+		return err
 	}
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()

@@ -309,10 +309,12 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 }
 
 // killTree kills the tree and CRIU. A CRIU that is still releasing the tree would wait forever for the dead tasks.
+// It must die before the wait for an empty cgroup: tasks that it traces are not reaped while it lives, and the first
+// process of their pid namespace cannot end before they are.
 func (r *restore) killTree() error {
-	err := kill(context.Background(), r.cgroup)
+	_ = sendKill(r.cgroup)     // kill reports the error
 	_ = r.s.cmd.Process.Kill() // it may have ended
-	return err
+	return kill(context.Background(), r.cgroup)
 }
 
 // toHold runs the restore up to its hold. On failure it leaves no process behind.
