@@ -76,7 +76,7 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 	if *inNetwork {
 		at = []string{"--network", "site", "--address", address}
 	}
-	g.Do(t, slices.Concat([]string{"run", name, "--host", on}, at,
+	g.Do(t, slices.Concat([]string{"run", name, "--host", on, "--fresh"}, at, // a lost one of that name may have left files elsewhere
 		[]string{"--volume", volume + ":" + volume, "--", "sh", "-c", count + " & exec echo serve -listen " + address + ":7000"})...)
 	sv.dial(t)
 	if s.database {
