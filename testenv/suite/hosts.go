@@ -9,9 +9,11 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"drover/internal/testseed"
+	"drover/internal/wait"
 	"drover/testenv/built"
 	"drover/testenv/host"
 )
@@ -75,6 +77,9 @@ func (t hostTest) run(ctx context.Context, r *results) {
 	if err == nil && (skipped.Match(said) || !strings.Contains(string(said), "--- PASS: "+t.name+" (")) {
 		err = errors.New("it has not run to its end")
 	}
+	if cmd.ProcessState != nil {
+		awaitInterrupt(ctx, cmd.ProcessState.Sys())
+	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
@@ -82,6 +87,14 @@ func (t hostTest) run(ctx context.Context, r *results) {
 	default:
 		r.pass(t.String(), seconds)
 		r.ok(t.String(), fmt.Sprintf("%.1fs\t%.1fs of CPU", seconds, (cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()).Seconds()))
+	}
+}
+
+// awaitInterrupt gives ctx a second to end if a test has died of SIGINT. ctrl-C reaches the tests and this program at
+// once, and a test that it has ended must not count as failed. status is that of os.ProcessState.Sys.
+func awaitInterrupt(ctx context.Context, status any) {
+	if s, ok := status.(syscall.WaitStatus); ok && s.Signal() == syscall.SIGINT {
+		wait.Sleep(ctx, time.Second)
 	}
 }
 

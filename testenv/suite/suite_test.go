@@ -1,12 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"drover/internal/errs"
 	"drover/testenv/built"
@@ -96,6 +100,18 @@ func TestEachTestOnHostsRunsOnceAndMustPass(t *testing.T) {
 	slices.Sort(r.failed)
 	if want := []string{"mixed TestBad", "mixed TestLeaves", "mixed TestPartly", "mixed TestSkipped"}; r.passed != 1 || !slices.Equal(r.failed, want) {
 		t.Errorf("%d passed and %q failed, want 1 and %q", r.passed, r.failed, want)
+	}
+}
+
+func TestOnlyATestThatDiedOfSIGINTWaitsForTheInterrupt(t *testing.T) {
+	for signal, waits := range map[syscall.Signal]bool{syscall.SIGINT: true, syscall.SIGKILL: false} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			if awaitInterrupt(ctx, syscall.WaitStatus(signal)); (ctx.Err() != nil) != waits {
+				t.Errorf("after signal %d the context says %v", signal, ctx.Err())
+			}
+		})
 	}
 }
 
