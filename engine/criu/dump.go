@@ -45,7 +45,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		}
 		// Retry only if the caller has noticed nothing of this attempt. Otherwise the caller must repeat its own part
 		// too.
-		unnoticed := !req.Lazy && req.Pages == nil && req.BeforeFreeze == nil && !d.reading
+		unnoticed := !req.Lazy && req.Pages == nil && req.BeforeFreeze == nil && (!d.reading || d.interrupted && req.AtFreeze == nil)
 		if !errors.Is(err, engine.ErrMoment) || !unnoticed || try == momentTries {
 			return h, err
 		}
@@ -56,7 +56,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 }
 
 // momentTries and momentPause are the number of attempts, and the time between them, for a dump that fails with
-// engine.ErrMoment before CRIU has read anything.
+// engine.ErrMoment before its caller has noticed anything.
 const momentTries, momentPause = 8, 20 * time.Millisecond
 
 // run makes one attempt.
@@ -180,21 +180,22 @@ func leaseEnds(t engine.Tree) error {
 
 // dump is the state of one dump, from the request until the hold ends.
 type dump struct {
-	engine   *Engine
-	s        *swrk
-	tree     engine.Tree
-	final    migration.FinalState
-	pages    *os.File      // CRIU's end of the page connection, nil if pages go into the images directory
-	hidden   *hiddenMemory // nil if no memory is hidden from CRIU
-	joined   *namespaces   // nil if CRIU dumps the tree's UTS and IPC namespaces itself
-	proxies  *proxies      // nil unless the tree has System V segments in its host's IPC namespace
-	accounts *accounts     // nil if CRIU reads the real smaps
-	confined image.Confinement
-	frozen   time.Time
-	queues   []queue
-	messages *messageQueues
-	stopped  bool // CRIU has stopped the whole tree
-	reading  bool // CRIU was allowed to read the stopped tree, and AtFreeze was started
+	engine      *Engine
+	s           *swrk
+	tree        engine.Tree
+	final       migration.FinalState
+	pages       *os.File      // CRIU's end of the page connection, nil if pages go into the images directory
+	hidden      *hiddenMemory // nil if no memory is hidden from CRIU
+	joined      *namespaces   // nil if CRIU dumps the tree's UTS and IPC namespaces itself
+	proxies     *proxies      // nil unless the tree has System V segments in its host's IPC namespace
+	accounts    *accounts     // nil if CRIU reads the real smaps
+	confined    image.Confinement
+	frozen      time.Time
+	queues      []queue
+	messages    *messageQueues
+	stopped     bool // CRIU has stopped the whole tree
+	reading     bool // CRIU was allowed to read the stopped tree, and AtFreeze was started
+	interrupted bool // see noteInterruption
 
 	kills      bool // CRIU leaves the frozen tree stopped, and the commit kills it
 	insidePids bool // CRIU is in the tree's pid namespace

@@ -276,6 +276,7 @@ func (d *dump) freezeForHold() error {
 func (d *dump) explainFailure(progressing context.Context, resp *rpc.CriuResp, err error) error {
 	err = failure(fmt.Sprintf("dump pid %d", d.tree.Pid), d.s.images, dumpLog, resp, err)
 	d.noteUnaccepted()
+	d.noteInterruption()
 	if raced := cmp.Or(d.joined.outdated(), d.raced()); raced != nil && progressing.Err() == nil {
 		return raced
 	}

@@ -1,10 +1,13 @@
 package criu
 
 import (
+	"strings"
+
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )
@@ -53,4 +56,13 @@ func interferingSignals(status proc.Fields) uint64 {
 		return 0
 	}
 	return (status.Bits("SigPnd")&(faultSignals|jobSignals) | status.Bits("ShdPnd")&jobSignals) &^ status.Bits("SigBlk")
+}
+
+// noteInterruption looks whether CRIU has failed at a SIGSTOP or SIGCONT that was no longer pending when the tree had
+// stopped, so that noSignalInterferes has missed it. The next attempt then stops all processes at once.
+func (d *dump) noteInterruption() {
+	if strings.Contains(errorLines(readTail(osfile.Path(d.s.images, dumpLog))), "task interruption") {
+		d.interrupted = true
+		d.engine.churning.Store(d.tree, true)
+	}
 }
