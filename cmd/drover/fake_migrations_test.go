@@ -228,6 +228,9 @@ func (f *fake) AbortMigration(ctx context.Context, id migration.ID, reason strin
 	if m.Phase.Final() {
 		return m, errs.New(errs.Conflict, "migration %s is decided: commit", id)
 	}
+	if err := f.held(ctx, "hold-abort"); err != nil {
+		return m, err
+	}
 	close(f.aborted)
 	if m.Workload == "late" {
 		<-f.watched // the answer crosses the end

@@ -88,6 +88,22 @@ func (f *fake) put(spec workload.Spec, host string) api.Workload {
 // sign lets a script wait until something has happened.
 func (f *fake) sign(name string) error { return os.WriteFile(f.signs+"/"+name, nil, 0o600) }
 
+// held waits until a script has removed a file. It returns at once if there is none.
+func (f *fake) held(ctx context.Context, name string) error {
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
+	for {
+		if _, err := os.Stat(f.signs + "/" + name); os.IsNotExist(err) {
+			return nil
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
 func (f *fake) workload(name string) (api.Workload, error) {
 	w, ok := f.workloads[name]
 	if !ok {
