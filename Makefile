@@ -18,7 +18,7 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
 	layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
-	demo demo-kube lab lint apidiff clean
+	demo demo-kube lab check-modules lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
@@ -129,9 +129,16 @@ lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source o
 	$< run --build-tags halts ./worker/internal/session
 	GOARCH=riscv64 $(GO) vet ./worker/internal/keeper/pid1
 
+LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT)
+
+# Downloads what the linter needs. It can then be built and run at idle priority, where a TLS handshake would time out.
+check-modules:
+	$(GO) mod download
+	test -x $(TESTBED)/bin/golangci-lint-$(LINT) || $(GO) install -n $(LINTER) 2>/dev/null || true # its install says why
+
 $(TESTBED)/bin/golangci-lint-$(LINT):
 	mkdir -p $(@D)
-	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT)
+	GOBIN=$(@D) $(GO) install $(LINTER)
 	mv $(@D)/golangci-lint $@
 
 apidiff: ## fails if the exported Go API breaks a program written against the last release
