@@ -204,7 +204,7 @@ func (h *Holder) apply(c lease.Claim, a lease.Answer, sent time.Duration) error 
 		if err := h.extend(c.Workload, e); err != nil {
 			return err
 		}
-		return h.follow(c.Workload, e)
+		return errors.Join(h.follow(c.Workload, e), h.removeSpare(c.Workload))
 	}
 	return nil
 }
@@ -259,15 +259,27 @@ func (h *Holder) replaceFence(name string, e entry, st workload.Status, group ui
 	if err != nil {
 		return err
 	}
-	if err := fence.Raise(e.Until, func() error { return nil }); err != nil {
+	if err := e.Spare.Remove(); err != nil {
+		return err
+	}
+	if err := fence.Raise(e.Until, func() error { e.Spare = fence; return h.put(name, e) }); err != nil {
 		return errors.Join(err, fence.Remove())
 	}
-	old := e.Fence
-	e.Fence, e.Group = fence, group
-	if err := h.extend(name, e); err != nil {
-		return errors.Join(err, fence.Remove())
+	e.Fence, e.Spare, e.Group = fence, e.Fence, group
+	return errors.Join(h.extend(name, e), h.removeSpare(name)) // the new one, if it could not be recorded
+}
+
+// removeSpare removes the fence that a replacement has left over, if there is one.
+func (h *Holder) removeSpare(name string) error {
+	e := h.all[name]
+	if e.Spare == (network.TimedFence{}) {
+		return nil
 	}
-	return old.Remove()
+	if err := e.Spare.Remove(); err != nil {
+		return err
+	}
+	e.Spare = network.TimedFence{}
+	return h.put(name, e)
 }
 
 // setUp starts enforcing a new lease. After an error it leaves an entry with ID 0, which the next round takes down.
@@ -283,7 +295,7 @@ func (h *Holder) setUp(name string, held lease.Held) (err error) {
 	// Give the fence a distant end, so that it lets packets pass until every step has succeeded. extend sets the real
 	// end.
 	if err := e.Fence.Raise(held.Until+lease.Max, func() error { return h.put(name, e) }); err != nil {
-		return errs.New(errs.Refused, "put up the kernel's fence, which needs BPF, and Linux 6.6 for an address: %w", err)
+		return errs.New(errs.Refused, "put up the kernel's fence, which needs BPF: %w", err)
 	}
 	if err := h.ensureGuard(); err != nil {
 		return err
@@ -310,7 +322,7 @@ func (h *Holder) takeDown(name string) error {
 	e := h.all[name]
 	e.Held = lease.Held{}
 	_ = h.put(name, e) // a full disk must not keep the tree frozen
-	if err := errors.Join(e.Fence.Remove(), freezer.DropLease(e.Fence.Cgroup)); err != nil {
+	if err := errors.Join(e.Fence.Remove(), e.Spare.Remove(), freezer.DropLease(e.Fence.Cgroup)); err != nil {
 		return err
 	}
 	h.mu.Lock()

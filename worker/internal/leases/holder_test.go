@@ -18,6 +18,7 @@ import (
 	"drover/internal/linux/freezer"
 	"drover/internal/model/lease"
 	"drover/internal/model/workload"
+	"drover/internal/testwait"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
 )
@@ -130,6 +131,20 @@ func TestAFenceThatWasRemovedIsRaisedAgainWithoutACoordinator(t *testing.T) {
 	problems := b.checkFences(t.Context())
 	if e := b.all["db"]; len(problems) > 0 || !e.Fence.Stands() || e.Held != was.Held {
 		t.Errorf("it holds %+v: %+v", e, problems)
+	}
+}
+
+func TestAFenceThatAKilledWorkerWasRaisingIsRemoved(t *testing.T) {
+	b := newBench(t)
+	b.hear(long, false)
+	e := b.all["db"]
+	e.Spare = network.TimedFence{Cgroup: b.tree.Cgroup}
+	b.must(e.Spare.Raise(e.Until, func() error { return b.put("db", e) }))
+	b.open(b.cfg)
+	b.hear(long, false)
+	testwait.Until(t, "the second fence is gone", func() bool { return !e.Spare.Stands() })
+	if now := b.all["db"]; now.Fence != e.Fence || !now.Fence.Stands() || now.Spare.OnCgroup != 0 {
+		t.Errorf("it holds %+v", now)
 	}
 }
 

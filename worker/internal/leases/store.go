@@ -22,6 +22,8 @@ type entry struct {
 	Boot  string             `json:"boot"` // in another boot the entry means nothing
 	// Group is the inode of the cgroup that has the fence. A service manager makes another when it restarts the service.
 	Group uint64 `json:"group,omitempty"`
+	// Spare is the other fence while one replaces another. Nobody extends it, so a worker that finds it removes it.
+	Spare network.TimedFence `json:"spare,omitzero"`
 }
 
 // store is a directory with one file for each lease. The worker writes it, the guard reads it.
