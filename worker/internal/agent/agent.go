@@ -189,7 +189,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	a.log.Info("worker runs", "listen", a.cfg.Listen, "advertise", a.cfg.Advertise)
 	g, ctx := errgroup.WithContext(ctx)
 	a.serve(ctx, g, l)
-	g.Go(func() error { a.warden.Run(ctx); return nil })
+	g.Go(func() error { a.quarantine(ctx); return nil })
 	g.Go(func() error { a.router.Run(ctx); return nil })
 	g.Go(func() error { a.beat(ctx); return nil })
 	g.Go(func() error { a.pollVerdicts(ctx); return nil })

@@ -14,6 +14,14 @@ import (
 // listenFor is how long a link must be silent to count as dead.
 const listenFor = time.Second
 
+// quarantine runs the warden until ctx is done.
+func (a *Agent) quarantine(ctx context.Context) {
+	if err := network.RemoveEndedMutes(); err != nil {
+		a.log.Warn("filters that do nothing stay on a link", "error", err)
+	}
+	a.warden.Run(ctx)
+}
+
 // warded adapts the Agent to quarantine.Host.
 type warded struct{ a *Agent }
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
-	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 
 	"drover/internal/errs"
@@ -28,7 +27,7 @@ type Sender struct {
 }
 
 // Mute drops the frames that senders send out of a link of the host, until the result is closed or this process ends.
-// What they send to others on this host passes. It needs Linux 6.6.
+// What they send to others on this host passes.
 func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 	err = withLink(name, func(_ *netlink.Handle, l netlink.Link) error {
 		prog, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "drover_mute", Type: ebpf.SchedCLS, Instructions: dropping(senders)})
@@ -36,9 +35,7 @@ func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 			return err
 		}
 		defer prog.Close()
-		blocked, err = link.AttachTCX(link.TCXOptions{
-			Interface: l.Attrs().Index, Program: prog, Attach: ebpf.AttachTCXEgress, Anchor: link.Head(),
-		})
+		blocked, err = attachMute(l.Attrs().Index, prog)
 		return err
 	})
 	if err != nil {
@@ -49,7 +46,6 @@ func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 
 // dropping returns a program that drops the senders' frames.
 func dropping(senders []Sender) asm.Instructions {
-	const next, drop = -1, 2 // TCX_NEXT, TCX_DROP
 	const sourceAt, sourceSize = 6, 6
 	const frame, mac, cgroup, cameBy = asm.R6, asm.R7, asm.R8, asm.R9
 	const ingressAt = 36 // in struct __sk_buff
@@ -67,7 +63,7 @@ func dropping(senders []Sender) asm.Instructions {
 		asm.Mov.Imm(asm.R4, sourceSize),
 		asm.FnSkbLoadBytes.Call(),
 		asm.LoadMem(mac, asm.RFP, -8, asm.DWord),
-		asm.Mov.Imm(asm.R0, drop),
+		asm.Mov.Imm(asm.R0, dropFrame),
 	}
 	for i, s := range senders {
 		has, want := cgroup, s.Cgroup
@@ -83,7 +79,7 @@ func dropping(senders []Sender) asm.Instructions {
 			asm.JNE.Reg(has, asm.R1, strconv.Itoa(i+1)),
 			asm.Return())
 	}
-	return append(prog, asm.Mov.Imm(asm.R0, next).WithSymbol(strconv.Itoa(len(senders))), asm.Return())
+	return append(prog, asm.Mov.Imm(asm.R0, nextProgram).WithSymbol(strconv.Itoa(len(senders))), asm.Return())
 }
 
 // mostAsked is how many neighbours Hears asks.

@@ -15,11 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/worker/internal/network/clsact"
 )
 
 // TimedFence is a fence that the kernel closes at a deadline, without any process. From then on it drops what the
 // sockets of a cgroup send, and every frame from an address, ARP included. It is plain data, so that another process
-// can extend or remove it. With an address it needs Linux 6.6.
+// can extend or remove it.
 type TimedFence struct {
 	Cgroup  string     `json:"cgroup"`
 	Address netip.Addr `json:"address,omitzero"`
@@ -29,6 +30,7 @@ type TimedFence struct {
 	Deadline ebpf.MapID     `json:"deadline,omitempty"`
 	OnCgroup ebpf.ProgramID `json:"on_cgroup,omitempty"`
 	OnLink   ebpf.ProgramID `json:"on_link,omitempty"`
+	Clsact   bool           `json:"clsact,omitempty"` // OnLink is a clsact filter, because the kernel lacks tcx
 }
 
 // Raise puts the fence up, open until CLOCK_BOOTTIME reaches until. It calls save before anything can outlive this
@@ -47,6 +49,7 @@ func (f *TimedFence) Raise(until time.Duration, save func() error) error {
 	if err := f.Extend(until); err != nil {
 		return err
 	}
+	f.Clsact = f.Address.IsValid() && !hasTCX()
 	for _, h := range f.hooks() {
 		if err := h.attach(m, save); err != nil {
 			return err
@@ -66,17 +69,22 @@ func (f *TimedFence) Extend(until time.Duration) error {
 }
 
 // Stands reports whether all programs of a raised fence are still attached. Nothing else keeps a program, so one that
-// is detached, or whose link was removed, no longer exists.
+// is detached, or whose link was removed, no longer exists. A clsact filter must also still run before those of others.
 func (f *TimedFence) Stands() bool {
 	for _, h := range f.hooks() {
-		prog, err := ebpf.NewProgramFromID(*h.id)
-		if errors.Is(err, fs.ErrNotExist) {
+		if !programExists(*h.id) {
 			return false
-		} else if err == nil {
-			prog.Close()
 		}
 	}
-	return true
+	stands := true
+	if f.Clsact {
+		_ = f.atLink(func(index int) error { // as above, only a definite answer counts
+			first, err := clsact.RunsFirst(index, f.OnLink)
+			stands = first || err != nil
+			return nil
+		})
+	}
+	return stands
 }
 
 // Remove takes away what is there of the fence.
@@ -86,6 +94,9 @@ func (f *TimedFence) Remove() error {
 		prog, err := ebpf.NewProgramFromID(*h.id)
 		if err == nil {
 			err = h.at(func(target int) error {
+				if h.isFilter {
+					return clsact.Detach(target, *h.id)
+				}
 				return link.RawDetachProgram(link.RawDetachProgramOptions{Target: target, Program: prog, Attach: h.point})
 			})
 			prog.Close()
@@ -111,17 +122,19 @@ type timedHook struct {
 	pass  int32
 	match asm.Instructions // jumps to "pass" for a packet that is not the tree's
 	at    func(do func(target int) error) error
+
+	isFilter bool // of clsact: point and flags do not apply
 }
 
 func (f *TimedFence) hooks() []timedHook {
-	const allow, next = 1, -1 // of a cgroup's program; TCX_NEXT
-	all := []timedHook{{&f.OnCgroup, ebpf.CGroupSKB, ebpf.AttachCGroupInetEgress, unix.BPF_F_ALLOW_MULTI, allow, nil, f.atCgroup}}
+	const allow = 1 // of a cgroup's program
+	all := []timedHook{{&f.OnCgroup, ebpf.CGroupSKB, ebpf.AttachCGroupInetEgress, unix.BPF_F_ALLOW_MULTI, allow, nil, f.atCgroup, false}}
 	if f.Address.IsValid() {
 		var match asm.Instructions // every frame from its own namespace is the tree's, whatever addresses it has added
 		if f.NetNS == "" {
 			match = sentFrom(f.Address)
 		}
-		all = append(all, timedHook{&f.OnLink, ebpf.SchedCLS, ebpf.AttachTCXEgress, unix.BPF_F_BEFORE, next, match, f.atLink})
+		all = append(all, timedHook{&f.OnLink, ebpf.SchedCLS, ebpf.AttachTCXEgress, unix.BPF_F_BEFORE, nextProgram, match, f.atLink, f.Clsact})
 	}
 	return all
 }
@@ -146,7 +159,6 @@ func (f *TimedFence) atLink(do func(int) error) error {
 }
 
 func (h timedHook) attach(deadline *ebpf.Map, save func() error) error {
-	const drop = 2 // TCX_DROP; for a cgroup, a drop by congestion, which fails no call of the tree
 	code := asm.Instructions{
 		asm.Mov.Reg(asm.R6, asm.R1),
 		asm.FnKtimeGetBootNs.Call(),
@@ -155,22 +167,23 @@ func (h timedHook) attach(deadline *ebpf.Map, save func() error) error {
 		asm.JLT.Reg(asm.R0, asm.R1, "pass"),
 	}
 	code = append(append(code, h.match...),
-		asm.Mov.Imm(asm.R0, drop), asm.Return(),
+		asm.Mov.Imm(asm.R0, dropFrame), asm.Return(), // for a cgroup, a drop by congestion, which fails no call of the tree
 		asm.Mov.Imm(asm.R0, h.pass).WithSymbol("pass"), asm.Return())
 	prog, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "drover_lease", Type: h.kind, AttachType: h.point, Instructions: code})
 	if err != nil {
 		return err
 	}
 	defer prog.Close()
-	info, err := prog.Info()
-	if err != nil {
+	if *h.id, err = idOf(prog); err != nil {
 		return err
 	}
-	*h.id, _ = info.ID()
 	if err := save(); err != nil {
 		return err
 	}
 	return h.at(func(target int) error {
+		if h.isFilter {
+			return clsact.Attach(target, *h.id, forLease, prog)
+		}
 		opts := link.RawAttachProgramOptions{Target: target, Program: prog, Attach: h.point, Flags: h.flags}
 		if h.flags == unix.BPF_F_BEFORE { // the library takes that only as an anchor
 			opts.Flags, opts.Anchor = 0, link.Head()

@@ -11,14 +11,24 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
+func emptyCgroup(t *testing.T) string {
+	t.Helper()
+	mount, noMount := cgroup.Mount()
+	group, err := os.MkdirTemp(mount, "drover-test-")
+	if err := errors.Join(noMount, err); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.Remove(group) })
+	return group
+}
+
 func TestATimedFenceHidesOnlyItsAddressAndOnlyAfterItsDeadline(t *testing.T) {
+	withAndWithoutTCX(t, timedFenceHidesItsAddress)
+}
+
+func timedFenceHidesItsAddress(t *testing.T) {
 	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
-		mount, noMount := cgroup.Mount()
-		group, err := os.MkdirTemp(mount, "drover-test-")
-		if err := errors.Join(noMount, err); err != nil {
-			t.Fatal(err)
-		}
-		defer os.Remove(group)
+		group := emptyCgroup(t)
 		ns := l.workload("alpha", "redis", Config{Address: address})
 		echo(l.listen(ns, port(address.Addr())))
 		want := func(what string, err error, answers bool) {

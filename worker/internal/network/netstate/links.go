@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/rawnl"
+	"drover/worker/internal/network/clsact"
 )
 
 // link is a network interface.
@@ -112,8 +113,16 @@ func (s *State) readLinks(c *rawnl.Conn) (err error) {
 		return fmt.Errorf("list queueing disciplines: %w", err)
 	}
 	for _, body := range all {
-		if header, a := rawnl.Split(body, sizeofTcmsg); rawnl.Uint32(header[8:]) != 0 { // the kernel's own have no handle
-			s.stuck("queueing discipline %s of %s", a.Text(unix.TCA_KIND), s.link(rawnl.Uint32(header[4:])).Name)
+		header, a := rawnl.Split(body, sizeofTcmsg)
+		index, kind := rawnl.Uint32(header[4:]), a.Text(unix.TCA_KIND)
+		stuck := rawnl.Uint32(header[8:]) != 0 // the kernel's own have no handle
+		if kind == "clsact" {                  // it may hold only the fence of a lease, which each host raises for itself
+			if stuck, err = clsact.IsForeign(int(index)); err != nil {
+				return err
+			}
+		}
+		if stuck {
+			s.stuck("queueing discipline %s of %s", kind, s.link(index).Name)
 		}
 	}
 	return nil

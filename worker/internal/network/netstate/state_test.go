@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
@@ -21,6 +23,7 @@ import (
 
 	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/clsact"
 )
 
 var own = netip.MustParsePrefix("10.0.0.50/24")
@@ -104,6 +107,28 @@ func TestANewNamespaceHasNothingOfItsOwnEvenBehindAFence(t *testing.T) {
 	}
 }
 
+// addLeaseFilter gives lo a filter like the fence of a lease on a kernel without tcx.
+func addLeaseFilter() error {
+	prog, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, -1), asm.Return()}})
+	if err != nil {
+		return err
+	}
+	defer prog.Close()
+	return clsact.Attach(1, 1, "lease", prog)
+}
+
+func TestTheFilterOfALeaseIsNoPartOfANetwork(t *testing.T) {
+	target := newNamespace(t, true, nil)
+	carry(t, read(t, newNamespace(t, false, addLeaseFilter)), target)
+	must(t, network.Within(target, func() error {
+		found, err := clsact.Find("lease")
+		if len(found) > 0 {
+			t.Errorf("the target has the filters %v", found)
+		}
+		return err
+	}))
+}
+
 func TestWhatCannotBeCarriedIsNamed(t *testing.T) {
 	for want, set := range map[string]func() error{
 		"link eth0 (as a port of a bridge": func() error { return addBridge("eth0") },
@@ -113,6 +138,11 @@ func TestWhatCannotBeCarriedIsNamed(t *testing.T) {
 		},
 		"queueing discipline ingress of lo": func() error {
 			return netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: 1, Parent: netlink.HANDLE_INGRESS}})
+		},
+		"queueing discipline clsact of lo": func() error {
+			return errors.Join(addLeaseFilter(), netlink.FilterAdd(&netlink.U32{FilterAttrs: netlink.FilterAttrs{
+				LinkIndex: 1, Parent: netlink.HANDLE_MIN_INGRESS, Protocol: unix.ETH_P_ALL,
+			}}))
 		},
 		"dup in the netdev table own": func() error {
 			return addRule(nftables.TableFamilyNetdev, &expr.Immediate{Register: 1, Data: rawnl.U32(1)}, &expr.Dup{RegAddr: 1, RegDev: 1, IsRegDevSet: true})
