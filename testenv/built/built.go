@@ -6,15 +6,14 @@ import (
 	"context"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/testenv/internal/race"
 	"drover/testenv/rootfs"
 )
 
@@ -28,42 +27,48 @@ const Drover = "./cmd/drover"
 // Program returns the path of a program, such as "./testenv/victims/counter", built with the tags. A folder with a
 // main.c is a C program.
 func Program(ctx context.Context, pkg string, tags ...string) (string, error) {
-	name := strings.Join(append([]string{filepath.Base(pkg)}, tags...), "-")
-	return Once(ctx, name, func(path string) error {
+	return ProgramFor(ctx, runtime.GOARCH, pkg, tags...)
+}
+
+// ProgramFor is Program for an architecture, such as "arm64".
+func ProgramFor(ctx context.Context, arch, pkg string, tags ...string) (string, error) {
+	t := target{arch: arch}
+	return Once(ctx, t.name(strings.Join(append([]string{filepath.Base(pkg)}, tags...), "-")), func(path string) error {
 		root, err := rootfs.ModuleRoot()
 		if err != nil {
 			return err
 		}
 		source := filepath.Join(root, pkg, "main.c")
 		if _, err := os.Stat(source); err != nil {
-			return link(ctx, path, pkg, false, "build", "-tags", strings.Join(tags, ","))
+			return t.link(ctx, path, pkg, "build", "-tags", strings.Join(tags, ","))
 		}
-		if said, err := exec.CommandContext(ctx, "gcc", "-O2", "-Wall", "-static", "-pthread", "-o", path, source).CombinedOutput(); err != nil {
-			return errs.New(errs.Failed, "build %s: %w\n%s", pkg, err, said).WithNext("apt-get install gcc libc6-dev")
-		}
-		return nil
+		return t.compileC(ctx, path, source)
 	})
 }
 
 // Tests returns the path of a package's test binary.
 func Tests(ctx context.Context, pkg string) (string, error) {
-	return tests(ctx, pkg, ".test", false)
+	return TestsFor(ctx, runtime.GOARCH, pkg)
 }
+
+// TestsFor is Tests for an architecture.
+func TestsFor(ctx context.Context, arch, pkg string) (string, error) {
+	return target{arch: arch}.tests(ctx, pkg)
+}
+
+// TestsName returns the file name under which Tests looks for a package's test binary in DirEnv.
+func TestsName(pkg string) string { return strings.ReplaceAll(filepath.Clean(pkg), "/", "-") + ".test" }
 
 // RaceProgram returns the path of a Go program with the race detector. hosttest.FailOnRaces reads its reports. CRIU
 // cannot be expected to dump it, because the detector maps terabytes.
 func RaceProgram(ctx context.Context, pkg string) (string, error) {
-	return Once(ctx, filepath.Base(pkg)+"-race", func(path string) error { return link(ctx, path, pkg, true, "build") })
+	t := target{arch: runtime.GOARCH, detector: true}
+	return Once(ctx, t.name(filepath.Base(pkg)), func(path string) error { return t.link(ctx, path, pkg, "build") })
 }
 
 // RaceTests returns the path of a package's test binary with the race detector, like RaceProgram.
 func RaceTests(ctx context.Context, pkg string) (string, error) {
-	return tests(ctx, pkg, "-race.test", true)
-}
-
-func tests(ctx context.Context, pkg, suffix string, detector bool) (string, error) {
-	name := strings.ReplaceAll(filepath.Clean(pkg), "/", "-") + suffix
-	return Once(ctx, name, func(path string) error { return link(ctx, path, pkg, detector, "test", "-c", "-vet", "off") })
+	return target{arch: runtime.GOARCH, detector: true}.tests(ctx, pkg)
 }
 
 // current has the paths that this process has brought up to date.
@@ -98,27 +103,4 @@ func Once(ctx context.Context, name string, build func(path string) error) (stri
 	}
 	current.Store(path, true)
 	return path, nil
-}
-
-// link runs a go command that writes a binary. Go leaves one alone that is up to date. The flags are those of the
-// Makefile and of the race stage, so that all builds share their compiled packages.
-func link(ctx context.Context, path, pkg string, detector bool, verb ...string) error {
-	root, err := rootfs.ModuleRoot()
-	if err != nil {
-		return err
-	}
-	ldflags, cgo := "-w", "CGO_ENABLED=0"
-	if detector {
-		static, err := race.LinkerFlags(path + ".c")
-		if err != nil {
-			return err
-		}
-		verb, ldflags, cgo = append(verb, race.Flags()...), "-w "+static, "CGO_ENABLED=1"
-	}
-	cmd := exec.CommandContext(ctx, "go", append(verb, "-trimpath", "-ldflags", ldflags, "-o", path, pkg)...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo)
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return errs.New(errs.Failed, "build %s: %w\n%s", pkg, err, said)
-	}
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 
 	"drover/internal/errs"
@@ -99,6 +100,11 @@ func Extract(ctx context.Context, dir string, packages ...string) error {
 
 // ExtractFrom is Extract for the packages of another suite.
 func ExtractFrom(ctx context.Context, suite, dir string, packages ...string) error {
+	return ExtractFor(ctx, suite, runtime.GOARCH, dir, packages...)
+}
+
+// ExtractFor is ExtractFrom for an architecture.
+func ExtractFor(ctx context.Context, suite, arch, dir string, packages ...string) error {
 	if err := requireDebian(); err != nil {
 		return err
 	}
@@ -106,7 +112,8 @@ func ExtractFrom(ctx context.Context, suite, dir string, packages ...string) err
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "mmdebstrap", "--quiet", "--variant=extract", "--mode=root", "--include="+strings.Join(packages, ","), suite, dir, "-")
+	cmd := exec.CommandContext(ctx, "mmdebstrap", "--quiet", "--variant=extract", "--mode=root", "--skip=check/qemu",
+		"--architectures="+arch, "--include="+strings.Join(packages, ","), suite, dir, "-")
 	cmd.Stdin = strings.NewReader(fmt.Sprintf("deb %s %s main\n", from, suite))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return errs.New(errs.Failed, "mmdebstrap: %w: %s", err, lastLines(string(out), 8))

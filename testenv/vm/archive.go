@@ -30,17 +30,6 @@ func (a *archive) program(name, from string) error {
 	return nil
 }
 
-// module packs a module of the kernel without the mark of its signature, so that the emulated processor does not
-// check it.
-func (a *archive) module(name, from string) error {
-	data, err := os.ReadFile(from)
-	if err != nil {
-		return errs.New(errs.Failed, "pack %s: %w", name, err)
-	}
-	a.entry(name, aProgram, bytes.TrimSuffix(data, []byte("~Module signature appended~\n")))
-	return nil
-}
-
 func (a *archive) entry(name string, mode int, data []byte) {
 	a.inodes++
 	// inode, mode, uid, gid, links, time, size, device and special device (two numbers each), length of name, checksum

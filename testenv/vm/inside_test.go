@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"drover/testenv/built"
-	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/vm"
 )
@@ -17,7 +16,7 @@ import (
 const thisPackage = "./testenv/vm"
 
 // insideEnv tells the test binary that it is in a machine.
-const insideEnv = "DROVER_VMTEST_INSIDE"
+const insideEnv = vm.InsideEnv
 
 // inMachine runs a test in a machine of its own: outside it boots one, builds this package's tests and the programs (packages of
 // this module), installs them and runs the test that called it there; inside it runs f.
@@ -48,8 +47,7 @@ func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-10*time.Second))
 		defer cancel()
 	}
-	out, err := m.Run(ctx, "bash", "-o", "pipefail", "-c", `"$@" 2>&1 | tee /dev/console`, "bash",
-		"env", env+"=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match)
+	out, err := m.RunAloud(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match)
 	if err != nil {
 		t.Fatalf("in the machine: %v\n%s", err, out)
 	}
@@ -62,7 +60,7 @@ func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 // installTests builds the tests of a package, and says where they are in the machine.
 func installTests(t testing.TB, m *vm.Machine, pkg string) string {
 	t.Helper()
-	binary, err := built.Tests(t.Context(), pkg)
+	binary, err := built.TestsFor(t.Context(), m.Arch(), pkg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,13 +70,15 @@ func installTests(t testing.TB, m *vm.Machine, pkg string) string {
 }
 
 // programs is where the machine has what was built for it.
-const programs = "/usr/local/bin"
+const programs = vm.Programs
 
 // installPrograms builds programs of this module and puts them into the machine.
 func installPrograms(t testing.TB, m *vm.Machine, packages []string) {
 	t.Helper()
 	for _, p := range packages {
-		install(t, m, hosttest.Build(t, p), filepath.Join(programs, filepath.Base(p)))
+		program, err := built.ProgramFor(t.Context(), m.Arch(), p)
+		fixture.Check(t, err)
+		install(t, m, program, filepath.Join(programs, filepath.Base(p)))
 	}
 }
 
@@ -92,13 +92,17 @@ func install(t testing.TB, m *vm.Machine, file, at string) {
 // boot starts a machine whose clock counts instructions.
 func boot(t *testing.T, megabytes int, with ...string) *vm.Machine {
 	t.Helper()
-	return started(t, func() (*vm.Machine, error) { return vm.BootWith(t.Context(), os.Stderr, megabytes, with...) })
+	return started(t, func() (*vm.Machine, error) {
+		return vm.Boot(t.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13, Megabytes: megabytes, With: with})
+	})
 }
 
 // bootForBenchmark starts a machine whose clock is the real one.
 func bootForBenchmark(b *testing.B, megabytes int) *vm.Machine {
 	b.Helper()
-	return started(b, func() (*vm.Machine, error) { return vm.Boot(b.Context(), os.Stderr, megabytes) })
+	return started(b, func() (*vm.Machine, error) {
+		return vm.Boot(b.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13, Megabytes: megabytes, RealClock: true})
+	})
 }
 
 // started returns a machine that ends with the test.

@@ -24,9 +24,10 @@ import (
 
 // Machine is a running virtual machine. It is safe for concurrent use; it does one thing at a time.
 type Machine struct {
-	dir  string
-	qemu *exec.Cmd
-	done chan struct{}
+	dir    string
+	kernel Kernel
+	qemu   *exec.Cmd
+	done   chan struct{}
 
 	transferring sync.Mutex // guards the content of the transfer disk
 
@@ -34,6 +35,12 @@ type Machine struct {
 	port net.Conn
 	in   *json.Decoder
 }
+
+// Programs is the folder in a machine where hosttest.Build finds programs, because it cannot build them there.
+const Programs = "/usr/local/bin"
+
+// InsideEnv tells a test binary that it runs in a machine, and so must not boot one.
+const InsideEnv = "DROVER_VMTEST_INSIDE"
 
 // Request is a JSON message to the guest.
 type Request struct {
@@ -49,48 +56,43 @@ type Answer struct {
 	Failed   string // why it failed, "" if it did not
 }
 
-// Boot starts a machine with that much memory and Debian 13's kernel, and returns when it answers. Its clock is the real
-// one, as benchmarks need it. The caller closes it. Build output goes to log.
-func Boot(ctx context.Context, log io.Writer, megabytes int) (*Machine, error) {
-	return boot(ctx, log, megabytes, Debian13, false, nil)
+// Options describe a machine.
+type Options struct {
+	Kernel    Kernel
+	Megabytes int
+	With      []string // the extras of its test hosts, which must have all of them (see rootfs.Extras)
+	// RealClock is for benchmarks. Otherwise the clock counts instructions, so that no timeout in the machine depends on
+	// the load outside.
+	RealClock bool
 }
 
-// BootWith is BootKernel for Debian 13, and for test hosts that have those extras, all of them together (see
-// rootfs.Extras).
-func BootWith(ctx context.Context, log io.Writer, megabytes int, with ...string) (*Machine, error) {
-	return boot(ctx, log, megabytes, Debian13, true, with)
-}
-
-// BootKernel is Boot for a kernel of choice. The machine's clock counts instructions, so no timeout in it depends on the
-// load outside.
+// BootKernel is Boot with the usual options.
 func BootKernel(ctx context.Context, log io.Writer, megabytes int, k Kernel) (*Machine, error) {
-	return boot(ctx, log, megabytes, k, true, nil)
+	return Boot(ctx, log, Options{Kernel: k, Megabytes: megabytes})
 }
 
-func boot(ctx context.Context, log io.Writer, megabytes int, k Kernel, counted bool, with []string) (*Machine, error) {
-	p, err := build(ctx, log, k)
+// Boot starts a machine, and returns when it answers. The caller closes it. Build output goes to log.
+func Boot(ctx context.Context, log io.Writer, o Options) (*Machine, error) {
+	p, err := build(ctx, log, o.Kernel, o.With)
 	if err != nil {
 		return nil, err
 	}
-	p.counted = counted
-	layers, err := rootfs.Layers(ctx, log, with...)
-	if err != nil {
-		return nil, err
-	}
-	// The last one is the root file system.
-	p.layers = layers[:len(layers)-1]
 	dir, err := os.MkdirTemp("", "drover-vm-") // short: the path of a unix socket may have 107 bytes
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make a machine's folder: %w", err)
 	}
-	m := &Machine{dir: dir, done: make(chan struct{})}
-	if err := m.start(ctx, p, megabytes); err != nil {
+	m := &Machine{dir: dir, kernel: o.Kernel, done: make(chan struct{})}
+	if err := m.start(ctx, p, o); err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "boot a virtual machine: %w\n%s", err, m.lastWords()), m.Close())
 	}
 	return m, nil
 }
 
-func (m *Machine) console() string { return filepath.Join(m.dir, "console") }
+// Arch returns the machine's architecture, such as "arm64".
+func (m *Machine) Arch() string { return m.kernel.Arch() }
+
+// Console returns the path of a file that has all that the machine has written to /dev/console.
+func (m *Machine) Console() string { return filepath.Join(m.dir, "console") }
 
 // transferDisk is the image of the machine's second disk, over which files enter it. Decoding a program from the port
 // would take the emulated processor half a minute.
@@ -98,11 +100,11 @@ func (m *Machine) transferDisk() string { return filepath.Join(m.dir, "transfer"
 
 // lastWords is the end of what came on the console: a kernel that fails says why there.
 func (m *Machine) lastWords() string {
-	text, _ := os.ReadFile(m.console())
+	text, _ := os.ReadFile(m.Console())
 	return string(text[max(0, len(text)-8000):])
 }
 
-func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
+func (m *Machine) start(ctx context.Context, p parts, o Options) error {
 	socket := filepath.Join(m.dir, "port")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -113,33 +115,23 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 	if err := packInitramfs(p, initramfs); err != nil {
 		return err
 	}
-	if err := errors.Join(os.WriteFile(m.transferDisk(), nil, 0o600), os.Truncate(m.transferDisk(), int64(megabytes)<<20)); err != nil {
+	if err := errors.Join(os.WriteFile(m.transferDisk(), nil, 0o600), os.Truncate(m.transferDisk(), int64(o.Megabytes)<<20)); err != nil {
 		return err
 	}
-	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests. It has one processor because guests
-	// with two have crashed under load.
-	qemu, err := qemuCommand(p.qemu,
-		"-smp", "1", "-m", fmt.Sprint(megabytes),
-		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.console(),
+	e, extras, root := emulators[m.Arch()], p.layers[:len(p.layers)-1], p.layers[len(p.layers)-1]
+	qemu, err := e.command(p.qemu, append(e.processor(!o.RealClock), "-m", fmt.Sprint(o.Megabytes),
+		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.Console(),
 		"-kernel", filepath.Join(p.kernel, "vmlinuz"), "-initrd", initramfs,
-		"-append", "console=ttyS0 quiet panic=-1 mitigations=off",
-		"-drive", "file="+p.disk+",format=raw,if=virtio,snapshot=on,cache=unsafe",
+		"-append", e.kernelArgs+" quiet panic=-1 mitigations=off",
+		"-device", "virtio-serial-pci", "-chardev", "socket,id=port,path="+socket, "-device", "virtserialport,chardev=port,name=drover",
+		"-drive", "file="+root.disk+",format=raw,if=virtio,snapshot=on,cache=unsafe",
 		"-drive", "file="+m.transferDisk()+",format=raw,if=virtio,readonly=on",
-		"-device", "virtio-serial", "-chardev", "socket,id=port,path="+socket, "-device", "virtserialport,chardev=port,name=drover")
+		"-drive", "file="+filepath.Join(p.kernel, "modules.ext4")+",format=raw,if=virtio,readonly=on")...)
 	if err != nil {
 		return err
 	}
-	if p.counted { // a string instruction would count once for each byte
-		qemu.Args = append(qemu.Args, "-accel", "tcg,tb-size=1024", "-icount", "shift=0,sleep=on", "-cpu", "max,-cx16,-erms,-fsrm,-la57")
-	} else {
-		qemu.Args = append(qemu.Args, "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", "max,-cx16")
-	}
-	for _, layer := range p.layers {
-		disk := filepath.Join(m.dir, filepath.Base(layer))
-		if err := makeDisk(ctx, layer, disk); err != nil {
-			return err
-		}
-		qemu.Args = append(qemu.Args, "-drive", "file="+disk+",format=raw,if=virtio,readonly=on")
+	for _, l := range extras {
+		qemu.Args = append(qemu.Args, "-drive", "file="+l.disk+",format=raw,if=virtio,readonly=on")
 	}
 	var complaint bytes.Buffer
 	qemu.Stderr = &complaint
@@ -164,14 +156,14 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 	if err := m.greet(ctx); err != nil {
 		return err
 	}
-	return m.mountLayers(ctx, p.layers)
+	return m.mountLayers(ctx, extras)
 }
 
-// mountLayers puts the disks after the second where the machine's test bed looks for those layers.
-func (m *Machine) mountLayers(ctx context.Context, layers []string) error {
-	for i, layer := range layers {
+// mountLayers puts the disks after the third where the machine's test bed looks for those layers.
+func (m *Machine) mountLayers(ctx context.Context, layers []layer) error {
+	for i, l := range layers {
 		const script = `mount --mkdir --read-only "$0" "$` + rootfs.TestbedEnv + `/layers/$1"`
-		if _, err := m.Run(ctx, "sh", "-c", script, fmt.Sprintf("/dev/vd%c", 'c'+i), filepath.Base(layer)); err != nil {
+		if _, err := m.Run(ctx, "sh", "-c", script, fmt.Sprintf("/dev/vd%c", 'd'+i), l.name); err != nil {
 			return err
 		}
 	}
@@ -201,6 +193,12 @@ func (m *Machine) Run(ctx context.Context, argv ...string) (string, error) {
 	return a.Out, err
 }
 
+// RunAloud is Run that returns standard error too. It copies both to the console, where they are seen even if the machine
+// hangs.
+func (m *Machine) RunAloud(ctx context.Context, argv ...string) (string, error) {
+	return m.Run(ctx, append([]string{"bash", "-o", "pipefail", "-c", `"$@" 2>&1 | tee /dev/console`, "bash"}, argv...)...)
+}
+
 // Install copies an executable into the machine.
 func (m *Machine) Install(ctx context.Context, file, at string) error {
 	data, err := os.ReadFile(file)
@@ -215,7 +213,7 @@ func (m *Machine) Install(ctx context.Context, file, at string) error {
 		err = errors.Join(err, disk.Close())
 	}
 	if err == nil { // direct, because the machine's cache may hold the previous file
-		const script = `mkdir -p "$(dirname "$0")"; dd if=/dev/vdb of="$0" iflag=direct bs=1M count=$(($1 / 1048576 + 1))
+		const script = `mkdir -p "$(dirname "$0")"; rm -f "$0"; dd if=/dev/vdb of="$0" iflag=direct bs=1M count=$(($1 / 1048576 + 1))
 			truncate --size "$1" "$0"; chmod 755 "$0"`
 		_, err = m.Run(ctx, "sh", "-ec", script, at, strconv.Itoa(len(data)))
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"drover/testenv/built"
 	"drover/testenv/rootfs"
+	"drover/testenv/vm"
 )
 
 func main() {
@@ -36,9 +38,11 @@ func begin() error {
 		run  func() error
 	}{
 		{"mount devices", func() error { return mount("devtmpfs", "/dev") }},
-		{"load modules", loadModules},
+		{"load the modules for the disks", loadModules},
 		{"change to the disk", changeRoot},
 		{"mount the system's file systems", mountSystem},
+		{"let the kernel load modules", offerModules},
+		{"apply Debian's defaults", applyDefaults},
 		{"start the loopback interface", startLoopback},
 		{"make a test bed of the disk", makeTestbed},
 	} {
@@ -47,7 +51,8 @@ func begin() error {
 		}
 	}
 	server := &exec.Cmd{Path: "/proc/1/exe", Args: []string{"guest"}, Stdout: os.Stdout, Stderr: os.Stderr,
-		Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8", rootfs.TestbedEnv + "=" + testbed}}
+		Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8",
+			rootfs.TestbedEnv + "=" + testbed, built.DirEnv + "=" + vm.Programs}}
 	if err := server.Start(); err != nil {
 		return err
 	}
@@ -112,6 +117,29 @@ func mountSystem() error {
 	}
 	// A Go program reserves far more memory than it uses; restoring it in a small machine needs the kernel's leave.
 	return os.WriteFile("/proc/sys/vm/overcommit_memory", []byte("1"), 0)
+}
+
+// offerModules mounts the third disk, which has all modules and modprobe. The kernel then loads them on demand.
+func offerModules() error {
+	const dir = "/usr/lib/modules"
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := unix.Mount("/dev/vdc", dir, "ext4", unix.MS_RDONLY, ""); err != nil {
+		return err
+	}
+	return os.WriteFile("/proc/sys/kernel/modprobe", []byte(dir+"/modprobe"), 0)
+}
+
+// applyDefaults does what systemd does at a boot of Debian: it sets the sysctls, enables the cgroup controllers, and makes
+// /dev/net/tun.
+func applyDefaults() error {
+	for _, argv := range [][]string{{"/usr/lib/systemd/systemd-sysctl"}, {"/usr/lib/modules/modprobe", "tun"}} {
+		if _, complaint, err := run(argv); err != nil {
+			return fmt.Errorf("%s: %w: %s", argv[0], err, complaint)
+		}
+	}
+	return os.WriteFile("/sys/fs/cgroup/cgroup.subtree_control", []byte("+memory +cpu +cpuset +io +pids"), 0)
 }
 
 func startLoopback() error {

@@ -2,20 +2,30 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"drover/testenv/vm"
 )
 
-// port is where the one virtio port of the machine is.
-const port = "/dev/vport0p1"
+// openPort opens the machine's one virtio port, which appears a moment after its driver has loaded.
+func openPort() (*os.File, error) {
+	for range 1000 {
+		if ports, _ := filepath.Glob("/dev/vport*p1"); len(ports) > 0 {
+			return os.OpenFile(ports[0], os.O_RDWR, 0)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil, errors.New("the machine has no virtio port")
+}
 
 // serve carries out one request after the other, until the port ends.
 func serve() error {
-	f, err := os.OpenFile(port, os.O_RDWR, 0)
+	f, err := openPort()
 	if err != nil {
 		return err
 	}
