@@ -16,8 +16,11 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
+# KERNEL=6.1 links the tests on hosts, and their programs, for the code paths of that version of Linux.
+export DROVER_KERNEL ?= $(KERNEL)
+
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
-	layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
+	test-kernels test-vm layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
 	demo demo-kube lab lint apidiff clean
 
 help: ## list the targets
@@ -53,7 +56,7 @@ test: ## before each commit: the unit tests, a short simulation, and real moves 
 test-unit: ## tests that need no test hosts; a short simulation is among them
 	$(SUITE_RUN) unit
 
-test-core: layers-core ## the tests on hosts that make test has (needs root); PARALLEL=1 runs them in turn
+test-core: layers-core ## the tests on hosts that make test has (needs root); PARALLEL=1 runs them in turn, KERNEL=6.1 as on that kernel
 	$(SUITE_RUN) core
 
 test-race: ## with the race detector: the unit tests of what has changed, and the next quarter of all; make races runs all
@@ -71,6 +74,9 @@ layers-core:
 
 test-long: testbed ## the slices of the long tier that have not passed on this commit; SLICE=zoo or SLICE=zoo/3 chooses, and so does make zoo
 	$(SUITE_RUN) long $(SLICE)
+
+test-kernels test-vm: testbed ## the slices that boot the kernels of Debian 12 and 13 for x86-64, and of Debian 13 for arm64
+	$(SUITE_RUN) long test-kernels
 
 test-due: testbed ## the most overdue slices, for MINUTES=60
 	$(SUITE_RUN) due $(MINUTES)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 
 	"drover/internal/errs"
@@ -15,6 +16,8 @@ import (
 // KernelEnv names a version of Linux, such as 6.1. Programs and tests are then linked to take the code paths of that
 // kernel (see internal/linux/oldkernel).
 const KernelEnv = "DROVER_KERNEL"
+
+var kernelVersion = regexp.MustCompile(`^\d+\.\d+$`)
 
 // target is what a binary is built for.
 type target struct {
@@ -56,6 +59,9 @@ func (t target) link(ctx context.Context, path, pkg string, verb ...string) erro
 		verb, ldflags, cgo = append(verb, race.Flags()...), "-w "+static, "CGO_ENABLED=1"
 	}
 	if kernel := os.Getenv(KernelEnv); kernel != "" {
+		if !kernelVersion.MatchString(kernel) {
+			return errs.New(errs.Invalid, "%s=%s is no version of Linux", KernelEnv, kernel).WithNext("give two numbers, such as 6.1")
+		}
 		ldflags += " -X drover/internal/linux/oldkernel.assumed=" + kernel
 	}
 	cmd := exec.CommandContext(ctx, "go", append(verb, "-trimpath", "-ldflags", ldflags, "-o", path, pkg)...)

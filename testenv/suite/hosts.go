@@ -71,6 +71,9 @@ func (t hostTest) run(ctx context.Context, r *results) {
 		seed := fmt.Sprintf("%s=%d", testseed.SeedEnv, t.seed)
 		cmd.Env, again = append(cmd.Env, seed), seed+" "+again
 	}
+	if kernel := os.Getenv(built.KernelEnv); kernel != "" {
+		again = built.KernelEnv + "=" + kernel + " " + again
+	}
 	began := time.Now()
 	said, err := cmd.CombinedOutput()
 	seconds := time.Since(began).Seconds()

@@ -28,6 +28,7 @@ var coreTests = testList{
 	"testenv/engine":                 {"TestRealEngineKeepsTheContract"},
 
 	// These have unit tests, but import the test bed.
+	"testenv/built":               nil,
 	"testenv/patchday":            nil,
 	"testenv/release/kept":        nil,
 	"testenv/rootfs":              nil,
@@ -46,6 +47,22 @@ var fixedTests = testList{
 
 // raceTests run with the race detector in every run of `.ci/run`. Their packages have the flag -races for that.
 var raceTests = testList{"worker/internal/workloads": nil}
+
+// oldKernel is the oldest kernel of Debian's that drover supports.
+const oldKernel = "6.1"
+
+// oldKernelTests run in the long tier with the code paths of oldKernel too. They reach the fallbacks, and ask for no
+// feature of a newer kernel.
+var oldKernelTests = testList{
+	"testenv/e2e/moves":    {"TestADatabaseMovesAndAHostIsDrained", "TestAMoveIsUndoneWhenTheTargetsHostDies"},
+	"testenv/e2e/networks": {"TestConnectionsSurviveMovesBetweenSubnets"},
+	"testenv/e2e/programs": {
+		"TestAContainerMovesAndDockerKnowsIt",
+		"TestAHardenedServiceIsRestoredDrilledAndRecovered",
+		"TestTheLifeOfAWorkload",
+	},
+	"testenv/e2e/recovery": {"TestALeaseFreezesThawsAndFailsOver", "TestAProtectedWorkloadComesBackWhenItsHostDies"},
+}
 
 // aloneTests run with no other test beside them, because each keeps two cores busy and has deadlines.
 var aloneTests = testList{

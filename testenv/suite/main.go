@@ -6,6 +6,7 @@
 //	suite core         the tests on hosts that `make test` has; see lists.go
 //	suite fixed        the other tests on hosts that every run of CI has
 //	suite rotating     the tests on hosts that this commit adds; see rotation.go
+//	suite old-kernel   some tests on hosts, with the code paths of an old kernel; see lists.go
 //	suite share N      one share of the rotation
 //	suite long [NAME]  the slices of the long tier, or those of one name; see slices.go
 //	suite due MINUTES  the most overdue slices that fit
@@ -101,5 +102,5 @@ func (s suite) run(ctx context.Context, verb, argument string) (err error) {
 		return s.runStage(ctx, verb, s.stages(ctx)[verb])
 	}
 	return errs.New(errs.Invalid, "cannot run %q, %d at once", strings.TrimSpace(verb+" "+argument), s.parallel).
-		WithNext("suite unit|race [1…%d]|core|fixed|rotating|share 1…%d|long [NAME]|due MINUTES|list", raceShares, shares)
+		WithNext("suite unit|race [1…%d]|core|fixed|rotating|old-kernel|share 1…%d|long [NAME]|due MINUTES|list", raceShares, shares)
 }

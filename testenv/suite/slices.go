@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -97,7 +98,16 @@ var groups = []group{
 		once(kube+"-run TwentyPods -drains 6"),
 		split(2, kube+"-run 'TestPods$' -all"),
 		split(2, kube+"-run 'TestPods$' -all -newer-containerd")),
-	of("test-vm", split(2, "./testenv/vm -run Debian12 -all")),
+	of("test-kernels", slices.Concat(
+		onKernel("TestDebian12sKernel"), onKernel("TestDebian13sKernel"), onKernel("TestDebian13sKernelOnARM64"),
+		[]command{once("./testenv/vm -run TestMovesBetweenKernels")})...),
+	of("old-kernel", command{"go run ./testenv/suite old-kernel", 1, false}),
+}
+
+// onKernel returns the commands for all parts of a kernel's test. The parts of the second need systemd.
+func onKernel(test string) []command {
+	run := "./testenv/vm -run '^" + test + "$' -parts "
+	return []command{once(run + "memory,rollback,limits,network,failover"), once(run + "unit,docker")}
 }
 
 // allSlices returns the long tier.

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+
+	"drover/testenv/built"
 )
 
 // stage runs some tests, and gives their outcomes to the results. Its error is not that of a test.
@@ -18,6 +22,9 @@ func (s suite) stages(ctx context.Context) map[string]stage {
 		}),
 		"core": s.onHosts(func(all []hostTest, rec record) ([]hostTest, error) {
 			return rec.longestFirst(filter(all, rec.inCore)), nil
+		}),
+		"old-kernel": s.onHosts(func(all []hostTest, rec record) ([]hostTest, error) {
+			return rec.longestFirst(filter(all, oldKernelTests.has)), os.Setenv(built.KernelEnv, cmp.Or(os.Getenv(built.KernelEnv), oldKernel))
 		}),
 		"fixed": s.onHosts(func(all []hostTest, _ record) ([]hostTest, error) {
 			t, err := turnAtHead(ctx)
@@ -51,14 +58,15 @@ func (s suite) onHosts(choose func(all []hostTest, rec record) ([]hostTest, erro
 			return err
 		}
 		rec, err := readRecord()
-		if err := errors.Join(err, coreTests.check(all), fixedTests.check(all), raceTests.check(all), aloneTests.check(all)); err != nil {
+		if err := errors.Join(err, coreTests.check(all), fixedTests.check(all), raceTests.check(all), aloneTests.check(all),
+			oldKernelTests.check(all)); err != nil {
 			return err
 		}
 		chosen, err := choose(all, rec)
 		if err != nil {
 			return err
 		}
-		if !s.recording {
+		if !s.recording || os.Getenv(built.KernelEnv) != "" { // the record is of the ordinary code paths
 			return runOnHosts(ctx, r, chosen, s.parallel)
 		}
 		commit, err := testedCommit(ctx)

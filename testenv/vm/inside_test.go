@@ -38,16 +38,10 @@ func inMachineWith(t *testing.T, megabytes int, with, packages []string, f func(
 }
 
 // runTests runs in the machine those tests of a package that match, with env set. It fails the test unless the tests have run there and passed.
-func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
+func runTests(t *testing.T, m *vm.Machine, pkg, match, env string, flags ...string) {
 	t.Helper()
 	at := installTests(t, m, pkg)
-	ctx := t.Context()
-	if deadline, ok := t.Deadline(); ok { // the error of a machine that is stopped has the end of its console
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-10*time.Second))
-		defer cancel()
-	}
-	out, err := m.RunAloud(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match)
+	out, err := m.RunAloud(untilDeadline(t), append([]string{"env", env + "=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match}, flags...)...)
 	if err != nil {
 		t.Fatalf("in the machine: %v\n%s", err, out)
 	}
@@ -55,6 +49,18 @@ func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 		t.Fatalf("nothing ran in the machine:\n%s", out)
 	}
 	t.Logf("in the machine:\n%s", out)
+}
+
+// untilDeadline returns a context that ends shortly before the test's time does. The error of a machine that is stopped so
+// has the end of its console.
+func untilDeadline(t *testing.T) context.Context {
+	deadline, ok := t.Deadline()
+	if !ok {
+		return t.Context()
+	}
+	ctx, cancel := context.WithDeadline(t.Context(), deadline.Add(-10*time.Second))
+	t.Cleanup(cancel)
+	return ctx
 }
 
 // installTests builds the tests of a package, and says where they are in the machine.

@@ -64,6 +64,9 @@ type Options struct {
 	// RealClock is for benchmarks. Otherwise the clock counts instructions, so that no timeout in the machine depends on
 	// the load outside.
 	RealClock bool
+
+	paired bool     // it is of a Pair
+	peer   *Machine // the first of that, if it is the second
 }
 
 // BootKernel is Boot with the usual options.
@@ -105,7 +108,7 @@ func (m *Machine) lastWords() string {
 }
 
 func (m *Machine) start(ctx context.Context, p parts, o Options) error {
-	socket := filepath.Join(m.dir, "port")
+	socket := m.socket("port")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		return err
@@ -132,6 +135,9 @@ func (m *Machine) start(ctx context.Context, p parts, o Options) error {
 	}
 	for _, l := range extras {
 		qemu.Args = append(qemu.Args, "-drive", "file="+l.disk+",format=raw,if=virtio,readonly=on")
+	}
+	if o.paired {
+		qemu.Args = append(qemu.Args, m.pairArgs(o.peer)...)
 	}
 	var complaint bytes.Buffer
 	qemu.Stderr = &complaint

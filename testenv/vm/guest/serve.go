@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 	"drover/testenv/vm"
 )
 
-// openPort opens the machine's one virtio port, which appears a moment after its driver has loaded.
+// openPort opens the machine's first virtio port, which appears a moment after its driver has loaded.
 func openPort() (*os.File, error) {
 	for range 1000 {
 		if ports, _ := filepath.Glob("/dev/vport*p1"); len(ports) > 0 {
@@ -29,6 +30,7 @@ func serve() error {
 	if err != nil {
 		return err
 	}
+	go reportClock()
 	in, out := json.NewDecoder(f), json.NewEncoder(f)
 	if err := out.Encode(vm.Answer{}); err != nil { // the greeting
 		return err
@@ -42,6 +44,21 @@ func serve() error {
 			return err
 		}
 	}
+}
+
+// reportClock writes the time to the second port, which only a machine of a vm.Pair has. A write waits until the port is
+// connected.
+func reportClock() {
+	ports, _ := filepath.Glob("/dev/vport*p2")
+	if len(ports) == 0 {
+		return
+	}
+	f, err := os.OpenFile(ports[0], os.O_WRONLY, 0)
+	for err == nil {
+		_, err = fmt.Fprintln(f, time.Now().UnixNano())
+		time.Sleep(vm.ClockEvery)
+	}
+	fmt.Fprintln(os.Stderr, "guest: report the clock:", err)
 }
 
 func carryOut(r vm.Request) (a vm.Answer) {

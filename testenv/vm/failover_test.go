@@ -1,0 +1,36 @@
+package vm_test
+
+import (
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"drover/client"
+	"drover/coordinator/api"
+	"drover/internal/model/workload"
+	"drover/testenv/internal/fixture"
+)
+
+// aWorkloadFailsOver cuts the power of a protected redis. It must answer at its address on beta, with what a point after the
+// first has taken, and must not start again on alpha.
+func aWorkloadFailsOver(t *testing.T, s *site) {
+	r := s.startRedis(t)
+	s.Do(t, "protect", "redis", "--every", "2s", "--auto", "--lease", "5s")
+	digest, changed := r.change(t), time.Now()
+	fixture.Await(t, s.Cluster, "a point has the change", fixture.Of((*client.Client).Points, "redis"), func(l api.PointList) bool {
+		return slices.ContainsFunc(l.Points, func(p api.Point) bool { return p.Time.After(changed) })
+	})
+	s.AwaitWorkload(t, "redis", "it has a lease", func(w api.Workload) bool { return w.Lease != nil && w.Lease.Confirmed })
+
+	fixture.Check(t, s.Alpha.Kill(t.Context()))
+	s.AwaitWorkload(t, "redis", "it runs on beta", func(w api.Workload) bool { return w.Owner == "beta" && w.Status.State == workload.Running })
+	r.has(t, digest)
+
+	fixture.Check(t, s.Alpha.PowerOn(t.Context()))
+	s.AwaitUp(t, "alpha")
+	if copies := s.Alpha.Processes(regexp.MustCompile(`^redis-server`)); len(copies) > 0 {
+		t.Errorf("alpha has started it again, as %v", copies)
+	}
+	s.Insist(t, "rm", "redis", "--force")
+}
