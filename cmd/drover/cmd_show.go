@@ -20,7 +20,7 @@ var pageShow = page{
 	long: `Shows the details of the named object:
 
   workload   command, address, state and processes
-  host       kernel, engine, memory, missing requirements and unmanaged services
+  host       kernel, engine, tracker, memory, missing features and unmanaged services
   migration  phases, rounds, blackout and the doctor's findings
   plan       the state of each move
 

@@ -48,6 +48,9 @@ func newFake(signs string) *fake {
 				MemoryTotal: 8e9, MemoryFree: 6e9, Engine: engine.Features{Engine: "criu", Version: "4.2.1", Kernel: "6.12.0", SoftDirty: true}},
 		}
 	}
+	beta := f.hosts["beta"] // the others have workers of an older release
+	beta.Facts.Tracker, beta.Facts.KernelLacks = "softdirty", []workerapi.KernelFeature{{Name: "tcx", Since: "6.6", Cost: "a filter"}}
+	f.hosts["beta"] = beta
 	f.explain()
 	for _, name := range []string{"web", "broken", "slow", "late", "large"} {
 		f.put(workload.Spec{Name: name, Kind: workload.Run, Command: []string{"serve", "a b"}, Address: "10.0.0.50/24"}, "alpha")
@@ -245,6 +248,7 @@ func (f *fake) Doctor(_ context.Context, name, target string) (api.DoctorReport,
 	}
 	r := api.DoctorReport{Workload: name, Source: w.Owner, Target: target, Verdict: workerapi.Go, Findings: []workerapi.Finding{
 		{Check: "cpu", Host: target, Verdict: workerapi.Go, Detail: "has every feature"},
+		{Check: workerapi.CheckPause, Host: w.Owner, Verdict: workerapi.Go, Detail: "tracker hash: slow"},
 	}}
 	if f.mustRead(name) {
 		r.Verdict = workerapi.NoGo

@@ -68,6 +68,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 		return nil, err
 	}
 	d.findRecordsEarly()
+	d.engine.prepareSurvey(req.Tree)
 	d.queues = findQueues(ctx, req.Tree, d.open || d.quiet)
 	var err error
 	if d.settings, err = leaseSettings(req.Tree); err != nil {

@@ -31,6 +31,7 @@ func amendImages(root int, images string, s survey) error {
 		return errs.New(errs.Refused, "dump pid %d: process %d runs its program from a memfd, which CRIU cannot restore: %w", root, s.fromMemory, engine.ErrMoment).
 			WithNext("try again when that process has ended, or move it with --mode cold")
 	}
+	err = s.unread
 	for i, socket := range all.Sockets {
 		all.Sockets[i].Options, err = s.options[socket.Inode], errors.Join(err, s.failed[socket.Inode])
 	}

@@ -1,10 +1,13 @@
 package criu
 
 import (
+	"cmp"
 	"slices"
 
 	"drover/engine"
+	"drover/internal/errs"
 	"drover/internal/linux/image"
+	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
 )
 
@@ -13,6 +16,7 @@ type survey struct {
 	options    map[uint64][]image.SocketOption // by the socket's inode
 	semaphores map[image.Descriptor]bool
 	failed     map[uint64]error // by the socket's inode; CRIU's own sockets come and go
+	unread     error            // why semaphores is incomplete
 	databases  []database
 	unsearched error // why databases is incomplete
 	fromMemory int   // a process whose program is a memfd, by its pid in the tree; 0 if there is none
@@ -37,10 +41,33 @@ func (e *Engine) surveyOf(t engine.Tree) survey {
 				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) (err error) { s.options[inode], err = defaults.changed(fd); return err })
 			}
 		}
-		if object == "anon_inode:[eventfd]" && proc.FDInfo(d.Pid, d.FD).Int("eventfd-semaphore") == 1 { // Linux tells it since 6.5
-			s.semaphores[image.Descriptor{Pid: proc.InnerPid(d.Pid), FD: d.FD}] = true
+		if object == kernelstate.Eventfd {
+			s.noteEventfd(d.Pid, d.FD)
 		}
 	}
 	s.databases, s.unsearched = e.findRecords(t, open)
 	return s
+}
+
+func (s *survey) noteEventfd(pid, fd int) {
+	is, err := kernelstate.IsSemaphore(pid, fd, proc.FDInfo(pid, fd))
+	if is {
+		s.semaphores[image.Descriptor{Pid: proc.InnerPid(pid), FD: fd}] = true
+	}
+	s.unread = cmp.Or(s.unread, errs.Except(err, kernelstate.ErrUnreadable)) // the doctor warns of such a host
+}
+
+// prepareSurvey does the slow part of reading a tree's eventfds while the tree still runs.
+func (e *Engine) prepareSurvey(t engine.Tree) {
+	if kernelstate.ListsSemaphores() {
+		return
+	}
+	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+		if d.Object() == kernelstate.Eventfd {
+			if err := kernelstate.Load(); err != nil {
+				e.log.Warn("an eventfd with EFD_SEMAPHORE would become a counter: that flag needs Linux 6.5, or BPF", "pid", d.Pid, "error", err)
+			}
+			return
+		}
+	}
 }

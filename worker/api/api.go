@@ -145,6 +145,10 @@ type HostFacts struct {
 	Routes routes.Version `json:"routes,omitzero" since:"8"`
 	// Problems are what the worker has found wrong on its host, and cannot repair. Their texts do not name the host.
 	Problems []reason.Reason `json:"problems,omitempty" since:"9"`
+	// Tracker is the tracker that the host uses unless a move names another. KernelLacks lists what its kernel lacks. Both
+	// are empty for a worker of 0.3.0 or earlier.
+	Tracker     string          `json:"tracker,omitempty" since:"9"`
+	KernelLacks []KernelFeature `json:"kernel_lacks,omitempty" since:"9"`
 }
 
 // Stores is a host's capacity for page stores, if that differs from its free memory.

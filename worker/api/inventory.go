@@ -125,8 +125,10 @@ func (i Inventory) Memory() workload.Memory {
 
 // Kinds of memory in Inventory.Needs.
 const (
-	Droppable = "droppable" // mmap's MAP_DROPPABLE
-	Guarded   = "guarded"   // madvise's MADV_GUARD_INSTALL
+	Droppable       = "droppable"         // mmap's MAP_DROPPABLE
+	Guarded         = "guarded"           // madvise's MADV_GUARD_INSTALL
+	ExecSealed      = "exec-sealed"       // a memfd with F_SEAL_EXEC
+	WriteExecDenied = "write-exec-denied" // prctl's PR_SET_MDWE
 )
 
 // CPU describes a host's CPU.

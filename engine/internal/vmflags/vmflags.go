@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/proc"
 )
 
@@ -27,6 +28,9 @@ type Reader struct {
 
 // New returns a Reader. It needs Linux 6.1 with BTF, and permission to load BPF programs.
 func New() (*Reader, error) {
+	if oldkernel.Lacks(6, 1) {
+		return nil, fmt.Errorf("read flags of mappings by BPF (Linux 6.1): %w", unix.ENOSYS)
+	}
 	prog, err := load()
 	if err != nil {
 		return nil, fmt.Errorf("read flags of mappings by BPF: %w", err)

@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/oldkernel"
 )
 
 // ScanSlice limits the pages per PAGEMAP_SCAN while CRIU dumps a process. A scan holds the mmap lock, which blocks
@@ -141,6 +143,9 @@ type Extent struct {
 
 // Across returns the mapping that has pages on both sides of an address. It finds none before Linux 6.11.
 func (l Layout) Across(addr uint64) (Extent, bool) {
+	if oldkernel.Lacks(6, 11) {
+		return Extent{}, false
+	}
 	const procmapQuery, mayShare = 0xc0686611, 1 << 3 // include/uapi/linux/fs.h
 	q := struct {
 		size, _, addr, start, end, flags uint64

@@ -12,12 +12,14 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/sys/unix"
 
+	"drover/engine/track"
 	"drover/internal/compat"
 	"drover/internal/crypto/sealed"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/agent/kernel"
 )
 
 // knownHost calls Host after waiting for the engine's first probe.
@@ -38,6 +40,9 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 		f.Engine.Unfit, f.Engine.Missing = can.err.Error(), []string{can.err.Error()}
 	}
 	f.Engine.SoftDirty = false // to its peers, true marks an older worker, which would use the softdirty tracker
+	if f.KernelLacks = kernel.Lacks(f.Engine); f.Engine.Unfit == "" {
+		f.Tracker, _ = track.Choose(f.Engine, "") // there is always a default
+	}
 	var err error
 	if f.MemoryTotal, _, err = memory(); err != nil {
 		return f, err

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/oldkernel"
 )
 
 // mountImages makes dir private and unswappable, because it will hold trees' memory. It mounts a tmpfs of at most limit
@@ -35,7 +36,9 @@ func mountImages(dir string, limit int64) (release func() error, err error) {
 	mount := func(options string) error {
 		return unix.Mount("drover-images", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, options)
 	}
-	err = mount(options + ",noswap")
+	if err = unix.EINVAL; !oldkernel.Lacks(6, 4) {
+		err = mount(options + ",noswap")
+	}
 	if errors.Is(err, unix.EINVAL) { // a kernel before 6.4 knows no such option
 		err = mount(options)
 	}

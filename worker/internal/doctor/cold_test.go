@@ -23,7 +23,7 @@ var ofTargets = []string{"address", "capabilities", "cpu", "criu", "directories"
 
 // checksInSource returns the name of every check that this package's code makes.
 func checksInSource(t *testing.T) []string {
-	found := map[string]bool{workerapi.CheckClients: true, workerapi.CheckCold: true, workerapi.CheckSet: true}
+	found := map[string]bool{workerapi.CheckClients: true, workerapi.CheckCold: true, workerapi.CheckSet: true, workerapi.CheckPause: true}
 	add := func(e ast.Expr) {
 		if pair, ok := e.(*ast.KeyValueExpr); ok {
 			e = pair.Value

@@ -71,6 +71,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
+	machine.CheckPause(&in.tree.Findings, facts, in.tree.Inv.Dirty, in.tree.VolumeNames)
 	inv := in.tree.Inventory()
 	inv.Started, inv.Paused, inv.KeepStopped = w.Started, w.State == workload.Stopped, w.KeepStopped
 	inv.ColdFindings = d.coldFindings(ctx, w, facts.Name)

@@ -16,6 +16,7 @@ import (
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/descriptors"
 	"drover/worker/internal/doctor/files"
+	"drover/worker/internal/doctor/memory"
 	"drover/worker/internal/doctor/sockets"
 )
 
@@ -67,7 +68,7 @@ func (in *inspection) descriptors(p *base.Process) error {
 			continue // closed meanwhile
 		}
 		info := base.FDInfo(p.Pid, fd)
-		in.locks.NoteDescriptor(p, path, info)
+		in.locks.NoteDescriptor(p, fd, path, info)
 		in.descriptor(p, fd, link, path, info)
 	}
 	return nil
@@ -114,6 +115,7 @@ func (in *inspection) opened(p *base.Process, link, path, info string) {
 		if st.Mode&unix.S_IFMT == unix.S_IFIFO {
 			descriptors.SuspectPackets(in.tree, p, info)
 		}
+		memory.NoteSeals(in.tree, path, st.Mode)
 		in.files.NoteDescriptor(p, link, path, st, flags)
 	}
 }
@@ -143,6 +145,7 @@ func (in *inspection) mappings(p *base.Process) error {
 			switch st.Mode & unix.S_IFMT {
 			case unix.S_IFREG:
 				in.locks.NoteMapping(p, path)
+				memory.NoteSeals(in.tree, path, st.Mode)
 				in.files.Note(p, link, path, st, files.Opening{Mapped: true, Writes: m.WritesFile()})
 			case unix.S_IFCHR, unix.S_IFBLK:
 				in.files.SuspectCovered(p, link, path)

@@ -5,12 +5,17 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/oldkernel"
 )
 
 // withoutSignals calls start on a thread whose children, and theirs, can signal only each other. A drill's copy of an
 // adopted tree sees its host's processes, and may remember pids that belong to others here. Before Linux 6.12, or
 // without Landlock, they are not confined.
 func withoutSignals(start func() error) error {
+	if oldkernel.Lacks(6, 12) {
+		return start()
+	}
 	started := make(chan error, 1)
 	go func() { // the thread stays locked, so that it ends with its goroutine
 		runtime.LockOSThread()

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/oldkernel"
 	"drover/internal/wait"
 )
 
@@ -154,6 +155,9 @@ func termSignal(ws unix.WaitStatus) int {
 
 // pidfdExit asks for the wait status of a process that has been reaped (linux/pidfd.h, PIDFD_GET_INFO).
 func pidfdExit(fd int) (unix.WaitStatus, bool) {
+	if oldkernel.Lacks(6, 15) {
+		return 0, false
+	}
 	var info struct {
 		mask, cgroup uint64
 		ids          [11]uint32

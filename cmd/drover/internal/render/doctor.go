@@ -15,11 +15,13 @@ type Doctor api.DoctorReport
 // WriteText implements View.
 func (v Doctor) WriteText(w io.Writer) {
 	var rows [][]string
-	var passed []string
+	var passed, pause []string
 	met := map[string]bool{} // a check has passed only if its worst finding is GO
 	for _, f := range api.DoctorReport(v).WorstFirst() {
 		if f.Shown() != workerapi.Go || screenOf(w).verbose {
 			rows = append(rows, []string{f.Shown(), f.Check, OrDash(f.Host), FindingText(f)})
+		} else if f.Check == workerapi.CheckPause {
+			pause = append(pause, f.Host+": "+f.Detail)
 		} else if !met[f.Check] {
 			passed = append(passed, f.Check)
 		}
@@ -31,6 +33,9 @@ func (v Doctor) WriteText(w io.Writer) {
 	}
 	if len(passed) > 0 {
 		writeWrapped(w, "passed: ", "        ", strings.Join(passed, ", ")+" (--verbose has the details)", screenOf(w).width)
+	}
+	for _, text := range pause {
+		writeWrapped(w, "", "        ", text, screenOf(w).width)
 	}
 	fmt.Fprintf(w, "%s: %s%s from %s to %s\n", v.Verdict, v.Workload, ifCold(v.Cold), v.Source, v.Target)
 }

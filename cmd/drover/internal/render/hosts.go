@@ -1,10 +1,14 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"drover/coordinator/api"
+	"drover/engine/track"
 	"drover/internal/model/labels"
 	"drover/internal/releases"
 	workerapi "drover/worker/api"
@@ -115,20 +119,31 @@ func (v Host) WriteText(w io.Writer) {
 	Fact(w, "cpus", fmt.Sprintf("%d, load %.2f", f.CPUs, f.Load1))
 	Fact(w, "kernel", f.Engine.Kernel)
 	Fact(w, "engine", f.Engine.Engine+" "+f.Engine.Version)
-	Fact(w, "trackers", trackersOf(h))
-	for _, missing := range f.Engine.Missing {
-		Fact(w, "missing", missing)
-	}
+	writeKernel(w, f)
 	Fact(w, "certificate", until(f.CertificateUntil))
 	Fact(w, "drover", releases.Readable(f.Version))
 	Fact(w, "worker since", Clock(f.Started))
 	Fact(w, "joined", Clock(h.Joined))
 }
 
-func trackersOf(h api.Host) string {
-	trackers := "hash"
-	if h.Facts.Engine.WPAsync {
-		trackers = "wp, " + trackers
+// writeKernel writes how a host tracks memory, and what it lacks.
+func writeKernel(w io.Writer, f workerapi.HostFacts) {
+	usable := slices.DeleteFunc([]string{"wp", "softdirty", "hash"}, func(name string) bool {
+		chosen, _ := track.Choose(f.Engine, name) // it fails for one that does not work
+		return chosen != name
+	})
+	if f.Engine.Unfit == "" {
+		tracker := cmp.Or(f.Tracker, usable[0]) // an older worker names none
+		Fact(w, "tracker", strings.TrimSuffix(tracker+": "+workerapi.TrackerCost(tracker), ": "))
 	}
-	return trackers
+	Fact(w, "trackers", strings.Join(usable, ", "))
+	_, listsWP := f.Lacks(workerapi.FeatureWP)
+	for _, missing := range f.Engine.Missing {
+		if !listsWP || !strings.HasPrefix(missing, "the wp tracker") || screenOf(w).verbose {
+			Fact(w, "missing", missing)
+		}
+	}
+	for _, k := range f.KernelLacks {
+		Fact(w, "kernel lacks", fmt.Sprintf("%s (Linux %s): %s", k.Name, k.Since, k.Cost))
+	}
 }

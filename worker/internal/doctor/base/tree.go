@@ -43,9 +43,10 @@ type Tree struct {
 	// CanInject is true if a restore on this architecture can make the tree's processes issue system calls.
 	CanInject bool
 
-	Inv      workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
-	Findings Findings
-	Suspects Suspects
+	Inv         workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
+	Findings    Findings
+	Suspects    Suspects
+	VolumeNames int // how many entries the volumes have that a move copies
 
 	tables       map[string]mounts.Table // the cache of MountsOf, by mount namespace
 	unrestorable []Owner                 // recorded by NeedsInjection

@@ -1,14 +1,17 @@
 package descriptors
 
 import (
+	"errors"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
 
 	"drover/engine"
 	"drover/internal/linux/filelock"
+	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/worker/internal/doctor/base"
@@ -21,6 +24,7 @@ type Locks struct {
 	held   []base.Owner // all locks and leases; What is the path
 	shared []base.Owner // exclusive locks that other hosts see too, as on NFS; What is the path
 	leases []base.Owner // leases that a move would break; What is the path and the reason
+	unread []base.Owner // eventfds that may be semaphores; What is why that is not known
 	posix  map[lockedFile]bool
 }
 
@@ -40,16 +44,23 @@ func locksIn(info string) bool {
 
 // NoteDescriptor records the locks in a descriptor's fdinfo. It also records an eventfd in semaphore mode, which CRIU
 // restores as an ordinary eventfd unless drover repairs it.
-func (src *Locks) NoteDescriptor(p *base.Process, path, info string) {
+func (src *Locks) NoteDescriptor(p *base.Process, fd, path, info string) {
 	if locksIn(info) {
 		src.lock(p, path, info)
 	}
 	if strings.Contains(info, ": POSIX ") {
 		src.posix[lockedFile{p.Pid, path}] = true
 	}
-	if strings.Contains(info, "eventfd-semaphore: 1") {
+	if path != kernelstate.Eventfd {
+		return
+	}
+	number, _ := strconv.Atoi(fd)                                                  // /proc has only numbers there
+	switch is, err := kernelstate.IsSemaphore(p.Pid, number, proc.Fields(info)); { // other errors mean that it was closed
+	case is:
 		src.tree.Inv.Semaphores = true
 		src.tree.NeedsInjection(p.Owns("an eventfd semaphore"))
+	case errors.Is(err, kernelstate.ErrUnreadable):
+		src.unread = append(src.unread, p.Owns(err.Error()))
 	}
 }
 
@@ -122,8 +133,8 @@ func (src *Locks) NoteFrozen(p *base.Process) {
 	locked := len(src.posix)
 	for _, fd := range fds {
 		path, _ := os.Readlink(proc.Path(p.Pid, "fd/"+fd))
-		if strings.HasPrefix(path, "/") || path == "anon_inode:[eventfd]" {
-			src.NoteDescriptor(p, path, base.FDInfo(p.Pid, fd))
+		if strings.HasPrefix(path, "/") || path == kernelstate.Eventfd {
+			src.NoteDescriptor(p, fd, path, base.FDInfo(p.Pid, fd))
 		}
 	}
 	if len(src.posix) > locked && !src.tree.CanInject {
@@ -140,6 +151,10 @@ func (src *Locks) MayReachOtherHosts() bool {
 // Check refuses the locks that cannot move, and sets CRIU's --file-locks if the tree holds any lock.
 func (src *Locks) Check(f *base.Findings, o *engine.Options) {
 	src.CheckUnmovable(f)
+	if len(src.unread) > 0 {
+		f.Warn("descriptors", "boot Linux 6.5 or later on this host, or use --mode cold",
+			"an eventfd of %s becomes a counter if it has EFD_SEMAPHORE: Linux shows that flag since 6.5, and %s", base.Who(src.unread), src.unread[0].What)
+	}
 	if len(src.held) > 0 {
 		o.FileLocks = true
 		f.Flag("locks", "--file-locks", "file locks are held by %s", base.Who(src.held))

@@ -17,6 +17,8 @@ var neededSince = []struct {
 }{
 	{5, 2, "cgroup v2's freezer, which holds a tree", ""},
 	{5, 13, "restartable sequences that can be restored, which every program with glibc 2.35 or later uses", ""},
+	{6, 3, "memfds that are sealed against execution (MFD_NOEXEC_SEAL), which the tree has", workerapi.ExecSealed},
+	{6, 3, "PR_SET_MDWE, by which the tree has MemoryDenyWriteExecute=", workerapi.WriteExecDenied},
 	{6, 11, "memory that may be dropped (MAP_DROPPABLE), which the tree has: glibc 2.41 and later keep random numbers there", workerapi.Droppable},
 	{6, 13, "guard pages without a mapping of their own (MADV_GUARD_INSTALL), which the tree has: glibc 2.42 and later put them below the stacks of threads",
 		workerapi.Guarded},
@@ -30,10 +32,10 @@ func (dst *Target) CheckVersions(f *base.Findings, inv workerapi.Inventory) {
 		f.OK("kernel", "Linux %s, not older than the source's %s", target.Kernel, source.Kernel)
 		return
 	}
-	for _, n := range neededSince {
+	for _, n := range slices.Backward(neededSince) { // the advice names the newest that it needs
 		at := fmt.Sprintf("%d.%d", n.major, n.minor)
 		if OlderKernel(target.Kernel, at) && !OlderKernel(source.Kernel, at) && (n.kind == "" || slices.Contains(inv.Needs, n.kind)) {
-			f.Refuse("kernel", "boot Linux "+at+" or later", "Linux %s here, %s on the source: it lacks %s", target.Kernel, source.Kernel, n.what)
+			f.Refuse("kernel", "boot Linux "+at+" or later, or use --mode cold", "Linux %s here, %s on the source: it lacks %s", target.Kernel, source.Kernel, n.what)
 			return
 		}
 	}

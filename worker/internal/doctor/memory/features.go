@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"drover/engine/track"
+	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -20,6 +22,9 @@ const MostWalked = 4 << 30
 // processes first, since one match is enough and the C library gives most processes the same kinds. A tree too large to
 // scan is assumed to use all.
 func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
+	if deniesWriteExec(tree) {
+		tree.Inv.Needs = append(tree.Inv.Needs, workerapi.WriteExecDenied)
+	}
 	procs := slices.SortedFunc(slices.Values(tree.Procs), func(a, b base.Process) int { return cmp.Compare(a.RSS, b.RSS) })
 	for _, kind := range []struct {
 		name  string
@@ -54,4 +59,21 @@ func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
 // hasDroppable reports whether a process has a mapping with MAP_DROPPABLE.
 func hasDroppable(pid int) (bool, error) {
 	return proc.HasVMFlag(pid, "dp")
+}
+
+// deniesWriteExec reports whether a dump will record PR_SET_MDWE, which it does for services. Their unit does not tell:
+// an older systemd or kernel gives them a seccomp filter instead, which every kernel can restore.
+func deniesWriteExec(tree *base.Tree) bool {
+	if !tree.IsService || machine.OlderKernel(tree.Inv.Engine.Kernel, "6.3") {
+		return false
+	}
+	denies, err := kernelstate.DeniesWriteExec(tree.Procs[0].Pid)
+	return denies || err != nil && tree.Inv.DeniesWriteExec
+}
+
+// NoteSeals records a file that is a memfd with MFD_NOEXEC_SEAL. Other memfds are executable, unless their mode was changed.
+func NoteSeals(tree *base.Tree, path string, mode uint32) {
+	if strings.HasPrefix(path, "/memfd:") && mode&0o777 == 0o666 && !slices.Contains(tree.Inv.Needs, workerapi.ExecSealed) {
+		tree.Inv.Needs = append(tree.Inv.Needs, workerapi.ExecSealed)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/machine"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/settings"
 )
@@ -69,12 +70,22 @@ func checkSourceSettings(f *base.Findings, s *settings.Settings) workerapi.Setti
 type resources struct {
 	controllers       []string
 	processors, nodes settings.List
+	kernel            string
 }
+
+// limitsSince has the first Linux of the limits that Linux 5.14 lacks.
+var limitsSince = map[string]string{"cpu.idle": "5.15", "memory.zswap.max": "5.19", "memory.zswap.writeback": "6.8"}
 
 func readResources() resources {
 	mount, _ := cgroup.Mount() // a worker does not start without one
 	root := cgroup.Group(mount)
-	return resources{settings.Controllers(root), settings.Offered(root), settings.Nodes(root)}
+	return resources{settings.Controllers(root), settings.Offered(root), settings.Nodes(root), kernelRelease()}
+}
+
+func kernelRelease() string {
+	var name unix.Utsname
+	_ = unix.Uname(&name) // it fails only for a bad address
+	return unix.ByteSliceToString(name.Release[:])
 }
 
 // CheckSettings reports which of the tree's limits and thread settings survive on this host. hasUnit is true if systemd
@@ -118,6 +129,8 @@ func checkLimits(f *base.Findings, inv workerapi.Inventory, r resources) {
 		switch {
 		case controller != "" && !slices.Contains(r.controllers, controller):
 			say(settingsCheck, settings.FixControllers, "%s=%s would be lost: cgroup v2 has no %s controller here", file, value, controller)
+		case machine.OlderKernel(r.kernel, limitsSince[file]):
+			say(settingsCheck, "boot Linux "+limitsSince[file]+" or later", "%s=%s would be lost: Linux %s has no such limit", file, value, r.kernel)
 		case isSet && !have.Covers(settings.List(value)):
 			say(settingsCheck, "set it anew after the move", "%s=%s would be lost: this host has %s", file, value, cmp.Or(have, "none"))
 		default:

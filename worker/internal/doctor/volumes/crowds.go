@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 
+	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/worker/internal/tree/cgroup"
@@ -23,9 +24,7 @@ func crowded(name string, here []workload.Status) (names []string, pids map[int]
 		members, _ := cgroup.Group(w.Cgroup).Pids() // one that has ended has none
 		var descriptors int64
 		for _, pid := range members {
-			if info, err := os.Stat(proc.Path(pid, "fd")); err == nil {
-				descriptors += info.Size() // their number since Linux 6.2, and 0 before
-			}
+			descriptors += descriptorsOf(pid)
 		}
 		if descriptors > MostOfNeighbour {
 			names = append(names, w.Name)
@@ -35,6 +34,15 @@ func crowded(name string, here []workload.Status) (names []string, pids map[int]
 		}
 	}
 	return names, pids
+}
+
+// descriptorsOf counts a process's descriptors. One that has ended has none.
+func descriptorsOf(pid int) int64 {
+	if info, err := os.Stat(proc.Path(pid, "fd")); err == nil && info.Size() > 0 && !oldkernel.Lacks(6, 2) {
+		return info.Size()
+	}
+	names, _ := proc.DescriptorNames(pid)
+	return int64(len(names))
 }
 
 // anyExists reports whether one of the paths leads somewhere. Otherwise nobody can be using them.

@@ -22,7 +22,7 @@ import (
 
 // Weigh records in the inventory how many bytes a move copies for each volume, and in total.
 func Weigh(ctx context.Context, tree *base.Tree) (err error) {
-	if tree.Inv.Weights, err = weigh(ctx, tree.Spec); err != nil {
+	if tree.Inv.Weights, tree.VolumeNames, err = weigh(ctx, tree.Spec); err != nil {
 		return err
 	}
 	for _, bytes := range tree.Inv.Weights {
@@ -90,8 +90,8 @@ func checkSingleFiles(tree *base.Tree, f *base.Findings) {
 }
 
 // weigh returns the bytes to copy for each volume, by directory. Holes do not count, and hard links count once.
-func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
-	weights := map[string]int64{}
+func weigh(ctx context.Context, spec workload.Spec) (weights map[string]int64, names int, _ error) {
+	weights = map[string]int64{}
 	for _, v := range spec.Volumes {
 		if v.Shared || volumes.IsInner(v, spec.Volumes) {
 			continue
@@ -101,6 +101,7 @@ func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
+			names++
 			var st unix.Stat_t
 			if err != nil || !d.Type().IsRegular() || unix.Lstat(path, &st) != nil {
 				return nil //nolint:nilerr // what cannot be read now is found when it is carried
@@ -116,9 +117,9 @@ func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
 		}
 		for _, member := range volumes.Members(v.Host) {
 			if err := filepath.WalkDir(member, add); err != nil {
-				return nil, errs.Wrap(err, "add up volume %s", v.Host)
+				return nil, 0, errs.Wrap(err, "add up volume %s", v.Host)
 			}
 		}
 	}
-	return weights, nil
+	return weights, names, nil
 }

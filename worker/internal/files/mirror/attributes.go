@@ -116,7 +116,7 @@ func (a *Attributes) setOn(s spot) error {
 		return &fs.PathError{Op: "chown", Path: s.name, Err: err}
 	}
 	if a.Mode&unix.S_IFMT != unix.S_IFLNK { // a link has no mode
-		if err := chmodNoFollow(s, a.Mode&0o7777); err != nil {
+		if err := osfile.ChmodNoFollow(s.dir, s.name, a.Mode&0o7777); err != nil { // a link may lead out of the volume
 			return &fs.PathError{Op: "chmod", Path: s.name, Err: err}
 		}
 		if err := a.keptSetID(s); err != nil {
@@ -131,22 +131,6 @@ func (a *Attributes) setOn(s spot) error {
 		return &fs.PathError{Op: "set the times of", Path: s.name, Err: err}
 	}
 	return nil
-}
-
-// chmodNoFollow changes the mode of an entry, and fails if the entry is a symbolic link. The link's target may lie outside
-// the volume.
-func chmodNoFollow(s spot, mode uint32) error {
-	if err := unix.Fchmodat(s.dir, s.name, mode, unix.AT_SYMLINK_NOFOLLOW); err == nil {
-		return nil
-	}
-	var st unix.Stat_t // the entry is a link, or the kernel is older than 6.6 and lacks the flag
-	if err := unix.Fstatat(s.dir, s.name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return err
-	}
-	if st.Mode&unix.S_IFMT == unix.S_IFLNK {
-		return unix.ELOOP
-	}
-	return unix.Fchmodat(s.dir, s.name, mode, 0)
 }
 
 // keptSetID checks that the set-id bits were applied. The kernel silently drops those that the caller may not set.

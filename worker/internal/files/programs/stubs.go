@@ -5,6 +5,8 @@ import (
 	"path"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/osfile"
 )
 
 // A copy can only be mounted over a file. Where a host has none it gets a stub: an empty file without permissions, and
@@ -46,7 +48,7 @@ func makeStub(root int, file string, kind uint32) bool {
 	if kind == unix.S_IFREG { // errors are ignored: the stat below checks the result
 		_ = unix.Mknodat(dir, path.Base(file), unix.S_IFREG, 0)
 	} else if unix.Mkdirat(dir, path.Base(file), 0o755) == nil {
-		_ = unix.Fchmodat(dir, path.Base(file), 0o755, unix.AT_SYMLINK_NOFOLLOW) // whatever the umask is
+		_ = osfile.ChmodNoFollow(dir, path.Base(file), 0o755) // whatever the umask is
 	}
 	var st unix.Stat_t
 	return unix.Fstatat(dir, path.Base(file), &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == kind

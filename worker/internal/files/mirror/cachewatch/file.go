@@ -23,6 +23,9 @@ type Volume struct {
 
 // Open prepares to watch files on the file system of a directory. It fails where events cannot be had or trusted.
 func Open(dir *os.File) (*Volume, error) {
+	if !hasCachestat() {
+		return nil, errors.New("the events of the page cache need Linux 6.6")
+	}
 	var fs unix.Statfs_t
 	var st unix.Stat_t
 	if err := errors.Join(unix.Fstatfs(int(dir.Fd()), &fs), unix.Fstat(int(dir.Fd()), &st)); err != nil {

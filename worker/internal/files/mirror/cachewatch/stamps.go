@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/oldkernel"
 )
 
 // ofStamps are the tracepoints in fs/inode.c that fire when an inode's ctime is set, even to its current value.
@@ -30,6 +32,9 @@ type Stamps struct {
 
 // OpenStamps begins to collect on the file system of a directory. It fails where events cannot be had or trusted.
 func OpenStamps(dir *os.File) (*Stamps, error) {
+	if oldkernel.Lacks(6, 13) {
+		return nil, errors.New("the events for times of files need Linux 6.13")
+	}
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &fs); err != nil {
 		return nil, err
