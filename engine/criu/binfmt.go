@@ -16,8 +16,11 @@ import (
 // as it does on a kernel before 6.7. That changes the memory of one CRIU process, and no file.
 const dumpsFormats = "binfmt_misc_dump_sandboxed"
 
-// returnZero is x86-64 code: endbr64; xor %eax,%eax; ret.
-var returnZero = []byte{0xf3, 0x0f, 0x1e, 0xfa, 0x31, 0xc0, 0xc3}
+// returnZero is the code of a function that returns 0.
+var returnZero = map[elf.Machine][]byte{
+	elf.EM_X86_64:  {0xf3, 0x0f, 0x1e, 0xfa, 0x31, 0xc0, 0xc3},                               // endbr64; xor %eax,%eax; ret
+	elf.EM_AARCH64: {0x5f, 0x24, 0x03, 0xd5, 0x00, 0x00, 0x80, 0x52, 0xc0, 0x03, 0x5f, 0xd6}, // bti c; mov w0, #0; ret
+}
 
 // skipFunction makes an exported function of an idle process return 0. It does nothing if the program lacks it.
 func skipFunction(pid int, name string) error {
@@ -26,11 +29,12 @@ func skipFunction(pid int, name string) error {
 		return err
 	}
 	defer program.Close()
+	code := returnZero[program.Machine]
 	symbols, _ := program.DynamicSymbols() // a static program has none
 	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool {
-		return s.Name == name && elf.ST_TYPE(s.Info) == elf.STT_FUNC && s.Size >= uint64(len(returnZero))
+		return s.Name == name && elf.ST_TYPE(s.Info) == elf.STT_FUNC && s.Size >= uint64(len(code))
 	})
-	if i < 0 || program.Machine != elf.EM_X86_64 {
+	if i < 0 || code == nil {
 		return nil
 	}
 	entry, err := entryPoint(pid)
@@ -42,7 +46,7 @@ func skipFunction(pid int, name string) error {
 		return err
 	}
 	defer memory.Close()
-	_, err = memory.WriteAt(returnZero, int64(entry-program.Entry+symbols[i].Value))
+	_, err = memory.WriteAt(code, int64(entry-program.Entry+symbols[i].Value))
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/calls"
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
@@ -201,6 +202,7 @@ type dump struct {
 	kills      bool // CRIU leaves the frozen tree stopped, and the commit kills it
 	insidePids bool // CRIU is in the tree's pid namespace
 	handover   *handover
+	vectors    map[int]calls.Registers // see saveRegisters; by CRIU's ids of the threads
 
 	// network is the path of the tree's network namespace if CRIU runs in it, else "". drover then locks that
 	// namespace, unless open or quiet is set.

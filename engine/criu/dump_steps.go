@@ -138,6 +138,9 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 	if err := cmp.Or(awaitSignalCheck(), err); err != nil {
 		return err
 	}
+	if err := d.saveRegisters(); err != nil {
+		return err
+	}
 	s.startConcurrentWork(ctx)
 	return errors.Join(s.listRemainingExternals(), d.proxies.make(d.hidden))
 }
@@ -214,6 +217,9 @@ func (s *dumpSteps) afterImages() error {
 	images := osfile.Path(s.d.s.images, ".")
 	awaitLateSignals := inBackground(s.d.addLateSignals)
 	if err := cmp.Or(s.addOmittedState(images), awaitLateSignals()); err != nil {
+		return err
+	}
+	if err := s.d.putVectors(); err != nil {
 		return err
 	}
 	return s.describeSandbox(images)

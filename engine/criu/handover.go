@@ -18,9 +18,10 @@ type handover struct {
 	*resume.Freeze
 	tree engine.Tree
 
-	mu     sync.Mutex // an interceptor calls hold
-	wanted bool       // CRIU may have stopped the tree, and an injector is to let it go
-	held   bool       // hold has frozen the cgroup
+	mu     sync.Mutex              // an interceptor calls hold
+	wanted bool                    // CRIU may have stopped the tree, and an injector is to let it go
+	held   bool                    // hold has frozen the cgroup
+	owed   map[int]calls.Registers // what CRIU has lost of the threads' registers
 	// Both are set by note. The first waits until the kernel was asked, the second until the answer is in the images.
 	asked func() calls.Waits
 	noted func() ([]stoppedThread, error)
@@ -69,6 +70,13 @@ func (h *handover) Close() error {
 	return h.Freeze.Close()
 }
 
+// owe sets the registers that thaw must put back.
+func (h *handover) owe(registers map[int]calls.Registers) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.owed = registers
+}
+
 // hold freezes the tree, which CRIU has stopped and is about to let go. Call it only while CRIU waits.
 func (h *handover) hold() error {
 	h.mu.Lock()
@@ -92,7 +100,7 @@ func (h *handover) thaw() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.Close()
-	r := calls.Resumption{Cgroup: h.tree.Cgroup}
+	r := calls.Resumption{Cgroup: h.tree.Cgroup, Registers: h.owed}
 	if h.wanted {
 		h.wanted, r.Pids = false, proc.Tree(h.tree.Pid, h.tree.Cgroup)
 	}
@@ -130,7 +138,10 @@ func (e *Engine) Undo(t engine.Tree, images string) error {
 		freeze := e.resumer.Late()
 		defer freeze.Close()
 		r := calls.Resumption{Cgroup: t.Cgroup, Pids: proc.Tree(t.Pid, t.Cgroup)}
-		r.Waits, _ = readWaits(images, t.Pid, stoppedThreads(r.Pids)) // the dump may not have come so far
+		threads := stoppedThreads(r.Pids)
+		r.Waits, _ = readWaits(images, t.Pid, threads)                    // the dump may not have come so far
+		registers, _ := loadList[threadRegisters](images, registersImage) // nor so far
+		r.Registers = registersOf(registers, threads)
 		return freeze.Thaw(r)
 	})
 }

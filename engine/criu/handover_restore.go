@@ -26,7 +26,7 @@ func (r *restore) planHandover() {
 	}
 	r.calls = sync.OnceValue(func() calls.Resumption {
 		defer images.Close()
-		resumption, err := restoredCalls(osfile.Path(images, "."), r.cgroup, r.pid)
+		resumption, err := restoredCalls(osfile.Path(images, "."), r.cgroup, r.pid, r.registers)
 		if err != nil {
 			r.engine.log.Warn("the restore may interrupt system calls of the tree", "error", err)
 		}
@@ -41,10 +41,17 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 	defer cancel()
 	thawed := func() error { return nil }
 	resp, err := r.s.listen(ctx, func(n *rpc.CriuNotify) (ok, hold bool) {
-		if n.GetScript() == "pre-resume" && r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() && freezer.Hold(r.cgroup) == nil {
+		switch {
+		case n.GetScript() != "pre-resume":
+		case r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() && freezer.Hold(r.cgroup) == nil:
 			resumption := r.calls()
 			resumption.Detaching = true
 			thawed = inBackground(func() error { return r.freeze.Thaw(resumption) })
+		case len(r.registers) > 0 && r.engine.resumer != nil: // CRIU lets the tree go whatever the answer is
+			killed := r.killTree()
+			thawed = func() error {
+				return errors.Join(errors.New("the tree's threads cannot be given their registers"), killed)
+			}
 		}
 		return true, false
 	})

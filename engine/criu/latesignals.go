@@ -41,11 +41,7 @@ func (d *dump) addSignals(images string, t stoppedThread, shared bool) error {
 		return err
 	}
 	defer unix.Close(pidfd)
-	tid := t.tid
-	if d.insidePids {
-		tid = t.innerTid
-	}
-	pending, err := injector.PendingSignals(context.Background(), criu, pidfd, tid, shared)
+	pending, err := injector.PendingSignals(context.Background(), criu, pidfd, d.idForCRIU(t), shared)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (e *Engine) relock(ctx context.Context, pids map[int]int, all []image.Lock)
 		}
 	}
 	if len(lacking) > 0 && !inject.Supported { // the doctor refuses a move; a checkpoint must still be restored
-		e.log.Warn("processes have lost their POSIX locks on files that they map; only x86-64 restores them", "processes", len(lacking))
+		e.log.Warn("processes have lost their POSIX locks on files that they map; only x86-64 and arm64 restore them", "processes", len(lacking))
 		return nil
 	}
 	var injector *inject.Injector

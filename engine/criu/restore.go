@@ -182,18 +182,19 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 
 // restore is the state of one restore, from the request until the hold ends.
 type restore struct {
-	engine   *Engine
-	s        *swrk
-	cgroup   string
-	pid      int
-	relay    *lazy.Relay // nil unless the restore is lazy
-	memory   *segments   // set by ready
-	repairs  repairs     // set by ready
-	blank    *os.File    // see image.Blank; ready fills it
-	confiner confiner
-	freeze   *resume.Freeze
-	calls    func() calls.Resumption // set by planHandover
-	leaves   *departure
+	engine    *Engine
+	s         *swrk
+	cgroup    string
+	pid       int
+	relay     *lazy.Relay // nil unless the restore is lazy
+	memory    *segments   // set by ready
+	repairs   repairs     // set by ready
+	blank     *os.File    // see image.Blank; ready fills it
+	confiner  confiner
+	freeze    *resume.Freeze
+	calls     func() calls.Resumption // set by planHandover
+	leaves    *departure
+	registers []threadRegisters // set by ready
 	// unfinishedThaw waits for a handover that has outlasted the release, and is nil otherwise.
 	unfinishedThaw func() error
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
@@ -293,6 +294,9 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 	if r.repairs, err = readRepairs(osfile.Path(r.s.images, ".")); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
+	if r.registers, err = readRegisters(osfile.Path(r.s.images, ".")); err != nil {
+		return err
+	}
 	if err := image.FillBlank(osfile.Path(r.s.images, "."), r.blank); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
@@ -341,7 +345,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 				unfinished = unconfined(r.confiner.apply(ctx, r.pid))
 			}
 			if unfinished == nil {
-				unfinished = r.repairs.apply(ctx, r.engine, r.pid)
+				unfinished = errors.Join(r.repairs.apply(ctx, r.engine, r.pid), r.mayHandOver())
 			}
 			return false, unfinished == nil
 		}

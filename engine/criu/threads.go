@@ -93,9 +93,10 @@ func readWaits(images string, root int, threads []stoppedThread) (calls.Waits, e
 }
 
 // restoredCalls returns how the interrupted system calls of a restored tree continue.
-func restoredCalls(images, cgroup string, root int) (r calls.Resumption, err error) {
+func restoredCalls(images, cgroup string, root int, registers []threadRegisters) (r calls.Resumption, err error) {
 	r = calls.Resumption{Cgroup: cgroup, Pids: proc.Below(root), Restored: map[int]int64{}}
 	threads := stoppedThreads(r.Pids)
+	r.Registers = registersOf(registers, threads)
 	r.Waits, err = readWaits(images, root, threads)
 	for _, t := range threads {
 		call, unread := image.SystemCall(images, t.innerTid)

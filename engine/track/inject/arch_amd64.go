@@ -46,10 +46,20 @@ func (r *registers) enter(entry, nr uint64, args []uint64) {
 	}
 }
 
-// skip cancels the system call that the thread is entering.
-func (r *registers) skip() { r.Orig_rax = ^uint64(0) }
+// confirm makes sure that the system call which a thread is entering is the one that enter has set up.
+func confirm(int, uint64) error { return nil }
 
-// call returns the number and the first argument of the system call that the thread is in.
+// skip cancels the system call that a thread is entering, and gives it these registers.
+func (r *registers) skip(tid int) error {
+	not := *r
+	not.Orig_rax = ^uint64(0)
+	return not.write(tid)
+}
+
+// mayBeInCall reports whether the stop may have interrupted a system call.
+func (r *registers) mayBeInCall() bool { return int64(r.Orig_rax) >= 0 }
+
+// call returns the number and the first argument of the system call that the thread is entering.
 func (r *registers) call() (nr, first uint64) { return r.Orig_rax, r.Rdi }
 
 func (r *registers) result() int64 { return int64(r.Rax) }
@@ -63,13 +73,16 @@ func (r *registers) decide(t calls.Thread) calls.Plan {
 }
 
 // lockWords returns addresses whose pages a restored thread needs before it goes on.
-func (r *registers) lockWords() []uint64 { return calls.LockWords(&r.PtraceRegs) }
+func (r *registers) lockWords(calls.Plan) []uint64 { return calls.LockWords(&r.PtraceRegs) }
 
 // setFourth sets the fourth argument of the thread's call.
 func (r *registers) setFourth(arg uint64) { r.R10 = arg }
 
 // setResult sets what the thread's call returns.
-func (r *registers) setResult(result int64) { r.Rax = uint64(result) }
+func (r *registers) setResult(result int64, _ uint64) { r.Rax = uint64(result) }
+
+// reenter does nothing, because the registers tell the kernel all about an interrupted call.
+func (*thread) reenter(int64) error { return nil }
 
 // indexEntry returns the offset of a system call instruction in code, or -1.
 func indexEntry(code []byte) int { return bytes.Index(code, entryCode) }

@@ -13,5 +13,5 @@
 // It also thaws a frozen tree so that its interrupted system calls go on (resume.go).
 //
 // The caller registers and scans memory from outside. Start with Injector in injector.go, then serve.go, userfaultfd.go
-// and thread.go. The arch files hold the architecture-specific code.
+// and thread.go. The arch files hold the architecture-specific code. registers.go saves what CRIU loses on arm64.
 package inject

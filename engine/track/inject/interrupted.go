@@ -36,11 +36,14 @@ func (t *thread) continueCall() error {
 		return nil //nolint:nilerr // it has ended, or has never stopped
 	}
 	known := calls.Thread{KeptBlock: true, Once: true}
-	if nr, _ := t.saved.call(); int64(nr) >= 0 {
+	if t.saved.mayBeInCall() {
 		waits, _ := waitsSince(t.since) // without them a timeout starts over
 		known.Wait, known.Watched = waits[t.tid], waits != nil
 	}
 	plan, err := t.decide(known)
+	if err == nil {
+		err = t.reenter(plan.Reenter)
+	}
 	if err != nil || plan.Timeout == nil {
 		return err
 	}
@@ -71,7 +74,7 @@ func (t *thread) rearm(r *calls.Rearm) error {
 		result, err = -int64(errno), nil
 	}
 	if err == nil {
-		t.saved.setResult(result)
+		t.saved.setResult(result, r.First)
 	}
 	if failed := t.stopAgain(); failed != nil {
 		return failed

@@ -55,7 +55,11 @@ func resume(file int) error {
 		if r.Faulted != nil {
 			return enterHandlers(all, r)
 		}
-		err := setAllRegisters(all, r)
+		err := putAllRegisters(all, r)
+		if err != nil && r.Restored != nil {
+			return err
+		}
+		err = errors.Join(err, setAllRegisters(all, r))
 		if err := freezer.Release(r.Cgroup); err != nil {
 			return fmt.Errorf("thaw the cgroup: %w", err)
 		}
@@ -158,9 +162,11 @@ func (s *sleeper) setRegisters(r calls.Resumption) (err error) {
 	if call, was := r.Restored[s.tid]; was {
 		s.saved.setCall(call)
 	}
-	s.plan, err = s.decide(calls.Thread{Wait: r.Waits[s.tid], Watched: r.Waits != nil, KeptBlock: r.Restored == nil && s.tid != s.pid})
+	s.plan, err = s.decide(calls.Thread{
+		Wait: r.Waits[s.tid], Watched: r.Waits != nil, KeptBlock: r.Restored == nil && s.tid != s.pid, Untouched: r.Since != 0,
+	})
 	if r.Restored != nil {
-		for _, address := range s.saved.lockWords() {
+		for _, address := range s.saved.lockWords(s.plan) {
 			s.readMemory(address, make([]byte, 1)) // which the filler answers
 		}
 	}
@@ -186,7 +192,7 @@ func finishCalls(all []*sleeper) (failed error) {
 			}
 			return nil
 		},
-		func(s *sleeper) error { return s.rearm(s.plan.Rearm) },
+		func(s *sleeper) error { return errors.Join(s.rearm(s.plan.Rearm), s.reenter(s.plan.Reenter)) },
 		// The kernel gives a process's signal to its first thread if it can, and programs rely on that. After a stop it
 		// goes to whichever thread runs first.
 		func(s *sleeper) error {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/calls"
 	"drover/internal/linux/mqueue"
 )
 
@@ -71,6 +72,9 @@ func Serve(socket *os.File) error {
 func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (a answer, fd int) {
 	fd = -1
 	var err error
+	if calls.NeedsWatcher && r.entersWorkload() {
+		_ = watch() // without it, the injection ends some calls with EINTR
+	}
 	switch {
 	case !Supported:
 		err = ErrMachine
@@ -85,6 +89,10 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		err = fmt.Errorf("the request for pid %d has no pidfd", r.Pid)
 	case r.Resume:
 		err = resume(pidfd)
+	case r.SaveRegisters:
+		fd, err = inFile(saveRegisters(ctx, r.Pid, pidfd))
+	case r.PutRegisters:
+		err = putRegisters(ctx, r.Pid, pidfd)
 	case r.Messages:
 		fd, err = inFile(mqueue.Peek(pidfd))
 	case r.Peek != nil:
@@ -117,4 +125,9 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		a.fail(err)
 	}
 	return a, fd
+}
+
+// entersWorkload reports whether the request is for a running process of a workload, and is not for a userfaultfd.
+func (r request) entersWorkload() bool {
+	return r.Close != nil || r.Foothold != 0 || r.DenyWriteExec != nil && *r.DenyWriteExec == 0
 }

@@ -39,6 +39,7 @@ type thread struct {
 	tid   int
 	entry uint64 // address of a system call instruction there
 	saved registers
+	wide  []byte // the vector registers that a system call discards, or nil
 	mask  uint64 // signals blocked
 	away  bool   // release must restore its registers and signal mask
 	runs  bool   // it has been resumed and its next stop not seen
@@ -46,6 +47,8 @@ type thread struct {
 	since  calls.Instant // just before it was stopped
 	yields bool          // waiting for it leaves the CPU to others
 	halted bool          // a signal has stopped its process
+
+	cloneArgs uint64 // of its last clone3; on arm64 the result overwrites that argument
 }
 
 // withThread stops a thread, runs f and resumes the thread unchanged.
@@ -183,6 +186,10 @@ func (t *thread) prepare() error {
 			return err
 		}
 	}
+	var err error
+	if t.wide, err = readVectors(ownTracee(t.tid)); err != nil {
+		return fmt.Errorf("read the vector registers of thread %d: %w", t.tid, err)
+	}
 	return t.blockSignals()
 }
 
@@ -215,7 +222,10 @@ func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, er
 	}
 	for i, within := range []time.Duration{callWithin, stepWithin} { // entry, then exit
 		if i > 0 {
-			if not = sure(); not != nil {
+			if not = confirm(t.tid, nr); not == nil {
+				not = sure()
+			}
+			if not != nil {
 				if err := t.leaveOut(); err != nil {
 					return 0, errors.Join(not, err)
 				}
@@ -254,7 +264,7 @@ func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, er
 }
 
 // release restores the thread and detaches. It writes the registers in the same kind of stop in which they were read,
-// so the kernel decides as usual whether to restart an interrupted system call.
+// so the kernel of x86-64 decides as usual whether to restart an interrupted system call.
 func (t *thread) release() error {
 	if t.away {
 		if err := t.stopAgain(); err != nil {
@@ -272,14 +282,14 @@ func (t *thread) release() error {
 
 // putBack restores the registers and the signal mask.
 func (t *thread) putBack() error {
-	err := t.saved.write(t.tid)
+	err := errors.Join(t.saved.write(t.tid), writeVectors(ownTracee(t.tid), t.wide))
 	if e := ptrace(ptraceSetSigMask, t.tid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))); err == nil {
 		err = e
 	}
 	if err != nil {
 		return fmt.Errorf("put back the registers of thread %d: %w", t.tid, err)
 	}
-	t.away = false
+	t.away, t.wide = false, nil
 	return nil
 }
 
@@ -312,9 +322,7 @@ func (t *thread) stopAgain() error {
 
 // leaveOut cancels the system call that the thread is entering.
 func (t *thread) leaveOut() error {
-	not := t.saved
-	not.skip()
-	if err := not.write(t.tid); err != nil {
+	if err := t.saved.skip(t.tid); err != nil {
 		return fmt.Errorf("cancel the system call of thread %d: %w", t.tid, err)
 	}
 	return nil

@@ -70,6 +70,10 @@ func (u *restoreTracer) handleNewThread(t *thread, want int) (kept bool, err err
 	if err != nil {
 		return false, err
 	}
+	if err := t.saved.read(t.tid); err != nil {
+		return false, err
+	}
+	_, t.cloneArgs = t.saved.call()
 	child := &thread{tid: int(id)}
 	if !u.waiting[child.tid] {
 		_, _, err = u.next(child.tid)
@@ -108,7 +112,7 @@ func (t *thread) exit() error {
 // again makes the thread repeat the clone3 at whose end its registers were saved.
 func (t *thread) again() error {
 	r := t.saved
-	r.enter(t.entry, unix.SYS_CLONE3, nil)
+	r.enter(t.entry, unix.SYS_CLONE3, []uint64{t.cloneArgs})
 	return r.write(t.tid)
 }
 

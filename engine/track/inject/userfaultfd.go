@@ -121,7 +121,7 @@ func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stoppe
 			return err
 		}
 		err = withThread(tid, pidfd, entry, f, stopped)
-		if !errors.Is(err, ErrStuck) && !errors.Is(err, unix.ESRCH) { // after these two errors another thread may work
+		if !errors.Is(err, ErrStuck) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, ErrUnsaved) { // after these another thread may work
 			return err
 		}
 	}

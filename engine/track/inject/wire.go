@@ -44,6 +44,10 @@ type (
 		// Resume comes with a file that has a calls.Resumption, in place of the pidfd.
 		Resume bool  `json:"resume,omitempty"`
 		Peek   *peek `json:"peek,omitempty"`
+		// SaveRegisters comes with a file that has a list of threads, in place of the pidfd. The answer's descriptor is a
+		// file with their calls.Registers. PutRegisters comes with such a file.
+		SaveRegisters bool `json:"save_registers,omitempty"`
+		PutRegisters  bool `json:"put_registers,omitempty"`
 		// Messages comes with a message queue, in place of the pidfd. The answer's descriptor is a file with them.
 		Messages bool `json:"messages,omitempty"`
 	}
@@ -63,7 +67,7 @@ const (
 )
 
 // known lists the errors that errors.Is recognizes across the socket.
-var known = []error{ErrMachine, ErrForeign, ErrSeccomp, ErrTrapped, ErrStuck, ErrEntry, unix.ESRCH, fs.ErrNotExist, ErrTaken}
+var known = []error{ErrMachine, ErrForeign, ErrSeccomp, ErrTrapped, ErrStuck, ErrEntry, unix.ESRCH, fs.ErrNotExist, ErrTaken, ErrUnsaved}
 
 func (a *answer) fail(err error) {
 	a.Error = err.Error()

@@ -15,6 +15,7 @@
 package calls
 
 import (
+	"runtime"
 	"sync"
 	"time"
 
@@ -78,6 +79,23 @@ type Wait struct {
 	BlockDeadline Instant `json:"block_deadline,omitempty"`
 	Clock         int32   `json:"clock,omitempty"`     // of a Sleep
 	Remainder     uint64  `json:"remainder,omitempty"` // the address at which a Sleep reports the time left
+
+	// Call is the call that the stop has interrupted. It is noted only where NeedsWatcher is set.
+	Call Interrupted `json:"call,omitzero"`
+}
+
+// NeedsWatcher says that a stopped thread's registers do not show its call. The kernel of arm64 forgets the call's number
+// before the stop. It then either rewinds the call and keeps the result code to itself, or has overwritten the first
+// argument with EINTR.
+const NeedsWatcher = runtime.GOARCH == "arm64"
+
+// Interrupted is a system call as it has ended because its thread was being stopped. Result is never 0.
+type Interrupted struct {
+	Number uint64 `json:"number"`
+	First  uint64 `json:"first"` // argument
+	Result int64  `json:"result"`
+	Behind uint64 `json:"behind"` // the address behind the call's instruction
+	Stack  uint64 `json:"stack"`  // pointer
 }
 
 // Shift moves the deadlines by d.
@@ -105,4 +123,6 @@ type Resumption struct {
 	// Restored has the number of the call that each thread of a restored tree was in, which its registers lack. It is
 	// nil for a tree that has only been frozen.
 	Restored map[int]int64 `json:"restored"`
+	// Registers has what CRIU has lost of the threads' registers, by their ids. A restored tree must not run without it.
+	Registers map[int]Registers `json:"registers,omitempty"`
 }

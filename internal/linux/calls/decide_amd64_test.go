@@ -133,7 +133,7 @@ func TestR10IsChangedOnlyIfNoPathReadsIt(t *testing.T) {
 		"jmp rax":                           {"\xff\xe0", false},
 		"a jump to memory that is not read": {"\xeb\x40", false},
 	} {
-		if got := ignoresR10(behindCall, memory([]byte(c.code)...)); got != c.ignores {
+		if got := ignoresFourth(behindCall, memory([]byte(c.code)...)); got != c.ignores {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

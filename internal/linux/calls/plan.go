@@ -11,6 +11,11 @@ const (
 	restartBlock     = -516 // EINTR if a handler runs; otherwise restarted through the restart block
 )
 
+// Restarts reports whether a result is one of the codes with which the kernel interrupts a call.
+func Restarts(result int64) bool {
+	return result == restartSys || result == restartNoIntr || result == RestartNoHandler || result == restartBlock
+}
+
 // Thread is what is known about a stopped thread besides its registers.
 type Thread struct {
 	Wait
@@ -19,6 +24,8 @@ type Thread struct {
 	// KeptBlock says that the restart block is as the stop left it. A restored thread has none, and CRIU resets that of
 	// a process's first thread by rt_sigreturn.
 	KeptBlock bool
+	// Untouched says that the thread has made no system call since the stop, and has not been restored.
+	Untouched bool
 	// Once says that the stop will not be repeated soon. A timeout that cannot be shortened to the time left then
 	// starts over. With repeated stops such a timeout would never expire, so without Once the call fails with EINTR
 	// instead.
@@ -27,10 +34,13 @@ type Thread struct {
 	Memory func(address uint64, into []byte) int
 }
 
-// Plan is what a thread needs besides the registers that Decide has changed. At most one field is set.
+// Plan is what a thread needs besides the registers that Decide has changed. Rearm excludes the other fields.
 type Plan struct {
 	Rearm   *Rearm
 	Timeout *Timeout
+	// Reenter, if it is not 0, is a result code for a call that is rewound in the registers. The thread must leave a
+	// system call with that code, or a handler would not interrupt the call. Only arm64 needs that.
+	Reenter int64
 }
 
 // Rearm is a system call that is injected and interrupted at once, so that the kernel sets up the thread's restart
@@ -42,6 +52,8 @@ type Rearm struct {
 	// Arg is the argument that gets the time left: as the address of a timespec, or else in milliseconds.
 	Arg      int
 	Timespec bool
+	// First is the first argument of the thread's own call, on arm64, where the result has overwritten it.
+	First uint64
 }
 
 // Timeout is a relative timeout that a restarted call reads anew, and that must be shortened to the time left.

@@ -44,13 +44,14 @@ func Watch() (*Watcher, error) {
 	return w, nil
 }
 
-func (w *Watcher) start() error {
-	timeouts, err := ebpf.NewMap(&ebpf.MapSpec{Type: ebpf.LRUHash, KeySize: 8, ValueSize: timeoutSize, MaxEntries: mostThreads})
+func (w *Watcher) start() (err error) {
+	a := assembler{Types: kerneltypes.New()}
+	if a.timeouts, err = w.newMap(timeoutSize); err == nil && NeedsWatcher {
+		a.ended, err = w.newMap(endedSize)
+	}
 	if err != nil {
 		return err
 	}
-	w.owned = append(w.owned, timeouts)
-	a := assembler{kerneltypes.New(), timeouts}
 	in := func(names ...string) int32 { return a.Offset("restart_block", names...) }
 	w.block = blockLayout{
 		in("nanosleep.clockid"), in("nanosleep.rmtp"), in("nanosleep.expires"),
@@ -60,6 +61,9 @@ func (w *Watcher) start() error {
 		"hrtimer_cancel": {Type: ebpf.RawTracepoint, Instructions: a.noteTimeout("hrtimer", "_softexpires")},
 		"timer_cancel":   {Type: ebpf.RawTracepoint, Instructions: a.noteTimeout("timer_list", "expires")},
 		"task":           {Type: ebpf.Tracing, AttachType: ebpf.AttachTraceIter, AttachTo: "task", Instructions: a.listStopped()},
+	}
+	if NeedsWatcher {
+		specs["sys_exit"] = &ebpf.ProgramSpec{Type: ebpf.RawTracepoint, Instructions: a.noteCall()}
 	}
 	if a.Err != nil {
 		return a.Err
@@ -71,6 +75,15 @@ func (w *Watcher) start() error {
 		}
 	}
 	return nil
+}
+
+// newMap returns a map with an entry of that size for each thread.
+func (w *Watcher) newMap(size uint32) (*ebpf.Map, error) {
+	m, err := ebpf.NewMap(&ebpf.MapSpec{Type: ebpf.LRUHash, KeySize: 8, ValueSize: size, MaxEntries: mostThreads})
+	if err == nil {
+		w.owned = append(w.owned, m)
+	}
+	return m, err
 }
 
 func (w *Watcher) attach(name string, spec *ebpf.ProgramSpec, types *kerneltypes.Types) error {
@@ -97,7 +110,7 @@ func (w *Watcher) attach(name string, spec *ebpf.ProgramSpec, types *kerneltypes
 func (w *Watcher) Close() { osfile.CloseAll(w.owned) }
 
 // Waits returns the Wait of the traced and the frozen threads of this pid namespace. It ignores timeouts that were
-// cancelled before since, which belong to earlier calls.
+// cancelled and calls that were interrupted before since.
 func (w *Watcher) Waits(since Instant) (Waits, error) {
 	list, err := w.threads.Open()
 	if err != nil {
@@ -120,6 +133,9 @@ func (w *Watcher) Waits(since Instant) (Waits, error) {
 		if Instant(r.long(atCancelled)) >= since {
 			wait.Deadline = r.deadline()
 		}
+		if Instant(r.long(atEnded)) >= since {
+			wait.Call = r.call()
+		}
 		if wait != (Wait{}) {
 			waits[int(r.long(atThread))] = wait
 		}
@@ -132,6 +148,11 @@ type record []byte
 
 func (r record) long(at int32) int64  { return int64(binary.NativeEndian.Uint64(r[at:])) }
 func (r record) short(at int32) int32 { return int32(binary.NativeEndian.Uint32(r[at:])) }
+
+// call returns the interrupted call.
+func (r record) call() Interrupted {
+	return Interrupted{uint64(r.long(atNumber)), uint64(r.long(atFirst)), r.long(atResult), uint64(r.long(atBehind)), uint64(r.long(atStack))}
+}
 
 // deadline returns when the cancelled timer was to expire.
 func (r record) deadline() Instant {

@@ -20,6 +20,8 @@ type Injector interface {
 	Waits(ctx context.Context, since calls.Instant) (calls.Waits, error)
 	Resume(context.Context, calls.Resumption) error
 	PendingSignals(ctx context.Context, tracer, pidfd, thread int, shared bool) ([][]byte, error)
+	SaveRegisters(ctx context.Context, tracer int, threads []int) (map[int]calls.Registers, error)
+	PutRegisters(ctx context.Context, tracer int, all map[int]calls.Registers) error
 	Close()
 }
 
@@ -166,7 +168,8 @@ func (f *Freeze) Waits() calls.Waits {
 	return f.waits
 }
 
-// Thaw ends the hold on the tree's cgroup, as freezer.Release does. After Begin, the Freeze supplies the waits.
+// Thaw ends the hold on the tree's cgroup, as freezer.Release does. After Begin, the Freeze supplies the waits. A restored
+// tree that has not got its registers stays frozen, and the caller must kill it.
 func (f *Freeze) Thaw(r calls.Resumption) error {
 	if f.Injector() == nil || len(r.Pids) == 0 || !freezer.Frozen(r.Cgroup) { // if the tree has run since, the recorded calls are out of date
 		return freezer.Release(r.Cgroup)
@@ -179,6 +182,9 @@ func (f *Freeze) Thaw(r calls.Resumption) error {
 	err := f.injector.Resume(context.Background(), r)
 	if err == nil {
 		return nil
+	}
+	if r.Restored != nil && len(r.Registers) > 0 && freezer.Frozen(r.Cgroup) {
+		return err
 	}
 	f.resumer.log.Warn("the freeze may have interrupted a system call of the tree", "cgroup", r.Cgroup, "error", err)
 	if f.injector.Await(context.Background()) != nil {

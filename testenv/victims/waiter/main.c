@@ -103,7 +103,11 @@ static long in_sigsuspend(W w) { sigset_t s; (void)w; pthread_sigmask(0, 0, &s);
 static long in_poll(W w) { return poll(&(struct pollfd){w->fd[0], POLLIN, 0}, 1, ms(w)); }
 static long in_endless_poll(W w) { return poll(&(struct pollfd){w->fd[0], POLLIN, 0}, 1, -1); }
 static long in_ppoll(W w) { return ppoll(&(struct pollfd){w->fd[0], POLLIN, 0}, 1, &w->time, 0); }
+#ifdef SYS_select
 static long in_select(W w) { fd_set s; FD_ZERO(&s); FD_SET(w->fd[0], &s); return syscall(SYS_select, w->fd[0] + 1, &s, 0, 0, &(struct timeval){w->time.tv_sec, 0}); }
+#else
+static long in_select(W w) { fd_set s; FD_ZERO(&s); FD_SET(w->fd[0], &s); return select(w->fd[0] + 1, &s, 0, 0, &(struct timeval){w->time.tv_sec, 0}); }
+#endif
 static long in_pselect(W w) { fd_set s; FD_ZERO(&s); FD_SET(w->fd[0], &s); return pselect(w->fd[0] + 1, &s, 0, 0, &w->time, 0); }
 static long in_epoll_wait(W w) { struct epoll_event e; return epoll_wait(epoll_of(w), &e, 1, ms(w)); }
 static long in_endless_epoll_wait(W w) { struct epoll_event e; return epoll_wait(epoll_of(w), &e, 1, -1); }

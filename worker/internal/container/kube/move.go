@@ -135,7 +135,7 @@ func SystemVUsers(members []container.Container) (names []string) {
 // CheckTarget implements container.Mover.
 func (k manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]container.Finding, error) {
 	if inv.Container == nil || inv.Cold || !inject.Supported {
-		return []container.Finding{{Refuses: true, Detail: "a pod moves only live, and only on x86-64", Mend: "let Kubernetes evict it"}}, nil
+		return []container.Finding{{Refuses: true, Detail: "a pod moves only live, and only on x86-64 and arm64", Mend: "let Kubernetes evict it"}}, nil
 	}
 	found := checks.HostProvides(inv.Container)
 	if !container.Exists(workload.PodRuntime) {

@@ -162,6 +162,6 @@ func (tree *Tree) NeedsInjection(o Owner) {
 func (tree *Tree) CheckInjection(f *Findings) {
 	if len(tree.unrestorable) > 0 {
 		f.Refuse("descriptors", "stop the workload and start it on the other host",
-			"process %s would lose %s, which drover restores only on x86-64", tree.unrestorable[0], tree.unrestorable[0].What)
+			"process %s would lose %s, which drover restores only on x86-64 and arm64", tree.unrestorable[0], tree.unrestorable[0].What)
 	}
 }

@@ -89,7 +89,7 @@ func (src *Source) CheckHostMemory(f *base.Findings, o *engine.Options) {
 	case m.users:
 		f.Refuse("shm", "start it without a user namespace: PrivateUsers=no in a unit", has+"a user namespace of its own")
 	case m.filtered:
-		f.Refuse("shm", ownIPC, has+"a seccomp filter: that needs x86-64")
+		f.Refuse("shm", ownIPC, has+"a seccomp filter: that needs x86-64 or arm64")
 	}
 	if src.tree.Inv.OwnIPCNS && !src.tree.Inv.Spec.Traits().OwnSharedMemory && len(src.shm) > 0 && src.shm[0].Comm == "postgres" {
 		f.Warn("shm", "start it only through its unit, or restart it without `unshare --ipc`",
