@@ -136,6 +136,8 @@ type CPU struct {
 	Vendor   string   `json:"vendor"`
 	Model    string   `json:"model"`
 	Features []string `json:"features"` // /proc/cpuinfo's flags, sorted
+	// VectorBytes is the length of the SVE registers that a new program gets on arm64. It is 0 if unknown or absent.
+	VectorBytes int `json:"vector_bytes,omitempty"`
 }
 
 // Process is one process of a tree.

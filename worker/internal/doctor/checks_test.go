@@ -105,6 +105,7 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"a kernel without guards", withMemory(workerapi.Guarded), func(p *target) { p.machine.Facts.Engine.Kernel = "6.12.41" }, "kernel", "MADV_GUARD_INSTALL", "Linux 6.13"},
 		{"a kernel without PR_SET_MDWE", withMemory(workerapi.WriteExecDenied), func(p *target) { p.machine.Facts.Engine.Kernel = "6.1.0-40" }, "kernel", "MDWE", "Linux 6.3"},
 		{"a kernel without that seal", withMemory(workerapi.ExecSealed), func(p *target) { p.machine.Facts.Engine.Kernel = "6.1.0-40" }, "kernel", "NOEXEC", "Linux 6.3"},
+		{"a processor with shorter vectors", func(i *workerapi.Inventory) { i.CPU.VectorBytes = 32 }, func(p *target) { p.machine.CPU.VectorBytes = 16 }, "cpu", "SVE registers of 128 bits", "--mode cold"},
 		{"a processor without", nothing, func(p *target) { p.machine.CPU.Features = []string{"sse2"} }, "cpu", "(Old Xeon) lacks avx2, which", "GLIBC_TUNABLES"},
 		{"too little memory", func(i *workerapi.Inventory) { i.RSS = 600 << 20 }, nil, "memory", "1024 MiB free, 1264 MiB needed", "another target"},
 		{"too little disk", func(i *workerapi.Inventory) { i.Dirty = 2 << 30 }, nil, "disk", "2048 MiB are carried", "shared"},

@@ -3,6 +3,7 @@ package machine
 import (
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	workerapi "drover/worker/api"
@@ -15,7 +16,12 @@ func ReadCPU() workerapi.CPU {
 	if err != nil {
 		return workerapi.CPU{}
 	}
-	return parseCPU(string(b))
+	cpu := parseCPU(string(b))
+	if slices.Contains(cpu.Features, "sve") {
+		length, _ := os.ReadFile("/proc/sys/abi/sve_default_vector_length") // without it the restore checks the length
+		cpu.VectorBytes, _ = strconv.Atoi(strings.TrimSpace(string(length)))
+	}
+	return cpu
 }
 
 func parseCPU(text string) (cpu workerapi.CPU) {
@@ -61,7 +67,7 @@ func missing(source, target workerapi.CPU) (matter, not []string) {
 	for _, f := range source.Features {
 		switch {
 		case slices.Contains(target.Features, f):
-		case slices.Contains(harmless, f):
+		case slices.Contains(harmless, f) && !slices.Contains(source.Features, "asimd"): // these are x86's, and arm64 has an sme too
 			not = append(not, f)
 		default:
 			matter = append(matter, f)
@@ -77,6 +83,9 @@ func (dst *Target) CheckCPU(f *base.Findings, inv workerapi.Inventory) {
 	case len(matter) > 0:
 		f.Refuse("cpu", "choose a target whose processor has them, or start the program with them masked (GLIBC_TUNABLES=glibc.cpu.hwcaps=…)",
 			"this processor (%s) lacks %s, which the tree may be using", dst.CPU.Model, strings.Join(matter, " "))
+	case dst.CPU.VectorBytes != 0 && dst.CPU.VectorBytes < inv.CPU.VectorBytes:
+		f.Refuse("cpu", "choose a target with the source's kind of processor, or move it with --mode cold",
+			"this processor (%s) has SVE registers of %d bits, and the tree may be using %d", dst.CPU.Model, 8*dst.CPU.VectorBytes, 8*inv.CPU.VectorBytes)
 	case len(not) > 0:
 		f.OK("cpu", "this processor lacks only what a running program does not notice: %s", strings.Join(not, " "))
 	default:
