@@ -109,11 +109,6 @@ func inTracer(ctx context.Context, pid int, f func(*thread) error) error {
 // written or read.
 type tracee func(request, set int, data []byte) (int, error)
 
-func (t tracee) set(set int, data []byte) error {
-	_, err := t(unix.PTRACE_SETREGSET, set, data)
-	return err
-}
-
 // ownTracee returns a thread that the calling thread traces.
 func ownTracee(tid int) tracee {
 	return func(request, set int, data []byte) (int, error) {

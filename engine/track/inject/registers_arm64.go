@@ -44,6 +44,11 @@ var processor = sync.OnceValue(func() (has struct{ sve, sme bool }) {
 	return has
 })
 
+func (t tracee) set(set int, data []byte) error {
+	_, err := t(unix.PTRACE_SETREGSET, set, data)
+	return err
+}
+
 func readHeader(t tracee, set int) (h vectorHeader, err error) {
 	b := make([]byte, headerSize)
 	if _, err = t(unix.PTRACE_GETREGSET, set, b); err == nil {
