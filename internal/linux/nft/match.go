@@ -174,7 +174,7 @@ func CtHas(key expr.CtKey, bits uint32) Part {
 	return Part{&expr.Ct{Key: key, Register: 1}, and(rawnl.U32(bits)), Compare(expr.CmpOpNeq, rawnl.U32(0))}
 }
 
-// SetLookup matches if a named set or map has the key that starts at a register.
+// SetLookup matches if a named set has the key that starts at a register. Before Linux 6.5, a map needs MapLookup.
 func SetLookup(set *nftables.Set, key uint32) expr.Any {
 	return &expr.Lookup{SourceRegister: key, SetName: set.Name}
 }

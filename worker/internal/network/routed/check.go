@@ -169,6 +169,9 @@ func (c comparison) checkRoutes() {
 	for _, like := range familiesOf(c.view.Networks) {
 		c.needRoute(c.policy.loopRoute(like))
 		sentAway, awaited := contentOf(away(like)), contentOf(waiting(like))
+		if !maps.EqualFunc(sentAway, contentOf(keysOf(away(like))), func(_, _ []byte) bool { return true }) {
+			c.lack("the elements of set %s", keysOf(away(like)).Name)
+		}
 		for addr, name := range holders {
 			if n, in := c.view.NetworkOf(addr); in && addr.Is4() == like.Is4() {
 				c.checkRoute(n, c.view.Routes[name], sentAway, awaited)

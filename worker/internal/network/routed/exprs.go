@@ -57,7 +57,7 @@ func loadConnection(own nft.Side, like netip.Addr) nft.Part {
 	})
 }
 
-// among matches a segment whose connection is in a set or a map.
+// among matches a segment whose connection is in a set.
 func among(own nft.Side, like netip.Addr, set *nftables.Set) nft.Part {
 	return append(loadConnection(own, like), nft.SetLookup(set, first))
 }

@@ -48,11 +48,14 @@ func allowFragments(h *netlink.Handle, ends map[string][]byte) error {
 		}
 	}
 	slices.Sort(links)
-	rule := slices.Concat(isUnfragmentable, among(nft.Destination, netip.IPv4Unspecified(), fragmented()), nft.ClearDontFragment)
-	if err := withTables(func(c *nftables.Conn) error {
-		c.AddTable(ingressTable())
-		return cmp.Or(c.AddSet(fragmented(), nil), c.Flush())
-	}); err != nil {
+	rule := slices.Concat(isUnfragmentable, among(nft.Destination, netip.IPv4Unspecified(), keysOf(fragmented())), nft.ClearDontFragment)
+	c, done, err := nft.Open(nftables.WithSockOptions(nft.LargeBuffers))
+	if err != nil {
+		return err
+	}
+	defer done()
+	c.AddTable(ingressTable())
+	if err := cmp.Or(c.AddSet(fragmented(), nil), copyKeys(c, fragmented()), c.Flush()); err != nil {
 		return err
 	}
 	if _, err := replaceIf(fragmented(), func(nftables.SetElement) bool { return false }, ends); err != nil {

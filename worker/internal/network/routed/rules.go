@@ -96,6 +96,11 @@ func (s ruleset) load(carries bool) (err error) {
 	for _, set := range []func(netip.Addr) *nftables.Set{members, published, translatedBy, relayed, undecided, entry, unsettled, entering, away, waiting} {
 		err = errors.Join(err, s.c.AddSet(set(s.like), nil))
 	}
+	for _, m := range keyedMaps {
+		if len(s.all) > 0 { // otherwise the table is new, and no rule asks
+			err = errors.Join(err, copyKeys(s.c, m(s.like)))
+		}
+	}
 	if carries {
 		s.guardPort()
 	}
@@ -166,16 +171,17 @@ func (s ruleset) steer() {
 	// Addresses that the host holds. Their packets are sent on or queued, and their answers come through the tunnel.
 	add(nft.FromLink(queueLink), mapped(nft.Destination, like, waiting(like), second), nft.Load(1, nextHop(like).AsSlice()), mark(network.CRIUMark), duplicate, nft.Drop)
 	add(mapped(nft.Destination, like, away(like), 1), sendOn(queueIndex))
-	answers := slices.Concat(nft.FromLink(TunnelLink), nft.AddressIn(nft.Source, like, away(like)))
+	fromAway := nft.AddressIn(nft.Source, like, keysOf(away(like)))
+	answers := slices.Concat(nft.FromLink(TunnelLink), fromAway)
 	add(answers, nft.Not(nft.AddressIsLocal(nft.Destination)), mark(network.CRIUMark))
 	add(answers, nft.AddressIs(nft.Destination, own), mark(network.CRIUMark))
 	// The host's own packets take the loopback to the rule above: TCP would hear of a drop on the way out, and count the
 	// segment as unsent. They have CRIU's mark as far as the loopback, and a priority that tells them from CRIU's own.
 	output := s.filter("output", nftables.ChainHookOutput, beforeFences)
-	output(nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIn(nft.Destination, like, away(like)), nft.Not(nft.AddressIn(nft.Source, like, away(like))),
+	output(nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIn(nft.Destination, like, keysOf(away(like))), nft.Not(fromAway),
 		mark(network.CRIUMark), setMeta(expr.MetaKeyPRIORITY, s.r.cfg.Mark))
 	if like.Is6() { // the answer to a relayed segment comes from the fenced address, until it is translated
-		output(isTooBig, nft.AddressIn(nft.Source, like, away(like)), mark(network.CRIUMark))
+		output(isTooBig, fromAway, mark(network.CRIUMark))
 	}
 
 	add(fromOurs, toGateway, nft.Load(second, rawnl.U32(uint32(tunnelIndex))), duplicate, nft.Drop)
@@ -183,7 +189,7 @@ func (s ruleset) steer() {
 	// Only what this host translates or receives is tracked. Of all else it may see one direction, or a packet twice.
 	// The tracker would take two kinds of packet for a second connection with the ends of a relayed one, and change their
 	// ports: those of a source that has resumed, and those that have waited for a workload that comes back.
-	output(among(nft.Source, like, undecided(like)), untracked)
+	output(among(nft.Source, like, keysOf(undecided(like))), untracked)
 	add(among(nft.Destination, like, relayed(like)), untracked, nft.Accept)
 	add(among(nft.Source, like, relayed(like)), nft.Accept)
 	add(nft.AddressIsLocal(nft.Destination), nft.Accept)
@@ -225,7 +231,7 @@ func (s ruleset) relay() {
 	// On the workload's host, outgoing segments are routed over the loopback to the rule in steer that sends them to their
 	// gateway. If a segment is too large for the tunnel, that host tells its own socket.
 	addChain(s.c, s.table, "relay-out", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterFences)(
-		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, translatedBy(s.like)), mark(s.r.policy.loopMark()))
+		nft.Not(nft.MarkIs(network.CRIUMark)), nft.AddressIsLocal(nft.Source), among(nft.Source, s.like, keysOf(translatedBy(s.like))), mark(s.r.policy.loopMark()))
 
 	// The peers have agreed on segments that do not fit the tunnel, and a firewall may drop the ICMP that tells them so.
 	add := s.filter("relay-in", nftables.ChainHookPrerouting, afterDNAT+1)

@@ -155,10 +155,10 @@ func replaceIf(s *nftables.Set, selects func(nftables.SetElement) bool, want map
 			}
 		}
 		for some := range slices.Chunk(gone, elementsAtOnce) {
-			err = errors.Join(err, c.SetDeleteElements(s, some), c.Flush())
+			err = errors.Join(err, deleteElements(c, s, some))
 		}
 		for some := range slices.Chunk(added, elementsAtOnce) {
-			err = errors.Join(err, c.SetAddElements(s, some), c.Flush())
+			err = errors.Join(err, addElements(c, s, some))
 		}
 		return err
 	})
