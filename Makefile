@@ -19,7 +19,7 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/
 # KERNEL=6.1 links the tests on hosts, and their programs, for the code paths of that version of Linux.
 export DROVER_KERNEL ?= $(KERNEL)
 
-.PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
+.PHONY: help build install deb tarball criu-deb packages testbed test test-unit test-core test-race test-fixed test-rotating test-long test-due test-list \
 	test-kernels test-vm layers-core failover-times bench bench-features bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm \
 	demo demo-kube lab lint apidiff clean
 
@@ -41,9 +41,14 @@ deb tarball: build ## a package for Debian, or an archive for /usr/local, in bin
 		packaging/$@ $(BIN) $$arch '$(VERSION)'; \
 	done
 
-criu-deb: ## a package of CRIU for this machine's release of Debian, in bin/ (needs root); SUITE=trixie for another
+criu-deb: ## a package of CRIU for this machine, in bin/ (needs root); SUITE=trixie and ARCH=arm64 choose another
 	mkdir -p $(BIN)
-	packaging/criu-deb $(BIN) $(SUITE)
+	@set -e; for arch in $(or $(ARCH),''); do packaging/criu-deb $(BIN) '$(SUITE)' $$arch; done
+
+packages: SUITE = bookworm trixie
+packages: ARCH = amd64 arm64
+packages: deb ## drover and CRIU for Debian 12 and 13 on amd64 and arm64, in bin/SUITE-ARCH/ (needs root); SUITE and ARCH choose fewer
+	@set -e; for suite in $(SUITE); do for arch in $(ARCH); do packaging/packages $(BIN) $$suite $$arch; done; done
 
 testbed: ## the root file system of the test hosts, once, under .testbed (needs root and Debian)
 	$(GO) run ./testenv/testbed build

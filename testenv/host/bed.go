@@ -110,6 +110,9 @@ func (b *Bed) Host(ctx context.Context, name string, o Options) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Root != "" {
+		layers = []string{o.Root}
+	}
 	b.mu.Lock()
 	if b.closed || b.named(name) != nil {
 		b.mu.Unlock()

@@ -8,10 +8,14 @@ import (
 )
 
 // TestTheManualLeadsFromThePackageToAMove follows docs/operations.md word for word: what it says is what is run.
+// With -debian the hosts get CRIU from its package too.
 func TestTheManualLeadsFromThePackageToAMove(t *testing.T) {
 	hosts := bareHosts(t, "alpha", "beta", "gamma")
 	alpha, beta, gamma := hosts["alpha"], hosts["beta"], hosts["gamma"]
-	install := manual(t, "Installing")[0]
+	install := manual(t, "Installing")[1]
+	if *debian != "" { // Debian's own, which runc and crun recommend, is too old and must be replaced
+		shell(t, gamma, "apt-get install -y criu")
+	}
 	for _, h := range hosts {
 		shell(t, h, install)
 		if said, _ := try(t, h, "systemctl is-active drover-worker drover-coordinator"); said != "inactive\ninactive\n" {
