@@ -29,7 +29,7 @@ type Migrate struct {
 	Bandwidth   Size          `yaml:"bandwidth" help:"bytes per second on the wire (default: set by the policy)"`
 	Fill        string        `yaml:"fill" words:",held,running" help:"fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)"`
 	Compression string        `yaml:"compression" words:",none,s2,zstd" help:"none, s2 or zstd (default: adapt to the link and the CPUs)"`
-	Tracker     string        `yaml:"tracker" words:",wp,softdirty,hash" help:"wp or hash (default: the best available); softdirty means the default"`
+	Tracker     string        `yaml:"tracker" words:",wp,softdirty,hash" help:"wp, softdirty or hash (default: the best available)"`
 }
 
 // DefaultClient returns the default client configuration.

@@ -33,5 +33,5 @@ migrate:
   fill: ""
   # none, s2 or zstd. Empty: adapt to the link and the CPUs.
   compression: ""
-  # How to find changed pages: wp or hash. Empty, or softdirty: the best that the source's kernel supports.
+  # How to find changed pages: wp, softdirty or hash. Empty: the best that the source's kernel supports.
   tracker: ""

@@ -79,9 +79,10 @@ type Features struct {
 	Version   string `json:"version"` // "4.2.1"
 	Path      string `json:"path,omitempty"`
 	Kernel    string `json:"kernel"`
-	SoftDirty bool   `json:"soft_dirty"` // PreDump works
-	WPAsync   bool   `json:"wp_async"`   // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
-	LazyPages bool   `json:"lazy_pages"` // CRIU and userfaultfd support lazy dumps and restores
+	SoftDirty bool   `json:"soft_dirty"`                     // PreDump works
+	WPAsync   bool   `json:"wp_async"`                       // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
+	DirtyBits bool   `json:"dirty_bits,omitempty" since:"9"` // track.NewBits works
+	LazyPages bool   `json:"lazy_pages"`                     // CRIU and userfaultfd support lazy dumps and restores
 	// Missing describes each missing feature and its consequence, for users.
 	Missing []string `json:"missing,omitempty"`
 	// Unfit explains why this host cannot dump or restore at all, or is "". It includes the engine's path and, if

@@ -40,7 +40,7 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy tree in percent, up to 80 (default: set by --policy)")
 	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds before waiting, throttling or freezing, 1 to 64 (default: set by --policy)")
 	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s; 5m if cold)")
-	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how to find changed pages: wp or hash (default: the best available); softdirty means the default")
+	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how to find changed pages: wp, softdirty or hash (default: the best available)")
 	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd (default: adapt to the link and the CPUs)")
 	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)")
 	flags.Var(&m.migrate.Bandwidth, "bandwidth", "bytes per second during rounds, such as 100MB, or 0 for no limit (default: set by --policy)")

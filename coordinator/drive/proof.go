@@ -30,7 +30,7 @@ func (v *View) hopeless() reason.Reason {
 			return why
 		}
 	}
-	if v.Source.Session.Progress.Tracker == "softdirty" { // an older worker falls back to it when wp fails
+	if p := v.Source.Session.Progress; p.Tracker == "softdirty" && !p.DirtyBits { // an older worker falls back to it when wp fails
 		return reason.New(reason.HostFailed, "%s runs an older release and uses the tracker softdirty, which can miss changed pages", m.Source).
 			WithCommand("migrate again with --tracker hash, or upgrade drover on %s", m.Source)
 	}

@@ -186,7 +186,7 @@ func (e *Engine) startFailed(err error) error {
 // Probe implements engine.Engine.
 func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	wp := track.ProbeWP()
-	f := engine.Features{Engine: "criu", Kernel: kernelRelease(), SoftDirty: softDirty(), WPAsync: wp == nil}
+	f := engine.Features{Engine: "criu", Kernel: kernelRelease(), SoftDirty: softDirty(), WPAsync: wp == nil, DirtyBits: bitsWork() == nil}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s, err := start(e.path, nil)
@@ -227,8 +227,8 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	if err := watchesCalls(); err != nil {
 		f.Missing = append(f.Missing, fmt.Sprintf("the continuation of system calls (%v): a freeze can end a wait early, with EINTR", err))
 	}
-	if wp != nil {
-		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v): memory is hashed, and every pause grows by about 0.3 s for each GiB", wp))
+	if wp != nil && !f.DirtyBits {
+		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v) and softdirty (%v): memory is hashed, and every pause grows by about 0.3 s for each GiB", wp, bitsWork()))
 	}
 	return f, nil
 }
@@ -300,3 +300,6 @@ func netnsOf(pid int) string {
 	}
 	return proc.Path(pid, "ns/net")
 }
+
+// bitsWork probes the softdirty tracker once, because the probe patches the kernel's code.
+var bitsWork = sync.OnceValue(track.ProbeBits)

@@ -63,6 +63,9 @@ func (e *Engine) newHiddenMemory(req engine.DumpRequest) *hiddenMemory {
 		u.onHost = sync.OnceValue(func() map[int]int { return pidsOf(req.Tree.Pid) }) // it is frozen by then
 	}
 	u.answer = u.scanned
+	if mayScan() != nil {
+		u.read = u.entriesRead
+	}
 	if req.LazyShared {
 		u.shared = &hiddenShared{tree: req.Tree}
 		u.empty = u.shared.hide
@@ -128,6 +131,7 @@ func (u *hiddenMemory) scanned(c scanCall) (int, bool) {
 // startScans starts to scan the address spaces of the frozen tree in the background, so that CRIU need not wait when it
 // asks for their pages.
 func (u *hiddenMemory) startScans() {
+	u.stopped.Store(true)
 	go func() {
 		for _, m := range u.members() {
 			if u.closed.Load() {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/proc"
 )
 
@@ -58,6 +59,10 @@ func newHiddenSpace(pid int) (*hiddenSpace, error) {
 	go func() {
 		defer close(s.scanned)
 		defer pagemap.Close()
+		if mayScan() != nil {
+			s.err = s.walk(pagemap)
+			return
+		}
 		s.err = s.inspect(pagemap, categories())
 	}()
 	return s, nil
@@ -99,7 +104,12 @@ func scan(pagemap *os.File, arg *scanArg, into []scanRegion) ([]scanRegion, erro
 }
 
 // mayScan returns nil if the kernel supports PAGEMAP_SCAN (Linux 6.7).
-func mayScan() error { return mayTell(pageIsPresent) }
+var mayScan = sync.OnceValue(func() error {
+	if oldkernel.Lacks(6, 7) {
+		return unix.ENOTTY
+	}
+	return mayTell(pageIsPresent)
+})
 
 // categories returns what a scan is to tell of each page. Linux knows guard pages since 6.15.
 var categories = sync.OnceValue(func() uint64 {

@@ -18,6 +18,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/linux/image"
+	entries "drover/internal/linux/pagemap"
 )
 
 func TestPrivateMemoryOfAProcessIsFoundInItsMaps(t *testing.T) {
@@ -62,18 +63,61 @@ func TestPagesThatAreNotShownAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pagemap.Close()
-	var s hiddenSpace
-	if err := errors.Join(s.part(os.Getpid()), s.inspect(pagemap, pageIsPresent|pageIsSwapped)); err != nil {
-		t.Fatal(err)
-	}
-	var got []uint64
-	for _, r := range s.pages {
-		for page := max(r.Start, at); page < min(r.End, at+8*image.PageSize); page += image.PageSize {
-			got = append(got, page)
+	for how, find := range map[string]func(*hiddenSpace) error{
+		"scanning": func(s *hiddenSpace) error { return s.inspect(pagemap, pageIsPresent|pageIsSwapped) },
+		"reading":  func(s *hiddenSpace) error { return s.walk(pagemap) },
+	} {
+		var s hiddenSpace
+		if err := errors.Join(s.part(os.Getpid()), find(&s)); err != nil {
+			t.Fatal(err)
+		}
+		var got []uint64
+		for _, r := range s.pages {
+			for page := max(r.Start, at); page < min(r.End, at+8*image.PageSize); page += image.PageSize {
+				got = append(got, page)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has found the pages %#x, want %#x", how, got, want)
 		}
 	}
-	if !slices.Equal(got, want) {
-		t.Errorf("found the pages %#x, want %#x", got, want)
+}
+
+func TestAReadOfAPagemapShowsOnlyThePagesOfFiles(t *testing.T) {
+	hidden := mappedBytes(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE)
+	file, _ := ofFile(t, 8, 1, 3, 4)
+	c := readCall{}
+	for into, name := range map[**os.File]string{&c.memory: "mem", &c.file: "pagemap"} {
+		f, err := os.OpenFile("/proc/self/"+name, os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		*into = f
+	}
+	u := &hiddenMemory{spaces: map[int]*hiddenSpace{}}
+	u.members = sync.OnceValue(func() []member { return membersToHide(engine.Tree{Pid: os.Getpid()}) })
+	buffer := mappedBytes(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	private := func(addr, pages uint64) (found []int) {
+		copy(buffer, strings.Repeat("\x80", len(buffer))) // CRIU reuses its buffer
+		c.buffer, c.offset, c.size = int64(addressOf(buffer)), addr/image.PageSize*entries.EntrySize, pages*entries.EntrySize
+		if !u.entriesRead(c) {
+			t.Fatal("the read was left to the kernel")
+		}
+		got := make([]entries.Entry, pages)
+		copy(entries.Bytes(got), buffer)
+		for i, e := range got {
+			if e.Private(entries.Zero()) {
+				found = append(found, i)
+			}
+		}
+		return found
+	}
+	if got := private(file.Start, 8); !slices.Equal(got, []int{1, 3, 4}) {
+		t.Errorf("of the file it shows the pages %d", got)
+	}
+	if got := private(addressOf(hidden), 1); got != nil {
+		t.Error("it shows a hidden page")
 	}
 }
 
@@ -283,48 +327,14 @@ func TestAStandInAnswersWhatItIsFor(t *testing.T) {
 	}
 }
 
-// TestAKernelWithoutScansHasNoStandIn: CRIU reads the pagemaps there, so that nothing would be hidden from a dump that is no lazy one for CRIU, and
-// all memory would be in its images.
-func TestAKernelWithoutScansHasNoStandIn(t *testing.T) {
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), standsInEnv+"=1")
-	var said strings.Builder
-	cmd.Stdout = &said
-	if err := onDoomedThread([]func() error{refuseScans, cmd.Start}); err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Wait(); err != nil || !strings.Contains(said.String(), unix.ENOTTY.Error()) {
-		t.Errorf("it says of a stand-in: %s, %v", said.String(), err)
-	}
-}
-
-// refuseScans has the calling thread, and what is started from it, told that there is no PAGEMAP_SCAN.
-func refuseScans() error {
-	filter := scanFilter()
-	filter[len(filter)-2].K = unix.SECCOMP_RET_ERRNO | uint32(unix.ENOTTY)
-	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if _, _, e := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&prog))); e != 0 {
-		return e
-	}
-	return nil
-}
-
-const (
-	scansEnv    = "DROVER_TEST_SCANS"
-	standsInEnv = "DROVER_TEST_STANDS_IN"
-)
+const scansEnv = "DROVER_TEST_SCANS"
 
 // A process that asks for its own pages does so on its first thread, as CRIU does, whose only one it is.
 func init() {
-	switch {
-	case os.Getenv(scansEnv) != "":
+	if os.Getenv(scansEnv) != "" {
 		scanOwnPages()
-	case os.Getenv(standsInEnv) != "":
-		fmt.Println(mayIntercept())
-	default:
-		return
+		os.Exit(0)
 	}
-	os.Exit(0)
 }
 
 // scanOwnPages says what PAGEMAP_SCAN returns for one page that is there.

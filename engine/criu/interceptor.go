@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"drover/internal/errs"
@@ -14,21 +15,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// interceptor answers two of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
-// PAGEMAP_SCAN, which lists a process's pages, and lseek with SEEK_DATA, which finds a file's pages. CRIU blocks until
-// each call is answered. Closing the interceptor before CRIU's last call fails that call, and with it the dump. It also
-// delays the call with which CRIU begins to detach from the tree.
+// interceptor answers some of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
+// PAGEMAP_SCAN, which lists a process's pages, pread of a pagemap on kernels without that, and lseek with SEEK_DATA, which
+// finds a file's pages. CRIU blocks until each call is answered. Closing the interceptor before CRIU's last call fails
+// that call, and with it the dump. It also delays the call with which CRIU begins to detach from the tree.
 type interceptor struct {
 	// answer handles a PAGEMAP_SCAN, and returns how many regions it wrote to CRIU's buffer. If ok is false, the kernel
-	// handles the call. It is called from one goroutine. If answer is nil, neither of the two calls is intercepted.
+	// handles the call. It is called from one goroutine. If answer is nil, none of these calls is intercepted.
 	answer func(scanCall) (regions int, ok bool)
+	// read handles a pread, and reports whether it has filled CRIU's buffer. It is called from the same goroutine, and
+	// only once stopped is set. If read is nil, the call is not intercepted.
+	read    func(readCall) bool
+	stopped atomic.Bool // the tree is
 	// empty reports whether CRIU, or a child of it, should be told that a file has no pages. It is called from the same
 	// goroutine, and the file is closed afterwards. If empty is nil, the kernel handles the call.
 	empty func(file *os.File) bool
 	// detaches, if not nil, is called before CRIU detaches from the process that it knows as root.
 	detaches func()
 	root     int
-	// scans, if not nil, is called before a PAGEMAP_SCAN is answered.
+	// scans, if not nil, is called before a PAGEMAP_SCAN or a pread is answered.
 	scans func()
 
 	listener *os.File
@@ -105,6 +110,9 @@ func (s *interceptor) filter() (filter []unix.SockFilter) {
 	if s.answer == nil {
 		return append(filter, unix.SockFilter{Code: end, K: unix.SECCOMP_RET_ALLOW})
 	}
+	if s.read != nil {
+		filter = append(filter, readFilter()...)
+	}
 	return append(filter, scanFilter()...)
 }
 
@@ -127,12 +135,8 @@ func listen(filter []unix.SockFilter) (*os.File, error) {
 	return os.NewFile(fd, "seccomp"), nil
 }
 
-// mayIntercept returns nil if an interceptor works on this host, and otherwise the reason. Without PAGEMAP_SCAN in the
-// kernel, CRIU reads the pagemaps directly, so nothing can be hidden from it.
+// mayIntercept returns nil if an interceptor works on this host, and otherwise the reason.
 var mayIntercept = sync.OnceValue(func() error {
-	if err := mayScan(); err != nil {
-		return err
-	}
 	return onDoomedThread([]func() error{func() error {
 		l, err := listen(scanFilter())
 		if err != nil {
@@ -227,6 +231,10 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 		s.detaches()
 		return kernels
 	}
+	reads := n.nr == unix.SYS_PREAD64
+	if reads && (!s.stopped.Load() || int(n.pid) != s.pid) {
+		return kernels
+	}
 	asksForFile := n.nr == unix.SYS_LSEEK // also from a child of CRIU, for System V memory (dump_ipc_shm, criu/ipc_ns.c)
 	if !asksForFile && s.scans != nil {
 		s.scans()
@@ -256,6 +264,12 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 	if asksForFile {
 		if s.empty(file) {
 			return seccompResp{id: n.id, err: -int32(unix.ENXIO)}
+		}
+		return kernels
+	}
+	if reads {
+		if s.read(readCall{memory, int64(n.args[1]), file, n.args[2], n.args[3]}) {
+			return seccompResp{id: n.id, value: int64(n.args[2])}
 		}
 		return kernels
 	}

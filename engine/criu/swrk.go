@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/thread"
 )
@@ -105,6 +106,9 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 		s.cmd.ExtraFiles = append(s.cmd.ExtraFiles, inherited)
 	}
 	s.cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}
+	if oldkernel.Lacks(6, 7) {
+		s.cmd.Env = append(s.cmd.Env, "CRIU_FAULT=135") // FI_DONT_USE_PAGEMAP_SCAN
+	}
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := keepDescriptors(); err != nil {
 		return nil, err

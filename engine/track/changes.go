@@ -10,7 +10,7 @@ import (
 // every page as changed.
 type Changes struct {
 	same    map[image.Space][]span // sorted by address
-	watched []*watch               // the processes that same covers
+	watched []*watchState          // the processes that same covers
 	pieces  Shared
 	hasher  *hasher // has the hashes of shared memory as last emitted
 	buf     []byte  // the tracker's buffer; zeroing a new one would lengthen the blackout

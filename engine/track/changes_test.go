@@ -66,7 +66,7 @@ func split(t *testing.T, c *Changes, pid, start, end uint64) string {
 }
 
 func TestPagesThatAreOwedOrWereHandedOverOnceAreNotKnown(t *testing.T) {
-	w := &watch{owed: map[uint64]bool{0x3000: true, 0x6000: true}, recent: []span{{0x8000, 0xa000}}}
+	w := &unsettled{owed: map[uint64]bool{0x3000: true, 0x6000: true}, recent: []span{{0x8000, 0xa000}}}
 	got := subtract([]span{{0x2000, 0x5000}, {0x6000, 0x7000}, {0x9000, 0xb000}}, mergeSpans(w.unsure()))
 	if want := []span{{0x2000, 0x3000}, {0x4000, 0x5000}, {0xa000, 0xb000}}; !slices.Equal(got, want) {
 		t.Errorf("%x, want %x", got, want)

@@ -8,12 +8,15 @@ import (
 )
 
 // Choose returns the name of the best tracker for the features. If asked is "wp" or "hash", it checks that tracker and
-// returns it instead. It accepts "softdirty" and never returns it, because that tracker can miss changes (see
-// NewSoftDirty).
+// returns it instead. "softdirty" is the tracker of NewBits. Where that does not work, it means the best one.
 func Choose(f engine.Features, asked string) (string, error) {
 	switch asked {
 	case "", "softdirty":
-		if f.Engine == "criu" && f.WPAsync {
+		switch {
+		case f.Engine != "criu":
+		case f.DirtyBits && (asked != "" || !f.WPAsync):
+			return "softdirty", nil
+		case f.WPAsync:
 			return "wp", nil
 		}
 		return "hash", nil
@@ -25,13 +28,16 @@ func Choose(f engine.Features, asked string) (string, error) {
 		}
 		return asked, nil
 	}
-	return "", errs.New(errs.Invalid, "there is no tracker %q", asked).WithNext("choose wp or hash")
+	return "", errs.New(errs.Invalid, "there is no tracker %q", asked).WithNext("choose wp, softdirty or hash")
 }
 
 // After returns the fallbacks for the named tracker, best first.
-func After(_ engine.Features, name string) []string {
-	if name == "hash" {
+func After(f engine.Features, name string) []string {
+	switch {
+	case name == "hash":
 		return nil
+	case name == "wp" && f.DirtyBits:
+		return []string{"softdirty", "hash"}
 	}
 	return []string{"hash"}
 }

@@ -29,7 +29,7 @@ func (c *Changes) HandOver(ctx context.Context, emit func(s image.Space, addr ui
 	return c.handOverShared(ctx, emit)
 }
 
-func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
+func (c *Changes) handOver(ctx context.Context, w *watchState, r *reader) error {
 	same, lost, handed := c.same[w.space], []span(nil), uint64(0)
 	var read []span
 	present := w.present
@@ -66,8 +66,8 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 
 // pagesOf returns the populated ranges of a mapping. It uses present if possible, which saves a second scan. Call it
 // with mappings in address order.
-func (w *watch) pagesOf(m mapping, present *[]span) (there []span, err error) {
-	if !touches(present, m) {
+func (w *watchState) pagesOf(m mapping, present *[]span) (there []span, err error) {
+	if !touches(present, m) && !w.listed {
 		err = w.process.scan(m.start, m.end, own, func(at region) error {
 			there = append(there, span{at.start, at.end})
 			return nil

@@ -8,15 +8,10 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
-
-	"drover/internal/linux/image"
 )
 
-// unchanged returns the sorted ranges that certainly still hold what emitChanges last emitted. The process must be
-// frozen. Only anonymous mappings qualify, because only the program writes to them.
-//
-// One scan covers all mappings. It does not ask whether a page is file-backed: the kernel would have to read every page
-// descriptor, which takes more than twice as long as the rest.
+// unchanged implements watcher. One scan covers all mappings. It does not ask whether a page is file-backed: the kernel
+// would have to read every page descriptor, which takes more than twice as long as the rest.
 func (w *watch) unchanged() (known []span, err error) {
 	w.present, w.frozen = nil, nil
 	maps, err := w.process.maps()
@@ -47,15 +42,6 @@ func (w *watch) unchanged() (known []span, err error) {
 	}
 	still, w.present = mergeSpans(still), mergeSpans(present)
 	return subtract(still, mergeSpans(append(w.unsure(), w.untracked(maps, still)...))), nil
-}
-
-// unsure returns the pages that could not be read, and those emitted only once (see watch.recent).
-func (w *watch) unsure() []span {
-	all := slices.Clone(w.recent)
-	for addr := range w.owed {
-		all = append(all, span{addr, addr + image.PageSize})
-	}
-	return all
 }
 
 // untracked returns all addresses except the anonymous mappings registered with this userfaultfd.

@@ -2,12 +2,10 @@ package track
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/track/inject"
 	"drover/internal/linux/proc"
 )
 
@@ -15,9 +13,9 @@ import (
 const maxListings = 5
 
 // follow attaches to new processes, drops those that exited and returns the current pids.
-func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err error) {
+func (w *exactTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err error) {
 	for pid, why := range w.refused {
-		if errors.Is(why, inject.ErrStuck) || errors.Is(why, inject.ErrTaken) { // temporary; try again
+		if w.method.temporary(why) {
 			delete(w.refused, pid)
 		}
 	}
@@ -56,35 +54,15 @@ func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err
 
 // attach starts to watch a process. A zombie, or a vfork child before its execve, has no memory of its own and counts
 // as gone.
-func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err error) {
+func (w *exactTracker) attach(ctx context.Context, pid int, st *RoundStats) error {
 	if lacksOwnMemory(pid) {
 		return unix.ESRCH
 	}
-	if w.injector == nil {
-		if w.injector, err = w.start(); err != nil {
-			return err
-		}
+	one, err := w.method.attach(ctx, pid, func(pid int) bool { return slices.Contains(proc.Tree(w.tree.Pid, w.tree.Cgroup), pid) }, st)
+	if err == nil {
+		w.watched[pid] = one
 	}
-	defer func() {
-		if errors.Is(err, inject.ErrEnded) {
-			w.closeInjector()
-		}
-	}()
-	one, err := attach(ctx, w.injector, pid, func(pid int) bool { return slices.Contains(proc.Tree(w.tree.Pid, w.tree.Cgroup), pid) })
-	if err != nil {
-		return err
-	}
-	st.Stopped = max(st.Stopped, one.uffd.Stopped)
-	for _, other := range w.watched {
-		if inject.Stray(pid, other.uffd) {
-			if err := w.injector.CloseStray(ctx, pid, one.pidfd, other.uffd); err != nil {
-				one.close()
-				return err
-			}
-		}
-	}
-	w.watched[pid] = one
-	return nil
+	return err
 }
 
 // lacksOwnMemory reports whether a process shares its parent's address space or has none.

@@ -152,6 +152,7 @@ func TestHashOfADeadTreeFails(t *testing.T) {
 func TestChooseNamesWhatWorks(t *testing.T) {
 	with, without, both := engine.Features{Engine: "criu", SoftDirty: true}, engine.Features{Engine: "criu"}, engine.Features{Engine: "criu", SoftDirty: true, WPAsync: true}
 	model := engine.Features{Engine: "fake", WPAsync: true}
+	bits, all := engine.Features{Engine: "criu", DirtyBits: true}, engine.Features{Engine: "criu", DirtyBits: true, WPAsync: true}
 	for _, c := range []struct {
 		f     engine.Features
 		asked string
@@ -159,6 +160,7 @@ func TestChooseNamesWhatWorks(t *testing.T) {
 	}{
 		{with, "", "hash"}, {without, "", "hash"}, {both, "", "wp"}, {model, "", "hash"}, {with, "hash", "hash"}, {both, "softdirty", "wp"},
 		{both, "wp", "wp"}, {with, "wp", ""}, {with, "softdirty", "hash"}, {without, "softdirty", "hash"}, {with, "magic", ""},
+		{bits, "", "softdirty"}, {bits, "softdirty", "softdirty"}, {bits, "hash", "hash"}, {all, "", "wp"}, {all, "softdirty", "softdirty"},
 	} {
 		got, err := Choose(c.f, c.asked)
 		if got != c.want || (err == nil) != (c.want != "") {
@@ -175,6 +177,7 @@ func TestEveryTrackerButTheLastHasOneToFallBackOn(t *testing.T) {
 		want []string
 	}{
 		{soft, "wp", []string{"hash"}}, {engine.Features{WPAsync: true}, "wp", []string{"hash"}}, {soft, "softdirty", []string{"hash"}}, {soft, "hash", nil},
+		{engine.Features{WPAsync: true, DirtyBits: true}, "wp", []string{"softdirty", "hash"}},
 	} {
 		if got := After(c.f, c.name); !slices.Equal(got, c.want) {
 			t.Errorf("after %s comes %v, want %v", c.name, got, c.want)

@@ -228,11 +228,7 @@ func (p *pass) view(f *os.File, blocks []image.Range) *mapped.File {
 func (p *pass) keep() (pages []span) {
 	p.seen[p.space] = p.now
 	for _, addr := range p.now.addrs {
-		if n := len(pages); n > 0 && pages[n-1].end == addr {
-			pages[n-1].end += image.PageSize
-		} else {
-			pages = append(pages, span{addr, addr + image.PageSize})
-		}
+		pages = addPage(pages, addr)
 	}
 	return pages
 }

@@ -1,7 +1,6 @@
 package track
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/pagemap"
 )
 
 // include/uapi/linux/fs.h: PAGEMAP_SCAN (Linux 6.7) and its categories of pages.
@@ -26,14 +26,6 @@ const (
 	scanOnlyWatched = 1 << 1 // PM_SCAN_CHECK_WPASYNC: fails with EPERM where a mapping is not registered
 	scanArgSize     = 96
 	regionsPerScan  = 4096
-)
-
-// /proc/PID/pagemap, 8 bytes a page (Documentation/admin-guide/mm/pagemap.rst)
-const (
-	entriesPerWalk  = 1 << 16
-	pagemapPresent  = 1 << 63
-	pagemapSwapped  = 1 << 62
-	pagemapFileMask = 1 << 61 // file-backed or shared anonymous
 )
 
 type region struct{ start, end, categories uint64 }
@@ -107,47 +99,30 @@ func (p *process) populated(m mapping, f func(start, end uint64) error) error {
 
 // walk implements populated for kernels without PAGEMAP_SCAN.
 func (p *process) walk(m mapping, f func(start, end uint64) error) error {
-	if p.entries == nil {
-		p.entries = make([]byte, entriesPerWalk*8)
-	}
-	var from, to uint64 // the range being gathered
-	for at := m.start; at < m.end; {
-		n, err := p.pagemap.ReadAt(p.entries[:min(entriesPerWalk, (m.end-at)/image.PageSize)*8], int64(at/image.PageSize*8))
-		if n < 8 {
-			if errors.Is(err, io.EOF) {
-				break
+	err := pagemap.Each(p.pagemap, m.start, m.end, func(addr uint64, entries []pagemap.Entry) error {
+		var found []span
+		for i, e := range entries {
+			if e.Exists() && (!m.private() || !e.File()) {
+				found = addPage(found, addr+uint64(i)*image.PageSize)
 			}
-			return err
 		}
-		for i := 0; i+8 <= n; i += 8 {
-			e := binary.LittleEndian.Uint64(p.entries[i:])
-			if e&(pagemapPresent|pagemapSwapped) != 0 && (!m.private() || e&pagemapFileMask == 0) {
-				if to != at {
-					if from < to {
-						if err := f(from, to); err != nil {
-							return err
-						}
-					}
-					from = at
-				}
-				to = at + image.PageSize
+		for _, s := range found {
+			if err := f(s.start, s.end); err != nil {
+				return err
 			}
-			at += image.PageSize
 		}
+		return nil
+	})
+	if err == io.EOF { //nolint:errorlint // the process has ended; an error of f that wraps io.EOF is none
+		return nil
 	}
-	if from < to {
-		return f(from, to)
-	}
-	return nil
+	return err
 }
 
 // has reports whether the process has a page at addr.
 func (p *process) has(addr uint64) bool {
-	var e [8]byte
-	if _, err := p.pagemap.ReadAt(e[:], int64(addr/image.PageSize*8)); err != nil {
-		return false
-	}
-	return binary.LittleEndian.Uint64(e[:])&(pagemapPresent|pagemapSwapped) != 0
+	var e [1]pagemap.Entry
+	return pagemap.Read(p.pagemap, addr, e[:]) == nil && e[0].Exists()
 }
 
 // HasGuards reports whether a process has guard pages installed with MADV_GUARD_INSTALL. It returns false if the kernel

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/oldkernel"
 	"drover/internal/linux/proc"
 )
 
@@ -18,7 +19,6 @@ type process struct {
 	mem     *os.File
 	pagemap *os.File
 	regions []region // buffer for scan
-	entries []byte   // buffer for walk
 	noScan  bool     // the kernel has no PAGEMAP_SCAN
 }
 
@@ -32,7 +32,7 @@ func openProcess(pid int) (*process, error) {
 		mem.Close()
 		return nil, err
 	}
-	return &process{pid: pid, mem: mem, pagemap: pagemap}, nil
+	return &process{pid: pid, mem: mem, pagemap: pagemap, noScan: oldkernel.Lacks(6, 7)}, nil
 }
 
 func (p *process) close() {

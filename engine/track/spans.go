@@ -56,3 +56,12 @@ func count(ranges []span) (n uint64) {
 	}
 	return n
 }
+
+// addPage appends a page that lies above all of the sorted ranges.
+func addPage(ranges []span, addr uint64) []span {
+	if n := len(ranges); n > 0 && ranges[n-1].end == addr {
+		ranges[n-1].end += image.PageSize
+		return ranges
+	}
+	return append(ranges, span{addr, addr + image.PageSize})
+}

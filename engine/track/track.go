@@ -7,8 +7,8 @@ import (
 	"drover/internal/linux/image"
 )
 
-// Tracker finds the changed pages of a running tree, round by round. It stops the tree for microseconds at most and
-// never changes it. It may report unchanged pages. A write during a round appears in the next round. Only an Exact
+// Tracker finds the changed pages of a running tree, round by round. It holds the tree up only briefly (see
+// RoundStats.Stopped) and never changes it. It may report unchanged pages. A write during a round appears in the next round. Only an Exact
 // tracker can tell which pages the final dump may skip. A Tracker is not safe for concurrent use.
 type Tracker interface {
 	// Name returns "hash", "softdirty" or "wp".
@@ -42,20 +42,29 @@ type Exact interface {
 
 // RoundStats summarizes a round.
 type RoundStats struct {
-	Tracker   string        `json:"tracker"`            // its name; "hash" if wp fell back to hashing every process
-	Scanned   uint64        `json:"scanned"`            // pages examined
-	Emitted   uint64        `json:"emitted"`            // pages emitted
-	Again     uint64        `json:"again,omitempty"`    // additional pages emitted a second time; see Exact
-	Shared    uint64        `json:"-"`                  // the scanned pages that are shared memory, which is always hashed
-	Processes int           `json:"processes"`          // of the tree, at the end of the round
-	Mappings  uint64        `json:"mappings,omitempty"` // in all processes; 0 if unknown
+	Tracker   string        `json:"tracker"`                    // its name; "hash" if it fell back to hashing every process
+	Scanned   uint64        `json:"scanned"`                    // pages examined
+	Emitted   uint64        `json:"emitted"`                    // pages emitted
+	Again     uint64        `json:"again,omitempty"`            // additional pages emitted a second time; see Exact
+	Coarse    uint64        `json:"coarse,omitempty" since:"9"` // additional pages that the kernel reported although they are as before
+	Shared    uint64        `json:"-"`                          // the scanned pages that are shared memory, which is always hashed
+	Processes int           `json:"processes"`                  // of the tree, at the end of the round
+	Mappings  uint64        `json:"mappings,omitempty"`         // in all processes; 0 if unknown
 	Took      time.Duration `json:"took_ns"`
-	// Stopped is the longest time that the tracker stopped a thread. It excludes an engine's pre-dump.
-	Stopped time.Duration `json:"stopped_ns,omitempty"`
+	// Stopped is the longest time that the tracker stopped a thread, or held up a process's page faults. Stops counts
+	// all such times, and AllStopped is their sum. They exclude an engine's pre-dump.
+	Stopped    time.Duration `json:"stopped_ns,omitempty"`
+	Stops      int           `json:"stops,omitempty" since:"9"`
+	AllStopped time.Duration `json:"all_stopped_ns,omitempty" since:"9"`
 	// Gone lists the spaces of processes that exited since earlier rounds read them. Their pages are no longer needed.
-	// softdirty does not report them.
+	// An engine's pre-dump does not report them.
 	Gone []image.Space `json:"-"`
 	// Fallback explains to a user which tracker failed, or which processes are hashed instead of watched. It is "" if
 	// neither happened.
 	Fallback string `json:"fallback,omitempty"`
+}
+
+// stop counts a stop of the tree.
+func (st *RoundStats) stop(d time.Duration) {
+	st.Stops, st.AllStopped, st.Stopped = st.Stops+1, st.AllStopped+d, max(st.Stopped, d)
 }

@@ -9,6 +9,7 @@ import (
 
 	"drover/engine/track/inject"
 	"drover/internal/linux/image"
+	"drover/internal/linux/oldkernel"
 )
 
 // include/uapi/linux/userfaultfd.h
@@ -46,6 +47,9 @@ func ioctl(fd int, request uintptr, arg unsafe.Pointer) error {
 func ProbeWP() error {
 	if !inject.Supported {
 		return inject.ErrMachine
+	}
+	if oldkernel.Lacks(6, 12) {
+		return ErrNoWatching
 	}
 	fd, _, e := unix.Syscall(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|uffdUserModeOnly, 0, 0)
 	if e != 0 {

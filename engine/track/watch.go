@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine/track/inject"
-	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
 
@@ -32,29 +30,18 @@ func (q query) of(m mapping) query {
 	return q
 }
 
-// errOtherMemory means that a process has called execve(2) since it was attached.
-var errOtherMemory = errors.New("it has replaced its address space with execve")
-
 // watch tracks one process with asynchronous write protection. The kernel records the first write to a page after each
 // round, which costs the program about 0.6 µs. The descriptors refer to the address space at the time of attach.
 type watch struct {
-	process *process
-	space   image.Space
-	pidfd   int
-	uffd    inject.Uffd
-	layout  proc.Layout
-	owed    map[uint64]bool // pages that were protected but could not be read
-	// recent holds the sorted ranges that the last round found. A writer that pinned a page before it was protected (a
-	// device, process_vm_writev) can still write unnoticed, so each range is emitted once more.
-	recent []span
-	// present holds the sorted, populated ranges that unchanged found in watched mappings.
-	present []span
-	frozen  []mapping // the mappings that unchanged has read; nil if it could not
+	watchState
+	pidfd  int
+	uffd   inject.Uffd
+	layout proc.Layout
 }
 
 // attach starts to watch a process but registers no memory yet. contains reports whether a pid is still in the tree.
 func attach(ctx context.Context, i *inject.Injector, pid int, contains func(pid int) bool) (*watch, error) {
-	w := &watch{space: image.Space{Kind: image.Process, ID: uint64(proc.InnerPid(pid))}, pidfd: -1, uffd: inject.Uffd{FD: -1}, owed: map[uint64]bool{}}
+	w := &watch{watchState: newWatchState(pid), pidfd: -1, uffd: inject.Uffd{FD: -1}}
 	err := w.open(ctx, i, pid, contains)
 	if err != nil {
 		w.close()
@@ -103,14 +90,7 @@ func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *
 	if len(maps) == 0 {
 		return unix.ESRCH // a zombie
 	}
-	owed, recent := w.owed, w.recent
-	w.owed, w.recent = map[uint64]bool{}, nil
-	r.begin(w.process, w.space, &st.Emitted)
-	r.lost = func(addr uint64) {
-		if w.process.has(addr) { // otherwise it was unmapped, and a new page there will count as written
-			w.owed[addr] = true
-		}
-	}
+	before := w.beginRound(r, st)
 	for group := range eachStretch(maps) {
 		asked := w.register(group)
 		for i, m := range group.maps {
@@ -127,48 +107,7 @@ func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *
 			}
 		}
 	}
-	var left []span // pages that could not be read last time
-	for addr := range owed {
-		left = append(left, span{addr, addr + image.PageSize})
-	}
-	left = subtract(mergeSpans(left), w.recent)
-	if err := r.addAll(left); err != nil {
-		return err
-	}
-	if err := r.flush(); err != nil {
-		return err
-	}
-	r.emitted = &st.Again
-	if err := r.addAll(subtract(subtract(recent, w.recent), left)); err != nil {
-		return err
-	}
-	if err := checkUnpinned(w.process.pid); err != nil {
-		return err
-	}
-	st.Scanned += w.process.pages()
-	return r.flush()
-}
-
-// The kernel and devices write to pinned pages past the page tables, at any time after a page was protected.
-var (
-	errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA writes to its memory cannot be tracked")
-	errPinned = errors.New("it may have pinned memory, for io_uring or a device: writes to that cannot be tracked")
-)
-
-// checkUnpinned returns an error if a process may keep pages pinned from one round to the next.
-func checkUnpinned(pid int) error {
-	if proc.Status(pid).Int("VmPin") > 0 {
-		return errPinned
-	}
-	for d := range proc.Descriptors(pid) {
-		switch to := d.Target(); {
-		case to == "anon_inode:[io_uring]": // VmPin can omit the buffers of a process with CAP_IPC_LOCK
-			return errPinned
-		case strings.HasPrefix(to, "/") && proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_DIRECT != 0:
-			return errDirect
-		}
-	}
-	return nil
+	return w.endRound(before, r, st)
 }
 
 // protect returns the ranges of a mapping that match, and protects them.

@@ -11,7 +11,7 @@ import (
 	"drover/testenv/internal/fixture"
 )
 
-func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
+func TestAMigrationMayAskForSoftDirtyWhereWPWorks(t *testing.T) {
 	inMachine(t, 2048, []string{"./cmd/drover", "./testenv/victims/dirtier"}, func() {
 		c := newCluster(t, cluster.Options{})
 		reports := func() int { return strings.Count(c.Do(t, "logs", "memory"), `"written":`) }
@@ -25,7 +25,7 @@ func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
 		works()
 
 		m := c.Move(t, "memory", "beta", "--max-rounds", "3", "--downtime", "1ms", "--tracker", "softdirty")
-		if m.Progress.Tracker != "wp" {
+		if m.Progress.Tracker != "softdirty" {
 			t.Errorf("its tracker was %q", m.Progress.Tracker)
 		}
 		rounds := m.Progress.Rounds
@@ -34,7 +34,7 @@ func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
 		}
 		for i, r := range rounds {
 			t.Logf("round %d: %d of %d pages emitted, %d sent, %d bytes on the wire, final %v", r.N, r.Track.Emitted, r.Track.Scanned, r.PagesSent, r.WireBytes, r.Final)
-			if !r.Final && r.Track.Tracker != "wp" {
+			if !r.Final && r.Track.Tracker != "softdirty" {
 				t.Errorf("round %d was made by %q", r.N, r.Track.Tracker)
 			}
 			if i > 0 && r.PagesSent > rounds[0].PagesSent/4 {
@@ -55,7 +55,7 @@ func TestAMigrationThatAsksForSoftDirtyMakesItsRoundsByWP(t *testing.T) {
 }
 
 // newCluster starts a cluster on test hosts in this machine, with the drover that the machine was given.
-func newCluster(t *testing.T, o cluster.Options) *fixture.Cluster {
+func newCluster(t testing.TB, o cluster.Options) *fixture.Cluster {
 	t.Helper()
 	o.Drover = filepath.Join(programs, "drover")
 	return fixture.New(t, o)

@@ -26,7 +26,7 @@ type MoveOptions struct {
 	DowntimeStrict   *bool                `json:"downtime_strict,omitempty"`    // fail instead of cutting over when it cannot be met
 	Patience         *time.Duration       `json:"patience_ns,omitempty"`        // how long to wait for a quiet moment once rounds stop helping
 	Throttle         *int                 `json:"throttle,omitempty"`           // the highest throttle in percent, 0..MaxThrottle
-	Tracker          string               `json:"tracker,omitempty"`            // "", "wp", "hash"; "softdirty" means ""
+	Tracker          string               `json:"tracker,omitempty"`            // "", "wp", "softdirty", "hash"
 	Compression      string               `json:"compression,omitempty"`        // "", "none", "s2", "zstd"
 	Fill             string               `json:"fill,omitempty"`               // FillHeld, FillRunning; "" chooses by memory size
 	Bandwidth        int64                `json:"bandwidth,omitempty"`          // bytes a second on the wire; Unlimited

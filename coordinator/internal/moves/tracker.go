@@ -6,8 +6,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// withSafeTracker names the tracker for a source that could otherwise choose softdirty, which can miss changed pages.
-// Only a worker of an older release reports SoftDirty.
+// withSafeTracker names the tracker for a source that could otherwise choose CRIU's pre-dump, which can miss changed
+// pages. Only a worker of an older release reports SoftDirty.
 func withSafeTracker(o workerapi.MoveOptions, source engine.Features) workerapi.MoveOptions {
 	if !source.SoftDirty || o.IsCold() {
 		return o

@@ -44,6 +44,21 @@ func (t *Types) find(name string, into any) bool {
 	return err == nil
 }
 
+// Parameter returns the position of a function's parameter, from 0.
+func (t *Types) Parameter(function, name string) int16 {
+	var f *btf.Func
+	if !t.find(function, &f) {
+		return 0
+	}
+	if proto, ok := f.Type.(*btf.FuncProto); ok {
+		if i := slices.IndexFunc(proto.Params, func(p btf.FuncParam) bool { return p.Name == name }); i >= 0 {
+			return int16(i)
+		}
+	}
+	t.Err = fmt.Errorf("the kernel's %s has no parameter %s", function, name)
+	return 0
+}
+
 // Size returns the size of a struct.
 func (t *Types) Size(structure string) int32 {
 	var s *btf.Struct

@@ -204,6 +204,9 @@ type Points struct {
 	Newest time.Time     `json:"newest,omitzero"`
 	Pause  time.Duration `json:"pause_ns,omitempty"` // how long the newest point paused the tree
 	Sent   int64         `json:"sent,omitempty"`     // bytes, of changes
+	// Stops counts how often the tracker has held up a process in the rounds of that point, for Stopped in all.
+	Stops   int           `json:"stops,omitempty" since:"9"`
+	Stopped time.Duration `json:"stopped_ns,omitempty" since:"9"`
 	// Late explains why a newer point is overdue, or is "".
 	Late string `json:"late,omitempty"`
 	// Covered says that the newest point includes the workload's connections, and reflects everything that their peers

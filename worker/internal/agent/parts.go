@@ -82,8 +82,11 @@ func (a *Agent) chooseTracker(_ context.Context, name string, source tree.Source
 		return nil, err
 	}
 	return track.NewFalling(append([]string{chosen}, track.After(f, chosen)...), func(name string) track.Tracker {
-		if name == "wp" {
+		switch name {
+		case "wp":
 			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
+		case "softdirty":
+			return track.NewBits(source.Tree(), a.log)
 		}
 		return track.NewHash(source.Tree())
 	}, a.log), nil

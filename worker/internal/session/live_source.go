@@ -61,8 +61,10 @@ func (l *liveSource) connect(ctx context.Context) (err error) {
 	if err := s.openStream(ctx, name, track.FindShared(s.tree.Tree()).Pieces()); err != nil {
 		return err
 	}
-	if s.req.Options.Tracker == "softdirty" {
-		s.publish("using the tracker "+name+", because softdirty can miss changed pages", func(*workerapi.SessionState) {})
+	_, exact := track.AsExact(l.tracker) // CRIU's pre-dump is not, and no exact tracker falls back to it
+	s.update(func(st *rules.Session) { st.Progress.DirtyBits = exact })
+	if s.req.Options.Tracker == "softdirty" && name != "softdirty" {
+		s.publish("using the tracker "+name+", because softdirty does not work on this host", func(*workerapi.SessionState) {})
 	}
 	l.memory = &memorySender{s: s.session, process: s.tree.Process(), out: s.out, pause: &s.pause, tracker: l.tracker}
 	l.gate = &connectionGate{s: s.session, network: s.tree.Network(), background: &s.ending}

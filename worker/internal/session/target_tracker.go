@@ -5,7 +5,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// checkTracker refuses a move whose source would use the softdirty tracker, which can miss changed pages. Only a worker
+// checkTracker refuses a move whose source would use CRIU's pre-dump, which can miss changed pages. Only a worker
 // of an older release reports SoftDirty, and only a coordinator of an older release leaves it the choice.
 func checkTracker(req workerapi.OpenRequest) error {
 	source, asked := req.Inventory.Engine, req.Options.Tracker

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"time"
 
 	"drover/engine"
 	"drover/engine/track"
@@ -18,6 +19,9 @@ type trackedMemory struct {
 	sent    *points.Memory
 	changes *track.Changes // since the last round; nil if unknown
 	log     *slog.Logger
+
+	stops   int // in the rounds of the current point
+	stopped time.Duration
 }
 
 // round sends what has changed in memory while the tree runs. t may be nil.
@@ -36,6 +40,7 @@ func (t *trackedMemory) round(ctx context.Context, out io.Writer) (found track.R
 	if found, err = t.tracker.Round(ctx, t.sent.Put); err != nil {
 		return found, err
 	}
+	t.stops, t.stopped = t.stops+found.Stops, t.stopped+found.AllStopped
 	return found, t.sent.End()
 }
 

@@ -70,12 +70,16 @@ func (p *Points) Begin(ctx context.Context, out io.Writer, ready func(context.Co
 		return err
 	}
 	p.held.reset()
+	p.tracked.stops, p.tracked.stopped = 0, 0
 	for least := leastRounds; ; least = 1 {
 		if err := p.rounds(ctx, out, least); err != nil || !ready(ctx) {
 			return err
 		}
 	}
 }
+
+// Stops returns how often the tracker has held up a process since Begin, and for how long in all.
+func (p *Points) Stops() (int, time.Duration) { return p.tracked.stops, p.tracked.stopped }
 
 // NewDir returns an empty directory for the next Dump. The caller closes it.
 func (p *Points) NewDir() (*Dir, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/engine/track"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
@@ -101,6 +102,7 @@ func (v Migration) WriteText(w io.Writer) {
 	Fact(w, "asked by", m.By)
 	Fact(w, "tracker", m.Progress.Tracker)
 	Fact(w, "fallback", fallbackOf(m.Progress.Rounds))
+	Fact(w, "held up", stopsText(m.Progress.Rounds))
 	Fact(w, "compression", m.Progress.Compression)
 	Fact(w, "found there", foundText(m))
 	if n := m.Progress.Stranded; n > 0 && m.Phase != migration.RolledBack {
@@ -196,6 +198,18 @@ func fallbackOf(rounds []workerapi.Round) string {
 		}
 	}
 	return ""
+}
+
+// stopsText says how the tracker has held up processes before the pause, or returns "" if it has not.
+func stopsText(rounds []workerapi.Round) string {
+	var sum track.RoundStats
+	for _, r := range rounds {
+		sum.Stops, sum.AllStopped, sum.Stopped = sum.Stops+r.Track.Stops, sum.AllStopped+r.Track.AllStopped, max(sum.Stopped, r.Track.Stopped)
+	}
+	if sum.Stops == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s by the tracker before the pause: %s at most, %s in all", Plural(sum.Stops, "time"), Span(sum.Stopped), Span(sum.AllStopped))
 }
 
 // roundRows returns a table row for each round, and one for their sum.

@@ -56,6 +56,8 @@ const (
 	eachDescriptor = 30 * time.Microsecond
 	// trips is the number of round trips for the verdict. The coordinators are assumed to be as far away as the target.
 	trips = 2
+	// coarseShare is what a page costs that is read and found unchanged, relative to a dirty one.
+	coarseShare = 0.25
 	// mostCrowded caps the slowdown expected from other programs.
 	mostCrowded = 3
 	// defaultPageWire is what a page takes on the wire until it has been measured, in bytes.
@@ -189,7 +191,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 			ahead = seizing
 		}
 		dirty = min(dirty, p.DirtyRate*last.Took.Seconds()+unthrottled*ahead.Seconds())
-		read = min(read, dirty+float64(last.Track.Emitted))
+		read = min(read, dirty+float64(last.Track.Emitted)+coarseShare*float64(last.Track.Coarse))
 		if last.PagesSent > 0 { // mostly patches against the previous round
 			p.pageWire = last.pageWire() / float64(last.PagesSent)
 		}

@@ -43,6 +43,9 @@ type Taken struct {
 	Pause  time.Duration // how long the tree was paused
 	Output *HeldOutput   // nil unless the point has the connections
 
+	Stops   int // workload.Points.Stops
+	Stopped time.Duration
+
 	Contents workerapi.Contents
 	Started  time.Time // workerapi.Point.Started
 }
@@ -321,6 +324,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	}
 	if err == nil || apart || alone {
 		w.said.Pause, w.said.Sent, w.retry = taken.Pause, sent, 0
+		w.said.Stops, w.said.Stopped = taken.Stops, taken.Stopped
 	}
 	if err == nil || apart && !alone {
 		w.said.Newest = taken.Time

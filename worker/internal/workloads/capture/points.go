@@ -117,6 +117,7 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 	err = t.Retry(ctx, func() (err error) { taken, err = t.Freeze(ctx, with, &m); return err })
 	if done(); err == nil {
 		err = t.Send(ctx, &m, out)
+		taken.Stops, taken.Stopped = t.Stops()
 		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
 	}
 	if err == nil {

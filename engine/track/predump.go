@@ -21,17 +21,18 @@ type PreDumper interface {
 	PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error)
 }
 
-// NewSoftDirty returns the tracker that uses the engine's pre-dump. CRIU finds written pages by the kernel's soft-dirty
+// NewSoftDirty returns a tracker that uses the engine's pre-dump. CRIU finds written pages by the kernel's soft-dirty
 // bits and stops the tree only while it scans. The tracker needs engine.Features.SoftDirty. It keeps the last round's
 // images in dir, which must be empty and its own; Close removes them.
 //
 // The tracker misses pages that mremap has moved together with their page table, because the kernel sets no soft-dirty
 // bits for them (move_normal_pmd in mm/mremap.c). A dump with its Parent misses them too, so drover does not use it.
+// NewBits has no such gap.
 func NewSoftDirty(e PreDumper, t engine.Tree, o engine.Options, dir string) Tracker {
-	return &softDirty{engine: e, tree: t, options: o, dir: dir}
+	return &preDumper{engine: e, tree: t, options: o, dir: dir}
 }
 
-type softDirty struct {
+type preDumper struct {
 	engine  PreDumper
 	tree    engine.Tree
 	options engine.Options
@@ -40,14 +41,14 @@ type softDirty struct {
 	parent  string // the last round's images, "" before the first
 }
 
-func (s *softDirty) Name() string { return "softdirty" }
+func (s *preDumper) Name() string { return "softdirty" }
 
 // Parent implements Tracker. The path is absolute.
-func (s *softDirty) Parent() string { return s.parent }
+func (s *preDumper) Parent() string { return s.parent }
 
-func (s *softDirty) Close() error { return s.remove(s.parent) }
+func (s *preDumper) Close() error { return s.remove(s.parent) }
 
-func (s *softDirty) remove(dir string) error {
+func (s *preDumper) remove(dir string) error {
 	if dir == "" {
 		return nil
 	}
@@ -57,7 +58,7 @@ func (s *softDirty) remove(dir string) error {
 	return nil
 }
 
-func (s *softDirty) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
+func (s *preDumper) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
 	begin := time.Now()
 	dir := filepath.Join(s.dir, fmt.Sprintf("round-%d", s.rounds))
 	s.rounds++
@@ -76,7 +77,7 @@ func (s *softDirty) Round(ctx context.Context, emit func(image.Space, uint64, []
 }
 
 // preDump runs one pre-dump and sends its pages to sink.
-func (s *softDirty) preDump(ctx context.Context, dir string, sink *counting) (stats RoundStats, err error) {
+func (s *preDumper) preDump(ctx context.Context, dir string, sink *counting) (stats RoundStats, err error) {
 	images, err := os.Open(dir)
 	if err != nil {
 		return stats, fmt.Errorf("open a round's directory: %w", err)

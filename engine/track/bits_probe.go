@@ -1,0 +1,67 @@
+package track
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/image"
+	"drover/internal/linux/mmwatch"
+	"drover/internal/linux/pagemap"
+)
+
+var errNoBits = errors.New("the kernel has no soft-dirty bits")
+
+// ProbeBits returns an error if the tracker of NewBits cannot work on this machine. It tests tracking on pages of this
+// process.
+func ProbeBits() error {
+	b, err := unix.Mmap(-1, 0, 2*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		return fmt.Errorf("map a page: %w", err)
+	}
+	defer unix.Munmap(b)
+	_ = unix.Madvise(b, unix.MADV_NOHUGEPAGE) // a kernel without huge pages refuses
+	f, err := os.Open("/proc/self/pagemap")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	addr := uint64(uintptr(unsafe.Pointer(&b[0])))
+	var e [1]pagemap.Entry
+	if b[0]++; pagemap.Read(f, addr, e[:]) != nil || !e[0].SoftDirty() {
+		return errNoBits
+	}
+	if pagemap.Zero() == 0 {
+		return errors.New("the kernel does not tell the frames of pages: that takes CAP_SYS_ADMIN")
+	}
+	w, err := mmwatch.Open(os.Getpid())
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	if err := w.Clear(func() error { return nil }); err != nil {
+		return fmt.Errorf("clear soft-dirty bits: %w", err)
+	}
+	for _, c := range []struct {
+		what string
+		at   uint64
+		do   func() error
+	}{
+		{"a write", addr, func() error { return w.Clear(func() error { b[0]++; return nil }) }},
+		{"mprotect", addr, func() error { return unix.Mprotect(b[:image.PageSize], unix.PROT_READ) }},
+		{"mremap", addr + image.PageSize, func() error { move(addr, addr+image.PageSize, image.PageSize); return nil }},
+	} {
+		w.Take()
+		if err := c.do(); err != nil {
+			return fmt.Errorf("try %s: %w", c.what, err)
+		}
+		if noted, _ := w.Take(); !slices.Contains(noted, image.Range{Start: c.at, End: c.at + image.PageSize}) {
+			return fmt.Errorf("the kernel does not report %s", c.what)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package track
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+)
+
+// errOtherMemory means that a process has called execve(2) since it was attached.
+var errOtherMemory = errors.New("it has replaced its address space with execve")
+
+// watchState is what every watcher knows of its process.
+type watchState struct {
+	process *process
+	space   image.Space
+	unsettled
+	// present holds the sorted, populated ranges that unchanged found in watched mappings.
+	present []span
+	listed  bool      // present covers all anonymous mappings
+	frozen  []mapping // the mappings that unchanged has read; nil if it could not
+}
+
+// unsettled lists the pages that the next round emits even if the kernel reports no write.
+type unsettled struct {
+	owed map[uint64]bool // pages that were protected but could not be read
+	// recent holds the sorted ranges that the last round found. A writer that pinned a page before it was protected (a
+	// device, process_vm_writev) can still write unnoticed, so each range is emitted once more.
+	recent []span
+}
+
+func newWatchState(pid int) watchState {
+	return watchState{space: image.Space{Kind: image.Process, ID: uint64(proc.InnerPid(pid))}}
+}
+
+func (w *watchState) state() *watchState { return w }
+
+// beginRound points r at the process, and returns what the last round has left. The caller adds the pages that it finds
+// to r and to recent.
+func (w *watchState) beginRound(r *reader, st *RoundStats) (before unsettled) {
+	before, w.unsettled = w.unsettled, unsettled{owed: map[uint64]bool{}}
+	r.begin(w.process, w.space, &st.Emitted)
+	r.lost = func(addr uint64) {
+		if w.process.has(addr) { // otherwise it was unmapped, and a new page there will count as written
+			w.owed[addr] = true
+		}
+	}
+	return before
+}
+
+// endRound emits what the last round has left, unless this one has found it again.
+func (w *watchState) endRound(before unsettled, r *reader, st *RoundStats) error {
+	var left []span // pages that could not be read last time
+	for addr := range before.owed {
+		left = append(left, span{addr, addr + image.PageSize})
+	}
+	left = subtract(mergeSpans(left), w.recent)
+	if err := r.addAll(left); err != nil {
+		return err
+	}
+	if err := r.flush(); err != nil {
+		return err
+	}
+	r.emitted = &st.Again
+	if err := r.addAll(subtract(subtract(before.recent, w.recent), left)); err != nil {
+		return err
+	}
+	if err := checkUnpinned(w.process.pid); err != nil {
+		return err
+	}
+	st.Scanned += w.process.pages()
+	return r.flush()
+}
+
+// unsure returns the pages that could not be read, and those emitted only once (see recent).
+func (w *unsettled) unsure() []span {
+	all := slices.Clone(w.recent)
+	for addr := range w.owed {
+		all = append(all, span{addr, addr + image.PageSize})
+	}
+	return all
+}
+
+// The kernel and devices write to pinned pages past the page tables, at any time after a page was protected.
+var (
+	errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA writes to its memory cannot be tracked")
+	errPinned = errors.New("it may have pinned memory, for io_uring or a device: writes to that cannot be tracked")
+)
+
+// checkUnpinned returns an error if a process may keep pages pinned from one round to the next.
+func checkUnpinned(pid int) error {
+	if proc.Status(pid).Int("VmPin") > 0 {
+		return errPinned
+	}
+	for d := range proc.Descriptors(pid) {
+		switch to := d.Target(); {
+		case to == "anon_inode:[io_uring]": // VmPin can omit the buffers of a process with CAP_IPC_LOCK
+			return errPinned
+		case strings.HasPrefix(to, "/") && proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_DIRECT != 0:
+			return errDirect
+		}
+	}
+	return nil
+}
