@@ -63,8 +63,11 @@ func (g *ground) findTrackers(b *testing.B) {
 		g.trackers = strings.Split(*trackers, ",")
 		return
 	}
-	for _, name := range []string{"wp", "hash"} {
+	for _, name := range []string{"wp", "softdirty", "hash"} {
 		if name == own {
+			continue
+		}
+		if name == "softdirty" && !features.DirtyBits {
 			continue
 		}
 		if _, err := track.Choose(features, name); err != nil {

@@ -22,7 +22,7 @@ func TestDebian13sKernel(t *testing.T)        { testKernel(t, vm.Debian13, 2) }
 func TestDebian13sKernelOnARM64(t *testing.T) { testKernel(t, vm.Debian13ARM64, 4) }
 
 // trackers are those that drover must choose by itself.
-var trackers = map[vm.Kernel]string{vm.Debian12: "hash", vm.Debian13: "wp", vm.Debian13ARM64: "wp"}
+var trackers = map[vm.Kernel]string{vm.Debian12: "softdirty", vm.Debian13: "wp", vm.Debian13ARM64: "wp"}
 
 // part is something that must work on every kernel. It leaves no workload behind, and all hosts up.
 type part struct {

@@ -31,7 +31,7 @@ func (f HostFacts) Lacks(name string) (KernelFeature, bool) {
 func TrackerCost(tracker string) string {
 	return map[string]string{
 		"wp":        "the shortest pauses",
-		"softdirty": "short pauses, and a brief stop in each round",
+		"softdirty": "short pauses; each round holds up page faults briefly",
 		"hash":      "each pause grows by about 0.3 s for each GiB",
 	}[tracker]
 }
