@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 )
@@ -45,8 +48,16 @@ func BootPair(ctx context.Context, log io.Writer, megabytes int, kernels [2]Kern
 			err = errors.Join(err, p.Close())
 		}
 	}()
+	// A socket that QEMU accepts itself blocks. It would stop a machine that sends to a paused one, and with it its clock.
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "make a cable: %w", err)
+	}
+	cable := [2]*os.File{os.NewFile(uintptr(ends[0]), "cable"), os.NewFile(uintptr(ends[1]), "cable")}
+	defer cable[0].Close()
+	defer cable[1].Close()
 	for i, k := range kernels {
-		o := Options{Kernel: k, Megabytes: megabytes, paired: true, peer: p.Machines[0]}
+		o := Options{Kernel: k, Megabytes: megabytes, cable: cable[i], mac: fmt.Sprint("52:54:00:00:00:0", i+1)}
 		if p.Machines[i], err = Boot(ctx, log, o); err != nil {
 			return nil, err
 		}
@@ -60,15 +71,10 @@ func BootPair(ctx context.Context, log io.Writer, megabytes int, kernels [2]Kern
 	return p, p.keepInStep()
 }
 
-// pairArgs returns QEMU's arguments for the cable, the port of the clock, and the monitor. The first machine has no peer
-// yet, and listens for it.
-func (m *Machine) pairArgs(peer *Machine) []string {
-	cable, mac := "server=on,addr.path="+m.socket("cable"), "52:54:00:00:00:01"
-	if peer != nil {
-		cable, mac = "server=off,addr.path="+peer.socket("cable"), "52:54:00:00:00:02"
-	}
+// pairArgs returns QEMU's arguments for the cable, which is its descriptor 3, the port of the clock, and the monitor.
+func (m *Machine) pairArgs(mac string) []string {
 	return []string{
-		"-netdev", "stream,id=cable,addr.type=unix," + cable, "-device", "virtio-net-pci,netdev=cable,romfile=,mac=" + mac,
+		"-netdev", "socket,id=cable,fd=3", "-device", "virtio-net-pci,netdev=cable,romfile=,mac=" + mac,
 		"-chardev", "socket,id=clock,server=on,wait=off,path=" + m.socket("clock"), "-device", "virtserialport,chardev=clock,name=clock",
 		"-monitor", "unix:" + m.socket("monitor") + ",server=on,wait=off",
 	}

@@ -65,8 +65,8 @@ type Options struct {
 	// the load outside.
 	RealClock bool
 
-	paired bool     // it is of a Pair
-	peer   *Machine // the first of that, if it is the second
+	cable *os.File // its end of a Pair's; nil if it has no network
+	mac   string
 }
 
 // BootKernel is Boot with the usual options.
@@ -136,8 +136,8 @@ func (m *Machine) start(ctx context.Context, p parts, o Options) error {
 	for _, l := range extras {
 		qemu.Args = append(qemu.Args, "-drive", "file="+l.disk+",format=raw,if=virtio,readonly=on")
 	}
-	if o.paired {
-		qemu.Args = append(qemu.Args, m.pairArgs(o.peer)...)
+	if o.cable != nil {
+		qemu.Args, qemu.ExtraFiles = append(qemu.Args, m.pairArgs(o.mac)...), []*os.File{o.cable}
 	}
 	var complaint bytes.Buffer
 	qemu.Stderr = &complaint
