@@ -24,7 +24,7 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 		return err
 	}
 	left = joined(left)
-	var lazy, dumped, known []Range
+	var lazy, dumped, known, written []Range
 	for _, m := range mappings {
 		switch {
 		case m.lazy():
@@ -33,14 +33,18 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 			dumped = append(dumped, m.Range)
 		}
 	}
-	if lost, _ := parted(left, joined(dumped)); len(lost) > 0 {
-		return bad(PagemapName(space), "page %#x was left out, but a lazy dump must include its mapping", lost[0].Start)
-	}
 	for i, e := range entries {
 		known = append(known, Range{e.Addr, e.End()})
 		if e.Flags&PEPresent != 0 { // otherwise a lazy restore would treat it as omitted
 			entries[i].Flags &^= PELazy
+			written = append(written, Range{e.Addr, e.End()})
 		}
+	}
+	// A process that came from another kernel keeps that kernel's vdso, which looks like anonymous memory. CRIU knows it,
+	// and writes it whatever a scan says (should_dump_entire_vma in criu/mem.c).
+	needed, _ := parted(left, joined(dumped))
+	if _, lost := parted(needed, written); len(lost) > 0 {
+		return bad(PagemapName(space), "page %#x was left out, but a lazy dump must include its mapping", lost[0].Start)
 	}
 	ours, _ := parted(left, joined(lazy))
 	_, ours = parted(ours, known)

@@ -92,6 +92,28 @@ func TestPagesLeftOutAreNotedInThePagemap(t *testing.T) {
 	}
 }
 
+func TestTheVDSOOfAnotherKernelIsLeftToCRIU(t *testing.T) {
+	vvar := mapping{Range: pages(10, 14), flags: anonymous, status: vmaRegular | vmaAnonPrivate | vmaVVAR}
+	vdso := mapping{Range: pages(14, 16), flags: anonymous, status: vmaRegular | vmaAnonPrivate | 1<<3}
+	for written, want := range map[uint64]error{2: nil, 1: ErrBadImage} {
+		dir := t.TempDir()
+		writeMM(t, dir, vvar, vdso)
+		w, err := NewPagemapWriter(dir, Space{Process, 7}, 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(w.Run(page(14), PEPresent, make([]byte, page(written))), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if err := AddLazy(dir, 7, []Range{pages(10, 16)}); !errors.Is(err, want) {
+			t.Errorf("CRIU has written %d of its 2 pages: got %v, want %v", written, err, want)
+		}
+		if _, entries, err := ReadPagemap(dir, Space{Process, 7}); err != nil || !slices.Equal(entries, []Entry{{page(14), written, PEPresent}}) {
+			t.Errorf("the pagemap has %v: %v", entries, err)
+		}
+	}
+}
+
 func TestPartingLosesNoPage(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		draw := func(name string) (all []Range) {

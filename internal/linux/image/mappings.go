@@ -28,9 +28,10 @@ type mapping struct {
 
 const (
 	vmaRegular     = 1 << 0
-	vmaKernels     = 1<<2 | 1<<3 | 1<<12 // vsyscall, vdso, vvar
+	vmaKernels     = 1<<2 | 1<<3 | vmaVVAR // vsyscall, vdso, vvar
 	vmaFilePrivate = 1 << 6
 	vmaAnonPrivate = 1 << 9
+	vmaVVAR        = 1 << 12
 	vmaAIORing     = 1 << 13
 	vmaMemfd       = 1 << 14
 )
@@ -44,7 +45,7 @@ func (m mapping) lazy() bool {
 // dumped reports whether a dump includes the mapping's pages (generate_vma_iovs in criu/mem.c).
 func (m mapping) dumped() bool {
 	private := m.status&vmaRegular != 0 && m.status&(vmaAnonPrivate|vmaFilePrivate) != 0 || m.status&vmaAIORing != 0
-	return private && m.flags&unix.MAP_DROPPABLE == 0
+	return private && m.status&vmaVVAR == 0 && m.flags&unix.MAP_DROPPABLE == 0
 }
 
 // readMappings lists the mappings of the process with that pid in the tree's own pid namespace.
