@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"os"
 	"slices"
+	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -89,11 +90,11 @@ func (f *frames) advance(ctx context.Context, file *os.File, maps []mapping) (s 
 }
 
 // eachTable calls use with the entries of the chosen mappings, one page table at a time. It leaves out tables without a
-// page.
+// page, and mappings without any access: those mostly reserve address space, and may be huge.
 func eachTable(file *os.File, maps []mapping, chosen func(mapping) bool, use func(addr uint64, entries []pagemap.Entry) error) error {
-	end := uint64(0)
+	end := uint64(0) // lines can overlap while the process changes its mappings
 	for _, m := range maps {
-		if m.start = max(m.start, end); !chosen(m) || m.start >= m.end { // lines can overlap while the process changes its mappings
+		if m.start = max(m.start, end); !chosen(m) || strings.HasPrefix(m.perm, "---") || m.start >= m.end {
 			continue
 		}
 		end = m.end

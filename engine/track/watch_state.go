@@ -21,7 +21,7 @@ type watchState struct {
 	unsettled
 	// present holds the sorted, populated ranges that unchanged found in watched mappings.
 	present []span
-	listed  bool      // present covers all anonymous mappings
+	listed  bool      // present covers all readable anonymous mappings
 	frozen  []mapping // the mappings that unchanged has read; nil if it could not
 }
 

@@ -35,7 +35,9 @@ func (e Entry) Exists() bool { return e&(present|swapped) != 0 }
 func (e Entry) File() bool { return e&file != 0 }
 
 // Private reports whether the page exists and belongs to the process. zero is the result of Zero.
-func (e Entry) Private(zero Entry) bool { return e.Exists() && e&(file|guard) == 0 && e.Place() != zero }
+func (e Entry) Private(zero Entry) bool {
+	return e.Exists() && e&(file|guard) == 0 && e.Place() != zero
+}
 
 // SoftDirty reports whether the page was written, or its mapping made or extended, since the bits were last cleared.
 func (e Entry) SoftDirty() bool { return e&softDirty != 0 }
