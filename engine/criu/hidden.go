@@ -16,6 +16,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
+	"drover/internal/linux/pagemap"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )
@@ -63,8 +64,8 @@ func (e *Engine) newHiddenMemory(req engine.DumpRequest) *hiddenMemory {
 		u.onHost = sync.OnceValue(func() map[int]int { return pidsOf(req.Tree.Pid) }) // it is frozen by then
 	}
 	u.answer = u.scanned
-	if mayScan() != nil {
-		u.read = u.entriesRead
+	if !pagemap.HasScan() {
+		u.read, u.mayRead = u.entriesRead, u.concernsHidden
 	}
 	if req.LazyShared {
 		u.shared = &hiddenShared{tree: req.Tree}
@@ -110,7 +111,7 @@ func (u *hiddenMemory) scanned(c scanCall) (int, bool) {
 	if _, err := c.memory.ReadAt(bytesOf(&arg, 1), c.argument); err != nil || !arg.forDump() {
 		return 0, false
 	}
-	s, err := u.space(c.pagemap)
+	s, err := u.space(osfile.Path(c.pagemap))
 	if err != nil || len(s.may) == 0 || arg.end > s.end {
 		return 0, false
 	}
@@ -155,9 +156,10 @@ func membersToHide(t engine.Tree) (all []member) {
 	return all
 }
 
-// space returns the hiddenSpace of the process that pagemap belongs to, and notes that CRIU has asked for it.
-func (u *hiddenMemory) space(pagemap *os.File) (*hiddenSpace, error) {
-	link, err := os.Readlink(osfile.Path(pagemap))
+// space returns the hiddenSpace of the process whose pagemap is open under that path in /proc, and notes that CRIU has
+// asked for it.
+func (u *hiddenMemory) space(descriptor string) (*hiddenSpace, error) {
+	link, err := os.Readlink(descriptor)
 	if err != nil {
 		return nil, err
 	}

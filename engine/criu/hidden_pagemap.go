@@ -4,86 +4,118 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sort"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/pagemap"
+	"drover/internal/linux/proc"
 )
 
 // Before Linux 6.7 there is no PAGEMAP_SCAN, and CRIU reads the entries of each mapping with pread (pmc_fill in
 // criu/pagemap-cache.c). This file hides memory from those reads.
 
-// leastRead is the lowest offset at which a pread is intercepted: that of the address 4 MiB. It spares the dynamic
-// loader's reads. Pages below are shown to CRIU, which then dumps them.
-const leastRead = 4 << 20 / image.PageSize * pagemap.EntrySize
+// A pread is intercepted from this offset and size on. CRIU is shown the pages of other reads, and dumps them.
+const (
+	leastOffset = 4 << 20 / image.PageSize * pagemap.EntrySize // spares the dynamic loader's reads
+	leastSize   = 32 * pagemap.EntrySize                       // an answer costs as much as dumping that many pages
+)
 
 // readFilter returns the part of a seccomp filter that intercepts pread. It goes on with the next part for other calls.
 func readFilter() []unix.SockFilter {
 	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+	const atLeast = unix.BPF_JMP | unix.BPF_JGE | unix.BPF_K
 	return []unix.SockFilter{
 		{Code: load, K: 4}, // arch
-		{Code: equal, K: auditArch, Jf: 7},
+		{Code: equal, K: auditArch, Jf: 9},
 		{Code: load, K: 0}, // nr
-		{Code: equal, K: unix.SYS_PREAD64, Jf: 5},
+		{Code: equal, K: unix.SYS_PREAD64, Jf: 7},
+		{Code: load, K: 16 + 2*8}, // the size, which the kernel limits to 31 bits
+		{Code: atLeast, K: leastSize, Jf: 5},
 		{Code: load, K: 16 + 3*8 + 4}, // the upper half of the offset
 		{Code: equal, K: 0, Jf: 2},
 		{Code: load, K: 16 + 3*8},
-		{Code: unix.BPF_JMP | unix.BPF_JGE | unix.BPF_K, K: leastRead, Jf: 1},
+		{Code: atLeast, K: leastOffset, Jf: 1},
 		{Code: end, K: unix.SECCOMP_RET_USER_NOTIF},
 	}
 }
 
+// perWrite is how many entries are written to CRIU at a time.
+const perWrite = 1 << 13
+
 // readCall is a pread that waits for its answer.
 type readCall struct {
+	pid          int      // CRIU's
 	memory       *os.File // CRIU's
 	buffer       int64    // an address in it
 	file         *os.File // a copy of CRIU's descriptor
 	size, offset uint64
 }
 
+// concernsHidden reports whether a process's read of a descriptor covers hidden memory. It is faster than entriesRead.
+func (u *hiddenMemory) concernsHidden(pid int, fd, size, offset uint64) bool {
+	s, err := u.space(proc.Path(pid, "fd/"+strconv.FormatUint(fd, 10)))
+	return err == nil && len(overlapping(s.may, offset/pagemap.EntrySize*image.PageSize, (offset+size)/pagemap.EntrySize*image.PageSize)) > 0
+}
+
 // entriesRead answers a read of a pagemap as the kernel would, but as if the hidden mappings had no pages. It returns
 // false if the kernel is to answer.
 func (u *hiddenMemory) entriesRead(c readCall) bool {
-	if c.size%pagemap.EntrySize != 0 || c.offset%pagemap.EntrySize != 0 {
+	if c.size%pagemap.EntrySize != 0 || c.offset%pagemap.EntrySize != 0 || c.buffer%pagemap.EntrySize != 0 {
 		return false
 	}
-	s, err := u.space(c.file)
+	s, err := u.space(osfile.Path(c.file))
 	if err != nil || len(s.may) == 0 {
 		return false
 	}
-	const perWrite = 1 << 13
+	var own *os.File // CRIU's pagemap, if the read is worth it
+	if c.size > 4*perWrite*pagemap.EntrySize {
+		if own, err = os.Open(proc.Path(c.pid, "pagemap")); err != nil {
+			return false
+		}
+		defer own.Close()
+	}
 	left := c.size / pagemap.EntrySize
 	buf := make([]pagemap.Entry, min(left, perWrite))
 	for addr := c.offset / pagemap.EntrySize * image.PageSize; left > 0; {
-		entries := buf[:min(left, perWrite)]
-		if s.readShown(c.file, addr, entries) != nil {
-			return false
+		entries := buf[:min(left, perWrite-uint64(c.buffer)/pagemap.EntrySize%perWrite)] // aligned, so that it touches no page of the next
+		n := uint64(len(entries))
+		if shown := overlapping(s.shown, addr, addr+n*image.PageSize); len(shown) > 0 || own == nil || !isUntouched(own, uint64(c.buffer), n*pagemap.EntrySize) {
+			if readShown(c.file, shown, addr, entries) != nil {
+				return false
+			}
+			if _, err := c.memory.WriteAt(pagemap.Bytes(entries), c.buffer); err != nil {
+				return false
+			}
 		}
-		n, err := c.memory.WriteAt(pagemap.Bytes(entries), c.buffer)
-		if err != nil {
-			return false
-		}
-		c.buffer, addr, left = c.buffer+int64(n), addr+uint64(len(entries))*image.PageSize, left-uint64(len(entries))
+		c.buffer, addr, left = c.buffer+int64(n*pagemap.EntrySize), addr+n*image.PageSize, left-n
 	}
 	return true
 }
 
+// isUntouched reports whether a part of CRIU's buffer has no page, and so reads as zeros. Writing those would make CRIU
+// take 2 MiB for each GiB of the largest mapping.
+func isUntouched(own *os.File, addr, size uint64) bool {
+	var pages [perWrite * pagemap.EntrySize / image.PageSize]pagemap.Entry
+	all := pages[:(addr%image.PageSize+size+image.PageSize-1)/image.PageSize]
+	zero := pagemap.Zero()
+	return pagemap.Read(own, addr, all) == nil && !slices.ContainsFunc(all, func(e pagemap.Entry) bool { return e.Private(zero) })
+}
+
+// overlapping returns those of the sorted ranges that overlap [start, end).
+func overlapping(all []image.Range, start, end uint64) []image.Range {
+	all = all[sort.Search(len(all), func(i int) bool { return all[i].End > start }):]
+	return all[:sort.Search(len(all), func(i int) bool { return all[i].Start >= end })]
+}
+
 // readShown fills entries from addr on. All but the shown pages are missing.
-func (s *hiddenSpace) readShown(file *os.File, addr uint64, entries []pagemap.Entry) error {
+func readShown(file *os.File, shown []image.Range, addr uint64, entries []pagemap.Entry) error {
 	clear(entries)
-	end := addr + uint64(len(entries))*image.PageSize
-	first, _ := slices.BinarySearchFunc(s.shown, addr, func(m image.Range, addr uint64) int {
-		if m.End <= addr {
-			return -1
-		}
-		return 1
-	})
-	for _, m := range s.shown[first:] {
-		from, to := max(m.Start, addr), min(m.End, end)
-		if from >= to {
-			break
-		}
+	for _, m := range shown {
+		from, to := max(m.Start, addr), min(m.End, addr+uint64(len(entries))*image.PageSize)
 		if err := pagemap.Read(file, from, entries[(from-addr)/image.PageSize:(to-addr)/image.PageSize]); err != nil {
 			return err
 		}
@@ -91,26 +123,55 @@ func (s *hiddenSpace) readShown(file *os.File, addr uint64, entries []pagemap.En
 	return nil
 }
 
-// walk is inspect for a kernel without PAGEMAP_SCAN.
-func (s *hiddenSpace) walk(file *os.File) error {
-	zero := pagemap.Zero()
+// unused returns the sorted mappings that only reserve address space, if finding them is faster than reading their
+// entries.
+func (s *hiddenSpace) unused(pid int) []image.Range {
+	if s.reserved < 4<<30+4*uint64(proc.Status(pid).Bytes("VmRSS")) {
+		return nil
+	}
+	var all []image.Range
+	for _, m := range proc.Reservations(pid) {
+		all = append(all, image.Range{Start: m.Start, End: m.End})
+	}
+	return all
+}
+
+// walk is inspect for a kernel without PAGEMAP_SCAN. It skips the sorted ranges in unused.
+func (s *hiddenSpace) walk(file *os.File, unused []image.Range) error {
 	for _, m := range s.may {
-		err := pagemap.Each(file, m.Start, m.End, func(addr uint64, entries []pagemap.Entry) error {
-			for _, e := range entries {
-				switch last := len(s.pages) - 1; {
-				case !e.Private(zero):
-				case last >= 0 && s.pages[last].End == addr:
-					s.pages[last].End += image.PageSize
-				default:
-					s.pages = append(s.pages, image.Range{Start: addr, End: addr + image.PageSize})
-				}
-				addr += image.PageSize
+		for ; len(unused) > 0 && unused[0].Start < m.End; unused = unused[1:] {
+			if unused[0].Start < m.Start {
+				continue
 			}
-			return nil
-		})
-		if err != nil {
-			return fmt.Errorf("read the pagemap of %#x-%#x: %w", m.Start, m.End, err)
+			if err := s.walkRange(file, m.Start, unused[0].Start); err != nil {
+				return err
+			}
+			m.Start = unused[0].End
 		}
+		if err := s.walkRange(file, m.Start, m.End); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *hiddenSpace) walkRange(file *os.File, start, end uint64) error {
+	zero := pagemap.Zero()
+	err := pagemap.Each(file, start, end, func(addr uint64, entries []pagemap.Entry) error {
+		for _, e := range entries {
+			switch last := len(s.pages) - 1; {
+			case !e.Private(zero):
+			case last >= 0 && s.pages[last].End == addr:
+				s.pages[last].End += image.PageSize
+			default:
+				s.pages = append(s.pages, image.Range{Start: addr, End: addr + image.PageSize})
+			}
+			addr += image.PageSize
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("read the pagemap of %#x-%#x: %w", start, end, err)
 	}
 	return nil
 }

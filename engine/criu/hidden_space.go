@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
-	"drover/internal/linux/oldkernel"
+	"drover/internal/linux/pagemap"
 	"drover/internal/linux/proc"
 )
 
@@ -21,6 +21,8 @@ type hiddenSpace struct {
 	may   []image.Range // private anonymous memory, which is hidden; sorted
 	shown []image.Range // all other private memory; sorted
 	end   uint64        // end of the last mapping
+
+	reserved uint64 // bytes of may without any access
 
 	scanned chan struct{} // closed when pages and err are known
 	pages   []image.Range
@@ -52,24 +54,24 @@ func newHiddenSpace(pid int) (*hiddenSpace, error) {
 	if err := s.part(pid); err != nil {
 		return nil, err
 	}
-	pagemap, err := os.Open(proc.Path(pid, "pagemap"))
+	file, err := os.Open(proc.Path(pid, "pagemap"))
 	if err != nil {
 		return nil, err
 	}
 	go func() {
 		defer close(s.scanned)
-		defer pagemap.Close()
-		if mayScan() != nil {
-			s.err = s.walk(pagemap)
-			return
+		defer file.Close()
+		if pagemap.HasScan() {
+			s.err = s.inspect(file, categories())
+		} else {
+			s.err = s.walk(file, s.unused(pid))
 		}
-		s.err = s.inspect(pagemap, categories())
 	}()
 	return s, nil
 }
 
 // scan lists the pages of the shown ranges from asked.start on, and returns the address that it reached.
-func (s *hiddenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion, to uint64, err error) {
+func (s *hiddenSpace) scan(file *os.File, asked scanArg) (found []scanRegion, to uint64, err error) {
 	found = make([]scanRegion, 0, asked.vecLen)
 	for _, m := range s.shown {
 		asked.end = m.End
@@ -77,7 +79,7 @@ func (s *hiddenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion,
 			if len(found) == cap(found) {
 				return found, asked.start, nil
 			}
-			more, err := scan(pagemap, &asked, found[len(found):cap(found)])
+			more, err := scan(file, &asked, found[len(found):cap(found)])
 			if err != nil {
 				return nil, 0, err
 			}
@@ -91,25 +93,17 @@ func (s *hiddenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion,
 }
 
 // scan makes one PAGEMAP_SCAN call.
-func scan(pagemap *os.File, arg *scanArg, into []scanRegion) ([]scanRegion, error) {
+func scan(file *os.File, arg *scanArg, into []scanRegion) ([]scanRegion, error) {
 	var pins runtime.Pinner // on a stack, the regions could move before the kernel writes them
 	defer pins.Unpin()
 	pins.Pin(&into[0])
 	arg.vec, arg.vecLen = uint64(uintptr(unsafe.Pointer(&into[0]))), uint64(len(into))
-	n, _, e := unix.Syscall(unix.SYS_IOCTL, pagemap.Fd(), pagemapScan, uintptr(unsafe.Pointer(arg)))
+	n, _, e := unix.Syscall(unix.SYS_IOCTL, file.Fd(), pagemapScan, uintptr(unsafe.Pointer(arg)))
 	if e != 0 {
 		return nil, e
 	}
 	return into[:n], nil
 }
-
-// mayScan returns nil if the kernel supports PAGEMAP_SCAN (Linux 6.7).
-var mayScan = sync.OnceValue(func() error {
-	if oldkernel.Lacks(6, 7) {
-		return unix.ENOTTY
-	}
-	return mayTell(pageIsPresent)
-})
 
 // categories returns what a scan is to tell of each page. Linux knows guard pages since 6.15.
 var categories = sync.OnceValue(func() uint64 {
@@ -121,13 +115,13 @@ var categories = sync.OnceValue(func() uint64 {
 
 // mayTell returns nil if a PAGEMAP_SCAN can return that category.
 func mayTell(category uint64) error {
-	pagemap, err := os.Open("/proc/self/pagemap")
+	file, err := os.Open("/proc/self/pagemap")
 	if err != nil {
 		return err
 	}
-	defer pagemap.Close()
+	defer file.Close()
 	arg := scanArg{size: uint64(unsafe.Sizeof(scanArg{})), end: image.PageSize, mask: pageIsPresent, returned: category}
-	if _, err := scan(pagemap, &arg, make([]scanRegion, 1)); err != nil {
+	if _, err := scan(file, &arg, make([]scanRegion, 1)); err != nil {
 		return fmt.Errorf("ask which pages a process has (PAGEMAP_SCAN): %w", err)
 	}
 	return nil
@@ -143,13 +137,13 @@ func (a scanArg) forDump() bool {
 // inspect lists the pages that CRIU would have found in the hidden mappings. Unlike CRIU, it does not exclude file pages
 // (PAGE_IS_FILE): that test makes the kernel read each page's descriptor, and private anonymous memory has no such
 // pages.
-func (s *hiddenSpace) inspect(pagemap *os.File, told uint64) error {
+func (s *hiddenSpace) inspect(file *os.File, told uint64) error {
 	found := make([]scanRegion, regionsPerScan)
 	for _, m := range s.may {
 		for m.Start < m.End {
 			arg := scanArg{size: uint64(unsafe.Sizeof(scanArg{})), start: m.Start, end: m.End, inverted: pageIsZero, mask: pageIsZero,
 				anyOf: pageIsPresent | pageIsSwapped, returned: told, maxPages: proc.ScanSlice}
-			regions, err := scan(pagemap, &arg, found)
+			regions, err := scan(file, &arg, found)
 			switch {
 			case err != nil:
 				return fmt.Errorf("scan %#x-%#x: %w", m.Start, m.End, err)
@@ -185,6 +179,8 @@ func (s *hiddenSpace) part(pid int) error {
 		into := &s.may
 		if m.Inode != 0 || isKernels(m.Path) {
 			into = &s.shown
+		} else if m.Perms == "---p" {
+			s.reserved += m.End - m.Start
 		}
 		if n := len(*into); n > 0 && (*into)[n-1].End == m.Start {
 			(*into)[n-1].End = m.End // merge adjacent mappings

@@ -65,7 +65,7 @@ func TestPagesThatAreNotShownAreFound(t *testing.T) {
 	defer pagemap.Close()
 	for how, find := range map[string]func(*hiddenSpace) error{
 		"scanning": func(s *hiddenSpace) error { return s.inspect(pagemap, pageIsPresent|pageIsSwapped) },
-		"reading":  func(s *hiddenSpace) error { return s.walk(pagemap) },
+		"reading":  func(s *hiddenSpace) error { return s.walk(pagemap, nil) },
 	} {
 		var s hiddenSpace
 		if err := errors.Join(s.part(os.Getpid()), find(&s)); err != nil {
@@ -83,10 +83,40 @@ func TestPagesThatAreNotShownAreFound(t *testing.T) {
 	}
 }
 
+func TestReservedAddressSpaceIsSkippedButNotPagesWithoutAccess(t *testing.T) {
+	const size = 64 << 30
+	all, err := unix.Mmap(-1, 0, size, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Munmap(all)
+	used := all[size/2:][:3*image.PageSize] // the middle one of these is closed again
+	if err := unix.Mprotect(used, unix.PROT_READ|unix.PROT_WRITE); err != nil {
+		t.Fatal(err)
+	}
+	used[0], used[image.PageSize], used[2*image.PageSize] = 1, 1, 1
+	file, err := os.Open("/proc/self/pagemap")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	var s hiddenSpace
+	if err := errors.Join(unix.Mprotect(used[image.PageSize:2*image.PageSize], unix.PROT_NONE), s.part(os.Getpid())); err != nil {
+		t.Fatal(err)
+	}
+	unused, want := s.unused(os.Getpid()), image.Range{Start: addressOf(used), End: addressOf(used) + 3*image.PageSize}
+	if !slices.ContainsFunc(unused, func(r image.Range) bool { return r.End == want.Start }) {
+		t.Errorf("the reservation below %#x is not among %#x", want.Start, unused)
+	}
+	if err := s.walk(file, unused); err != nil || !slices.Contains(s.pages, want) {
+		t.Errorf("%#x is not among the pages %#x: %v", want, s.pages, err)
+	}
+}
+
 func TestAReadOfAPagemapShowsOnlyThePagesOfFiles(t *testing.T) {
 	hidden := mappedBytes(t, 1, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE)
 	file, _ := ofFile(t, 8, 1, 3, 4)
-	c := readCall{}
+	c := readCall{pid: os.Getpid()}
 	for into, name := range map[**os.File]string{&c.memory: "mem", &c.file: "pagemap"} {
 		f, err := os.OpenFile("/proc/self/"+name, os.O_RDWR, 0)
 		if err != nil {

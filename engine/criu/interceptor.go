@@ -24,8 +24,9 @@ type interceptor struct {
 	// handles the call. It is called from one goroutine. If answer is nil, none of these calls is intercepted.
 	answer func(scanCall) (regions int, ok bool)
 	// read handles a pread, and reports whether it has filled CRIU's buffer. It is called from the same goroutine, and
-	// only once stopped is set. If read is nil, the call is not intercepted.
+	// only once stopped is set and mayRead has agreed. If read is nil, the call is not intercepted.
 	read    func(readCall) bool
+	mayRead func(pid int, fd, size, offset uint64) bool
 	stopped atomic.Bool // the tree is
 	// empty reports whether CRIU, or a child of it, should be told that a file has no pages. It is called from the same
 	// goroutine, and the file is closed afterwards. If empty is nil, the kernel handles the call.
@@ -239,7 +240,7 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 	if !asksForFile && s.scans != nil {
 		s.scans()
 	}
-	if int(n.pid) != s.pid && !asksForFile || asksForFile && s.empty == nil {
+	if int(n.pid) != s.pid && !asksForFile || asksForFile && s.empty == nil || reads && !s.mayRead(s.pid, n.args[0], n.args[2], n.args[3]) {
 		return kernels
 	}
 	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", n.pid), os.O_RDWR, 0)
@@ -268,7 +269,7 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 		return kernels
 	}
 	if reads {
-		if s.read(readCall{memory, int64(n.args[1]), file, n.args[2], n.args[3]}) {
+		if s.read(readCall{s.pid, memory, int64(n.args[1]), file, n.args[2], n.args[3]}) {
 			return seccompResp{id: n.id, value: int64(n.args[2])}
 		}
 		return kernels

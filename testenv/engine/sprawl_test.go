@@ -13,6 +13,7 @@ import (
 	"drover/engine/lazy"
 	"drover/engine/track"
 	"drover/internal/linux/image"
+	"drover/internal/linux/pagemap"
 )
 
 // startSprawl starts a process with little memory in a large address space.
@@ -59,7 +60,11 @@ func TestAddressSpaceWithoutMemoryCostsNone(t *testing.T) {
 		for _, e := range entries {
 			left += e.Pages
 		}
-		if left < 16<<20/image.PageSize+500 {
+		least := uint64(16 << 20 / image.PageSize)
+		if pagemap.HasScan() { // otherwise CRIU dumps small mappings itself
+			least += 500
+		}
+		if left < least {
 			t.Errorf("%d pages were left out", left)
 		}
 		must(t, hold.Abort(t.Context()))

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/oldkernel"
 )
 
 // Entry describes one page.
@@ -108,4 +109,16 @@ var Zero = sync.OnceValue(func() Entry {
 		return 0
 	}
 	return e[0].Place()
+})
+
+// HasScan reports whether the kernel has PAGEMAP_SCAN (Linux 6.7), which skips missing pages instead of listing them.
+var HasScan = sync.OnceValue(func() bool {
+	f, err := os.Open("/proc/self/pagemap")
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	const scan = 0xc0606610
+	_, _, e := unix.Syscall(unix.SYS_IOCTL, f.Fd(), scan, 0)
+	return e == unix.EFAULT && !oldkernel.Lacks(6, 7)
 })

@@ -102,6 +102,26 @@ func ParseSpan(line string) (start, end uint64, ok bool) {
 	return start, end, both && err1 == nil && err2 == nil
 }
 
+// Reservations returns a process's private anonymous mappings that allow no access and have no page. It may miss some.
+// The kernel visits every page for it.
+func Reservations(pid int) (all []Mapping) {
+	var m Mapping
+	empty := 0 // of m's lines Rss and Swap
+	_ = eachLine(Path(pid, "smaps"), func(line []byte) bool {
+		switch name, value, _ := bytes.Cut(line, []byte(" ")); {
+		case !bytes.HasSuffix(name, []byte(":")):
+			m, _ = parseMapping(string(line))
+			empty = 0
+		case (string(name) == "Rss:" || string(name) == "Swap:") && string(bytes.TrimSpace(value)) == "0 kB":
+			if empty++; empty == 2 && m.Perms == "---p" && m.Inode == 0 {
+				all = append(all, m)
+			}
+		}
+		return true
+	})
+	return all
+}
+
 // HasVMFlag reports whether a process has a mapping with that flag among the VmFlags of its smaps. The kernel visits
 // every page for it.
 func HasVMFlag(pid int, flag string) (bool, error) {

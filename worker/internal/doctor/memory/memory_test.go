@@ -2,8 +2,10 @@ package memory
 
 import (
 	"os"
+	"slices"
 	"testing"
 
+	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 )
 
@@ -13,6 +15,20 @@ func TestAHugeReservationIsRefusedOnlyWithAFilter(t *testing.T) {
 		f := &base.Findings{}
 		if checkLargestReservation(f, []reservation{r}, 16<<30); len(f.List) > 0 != refused {
 			t.Errorf("%+v: %+v", r, f.List)
+		}
+	}
+}
+
+func TestAnOldKernelPaysForReservedAddressSpace(t *testing.T) {
+	for bytes, want := range map[int64][]bool{16 << 30: nil, 1 << 40: {false}, 8 << 40: {true}} {
+		f := &base.Findings{}
+		checkWalkedReservations(f, []reservation{{bytes: bytes}}, 8<<30)
+		var refused []bool
+		for _, one := range f.List {
+			refused = append(refused, one.Verdict == workerapi.NoGo)
+		}
+		if !slices.Equal(refused, want) {
+			t.Errorf("%d GiB: %+v", bytes>>30, f.List)
 		}
 	}
 }
