@@ -18,11 +18,12 @@ func (v Doctor) WriteText(w io.Writer) {
 	var passed, pause []string
 	met := map[string]bool{} // a check has passed only if its worst finding is GO
 	for _, f := range api.DoctorReport(v).WorstFirst() {
-		if f.Shown() != workerapi.Go || screenOf(w).verbose {
+		switch {
+		case f.Shown() != workerapi.Go || screenOf(w).verbose:
 			rows = append(rows, []string{f.Shown(), f.Check, OrDash(f.Host), FindingText(f)})
-		} else if f.Check == workerapi.CheckPause {
+		case f.Check == workerapi.CheckPause:
 			pause = append(pause, f.Host+": "+f.Detail)
-		} else if !met[f.Check] {
+		case !met[f.Check]:
 			passed = append(passed, f.Check)
 		}
 		met[f.Check] = true

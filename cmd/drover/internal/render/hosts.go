@@ -137,11 +137,8 @@ func writeKernel(w io.Writer, f workerapi.HostFacts) {
 		Fact(w, "tracker", strings.TrimSuffix(tracker+": "+workerapi.TrackerCost(tracker), ": "))
 	}
 	Fact(w, "trackers", strings.Join(usable, ", "))
-	_, listsWP := f.Lacks(workerapi.FeatureWP)
 	for _, missing := range f.Engine.Missing {
-		if !listsWP || !strings.HasPrefix(missing, "the wp tracker") || screenOf(w).verbose {
-			Fact(w, "missing", missing)
-		}
+		Fact(w, "missing", missing)
 	}
 	for _, k := range f.KernelLacks {
 		Fact(w, "kernel lacks", fmt.Sprintf("%s (Linux %s): %s", k.Name, k.Since, k.Cost))
