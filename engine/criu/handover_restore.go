@@ -46,7 +46,7 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 		case r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() && freezer.Hold(r.cgroup) == nil:
 			resumption := r.calls()
 			resumption.Detaching = true
-			thawed = inBackground(func() error { return r.freeze.Thaw(resumption) })
+			thawed = inBackground(func() error { return r.thaw(resumption) })
 		case len(r.registers) > 0 && r.engine.resumer != nil: // CRIU lets the tree go whatever the answer is
 			killed := r.killTree()
 			thawed = func() error {
@@ -61,6 +61,15 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 		return resp, nil
 	}
 	return resp, errors.Join(err, thawed())
+}
+
+// thaw hands the released tree over. It kills a tree that stays frozen for lack of its registers.
+func (r *restore) thaw(resumption calls.Resumption) error {
+	err := r.freeze.Thaw(resumption)
+	if err != nil && len(resumption.Registers) > 0 {
+		return errors.Join(err, r.killTree())
+	}
+	return err
 }
 
 // handoverTimeout is how long the release of a lazily restored tree waits for the handover, which uses the tree's

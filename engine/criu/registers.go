@@ -103,12 +103,17 @@ func registersOf(list []threadRegisters, threads []stoppedThread) map[int]calls.
 	return all
 }
 
-// readRegisters returns the registers in the images. It refuses them if this processor lacks a thread's vector length.
+// readRegisters returns the registers in the images, of the threads that CRIU alone would restore wrongly. It refuses
+// them if this processor lacks a thread's vector length.
 func readRegisters(images string) ([]threadRegisters, error) {
 	list, err := loadList[threadRegisters](images, registersImage)
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
+	usual, _ := unix.PrctlRetInt(unix.PR_SVE_GET_VL, 0, 0, 0, 0) // without SVE no length matches
+	list = slices.DeleteFunc(list, func(r threadRegisters) bool {
+		return int(r.VectorLength) == usual && !r.InheritsLength && r.Tagging == 0 && r.General == nil
+	})
 	fits := []uint16{0}
 	for _, r := range list {
 		if slices.Contains(fits, r.VectorLength) {
