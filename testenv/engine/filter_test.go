@@ -27,9 +27,14 @@ func TestCRIUGetsItsStandInWhenItHasReadATreesFilter(t *testing.T) {
 			return h, images.Name(), err
 		}
 		var filters [][]byte
-		for want, injector := range []func() (*inject.Injector, error){
-			func() (*inject.Injector, error) { return nil, errors.New("there is none") }, startInjector,
-		} {
+		none := func() (*inject.Injector, error) { return nil, errors.New("there is none") }
+		if inject.LosesRegisters {
+			if _, _, err := dump(none); err == nil {
+				t.Fatal("a dump has gone on without the injector that saves the registers")
+			}
+			none = nil
+		}
+		for want, injector := range []func() (*inject.Injector, error){none, startInjector} {
 			h, dir, err := dump(injector)
 			must(t, err)
 			tracer := numberInStatus(t, v.tree.Pid, "TracerPid")

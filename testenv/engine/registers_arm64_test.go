@@ -57,8 +57,8 @@ var disturbances = map[string]func(*waiting){
 }
 
 // startVectors starts testenv/victims/vectors.
-func startVectors(t *testing.T) *waiting {
-	w := &waiting{T: t, outside: startOutside(t, "vectors")}
+func startVectors(t *testing.T, args ...string) *waiting {
+	w := &waiting{T: t, outside: startOutside(t, append([]string{"vectors"}, args...)...)}
 	w.e = criu.New(criu.Config{Injector: startInjector, Log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	w.waiters = map[string]waiter{"": {pid: w.tree.Pid}}
 	w.works(t)
@@ -77,6 +77,12 @@ func TestAThreadKeepsAllItsRegisters(t *testing.T) {
 				}
 			})
 		}
+		t.Run("a page for CRIU's code", func(t *testing.T) {
+			w := startVectors(t, "shared")
+			disturbances["rollback"](w)
+			w.works(t)
+			w.ends(t)
+		})
 	}, "./testenv/victims/vectors")
 }
 

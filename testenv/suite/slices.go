@@ -105,7 +105,7 @@ var groups = []group{
 		split(2, kube+"-run 'TestPods$' -all -newer-containerd")),
 	of("test-kernels", slices.Concat(
 		onKernel("TestDebian12sKernel"), onKernel("TestDebian13sKernel"), onKernel("TestDebian13sKernelOnARM64"),
-		[]command{once("./testenv/vm -run TestMovesBetweenKernels")})...),
+		[]command{once("./testenv/vm -run TestMovesBetweenKernels"), once("./testenv/vm -run TestTheInjectorOnARM64 -parts all")})...),
 	of("trackers", split(4, "./testenv/vm -run DrawnProgram -programs 200")),
 	of("old-kernel", command{"go run ./testenv/suite old-kernel", 1, false}),
 }

@@ -2,7 +2,10 @@
  *
  * The first thread and a second one hold values in the SVE registers while they spin through indirect branches. x0 looks like a
  * restart code meanwhile, and the return address is signed. The second thread has vectors of 128 bits, and passes a tagged address to
- * the kernel. A third one prints the counts as JSON, and ends the program at SIGTERM. */
+ * the kernel. A third one prints the counts as JSON, and ends the program at SIGTERM.
+ *
+ * BTI guards the vdso, where the injector makes its calls, and the first executable mapping, where CRIU does. With an argument that
+ * mapping is shared instead, so a dump must add a page for CRIU's code. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <pthread.h>
@@ -11,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -82,10 +86,21 @@ static void *report(void *signals) {
 	}
 }
 
-int main(void) {
+static int guard_vdso(void) {
+	char line[256];
+	unsigned long start, end;
+	FILE *maps = fopen("/proc/self/maps", "r");
+	while (fgets(line, sizeof line, maps) && !strstr(line, "[vdso]")) {}
+	fclose(maps);
+	return sscanf(line, "%lx-%lx", &start, &end) == 2 && !mprotect((void *)start, end - start, PROT_READ | PROT_EXEC | PROT_BTI);
+}
+
+int main(int argc, char **argv) {
 	static sigset_t term;
 	pthread_t thread;
 	if (vector_length() <= 16) return dprintf(1, "this needs SVE registers of more than 128 bits\n"), 1;
+	int flags = (argc > 1 ? MAP_SHARED : MAP_PRIVATE) | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE;
+	if (mmap((void *)(1 << 20), 1 << 16, PROT_READ | PROT_EXEC | PROT_BTI, flags, -1, 0) == MAP_FAILED || !guard_vdso()) return dprintf(1, "this needs BTI\n"), 1;
 	sigaddset(&term, SIGTERM);
 	sigprocmask(SIG_BLOCK, &term, 0);
 	pthread_create(&thread, 0, work, (void *)1);
