@@ -43,4 +43,4 @@ func After(f engine.Features, name string) []string {
 }
 
 // ErrNoWatching means that this host does not support the wp tracker.
-var ErrNoWatching = errors.New("the kernel cannot write-protect asynchronously and report it (userfaultfd and PAGEMAP_SCAN of Linux 6.12.11), or the machine is not x86-64")
+var ErrNoWatching = errors.New("the kernel cannot write-protect asynchronously and report it (userfaultfd and PAGEMAP_SCAN of Linux 6.12.11), or the machine is neither x86-64 nor arm64")
