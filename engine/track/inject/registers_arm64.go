@@ -114,16 +114,16 @@ func readLost(t tracee) (lost calls.Registers, err error) {
 	}
 	h, vectors, err := readSVE(t)
 	lost.VectorLength, lost.InheritsLength, lost.Vectors = h.Length, h.Flags&inheritsLength != 0, vectors
-	if vectors != nil || looksInterrupted(&r) {
+	if vectors != nil || hasRestartCode(&r) {
 		lost.General = r.bytes()
 	}
 	return lost, err
 }
 
-// looksInterrupted reports whether the kernel would take x0 for a restart code. CRIU lets a restored process go at the
+// hasRestartCode reports whether the kernel would take x0 for a restart code. CRIU lets a restored process go at the
 // end of a system call of its own, with the process's registers in place. The kernel then rewinds the program by one
 // instruction, and overwrites x0.
-func looksInterrupted(r *registers) bool { return calls.Restarts(int64(int32(r.Regs[0]))) }
+func hasRestartCode(r *registers) bool { return calls.Restarts(int64(int32(r.Regs[0]))) }
 
 // readTagging returns a thread's setting for tagged addresses. It refuses one that checks memory tags.
 func readTagging(t tracee) (uint64, error) {
@@ -166,7 +166,7 @@ func writeLost(t tracee, lost calls.Registers, restored bool) error {
 	if err := now.readFrom(t); err != nil {
 		return err
 	}
-	if restored && looksInterrupted(&was) && now.Regs[0] != was.Regs[0] {
+	if restored && hasRestartCode(&was) && now.Regs[0] != was.Regs[0] {
 		now.Regs[0], now.Pc = was.Regs[0], now.Pc+entrySize
 		if err := now.writeTo(t); err != nil {
 			return err
