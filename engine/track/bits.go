@@ -79,10 +79,13 @@ func (w *bitsWatch) emitChanges(ctx context.Context, maps []mapping, r *reader, 
 	var found survey
 	var read time.Time
 	err := w.events.Clear(func() (err error) {
-		if found, err = w.frames.advance(ctx, w.events.Pagemap(), maps); err == nil {
-			read = time.Now()
-			splitHuge(w.pidfd, found.huge) // before the bits are cleared, because a split sets them
+		found, err = w.frames.advance(ctx, w.events.Pagemap(), maps)
+		for _, addr := range found.huge { // before the bits are cleared, because a split sets them
+			begun := time.Now()
+			splitHuge(w.pidfd, addr)
+			st.stop(time.Since(begun))
 		}
+		read = time.Now()
 		return err
 	})
 	if err != nil {

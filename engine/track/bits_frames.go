@@ -162,11 +162,9 @@ func (f *frames) compare(addr uint64, data []byte) (same uint64) {
 	return same
 }
 
-// splitHuge has the kernel split huge pages, because each has only one soft-dirty bit. It does so for MADV_COLD on a
-// part of one, unless the page is shared, pinned or locked.
-func splitHuge(pidfd int, addrs []uint64) {
-	for _, addr := range addrs {
-		part := unix.RemoteIovec{Base: uintptr(addr), Len: image.PageSize}
-		_, _, _ = unix.Syscall6(unix.SYS_PROCESS_MADVISE, uintptr(pidfd), uintptr(unsafe.Pointer(&part)), 1, unix.MADV_COLD, 0, 0)
-	}
+// splitHuge has the kernel split a huge page, because it has only one soft-dirty bit. The kernel does so for MADV_COLD
+// on a part of the page, unless it is shared, pinned or locked. Threads that touch the page wait meanwhile.
+func splitHuge(pidfd int, addr uint64) {
+	part := unix.RemoteIovec{Base: uintptr(addr), Len: image.PageSize}
+	_, _, _ = unix.Syscall6(unix.SYS_PROCESS_MADVISE, uintptr(pidfd), uintptr(unsafe.Pointer(&part)), 1, unix.MADV_COLD, 0, 0)
 }
