@@ -4,17 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"os"
 	"testing"
 	"time"
 
 	"drover/testenv/bench/report"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/vm"
 )
 
 var (
 	reportTo  = flag.String("report", "", "compare: folder of the report to write into")
 	keep      = flag.Bool("keep", false, "compare: add to what the report has of a machine, instead of replacing it")
-	selection = flag.String("bench", "-programs dirtier -sizes 32M,64M,128M -loads 1,10 -links unlimited -repeat 3", "compare: flags for the comparison of package bench")
+	selection = flag.String("bench", "-programs dirtier -sizes 16M,64M -loads 10 -links unlimited -trackers softdirty -repeat 3", "compare: flags for the comparison of package bench")
 )
 
 // BenchmarkCompareEmulated runs BenchmarkCompare of package bench in a machine: CRIU's own rounds and go-criu's phaul need
@@ -44,7 +46,9 @@ func BenchmarkCompareEmulated(b *testing.B) {
 // compare is what the comparison finds in a machine of its own. How it goes comes on the machine's console.
 func compare(b *testing.B) report.Data {
 	b.Helper()
-	m := bootForBenchmark(b, 4096)
+	m := started(b, func() (*vm.Machine, error) {
+		return vm.Boot(b.Context(), os.Stderr, vm.Options{Kernel: vm.Debian12, Megabytes: 4096})
+	})
 	installPrograms(b, m, []string{"./cmd/drover", "./testenv/victims/dirtier", "./testenv/bench/phaul"})
 	at := installTests(b, m, "./testenv/bench")
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Hour)

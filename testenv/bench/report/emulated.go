@@ -40,13 +40,10 @@ func (s series) beside(best []series, property func(Run) (float64, bool), words 
 const emulatedOpening = `
 ## On a kernel with soft-dirty, emulated
 
-CRIU's own rounds (` + "`criu pre-dump`" + `) and go-criu's package phaul need a kernel with soft-dirty tracking. Here such a kernel runs in a virtual
-machine, whose one processor is emulated in software: everything takes ten times as long and longer, so the times say nothing about
-hardware and are not to be held against those above. What is to be read is how the methods compare with each other, on the same
-hosts, over the same link, with the same program, and that with care: not everything is slowed alike. Measured on two
-cores of an AMD EPYC, s2 and zstd take 10 times as long in there, a copy 15 times, ChaCha20, by which OpenSSH encrypts, 41 times,
-drover's digest of each page 52 times, and AES-GCM, by which it encrypts, 170 times (` + "`go test ./testenv/vm -run '^$' -bench Emulation`" + `).
-Beside those above the program is moved by
+CRIU's own rounds (` + "`criu pre-dump`" + `) and go-criu's package phaul need a kernel with soft-dirty tracking. Here Debian 12's runs in a virtual
+machine with one emulated processor, whose clock counts one nanosecond for each instruction. So the times do not depend on
+the load outside, but say nothing about hardware: a cache miss or an AES instruction costs as much as an addition. Compare
+only the methods with each other. Beside those above the program is moved by
 
 - ` + "`" + PreDumps + "`" + `: rounds of ` + "`criu pre-dump`" + ` while the program runs, each sent as the dump is, until fewer than 64 pages are
   left, or no fewer than in the round before, or eight were made; then a dump of what has changed since. The SSH connection is the same;
