@@ -29,6 +29,7 @@ static uint64_t draw(uint64_t n) {
 }
 
 static char *block(int i) { return room + (size_t)i * BLOCK; }
+static char *small(void) { return block(BLOCKS) + PAGE; } // a mapping of 2 * USED + 1 pages
 static char *any_block(void) { return block(draw(BLOCKS)); }
 static char *page_of(char *half) { return half + draw(USED) * PAGE; }
 static char *any_page(void) { return page_of(any_block() + draw(2) * HALF); }
@@ -84,15 +85,15 @@ static void exchange_and_back(void) {
 }
 
 // In a mapping that is soft-dirty as a whole, mprotect makes pages writable without setting their bits. The mapping
-// loses its mark when it merges with its neighbour.
+// loses its mark when it merges with its neighbour. Blocks would not merge with a new page, because they have advice.
 static void write_between_merges(void) {
-	char *b = any_block();
-	mprotect(b, HALF, PROT_READ);
-	map(b + BLOCK - PAGE, PAGE, MAP_FIXED);
-	mprotect(b + HALF, HALF, PROT_NONE);
-	mprotect(b + HALF, HALF, RW);
-	scribble(page_of(b + HALF));
-	mprotect(b, HALF, RW);
+	char *lower = small(), *upper = lower + USED * PAGE;
+	mprotect(lower, USED * PAGE, PROT_READ);
+	map(upper + USED * PAGE, PAGE, MAP_FIXED);
+	mprotect(upper, (USED + 1) * PAGE, PROT_NONE);
+	mprotect(upper, (USED + 1) * PAGE, RW);
+	scribble(page_of(upper));
+	mprotect(lower, USED * PAGE, RW);
 }
 
 static void make_huge(void) {
@@ -130,6 +131,8 @@ int main(int argc, char **argv) {
 		else madvise(block(i), BLOCK, MADV_HUGEPAGE);
 		for (int page = 0; page < 2 * USED; page++) scribble(block(i) + page % 2 * HALF + page / 2 * PAGE);
 	}
+	map(small(), (2 * USED + 1) * PAGE, MAP_FIXED);
+	for (int page = 0; page < 2 * USED; page++) scribble(small() + page * PAGE);
 
 	// A few kinds at a time, because one that changes much would hide the faults of others.
 	int chosen[4], n = 1 + draw(4), calm = 1 << draw(6);
