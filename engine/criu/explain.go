@@ -100,7 +100,8 @@ var catalogue = []signature{
 	sig("mapped socket", `BUG at criu/sockets.c`, errs.Refused, engine.ErrMoment,
 		"it has mapped a TCP socket, which CRIU cannot dump", untilClosed),
 	sig("no room for the parasite", `Can't rmap memfd for parasite blob`, errs.Refused, engine.ErrMoment,
-		"one of its processes can map no more memory, which CRIU needs: it is at its limit of locked memory, of address space or of mappings",
+		"one of its processes can map no more memory, which CRIU needs: it is at its limit of locked memory, of address space or of mappings, "+
+			"or on arm64 it has PR_SET_MDWE",
 		"try again; if it happens again and again, raise that limit with `prlimit --pid PID`, or move it with --mode cold"),
 	sig("job signal", `Unexpected (\d+) task interruption`, errs.Failed, engine.ErrMoment, "process $1 got SIGSTOP or SIGCONT during the dump", "try again"),
 	sig("pending reset", `recvmsg fail: error: Connection reset by peer`, errs.Failed, engine.ErrMoment, // CRIU has taken that error

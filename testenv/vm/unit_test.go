@@ -1,6 +1,8 @@
 package vm_test
 
 import (
+	"runtime"
+	"strings"
 	"testing"
 
 	"drover/testenv/cluster"
@@ -17,6 +19,9 @@ func aHardenedUnitKeepsItsLimits(t *testing.T, s *site) {
 			systemctl daemon-reload`)
 	}
 	fixture.Sh(t, s.Alpha.Host, "systemctl start redis-server")
+	if runtime.GOARCH == "arm64" {
+		allowWritableCode(t, s)
+	}
 	r := redis{s.Alpha.Host, "127.0.0.1"}
 	r.await(t, populate, "OK")
 
@@ -43,4 +48,20 @@ func aHardenedUnitKeepsItsLimits(t *testing.T, s *site) {
 		confined(to)
 	}
 	s.Do(t, "rm", "cache", "--force")
+}
+
+// allowWritableCode follows the doctor's advice for a running redis with MemoryDenyWriteExecute=, on all hosts.
+func allowWritableCode(t *testing.T, s *site) {
+	t.Helper()
+	s.Do(t, "adopt", "banned", "--unit", "redis-server", "--host", "alpha")
+	said := s.Ask(t, "doctor", "banned", "--to", "beta")
+	s.Insist(t, "release", "banned")
+	const setting = "MemoryDenyWriteExecute=no"
+	if said.Code == 0 || !strings.Contains(said.Out, setting) {
+		t.Errorf("the doctor says %s", said)
+	}
+	for _, m := range s.Workers {
+		fixture.Sh(t, m.Host, "echo "+setting+" >> /etc/systemd/system/redis-server.service.d/limits.conf; systemctl daemon-reload")
+	}
+	fixture.Sh(t, s.Alpha.Host, "systemctl restart redis-server")
 }
