@@ -56,6 +56,9 @@ type Inventory struct {
 	// prevents a move to a target of an older release, which would drop the restriction.
 	Hardening       []string `json:"hardening,omitempty" since:"6"`
 	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty" since:"6,needed"`
+	// ARM64Registers is set on arm64. It prevents a live move to a target of an older release, which would lose the
+	// registers that CRIU does not save, and what the injector puts back.
+	ARM64Registers bool `json:"arm64_registers,omitempty" since:"9,needed"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
 	// it.
 	Protected bool `json:"protected,omitempty" since:"3"`
@@ -137,7 +140,7 @@ type CPU struct {
 	Model    string   `json:"model"`
 	Features []string `json:"features"` // /proc/cpuinfo's flags, sorted
 	// VectorBytes is the length of the SVE registers that a new program gets on arm64. It is 0 if unknown or absent.
-	VectorBytes int `json:"vector_bytes,omitempty"`
+	VectorBytes int `json:"vector_bytes,omitempty" since:"9"`
 }
 
 // Process is one process of a tree.

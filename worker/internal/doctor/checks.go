@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"drover/engine"
+	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -74,9 +75,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	memory.Measure(tree)
 	memory.CheckReservations(tree)
 	descriptors.CheckTailCommands(tree)
-	if err := memory.FindKernelFeatures(ctx, tree); err != nil {
-		return errs.Wrap(err, "look at the memory of workload %s", w.Name)
-	}
+	tree.Inv.ARM64Registers = inject.LosesRegisters
 	if err := in.files.Digest(ctx, d.Digests); err != nil {
 		return errs.Wrap(err, "read the files of workload %s", w.Name)
 	}
@@ -85,6 +84,9 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	}
 	if err := services.InspectManager(ctx, tree, w, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
 		return errs.Wrap(err, "look for the service manager of workload %s", w.Name)
+	}
+	if err := memory.FindKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
+		return errs.Wrap(err, "look at the memory of workload %s", w.Name)
 	}
 	if err := services.InspectConfiguration(ctx, tree); err != nil {
 		return errs.Wrap(err, "look at the configuration of workload %s", w.Name)
