@@ -7,6 +7,6 @@
 //
 // The first boot unpacks QEMU and the kernel from Debian's packages into the test bed's folder.
 //
-// Emulation is about ten times slower, so use its timings only to compare methods (BenchmarkCompareEmulated, `make
-// bench-report-vm`). Start with Boot.
+// The clock counts instructions, so no timeout depends on the load outside. Use its timings only to compare methods
+// (`make bench-report-vm`). Start with Boot.
 package vm

@@ -103,14 +103,6 @@ func boot(t *testing.T, megabytes int, with ...string) *vm.Machine {
 	})
 }
 
-// bootForBenchmark starts a machine whose clock is the real one.
-func bootForBenchmark(b *testing.B, megabytes int) *vm.Machine {
-	b.Helper()
-	return started(b, func() (*vm.Machine, error) {
-		return vm.Boot(b.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13, Megabytes: megabytes, RealClock: true})
-	})
-}
-
 // started returns a machine that ends with the test.
 func started(t testing.TB, start func() (*vm.Machine, error)) *vm.Machine {
 	t.Helper()

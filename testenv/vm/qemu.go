@@ -20,7 +20,7 @@ type emulator struct {
 	kernelArgs             string
 	board                  string
 	cpu                    string
-	countedCPU             string // added to cpu if the clock counts instructions
+	countedCPU             string // added to cpu, because the clock counts instructions
 }
 
 var emulators = map[string]emulator{
@@ -33,12 +33,8 @@ var emulators = map[string]emulator{
 }
 
 // processor returns QEMU's arguments for the board and its one processor. Guests with two have crashed under load.
-func (e emulator) processor(counted bool) []string {
-	args := []string{"-machine", e.board, "-smp", "1"}
-	if counted {
-		return append(args, "-accel", "tcg,tb-size=1024", "-icount", "shift=0,sleep=on", "-cpu", e.cpu+e.countedCPU)
-	}
-	return append(args, "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", e.cpu)
+func (e emulator) processor() []string {
+	return []string{"-machine", e.board, "-smp", "1", "-accel", "tcg,tb-size=1024", "-icount", "shift=0,sleep=on", "-cpu", e.cpu + e.countedCPU}
 }
 
 // fetchQEMU unpacks the QEMU for guests of an architecture, and its libraries, into a folder.

@@ -61,9 +61,6 @@ type Options struct {
 	Kernel    Kernel
 	Megabytes int
 	With      []string // the extras of its test hosts, which must have all of them (see rootfs.Extras)
-	// RealClock is for benchmarks. Otherwise the clock counts instructions, so that no timeout in the machine depends on
-	// the load outside.
-	RealClock bool
 
 	cable *os.File // its end of a Pair's; nil if it has no network
 	mac   string
@@ -122,7 +119,7 @@ func (m *Machine) start(ctx context.Context, p parts, o Options) error {
 		return err
 	}
 	e, extras, root := emulators[m.Arch()], p.layers[:len(p.layers)-1], p.layers[len(p.layers)-1]
-	qemu, err := e.command(p.qemu, append(e.processor(!o.RealClock), "-m", fmt.Sprint(o.Megabytes),
+	qemu, err := e.command(p.qemu, append(e.processor(), "-m", fmt.Sprint(o.Megabytes),
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.Console(),
 		"-kernel", filepath.Join(p.kernel, "vmlinuz"), "-initrd", initramfs,
 		"-append", e.kernelArgs+" quiet panic=-1 mitigations=off",
