@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/cilium/ebpf"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/kerneltypes"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 )
 
@@ -30,6 +32,7 @@ type listener struct {
 	maps
 	identifier *ebpf.Program
 	programs   []*ebpf.Program
+	pins       *os.File // keeps them attached
 	owned      []io.Closer
 
 	mu      sync.Mutex
@@ -90,6 +93,10 @@ func (l *listener) start() (err error) {
 		}
 		l.owned = append(l.owned, *into)
 	}
+	if l.pins, err = newPins(); err != nil {
+		return fmt.Errorf("make a BPF file system: %w", err)
+	}
+	l.owned = append(l.owned, l.pins)
 	a := assembler{kerneltypes.New(), l.maps}
 	if l.identifier, err = l.load(a, &ebpf.ProgramSpec{Type: ebpf.RawTracepoint, Instructions: a.identify()}); err != nil {
 		return err
@@ -124,8 +131,28 @@ func (l *listener) attach(a assembler, h hook) error {
 	if err != nil {
 		return err
 	}
-	l.programs, l.owned = append(l.programs, p), append(l.owned, attached)
-	return nil
+	defer attached.Close()
+	l.programs = append(l.programs, p)
+	return attached.Pin(osfile.Path(l.pins, strconv.Itoa(len(l.programs))))
+}
+
+// newPins returns a BPF file system that is mounted nowhere. When it is closed, a thread of the kernel detaches the
+// links that are pinned in it. A process that closes a link does that itself, and waits for an RCU-tasks grace period.
+// Before Linux 6.9 that never ends if the init of its pid namespace is waiting for the process to exit.
+func newPins() (*os.File, error) {
+	fs, err := unix.Fsopen("bpf", unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fs)
+	if err := unix.FsconfigCreate(fs); err != nil {
+		return nil, err
+	}
+	fd, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "bpf"), nil
 }
 
 // identify opens a process's pagemap, and returns the address of the mm_struct that the file refers to.
