@@ -81,7 +81,7 @@ type Features struct {
 	Kernel    string `json:"kernel"`
 	SoftDirty bool   `json:"soft_dirty"`                     // PreDump works
 	WPAsync   bool   `json:"wp_async"`                       // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
-	DirtyBits bool   `json:"dirty_bits,omitempty" since:"9"` // track.NewBits works
+	DirtyBits bool   `json:"dirty_bits,omitempty" since:"9"` // track.NewSoftDirty works without an engine
 	LazyPages bool   `json:"lazy_pages"`                     // CRIU and userfaultfd support lazy dumps and restores
 	// Missing describes each missing feature and its consequence, for users.
 	Missing []string `json:"missing,omitempty"`

@@ -21,6 +21,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
 	"drover/internal/linux/image"
+	"drover/internal/linux/mmwatch"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"
@@ -302,4 +303,4 @@ func netnsOf(pid int) string {
 }
 
 // bitsWork probes the softdirty tracker once, because the probe patches the kernel's code.
-var bitsWork = sync.OnceValue(track.ProbeBits)
+var bitsWork = sync.OnceValue(mmwatch.Probe)

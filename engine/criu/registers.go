@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
 	"drover/internal/linux/osfile"
 )
 
-// On arm64, CRIU loses some of a thread's registers (see inject.LosesRegisters). A dump reads them before CRIU runs code
+// On arm64, CRIU loses some of a thread's registers (see calls.LosesRegisters). A dump reads them before CRIU runs code
 // in the tree, adds them to the images, and puts them back when CRIU is done. A restored tree, and one whose dump has
 // failed, gets them in the handover.
 
@@ -28,7 +27,7 @@ type threadRegisters struct {
 
 // saveRegisters reads from the stopped tree what CRIU is about to lose.
 func (d *dump) saveRegisters() error {
-	if !inject.LosesRegisters || d.engine.resumer == nil {
+	if !calls.LosesRegisters || d.engine.resumer == nil {
 		return nil
 	}
 	const what = "dump pid %d: save the registers that CRIU loses"
@@ -45,7 +44,7 @@ func (d *dump) saveRegisters() error {
 		ids = append(ids, d.idForCRIU(t))
 	}
 	saved, err := injector.SaveRegisters(context.Background(), d.s.cmd.Process.Pid, ids)
-	if errors.Is(err, inject.ErrUnsaved) {
+	if errors.Is(err, calls.ErrUnsaved) {
 		return errs.New(errs.Refused, "dump pid %d: %w: %w", d.tree.Pid, err, engine.ErrMoment).WithNext("try again, or move it with --mode cold")
 	}
 	if err != nil {

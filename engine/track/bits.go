@@ -5,25 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine"
 	"drover/internal/linux/image"
 	"drover/internal/linux/mmwatch"
 )
 
-// NewBits returns the tracker "softdirty", which reads and clears the kernel's soft-dirty bits itself. ProbeBits must
-// have succeeded.
+// bitsMethod reads and clears the kernel's soft-dirty bits.
 //
 // A page is unchanged if its bit is clear, it is in the same frame as in the last round, and the kernel has done nothing
 // to it that the bit would miss (package mmwatch). The tree is not stopped, but a process's page faults wait while its
-// bits are cleared. Shared memory is hashed. So are processes that cannot be watched, which are logged and named in
-// RoundStats.
-func NewBits(t engine.Tree, log *slog.Logger) Exact { return newExact(t, bitsMethod{}, log) }
-
+// bits are cleared.
 type bitsMethod struct{}
 
 func (bitsMethod) name() string { return "softdirty" }

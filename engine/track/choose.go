@@ -8,7 +8,7 @@ import (
 )
 
 // Choose returns the name of the best tracker for the features. If asked is "wp" or "hash", it checks that tracker and
-// returns it instead. "softdirty" is the tracker of NewBits. Where that does not work, it means the best one.
+// returns it instead. "softdirty" is NewSoftDirty without an engine. Where that does not work, it means the best one.
 func Choose(f engine.Features, asked string) (string, error) {
 	switch asked {
 	case "", "softdirty":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -21,14 +22,20 @@ type PreDumper interface {
 	PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error)
 }
 
-// NewSoftDirty returns a tracker that uses the engine's pre-dump. CRIU finds written pages by the kernel's soft-dirty
-// bits and stops the tree only while it scans. The tracker needs engine.Features.SoftDirty. It keeps the last round's
-// images in dir, which must be empty and its own; Close removes them.
+// NewSoftDirty returns a tracker that finds written pages by the kernel's soft-dirty bits.
 //
-// The tracker misses pages that mremap has moved together with their page table, because the kernel sets no soft-dirty
+// If e is nil, it reads the bits itself, is Exact, and ignores o and dir. That needs engine.Features.DirtyBits. It hashes
+// shared memory and the processes that it cannot watch, which RoundStats names.
+//
+// Otherwise it uses the engine's pre-dump, which stops the tree while it scans. That needs engine.Features.SoftDirty. It
+// keeps the last round's images in dir, which must be empty and its own; Close removes them.
+//
+// A pre-dump misses pages that mremap has moved together with their page table, because the kernel sets no soft-dirty
 // bits for them (move_normal_pmd in mm/mremap.c). A dump with its Parent misses them too, so drover does not use it.
-// NewBits has no such gap.
 func NewSoftDirty(e PreDumper, t engine.Tree, o engine.Options, dir string) Tracker {
+	if e == nil {
+		return newExact(t, bitsMethod{}, slog.Default())
+	}
 	return &preDumper{engine: e, tree: t, options: o, dir: dir}
 }
 

@@ -28,7 +28,7 @@ func TestCRIUGetsItsStandInWhenItHasReadATreesFilter(t *testing.T) {
 		}
 		var filters [][]byte
 		none := func() (*inject.Injector, error) { return nil, errors.New("there is none") }
-		if inject.LosesRegisters {
+		if calls.LosesRegisters {
 			if _, _, err := dump(none); err == nil {
 				t.Fatal("a dump has gone on without the injector that saves the registers")
 			}

@@ -39,7 +39,7 @@ func TestTheInjectorOnARM64(t *testing.T) {
 		t.Fatalf("there is no part %q", *partsFlag)
 	}
 	m := started(t, func() (*vm.Machine, error) {
-		return vm.Boot(t.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13ARM64, Megabytes: 2048})
+		return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13ARM64, Megabytes: 2048})
 	})
 	runTests(t, m, "./internal/linux/calls", ".", insideEnv)
 	const engineTests = "./testenv/engine"

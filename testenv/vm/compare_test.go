@@ -47,7 +47,7 @@ func BenchmarkCompareEmulated(b *testing.B) {
 func compare(b *testing.B) report.Data {
 	b.Helper()
 	m := started(b, func() (*vm.Machine, error) {
-		return vm.Boot(b.Context(), os.Stderr, vm.Options{Kernel: vm.Debian12, Megabytes: 4096})
+		return vm.Start(b.Context(), os.Stderr, vm.Options{Kernel: vm.Debian12, Megabytes: 4096})
 	})
 	installPrograms(b, m, []string{"./cmd/drover", "./testenv/victims/dirtier", "./testenv/bench/phaul"})
 	at := installTests(b, m, "./testenv/bench")

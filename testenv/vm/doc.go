@@ -8,5 +8,5 @@
 // The first boot unpacks QEMU and the kernel from Debian's packages into the test bed's folder.
 //
 // The clock counts instructions, so no timeout depends on the load outside. Use its timings only to compare methods
-// (`make bench-report-vm`). Start with Boot.
+// (`make bench-report-vm`). Begin at Start.
 package vm

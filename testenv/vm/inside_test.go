@@ -99,7 +99,7 @@ func install(t testing.TB, m *vm.Machine, file, at string) {
 func boot(t *testing.T, megabytes int, with ...string) *vm.Machine {
 	t.Helper()
 	return started(t, func() (*vm.Machine, error) {
-		return vm.Boot(t.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13, Megabytes: megabytes, With: with})
+		return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: vm.Debian13, Megabytes: megabytes, With: with})
 	})
 }
 

@@ -74,7 +74,7 @@ func testKernel(t *testing.T, k vm.Kernel, offset int) {
 	}
 	if os.Getenv(insideEnv) == "" {
 		m := started(t, func() (*vm.Machine, error) {
-			return vm.Boot(t.Context(), os.Stderr, vm.Options{Kernel: k, Megabytes: 3072, With: o.With})
+			return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: k, Megabytes: 3072, With: o.With})
 		})
 		installPrograms(t, m, append(packages, built.Drover))
 		runTests(t, m, thisPackage, "^"+t.Name()+"$", insideEnv, "-parts", strings.Join(names, ","))

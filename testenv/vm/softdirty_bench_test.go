@@ -24,7 +24,7 @@ func BenchmarkPauseByMemoryEmulated(b *testing.B) {
 	for _, k := range []vm.Kernel{vm.Debian12, vm.Debian13ARM64} {
 		b.Run(string(k), func(b *testing.B) {
 			m := started(b, func() (*vm.Machine, error) {
-				return vm.Boot(b.Context(), os.Stderr, vm.Options{Kernel: k, Megabytes: 3072})
+				return vm.Start(b.Context(), os.Stderr, vm.Options{Kernel: k, Megabytes: 3072})
 			})
 			installPrograms(b, m, []string{"./cmd/drover", "./testenv/victims/dirtier"})
 			out, err := m.RunAloud(b.Context(), "env", insideEnv+"=1", installTests(b, m, thisPackage),

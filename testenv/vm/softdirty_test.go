@@ -18,6 +18,7 @@ import (
 	"drover/engine/track/inject"
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/image"
+	"drover/internal/linux/mmwatch"
 	"drover/internal/testseed"
 	"drover/internal/wait"
 	"drover/testenv/internal/fixture"
@@ -51,7 +52,7 @@ func TestNoPageOfADrawnProgramIsWronglyUnchanged(t *testing.T) {
 				return
 			}
 			m := started(t, func() (*vm.Machine, error) {
-				return vm.Boot(t.Context(), os.Stderr, vm.Options{Kernel: c.kernel, Megabytes: 1024})
+				return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: c.kernel, Megabytes: 1024})
 			})
 			installPrograms(t, m, []string{"./cmd/drover", "./testenv/victims/shuffle"})
 			out, err := m.RunAloud(t.Context(), "env", insideEnv+"=1", fmt.Sprintf("%s=%d", testseed.SeedEnv, testseed.Seed(t)),
@@ -76,9 +77,12 @@ func drawPrograms(t *testing.T, tracker string, programs int) {
 	if tracker == "softdirty" {
 		keepsPrograms, _ := sleeper(t) // loading them for each tracker would take most of the time
 		watchOf(t, keepsPrograms)
-		fixture.Check(t, track.ProbeBits())
+		fixture.Check(t, mmwatch.Probe())
 		t.Run("events", eventsAreNoted)
-		open = func(tree engine.Tree) track.Exact { return track.NewBits(tree, nil) }
+		open = func(tree engine.Tree) track.Exact {
+			exact, _ := track.AsExact(track.NewSoftDirty(nil, tree, engine.Options{}, ""))
+			return exact
+		}
 	}
 	draws := testseed.Rand(t)
 	var sum verdict

@@ -66,13 +66,23 @@ type Options struct {
 	mac   string
 }
 
-// BootKernel is Boot with the usual options.
-func BootKernel(ctx context.Context, log io.Writer, megabytes int, k Kernel) (*Machine, error) {
-	return Boot(ctx, log, Options{Kernel: k, Megabytes: megabytes})
+// Boot is Start for Debian 13's kernel.
+func Boot(ctx context.Context, log io.Writer, megabytes int) (*Machine, error) {
+	return BootWith(ctx, log, megabytes)
 }
 
-// Boot starts a machine, and returns when it answers. The caller closes it. Build output goes to log.
-func Boot(ctx context.Context, log io.Writer, o Options) (*Machine, error) {
+// BootWith is Boot for test hosts that have those extras.
+func BootWith(ctx context.Context, log io.Writer, megabytes int, with ...string) (*Machine, error) {
+	return Start(ctx, log, Options{Kernel: Debian13, Megabytes: megabytes, With: with})
+}
+
+// BootKernel is Boot for a kernel of choice.
+func BootKernel(ctx context.Context, log io.Writer, megabytes int, k Kernel) (*Machine, error) {
+	return Start(ctx, log, Options{Kernel: k, Megabytes: megabytes})
+}
+
+// Start boots a machine, and returns when it answers. The caller closes it. Build output goes to log.
+func Start(ctx context.Context, log io.Writer, o Options) (*Machine, error) {
 	p, err := build(ctx, log, o.Kernel, o.With)
 	if err != nil {
 		return nil, err

@@ -299,7 +299,7 @@ type Filling struct {
 // Progress is a source's view of its rounds.
 type Progress struct {
 	Tracker string `json:"tracker,omitempty"`
-	// DirtyBits says that a Tracker called "softdirty" is that of track.NewBits, and not CRIU's pre-dump.
+	// DirtyBits says that a Tracker called "softdirty" reads the bits itself, and is not CRIU's pre-dump.
 	DirtyBits   bool   `json:"dirty_bits,omitempty" since:"9"`
 	Compression string `json:"compression,omitempty"`
 	Round       int    `json:"round"` // from 1; 0 before the first

@@ -11,6 +11,5 @@ var (
 	ErrStuck   = errors.New("none of its threads could be stopped")
 	ErrEntry   = errors.New("there is no system call instruction in its code")
 	ErrTaken   = errors.New("another of its threads has closed or replaced the userfaultfd")
-	ErrUnsaved = errors.New("a thread uses registers that cannot be saved")
 	ErrEnded   = errors.New("it has ended or hung during the injection")
 )

@@ -19,8 +19,8 @@ import (
 // CRIU's code. The kernel tells only their tracer, so the queries are injected into that, and write below its stack
 // pointer. The tracer must be a child of the caller, and threads are the ids in its pid namespace.
 //
-// SaveRegisters fails with ErrUnsaved if a thread has state that cannot be put back. It is needed only where
-// LosesRegisters is set.
+// SaveRegisters fails with calls.ErrUnsaved if a thread has state that cannot be put back. It is needed only where
+// calls.LosesRegisters is set.
 func (i *Injector) SaveRegisters(ctx context.Context, tracer int, threads []int) (all map[int]calls.Registers, err error) {
 	file, err := jsonFile(threads)
 	if err != nil {

@@ -12,13 +12,6 @@ import (
 	"drover/internal/linux/calls"
 )
 
-// LosesRegisters says that a system call or CRIU loses some of a thread's registers on this architecture.
-//
-// A system call clears the SVE registers, except for the 128 bits that they share with NEON. glibc's memcpy uses them, and
-// would copy nothing with a cleared predicate. CRIU does not save them, nor their length, nor the setting for tagged
-// addresses.
-const LosesRegisters = true
-
 // vectorHeader is struct user_sve_header, which begins the register sets of SVE and SME.
 type vectorHeader struct {
 	Size, MaxSize     uint32
@@ -71,7 +64,7 @@ func readSVE(t tracee) (h vectorHeader, vectors []byte, err error) {
 			return h, nil, err
 		}
 		if streaming.Flags&holdsVectors != 0 {
-			return h, nil, fmt.Errorf("%w: it is in the streaming mode of SME", ErrUnsaved)
+			return h, nil, fmt.Errorf("%w: it is in the streaming mode of SME", calls.ErrUnsaved)
 		}
 	}
 	if !processor().sve {
@@ -133,7 +126,7 @@ func readTagging(t tracee) (uint64, error) {
 	}
 	tagging := binary.NativeEndian.Uint64(b)
 	if tagging&unix.PR_MTE_TCF_MASK != 0 {
-		return 0, fmt.Errorf("%w: it checks memory tags (MTE)", ErrUnsaved)
+		return 0, fmt.Errorf("%w: it checks memory tags (MTE)", calls.ErrUnsaved)
 	}
 	return tagging, nil
 }
@@ -145,7 +138,7 @@ func noMatrix(t tracee) error {
 	}
 	h, err := readHeader(t, unix.NT_ARM_ZA)
 	if err == nil && h.Size > headerSize {
-		return fmt.Errorf("%w: it has a matrix of SME", ErrUnsaved)
+		return fmt.Errorf("%w: it has a matrix of SME", calls.ErrUnsaved)
 	}
 	return err
 }

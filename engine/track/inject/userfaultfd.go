@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/calls"
 	"drover/internal/linux/injected"
 	"drover/internal/linux/proc"
 )
@@ -121,7 +122,7 @@ func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stoppe
 			return err
 		}
 		err = withThread(tid, pidfd, entry, f, stopped)
-		if !errors.Is(err, ErrStuck) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, ErrUnsaved) { // after these another thread may work
+		if !errors.Is(err, ErrStuck) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, calls.ErrUnsaved) { // after these another thread may work
 			return err
 		}
 	}

@@ -67,7 +67,7 @@ const (
 )
 
 // known lists the errors that errors.Is recognizes across the socket.
-var known = []error{ErrMachine, ErrForeign, ErrSeccomp, ErrTrapped, ErrStuck, ErrEntry, unix.ESRCH, fs.ErrNotExist, ErrTaken, ErrUnsaved}
+var known = []error{ErrMachine, ErrForeign, ErrSeccomp, ErrTrapped, ErrStuck, ErrEntry, unix.ESRCH, fs.ErrNotExist, ErrTaken, calls.ErrUnsaved}
 
 func (a *answer) fail(err error) {
 	a.Error = err.Error()

@@ -42,7 +42,7 @@ func main() {
 func up(socket string, o vm.Options) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	m, err := vm.Boot(ctx, os.Stderr, o)
+	m, err := vm.Start(ctx, os.Stderr, o)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (a *Agent) chooseTracker(_ context.Context, name string, source tree.Source
 		case "wp":
 			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
 		case "softdirty":
-			return track.NewBits(source.Tree(), a.log)
+			return track.NewSoftDirty(nil, source.Tree(), engine.Options{}, "")
 		}
 		return track.NewHash(source.Tree())
 	}, a.log), nil

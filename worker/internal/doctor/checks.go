@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"drover/engine"
-	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/calls"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -75,7 +75,7 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	memory.Measure(tree)
 	memory.CheckReservations(tree)
 	descriptors.CheckTailCommands(tree)
-	tree.Inv.ARM64Registers = inject.LosesRegisters
+	tree.Inv.ARM64Registers = calls.LosesRegisters
 	if err := in.files.Digest(ctx, d.Digests); err != nil {
 		return errs.Wrap(err, "read the files of workload %s", w.Name)
 	}

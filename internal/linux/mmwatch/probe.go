@@ -1,4 +1,4 @@
-package track
+package mmwatch
 
 import (
 	"errors"
@@ -10,15 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
-	"drover/internal/linux/mmwatch"
 	"drover/internal/linux/pagemap"
 )
 
 var errNoBits = errors.New("the kernel has no soft-dirty bits")
 
-// ProbeBits returns an error if the tracker of NewBits cannot work on this machine. It tests tracking on pages of this
-// process.
-func ProbeBits() error {
+// Probe returns an error unless this machine has soft-dirty bits, tells frames, and reports what the bits miss. It tests
+// that on pages of this process.
+func Probe() error {
 	b, err := unix.Mmap(-1, 0, 2*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return fmt.Errorf("map a page: %w", err)
@@ -38,7 +37,7 @@ func ProbeBits() error {
 	if pagemap.Zero() == 0 {
 		return errors.New("the kernel does not tell the frames of pages: that takes CAP_SYS_ADMIN")
 	}
-	w, err := mmwatch.Open(os.Getpid())
+	w, err := Open(os.Getpid())
 	if err != nil {
 		return err
 	}
@@ -53,7 +52,11 @@ func ProbeBits() error {
 	}{
 		{"a write", addr, func() error { return w.Clear(func() error { b[0]++; return nil }) }},
 		{"mprotect", addr, func() error { return unix.Mprotect(b[:image.PageSize], unix.PROT_READ) }},
-		{"mremap", addr + image.PageSize, func() error { move(addr, addr+image.PageSize, image.PageSize); return nil }},
+		{"mremap", addr + image.PageSize, func() error {
+			const how = unix.MREMAP_MAYMOVE | unix.MREMAP_FIXED | unix.MREMAP_DONTUNMAP // a hole could be taken by another thread
+			_, err := unix.MremapPtr(unsafe.Pointer(&b[0]), image.PageSize, unsafe.Pointer(&b[image.PageSize]), image.PageSize, how)
+			return err
+		}},
 	} {
 		w.Take()
 		if err := c.do(); err != nil {
