@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -82,6 +83,11 @@ var groups = []group{
 	of("newer-docker",
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker"),
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker -time-namespaces")),
+	of("installs",
+		once("./testenv/install -run 'FitTheirSystem|FromThePackageToAMove' -debian bookworm"),
+		once("./testenv/install -run 'FitTheirSystem|FromThePackageToAMove' -debian trixie"),
+		once("./testenv/install -run FitTheirSystem -debian bookworm -arch arm64"),
+		once("./testenv/install -run FitTheirSystem -debian trixie -arch arm64")),
 	of("upgrades",
 		once("./testenv/e2e/upgrade -run TestCoordinators -all"),
 		once("./testenv/e2e/upgrade -run 'TestWorkers|SharedMemory' -all")),
@@ -97,7 +103,17 @@ var groups = []group{
 		once(kube+"-run TwentyPods -drains 6"),
 		split(2, kube+"-run 'TestPods$' -all"),
 		split(2, kube+"-run 'TestPods$' -all -newer-containerd")),
-	of("test-vm", split(2, "./testenv/vm -run Debian12 -all")),
+	of("test-kernels", slices.Concat(
+		onKernel("TestDebian12sKernel"), onKernel("TestDebian13sKernel"), onKernel("TestDebian13sKernelOnARM64"),
+		[]command{once("./testenv/vm -run TestMovesBetweenKernels"), once("./testenv/vm -run TestTheInjectorOnARM64 -parts all")})...),
+	of("trackers", split(4, "./testenv/vm -run DrawnProgram -programs 200")),
+	of("old-kernel", command{"go run ./testenv/suite old-kernel", 1, false}),
+}
+
+// onKernel returns the commands for all parts of a kernel's test. The parts of the second need systemd.
+func onKernel(test string) []command {
+	run := "./testenv/vm -run '^" + test + "$' -parts "
+	return []command{once(run + "memory,rollback,limits,network,failover"), once(run + "unit,docker")}
 }
 
 // allSlices returns the long tier.

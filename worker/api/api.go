@@ -145,6 +145,10 @@ type HostFacts struct {
 	Routes routes.Version `json:"routes,omitzero" since:"8"`
 	// Problems are what the worker has found wrong on its host, and cannot repair. Their texts do not name the host.
 	Problems []reason.Reason `json:"problems,omitempty" since:"9"`
+	// Tracker is the tracker that the host uses unless a move names another. KernelLacks lists what its kernel lacks. Both
+	// are empty for a worker of 0.3.0 or earlier.
+	Tracker     string          `json:"tracker,omitempty" since:"9"`
+	KernelLacks []KernelFeature `json:"kernel_lacks,omitempty" since:"9"`
 }
 
 // Stores is a host's capacity for page stores, if that differs from its free memory.
@@ -294,7 +298,9 @@ type Filling struct {
 
 // Progress is a source's view of its rounds.
 type Progress struct {
-	Tracker     string `json:"tracker,omitempty"`
+	Tracker string `json:"tracker,omitempty"`
+	// DirtyBits says that a Tracker called "softdirty" reads the bits itself, and is not CRIU's pre-dump.
+	DirtyBits   bool   `json:"dirty_bits,omitempty" since:"9"`
 	Compression string `json:"compression,omitempty"`
 	Round       int    `json:"round"` // from 1; 0 before the first
 	PagesTotal  uint64 `json:"pages_total"`

@@ -56,6 +56,9 @@ type Inventory struct {
 	// prevents a move to a target of an older release, which would drop the restriction.
 	Hardening       []string `json:"hardening,omitempty" since:"6"`
 	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty" since:"6,needed"`
+	// ARM64Registers is set on arm64. It prevents a live move to a target of an older release, which would lose the
+	// registers that CRIU does not save, and what the injector puts back.
+	ARM64Registers bool `json:"arm64_registers,omitempty" since:"9,needed"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
 	// it.
 	Protected bool `json:"protected,omitempty" since:"3"`
@@ -125,8 +128,10 @@ func (i Inventory) Memory() workload.Memory {
 
 // Kinds of memory in Inventory.Needs.
 const (
-	Droppable = "droppable" // mmap's MAP_DROPPABLE
-	Guarded   = "guarded"   // madvise's MADV_GUARD_INSTALL
+	Droppable       = "droppable"         // mmap's MAP_DROPPABLE
+	Guarded         = "guarded"           // madvise's MADV_GUARD_INSTALL
+	ExecSealed      = "exec-sealed"       // a memfd with F_SEAL_EXEC
+	WriteExecDenied = "write-exec-denied" // prctl's PR_SET_MDWE
 )
 
 // CPU describes a host's CPU.
@@ -134,6 +139,8 @@ type CPU struct {
 	Vendor   string   `json:"vendor"`
 	Model    string   `json:"model"`
 	Features []string `json:"features"` // /proc/cpuinfo's flags, sorted
+	// VectorBytes is the length of the SVE registers that a new program gets on arm64. It is 0 if unknown or absent.
+	VectorBytes int `json:"vector_bytes,omitempty" since:"9"`
 }
 
 // Process is one process of a tree.

@@ -2,23 +2,35 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"drover/testenv/vm"
 )
 
-// port is where the one virtio port of the machine is.
-const port = "/dev/vport0p1"
+// openPort opens the machine's first virtio port, which appears a moment after its driver has loaded.
+func openPort() (*os.File, error) {
+	for range 1000 {
+		if ports, _ := filepath.Glob("/dev/vport*p1"); len(ports) > 0 {
+			return os.OpenFile(ports[0], os.O_RDWR, 0)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil, errors.New("the machine has no virtio port")
+}
 
 // serve carries out one request after the other, until the port ends.
 func serve() error {
-	f, err := os.OpenFile(port, os.O_RDWR, 0)
+	f, err := openPort()
 	if err != nil {
 		return err
 	}
+	go reportClock()
 	in, out := json.NewDecoder(f), json.NewEncoder(f)
 	if err := out.Encode(vm.Answer{}); err != nil { // the greeting
 		return err
@@ -32,6 +44,21 @@ func serve() error {
 			return err
 		}
 	}
+}
+
+// reportClock writes the time to the second port, which only a machine of a vm.Pair has. A write waits until the port is
+// connected.
+func reportClock() {
+	ports, _ := filepath.Glob("/dev/vport*p2")
+	if len(ports) == 0 {
+		return
+	}
+	f, err := os.OpenFile(ports[0], os.O_WRONLY, 0)
+	for err == nil {
+		_, err = fmt.Fprintln(f, time.Now().UnixNano())
+		time.Sleep(vm.ClockEvery)
+	}
+	fmt.Fprintln(os.Stderr, "guest: report the clock:", err)
 }
 
 func carryOut(r vm.Request) (a vm.Answer) {

@@ -43,9 +43,10 @@ type Tree struct {
 	// CanInject is true if a restore on this architecture can make the tree's processes issue system calls.
 	CanInject bool
 
-	Inv      workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
-	Findings Findings
-	Suspects Suspects
+	Inv         workerapi.Inventory // what a target must know of the tree; its findings are collected in Findings
+	Findings    Findings
+	Suspects    Suspects
+	VolumeNames int // how many entries the volumes have that a move copies
 
 	tables       map[string]mounts.Table // the cache of MountsOf, by mount namespace
 	unrestorable []Owner                 // recorded by NeedsInjection
@@ -161,6 +162,6 @@ func (tree *Tree) NeedsInjection(o Owner) {
 func (tree *Tree) CheckInjection(f *Findings) {
 	if len(tree.unrestorable) > 0 {
 		f.Refuse("descriptors", "stop the workload and start it on the other host",
-			"process %s would lose %s, which drover restores only on x86-64", tree.unrestorable[0], tree.unrestorable[0].What)
+			"process %s would lose %s, which drover restores only on x86-64 and arm64", tree.unrestorable[0], tree.unrestorable[0].What)
 	}
 }
