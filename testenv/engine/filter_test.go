@@ -13,6 +13,7 @@ import (
 	"drover/engine/criu"
 	"drover/engine/lazy"
 	"drover/engine/track/inject"
+	"drover/internal/linux/calls"
 )
 
 // Only a CRIU with a stand-in has a filter itself, and only one without can read the tree's.

@@ -65,7 +65,7 @@ func (s *settling) memoryIsKept() *obstacle {
 		return nil
 	}
 	_, remembers := s.clientOf("memo").last(func(n note) bool { return n.number == s.saved.number })
-	pointsWent := s.intents.has(unprotected, "memo") || s.intents.has(damaged, "memo")
+	pointsWent := s.intents.has(unprotected, "memo") || s.intents.has(damaged, "memo") || s.intents.has(verified, "memo")
 	if !remembers && !pointsWent {
 		if o := s.findSavedWrite(); o != nil {
 			return o

@@ -137,6 +137,7 @@ const (
 	unprotected intent = "unprotected"
 	limited     intent = "limited"   // of a host, or of "plan"
 	damaged     intent = "damaged"   // its points, by the world
+	verified    intent = "verified"  // its damaged points; they no longer count as damaged then
 	forgotten   intent = "forgotten" // of "record": it was replaced by an older or an empty one
 
 	wiped      intent = "wiped"      // its tree was killed, or an operator has asked for another

@@ -163,6 +163,7 @@ func (s *settling) undoOf(d definition) *obstacle {
 	case asked(damaged) && w.Protection != nil: // a host reads its points once a day, and that day has passed
 		if a := s.do("points", "verify", d.name); !a.unavailable() {
 			s.intents.drop(damaged, d.name)
+			s.intents.add(verified, d.name)
 		}
 		return hindered(5, "the points of %s are not verified", d.name)
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -307,8 +308,10 @@ func TestAPassThatIsBrokenOffSaysWhichFileItWasAt(t *testing.T) {
 	}
 	defer v.Dir.Close()
 	r, w := io.Pipe()
+	begun := time.Now()
 	go func() {
 		_, _ = io.CopyN(io.Discard, r, 1<<20)
+		time.Sleep(time.Since(begun)) //nolint:forbidigo // so big takes longer than a, however long that had to wait for a CPU
 		r.Close()
 	}()
 	found, err := p.source.Pass(t.Context(), []Volume{v}, PassOptions{Writers: FindWriters(Running, nil, func() []int { return nil })}, w)
