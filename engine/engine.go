@@ -171,6 +171,9 @@ type Options struct {
 	// IPCState is set if the tree has POSIX message queues, or System V objects whose creators matter. An engine finds
 	// them by itself. The field exists to keep the tree away from an engine of an older release, which would lose them.
 	IPCState bool `json:"message_queues_or_creators,omitempty" since:"9,needed"`
+	// CarryConnections lets a lazy dump hide quiet TCP connections and epoll files from CRIU, and save them itself, which is
+	// much faster. Only an engine of this release or a later one restores such images.
+	CarryConnections bool `json:"carry_connections,omitempty" since:"9"`
 	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
 	// cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`

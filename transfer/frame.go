@@ -71,7 +71,7 @@ var Frames = []FrameRow{
 	{fClose, "CLOSE", false, 8 + 32, "size u64, sha256 [32]", "the file is complete"},
 	{fEnd, "END", false, 32, "root [32]", "all is sent; STATE with staged set answers"},
 	{fPlace, "PLACE", false, mapMax, "kind u8, id u64, then entries as in MAP", "between rounds, to a target that takes it: where pages of a space are for now; it may prepare the space, and what MAP says later counts"},
-	{fState, "STATE", true, stateSize, "applied u64, rounds u32, slots u32, (features<<1 | staged) u8, root [32]", "how far the target is: answers HELLO, ROUND and END, and comes every MiB, on every connection"},
+	{fState, "STATE", true, stateSize + 1, "applied u64, rounds u32, slots u32, (features<<1 | staged) u8, root [32], and features>>7 u8 unless that is 0", "how far the target is: answers HELLO, ROUND and END, and comes every MiB, on every connection"},
 	{fFail, "FAIL", true, 4 << 10, "JSON: kind, error, next", "the target gives up; nothing follows"},
 	{fHave, "HAVE", true, haveHead + haveMost*len(Digest{}), "left u32, room u32, digests [16]", "pages that stand in the slots from 1 on, one after the other, from an earlier visit; at most left are still to come, room is how many slots take no more memory than was promised; follows the STATE that answers a first HELLO, until none is left"},
 }

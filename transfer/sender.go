@@ -27,7 +27,7 @@ type SenderConfig struct {
 	Migration   migration.ID
 	Epoch       migration.Epoch
 	Slots       uint32        // maximum number of target slots to use; 0 for all that it grants
-	Features    uint8         // up to 7 feature bits to negotiate with the target
+	Features    uint8         // feature bits to negotiate with the target
 	Compression string        // "none", "s2", "zstd", or "" to adapt to the bottleneck
 	Limiter     *rate.Limiter // of the bytes on the wire, nil for none; see SetLimit
 	// Redial opens another connection, to replace a lost one or to add a lane. After a loss it is retried with backoff

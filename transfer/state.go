@@ -25,6 +25,8 @@ type hello struct {
 	Features  uint8  `json:"features,omitempty"`
 }
 
+// stateSize is the length of STATE. One more byte follows if the eighth feature is set, which only a source that expects
+// the byte asks for.
 const stateSize = 8 + 4 + 4 + 1 + 32
 
 // state is the payload of STATE.
@@ -48,18 +50,23 @@ func (s state) encode() []byte {
 		said |= 1
 	}
 	b = append(b, said)
-	return append(b, s.root[:]...)
+	if b = append(b, s.root[:]...); s.features>>7 != 0 {
+		b = append(b, 1)
+	}
+	return b
 }
 
 func decodeState(b []byte) (s state, err error) {
-	if len(b) != stateSize {
+	if len(b) != stateSize && len(b) != stateSize+1 {
 		return s, protocol("STATE has an invalid length of %d bytes", len(b))
 	}
 	s.applied = binary.LittleEndian.Uint64(b)
 	s.rounds = binary.LittleEndian.Uint32(b[8:])
 	s.slots = binary.LittleEndian.Uint32(b[12:])
 	s.staged, s.features = b[16]&1 == 1, b[16]>>1
-	copy(s.root[:], b[17:])
+	if copy(s.root[:], b[17:]); len(b) > stateSize {
+		s.features |= b[stateSize] << 7
+	}
 	return s, nil
 }
 

@@ -55,7 +55,7 @@ type Limits struct {
 	Files     int             // 65,536
 	FileBytes uint64          // over all files; 2^40
 	Room      Room            // for the slots; the zero value is memory for all
-	Features  uint8           // up to 7 bits, all but InPlace defined by the caller (Sender.Features); none
+	Features  uint8           // bits, all but InPlace defined by the caller (Sender.Features); none
 }
 
 func (l Limits) filled() Limits {

@@ -11,6 +11,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -68,7 +69,7 @@ func (d *dump) findRecordsEarly() {
 		return
 	}
 	open := openDatabases{}
-	for fd := range proc.Descriptors(proc.Tree(d.tree.Pid, d.tree.Cgroup)...) {
+	for fd := range fdtable.NotConnections(proc.Tree(d.tree.Pid, d.tree.Cgroup)...) {
 		open.note(fd)
 	}
 	_, _ = d.engine.findRecords(d.tree, open) // the freeze searches again

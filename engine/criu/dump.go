@@ -110,6 +110,9 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if d.untouched() {
 		h.ready = d.handover.hold
 	}
+	if d.files != nil && d.final != migration.Running {
+		h.ready = d.silence
+	}
 	return h, nil
 }
 
@@ -188,6 +191,7 @@ type dump struct {
 	final       migration.FinalState
 	pages       *os.File      // CRIU's end of the page connection, nil if pages go into the images directory
 	hidden      *hiddenMemory // nil if no memory is hidden from CRIU
+	files       *hiddenFiles  // nil if no descriptors are
 	joined      *namespaces   // nil if CRIU dumps the tree's UTS and IPC namespaces itself
 	proxies     *proxies      // nil unless the tree has System V segments in its host's IPC namespace
 	accounts    *accounts     // nil if CRIU reads the real smaps

@@ -12,6 +12,8 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/carry"
+	"drover/internal/linux/osfile"
 	"drover/internal/model/migration"
 )
 
@@ -56,6 +58,14 @@ func shutDownPages(pages *os.File) {
 	if pages != nil {
 		_ = unix.Shutdown(int(pages.Fd()), unix.SHUT_RDWR) // it may be closed at the other end
 	}
+}
+
+// silence keeps the connections that were hidden from CRIU from telling their peers of the tree's end.
+func (d *dump) silence() error {
+	if err := carry.Silence(osfile.Path(d.s.images, "."), d.tree.Pid); err != nil {
+		d.engine.log.Warn("connections that have moved may be closed from this host", "pid", d.tree.Pid, "error", err)
+	}
+	return nil
 }
 
 // commit waits for CRIU to apply the final state. The verdict is final: if CRIU dies meanwhile, drover applies it.

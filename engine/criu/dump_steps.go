@@ -39,6 +39,7 @@ func (d *dump) toHold(ctx, progressing context.Context, opts *rpc.CriuOpts, req 
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
+		d.files.chosen()
 		_ = s.awaitAtFreeze() // afterImages has reported its error, or the dump has failed before
 	}()
 	defer freezer.EndDump(d.tree.Cgroup)
@@ -131,6 +132,9 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 	if err := s.prepareNamespaces(); err != nil {
 		return err
 	}
+	if !s.req.Options.InSet {
+		d.startHidingFiles()
+	}
 	var err error
 	if d.accounts != nil { // CRIU needs these files, so they come before the concurrent work
 		err = d.accounts.write()
@@ -186,7 +190,7 @@ func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 	if d.hidden != nil {
 		d.hidden.startScans()
 	}
-	go func() { s.surveyed <- d.engine.surveyOf(d.tree) }()
+	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files) }()
 	if d.reading = true; s.req.AtFreeze != nil {
 		s.awaitAtFreeze = inBackground(func() error { return s.req.AtFreeze(ctx) })
 	}
@@ -201,6 +205,7 @@ func (s *dumpSteps) listRemainingExternals() (err error) {
 		if err := s.awaitAtFreeze(); err != nil {
 			return err
 		}
+		d.startHidingFiles()
 		if d.s.external, err = externalUnixSockets(d.tree, s.req.Options); err != nil {
 			return err
 		}
@@ -244,7 +249,10 @@ func (s *dumpSteps) addOmittedState(images string) error {
 	if err := amendImages(d.tree.Pid, images, <-s.surveyed); err != nil {
 		return err
 	}
-	return d.messages.describe(d.engine, images)
+	if err := d.messages.describe(d.engine, images); err != nil {
+		return err
+	}
+	return d.files.describe(images)
 }
 
 // describeSandbox adds the tree's confinement to the images, and removes the host's mounts that the tree does not use.

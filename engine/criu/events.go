@@ -7,6 +7,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/watches"
 )
@@ -24,7 +25,7 @@ const emptyWithin = 20 * time.Millisecond
 // For a restore point it leaves out every queue that the tree does not empty, because a point without the events is
 // better than none.
 func findQueues(ctx context.Context, t engine.Tree, point bool) (all []queue) {
-	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if d.Object() == "anon_inode:inotify" {
 			all = append(all, queue{d.Pid, d.FD})
 		}

@@ -16,8 +16,8 @@ import (
 )
 
 // interceptor answers some of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
-// PAGEMAP_SCAN, which lists a process's pages, pread of a pagemap on kernels without that, and lseek with SEEK_DATA, which
-// finds a file's pages. CRIU blocks until each call is answered. Closing the interceptor before CRIU's last call fails
+// PAGEMAP_SCAN, which lists a process's pages, pread of a pagemap on kernels without that, lseek with SEEK_DATA, which
+// finds a file's pages, and getdents64, which lists descriptors. CRIU blocks until each call is answered. Closing the interceptor before CRIU's last call fails
 // that call, and with it the dump. It also delays the call with which CRIU begins to detach from the tree.
 type interceptor struct {
 	// answer handles a PAGEMAP_SCAN, and returns how many regions it wrote to CRIU's buffer. If ok is false, the kernel
@@ -31,6 +31,9 @@ type interceptor struct {
 	// empty reports whether CRIU, or a child of it, should be told that a file has no pages. It is called from the same
 	// goroutine, and the file is closed afterwards. If empty is nil, the kernel handles the call.
 	empty func(file *os.File) bool
+	// list answers a getdents64 of a directory, which it gets as a path. It is called from the same goroutine. If it returns
+	// false, the kernel handles the call. If list is nil, the call is not intercepted.
+	list func(directory string, size int) (entries []byte, ok bool)
 	// detaches, if not nil, is called before CRIU detaches from the process that it knows as root.
 	detaches func()
 	root     int
@@ -110,6 +113,10 @@ func (s *interceptor) filter() (filter []unix.SockFilter) {
 	}
 	if s.answer == nil {
 		return append(filter, unix.SockFilter{Code: end, K: unix.SECCOMP_RET_ALLOW})
+	}
+	if s.list != nil {
+		filter = append(filter, unix.SockFilter{Code: load, K: 0}, unix.SockFilter{Code: equal, K: unix.SYS_GETDENTS64, Jf: 1},
+			unix.SockFilter{Code: end, K: unix.SECCOMP_RET_USER_NOTIF})
 	}
 	if s.read != nil {
 		filter = append(filter, readFilter()...)
@@ -232,6 +239,9 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 		s.detaches()
 		return kernels
 	}
+	if n.nr == unix.SYS_GETDENTS64 {
+		return s.respondToList(raw, n)
+	}
 	reads := n.nr == unix.SYS_PREAD64
 	if reads && (!s.stopped.Load() || int(n.pid) != s.pid) {
 		return kernels
@@ -253,13 +263,7 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 		return kernels
 	}
 	defer file.Close()
-	// Guard against pid reuse: if the call is still pending, memory and file belong to the caller.
-	waits := false
-	err = raw.Control(func(fd uintptr) {
-		_, _, e := unix.Syscall(unix.SYS_IOCTL, fd, seccompIsValid, uintptr(unsafe.Pointer(&n.id)))
-		waits = e == 0
-	})
-	if err != nil || !waits {
+	if !stillWaits(raw, n) {
 		return kernels
 	}
 	if asksForFile {
@@ -278,6 +282,38 @@ func (s *interceptor) respond(raw rawReader, n seccompNotif) seccompResp {
 		return seccompResp{id: n.id, value: int64(regions)}
 	}
 	return kernels
+}
+
+// respondToList returns the response to a getdents64. After an error CRIU's list is incomplete, which the dump notices.
+func (s *interceptor) respondToList(raw rawReader, n seccompNotif) seccompResp {
+	var entries []byte
+	ok := int(n.pid) == s.pid
+	if ok {
+		entries, ok = s.list(fmt.Sprintf("/proc/%d/fd/%d", n.pid, int32(n.args[0])), int(uint32(n.args[2])))
+	}
+	if !ok {
+		return seccompResp{id: n.id, flags: seccompContinue}
+	}
+	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", n.pid), os.O_RDWR, 0)
+	if err == nil {
+		defer memory.Close()
+		if stillWaits(raw, n) {
+			_, err = memory.WriteAt(entries, int64(n.args[1]))
+		}
+	}
+	if err != nil {
+		return seccompResp{id: n.id, err: -int32(unix.EIO)}
+	}
+	return seccompResp{id: n.id, value: int64(len(entries))}
+}
+
+// stillWaits guards against the reuse of a pid: if a call is still pending, what was opened by its pid belongs to the caller.
+func stillWaits(raw rawReader, n seccompNotif) (waits bool) {
+	err := raw.Control(func(fd uintptr) {
+		_, _, e := unix.Syscall(unix.SYS_IOCTL, fd, seccompIsValid, uintptr(unsafe.Pointer(&n.id)))
+		waits = e == 0
+	})
+	return err == nil && waits
 }
 
 // fileOf returns a copy of a process's descriptor.

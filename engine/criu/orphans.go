@@ -7,6 +7,7 @@ import (
 	"drover/engine"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/injected"
 	"drover/internal/linux/proc"
 )
@@ -18,7 +19,7 @@ func (e *Engine) closeOrphanedUffds(ctx context.Context, t engine.Tree, why erro
 		return why
 	}
 	var orphans []proc.Descriptor
-	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if injected.Is(d.Pid, d.FD, d.Target()) {
 			orphans = append(orphans, d)
 		}

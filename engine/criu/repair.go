@@ -12,6 +12,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/sockopt"
 	"drover/internal/linux/sysv"
 )
 
@@ -136,7 +137,7 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 	}
 	warned := false
 	for _, s := range r.Sockets { // another kernel may lack an option, or a congestion control
-		if err := m.with(s.ID, func(fd int) error { return setOptions(fd, s.Options) }); err != nil && !warned {
+		if err := m.with(s.ID, func(fd int) error { return sockopt.Set(fd, s.Options) }); err != nil && !warned {
 			e.log.Warn("a socket has lost options that this kernel refuses", "error", err)
 			warned = true
 		}

@@ -1,6 +1,7 @@
 package criu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
+	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -41,6 +43,8 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	}
 	r.freeze, r.leaves = e.resumer.Late(), r.newDeparture()
 	r.s.beside = append(r.s.beside, freezeCloser{r}, r.leaves)
+	r.carried = r.newCarriedFiles()
+	r.s.beside = append(r.s.beside, r.carried)
 	late, err := r.prepare(ctx, &req, inherit)
 	if err != nil {
 		r.giveUp()
@@ -132,6 +136,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 	delete(given, engine.Seat)
 	delete(given, engine.Init)
 	delete(given, engine.IPC)
+	delete(given, carry.ForecastsKey)
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {
@@ -190,6 +195,7 @@ type restore struct {
 	memory    *segments   // set by ready
 	repairs   repairs     // set by ready
 	blank     *os.File    // see image.Blank; ready fills it
+	carried   *carriedFiles
 	confiner  confiner
 	freeze    *resume.Freeze
 	calls     func() calls.Resumption // set by planHandover
@@ -225,6 +231,9 @@ func (r *restore) mayRun() error {
 			return err
 		}
 	}
+	if err := r.carried.release(r.pid); err != nil {
+		return err
+	}
 	return r.confiner.release()
 }
 
@@ -244,7 +253,15 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 	if err := r.confiner.begin(ctx, r.s, req.Inherit); err != nil {
 		return nil, unconfined(err)
 	}
-	if err := r.ready(ctx, req); err != nil {
+	if err := r.awaitImages(ctx, req); err != nil {
+		return nil, err
+	}
+	var placeholders []*rpc.InheritFd
+	compared := inBackground(func() (err error) {
+		placeholders, err = r.carried.begin(ctx, r.s.images, given)
+		return err
+	})
+	if err := cmp.Or(r.ready(req), compared()); err != nil {
 		return nil, err
 	}
 	semaphores, err := r.engine.giveSemaphores(ctx, r.s.cmd.Process.Pid, r.repairs.Eventfds)
@@ -260,16 +277,20 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 		return nil, unconfined(err)
 	}
 	queues, err := r.makeMessageQueues(ctx, req)
-	return slices.Concat(semaphores, passed, outside, queues), err
+	return slices.Concat(placeholders, semaphores, passed, outside, queues), err
 }
 
-// ready waits for the images and checks them. For a lazy restore, it also sets up the relay to the filler.
-func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err error) {
+// awaitImages waits until the images are complete. Meanwhile it builds the connections that they are likely to have.
+func (r *restore) awaitImages(ctx context.Context, req *engine.RestoreRequest) (err error) {
 	if req.AtReady != nil {
-		if req.Lazy, err = req.AtReady(ctx); err != nil {
-			return err
-		}
+		defer r.carried.buildAhead(ctx, req.Inherit[carry.ForecastsKey])()
+		req.Lazy, err = req.AtReady(ctx)
 	}
+	return err
+}
+
+// ready checks the images. For a lazy restore, it also sets up the relay to the filler.
+func (r *restore) ready(req *engine.RestoreRequest) (err error) {
 	if r.memory, err = newSegments(osfile.Path(r.s.images, "."), req.Inherit); err != nil {
 		return err
 	}
@@ -346,6 +367,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			}
 			if unfinished == nil {
 				unfinished = errors.Join(r.repairs.apply(ctx, r.engine, r.pid), r.mayHandOver())
+			}
+			if unfinished == nil {
+				unfinished = r.carried.install(ctx, r.pid)
 			}
 			return false, unfinished == nil
 		}

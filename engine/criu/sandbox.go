@@ -17,6 +17,7 @@ import (
 	"drover/engine"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/mqueue"
 	"drover/internal/linux/proc"
@@ -158,7 +159,7 @@ func outsideFiles(t engine.Tree) (map[string][]byte, error) {
 		return nil, err
 	}
 	all := map[string][]byte{}
-	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		path := d.Target()
 		if !strings.HasPrefix(path, "/") || strings.HasSuffix(path, " (deleted)") || mqueue.IsQueue(d) {
 			continue

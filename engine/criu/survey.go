@@ -2,13 +2,18 @@ package criu
 
 import (
 	"cmp"
+	"os"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
+	"drover/internal/linux/sockopt"
 )
 
 // survey holds the state of a tree's open files that CRIU does not save.
@@ -23,22 +28,22 @@ type survey struct {
 }
 
 // surveyOf reads the survey of a frozen tree while CRIU dumps it.
-func (e *Engine) surveyOf(t engine.Tree) survey {
+func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles) survey {
 	s := survey{options: map[uint64][]image.SocketOption{}, semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{}}
-	defaults := socketDefaults{t.Pid, map[socketKind][]image.SocketOption{}}
+	defaults := defaultsBeside(t.Pid)
 	pids := proc.Tree(t.Pid, t.Cgroup)
 	if i := slices.IndexFunc(pids, proc.RunsMemfd); i >= 0 {
 		s.fromMemory = proc.InnerPid(pids[i])
 	}
 	open := openDatabases{}
-	for d := range proc.Descriptors(pids...) {
+	for d := range hidden.shown(pids) {
 		object := d.Object()
 		if object == "" {
 			open.note(d)
 		}
 		if inode, is := proc.SocketInode(object); is {
 			if _, seen := s.options[inode]; !seen {
-				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) (err error) { s.options[inode], err = defaults.changed(fd); return err })
+				s.failed[inode] = withCopy(d.Pid, d.FD, func(fd int) (err error) { s.options[inode], err = defaults.Changed(fd); return err })
 			}
 		}
 		if object == kernelstate.Eventfd {
@@ -47,6 +52,22 @@ func (e *Engine) surveyOf(t engine.Tree) survey {
 	}
 	s.databases, s.unsearched = e.findRecords(t, open)
 	return s
+}
+
+// defaultsBeside returns the defaults of sockets in the network namespace of a process.
+func defaultsBeside(pid int) *sockopt.Defaults {
+	return sockopt.NewDefaults(func(family, kind, protocol int) (fd int, err error) {
+		theirs, err := os.Open(proc.Path(pid, "ns/net"))
+		if err != nil {
+			return -1, err
+		}
+		defer theirs.Close()
+		err = inNetwork(theirs, func() (err error) {
+			fd, err = unix.Socket(family, kind|unix.SOCK_CLOEXEC, protocol)
+			return err
+		})
+		return fd, err
+	})
 }
 
 func (s *survey) noteEventfd(pid, fd int) {
@@ -62,7 +83,7 @@ func (e *Engine) prepareSurvey(t engine.Tree) {
 	if kernelstate.ListsSemaphores() {
 		return
 	}
-	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) {
 		if d.Object() == kernelstate.Eventfd {
 			if err := kernelstate.Load(); err != nil {
 				e.log.Warn("an eventfd with EFD_SEMAPHORE would become a counter: that flag needs Linux 6.5, or BPF", "pid", d.Pid, "error", err)

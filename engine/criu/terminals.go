@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
@@ -31,7 +32,7 @@ func saveTerminals(root int, images string) error {
 	if _, err := os.Stat(filepath.Join(images, "tty-info.img")); err != nil {
 		return saveList(images, terminalsImage, all)
 	}
-	for d := range proc.Descriptors(proc.Below(root)...) {
+	for d := range fdtable.NotConnections(proc.Below(root)...) {
 		if !strings.HasSuffix(d.Target(), "/ptmx") || !isMaster(d.Pid, d.FD) {
 			continue
 		}
@@ -66,7 +67,7 @@ func restoreTerminals(root int, images string) error {
 
 // hasTerminal reports whether a tree has the master of a pseudo-terminal open.
 func hasTerminal(root int) bool {
-	for d := range proc.Descriptors(proc.Below(root)...) {
+	for d := range fdtable.NotConnections(proc.Below(root)...) {
 		if strings.HasSuffix(d.Target(), "/ptmx") {
 			return true
 		}

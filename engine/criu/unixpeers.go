@@ -8,6 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
 )
@@ -37,7 +38,7 @@ func externalUnixSockets(t engine.Tree, o engine.Options) (external []string, er
 		return external, nil
 	}
 	own := map[uint64]bool{}
-	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) { // the host may have more than a request can hold
+	for d := range fdtable.NotConnections(proc.Tree(t.Pid, t.Cgroup)...) { // the host may have more than a request can hold
 		if inode, _ := proc.SocketInode(d.Object()); peerOutside[inode] {
 			own[inode] = true
 		}

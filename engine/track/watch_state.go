@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
@@ -96,7 +97,7 @@ func checkUnpinned(pid int) error {
 	if proc.Status(pid).Int("VmPin") > 0 {
 		return errPinned
 	}
-	for d := range proc.Descriptors(pid) {
+	for d := range fdtable.NotConnections(pid) {
 		switch to := d.Target(); {
 		case to == "anon_inode:[io_uring]": // VmPin can omit the buffers of a process with CAP_IPC_LOCK
 			return errPinned

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -74,9 +75,10 @@ func startWideTree(b *testing.B, c *fixture.Cluster, name, address string, comma
 	fixture.Await(b, c, "it is ready", fixture.LogsOf(name, 0), func(said string) bool { return strings.Contains(said, "ready") })
 }
 
-func plainCRIU(b *testing.B, on *host.Host, command []string) time.Duration {
+// plainCRIU returns how long CRIU alone takes for a command. load is the program of its clients, if it has any.
+func plainCRIU(b *testing.B, on *host.Host, command []string, load ...string) time.Duration {
 	b.Helper()
-	said := hosttest.Run(b, on, append([]string{"unshare", "-npfm", "--mount-proc", "bash", "-c", plainScript, "plain"}, command...)...)
+	said := hosttest.Run(b, on, slices.Concat([]string{"unshare", "-npfm", "--mount-proc", "bash", "-c", plainScript, "plain"}, load, []string{"--"}, command)...)
 	took, err := strconv.ParseInt(strings.TrimSpace(said), 10, 64)
 	if err != nil {
 		b.Fatal(err)

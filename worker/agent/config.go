@@ -50,6 +50,8 @@ type Config struct {
 	CRIU     string // path of criu, "" looks in PATH
 	Log      *slog.Logger
 
+	// CRIUConnections leaves all connections of a move to CRIU, which pauses a server with many clients for longer.
+	CRIUConnections bool
 	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool
 	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.
@@ -101,6 +103,7 @@ func (c Config) live() agent.Config {
 		CopyNice:           c.CopyNice,
 		CRIU:               c.CRIU,
 		Log:                c.Log,
+		CRIUConnections:    c.CRIUConnections,
 		RefuseCommands:     c.RefuseCommands,
 		Watchdog:           c.Watchdog,
 		Network:            c.Network,

@@ -16,6 +16,20 @@ var entryCode = []byte{0x0f, 0x05}
 
 const entrySize = 2
 
+// runnerCode makes the calls of a list of carry.Call for ever. Its first argument is the list's address.
+var runnerCode = []byte{
+	0x48, 0x89, 0xfb, //       mov %rdi, %rbx
+	0x48, 0x8b, 0x03, //       1: mov (%rbx), %rax
+	0x48, 0x8b, 0x7b, 0x08, // mov 8(%rbx), %rdi
+	0x48, 0x8b, 0x73, 0x10, // mov 16(%rbx), %rsi
+	0x48, 0x8b, 0x53, 0x18, // mov 24(%rbx), %rdx
+	0x4c, 0x8b, 0x53, 0x20, // mov 32(%rbx), %r10
+	0x0f, 0x05, //             syscall
+	0x48, 0x89, 0x03, //       mov %rax, (%rbx)
+	0x48, 0x83, 0xc3, 0x28, // add $40, %rbx
+	0xeb, 0xe2, //             jmp 1b
+}
+
 // longMode is the code segment of 64-bit programs on Linux.
 const longMode = 0x33
 

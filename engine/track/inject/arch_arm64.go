@@ -16,6 +16,17 @@ const Supported = true
 // The instruction `svc #0` and its length.
 const entryCode, entrySize = 0xd4000001, 4
 
+// runnerCode makes the calls of a list of carry.Call for ever. Its first argument is the list's address.
+var runnerCode, _ = binary.Append(nil, binary.LittleEndian, []uint32{
+	0xaa0003f3, // mov x19, x0
+	0xa9400268, // 1: ldp x8, x0, [x19]
+	0xa9410a61, // ldp x1, x2, [x19, #16]
+	0xf9401263, // ldr x3, [x19, #32]
+	entryCode,  // svc #0
+	0xf8028660, // str x0, [x19], #40
+	0x17fffffb, // b 1b
+})
+
 // branchType is PSTATE.BTYPE. It is set between an indirect branch and its target. In code that BTI protects, such as the
 // vdso, any instruction but a landing pad then raises SIGILL.
 const branchType = 3 << 10

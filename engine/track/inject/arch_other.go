@@ -30,3 +30,5 @@ func (*thread) reenter(int64) error               { return ErrMachine }
 
 func confirm(int, uint64) error { return ErrMachine }
 func indexEntry([]byte) int     { return -1 }
+
+var runnerCode []byte

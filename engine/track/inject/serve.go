@@ -95,6 +95,10 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		err = putRegisters(ctx, r.Pid, pidfd)
 	case r.Messages:
 		fd, err = inFile(mqueue.Peek(pidfd))
+	case r.Stash:
+		err = updateStash(r, pidfd, &a)
+	case r.Install:
+		err = install(r.Pid, &a)
 	case r.Peek != nil:
 		err = peekSignals(ctx, r.Pid, pidfd, *r.Peek, &a)
 	case r.Close != nil:

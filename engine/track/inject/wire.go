@@ -50,12 +50,17 @@ type (
 		PutRegisters  bool `json:"put_registers,omitempty"`
 		// Messages comes with a message queue, in place of the pidfd. The answer's descriptor is a file with them.
 		Messages bool `json:"messages,omitempty"`
+		// Stash comes with a file that has an image.Carried, in place of the pidfd.
+		Stash      bool `json:"stash,omitempty"`
+		AwaitStash bool `json:"await_stash,omitempty"`
+		Install    bool `json:"install,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`
 		Numbers []int         `json:"numbers,omitempty"` // of the copied descriptors
 		Signals []byte        `json:"signals,omitempty"` // that were peeked at
 		Stopped time.Duration `json:"stopped_ns"`
+		Warning string        `json:"warning,omitempty"`
 		Error   string        `json:"error,omitempty"`
 		Is      []int         `json:"is,omitempty"` // indexes into known of the errors that Error wraps
 	}

@@ -1,6 +1,7 @@
 package image
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
 
@@ -55,6 +56,8 @@ func Connections(dir string) (all []Connection, err error) {
 		}
 		return nil
 	})
+	carried, unread := ReadCarried(dir)
+	all, err = append(all, carried.Connections()...), cmp.Or(err, unread)
 	for i, c := range all {
 		all[i].Accepted = listens[c.Local.Port()]
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 const (
@@ -20,7 +21,7 @@ type Descriptor struct {
 	FD  int
 }
 
-// Descriptors returns one descriptor for each open file, by the file's id. A file that is only on its way through a
+// Descriptors returns one descriptor for each open file that CRIU has dumped, by the file's id. A file that is only on its way through a
 // unix socket has none.
 func Descriptors(dir string) (map[uint64]Descriptor, error) {
 	tasks, err := ReadTasks(dir)
@@ -29,15 +30,11 @@ func Descriptors(dir string) (map[uint64]Descriptor, error) {
 	}
 	all := map[uint64]Descriptor{}
 	for _, t := range tasks {
-		var table uint64 // a zombie has none
-		err := eachRecordIfAny(dir, fmt.Sprintf("ids-%d.img", t.Pid), magicIDs, func(b []byte) error {
-			f, _ := parse(b)
-			table, _ = f.one(2)
-			return nil
-		})
+		table, err := tableOf(dir, t.Pid)
 		if err == nil {
-			err = eachRecordIfAny(dir, fmt.Sprintf("fdinfo-%d.img", table), magicFdinfo, func(b []byte) error {
-				f, _ := parse(b)
+			var f fields
+			err = eachRecordIfAny(dir, table, magicFdinfo, func(b []byte) error {
+				f, _ = parseInto(f, b)
 				all[f.number(1)] = Descriptor{t.Pid, int(f.number(4))}
 				return nil
 			})
@@ -47,6 +44,28 @@ func Descriptors(dir string) (map[uint64]Descriptor, error) {
 		}
 	}
 	return all, nil
+}
+
+// DescriptorsOf returns one descriptor for each of the ends that has any, by End.ID.
+func DescriptorsOf(dir string, ends []End) (map[uint64]Descriptor, error) {
+	all, err := Descriptors(dir)
+	if err != nil || !slices.ContainsFunc(ends, End.IsCarried) {
+		return all, err
+	}
+	carried, err := ReadCarried(dir)
+	carried.each(func(pid int, c *CarriedConnection) { all[firstCarriedID+uint64(c.Inode)] = Descriptor{pid, int(c.FD)} })
+	return all, err
+}
+
+// tableOf returns the name of the image with a process's descriptors. That of a zombie does not exist.
+func tableOf(dir string, pid int) (string, error) {
+	var table uint64
+	err := eachRecordIfAny(dir, fmt.Sprintf("ids-%d.img", pid), magicIDs, func(b []byte) error {
+		f, _ := parse(b)
+		table = f.number(2)
+		return nil
+	})
+	return fmt.Sprintf("fdinfo-%d.img", table), err
 }
 
 // Lock is a POSIX record lock (fcntl(2)) that a dumped process held through a descriptor.
@@ -73,8 +92,14 @@ func Locks(dir string) (all []Lock, err error) {
 
 // eachRecordIfAny works like eachRecord for an image that CRIU does not write if it would be empty.
 func eachRecordIfAny(dir, name string, magic uint32, f func(record []byte) error) error {
-	if _, err := os.Stat(filepath.Join(dir, name)); errors.Is(err, os.ErrNotExist) {
+	if !exists(dir, name) {
 		return nil
 	}
 	return eachRecord(dir, name, magic, f)
+}
+
+// exists reports whether there may be an image of that name.
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return !errors.Is(err, os.ErrNotExist)
 }

@@ -48,6 +48,9 @@ type End struct {
 	Over bool `json:"-"`
 }
 
+// IsCarried reports whether the end is in CarriedImage, and not in CRIU's images.
+func (e End) IsCarried() bool { return e.ID >= firstCarriedID }
+
 // Ends lists a dump's connected TCP and UDP sockets, and the unix streams whose peer is outside the tree.
 func Ends(dir string) (all []End, err error) {
 	var f, s fields
@@ -55,7 +58,7 @@ func Ends(dir string) (all []End, err error) {
 	peers := map[uint64]uint32{}     // the peer's inode for each unix socket, by id
 	outside := map[uint32]string{}   // the names of unix sockets outside the tree, by inode
 	listens := map[uint16]bool{}     // ports
-	tcp := map[Connection]struct{}{} // without Accepted
+	tcp := map[Connection]struct{}{} // those whose peer has an address of the tree; without Accepted
 	err = eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
 		var ok bool
 		if f, ok = parseInto(f, b); !ok || len(f) == 0 {
@@ -73,10 +76,7 @@ func Ends(dir string) (all []End, err error) {
 		case kind == typeInet && s.number(6) == tcpListen:
 			listens[uint16(s.number(7))] = true
 		case kind == typeInet:
-			if e = inetEnd(e, s); e.Transport == TCP {
-				tcp[Connection{Local: e.Local, Peer: e.Peer}] = struct{}{}
-			}
-			if e.Transport != "" {
+			if e = inetEnd(e, s); e.Transport != "" {
 				all = append(all, e)
 			}
 		case s.number(6)&unixExtern != 0:
@@ -87,6 +87,22 @@ func Ends(dir string) (all []End, err error) {
 		}
 		return nil
 	})
+	carried, unread := ReadCarried(dir)
+	all, err = slices.Grow(all, carried.Count()), cmp.Or(err, unread)
+	carried.each(func(_ int, c *CarriedConnection) {
+		if c.Marks&IsCut == 0 {
+			all = append(all, End{ID: firstCarriedID + uint64(c.Inode), Inode: c.Inode, Transport: TCP, Local: c.Local(), Peer: c.Peer()})
+		}
+	})
+	locals := map[netip.Addr]bool{}
+	for _, e := range all {
+		locals[e.Local.Addr()] = true
+	}
+	for _, e := range all {
+		if e.Transport == TCP && locals[e.Peer.Addr()] {
+			tcp[Connection{Local: e.Local, Peer: e.Peer}] = struct{}{}
+		}
+	}
 	for i, e := range all {
 		if e.Transport == TCP {
 			_, all[i].Inside = tcp[Connection{Local: e.Peer, Peer: e.Local}]
@@ -125,12 +141,15 @@ func Cut(dir string, ends []End) error {
 	}
 	changes := map[uint64]func([]byte) []byte{}
 	for _, e := range ends {
+		if e.IsCarried() {
+			continue
+		}
 		changes[e.ID] = e.Transport.cut
 		if err := os.Remove(filepath.Join(dir, fmt.Sprintf("tcp-stream-%x.img", e.Inode))); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove the state of a connection: %w", err)
 		}
 	}
-	return changeFiles(dir, changes)
+	return errors.Join(changeFiles(dir, changes), changeCarried(dir, ends, func(_ End, c *CarriedConnection) { c.Marks |= IsCut }))
 }
 
 // cut returns the entry of a socket for Cut.
@@ -159,7 +178,9 @@ func Readdress(dir string, ends []End) error {
 	for _, e := range ends {
 		changes[e.ID] = e.readdress
 	}
-	return changeFiles(dir, changes)
+	return errors.Join(changeFiles(dir, changes), changeCarried(dir, ends, func(e End, c *CarriedConnection) {
+		c.LocalAddr, c.LocalPort = e.Local.Addr().As16(), e.Local.Port()
+	}))
 }
 
 // Repeer rewrites the images so that each of these TCP sockets is restored with the remote address in its Peer.
@@ -170,7 +191,9 @@ func Repeer(dir string, ends []End) error {
 			return withAddress(withNumber(without(entry, 8), 8, uint64(e.Peer.Port())), 12, e.Peer.Addr())
 		}
 	}
-	return changeFiles(dir, changes)
+	return errors.Join(changeFiles(dir, changes), changeCarried(dir, ends, func(e End, c *CarriedConnection) {
+		c.PeerAddr, c.PeerPort = e.Peer.Addr().As16(), e.Peer.Port()
+	}))
 }
 
 func (e End) readdress(entry []byte) []byte {

@@ -90,6 +90,20 @@ func (t *Types) Offset(structure string, names ...string) int32 {
 	return offset
 }
 
+// Bits returns the offset and size in bits of a field that a struct may lack. A name may have dots.
+func (t *Types) Bits(structure, name string) (offset, size uint32, has bool) {
+	var s *btf.Struct
+	if !t.find(structure, &s) {
+		return 0, 0, false
+	}
+	m, has := nested(s, name)
+	if size = uint32(m.BitfieldSize); has && size == 0 {
+		bytes, _ := btf.Sizeof(m.Type) // every member has one
+		size = 8 * uint32(bytes)
+	}
+	return uint32(m.Offset), size, has
+}
+
 func nested(in btf.Type, path string) (found btf.Member, ok bool) {
 	found.Type = in
 	for name := range strings.SplitSeq(path, ".") {

@@ -68,6 +68,22 @@ func Descriptors(pids ...int) iter.Seq[Descriptor] {
 	}
 }
 
+// SomeDescriptors is like Descriptors for those with the given numbers.
+func SomeDescriptors(pid int, numbers []int) iter.Seq[Descriptor] {
+	return func(yield func(Descriptor) bool) {
+		dir, err := os.Open(Path(pid, "fd"))
+		if err != nil {
+			return
+		}
+		defer dir.Close()
+		for _, fd := range numbers {
+			if !yield(Descriptor{pid, fd, int(dir.Fd()), strconv.Itoa(fd)}) {
+				return
+			}
+		}
+	}
+}
+
 // DescriptorNames lists the descriptors of a process sorted as text, which is their order in inventories and images.
 func DescriptorNames(pid int) (names []string, err error) {
 	err = EachDescriptor(pid, func(d Descriptor) error { names = append(names, d.Name); return nil })

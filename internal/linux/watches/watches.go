@@ -15,6 +15,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 )
 
@@ -60,7 +61,7 @@ func deviceOf(m *mountinfo.Info) uint64 { return unix.Mkdev(uint32(m.Major), uin
 
 // addWatched adds the inodes that a process watches.
 func addWatched(pid int, to map[inode]int) {
-	for d := range proc.Descriptors(pid) {
+	for d := range fdtable.NotConnections(pid) {
 		if kind := d.Object(); kind != "anon_inode:inotify" && kind != "anon_inode:[fanotify]" {
 			continue
 		}

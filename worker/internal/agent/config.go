@@ -51,6 +51,8 @@ type Config struct {
 	CRIU     string // path of criu, "" looks in PATH
 	Log      *slog.Logger
 
+	// CRIUConnections leaves all connections of a move to CRIU, which pauses a server with many clients for longer.
+	CRIUConnections bool
 	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool
 	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.

@@ -15,6 +15,7 @@ import (
 	"drover/internal/model/workload"
 	"drover/transfer"
 	"drover/worker/internal/files"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/session/sharedmem"
 	"drover/worker/internal/tree"
@@ -35,6 +36,8 @@ type incoming struct {
 	begun       chan struct{}       // closed after shared.Begin
 	spaces      uint32              // opened so far
 	take        func(pace.Priority) // sets the target's priority
+	features    uint8               // see Config.connectionFeatures
+	forecasts   chan hooks.Forecast // to the restore
 	updated     func() error        // is called after each pass of files; it may be nil
 	told        time.Time           // when the source last sent its priority
 	since       time.Time           // upper bound on when the tree was frozen
@@ -48,7 +51,7 @@ var (
 // Limits bounds what the source may send: the tree's size as the doctor measured it, plus room to grow.
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
-	features := uint8(takesShared | namesShared | transfer.InPlace)
+	features := uint8(takesShared|namesShared|transfer.InPlace) | in.features
 	if in.reservation.Files().Features().Changes {
 		features |= takesChanges | takesTmpfs | tellsFiles
 	}
@@ -169,6 +172,8 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 				return in.updated()
 			}), nil
 		}
+	case kindConnections:
+		return receiving(in.takeForecast), nil
 	case kindShared:
 		var pieces []sharedmem.Piece
 		if err := json.Unmarshal(meta, &pieces); err != nil {

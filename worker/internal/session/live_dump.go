@@ -109,6 +109,7 @@ func (d *finalDump) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, er
 func (d *finalDump) options() engine.Options {
 	o := d.src.tree.Process().Options()
 	o.ResetConnections = d.src.req.Options.ResetConnections
+	o.CarryConnections = d.src.out.Features()&takesConnections != 0
 	o.InSet, o.SetEnds = !d.src.set.alone(), d.src.set.ends()
 	o.SetAddresses, o.SetPeers = d.src.set.addresses()
 	return o

@@ -26,6 +26,8 @@ type precopy struct {
 	files    *fileSender
 	throttle throttler
 
+	forecaster forecaster
+
 	rounds       []cutover.Round   // the latest finished rounds
 	caughtUp     []workerapi.Round // the rounds of catchUp, which are published after the freeze
 	lastBegan    time.Time         // when the last round began
@@ -49,6 +51,11 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		priority := c.priority.ordinary()
 		if !ready && state.Closes(c.limits, c.rounds) {
 			priority = pace.Closing
+		}
+		if priority != pace.Closing {
+			if err := c.forecaster.send(ctx); err != nil {
+				return err
+			}
 		}
 		if err := c.priority.set(priority); err != nil {
 			return err

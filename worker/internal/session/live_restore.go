@@ -107,6 +107,9 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 		return err
 	}
 	defer closePidfd()
+	if r.in.features&takesConnections != 0 {
+		ctx = hooks.WithForecasts(ctx, r.in.forecasts)
+	}
 	r.hold, err = r.t.reservation.Process().Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{
 		Images: dir, Options: r.t.reservation.Process().Options(), FinalState: r.t.final, Cgroup: r.t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {

@@ -70,7 +70,7 @@ func (l *liveSource) connect(ctx context.Context) (err error) {
 	l.gate = &connectionGate{s: s.session, network: s.tree.Network(), background: &s.ending}
 	l.precopy = &precopy{
 		s: s.session, limits: s.limits, tree: s.tree, out: s.out, priority: s.priority, memory: l.memory, files: s.files,
-		throttle: throttler{s: s.session},
+		throttle: throttler{s: s.session}, forecaster: forecaster{s: s.session, tree: s.tree, out: s.out},
 	}
 	l.dump = &finalDump{src: s, memory: l.memory, gate: l.gate, catchUp: l.precopy.catchUp, lastPass: mirror.Still}
 	return nil
@@ -101,6 +101,9 @@ func (l *liveSource) do(ctx context.Context, op rules.Op) (err error) {
 		err = engine.ErrLost     // the keeper lost the hold; the frozen cgroup still holds the tree
 		if l.hold != nil {
 			_, err = l.hold.Commit(ctx)
+		}
+		if err != nil {
+			l.src.silenceConnections()
 		}
 	default:
 		return errs.New(errs.Failed, "a source cannot %s", op)

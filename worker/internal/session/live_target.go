@@ -8,6 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/transfer"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/hooks"
 	"drover/worker/internal/session/sharedmem"
 	"drover/worker/session/rules"
 )
@@ -53,6 +54,7 @@ func (l *liveTarget) work(ctx context.Context) error {
 	in := &incoming{ctx: ctx, reservation: l.t.reservation, migration: l.t.req.Migration, epoch: l.t.req.Epoch, tree: l.t.req.Inventory.Memory(), room: l.t.host.memory.StoreRoom(l.t.req.Migration), take: l.t.setPriority}
 	in.shared, in.begun = sharedmem.New(l.t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean, in.shared.OwnIPC = l.lean, l.t.req.Inventory.OwnIPCNS
+	in.features, in.forecasts = l.t.host.cfg.connectionFeatures(), make(chan hooks.Forecast)
 	defer in.shared.Close()
 	stream := transfer.NewReceiver(in)
 	keep := !l.t.req.DryRun // a dry run caches pages only if it has taken some from the cache

@@ -29,9 +29,11 @@ const (
 	kindChanges = "changes" // what has changed in the tree's files: tree.SourceFiles.Mirror
 	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.Piece
 	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
+
+	kindConnections = "connections" // a forecast: an image.Carried of the running tree
 )
 
-// Feature bits that source and target negotiate. The last bit, 64, is transfer.InPlace.
+// Feature bits that source and target negotiate. The bit 64 is transfer.InPlace.
 const (
 	takesChanges = 1  // the target accepts kindChanges
 	takesShared  = 2  // it builds shared memory while the tree runs (transfer.Placer)
@@ -39,6 +41,8 @@ const (
 	takesTmpfs   = 8  // the target accepts tmpfs files as kindChanges instead of in CRIU's images
 	tellsFiles   = 16 // it reports the files that it already has (link.ChannelFiles)
 	wantsFiles   = 32 // it lacks programs or the root, and reports which (link.ChannelFiles)
+
+	takesConnections = 128 // it accepts kindConnections, and restores image.CarriedImage
 )
 
 // sourceStatus is sent whenever the source changes its priority, and at the end of the stream. Older targets use only
@@ -76,7 +80,7 @@ func (s *source) newOutgoing(ctx, lifetime context.Context) (*outgoing, error) {
 	defer context.AfterFunc(ctx, o.cut)()
 	o.Sender, err = transfer.NewSender(lifetime, conn, transfer.SenderConfig{
 		Migration: s.req.Migration, Epoch: s.req.Epoch, Compression: s.req.Options.Compression, Limiter: o.limiter, Redial: dial,
-		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles | transfer.InPlace,
+		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles | transfer.InPlace | s.host.cfg.connectionFeatures(),
 	})
 	if err != nil {
 		o.cut()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"drover/engine/track"
+	"drover/engine/track/inject"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -52,7 +53,17 @@ type Config struct {
 	// source can resume (default 10 s), and that of sending a frozen tree, after which the cut-over is cancelled
 	// (default 1 min).
 	StillFor time.Duration
-	Log      *slog.Logger
+	// CRIUConnections leaves all connections of the trees that leave or arrive to CRIU. See package carry.
+	CRIUConnections bool
+	Log             *slog.Logger
+}
+
+// connectionFeatures returns takesConnections if this host carries connections beside CRIU, and otherwise 0.
+func (c Config) connectionFeatures() uint8 {
+	if c.CRIUConnections || !inject.Supported {
+		return 0
+	}
+	return takesConnections
 }
 
 // Registry holds the sessions of a host and answers the calls of workerapi.Worker that concern them.

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 
+	"drover/internal/linux/carry"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/external"
@@ -28,6 +29,17 @@ func (s *source) resetConnections() {
 		if err := s.tree.Network().Committed(); err != nil {
 			s.log.Warn("new clients of the old address wait in vain", "error", err)
 		}
+	}
+}
+
+// silenceConnections keeps the connections that have moved from ending with this copy of the tree. The engine does that
+// itself unless it has lost its hold.
+func (s *source) silenceConnections() {
+	if s.tree == nil {
+		return
+	}
+	if err := carry.Silence(s.dumpDir(), s.tree.Tree().Pid); err != nil {
+		s.log.Warn("connections that have moved may be closed from this host", "error", err)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/doctor/base"
 )
@@ -62,7 +63,7 @@ func SuspectPackets(tree *base.Tree, p *base.Process, info string) {
 	}
 	tree.Suspects.Add(PacketPipe, p.Owns(""), base.Recurs(func() bool {
 		for _, p := range tree.CurrentProcs() {
-			for d := range proc.Descriptors(p.Pid) {
+			for d := range fdtable.NotConnections(p.Pid) {
 				var st unix.Stat_t
 				if base.FlagsIn(base.FDInfo(p.Pid, d.Name))&unix.O_DIRECT != 0 && unix.Stat(d.Path(), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
 					return true

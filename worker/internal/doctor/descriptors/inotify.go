@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/watches"
 	"drover/worker/internal/doctor/base"
@@ -65,7 +66,7 @@ func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
 	}
 	device := fmt.Sprintf(" sdev:%x mask:", unix.Major(root.Dev)<<20|unix.Minor(root.Dev))
 	for _, p := range tree.Procs {
-		fds, _ := proc.DescriptorNames(p.Pid) // one that has ended has none
+		fds := fdtable.NamesNotConnections(p.Pid)
 		if slices.ContainsFunc(fds, func(fd string) bool { return strings.Contains(base.FDInfo(p.Pid, fd), device) }) {
 			all = append(all, p.Owns(""))
 		}
@@ -82,7 +83,7 @@ func CheckTailCommands(tree *base.Tree) {
 		if p.Comm != "tail" {
 			continue
 		}
-		fds, _ := proc.DescriptorNames(p.Pid) // one that has ended has none
+		fds := fdtable.NamesNotConnections(p.Pid)
 		if !slices.ContainsFunc(fds, func(fd string) bool {
 			kind, _ := os.Readlink(proc.Path(p.Pid, "fd/"+fd))
 			return kind == "anon_inode:inotify"

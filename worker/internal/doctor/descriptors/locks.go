@@ -10,6 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"drover/engine"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/filelock"
 	"drover/internal/linux/kernelstate"
 	"drover/internal/linux/proc"
@@ -129,7 +130,7 @@ func (src *Locks) CheckUnmovable(f *base.Findings) {
 // NoteFrozen records the locks and eventfd semaphores of a frozen process. It opens none of its files.
 func (src *Locks) NoteFrozen(p *base.Process) {
 	p.ParseStatus(proc.StatusHead(p.Pid))
-	fds, _ := proc.DescriptorNames(p.Pid) // a zombie has none
+	fds := fdtable.NamesNotConnections(p.Pid)
 	locked := len(src.posix)
 	for _, fd := range fds {
 		path, _ := os.Readlink(proc.Path(p.Pid, "fd/"+fd))

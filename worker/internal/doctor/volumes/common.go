@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -52,7 +53,7 @@ func withoutSharers(sharers, here []workload.Status, uses []use) ([]workload.Sta
 func commonFIFO(pids []int, w workload.Status) string {
 	fifos := func(pids []int) map[base.Inode]string {
 		all := map[base.Inode]string{}
-		for d := range proc.Descriptors(pids...) {
+		for d := range fdtable.NotConnections(pids...) {
 			var st unix.Stat_t
 			if d.Object() == "" && unix.Fstatat(d.Dir, d.Name, &st, 0) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
 				all[base.Inode{Dev: st.Dev, Ino: st.Ino}] = d.Target()

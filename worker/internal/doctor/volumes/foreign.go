@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
 	"drover/worker/internal/doctor/base"
@@ -76,7 +77,7 @@ func heldOf(pid int, sockets map[string]string) (paths []string) {
 	if len(sockets) == 0 {
 		return nil
 	}
-	for d := range proc.Descriptors(pid) {
+	for d := range fdtable.NotConnections(pid) {
 		if path := sockets[d.Object()]; path != "" {
 			paths = append(paths, path)
 		}

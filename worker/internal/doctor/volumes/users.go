@@ -11,6 +11,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/files/discover"
@@ -120,7 +121,7 @@ func (v *view) uses(pid int) map[int]use {
 		path, _ := os.Readlink(proc.Path(pid, name))
 		note(path, never)
 	}
-	for d := range proc.Descriptors(pid) {
+	for d := range fdtable.NotConnections(pid) {
 		note(d.Target(), func() bool { return base.IsWritable(proc.FDInfo(pid, d.FD).OpenFlags()) })
 	}
 	_ = proc.EachMapping(pid, func(m proc.Mapping) { note(m.Path, m.WritesFile) }) // one that has ended uses nothing

@@ -13,6 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/worker/internal/container"
@@ -110,7 +111,7 @@ func openVersions(c container.Container, pids []int) (map[string][]container.Hos
 			used = append(used, path)
 		}
 	}
-	for d := range proc.Descriptors(pids...) {
+	for d := range fdtable.NotConnections(pids...) {
 		note(d.Target())
 	}
 	for _, pid := range pids {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 )
 
@@ -96,7 +97,7 @@ func (w *Writers) InLayer(upper string, pids []int) {
 	}
 	for _, pid := range pids {
 		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { add(m.Inode, m.Path) }) // a process that has ended writes nothing
-		for d := range proc.Descriptors(pid) {
+		for d := range fdtable.NotConnections(pid) {
 			var st unix.Stat_t
 			if unix.Fstatat(d.Dir, d.Name, &st, 0) == nil && w.files[st.Ino] {
 				add(st.Ino, d.Target())

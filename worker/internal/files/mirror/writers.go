@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/filelock"
 	"drover/internal/linux/proc"
 )
@@ -70,7 +71,7 @@ func (w *Writers) watches(device uint64) bool { return w.watch != nil && w.watch
 
 // direct notes the files that a process has open for direct writes.
 func (w *Writers) direct(pid int, asynchronous bool) {
-	for d := range proc.Descriptors(pid) {
+	for d := range fdtable.NotConnections(pid) {
 		if d.Object() != "" { // not a file; this is cheaper to check than the flags
 			continue
 		}
@@ -89,7 +90,7 @@ func (w *Writers) direct(pid int, asynchronous bool) {
 // mappable adds the files on watched file systems that a process has open with O_RDWR. The process may have written
 // them through a mapping that no longer exists.
 func (w *Writers) mappable(pid int) {
-	for d := range proc.Descriptors(pid) {
+	for d := range fdtable.NotConnections(pid) {
 		var st unix.Stat_t
 		if unix.Fstatat(d.Dir, d.Name, &st, 0) != nil || !w.watches(st.Dev) {
 			continue

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
@@ -79,7 +80,7 @@ func (t Tree) Use() Use {
 				u.note(t.Spec, proc.Path(pid, "map_files/"+m.Span()), m.Path)
 			}
 		})
-		for d := range proc.Descriptors(pid) {
+		for d := range fdtable.NotConnections(pid) {
 			if file := d.Target(); file != "" {
 				u.note(t.Spec, d.Path(), file)
 			}

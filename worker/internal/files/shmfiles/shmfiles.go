@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/pgshm"
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
@@ -183,7 +184,7 @@ func (s *search) descriptors() {
 	if len(open) == 0 {
 		return
 	}
-	for d := range proc.Descriptors(s.pids...) {
+	for d := range fdtable.NotConnections(s.pids...) {
 		if id := idOf(d); open[id] && proc.FDInfo(d.Pid, d.FD).OpenFlags()&unix.O_ACCMODE != unix.O_RDONLY {
 			s.written[id] = true
 		}
@@ -220,7 +221,7 @@ func Users(all []File, which func(pid int) bool) (map[ID]int, error) {
 				users[id] = pid
 			}
 		})
-		for d := range proc.Descriptors(pid) {
+		for d := range fdtable.NotConnections(pid) {
 			if id := idOf(d); asked[id] {
 				users[id] = pid
 			}

@@ -1,59 +1,170 @@
 package treestate
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"maps"
+	"net/netip"
 	"os"
+	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/sockets"
 	"drover/worker/internal/state/resources"
-	"drover/worker/internal/tree/cgroup"
 )
 
 // restoreConnections returns the hook that lets restored TCP connections continue at full speed, and makes them known to
-// the host's connection tracker. Most connections work without either, so failures are only logged.
+// the host's connection tracker. It also passes a move's forecasts to the engine, which builds those connections ahead.
+// Most connections work without all that, so failures are only logged.
 func restoreConnections(h *resources.Host, spec workload.Spec) hooks.Restore {
-	const slow = "restored connections may be slow"
-	warn := func(consequence string, err error) {
-		if err != nil {
-			h.Log.Warn(consequence, "workload", spec.Name, "error", err)
+	c := &connections{host: h, name: spec.Name, primed: map[[2]netip.Addr]bool{}, stop: func() {}}
+	return hooks.Restore{
+		Name: hooks.Connections, Before: c.offerForecasts, EngineReady: c.passForecasts, ImagesReady: c.prepare, After: c.fixSegments,
+		Cleanup: func(error) {
+			if c.stop(); c.engineEnd != nil {
+				c.toEngine.Close()
+				c.engineEnd.Close()
+			}
+		},
+	}
+}
+
+// connections is the state of that hook.
+type connections struct {
+	host *resources.Host
+	name string
+
+	forecasts <-chan hooks.Forecast // nil unless the restore is a move's
+	toEngine  carry.Forecasts
+	engineEnd *os.File
+	stop      func()                 // ends passForecasts, and waits for it
+	primed    map[[2]netip.Addr]bool // the local and remote addresses that network.Prime has got
+	any       bool                   // the images have connections
+}
+
+const slow = "restored connections may be slow"
+
+func (c *connections) warn(consequence string, err error) {
+	if err != nil {
+		c.host.Log.Warn(consequence, "workload", c.name, "error", err)
+	}
+}
+
+func (c *connections) offerForecasts(ctx context.Context, req *engine.RestoreRequest) (err error) {
+	if c.forecasts = hooks.ForecastsOf(ctx); c.forecasts == nil {
+		return nil
+	}
+	if c.toEngine, c.engineEnd, err = carry.NewForecasts(); err != nil {
+		return err
+	}
+	inherit := map[string]*os.File{carry.ForecastsKey: c.engineEnd}
+	maps.Copy(inherit, req.Inherit)
+	req.Inherit = inherit
+	return nil
+}
+
+// passForecasts starts to pass each forecast to the engine. A socket takes its retransmission timeout when it is built, so
+// the addresses are primed first.
+func (c *connections) passForecasts(req engine.RestoreRequest) error {
+	if c.forecasts == nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var passing sync.WaitGroup
+	c.stop = func() { cancel(); passing.Wait() }
+	passing.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case f := <-c.forecasts:
+				if err := c.pass(ctx, req, f.List); err != nil && ctx.Err() == nil {
+					c.host.Log.Info("connections are not built ahead, so the pause is longer", "workload", c.name, "reason", err)
+				}
+				close(f.Built)
+			}
+		}
+	})
+	return nil
+}
+
+func (c *connections) pass(ctx context.Context, req engine.RestoreRequest, encoded []byte) error {
+	list, err := image.DecodeCarried(bytes.NewReader(encoded))
+	if err != nil {
+		return err
+	}
+	if err := c.prime(inheritedNetNS(req.Inherit), list.Connections()); err != nil {
+		return err
+	}
+	return c.toEngine.Send(ctx, encoded)
+}
+
+// prime calls network.Prime once for each pair of addresses.
+func (c *connections) prime(netns string, all []image.Connection) error {
+	var fresh []image.Connection
+	pairs := map[[2]netip.Addr]bool{}
+	for _, conn := range all {
+		if pair := [2]netip.Addr{conn.Local.Addr(), conn.Peer.Addr()}; !c.primed[pair] && !pairs[pair] {
+			fresh, pairs[pair] = append(fresh, conn), true
 		}
 	}
-	var connections []image.Connection
-	return hooks.Restore{
-		Name: hooks.Connections,
-		ImagesReady: func(req engine.RestoreRequest) (err error) {
-			if req.Options.ClosedTCP {
-				return nil
-			}
-			if connections, err = image.Connections(files.Through(req.Images)); err == nil {
-				netns := inheritedNetNS(req.Inherit)
-				if err = network.Prime(netns, connections); netns == "" {
-					warn("a stateful firewall may drop the packets of restored connections", network.Track(connections))
-				}
-			}
-			warn(slow, err)
-			return nil
-		},
-		After: func(req engine.RestoreRequest, _ engine.Hold) error {
-			if len(connections) == 0 {
-				return nil
-			}
-			pids, err := cgroup.Group(req.Cgroup).Pids()
-			if err == nil {
-				err = sockets.FixSegments(pids)
-			}
-			warn(slow, err)
-			return nil
-		},
+	err := network.Prime(netns, fresh)
+	if err == nil {
+		maps.Copy(c.primed, pairs)
 	}
+	return err
+}
+
+func (c *connections) prepare(req engine.RestoreRequest) error {
+	if c.stop(); req.Options.ClosedTCP {
+		return nil
+	}
+	all, err := image.Connections(files.Through(req.Images))
+	if c.any = len(all) > 0; err == nil {
+		netns := inheritedNetNS(req.Inherit)
+		if err = c.prime(netns, all); netns == "" {
+			c.warn("a stateful firewall may drop the packets of restored connections", network.Track(all))
+		}
+	}
+	c.warn(slow, err)
+	return nil
+}
+
+// fixSegments corrects the connections that CRIU has restored.
+func (c *connections) fixSegments(req engine.RestoreRequest, hold engine.Hold) error {
+	if !c.any {
+		return nil
+	}
+	images := files.Through(req.Images)
+	ends, err := image.Ends(images)
+	ends = slices.DeleteFunc(ends, func(e image.End) bool { return e.Transport != image.TCP || e.Over || e.IsCarried() })
+	if err != nil || len(ends) == 0 {
+		c.warn(slow, err)
+		return nil
+	}
+	descriptors, err := image.Descriptors(images)
+	overIPv4 := map[sockets.Descriptor]bool{}
+	for _, e := range ends {
+		if d, has := descriptors[e.ID]; has {
+			overIPv4[sockets.Descriptor(d)] = e.Peer.Addr().Is4()
+		}
+	}
+	if err == nil {
+		err = sockets.NewTree(proc.Below(hold.Pid())).FixSegments(overIPv4)
+	}
+	c.warn(slow, err)
+	return nil
 }
 
 // inheritedNetNS returns a path to the network namespace among the files that a restore inherits, or "". A container's

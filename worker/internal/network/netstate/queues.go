@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/rawnl"
 	"drover/worker/internal/network"
@@ -49,7 +50,7 @@ func (s *State) readQueues(nsPath string, pids []int) error {
 	}
 	tree := sockets.NewTree(pids)
 	for _, pid := range pids {
-		fds, _ := proc.DescriptorNames(pid) // one that has ended has none
+		fds := fdtable.NamesNotConnections(pid)
 		for _, fd := range fds {
 			number, _ := strconv.Atoi(fd)
 			if !strings.Contains(string(proc.FDInfo(pid, number)), "\niff:") {

@@ -65,7 +65,7 @@ func TestARestoredConnectionGetsItsSegmentSize(t *testing.T) {
 			return info.Snd_mss
 		}
 		before := size()
-		must(t, FixSegments([]int{os.Getpid()}))
+		must(t, NewTree([]int{os.Getpid()}).FixSegments(map[Descriptor]bool{DescriptorOf(os.Getpid(), fd): c.want == 1448}))
 		if got := size(); got != c.want {
 			t.Errorf("to %v: segments of %d bytes, %d before; want %d", c.peer, got, before, c.want)
 		}

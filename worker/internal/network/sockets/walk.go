@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/linux/proc"
+	"drover/internal/linux/fdtable"
 	"drover/internal/parallel"
 )
 
@@ -19,7 +19,8 @@ type socket struct {
 	family, kind, protocol int
 }
 
-// each calls f once for every internet socket of the processes. It skips processes and descriptors that go meanwhile.
+// each calls f once for every internet socket of the processes. It skips processes and descriptors that go meanwhile, and
+// may skip established TCP connections.
 func each(pids []int, f func(socket) error) error {
 	seen := map[string]bool{}
 	for _, pid := range pids {
@@ -31,46 +32,25 @@ func each(pids []int, f func(socket) error) error {
 }
 
 func eachOf(pid int, seen map[string]bool, f func(socket) error) error {
-	var numbers []int
-	err := proc.EachDescriptor(pid, func(d proc.Descriptor) error {
-		if object := d.Object(); strings.HasPrefix(object, "socket:") && !seen[object] {
-			seen[object], numbers = true, append(numbers, d.FD)
-		}
-		return nil
-	})
-	if err != nil {
-		return unlessGone(err)
-	}
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return unlessGone(err)
 	}
 	defer unix.Close(process)
-	for _, number := range numbers {
-		if err := visit(process, pid, number, f); err != nil {
-			return err
+	for d := range fdtable.NotConnections(pid) {
+		if object := d.Object(); strings.HasPrefix(object, "socket:") && !seen[object] {
+			seen[object] = true
+			if err := visit(process, pid, d.FD, f); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// eachAtOnce is like each, on all cores. It calls f for every descriptor of a socket that several share.
+// eachAtOnce is like each, on all cores. It calls f in each process that has a socket.
 func eachAtOnce(pids []int, f func(socket) error) error {
-	return parallel.Each(pids, func(pid int) error {
-		process, err := unix.PidfdOpen(pid, 0)
-		if err != nil {
-			return unlessGone(err)
-		}
-		defer unix.Close(process)
-		return unlessGone(proc.WithDescriptors(pid, func(all []proc.Descriptor) error {
-			return parallel.Each(all, func(d proc.Descriptor) error {
-				if !strings.HasPrefix(d.Object(), "socket:") {
-					return nil
-				}
-				return visit(process, pid, d.FD, f)
-			})
-		}))
-	})
+	return parallel.Each(pids, func(pid int) error { return eachOf(pid, map[string]bool{}, f) })
 }
 
 // visit calls f with a duplicate of a descriptor, if that is still an internet socket.

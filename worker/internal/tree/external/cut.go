@@ -93,7 +93,7 @@ func cutConnections(images string, p Policy) error {
 	if all = slices.DeleteFunc(all, func(e image.End) bool { return !p.cuts(e) }); err != nil || len(all) == 0 {
 		return err
 	}
-	descriptors, err := image.Descriptors(images)
+	descriptors, err := image.DescriptorsOf(images, all)
 	if err != nil {
 		return err
 	}

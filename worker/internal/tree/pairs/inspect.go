@@ -11,6 +11,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/fdtable"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/socktab"
@@ -57,7 +58,7 @@ func Inspect(trees []Tree) *Sight {
 		return s
 	}
 	for _, t := range trees {
-		for d := range proc.Descriptors(t.Pids...) {
+		for d := range fdtable.NotConnections(t.Pids...) {
 			number, _ := proc.SocketInode(d.Object())
 			inode := uint32(number)
 			if _, is := s.sockets[inode]; !is {

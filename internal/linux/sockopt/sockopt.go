@@ -1,10 +1,10 @@
-package criu
+// Package sockopt lists, reads and sets the options of sockets that move.
+package sockopt
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"unsafe"
 
@@ -29,6 +29,24 @@ var (
 	ofListeners = optionsAt(unix.SOL_TCP, unix.TCP_MAXSEG, unix.TCP_FASTOPEN, unix.TCP_DEFER_ACCEPT)
 	ofUDP       = optionsAt(unix.SOL_UDP, unix.UDP_SEGMENT, unix.UDP_GRO, unix.UDP_NO_CHECK6_TX, unix.UDP_NO_CHECK6_RX)
 )
+
+// OfCRIU returns the options that CRIU dumps and restores for a TCP connection, except the sizes of its buffers, its filter
+// and its link (dump_socket_opts, dump_ip_opts and dump_tcp_opts in CRIU). IP_TOS changes SO_PRIORITY, and so comes first.
+func OfCRIU(family int) []image.SocketOption {
+	ip := optionsAt(unix.SOL_IP, unix.IP_FREEBIND, unix.IP_PKTINFO, unix.IP_TOS, unix.IP_TTL)
+	if family == unix.AF_INET6 {
+		ip = optionsAt(unix.SOL_IPV6, unix.IPV6_V6ONLY, unix.IPV6_FREEBIND, unix.IPV6_RECVPKTINFO)
+	}
+	return slices.Concat(ip,
+		optionsAt(unix.SOL_SOCKET, unix.SO_PRIORITY, unix.SO_RCVLOWAT, unix.SO_MARK, unix.SO_SNDTIMEO, unix.SO_RCVTIMEO, unix.SO_REUSEADDR,
+			unix.SO_REUSEPORT, unix.SO_DONTROUTE, unix.SO_NO_CHECK, unix.SO_BROADCAST, unix.SO_KEEPALIVE, unix.SO_OOBINLINE, unix.SO_LINGER),
+		optionsAt(unix.SOL_TCP, unix.TCP_NODELAY, unix.TCP_CORK, unix.TCP_KEEPCNT, unix.TCP_KEEPIDLE, unix.TCP_KEEPINTVL))
+}
+
+// OfConnection returns all options that move with a TCP connection: those of OfCRIU, and those that Changed looks at.
+func OfConnection(family int) []image.SocketOption {
+	return append(OfCRIU(family), socketKind{family: family, protocol: unix.IPPROTO_TCP}.options()...)
+}
 
 func optionsAt(level int, names ...int) (all []image.SocketOption) {
 	for _, name := range names {
@@ -66,14 +84,20 @@ func (k socketKind) options() []image.SocketOption {
 	return slices.Concat(ofAnySocket, all)
 }
 
-// socketDefaults knows the options of new sockets in the network namespace of a process.
-type socketDefaults struct {
-	pid int
-	of  map[socketKind][]image.SocketOption
+// Defaults knows the options of new sockets in one network namespace.
+type Defaults struct {
+	socket func(family, kind, protocol int) (int, error)
+	of     map[socketKind][]image.SocketOption
 }
 
-// changed returns the options in which a socket differs from a new one. The others follow the target's settings.
-func (d *socketDefaults) changed(fd int) (all []image.SocketOption, err error) {
+// NewDefaults returns the Defaults of the sockets that a function like socket(2) makes.
+func NewDefaults(socket func(family, kind, protocol int) (int, error)) *Defaults {
+	return &Defaults{socket, map[socketKind][]image.SocketOption{}}
+}
+
+// Changed returns the options that CRIU leaves out, and in which a socket differs from a new one. The others follow the
+// target's settings.
+func (d *Defaults) Changed(fd int) (all []image.SocketOption, err error) {
 	k, err := kindOf(fd)
 	if err != nil {
 		return nil, err
@@ -87,57 +111,48 @@ func (d *socketDefaults) changed(fd int) (all []image.SocketOption, err error) {
 	}
 	var buf [64]byte
 	for _, o := range defaults {
-		if value, has := getOption(fd, o, &buf); has && !bytes.Equal(value, o.Value) {
+		if value, has := get(fd, o, &buf); has && !bytes.Equal(value, o.Value) {
 			all = append(all, image.SocketOption{Level: o.Level, Name: o.Name, Value: bytes.Clone(value)})
 		}
 	}
 	return all, nil
 }
 
-func (d *socketDefaults) read(k socketKind) (all []image.SocketOption, err error) {
+func (d *Defaults) read(k socketKind) ([]image.SocketOption, error) {
 	options := k.options()
 	if len(options) == 0 {
 		return nil, nil
 	}
-	fd, err := socketBeside(d.pid, k)
+	fd, err := d.socket(k.family, k.kind, k.protocol)
 	if errors.Is(err, unix.EACCES) { // a ping socket, which only some groups may make
-		fd, err = socketBeside(d.pid, socketKind{family: k.family, kind: unix.SOCK_DGRAM})
+		fd, err = d.socket(k.family, unix.SOCK_DGRAM, 0)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("make a socket to compare with: %w", err)
 	}
 	defer unix.Close(fd)
+	return Get(fd, options), nil
+}
+
+// Get returns the values of those options that a socket has.
+func Get(fd int, options []image.SocketOption) (all []image.SocketOption) {
 	var buf [64]byte
 	for _, o := range options {
-		if value, has := getOption(fd, o, &buf); has {
+		if value, has := get(fd, o, &buf); has {
 			all = append(all, image.SocketOption{Level: o.Level, Name: o.Name, Value: bytes.Clone(value)})
 		}
 	}
-	return all, nil
+	return all
 }
 
-// socketBeside makes a socket in the network namespace of a process.
-func socketBeside(pid int, k socketKind) (fd int, err error) {
-	theirs, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
-	if err != nil {
-		return -1, err
-	}
-	defer theirs.Close()
-	err = inNetwork(theirs, func() (err error) {
-		fd, err = unix.Socket(k.family, k.kind|unix.SOCK_CLOEXEC, k.protocol)
-		return err
-	})
-	return fd, err
-}
-
-func getOption(fd int, o image.SocketOption, buf *[64]byte) (value []byte, has bool) {
+func get(fd int, o image.SocketOption, buf *[64]byte) (value []byte, has bool) {
 	size := uint32(len(buf))
 	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), uintptr(o.Level), uintptr(o.Name), uintptr(unsafe.Pointer(buf)), uintptr(unsafe.Pointer(&size)), 0)
 	return buf[:min(int(size), len(buf))], e == 0
 }
 
-// setOptions sets as many socket options as it can, and names those that it could not set.
-func setOptions(fd int, options []image.SocketOption) (failed error) {
+// Set sets as many socket options as it can, and names those that it could not set.
+func Set(fd int, options []image.SocketOption) (failed error) {
 	for _, o := range options {
 		if err := unix.SetsockoptString(fd, o.Level, o.Name, string(o.Value)); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("option %d of level %d: %w", o.Name, o.Level, err))

@@ -1,0 +1,170 @@
+package criu
+
+import (
+	"encoding/binary"
+	"errors"
+	"iter"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/google/nftables"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/linux/carry"
+	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+)
+
+// hiddenFiles hides a tree's quiet connections and epoll files from CRIU, which learns of descriptors only by listing
+// /proc/PID/fd. The interceptor answers that call. See package carry.
+type hiddenFiles struct {
+	onHost func() map[int]int // as in hiddenMemory
+	// choice waits for the result of start. It is nil before, and CRIU is then shown everything.
+	choice atomic.Pointer[func() carry.Choice]
+	listed map[int]int // how many descriptors CRIU has got of each listing that it has begun, by pid on this host
+}
+
+// newHiddenFiles returns nil if the tree's connections are left to CRIU.
+func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
+	o := req.Options
+	if !o.CarryConnections || !o.TCPEstablished || d.open || d.quiet || d.network == "" && netnsOf(d.tree.Pid) != "" {
+		return nil
+	}
+	if !carry.Worthwhile(proc.Below(d.tree.Pid)) {
+		return nil
+	}
+	if err := carry.Available(); err != nil {
+		d.engine.log.Info("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "reason", err)
+		return nil
+	}
+	return &hiddenFiles{onHost: d.hidden.onHost, listed: map[int]int{}}
+}
+
+// startHidingFiles begins to choose the descriptors of the frozen tree, whose network namespace must be locked if it has
+// its own. If that fails, CRIU dumps them all.
+func (d *dump) startHidingFiles() {
+	if d.files == nil {
+		return
+	}
+	var lock func([]image.Connection) error
+	if d.network == "" {
+		table := lockOf(d.s.images)
+		lock = func(all []image.Connection) error { return lockConnections(table, all) }
+	}
+	choice := sync.OnceValue(func() carry.Choice {
+		c, err := carry.Choose(proc.Below(d.tree.Pid), lock)
+		if err != nil {
+			d.engine.log.Warn("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "error", err)
+			return carry.Choice{}
+		}
+		return c
+	})
+	d.files.choice.Store(&choice)
+	go choice()
+}
+
+// chosen waits until the descriptors are chosen. h may be nil.
+func (h *hiddenFiles) chosen() carry.Choice {
+	if h == nil || h.choice.Load() == nil {
+		return carry.Choice{}
+	}
+	return (*h.choice.Load())()
+}
+
+// shown yields the descriptors that CRIU sees, like proc.Descriptors. h may be nil.
+func (h *hiddenFiles) shown(pids []int) iter.Seq[proc.Descriptor] {
+	return func(yield func(proc.Descriptor) bool) {
+		for _, pid := range pids {
+			all := proc.Descriptors(pid)
+			if table, hides := h.chosen().Hidden[pid]; hides {
+				all = proc.SomeDescriptors(pid, table.Shown)
+			}
+			for d := range all {
+				if !yield(d) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// list answers getdents64 for a directory of CRIU, with entries of up to size bytes. It returns false if the kernel is to
+// answer.
+func (h *hiddenFiles) list(directory string, size int) (entries []byte, ok bool) {
+	link, _ := os.Readlink(directory) // the kernel reports a wrong descriptor
+	name, isTable := strings.CutSuffix(strings.TrimPrefix(link, "/proc/"), "/fd")
+	pid, err := strconv.Atoi(name)
+	if !isTable || err != nil || h.choice.Load() == nil {
+		return nil, false
+	}
+	if h.onHost != nil {
+		pid = h.onHost()[pid]
+	}
+	table, hides := h.chosen().Hidden[pid]
+	if !hides {
+		return nil, false
+	}
+	const entrySize, link64 = 32, 10 // struct linux_dirent64 with room for the name; DT_LNK
+	rest := table.Shown[h.listed[pid]:]
+	for _, fd := range rest[:min(len(rest), size/entrySize)] {
+		entry := binary.NativeEndian.AppendUint64(binary.NativeEndian.AppendUint64(make([]byte, 0, entrySize), uint64(fd)+1), uint64(fd)+1)
+		entry = strconv.AppendInt(append(binary.NativeEndian.AppendUint16(entry, entrySize), link64), int64(fd), 10)
+		entries = append(entries, entry[:entrySize]...)
+	}
+	if h.listed[pid] += len(entries) / entrySize; len(entries) == 0 {
+		delete(h.listed, pid)
+	}
+	return entries, true
+}
+
+// describe adds the hidden descriptors to the images of the finished dump in dir. h may be nil.
+func (h *hiddenFiles) describe(dir string) error {
+	c := h.chosen()
+	if len(c.Hidden) == 0 {
+		return nil
+	}
+	var tables []image.Hidden
+	for _, t := range c.Hidden {
+		tables = append(tables, t)
+	}
+	written := inBackground(func() error { return image.WriteCarried(dir, c.Carried) })
+	return errs.WrapAs(errs.Failed, errors.Join(image.AddPlaceholders(dir, tables), written()), "note which descriptors were left out")
+}
+
+// lockConnections adds connections of the host's network to the lock of a running CRIU (criu/netfilter.c), and so to
+// whatever removes that. Only their outgoing segments are dropped: a peer repeats what was never acknowledged.
+func lockConnections(table string, all []image.Connection) error {
+	if table == "" {
+		return errors.New("CRIU's log does not name its lock")
+	}
+	c, done, err := openTables("")
+	if err != nil {
+		return err
+	}
+	defer done()
+	bySet := map[string][]nftables.SetElement{}
+	for _, conn := range all {
+		set := "conns6"
+		if conn.Local.Addr().Is4() {
+			set = "conns4"
+		}
+		key := append(binary.BigEndian.AppendUint16(conn.Local.Addr().AsSlice(), conn.Local.Port()), 0, 0)
+		key = append(binary.BigEndian.AppendUint16(append(key, conn.Peer.Addr().AsSlice()...), conn.Peer.Port()), 0, 0)
+		bySet[set] = append(bySet[set], nftables.SetElement{Key: key})
+	}
+	const perMessage = 1000 // an attribute has 64 KiB
+	for name, elements := range bySet {
+		set := &nftables.Set{Table: &nftables.Table{Family: nftables.TableFamilyINet, Name: table}, Name: name}
+		for some := range slices.Chunk(elements, perMessage) {
+			if err := errors.Join(c.SetAddElements(set, some), c.Flush()); err != nil {
+				return errs.WrapAs(errs.Failed, err, "lock connections")
+			}
+		}
+	}
+	return nil
+}

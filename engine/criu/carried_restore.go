@@ -1,0 +1,146 @@
+package criu
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+
+	"github.com/checkpoint-restore/go-criu/v8/rpc"
+
+	"drover/engine/track/inject"
+	"drover/internal/errs"
+	"drover/internal/linux/carry"
+	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
+)
+
+// carriedFiles restores the connections and epoll files that were hidden from CRIU. An injector builds and keeps them.
+// It runs in the tree's cgroup, because a socket stays in the cgroup of the process that has made it.
+type carriedFiles struct {
+	engine *Engine
+	cgroup string
+	criu   int // its pid; it is in the tree's network namespace
+
+	mu       sync.Mutex       // guards injector
+	injector *inject.Injector // nil until there is a list, and after the installation
+
+	list func() (image.Carried, error) // set by begin, unless the images carry nothing
+}
+
+func (r *restore) newCarriedFiles() *carriedFiles {
+	return &carriedFiles{engine: r.engine, cgroup: r.cgroup, criu: r.s.cmd.Process.Pid}
+}
+
+// buildAhead serves the lists that arrive on a socket (carry.Forecasts), until stop is called. socket may be nil.
+func (c *carriedFiles) buildAhead(ctx context.Context, socket *os.File) (stop func()) {
+	if socket == nil {
+		return func() {}
+	}
+	return carry.ServeForecasts(socket, func(list *os.File) {
+		if _, err := c.stash(ctx, list, true); err != nil && ctx.Err() == nil {
+			c.engine.log.Warn("connections are not built ahead, so the pause is longer", "error", err)
+			c.dismiss(ctx)
+		}
+	})
+}
+
+func (c *carriedFiles) stash(ctx context.Context, list *os.File, wait bool) (kept int, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.injector == nil {
+		if c.injector, err = c.engine.startInjector(); err != nil {
+			return 0, err
+		}
+		if err := moveInto(c.cgroup, c.injector.Pid()); err != nil {
+			return 0, err
+		}
+	}
+	return c.injector.Stash(ctx, c.criu, list, wait)
+}
+
+// dismiss ends the injector, if there is one, and with it the copies that it still has.
+func (c *carriedFiles) dismiss(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.injector != nil {
+		_ = c.injector.Wait(ctx) // a restore that is cancelled kills its cgroup
+		c.injector = nil
+	}
+}
+
+// Close implements io.Closer.
+func (c *carriedFiles) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
+	defer cancel()
+	c.dismiss(ctx)
+	return nil
+}
+
+// begin starts to build what the complete images list. given are the files that CRIU was started with, and the result is
+// the file for the placeholders.
+func (c *carriedFiles) begin(ctx context.Context, images *os.File, given []*rpc.InheritFd) (inherit []*rpc.InheritFd, err error) {
+	list, err := osfile.OpenPlain(osfile.Path(images, image.CarriedImage), os.O_RDONLY, 0)
+	if errors.Is(err, os.ErrNotExist) {
+		c.dismiss(ctx) // CRIU needs the addresses of its copies
+		return nil, nil
+	}
+	if err != nil {
+		return nil, errs.WrapAs(errs.Failed, err, "restore: read its connections")
+	}
+	kept, err := c.stash(ctx, list, false)
+	if errors.Is(err, inject.ErrEnded) && ctx.Err() == nil { // it has died while it waited
+		c.dismiss(ctx)
+		kept, err = c.stash(ctx, list, false)
+	}
+	if err != nil {
+		list.Close()
+		return nil, errs.WrapAs(errs.Failed, err, "restore: rebuild its connections")
+	}
+	c.list = sync.OnceValues(func() (image.Carried, error) {
+		defer list.Close()
+		all, err := image.DecodeCarried(list)
+		c.engine.log.Info("connections are restored beside CRIU", "connections", all.Count(), "built_ahead", kept)
+		return all, err
+	})
+	go c.list() //nolint:errcheck // release gets the result
+	for _, f := range given {
+		if f.GetKey() == image.BlankKey {
+			inherit = append(inherit, &rpc.InheritFd{Key: new(image.PlaceholderKey), Fd: f.Fd})
+		}
+	}
+	return inherit, nil
+}
+
+// install gives the held tree its descriptors. The injector has left its cgroup afterwards.
+func (c *carriedFiles) install(ctx context.Context, root int) error {
+	if c.list == nil {
+		return nil
+	}
+	defer c.dismiss(ctx)
+	err := withPidfd(root, func(pid, pidfd int) error {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.injector == nil {
+			return inject.ErrEnded
+		}
+		lost, err := c.injector.Install(ctx, pid, pidfd)
+		if lost != "" {
+			c.engine.log.Warn("a socket has lost options that this kernel refuses", "error", lost)
+		}
+		return err
+	})
+	return errs.WrapAs(errs.Failed, err, "restore")
+}
+
+// release lets the connections send.
+func (c *carriedFiles) release(root int) error {
+	if c.list == nil {
+		return nil
+	}
+	list, err := c.list()
+	if err != nil {
+		return err
+	}
+	return carry.Release(list, root)
+}

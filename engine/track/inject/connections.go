@@ -1,0 +1,120 @@
+package inject
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/carry"
+	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/parallel"
+)
+
+// Stash has the injector keep copies of the connections that a file lists (image.Carried), in the network namespace of
+// process pid. It returns how many copies were right already, and builds the others in the background. With wait it
+// returns only when that has ended. See carry.Stash.Update.
+func (i *Injector) Stash(ctx context.Context, pid int, list *os.File, wait bool) (kept int, err error) {
+	a, _, err := i.ask(ctx, request{Pid: pid, Stash: true, AwaitStash: wait}, int(list.Fd()))
+	return a.Number, err
+}
+
+// Install gives the connections and epoll files of the last call of Stash to the tree whose root is pid, which CRIU is
+// still restoring. lost is not empty if a socket has lost an option. After an error the tree must be killed.
+func (i *Injector) Install(ctx context.Context, pid, pidfd int) (lost string, err error) {
+	a, _, err := i.ask(ctx, request{Pid: pid, Install: true}, pidfd)
+	return a.Warning, err
+}
+
+// Wait closes the Injector, and waits until its process has ended.
+func (i *Injector) Wait(ctx context.Context) error {
+	i.Close()
+	select {
+	case <-i.ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// stash is made by the first request for it. An injector serves one restore.
+var stash *carry.Stash
+
+func updateStash(r request, file int, a *answer) (err error) {
+	if stash == nil {
+		if stash, err = carry.NewStash(r.Pid); err != nil {
+			return err
+		}
+	}
+	f, err := os.Open(osfile.FDPath(file))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	list, err := image.DecodeCarried(io.NewSectionReader(f, 0, math.MaxInt64))
+	if err == nil {
+		a.Number, err = stash.Update(list)
+	}
+	if err == nil && r.AwaitStash {
+		_ = stash.Wait() // the copies that fail are tried again
+	}
+	return err
+}
+
+// processesAtOnce limits the batches of descriptors that are open beside the stash's.
+const processesAtOnce = 3
+
+func install(root int, a *answer) error {
+	if stash == nil {
+		return errors.New("no connections were stashed")
+	}
+	if err := stash.Wait(); err != nil {
+		return err
+	}
+	onHost := map[int]int{}
+	for _, pid := range proc.Below(root) {
+		onHost[proc.InnerPid(pid)] = pid
+	}
+	pids := stash.Pids()
+	tables := make([]int, len(pids))
+	for i := range tables {
+		tables[i] = i
+	}
+	for some := range slices.Chunk(tables, processesAtOnce) {
+		if err := parallel.Each(some, func(table int) error { return installIn(table, onHost[pids[table]]) }); err != nil {
+			return err
+		}
+	}
+	if lost := stash.Lost(); lost != nil {
+		a.Warning = lost.Error()[:min(len(lost.Error()), maxError)]
+	}
+	return nil
+}
+
+// installIn fills one process. It does not try a second thread, because the first may have done a part.
+func installIn(table, pid int) error {
+	pidfd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return fmt.Errorf("find a process that has connections: %w", err)
+	}
+	defer unix.Close(pidfd)
+	entry, err := findEntry(pid)
+	if err == nil {
+		err = withThread(pid, pidfd, entry, func(t *thread) error {
+			t.yields = true
+			return t.withRunner(pid, func(r *runner) error { return stash.Install(table, pid, r) })
+		}, new(time.Duration))
+	}
+	if err != nil {
+		return fmt.Errorf("give pid %d its connections: %w", pid, err)
+	}
+	return nil
+}

@@ -1,0 +1,229 @@
+package carry
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/fdtable"
+	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+	"drover/internal/parallel"
+)
+
+const (
+	// Least is the number of connections from which a tree gains more than it pays for the fixed costs.
+	Least = 64
+	// leastInProcess is the same for each of its processes.
+	leastInProcess = 8
+	// leastSpare is how many free descriptors the installation needs in a process, and reserved how many of them it cannot
+	// receive into.
+	leastSpare, reserved = 16, 8
+)
+
+// Worthwhile reports whether the processes may have enough connections to carry them. It does not need BPF.
+func Worthwhile(pids []int) bool {
+	const many = 16 * Least // descriptors that are not worth counting
+	total := 0
+	for _, pid := range pids {
+		n := fdtable.Count(pid)
+		if n >= leastInProcess && n < many {
+			n = 0
+			for d := range proc.Descriptors(pid) {
+				if strings.HasPrefix(d.Object(), "socket:") {
+					n++
+				}
+			}
+		}
+		if n >= leastInProcess {
+			total += n
+		}
+		if total >= Least {
+			return true
+		}
+	}
+	return false
+}
+
+// reading is one look at the descriptors of a tree.
+type reading struct {
+	*kernel
+	pids    []int
+	network *os.File // the first process's namespace
+	inode   uint64   // of network
+	options *optionLists
+}
+
+// newReading returns a reading, whose network the caller closes.
+func newReading(pids []int) (r *reading, err error) {
+	r = &reading{pids: pids}
+	if r.kernel, err = loaded(); err != nil {
+		return nil, err
+	}
+	if len(pids) == 0 {
+		return nil, unix.ESRCH
+	}
+	if r.network, err = os.Open(proc.Path(pids[0], "ns/net")); err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(int(r.network.Fd()), &st); err != nil {
+		r.network.Close()
+		return nil, err
+	}
+	r.inode, r.options = st.Ino, newOptionLists(r.network)
+	return r, nil
+}
+
+func (r *reading) tables() ([]*table, error) {
+	return parallel.Map(r.pids, func(pid int) (*table, error) { return r.readTable(pid, r.inode) })
+}
+
+// finish adds the options and the time to what has been read.
+func (r *reading) finish(c *image.Carried) error {
+	fd, err := newSocket(unix.AF_INET, 0) // its timestamps have no offset
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	clock, err := unix.GetsockoptInt(fd, unix.SOL_TCP, unix.TCP_TIMESTAMP)
+	c.Clock, c.Options = uint32(clock), r.options.all
+	return err
+}
+
+// Quiet lists the quiet connections of a running tree that wanted chooses. It is a forecast of Choose. The first pid is
+// the tree's root.
+func Quiet(pids []int, wanted func(*image.TCPState) bool) (c image.Carried, err error) {
+	r, err := newReading(pids)
+	if err != nil {
+		return c, err
+	}
+	defer r.network.Close()
+	tables, err := r.tables()
+	if err != nil {
+		return c, err
+	}
+	descriptors := countDescriptors(tables)
+	chosen := func(f *file) bool { return f.isQuiet && descriptors[f.id] == 1 && wanted(&f.state) }
+	for _, t := range tables {
+		if t.count(chosen) < leastInProcess {
+			continue
+		}
+		if all, err := t.connections(chosen, r.options); err == nil { // else the process has ended
+			c.Tables = append(c.Tables, image.CarriedTable{Connections: all})
+		}
+	}
+	err = r.finish(&c)
+	return c, err
+}
+
+// countDescriptors returns how many descriptors each quiet connection and epoll file has.
+func countDescriptors(tables []*table) map[uint64]int {
+	n := 0
+	for _, t := range tables {
+		n += len(t.files)
+	}
+	counts := make(map[uint64]int, n)
+	for _, t := range tables {
+		for i := range t.files {
+			counts[t.files[i].id]++
+		}
+	}
+	return counts
+}
+
+// Choice is what a dump hides from CRIU.
+type Choice struct {
+	image.Carried
+	Hidden map[int]image.Hidden // by the pid on this host; only processes that have hidden descriptors
+}
+
+// Choose reads the connections and epoll files of a frozen tree that can be carried. The first pid is the tree's root.
+//
+// No segment may leave a connection after it has been read. If that is not certain for the tree's whole network
+// namespace, lock must see to it for the connections that it is given. Otherwise lock is nil.
+func Choose(pids []int, lock func([]image.Connection) error) (Choice, error) {
+	r, err := newReading(pids)
+	if err != nil {
+		return Choice{}, err
+	}
+	defer r.network.Close()
+	locked := func(*file) bool { return true }
+	if lock != nil {
+		if locked, err = r.lockQuiet(lock); err != nil {
+			return Choice{}, err
+		}
+	}
+	tables, err := r.tables()
+	if err != nil {
+		return Choice{}, err
+	}
+	c, descriptors := Choice{Hidden: map[int]image.Hidden{}}, countDescriptors(tables)
+	for _, t := range tables {
+		if err := r.chooseIn(&c, t, descriptors, locked); err != nil {
+			return Choice{}, err
+		}
+	}
+	if c.Count() < Least {
+		return Choice{}, nil
+	}
+	err = r.finish(&c.Carried)
+	return c, err
+}
+
+// lockQuiet locks the connections that are quiet now, and returns a function that recognizes them.
+func (r *reading) lockQuiet(lock func([]image.Connection) error) (func(*file) bool, error) {
+	tables, err := r.tables()
+	if err != nil {
+		return nil, err
+	}
+	var all []image.Connection
+	locked := map[uint64]bool{}
+	for _, t := range tables {
+		for i := range t.files {
+			if f := &t.files[i]; f.isQuiet && !locked[f.id] {
+				all, locked[f.id] = append(all, image.Connection{Local: f.state.Local(), Peer: f.state.Peer()}), true
+			}
+		}
+	}
+	return func(f *file) bool { return locked[f.id] }, lock(all)
+}
+
+// chooseIn adds to c what can be carried of one process.
+func (r *reading) chooseIn(c *Choice, t *table, descriptors map[uint64]int, locked func(*file) bool) error {
+	alone := func(f *file) bool { return f.isQuiet && !f.isShared && descriptors[f.id] == 1 && locked(f) }
+	if t.count(alone) < leastInProcess {
+		return nil
+	}
+	limit := proc.MostFiles(t.pid)
+	if limit < len(t.files)+leastSpare || limit <= t.files[len(t.files)-1].fd || proc.Namespace(t.pid, "net") != proc.Namespace(r.pids[0], "net") {
+		return nil
+	}
+	epolls, watched := t.epolls(descriptors)
+	connections, err := t.connections(func(f *file) bool { return alone(f) && f.watchers == watched[f.fd] }, r.options)
+	if err != nil {
+		return fmt.Errorf("carry connections: %w", err)
+	}
+	if len(connections) < leastInProcess {
+		return nil
+	}
+	h := image.Hidden{Pid: proc.InnerPid(t.pid)}
+	for _, conn := range connections {
+		h.Hidden = append(h.Hidden, int(conn.FD))
+	}
+	for _, e := range epolls {
+		h.Hidden = append(h.Hidden, e.FD)
+	}
+	slices.Sort(h.Hidden)
+	for i := range t.files {
+		if _, hidden := slices.BinarySearch(h.Hidden, t.files[i].fd); !hidden {
+			h.Shown = append(h.Shown, t.files[i].fd)
+		}
+	}
+	c.Hidden[t.pid] = h
+	c.Tables = append(c.Tables, image.CarriedTable{Pid: h.Pid, Spare: limit - len(t.files), Connections: connections, Epolls: epolls})
+	return nil
+}

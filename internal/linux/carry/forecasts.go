@@ -1,0 +1,83 @@
+package carry
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/fdpass"
+	"drover/internal/linux/osfile"
+)
+
+// ForecastsKey is the key in engine.RestoreRequest.Inherit for a socket on which a restore gets the results of Quiet, while it
+// waits for its images. Each message has a file with one list. One byte answers when its copies are built.
+const ForecastsKey = "forecasts"
+
+// Forecasts is the sending end of such a socket.
+type Forecasts struct{ conn *net.UnixConn }
+
+// NewForecasts returns both ends. The caller closes them.
+func NewForecasts() (f Forecasts, theirs *os.File, err error) {
+	ours, theirs, err := osfile.SocketPair(unix.SOCK_SEQPACKET, ForecastsKey)
+	if err != nil {
+		return f, nil, err
+	}
+	defer ours.Close()
+	conn, err := net.FileConn(ours)
+	if err != nil {
+		return f, nil, errors.Join(err, theirs.Close())
+	}
+	return Forecasts{conn.(*net.UnixConn)}, theirs, nil
+}
+
+// Close implements io.Closer.
+func (f Forecasts) Close() error { return f.conn.Close() }
+
+// Send passes an encoded image.Carried on, and waits for the answer. If ctx ends first, the Forecasts are unusable.
+func (f Forecasts) Send(ctx context.Context, list []byte) error {
+	defer context.AfterFunc(ctx, func() { _ = f.conn.SetDeadline(time.Unix(1, 0)) })() // it may be closed
+	file, err := osfile.InMemory(ForecastsKey)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if _, err := file.Write(list); err != nil {
+		return err
+	}
+	if err := fdpass.SendFiles(f.conn, []byte{0}, file); err != nil {
+		return err
+	}
+	_, err = f.conn.Read(make([]byte, 1))
+	return err
+}
+
+// ServeForecasts calls build for each list that arrives on a socket. stop ends that, and waits for a call that has begun.
+func ServeForecasts(socket *os.File, build func(list *os.File)) (stop func()) {
+	conn, err := net.FileConn(socket)
+	c, isUnix := conn.(*net.UnixConn)
+	if err != nil || !isUnix {
+		return func() {}
+	}
+	over := make(chan struct{})
+	go func() {
+		defer close(over)
+		for {
+			p, err := fdpass.Receive(c, make([]byte, 1), 1)
+			if err != nil || len(p.FDs) == 0 {
+				return
+			}
+			files := p.Files()
+			build(files[0])
+			osfile.CloseAll(files)
+			_, _ = c.Write([]byte{0}) // the sender may have gone
+		}
+	}()
+	return func() {
+		c.Close()
+		<-over
+	}
+}

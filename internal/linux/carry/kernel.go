@@ -1,0 +1,164 @@
+package carry
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/fdtable"
+	"drover/internal/linux/image"
+	"drover/internal/linux/sockopt"
+)
+
+// kernel reads this kernel's sockets and epoll files.
+type kernel struct {
+	*fdtable.Reader
+	*fields
+	epoll  uint64 // the operations of an epoll file
+	oneRef uint64 // the reference count of a file that only one descriptor has
+}
+
+// Available returns nil if this host can read what it needs to carry connections, and otherwise the reason. The first call
+// takes about 0.1 s.
+func Available() error {
+	_, err := loaded()
+	return err
+}
+
+var loaded = sync.OnceValues(func() (*kernel, error) {
+	if _, err := os.Stat("/sys/fs/selinux/enforce"); err == nil {
+		return nil, errors.New("only CRIU moves the SELinux labels of sockets")
+	}
+	layout, file := fdtable.NewLayout()
+	return load(layout, newFields(file))
+})
+
+func load(layout *fdtable.Layout, f *fields) (k *kernel, err error) {
+	k = &kernel{fields: f}
+	if k.Reader, err = layout.Load(); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(k.calibrate(), k.checkOptions(unix.AF_INET), k.checkOptions(unix.AF_INET6)); err != nil {
+		return nil, err
+	}
+	return k, nil
+}
+
+// own returns the records of this process's descriptors, by number.
+func (k *kernel) own() (map[int]fdtable.Record, error) {
+	all := map[int]fdtable.Record{}
+	return all, k.Each(os.Getpid(), func(r fdtable.Record) { all[r.FD()] = slices.Clone(r) })
+}
+
+// calibrate learns the kernel's values from an epoll file that watches a socket. A read that the kernel denies would
+// otherwise pass for zero.
+func (k *kernel) calibrate() error {
+	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(epoll)
+	socket, err := newSocket(unix.AF_INET, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(socket)
+	if err := unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, socket, &unix.EpollEvent{}); err != nil {
+		return err
+	}
+	k.oneRef = ^uint64(0)
+	for range 3 { // another reader of this process's descriptors adds a reference for a moment
+		all, err := k.own()
+		if err != nil {
+			return err
+		}
+		e, s := all[epoll], all[socket]
+		if e == nil || s == nil || !k.IsTCP(s) || !k.isPlain(s) || !k.isPlain(e) || !s.CloseOnExec() || k.watchersOf(s) != 1 || k.watchersOf(e) != 0 {
+			return errors.New("BPF misreads this kernel's descriptors")
+		}
+		k.epoll, k.oneRef = k.operations.Of(e), min(k.oneRef, k.refs.Of(s), k.refs.Of(e))
+	}
+	return nil
+}
+
+// checkOptions proves that no option can change unnoticed on this kernel. It gives each option several values, and
+// fails if two sockets with different values have the same fields.
+func (k *kernel) checkOptions(family int) error {
+	fresh, err := newSocket(family, 0)
+	if errors.Is(err, unix.EAFNOSUPPORT) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fresh)
+	for _, usual := range sockopt.Get(fresh, sockopt.OfConnection(family)) {
+		if err := k.checkOption(family, usual); err != nil {
+			return fmt.Errorf("socket option %d of level %d: %w", usual.Name, usual.Level, err)
+		}
+	}
+	return nil
+}
+
+func (k *kernel) checkOption(family int, usual image.SocketOption) error {
+	values := map[int]string{} // by socket
+	defer func() {
+		for fd := range values {
+			unix.Close(fd)
+		}
+	}()
+	for _, value := range append(otherValues(usual), usual.Value) {
+		fd, err := newSocket(family, 0)
+		if err != nil {
+			return err
+		}
+		_ = unix.SetsockoptString(fd, usual.Level, usual.Name, string(value)) // most options refuse some values
+		values[fd] = ""
+		for _, got := range sockopt.Get(fd, []image.SocketOption{usual}) {
+			values[fd] = string(got.Value)
+		}
+	}
+	byFields, different := map[string]string{}, map[string]bool{}
+	err := k.Each(os.Getpid(), func(r fdtable.Record) {
+		if value, is := values[r.FD()]; is {
+			byFields[string(k.appendOptions(nil, r))], different[value] = value, true
+		}
+	})
+	for _, value := range byFields {
+		delete(different, value)
+	}
+	if err == nil && (len(different) > 0 || len(byFields) < 2) {
+		return errors.New("this kernel keeps it in a field that drover does not know")
+	}
+	return err
+}
+
+// otherValues returns values to try for an option.
+func otherValues(o image.SocketOption) (all [][]byte) {
+	if o.Level == unix.SOL_TCP && o.Name == unix.TCP_CONGESTION {
+		return [][]byte{[]byte("reno"), []byte("cubic")}
+	}
+	for _, n := range []uint32{0, 1, 2, 4, 8, 2000} {
+		value := make([]byte, len(o.Value))
+		binary.LittleEndian.PutUint32(value, n)
+		if o.Level == unix.SOL_SOCKET && o.Name == unix.SO_LINGER {
+			binary.LittleEndian.PutUint32(value[4:], n)
+		}
+		all = append(all, value)
+	}
+	return all
+}
+
+// newSocket makes a TCP socket in the calling thread's network namespace.
+func newSocket(family int, marks image.Marks) (int, error) {
+	kind := unix.SOCK_STREAM | unix.SOCK_CLOEXEC
+	if marks&image.NonBlocking != 0 {
+		kind |= unix.SOCK_NONBLOCK
+	}
+	return unix.Socket(family, kind, unix.IPPROTO_TCP)
+}

@@ -1,0 +1,109 @@
+package carry
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/fdtable"
+	"drover/internal/linux/image"
+)
+
+// table is what one pass has found in the descriptors of a process.
+type table struct {
+	pid     int
+	files   []file
+	index   map[int]int    // into files, by descriptor
+	classes map[string]int // numbers the different options of its quiet connections
+}
+
+// file is one descriptor.
+type file struct {
+	fd       int
+	id       uint64 // of the open file
+	inode    uint64
+	marks    image.Marks
+	watchers int // see fields.watchersOf
+
+	isSocket, isEpoll bool // isEpoll only for a plain one
+	isQuiet           bool
+	isShared          bool // something else refers to the open file too, perhaps only for a moment
+	state             image.TCPState
+	class             int
+}
+
+// readTable reads the descriptors of a process. network is the inode of the tree's network namespace.
+func (k *kernel) readTable(pid int, network uint64) (*table, error) {
+	t := &table{pid: pid, files: make([]file, 0, fdtable.Count(pid)), classes: map[string]int{}}
+	var options []byte
+	err := k.Each(pid, func(r fdtable.Record) {
+		f := file{
+			fd: r.FD(), id: r.File(), inode: k.inode.Of(r), marks: k.marksOf(r), watchers: k.watchersOf(r), isSocket: k.Is(r),
+			isEpoll: k.operations.Of(r) == k.epoll && k.isPlain(r), isQuiet: k.isQuiet(r, network), isShared: k.refs.Of(r) != k.oneRef,
+		}
+		if f.isQuiet {
+			options = k.appendOptions(options[:0], r)
+			class, known := t.classes[string(options)]
+			if !known {
+				class = len(t.classes)
+				t.classes[string(options)] = class
+			}
+			f.state, f.class = k.stateOf(r), class
+		}
+		t.files = append(t.files, f)
+	})
+	return t, err
+}
+
+// at returns the descriptor with a number, or nil.
+func (t *table) at(fd int) *file {
+	if t.index == nil {
+		t.index = make(map[int]int, len(t.files))
+		for i, f := range t.files {
+			t.index[f.fd] = i
+		}
+	}
+	if i, has := t.index[fd]; has {
+		return &t.files[i]
+	}
+	return nil
+}
+
+// count returns the number of descriptors that is chooses.
+func (t *table) count(is func(*file) bool) (n int) {
+	for i := range t.files {
+		if is(&t.files[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// connections describes the chosen quiet connections. It reads the options from one socket of each class, and leaves out
+// a socket that is gone.
+func (t *table) connections(chosen func(*file) bool, options *optionLists) ([]image.CarriedConnection, error) {
+	pidfd, err := unix.PidfdOpen(t.pid, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open pid %d: %w", t.pid, err)
+	}
+	defer unix.Close(pidfd)
+	all, lists := make([]image.CarriedConnection, 0, len(t.files)), map[int]uint32{}
+	for i := range t.files {
+		f := &t.files[i]
+		if !chosen(f) {
+			continue
+		}
+		list, known := lists[f.class]
+		if !known {
+			if list, known, err = options.read(pidfd, f); err != nil {
+				return nil, fmt.Errorf("read the options of descriptor %d of pid %d: %w", f.fd, t.pid, err)
+			}
+			if !known {
+				continue
+			}
+			lists[f.class] = list
+		}
+		all = append(all, image.CarriedConnection{TCPState: f.state, Inode: uint32(f.inode), FD: int32(f.fd), Options: list, Marks: f.marks})
+	}
+	return all, nil
+}

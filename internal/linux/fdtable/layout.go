@@ -1,0 +1,118 @@
+// Package fdtable reads the kernel's objects behind all descriptors of a process in one pass, with a BPF iterator. The
+// process is neither stopped nor changed. That needs Linux 6.1 with BTF, and permission to load BPF programs.
+//
+// A Layout lists the fields to read, and Load turns it into a Reader. NotConnections is a faster proc.Descriptors for
+// servers with many clients.
+package fdtable
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"drover/internal/linux/kerneltypes"
+)
+
+// Layout lists the fields that a Reader reads for each descriptor. The zero Layout is not usable: see NewLayout.
+type Layout struct {
+	types   *kerneltypes.Types
+	objects []*Object // each after the one that points to it
+	err     error
+}
+
+// Object is a struct of the kernel that pointers lead to from a descriptor's struct file.
+type Object struct {
+	layout  *Layout
+	parent  *Object
+	pointer int32          // the offset in parent of the pointer to this object
+	words   map[int32]*int // for each wanted 8 bytes of the struct, their index in a Record; Load sets it
+}
+
+// NewLayout returns an empty layout, and its struct file.
+func NewLayout() (*Layout, *Object) {
+	l := &Layout{types: kerneltypes.New()}
+	return l, l.add(nil, 0)
+}
+
+func (l *Layout) add(parent *Object, pointer int32) *Object {
+	o := &Object{l, parent, pointer, map[int32]*int{}}
+	l.objects = append(l.objects, o)
+	return o
+}
+
+// Follow returns the object that a field of o points to. All fields behind a null pointer are zero. Those of an object of
+// another type have no meaning.
+func (o *Object) Follow(structure, name string) *Object {
+	return o.layout.add(o, o.layout.types.Offset(structure, name))
+}
+
+// Field is a number in a Record. The zero Field is always 0.
+type Field struct {
+	word  *int
+	shift uint32
+	mask  uint64
+}
+
+// Of returns the field's value.
+func (f Field) Of(r Record) uint64 {
+	if f.word == nil {
+		return 0
+	}
+	return r[*f.word] >> f.shift & f.mask
+}
+
+// Field asks for the first of the named fields that the struct has. A name may have dots. Load fails if there is none.
+func (o *Object) Field(structure string, names ...string) Field {
+	f := o.Optional(structure, names...)
+	if f.word == nil && o.layout.err == nil {
+		o.layout.err = fmt.Errorf("the kernel's %s has no field %s of up to 8 bytes", structure, names[0])
+	}
+	return f
+}
+
+// Optional is like Field, but returns the zero Field if the kernel has none of them.
+func (o *Object) Optional(structure string, names ...string) Field {
+	for _, name := range names {
+		if at, bits, has := o.layout.types.Bits(structure, name); has && at%64+bits <= 64 {
+			return o.bits(at, bits)
+		}
+	}
+	return Field{}
+}
+
+// Pair asks for a field of 16 bytes, and returns its halves.
+func (o *Object) Pair(structure, name string) [2]Field {
+	at := uint32(o.layout.types.Offset(structure, name)) * 8
+	if at%64 != 0 {
+		o.layout.err = fmt.Errorf("the field %s of the kernel's %s is not aligned", name, structure)
+	}
+	return [2]Field{o.bits(at, 64), o.bits(at+64, 64)}
+}
+
+func (o *Object) bits(at, bits uint32) Field {
+	word := int32(at / 64)
+	if o.words[word] == nil {
+		o.words[word] = new(int)
+	}
+	return Field{o.words[word], at % 64, ^uint64(0) >> (64 - bits)}
+}
+
+// span is a run of words that one call copies.
+type span struct{ first, words int32 }
+
+// A span has up to mostWords words. It includes up to mostGap unwanted words in a row, which costs less than a call.
+const mostWords, mostGap = 32, 2
+
+// spans groups the object's words, and gives them the indexes from next on. It returns the first unused index.
+func (o *Object) spans(next int) ([]span, int) {
+	var all []span
+	for _, word := range slices.Sorted(maps.Keys(o.words)) {
+		if n := len(all) - 1; n < 0 || word-all[n].first >= mostWords || word-all[n].first-all[n].words > mostGap {
+			all = append(all, span{word, 0})
+		}
+		last := &all[len(all)-1]
+		next += int(word - last.first + 1 - last.words)
+		last.words, *o.words[word] = word-last.first+1, next-1
+	}
+	return all, next
+}

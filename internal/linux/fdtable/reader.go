@@ -1,0 +1,108 @@
+package fdtable
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"runtime"
+	"unsafe"
+
+	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/oldkernel"
+)
+
+// Reader reads the fields of a Layout. It is safe for concurrent use, and lasts as long as the process.
+type Reader struct {
+	program *ebpf.Program
+	words   int // in a Record
+}
+
+// Record has the fields of one descriptor. The record of a running process may mix two moments.
+type Record []uint64
+
+// FD returns the descriptor's number.
+func (r Record) FD() int { return int(r[wordFD]) }
+
+// CloseOnExec reports whether the descriptor has FD_CLOEXEC.
+func (r Record) CloseOnExec() bool { return r[wordCloseOnExec]>>(r[wordFD]%64)&1 != 0 }
+
+// File identifies the open file, while it stays open.
+func (r Record) File() uint64 { return r[wordFile] }
+
+// Load loads the layout's program into the kernel, which takes tens of milliseconds. Call it once for a layout.
+func (l *Layout) Load() (*Reader, error) {
+	l.types.Offset("bpf_iter_aux_info", "task.pid") // an older kernel would list the descriptors of all processes
+	if oldkernel.Lacks(6, 1) || l.types.Err != nil {
+		return nil, fmt.Errorf("read descriptors with BPF, which needs Linux 6.1: %w", cmp.Or(l.types.Err, errors.ErrUnsupported))
+	}
+	code, words := l.assemble()
+	if err := cmp.Or(l.err, l.types.Err); err != nil {
+		return nil, fmt.Errorf("read descriptors with BPF: %w", err)
+	}
+	all, err := ebpf.NewCollectionWithOptions(&ebpf.CollectionSpec{Programs: map[string]*ebpf.ProgramSpec{"": {
+		Name: "drover_files", Type: ebpf.Tracing, AttachType: ebpf.AttachTraceIter, AttachTo: "task_file", Instructions: code, License: "Dual MIT/GPL",
+	}}}, ebpf.CollectionOptions{Cache: l.types.Cache()})
+	if err != nil {
+		return nil, fmt.Errorf("read descriptors with BPF: %w", err)
+	}
+	l.types = nil // the kernel's types take megabytes
+	return &Reader{all.Programs[""], words}, nil
+}
+
+// readSize is how many bytes the kernel returns for one read at most (bpf_seq_read in kernel/bpf/bpf_iter.c).
+const readSize = 32 << 10
+
+// Each calls f for each descriptor of a process, the lowest first. A record is valid only during the call. A process that
+// has ended has no descriptors.
+func (r *Reader) Each(pid int, f func(Record)) error {
+	fd, err := r.open(pid)
+	if err != nil {
+		return fmt.Errorf("read the descriptors of pid %d: %w", pid, err)
+	}
+	defer unix.Close(fd)
+	words := make([]uint64, readSize/8)
+	room, size := unsafe.Slice((*byte)(unsafe.Pointer(&words[0])), readSize), 8*r.words
+	for have := 0; ; {
+		n, err := unix.Read(fd, room[have:])
+		switch {
+		case errors.Is(err, unix.EINTR), errors.Is(err, unix.EAGAIN):
+			continue
+		case err != nil, n == 0 && have > 0:
+			return fmt.Errorf("read the descriptors of pid %d: %w", pid, cmp.Or(err, error(unix.EIO)))
+		case n == 0:
+			return nil
+		}
+		have += n
+		for i := range have / size {
+			f(words[i*r.words : (i+1)*r.words])
+		}
+		have = copy(room, room[have-have%size:have])
+	}
+}
+
+// open returns a file with the program's output for one process. cilium/ebpf cannot name a task for an iterator.
+func (r *Reader) open(pid int) (int, error) {
+	if pid <= 0 { // the kernel would take that for all processes
+		return -1, unix.ESRCH
+	}
+	task := &struct{ tid, pid, pidfd, _ uint32 }{tid: uint32(pid)} // union bpf_iter_link_info
+	create := struct {
+		program, target, kind, flags uint32
+		info                         unsafe.Pointer
+		size, _                      uint32
+	}{program: uint32(r.program.FD()), kind: unix.BPF_TRACE_ITER, info: unsafe.Pointer(task), size: uint32(unsafe.Sizeof(*task))}
+	link, _, e := unix.Syscall(unix.SYS_BPF, unix.BPF_LINK_CREATE, uintptr(unsafe.Pointer(&create)), unsafe.Sizeof(create))
+	runtime.KeepAlive(task)
+	if e != 0 {
+		return -1, e
+	}
+	defer unix.Close(int(link))
+	iterate := [2]uint32{uint32(link)}
+	fd, _, e := unix.Syscall(unix.SYS_BPF, unix.BPF_ITER_CREATE, uintptr(unsafe.Pointer(&iterate)), unsafe.Sizeof(iterate))
+	if e != 0 {
+		return -1, e
+	}
+	return int(fd), nil
+}

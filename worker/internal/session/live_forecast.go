@@ -1,0 +1,117 @@
+package session
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/netip"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/linux/carry"
+	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+	"drover/worker/internal/hooks"
+	"drover/worker/internal/tree"
+)
+
+// forecaster tells the target which quiet connections the running tree has, so that they are built before the freeze. See
+// package carry.
+type forecaster struct {
+	s    *session
+	tree tree.SourceTree
+	out  *outgoing
+
+	due      time.Time // of the next forecast
+	segments map[uint32]uint32
+	quiet    int // connections at the last forecast
+	still    int // those of them that the target has, and that had not changed since the one before
+}
+
+// forecastEvery is the least time between two forecasts. It is longer if they would take more than a fifth of the time.
+const forecastEvery = time.Second
+
+// enabled reports whether both hosts want to carry connections beside CRIU.
+func (f *forecaster) enabled() bool { return f.out.Features()&takesConnections != 0 }
+
+// send sends a forecast if one is due, and waits until the target has built it.
+func (f *forecaster) send(ctx context.Context) error {
+	begun := time.Now()
+	if !f.enabled() || begun.Before(f.due) {
+		return nil
+	}
+	defer func() { f.due = time.Now().Add(max(forecastEvery, 4*time.Since(begun))) }()
+	list, ok := f.read()
+	if !ok {
+		return nil
+	}
+	if err := f.out.File(kindConnections, nil, -1, bytes.NewReader(list.Encode())); err != nil {
+		return errs.Wrap(err, "list the connections")
+	}
+	_, err := f.out.EndRound(ctx)
+	return errs.Wrap(err, "list the connections")
+}
+
+// read returns the connections to build ahead, and false if all are left to CRIU.
+func (f *forecaster) read() (list image.Carried, ok bool) {
+	root := f.tree.Tree().Pid
+	pids, before := proc.Below(root), f.segments
+	if f.quiet, f.still = 0, 0; !carry.Worthwhile(pids) || carry.Available() != nil {
+		return list, false
+	}
+	list, err := carry.Quiet(pids, func(*image.TCPState) bool { return true })
+	if err != nil || list.Count() < carry.Least {
+		return list, false // the dump says why it does not carry them
+	}
+	// In its host's network, a connection at another address may get a new one, or collide with one of the target's.
+	ownNetwork := proc.Namespace(root, "net") != proc.Namespace(proc.ThisThread, "net")
+	moves := f.address()
+	f.quiet, f.segments = list.Count(), make(map[uint32]uint32, list.Count())
+	for i := range list.Tables {
+		t := &list.Tables[i]
+		t.Connections = slices.DeleteFunc(t.Connections, func(c image.CarriedConnection) bool {
+			was, known := before[c.Inode]
+			f.segments[c.Inode] = c.SegsOut
+			return known && was != c.SegsOut || !ownNetwork && c.Local().Addr() != moves // one that has changed will change again
+		})
+	}
+	f.still = list.Count()
+	return list, true
+}
+
+// address returns the address that moves with the tree, if there is one.
+func (f *forecaster) address() netip.Addr {
+	if addr, ok := f.s.req.Spec.Routed(); ok {
+		return addr
+	}
+	p, _ := netip.ParsePrefix(f.s.req.Spec.Address)
+	return p.Addr()
+}
+
+// mostForecast limits the bytes of a forecast: about two million connections.
+const mostForecast = 256 << 20
+
+// takeForecast reads a forecast on the target, and waits until the restore has built it. The source then freezes the tree no
+// sooner. It drops the forecast if the restore is not ready for one.
+func (in *incoming) takeForecast(r io.Reader) error {
+	list, err := io.ReadAll(io.LimitReader(r, mostForecast))
+	if err != nil {
+		return err
+	}
+	const readyWithin = 2 * time.Second
+	built := make(chan struct{})
+	select {
+	case in.forecasts <- hooks.Forecast{List: list, Built: built}:
+	case <-time.After(readyWithin):
+		return nil
+	case <-in.ctx.Done():
+		return in.ctx.Err()
+	}
+	select {
+	case <-built:
+		return nil
+	case <-in.ctx.Done():
+		return in.ctx.Err()
+	}
+}
