@@ -6,8 +6,6 @@ import (
 	"os"
 	"sync"
 
-	"github.com/checkpoint-restore/go-criu/v8/rpc"
-
 	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/carry"
@@ -77,16 +75,15 @@ func (c *carriedFiles) Close() error {
 	return nil
 }
 
-// begin starts to build what the complete images list. given are the files that CRIU was started with, and the result is
-// the file for the placeholders.
-func (c *carriedFiles) begin(ctx context.Context, images *os.File, given []*rpc.InheritFd) (inherit []*rpc.InheritFd, err error) {
+// begin starts to build what the complete images list.
+func (c *carriedFiles) begin(ctx context.Context, images *os.File) error {
 	list, err := osfile.OpenPlain(osfile.Path(images, image.CarriedImage), os.O_RDONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		c.dismiss(ctx) // CRIU needs the addresses of its copies
-		return nil, nil
+		return nil
 	}
 	if err != nil {
-		return nil, errs.WrapAs(errs.Failed, err, "restore: read its connections")
+		return errs.WrapAs(errs.Failed, err, "restore: read its connections")
 	}
 	kept, err := c.stash(ctx, list, false)
 	if errors.Is(err, inject.ErrEnded) && ctx.Err() == nil { // it has died while it waited
@@ -95,7 +92,7 @@ func (c *carriedFiles) begin(ctx context.Context, images *os.File, given []*rpc.
 	}
 	if err != nil {
 		list.Close()
-		return nil, errs.WrapAs(errs.Failed, err, "restore: rebuild its connections")
+		return errs.WrapAs(errs.Failed, err, "restore: rebuild its connections")
 	}
 	c.list = sync.OnceValues(func() (image.Carried, error) {
 		defer list.Close()
@@ -104,12 +101,7 @@ func (c *carriedFiles) begin(ctx context.Context, images *os.File, given []*rpc.
 		return all, err
 	})
 	go c.list() //nolint:errcheck // release gets the result
-	for _, f := range given {
-		if f.GetKey() == image.BlankKey {
-			inherit = append(inherit, &rpc.InheritFd{Key: new(image.PlaceholderKey), Fd: f.Fd})
-		}
-	}
-	return inherit, nil
+	return nil
 }
 
 // install gives the held tree its descriptors. The injector has left its cgroup afterwards.

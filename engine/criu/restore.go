@@ -130,7 +130,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 		}
 	}()
 	given := maps.Clone(logSockets)
-	given[image.BlankKey] = blank
+	given[image.BlankKey], given[image.PlaceholderKey] = blank, blank
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
 	delete(given, engine.Seat)
@@ -256,11 +256,7 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 	if err := r.awaitImages(ctx, req); err != nil {
 		return nil, err
 	}
-	var placeholders []*rpc.InheritFd
-	compared := inBackground(func() (err error) {
-		placeholders, err = r.carried.begin(ctx, r.s.images, given)
-		return err
-	})
+	compared := inBackground(func() error { return r.carried.begin(ctx, r.s.images) })
 	if err := cmp.Or(r.ready(req), compared()); err != nil {
 		return nil, err
 	}
@@ -277,7 +273,7 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 		return nil, unconfined(err)
 	}
 	queues, err := r.makeMessageQueues(ctx, req)
-	return slices.Concat(placeholders, semaphores, passed, outside, queues), err
+	return slices.Concat(semaphores, passed, outside, queues), err
 }
 
 // awaitImages waits until the images are complete. Meanwhile it builds the connections that they are likely to have.
