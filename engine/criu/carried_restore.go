@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"time"
 
 	"drover/engine/track/inject"
 	"drover/internal/errs"
@@ -20,15 +21,24 @@ type carriedFiles struct {
 	cgroup string
 	criu   int // its pid; it is in the tree's network namespace
 
-	mu       sync.Mutex       // guards injector
 	injector *inject.Injector // nil until there is a list, and after the installation
 
-	list func() (image.Carried, error) // set by begin, unless the images carry nothing
+	// begin sets these, unless the images carry nothing.
+	list    func() (image.Carried, error)
+	isLarge bool // CRIU would take milliseconds to log each placeholder four times
 }
+
+const (
+	largeList   = 100 << 10 // bytes: about 1,000 connections
+	logWarnings = 2         // CRIU's level
+)
 
 func (r *restore) newCarriedFiles() *carriedFiles {
 	return &carriedFiles{engine: r.engine, cgroup: r.cgroup, criu: r.s.cmd.Process.Pid}
 }
+
+// aheadWithin limits the work on one forecast, for which the source waits. It is enough for a million connections.
+const aheadWithin = time.Minute
 
 // buildAhead serves the lists that arrive on a socket (carry.Forecasts), until stop is called. socket may be nil.
 func (c *carriedFiles) buildAhead(ctx context.Context, socket *os.File) (stop func()) {
@@ -36,42 +46,43 @@ func (c *carriedFiles) buildAhead(ctx context.Context, socket *os.File) (stop fu
 		return func() {}
 	}
 	return carry.ServeForecasts(socket, func(list *os.File) {
-		if _, err := c.stash(ctx, list, true); err != nil && ctx.Err() == nil {
+		inTime, cancel := context.WithTimeout(ctx, aheadWithin)
+		defer cancel()
+		if _, err := c.stash(inTime, list, true); err != nil && ctx.Err() == nil {
 			c.engine.log.Warn("connections are not built ahead, so the pause is longer", "error", err)
-			c.dismiss(ctx)
 		}
 	})
 }
 
+// stash passes a list to the injector, which it starts if necessary. After an error there is no injector.
 func (c *carriedFiles) stash(ctx context.Context, list *os.File, wait bool) (kept int, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.injector == nil {
 		if c.injector, err = c.engine.startInjector(); err != nil {
 			return 0, err
 		}
-		if err := moveInto(c.cgroup, c.injector.Pid()); err != nil {
-			return 0, err
-		}
+		err = moveInto(c.cgroup, c.injector.Pid())
 	}
-	return c.injector.Stash(ctx, c.criu, list, wait)
+	if err == nil {
+		defer context.AfterFunc(ctx, c.injector.Kill)() // it may hang
+		kept, err = c.injector.Stash(ctx, c.criu, list, wait)
+	}
+	if err != nil {
+		c.dismiss()
+	}
+	return kept, err
 }
 
 // dismiss ends the injector, if there is one, and with it the copies that it still has.
-func (c *carriedFiles) dismiss(ctx context.Context) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (c *carriedFiles) dismiss() {
 	if c.injector != nil {
-		_ = c.injector.Wait(ctx) // a restore that is cancelled kills its cgroup
+		c.injector.Kill()
 		c.injector = nil
 	}
 }
 
 // Close implements io.Closer.
 func (c *carriedFiles) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
-	defer cancel()
-	c.dismiss(ctx)
+	c.dismiss()
 	return nil
 }
 
@@ -79,7 +90,7 @@ func (c *carriedFiles) Close() error {
 func (c *carriedFiles) begin(ctx context.Context, images *os.File) error {
 	list, err := osfile.OpenPlain(osfile.Path(images, image.CarriedImage), os.O_RDONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
-		c.dismiss(ctx) // CRIU needs the addresses of its copies
+		c.dismiss() // CRIU needs the addresses of its copies
 		return nil
 	}
 	if err != nil {
@@ -87,12 +98,14 @@ func (c *carriedFiles) begin(ctx context.Context, images *os.File) error {
 	}
 	kept, err := c.stash(ctx, list, false)
 	if errors.Is(err, inject.ErrEnded) && ctx.Err() == nil { // it has died while it waited
-		c.dismiss(ctx)
 		kept, err = c.stash(ctx, list, false)
 	}
 	if err != nil {
 		list.Close()
 		return errs.WrapAs(errs.Failed, err, "restore: rebuild its connections")
+	}
+	if info, err := list.Stat(); err == nil {
+		c.isLarge = info.Size() > largeList
 	}
 	c.list = sync.OnceValues(func() (image.Carried, error) {
 		defer list.Close()
@@ -109,13 +122,9 @@ func (c *carriedFiles) install(ctx context.Context, root int) error {
 	if c.list == nil {
 		return nil
 	}
-	defer c.dismiss(ctx)
+	defer c.dismiss()
+	defer context.AfterFunc(ctx, c.injector.Kill)()
 	err := withPidfd(root, func(pid, pidfd int) error {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.injector == nil {
-			return inject.ErrEnded
-		}
 		lost, err := c.injector.Install(ctx, pid, pidfd)
 		if lost != "" {
 			c.engine.log.Warn("a socket has lost options that this kernel refuses", "error", lost)

@@ -55,6 +55,9 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	defer cancel()
 	begin := time.Now()
 	opts := options(req.Options, r.s.images, restoreLog)
+	if r.carried.isLarge {
+		opts.LogLevel = new(int32(logWarnings))
+	}
 	if r.confiner.init != 0 {
 		r.confiner.useImages(opts)
 		r.s.beside = append(r.s.beside, r.confiner.watchRoot(r.s.cmd.Process))

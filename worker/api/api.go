@@ -321,6 +321,8 @@ type Progress struct {
 	Note string `json:"note,omitempty"`
 	// Stranded counts the TCP connections that had not finished opening or closing at the freeze, and do not move.
 	Stranded int `json:"stranded,omitempty" since:"3"`
+	// Carried counts the TCP connections that drover has moved itself. CRIU has moved the others, which takes longer.
+	Carried int `json:"carried_connections,omitempty" since:"9"`
 	// Waits is the reason for copying on after rounds have stopped helping. It has no code otherwise.
 	Waits    reason.Reason `json:"waits,omitzero" since:"2"`
 	TimeLeft time.Duration `json:"time_left_ns"`

@@ -34,15 +34,12 @@ func (i *Injector) Install(ctx context.Context, pid, pidfd int) (lost string, er
 	return a.Warning, err
 }
 
-// Wait closes the Injector, and waits until its process has ended.
-func (i *Injector) Wait(ctx context.Context) error {
+// Kill ends the injector at once, and waits until its descriptors are closed. It may be called from any goroutine, but only
+// for an injector that enters no process of a running tree.
+func (i *Injector) Kill() {
+	_ = i.cmd.Process.Kill() // it may have ended
+	<-i.ended
 	i.Close()
-	select {
-	case <-i.ended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // stash is made by the first request for it. An injector serves one restore.

@@ -3,7 +3,6 @@ package carry
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -94,9 +93,9 @@ func (r *reading) finish(c *image.Carried) error {
 	return err
 }
 
-// Quiet lists the quiet connections of a running tree that wanted chooses. It is a forecast of Choose. The first pid is
-// the tree's root.
-func Quiet(pids []int, wanted func(*image.TCPState) bool) (c image.Carried, err error) {
+// Quiet lists the quiet connections of a running tree. It is a forecast of Choose. The first pid is the tree's
+// root.
+func Quiet(pids []int) (c image.Carried, err error) {
 	r, err := newReading(pids)
 	if err != nil {
 		return c, err
@@ -106,8 +105,8 @@ func Quiet(pids []int, wanted func(*image.TCPState) bool) (c image.Carried, err 
 	if err != nil {
 		return c, err
 	}
-	descriptors := countDescriptors(tables)
-	chosen := func(f *file) bool { return f.isQuiet && descriptors[f.id] == 1 && wanted(&f.state) }
+	descriptors := countDescriptors(tables, func(f *file) bool { return f.isQuiet }) // a thread that waits in read has a reference too
+	chosen := func(f *file) bool { return f.isQuiet && descriptors[f.id] == 1 }
 	for _, t := range tables {
 		if t.count(chosen) < leastInProcess {
 			continue
@@ -120,19 +119,17 @@ func Quiet(pids []int, wanted func(*image.TCPState) bool) (c image.Carried, err 
 	return c, err
 }
 
-// countDescriptors returns how many descriptors each quiet connection and epoll file has.
-func countDescriptors(tables []*table) map[uint64]int {
-	n := 0
-	for _, t := range tables {
-		n += len(t.files)
-	}
-	counts := make(map[uint64]int, n)
+// countDescriptors returns how many descriptors each of some open files has.
+func countDescriptors(tables []*table, counts func(*file) bool) map[uint64]int {
+	all := map[uint64]int{}
 	for _, t := range tables {
 		for i := range t.files {
-			counts[t.files[i].id]++
+			if counts(&t.files[i]) {
+				all[t.files[i].id]++
+			}
 		}
 	}
-	return counts
+	return all
 }
 
 // Choice is what a dump hides from CRIU.
@@ -161,10 +158,15 @@ func Choose(pids []int, lock func([]image.Connection) error) (Choice, error) {
 	if err != nil {
 		return Choice{}, err
 	}
-	c, descriptors := Choice{Hidden: map[int]image.Hidden{}}, countDescriptors(tables)
-	for _, t := range tables {
-		if err := r.chooseIn(&c, t, descriptors, locked); err != nil {
-			return Choice{}, err
+	descriptors := countDescriptors(tables, func(f *file) bool { return f.isEpoll })
+	carried, err := parallel.Map(tables, func(t *table) (image.CarriedTable, error) { return r.chooseIn(t, descriptors, locked) })
+	if err != nil {
+		return Choice{}, fmt.Errorf("carry connections: %w", err)
+	}
+	c := Choice{Hidden: map[int]image.Hidden{}}
+	for i, chosen := range carried {
+		if len(chosen.Connections) >= leastInProcess {
+			c.Tables, c.Hidden[tables[i].pid] = append(c.Tables, chosen), tables[i].split(chosen)
 		}
 	}
 	if c.Count() < Least {
@@ -192,38 +194,34 @@ func (r *reading) lockQuiet(lock func([]image.Connection) error) (func(*file) bo
 	return func(f *file) bool { return locked[f.id] }, lock(all)
 }
 
-// chooseIn adds to c what can be carried of one process.
-func (r *reading) chooseIn(c *Choice, t *table, descriptors map[uint64]int, locked func(*file) bool) error {
-	alone := func(f *file) bool { return f.isQuiet && !f.isShared && descriptors[f.id] == 1 && locked(f) }
+// chooseIn returns what can be carried of one process.
+func (r *reading) chooseIn(t *table, descriptors map[uint64]int, locked func(*file) bool) (c image.CarriedTable, err error) {
+	alone := func(f *file) bool { return f.isQuiet && !f.isShared && locked(f) }
 	if t.count(alone) < leastInProcess {
-		return nil
+		return c, nil
 	}
 	limit := proc.MostFiles(t.pid)
 	if limit < len(t.files)+leastSpare || limit <= t.files[len(t.files)-1].fd || proc.Namespace(t.pid, "net") != proc.Namespace(r.pids[0], "net") {
-		return nil
+		return c, nil
 	}
-	epolls, watched := t.epolls(descriptors)
-	connections, err := t.connections(func(f *file) bool { return alone(f) && f.watchers == watched[f.fd] }, r.options)
-	if err != nil {
-		return fmt.Errorf("carry connections: %w", err)
-	}
-	if len(connections) < leastInProcess {
-		return nil
-	}
-	h := image.Hidden{Pid: proc.InnerPid(t.pid)}
-	for _, conn := range connections {
-		h.Hidden = append(h.Hidden, int(conn.FD))
-	}
-	for _, e := range epolls {
-		h.Hidden = append(h.Hidden, e.FD)
-	}
-	slices.Sort(h.Hidden)
+	c = image.CarriedTable{Pid: proc.InnerPid(t.pid), Spare: limit - len(t.files), Epolls: t.epolls(descriptors)}
+	c.Connections, err = t.connections(func(f *file) bool { return alone(f) && f.watchers == f.watched }, r.options)
+	return c, err
+}
+
+// split divides the descriptors into those that are carried, and those that CRIU dumps.
+func (t *table) split(c image.CarriedTable) image.Hidden {
+	h := image.Hidden{Pid: c.Pid, Hidden: make([]int, 0, len(c.Connections)+len(c.Epolls))}
+	connections, epolls := c.Connections, c.Epolls
 	for i := range t.files {
-		if _, hidden := slices.BinarySearch(h.Hidden, t.files[i].fd); !hidden {
-			h.Shown = append(h.Shown, t.files[i].fd)
+		switch fd := t.files[i].fd; {
+		case len(connections) > 0 && int(connections[0].FD) == fd:
+			h.Hidden, connections = append(h.Hidden, fd), connections[1:]
+		case len(epolls) > 0 && epolls[0].FD == fd:
+			h.Hidden, epolls = append(h.Hidden, fd), epolls[1:]
+		default:
+			h.Shown = append(h.Shown, fd)
 		}
 	}
-	c.Hidden[t.pid] = h
-	c.Tables = append(c.Tables, image.CarriedTable{Pid: h.Pid, Spare: limit - len(t.files), Connections: connections, Epolls: epolls})
-	return nil
+	return h
 }

@@ -12,10 +12,10 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// epolls returns the epoll files of a frozen process that can be carried, and how many of their entries watch each
-// descriptor. Such a file has one descriptor in the tree, watches only files that the process has under the same
-// numbers, and is watched only by others of its kind. descriptors counts those of each open file.
-func (t *table) epolls(descriptors map[uint64]int) (all []image.Epoll, watched map[int]int) {
+// epolls returns the epoll files of a frozen process that can be carried, and counts their entries in file.watched.
+// Such a file has one descriptor in the tree, watches only files that the process has under the same numbers, and is
+// watched only by others of its kind. descriptors counts those of each epoll file.
+func (t *table) epolls(descriptors map[uint64]int) (all []image.Epoll) {
 	for i := range t.files {
 		if f := &t.files[i]; f.isEpoll && descriptors[f.id] == 1 {
 			if watches, ok := t.watchesOf(f.fd); ok {
@@ -24,20 +24,22 @@ func (t *table) epolls(descriptors map[uint64]int) (all []image.Epoll, watched m
 		}
 	}
 	for {
-		watched = make(map[int]int, len(t.files))
+		for i := range t.files {
+			t.files[i].watched = 0
+		}
 		for _, e := range all {
 			for _, w := range e.Watches {
-				watched[int(w.FD)]++
+				t.at(int(w.FD)).watched++
 			}
 		}
 		var kept []image.Epoll
 		for _, e := range all {
-			if t.at(e.FD).watchers == watched[e.FD] {
+			if f := t.at(e.FD); f.watchers == f.watched {
 				kept = append(kept, e)
 			}
 		}
 		if len(kept) == len(all) {
-			return all, watched
+			return all
 		}
 		all = kept
 	}
@@ -49,7 +51,7 @@ func (t *table) watchesOf(epoll int) (all []image.Watch, ok bool) {
 	if err != nil {
 		return nil, false
 	}
-	seen := make(map[int32]bool, len(t.files))
+	all, seen := make([]image.Watch, 0, len(info)/lineSize), make([]bool, t.files[len(t.files)-1].fd+1)
 	for line := range bytes.Lines(info) {
 		if !bytes.HasPrefix(line, []byte("tfd:")) {
 			continue
@@ -64,6 +66,9 @@ func (t *table) watchesOf(epoll int) (all []image.Watch, ok bool) {
 	return all, true
 }
 
+// lineSize is the least length of an entry in fdinfo.
+const lineSize = 70
+
 // readInfo returns the fdinfo of an epoll file with about that many entries.
 func readInfo(pid, epoll, entries int) ([]byte, error) {
 	f, err := os.Open(proc.Path(pid, "fdinfo/"+strconv.Itoa(epoll)))
@@ -71,8 +76,7 @@ func readInfo(pid, epoll, entries int) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	const lineSize = 90
-	info := bytes.NewBuffer(make([]byte, 0, entries*lineSize+bytes.MinRead))
+	info := bytes.NewBuffer(make([]byte, 0, entries*(lineSize+16)+bytes.MinRead))
 	_, err = info.ReadFrom(f)
 	return info.Bytes(), err
 }

@@ -52,7 +52,8 @@ func load(layout *fdtable.Layout, f *fields) (k *kernel, err error) {
 // own returns the records of this process's descriptors, by number.
 func (k *kernel) own() (map[int]fdtable.Record, error) {
 	all := map[int]fdtable.Record{}
-	return all, k.Each(os.Getpid(), func(r fdtable.Record) { all[r.FD()] = slices.Clone(r) })
+	err := k.Each(os.Getpid(), func(r fdtable.Record) { all[r.FD()] = slices.Clone(r) })
+	return all, err
 }
 
 // calibrate learns the kernel's values from an epoll file that watches a socket. A read that the kernel denies would
@@ -97,45 +98,45 @@ func (k *kernel) checkOptions(family int) error {
 		return err
 	}
 	defer unix.Close(fresh)
-	for _, usual := range sockopt.Get(fresh, sockopt.OfConnection(family)) {
-		if err := k.checkOption(family, usual); err != nil {
-			return fmt.Errorf("socket option %d of level %d: %w", usual.Name, usual.Level, err)
+	const atOnce = 16 // options; each takes up to seven descriptors
+	for some := range slices.Chunk(sockopt.Get(fresh, sockopt.OfConnection(family)), atOnce) {
+		if err := k.checkSome(family, some); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (k *kernel) checkOption(family int, usual image.SocketOption) error {
-	values := map[int]string{} // by socket
-	defer func() {
-		for fd := range values {
-			unix.Close(fd)
-		}
-	}()
-	for _, value := range append(otherValues(usual), usual.Value) {
-		fd, err := newSocket(family, 0)
-		if err != nil {
-			return err
-		}
-		_ = unix.SetsockoptString(fd, usual.Level, usual.Name, string(value)) // most options refuse some values
-		values[fd] = ""
-		for _, got := range sockopt.Get(fd, []image.SocketOption{usual}) {
-			values[fd] = string(got.Value)
+func (k *kernel) checkSome(family int, options []image.SocketOption) error {
+	values := make([]map[int]string, len(options)) // for each option, by socket
+	for i, o := range options {
+		values[i] = map[int]string{}
+		for _, value := range append(otherValues(o), o.Value) {
+			fd, err := newSocket(family, 0)
+			if err != nil {
+				return err
+			}
+			defer unix.Close(fd)
+			_ = unix.SetsockoptString(fd, o.Level, o.Name, string(value)) // most options refuse some values
+			values[i][fd] = fmt.Sprint(sockopt.Get(fd, options[i:i+1]))
 		}
 	}
-	byFields, different := map[string]string{}, map[string]bool{}
-	err := k.Each(os.Getpid(), func(r fdtable.Record) {
-		if value, is := values[r.FD()]; is {
-			byFields[string(k.appendOptions(nil, r))], different[value] = value, true
+	records, err := k.own()
+	if err != nil {
+		return err
+	}
+	for i, o := range options {
+		byFields, unnoticed := map[string]string{}, false
+		for fd, value := range values[i] {
+			fields := string(k.appendOptions(nil, records[fd]))
+			other, seen := byFields[fields]
+			byFields[fields], unnoticed = value, unnoticed || seen && other != value
 		}
-	})
-	for _, value := range byFields {
-		delete(different, value)
+		if unnoticed || len(byFields) < 2 {
+			return fmt.Errorf("this kernel keeps the socket option %d of level %d in a field that drover does not know", o.Name, o.Level)
+		}
 	}
-	if err == nil && (len(different) > 0 || len(byFields) < 2) {
-		return errors.New("this kernel keeps it in a field that drover does not know")
-	}
-	return err
+	return nil
 }
 
 // otherValues returns values to try for an option.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -16,6 +17,7 @@ import (
 
 // optionLists collects the different lists of socket options on the source.
 type optionLists struct {
+	mu       sync.Mutex
 	defaults *sockopt.Defaults
 	all      [][]image.SocketOption
 	index    map[string]uint32
@@ -42,6 +44,8 @@ func (l *optionLists) read(pidfd int, f *file) (index uint32, open bool, err err
 		return 0, false, err
 	}
 	defer unix.Close(fd)
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	changed, err := l.defaults.Changed(fd)
 	list := append(sockopt.Get(fd, sockopt.OfCRIU(int(f.state.Family))), changed...)
 	key := fmt.Sprint(list)

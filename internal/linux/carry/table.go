@@ -13,7 +13,7 @@ import (
 type table struct {
 	pid     int
 	files   []file
-	index   map[int]int    // into files, by descriptor
+	index   []int32        // by descriptor, 1 more than its index in files; made by at
 	classes map[string]int // numbers the different options of its quiet connections
 }
 
@@ -24,6 +24,7 @@ type file struct {
 	inode    uint64
 	marks    image.Marks
 	watchers int // see fields.watchersOf
+	watched  int // by the epoll files that are carried; set by table.epolls
 
 	isSocket, isEpoll bool // isEpoll only for a plain one
 	isQuiet           bool
@@ -58,15 +59,15 @@ func (k *kernel) readTable(pid int, network uint64) (*table, error) {
 // at returns the descriptor with a number, or nil.
 func (t *table) at(fd int) *file {
 	if t.index == nil {
-		t.index = make(map[int]int, len(t.files))
-		for i, f := range t.files {
-			t.index[f.fd] = i
+		t.index = make([]int32, t.files[len(t.files)-1].fd+1)
+		for i := range t.files {
+			t.index[t.files[i].fd] = int32(i + 1)
 		}
 	}
-	if i, has := t.index[fd]; has {
-		return &t.files[i]
+	if fd < 0 || fd >= len(t.index) || t.index[fd] == 0 {
+		return nil
 	}
-	return nil
+	return &t.files[t.index[fd]-1]
 }
 
 // count returns the number of descriptors that is chooses.

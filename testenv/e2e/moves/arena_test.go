@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/linux/carry"
 	"drover/testenv/cluster"
 	"drover/testenv/host/disk"
 	"drover/testenv/host/hosttest"
@@ -28,7 +29,7 @@ type arena struct {
 }
 
 // pair is the tree that is struck where its size does not matter.
-var pair = shape{processes: 2, threads: 2, pages: 64, rest: 50 * time.Millisecond}
+var pair = shape{processes: 2, threads: 2, pages: 64, rest: 50 * time.Millisecond, idle: carry.Least + 8}
 
 // newArena makes an arena with a tree of that shape on alpha.
 func newArena(t *testing.T, coordinators []string, tree shape) *arena {
@@ -41,7 +42,9 @@ func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 	a.seen, a.address = a.watch(t, 9000)
 	a.begin(t)
 	for _, to := range []string{"beta", "alpha"} {
-		a.Move(t, struckTree, to, append(slices.Clone(quick), "--max-rounds", "1")...)
+		if m := a.Move(t, struckTree, to, append(slices.Clone(quick), "--max-rounds", "1")...); tree.idle > 0 && m.Progress.Carried == 0 {
+			t.Errorf("CRIU has moved all %d idle connections", tree.idle)
+		}
 		a.service.lives(t, to)
 		a.rooms.settled(t, to)
 		if *inNetwork {

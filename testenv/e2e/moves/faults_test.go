@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,7 @@ const (
 // commandLines tell a party's processes on a host.
 var commandLines = map[party]*regexp.Regexp{
 	theCRIU: regexp.MustCompile(criu), theKeeper: regexp.MustCompile(keeper), theFiller: regexp.MustCompile(filler),
+	theStash: regexp.MustCompile("^drover keeper inject"),
 }
 
 // strike lets the fault happen. The repair that it returns undoes what of it lasts; nobody can repair before some time has passed, which is
@@ -99,7 +101,11 @@ func (c *trial) find(p point) (pids []int, err error) {
 		until = until.Add(time.Second)
 	}
 	for {
-		if pids = c.side(p.role).Processes(commandLines[p.who]); len(pids) > 0 {
+		pids = slices.DeleteFunc(c.side(p.role).Processes(commandLines[p.who]), func(pid int) bool {
+			groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)) // only that injector is in the tree's cgroup
+			return p.who == theStash && !strings.Contains(string(groups), "/"+struckTree+"\n")
+		})
+		if len(pids) > 0 {
 			return pids, nil
 		}
 		if time.Now().After(until) {

@@ -42,6 +42,7 @@ const (
 	theCRIU   party = "CRIU"
 	theKeeper party = "keeper"
 	theFiller party = "filler"
+	theStash  party = "injector that keeps the connections"
 	theWorker party = "worker"
 	theLeader party = "leader"
 	theHost   party = "host"
@@ -224,6 +225,11 @@ var matrix = []row{
 	{theFiller, dst, killed, join(copies[1:], staged[2:], targetHold[:1]), here},
 	{theFiller, dst, killed, join(targetHold[2:], decidedDst[2:], []boundary{filling}), either},
 	{theFiller, dst, stopped, join(staged[2:], targetHold[:1], decidedDst[2:]), either},
+
+	{theStash, dst, killed, join(copies[2:], freezing[1:], staged[2:]), there},
+	{theStash, dst, killed, []boundary{midRestore}, either},
+	{theStash, dst, stopped, join(copies[2:], staged[2:], []boundary{midRestore}), either},
+	{theStash, dst, starved, staged[2:], either},
 
 	{theLink, "", cutOff, join(copies, freezing[1:], sourceHold[:1], sourceHold[2:3], sourceHold[4:5]), either},
 	{theLink, "", cutOff, join(targetHold[2:], decidedDst[2:], ran[:1], confirmSrc[1:2]), there},

@@ -14,9 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"drover/internal/errs"
+	"drover/internal/linux/osfile"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 )
 
 // service is a workload with an address of its own: a tree that counts and checks itself, and an echo that remembers how many
@@ -35,6 +38,7 @@ type shape struct {
 	processes, threads, pages int           // threads of each process, pages of each thread
 	pause, rest               time.Duration // between two beats; between two steps of a thread
 	witness                   string        // address and port that get its heartbeat; "" for none
+	idle                      int           // further connections, which are used only to check them
 	database                  bool          // a PostgreSQL is in the tree
 }
 
@@ -98,6 +102,9 @@ func (s *service) dial(t *testing.T) {
 		return true
 	})
 	t.Cleanup(s.call.hangUp)
+	for range s.shape.idle {
+		s.call.idle = append(s.call.idle, fixture.Dial(t, s.ground.Client, s.address))
+	}
 }
 
 // end stops and forgets the service.
@@ -171,6 +178,9 @@ type call struct {
 	conn net.Conn
 	done chan struct{}
 
+	idle   []net.Conn // see shape.idle
+	checks uint64     // requests over each of them
+
 	mu      sync.Mutex
 	answers uint64
 	err     error
@@ -192,27 +202,35 @@ func converse(conn net.Conn) *call {
 }
 
 func (c *call) run() error {
-	answer := make([]byte, 16)
 	pace := time.NewTicker(10 * time.Millisecond)
 	defer pace.Stop()
 	for n := uint64(1); ; n++ {
 		<-pace.C
-		if err := c.conn.SetDeadline(time.Now().Add(hosttest.Patience)); err != nil {
+		if err := askEcho(c.conn, n); err != nil {
 			return err
-		}
-		if _, err := c.conn.Write(binary.BigEndian.AppendUint64(nil, n)); err != nil {
-			return fmt.Errorf("request %d: %w", n, err)
-		}
-		if _, err := io.ReadFull(c.conn, answer); err != nil {
-			return fmt.Errorf("answer %d: %w", n, err)
-		}
-		if asked, served := binary.BigEndian.Uint64(answer), binary.BigEndian.Uint64(answer[8:]); asked != n || served != n {
-			return fmt.Errorf("request %d was answered as %d, the connection's %d: something was lost or repeated", n, asked, served)
 		}
 		c.mu.Lock()
 		c.answers = n
 		c.mu.Unlock()
 	}
+}
+
+// askEcho makes a connection's nth request, and checks the answer.
+func askEcho(conn net.Conn, n uint64) error {
+	if err := conn.SetDeadline(time.Now().Add(hosttest.Patience)); err != nil {
+		return err
+	}
+	if _, err := conn.Write(binary.BigEndian.AppendUint64(nil, n)); err != nil {
+		return fmt.Errorf("request %d: %w", n, err)
+	}
+	answer := make([]byte, 16)
+	if _, err := io.ReadFull(conn, answer); err != nil {
+		return fmt.Errorf("answer %d: %w", n, err)
+	}
+	if asked, served := binary.BigEndian.Uint64(answer), binary.BigEndian.Uint64(answer[8:]); asked != n || served != n {
+		return fmt.Errorf("request %d was answered as %d, the connection's %d: something was lost or repeated", n, asked, served)
+	}
+	return nil
 }
 
 func (c *call) seen() (uint64, error) {
@@ -230,6 +248,12 @@ func (c *call) goesOn(t *testing.T) error {
 		now, err = c.seen()
 		return err != nil || now > before+1
 	})
+	c.checks++
+	for _, conn := range c.idle {
+		if err == nil {
+			err = errs.Wrap(askEcho(conn, c.checks), "an idle connection")
+		}
+	}
 	return err
 }
 
@@ -238,5 +262,6 @@ func (c *call) hangUp() {
 	c.quiet = true
 	c.mu.Unlock()
 	c.conn.Close()
+	osfile.CloseAll(c.idle)
 	<-c.done
 }

@@ -13,10 +13,12 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/tree"
+	"drover/worker/session/rules"
 )
 
 // pagesBuffer is how many bytes CRIU may write ahead of the stream, so that they do not wait for each other on every
@@ -221,10 +223,15 @@ func (d *finalDump) sendRest(ctx context.Context) error {
 			return errs.Wrap(err, "send image %s", e.Name())
 		}
 	}
-	if d.memory.lazy() { // after the images, which the target needs to place shared memory
-		return d.memory.sendRest(ctx, path)
+	if !d.memory.lazy() {
+		return nil
 	}
-	return nil
+	if err := d.memory.sendRest(ctx, path); err != nil { // after the images, which the target needs to place shared memory
+		return err
+	}
+	carried, err := image.ReadCarried(path)
+	d.src.update(func(st *rules.Session) { st.Progress.Carried = carried.Count() })
+	return errs.WrapAs(errs.Failed, err, "read images")
 }
 
 // travels reports whether a file of the dump is sent as a file. Logs and statistics are not sent, and pages are sent as

@@ -60,7 +60,7 @@ func (f *forecaster) read() (list image.Carried, ok bool) {
 	if f.quiet, f.still = 0, 0; !carry.Worthwhile(pids) || carry.Available() != nil {
 		return list, false
 	}
-	list, err := carry.Quiet(pids, func(*image.TCPState) bool { return true })
+	list, err := carry.Quiet(pids)
 	if err != nil || list.Count() < carry.Least {
 		return list, false // the dump says why it does not carry them
 	}

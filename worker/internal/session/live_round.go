@@ -113,6 +113,9 @@ func (c *precopy) shape() (shape cutover.Shape) {
 		}
 	}
 	shape.Sockets = len(sockets)
+	if c.memory.lazy() {
+		shape.Carried, shape.Rebuilt = c.forecaster.quiet, c.forecaster.quiet-c.forecaster.still
+	}
 	return shape
 }
 

@@ -105,6 +105,9 @@ func (v Migration) WriteText(w io.Writer) {
 	Fact(w, "held up", stopsText(m.Progress.Rounds))
 	Fact(w, "compression", m.Progress.Compression)
 	Fact(w, "found there", foundText(m))
+	if n := m.Progress.Carried; n > 0 {
+		Fact(w, "connections", fmt.Sprintf("%d moved by drover, any others by CRIU", n))
+	}
 	if n := m.Progress.Stranded; n > 0 && m.Phase != migration.RolledBack {
 		Fact(w, "broken", Plural(n, "connection")+" that had not finished opening or closing in time")
 	}

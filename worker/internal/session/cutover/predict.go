@@ -54,6 +54,8 @@ const (
 	eachThread     = 600 * time.Microsecond
 	eachSocket     = 200 * time.Microsecond
 	eachDescriptor = 30 * time.Microsecond
+	eachCarried    = 12 * time.Microsecond
+	eachRebuilt    = 10 * time.Microsecond
 	// trips is the number of round trips for the verdict. The coordinators are assumed to be as far away as the target.
 	trips = 2
 	// coarseShare is what a page costs that is read and found unchanged, relative to a dirty one.
@@ -79,10 +81,15 @@ type Shape struct {
 	Threads     int // without the first of each process
 	Descriptors int // in all processes
 	Sockets     int // each once
+	// Carried are those of the sockets that drover moves itself, and Rebuilt those of them that the target has to build in the
+	// pause.
+	Carried, Rebuilt int
 }
 
 func (s Shape) cost() time.Duration {
-	return time.Duration(s.Threads)*eachThread + time.Duration(s.Descriptors)*eachDescriptor + time.Duration(s.Sockets)*eachSocket
+	carried := min(s.Carried, s.Sockets) // they are counted at different times
+	return time.Duration(s.Threads)*eachThread + time.Duration(s.Descriptors-carried)*eachDescriptor + time.Duration(s.Sockets-carried)*eachSocket +
+		time.Duration(carried)*eachCarried + time.Duration(min(s.Rebuilt, carried))*eachRebuilt
 }
 
 // Files is a round's work on the tree's mirrored files.
