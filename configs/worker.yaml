@@ -70,8 +70,8 @@ copy_cpu: 0
 # CAP_SYS_NICE and has effect only within one cgroup. 0: use 5 during long rounds.
 copy_nice: 0
 
-# Who moves the quiet TCP connections of a server with many clients: drover or criu. CRIU takes about ten times as long.
-# A move uses criu if either host says so.
+# Who saves the quiet TCP connections of a server with many clients, in moves and restore points: drover or criu. CRIU
+# pauses the server for longer. A move uses criu if either host says so.
 move_connections: drover
 
 # Whether to run the commands of `drover maintain` as root: run or refuse.

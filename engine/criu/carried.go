@@ -32,7 +32,7 @@ type hiddenFiles struct {
 // newHiddenFiles returns nil if the tree's connections are left to CRIU.
 func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 	o := req.Options
-	if !o.CarryConnections || !o.TCPEstablished || d.open || d.quiet || d.network == "" && netnsOf(d.tree.Pid) != "" {
+	if !o.CarryConnections || !o.TCPEstablished && !d.open || d.network == "" && netnsOf(d.tree.Pid) != "" {
 		return nil
 	}
 	if !carry.Worthwhile(proc.Below(d.tree.Pid)) {
@@ -52,7 +52,7 @@ func (d *dump) startHidingFiles() {
 		return
 	}
 	var lock func([]image.Connection) error
-	if d.network == "" {
+	if d.network == "" && !d.open && !d.quiet {
 		table := lockOf(d.s.images)
 		lock = func(all []image.Connection) error { return lockConnections(table, all) }
 	}

@@ -50,7 +50,7 @@ type Config struct {
 	CRIU     string // path of criu, "" looks in PATH
 	Log      *slog.Logger
 
-	// CRIUConnections leaves all connections of a move to CRIU, which pauses a server with many clients for longer.
+	// CRIUConnections leaves all connections to CRIU, which pauses a server with many clients for longer.
 	CRIUConnections bool
 	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool

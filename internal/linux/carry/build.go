@@ -98,8 +98,7 @@ func (b *builder) agree(s *image.TCPState, clock uint32) {
 	}
 	if s.Agreed&agreedStamps != 0 {
 		options = append(options, unix.TCPRepairOpt{Code: unix.TCPOPT_TIMESTAMP})
-		// A peer drops segments whose timestamp is older than one that it has seen. The kernel takes the lowest bit for a flag.
-		b.set(unix.SOL_TCP, unix.TCP_TIMESTAMP, (clock+s.TSOffset+3)&^1)
+		b.set(unix.SOL_TCP, unix.TCP_TIMESTAMP, s.Timestamp(clock))
 	}
 	setValues(b, unix.SOL_TCP, unix.TCP_REPAIR_OPTIONS, options...)
 	setValues(b, unix.SOL_TCP, unix.TCP_REPAIR_WINDOW, s.Window)

@@ -11,7 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// CarriedImage describes the open files that were hidden from CRIU, in one record. Only the images of a move have it.
+// CarriedImage describes the open files that were hidden from CRIU, in one record. Only the images of a move keep it:
+// see ExpandCarried.
 const CarriedImage = "drover-carried.img"
 
 const (
@@ -87,6 +88,10 @@ func (s *TCPState) Local() netip.AddrPort {
 func (s *TCPState) Peer() netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom16(s.PeerAddr).Unmap(), s.PeerPort)
 }
+
+// Timestamp returns the value of TCP_TIMESTAMP for a copy. clock is Carried.Clock. A peer drops segments whose timestamp is
+// older than one that it has seen, and the kernel takes the lowest bit for a flag.
+func (s *TCPState) Timestamp(clock uint32) uint32 { return (clock + s.TSOffset + 3) &^ 1 }
 
 // Epoll is a descriptor of an epoll file.
 type Epoll struct {

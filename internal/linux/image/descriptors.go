@@ -59,13 +59,19 @@ func DescriptorsOf(dir string, ends []End) (map[uint64]Descriptor, error) {
 
 // tableOf returns the name of the image with a process's descriptors. That of a zombie does not exist.
 func tableOf(dir string, pid int) (string, error) {
-	var table uint64
-	err := eachRecordIfAny(dir, fmt.Sprintf("ids-%d.img", pid), magicIDs, func(b []byte) error {
-		f, _ := parse(b)
-		table = f.number(2)
+	ids, err := idsOf(dir, pid)
+	return tableName(ids), err
+}
+
+func tableName(ids fields) string { return fmt.Sprintf("fdinfo-%d.img", ids.number(2)) }
+
+// idsOf returns the numbers in a process's task_kobj_ids_entry (images/core.proto).
+func idsOf(dir string, pid int) (ids fields, err error) {
+	err = eachRecordIfAny(dir, fmt.Sprintf("ids-%d.img", pid), magicIDs, func(b []byte) error {
+		ids, _ = parse(b)
 		return nil
 	})
-	return fmt.Sprintf("fdinfo-%d.img", table), err
+	return ids, err
 }
 
 // Lock is a POSIX record lock (fcntl(2)) that a dumped process held through a descriptor.

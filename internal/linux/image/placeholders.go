@@ -12,6 +12,9 @@ import (
 // that would leave them in place knows it.
 const PlaceholderKey = "drover-placeholder"
 
+// noOwner is the fown_entry of a file that sends no signals (images/fown.proto).
+var noOwner = withNumbers(nil, 1, 0, 2, 0, 3, 0, 4, 0, 5, 0)
+
 // Hidden says which descriptors of a process CRIU was shown, and which not. Both are in ascending order.
 type Hidden struct {
 	Pid           int // in the tree's namespace
@@ -41,8 +44,7 @@ func AddPlaceholders(dir string, all []Hidden) error {
 		if err := h.addTo(dir, id); err != nil {
 			return err
 		}
-		nobody := withNumbers(nil, 1, 0, 2, 0, 3, 0, 4, 0, 5, 0) // images/fown.proto
-		file := withText(withText(withNumbers(nil, 1, id, 2, 0, 3, 0), 5, string(nobody)), 6, "/"+PlaceholderKey)
+		file := withText(withText(withNumbers(nil, 1, id, 2, 0, 3, 0), 5, string(noOwner)), 6, "/"+PlaceholderKey)
 		files = append(files, withText(withNumbers(nil, 1, typeRegular, 2, id), fieldRegular, string(file)))
 	}
 	return appendRecords(dir, filesImage, magicFiles, files)

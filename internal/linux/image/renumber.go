@@ -1,6 +1,7 @@
 package image
 
 import (
+	"errors"
 	"net/netip"
 	"path/filepath"
 
@@ -32,5 +33,20 @@ func Renumber(dir string, to map[netip.Addr]netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	return replace(filepath.Join(dir, filesImage), out)
+	return errors.Join(replace(filepath.Join(dir, filesImage), out), renumberCarried(dir, to))
+}
+
+func renumberCarried(dir string, to map[netip.Addr]netip.Addr) error {
+	carried, err := ReadCarried(dir)
+	if err != nil || len(carried.Tables) == 0 {
+		return err
+	}
+	carried.each(func(_ int, c *CarriedConnection) {
+		for _, addr := range []*[16]byte{&c.LocalAddr, &c.PeerAddr} {
+			if now := to[netip.AddrFrom16(*addr).Unmap()]; now.IsValid() {
+				*addr = now.As16()
+			}
+		}
+	})
+	return WriteCarried(dir, carried)
 }

@@ -15,7 +15,7 @@ import (
 
 // Options that CRIU neither dumps nor restores, by level. Some are newer than golang.org/x/sys.
 var (
-	ofAnySocket = optionsAt(unix.SOL_SOCKET, unix.SO_TIMESTAMP, unix.SO_TIMESTAMPNS, unix.SO_TIMESTAMP_NEW, unix.SO_TIMESTAMPNS_NEW,
+	ofAnySocket = optionsAt(unix.SOL_SOCKET, unix.SO_DEBUG, unix.SO_TIMESTAMP, unix.SO_TIMESTAMPNS, unix.SO_TIMESTAMP_NEW, unix.SO_TIMESTAMPNS_NEW,
 		unix.SO_TIMESTAMPING, unix.SO_RXQ_OVFL, unix.SO_SELECT_ERR_QUEUE, unix.SO_MAX_PACING_RATE, unix.SO_BUSY_POLL, unix.SO_ZEROCOPY,
 		unix.SO_PEEK_OFF, unix.SO_RCVMARK, unix.SO_LOCK_FILTER)
 	ofUnix = optionsAt(unix.SOL_SOCKET, unix.SO_PASSPIDFD, 83 /* SO_PASSRIGHTS */)

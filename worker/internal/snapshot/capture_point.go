@@ -28,7 +28,8 @@ type Points struct {
 	Images string   // the directory of each point's images, on a tmpfs
 	sent   []string // the names of the previous point's
 
-	warnedOfFull bool // the log says that CRIU dumps all memory
+	hasConnections bool // the last Dump has the state of the TCP connections
+	warnedOfFull   bool // the log says that CRIU dumps all memory
 }
 
 // NewPoints takes ownership of the tree's tracker. thawed limits a context to the time in which the tree can be
@@ -97,6 +98,7 @@ func (p *Points) Dump(
 	m := p.describe(r, options, migration.Running)
 	req := engine.DumpRequest{Tree: r.Tree(), Options: m.Options, FinalState: migration.Running, Images: dir.File, Lazy: true, LazyShared: true}
 	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
+	req.Options.CarryConnections, p.hasConnections = !p.Host.CRIUConnections, connections
 	m.Format, m.Point, m.Options.ClosedTCP = max(m.Format, 2), true, true // the connections move on, so only a special restore resumes them
 	hold, err := p.dump(ctx, req, &m, frozen)
 	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
@@ -122,6 +124,9 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 		return err
 	}
 	defer dir.Close()
+	if err := image.ExpandCarried(p.Images, p.hasConnections); err != nil {
+		return err
+	}
 	if err := p.complete(ctx, dir, m, out); err != nil {
 		return err
 	}

@@ -23,6 +23,8 @@ type Config struct {
 	Debug    bool
 	// OutputLimit is how many bytes of each of a workload's two streams are kept; 0 is all.
 	OutputLimit int64
+	// CRIUConnections leaves all connections of restore points to CRIU.
+	CRIUConnections bool
 
 	// Inspect finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
 	// nil takes the options that are safe for any tree.

@@ -37,6 +37,8 @@ type Host struct {
 	Log    *slog.Logger
 	Prober *network.Prober
 	Router *routed.Router // nil if the host has no cluster networks
+	// CRIUConnections leaves all connections of restore points to CRIU. See package carry.
+	CRIUConnections bool
 	// Hidden are the worker's directories, whose mounts trees do not see.
 	Hidden []string
 	// Peers groups the worker's own Host with the Hosts of its drills (trial restores). Drill says that this Host is a

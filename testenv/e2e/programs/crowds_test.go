@@ -1,0 +1,160 @@
+package programs
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/clients"
+	"drover/testenv/internal/fixture"
+	"drover/testenv/likeness"
+)
+
+var crowdMoves = flag.Int("crowd-moves", 2, "how often a server with many connections moves; even")
+
+// crowdSize is the number of lasting connections. A tenth of them are active.
+const crowdSize = 300
+
+// unsetData matches the data of an epoll entry whose upper half Python has left as it was.
+var unsetData = regexp.MustCompile(`data: [0-9a-f]+0000000([0-9a-f])\b`)
+
+func TestCarriedDescriptorsAreLikeThoseThatCRIUMoves(t *testing.T) {
+	s := newClusterOf(t, cluster.Options{Workers: []string{"alpha", "beta", "gamma"}})
+	gamma := s.Member(t, "gamma")
+	gamma.Under = []string{"env", "DROVER_MOVE_CONNECTIONS=criu"}
+	fixture.Check(t, gamma.Restart(t.Context()))
+	s.AwaitUp(t, "gamma")
+	const each, all = 64, 2 * 3 * 2 * 64 // of each family in each process; all sockets
+	moved := func(to *cluster.Member, carried int) likeness.Facts {
+		s.Do(t, "run", "crowd", "--host", "alpha", "--address", "10.77.0.62/24", "--", "python3", "-c", clients.EchoServer, fmt.Sprint(each))
+		fixture.Await(t, s, "both processes are ready", fixture.LogsOf("crowd", 0), func(said string) bool { return strings.Count(said, "ready") == 2 })
+		m := s.Move(t, "crowd", to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
+		if m.Progress.Carried != carried {
+			t.Errorf("drover has carried %d connections to %s, want %d", m.Progress.Carried, to.Name, carried)
+		}
+		facts := factsOf(t, to, "crowd")
+		alike(t, "moved to "+to.Name, factsOf(t, s.Alpha, "crowd"), facts)
+		s.Do(t, "rm", "crowd", "--host", "alpha")
+		s.Do(t, "rm", "--force", "crowd")
+		maps.DeleteFunc(facts, func(fact, _ string) bool { return !strings.Contains(fact, " descriptor ") })
+		for fact, value := range facts {
+			facts[fact] = unsetData.ReplaceAllString(value, "data: $1")
+		}
+		return facts
+	}
+	ours, theirs := moved(s.Beta, all), moved(gamma, 0)
+	for _, d := range ours.Since(theirs) {
+		if !strings.Contains(d.String(), " option SOL_SOCKET 15 was \"01.\" and is \".\"") { // CRIU sets SO_REUSEPORT on every connection
+			t.Errorf("after CRIU's move and after drover's: %s", d)
+		}
+	}
+}
+
+func TestAServerWithManyConnectionsLosesNone(t *testing.T) {
+	s := newCluster(t)
+	hosttest.Run(t, s.Client, "ip", "address", "add", "fd77::1/64", "dev", "eth0", "nodad")
+	for i, m := range s.Workers {
+		on(t, m, fmt.Sprintf("ip address add fd77::%d/64 dev eth0 nodad", i+2))
+	}
+	inTurn(t, s, []subtest{
+		{"run", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "run", "10.77.0.62/24", "10.77.0.62:7000") }},
+		{"adopt", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "adopt", "10.77.0.63/24", "10.77.0.63:7000") }},
+		{"run at IPv6", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "run", "fd77::62/64", "[fd77::62]:7000") }},
+		{"adopt at IPv6", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "adopt", "fd77::63/64", "[fd77::63]:7000") }},
+		{"reset", resetsCrowd},
+	})
+}
+
+// startEcho starts clients.EchoServer on alpha, and returns the flags that make it a workload with the verb kind.
+func startEcho(t *testing.T, s *fixture.Cluster, kind string) []string {
+	t.Helper()
+	if kind == "run" {
+		return []string{"--", "python3", "-c", clients.EchoServer}
+	}
+	const start = `echo 20000 > /proc/sys/kernel/ns_last_pid; setsid python3 -c "$0" <>/dev/null >&0 2>&0 & echo $!`
+	pid := hosttest.Run(t, s.Alpha.Host, "sh", "-c", start, clients.EchoServer)
+	soon(t, s.Alpha, `[ "$(grep -c ':1B58 0*:0000 0A' /proc/net/tcp6)" = 2 ]`)
+	return []string{"--pid", pid}
+}
+
+// connectCrowd opens crowdSize connections, which end with the test.
+func connectCrowd(t *testing.T, s *fixture.Cluster, address string, p clients.Protocol) *clients.Clients {
+	t.Helper()
+	fixture.Dial(t, s.Client, address).Close()
+	crowd, err := clients.Connect(t.Context(), s.Client, address, p, crowdSize)
+	fixture.Check(t, err)
+	t.Cleanup(crowd.Close)
+	return crowd
+}
+
+// movesWith calls move while a tenth of the crowd is active. Most connections must be carried, and all must go on.
+func movesWith(t *testing.T, crowd *clients.Clients, move func() api.Migration) {
+	t.Helper()
+	crowd.Activate(crowdSize/10, 50*time.Millisecond)
+	m := move()
+	if _, err := crowd.Check(); err != nil || m.Progress.Carried < crowdSize*9/10 {
+		t.Fatalf("%s has carried %d of %d connections: %v", m.ID, m.Progress.Carried, crowdSize, err)
+	}
+}
+
+// movesCrowd moves an echo with quiet, active, short and clogged connections.
+func movesCrowd(t *testing.T, s *fixture.Cluster, kind, prefix, address string) {
+	s.Do(t, append([]string{kind, "crowd", "--host", "alpha", "--address", prefix}, startEcho(t, s, kind)...)...)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", "crowd") })
+	crowd, clogged := connectCrowd(t, s, address, clients.Echo), fixture.Dial(t, s.Client, address)
+	stop := clients.Churn(s.Client, address, clients.Echo, 4)
+	defer func() { fixture.Check(t, stop()) }()
+	for i := range *crowdMoves {
+		drain, err := clients.Clog(clogged)
+		fixture.Check(t, err)
+		from := s.Workers[i%2]
+		movesWith(t, crowd, func() api.Migration { return s.Move(t, "crowd", s.Workers[1-i%2].Name) })
+		fixture.Check(t, drain())
+		if left := on(t, from, "ss -Htn state fin-wait-1 '( sport = 7000 )' | wc -l"); len(left) > 1 {
+			t.Fatalf("%s is still closing %s connections", from.Name, left)
+		}
+	}
+}
+
+// resetsCrowd moves an echo whose connections use its host's address.
+func resetsCrowd(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, append([]string{"adopt", "crowd", "--host", "alpha", "--address", "10.77.0.63/24"}, startEcho(t, s, "adopt")...)...)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", "crowd") })
+	host, _, _ := strings.Cut(s.Alpha.Options.Address, "/")
+	stays, moves := connectCrowd(t, s, host+":7000", clients.Echo), connectCrowd(t, s, "10.77.0.63:7000", clients.Echo)
+	if a := s.Ask(t, "migrate", "crowd", "--to", "beta"); !a.Is(errs.Refused) {
+		t.Fatalf("a move that would break connections: %s", a)
+	}
+	movesWith(t, moves, func() api.Migration { return s.Move(t, "crowd", "beta", "--reset-connections") })
+	if _, err := stays.Check(); err == nil {
+		t.Error("a connection at the old host's address still works")
+	}
+	soon(t, s.Beta, fmt.Sprintf(`[ "$(for p in $(pgrep -f epoll.files); do ls -l /proc/$p/fd; done | grep -c socket:)" -lt %d ]`, crowdSize+10))
+}
+
+func TestServicesAndContainersTakeTheirCrowdsAlong(t *testing.T) {
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, `docker run -d --name db -p 6380:6379 small redis-server --protected-mode no --save ""`)
+	s.Do(t, "adopt", "db", "--container", "docker:db", "--host", "alpha", "--address", containerAddress+"/24")
+	for _, m := range s.Workers {
+		on(t, m, `printf 'bind * -::*\nprotected-mode no\n' >> /etc/redis/redis.conf`)
+	}
+	on(t, s.Alpha, "systemctl restart redis-server")
+	s.Do(t, "adopt", "cache", "--unit", "redis-server", "--host", "alpha", "--address", "10.77.0.63/24")
+	for name, address := range map[string]string{"db": containerAddress + ":6380", "cache": "10.77.0.63:6379"} {
+		t.Run(name, func(t *testing.T) {
+			crowd := connectCrowd(t, s, address, clients.Redis)
+			for _, to := range []string{"beta", "alpha"} {
+				movesWith(t, crowd, func() api.Migration { return s.Move(t, name, to) })
+			}
+		})
+	}
+}

@@ -1,0 +1,115 @@
+package engine_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/checkpoint-restore/go-criu/v8/crit/images/eventpoll"
+	"github.com/checkpoint-restore/go-criu/v8/crit/images/fdinfo"
+	tcpstream "github.com/checkpoint-restore/go-criu/v8/crit/images/tcp-stream"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+
+	"drover/engine"
+	"drover/engine/criu"
+	"drover/internal/linux/image"
+	"drover/internal/model/migration"
+	"drover/testenv/internal/clients"
+)
+
+func TestExpandedImagesAreThoseThatCRIUWrites(t *testing.T) {
+	onHost(t, func() {
+		v := &netTree{outside: startOutside(t, "unshare", "--net", "sh", "-c", `ip link set lo up; exec python3 -c "$0" 64`, clients.EchoServer)}
+		eventually(t, "both processes are ready", func() bool { return strings.Count(strings.Join(v.reports(t), ""), "ready") == 2 })
+		v.holdNetwork(t)
+		e := criu.New(criu.Config{})
+		for _, streams := range []bool{false, true} {
+			dump := func(carry bool) map[string]string {
+				images, err := os.Open(t.TempDir())
+				must(t, err)
+				defer images.Close()
+				o := v.options(t)
+				o.TCPEstablished, o.ClosedTCP, o.QuietTCP, o.CarryConnections = true, !streams, streams, carry
+				h, err := e.Dump(t.Context(), engine.DumpRequest{Tree: v.tree, Options: o, Images: images, FinalState: migration.Running, Lazy: true})
+				must(t, err)
+				_, err = h.Commit(t.Context())
+				must(t, err)
+				carried, err := image.ReadCarried(images.Name())
+				if must(t, err); carry != (carried.Count() == 2*3*2*64) {
+					t.Fatalf("%d connections are carried", carried.Count())
+				}
+				must(t, image.ExpandCarried(images.Name(), streams))
+				return socketsAndEpolls(t, images.Name())
+			}
+			ours, theirs := dump(true), dump(false) // in this order, because CRIU sends a probe when it leaves repair mode
+			if len(ours) != len(theirs) {
+				t.Errorf("the images have %d descriptors, and CRIU's %d", len(ours), len(theirs))
+			}
+			for _, fd := range slices.Sorted(maps.Keys(theirs)) {
+				if ours[fd] != theirs[fd] {
+					t.Fatalf("%s is\n%s\nand in CRIU's images\n%s", fd, ours[fd], theirs[fd])
+				}
+			}
+		}
+	})
+}
+
+// socketsAndEpolls describes each descriptor in a dump's images, without what differs between two dumps.
+func socketsAndEpolls(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[uint32]*fdinfo.FileEntry{}
+	for _, f := range recordsOf[fdinfo.FileEntry](t, filepath.Join(dir, "files.img")) {
+		files[f.GetId()] = f
+	}
+	tables, err := filepath.Glob(filepath.Join(dir, "fdinfo-*.img"))
+	must(t, err)
+	all := map[string]string{}
+	for _, table := range tables {
+		for _, d := range recordsOf[fdinfo.FdinfoEntry](t, table) {
+			text := fmt.Sprint(d.GetType(), " ", d.GetFlags())
+			if s := files[d.GetId()].GetIsk(); s != nil {
+				s.Id = new(uint32(0))
+				text += prototext.Format(s) + fmt.Sprintf("%x", s.ProtoReflect().GetUnknown())
+				for _, stream := range recordsOf[tcpstream.TcpStreamEntry](t, filepath.Join(dir, fmt.Sprintf("tcp-stream-%x.img", s.GetIno()))) {
+					stream.Timestamp = nil
+					text += prototext.Format(stream)
+				}
+			}
+			if e := files[d.GetId()].GetEpfd(); e != nil {
+				e.Id = new(uint32(0))
+				slices.SortFunc(e.GetTfd(), func(a, b *eventpoll.EventpollTfdEntry) int { return int(a.GetTfd()) - int(b.GetTfd()) })
+				for _, w := range e.GetTfd() {
+					w.Dev, w.Inode, w.Pos = nil, nil, nil // no restore reads them
+				}
+				text += prototext.Format(e)
+			}
+			all[fmt.Sprint("descriptor ", d.GetFd(), " of ", filepath.Base(table))] = text
+		}
+	}
+	return all
+}
+
+// recordsOf decodes an image with CRIU's own definitions. An image that does not exist has no records.
+func recordsOf[T any, P interface {
+	*T
+	proto.Message
+}](t *testing.T, path string) (all []P) {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if os.IsNotExist(err) {
+		return nil
+	}
+	must(t, err)
+	for b = b[8:]; len(b) > 0; {
+		size, record := binary.LittleEndian.Uint32(b), P(new(T))
+		must(t, proto.Unmarshal(b[4:4+size], record))
+		all, b = append(all, record), b[4+size:]
+	}
+	return all
+}
