@@ -17,6 +17,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/carry"
 	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 )
 
@@ -24,9 +25,10 @@ import (
 // /proc/PID/fd. The interceptor answers that call. See package carry.
 type hiddenFiles struct {
 	onHost func() map[int]int // as in hiddenMemory
-	// choice waits for the result of start. It is nil before, and CRIU is then shown everything.
-	choice atomic.Pointer[func() carry.Choice]
-	listed map[int]int // how many descriptors CRIU has got of each listing that it has begun, by pid on this host
+	// choice waits for the result of startHidingFiles. It is nil before, and CRIU is then shown everything.
+	choice  atomic.Pointer[func() carry.Choice]
+	written func() error // waits until the choice is in the images; set with choice
+	listed  map[int]int  // how many descriptors CRIU has got of each listing that it has begun, by pid on this host
 }
 
 // newHiddenFiles returns nil if the tree's connections are left to CRIU.
@@ -65,7 +67,12 @@ func (d *dump) startHidingFiles() {
 		return c
 	})
 	d.files.choice.Store(&choice)
-	go choice()
+	d.files.written = inBackground(func() error {
+		if c := choice(); len(c.Hidden) > 0 {
+			return image.WriteCarried(osfile.Path(d.s.images, "."), c.Carried)
+		}
+		return nil
+	})
 }
 
 // chosen waits until the descriptors are chosen. h may be nil.
@@ -74,6 +81,13 @@ func (h *hiddenFiles) chosen() carry.Choice {
 		return carry.Choice{}
 	}
 	return (*h.choice.Load())()
+}
+
+// wait returns when nothing reads the tree or writes to the images any more. h may be nil.
+func (h *hiddenFiles) wait() {
+	if h != nil && h.written != nil {
+		_ = h.written() // describe reports it
+	}
 }
 
 // shown yields the descriptors that CRIU sees, like proc.Descriptors. h may be nil.
@@ -132,8 +146,7 @@ func (h *hiddenFiles) describe(dir string) error {
 	for _, t := range c.Hidden {
 		tables = append(tables, t)
 	}
-	written := inBackground(func() error { return image.WriteCarried(dir, c.Carried) })
-	return errs.WrapAs(errs.Failed, errors.Join(image.AddPlaceholders(dir, tables), written()), "note which descriptors were left out")
+	return errs.WrapAs(errs.Failed, errors.Join(image.AddPlaceholders(dir, tables), h.written()), "note which descriptors were left out")
 }
 
 // lockConnections adds connections of the host's network to the lock of a running CRIU (criu/netfilter.c), and so to

@@ -39,7 +39,7 @@ func (d *dump) toHold(ctx, progressing context.Context, opts *rpc.CriuOpts, req 
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		d.files.chosen()
+		d.files.wait()
 		_ = s.awaitAtFreeze() // afterImages has reported its error, or the dump has failed before
 	}()
 	defer freezer.EndDump(d.tree.Cgroup)

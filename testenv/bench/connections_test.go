@@ -1,13 +1,19 @@
 package bench
 
 import (
+	"bufio"
 	_ "embed"
+	"errors"
+	"fmt"
 	"net"
 	"os"
 	"strconv"
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/clients"
 	"drover/testenv/internal/fixture"
 )
@@ -31,6 +37,85 @@ var crowdedServers = []struct {
 	{"nginx-tenth-active", nginxCommand, clients.HTTP, 10_000, 1_000},
 	{"redis-all-active", redisCommand, clients.Redis, 5_000, 5_000},
 	{"redis-one-client", redisCommand, clients.Redis, 1, 1},
+}
+
+// manyNginx has eight workers, because a process may have no more than 20,000 descriptors on some machines. Each port takes
+// the connections of one client program.
+const manyNginx = `daemon off; user root; pid /dev/null; error_log stderr; worker_processes 8; worker_rlimit_nofile 19000;
+events { worker_connections 18000; }
+http { access_log off; keepalive_timeout 1h; keepalive_time 1h; server { %s return 204; } }`
+
+// BenchmarkManyConnections moves an nginx with ever more quiet connections. It reports the pause, the whole move and the
+// peak memory of the workers.
+func BenchmarkManyConnections(b *testing.B) {
+	machine(b)
+	const each, most = 12_500, 8
+	c, listens := newHosts(b, "python"), ""
+	for port := range most {
+		listens += fmt.Sprintf("listen %d reuseport backlog=4096; ", 80+port)
+	}
+	for _, w := range c.Workers {
+		fixture.Check(b, os.WriteFile(w.Host.Path(nginxConfig), fmt.Appendf(nil, manyNginx, listens), 0o600))
+	}
+	c.Do(b, append([]string{"run", "server", "--host", "alpha", "--address", droverAddress + "/24", "--"}, nginxCommand...)...)
+	var holders []func()
+	for at := 0; b.Loop(); {
+		for n := 1; n <= most; n *= 2 {
+			for len(holders) < n {
+				holders = append(holders, hold(b, c.Client, 80+len(holders), each))
+			}
+			var pauses, whole []time.Duration
+			for range max(3, *repeat) {
+				at = 1 - at
+				began := time.Now()
+				m, err := c.Migrate(b.Context(), nil, "server", c.Workers[at].Name, "--probation", probation, "--policy", "must-move")
+				if fixture.Check(b, err); m.Progress.Carried != n*each {
+					b.Fatalf("%d of %d connections were carried", m.Progress.Carried, n*each)
+				}
+				pauses, whole = append(pauses, m.Blackout), append(whole, time.Since(began))
+				progress("%d connections: %s; %v", n*each, m.Blackout.Round(time.Millisecond), m.Pause)
+			}
+			for _, ask := range holders {
+				ask()
+			}
+			peak := hosttest.Run(b, c.Workers[0].Host, "sh", "-c", "awk '/^VmHWM/ { print int($2 / 1024) }' /proc/$(pgrep -of 'drover worker')/status")
+			b.Logf("%d connections: pause %.0f ms, whole move %.1f s, worker's peak %s MiB", n*each, median(pauses), median(whole)/1000, peak)
+		}
+	}
+}
+
+// hold opens n connections from a program on a host, and returns a function that asks over each.
+func hold(b *testing.B, from *host.Host, port, n int) (ask func()) {
+	b.Helper()
+	cmd := from.Command(b.Context(), "python3", "-c", holdSource, droverAddress, strconv.Itoa(port), strconv.Itoa(n), clients.HTTP.Request)
+	in, err := cmd.StdinPipe()
+	fixture.Check(b, err)
+	out, err := cmd.StdoutPipe()
+	fixture.Check(b, errors.Join(err, cmd.Start()))
+	b.Cleanup(func() { _ = cmd.Wait() }) // the end of the benchmark has killed it
+	answers := bufio.NewScanner(out)
+	ready := func() {
+		if !answers.Scan() {
+			b.Fatalf("a connection to port %d has failed", port)
+		}
+	}
+	ready()
+	return func() {
+		fmt.Fprintln(in)
+		ready()
+	}
+}
+
+// pointPause protects a workload, and returns the median pause of its next restore points in milliseconds.
+func pointPause(b *testing.B, c *fixture.Cluster, name string) float64 {
+	b.Helper()
+	c.Do(b, "protect", name, "--every", "2s")
+	var pauses []time.Duration
+	for last := (time.Time{}); len(pauses) < 3; {
+		w := c.AwaitWorkload(b, name, "it has another point", func(w api.Workload) bool { return w.Status.Points.Newest.After(last) })
+		last, pauses = w.Status.Points.Newest, append(pauses, w.Status.Points.Pause)
+	}
+	return median(pauses)
 }
 
 // askEvery is how often an active client asks.
@@ -67,9 +152,11 @@ func BenchmarkConnections(b *testing.B) {
 				progress("%s: %s, predicted %s, longest wait %s; plain CRIU %s; %s; %v", s.name, m.Blackout.Round(time.Millisecond),
 					m.Downtime.Predicted.Round(time.Millisecond), longest.Round(time.Millisecond), plain[i].Round(time.Millisecond), phases(m), m.Pause)
 			}
+			point := pointPause(b, c, "server")
 			crowd.Close()
 			c.Do(b, "rm", "--force", "server")
-			b.Logf("%s: drover %.0f ms, predicted %.0f ms, longest wait %.0f ms; plain CRIU %.0f ms", s.name, median(ours), median(predicted), median(waits), median(plain))
+			b.Logf("%s: drover %.0f ms, predicted %.0f ms, longest wait %.0f ms, restore point %.0f ms; plain CRIU %.0f ms",
+				s.name, median(ours), median(predicted), median(waits), point, median(plain))
 			b.ReportMetric(median(ours)/median(plain), "×CRIU/"+s.name)
 		}
 	}

@@ -24,7 +24,7 @@ type Connection struct {
 }
 
 // Connections lists the TCP connections in the images of a dump whose peers may still wait for data. A peer that has
-// closed its own direction may wait, too.
+// closed its own direction may wait, too. The carried ones come last.
 func Connections(dir string) (all []Connection, err error) {
 	listens := map[uint16]bool{}
 	err = eachRecord(dir, filesImage, magicFiles, func(b []byte) error {

@@ -52,7 +52,18 @@ type End struct {
 func (e End) IsCarried() bool { return e.ID >= firstCarriedID }
 
 // Ends lists a dump's connected TCP and UDP sockets, and the unix streams whose peer is outside the tree.
-func Ends(dir string) (all []End, err error) {
+func Ends(dir string) ([]End, error) {
+	carried, err := ReadCarried(dir)
+	if err != nil {
+		return nil, err
+	}
+	return endsWith(dir, carried)
+}
+
+// EndsOfCRIU is like Ends without the carried ones.
+func EndsOfCRIU(dir string) ([]End, error) { return endsWith(dir, Carried{}) }
+
+func endsWith(dir string, carried Carried) (all []End, err error) {
 	var f, s fields
 	var local []End                  // unix sockets
 	peers := map[uint64]uint32{}     // the peer's inode for each unix socket, by id
@@ -87,8 +98,7 @@ func Ends(dir string) (all []End, err error) {
 		}
 		return nil
 	})
-	carried, unread := ReadCarried(dir)
-	all, err = slices.Grow(all, carried.Count()), cmp.Or(err, unread)
+	all = slices.Grow(all, carried.Count())
 	carried.each(func(_ int, c *CarriedConnection) {
 		if c.Marks&IsCut == 0 {
 			all = append(all, End{ID: firstCarriedID + uint64(c.Inode), Inode: c.Inode, Transport: TCP, Local: c.Local(), Peer: c.Peer()})

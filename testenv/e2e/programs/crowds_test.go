@@ -18,10 +18,10 @@ import (
 	"drover/testenv/likeness"
 )
 
-var crowdMoves = flag.Int("crowd-moves", 2, "how often a server with many connections moves; even")
-
-// crowdSize is the number of lasting connections. A tenth of them are active.
-const crowdSize = 300
+var (
+	crowdMoves = flag.Int("crowd-moves", 2, "how often a server with many connections moves; even")
+	crowdSize  = flag.Int("crowd", 300, "how many lasting connections it has, of which a tenth are active")
+)
 
 // unsetData matches the data of an epoll entry whose upper half Python has left as it was.
 var unsetData = regexp.MustCompile(`data: [0-9a-f]+0000000([0-9a-f])\b`)
@@ -85,11 +85,11 @@ func startEcho(t *testing.T, s *fixture.Cluster, kind string) []string {
 	return []string{"--pid", pid}
 }
 
-// connectCrowd opens crowdSize connections, which end with the test.
+// connectCrowd opens the lasting connections, which end with the test.
 func connectCrowd(t *testing.T, s *fixture.Cluster, address string, p clients.Protocol) *clients.Clients {
 	t.Helper()
 	fixture.Dial(t, s.Client, address).Close()
-	crowd, err := clients.Connect(t.Context(), s.Client, address, p, crowdSize)
+	crowd, err := clients.Connect(t.Context(), s.Client, address, p, *crowdSize)
 	fixture.Check(t, err)
 	t.Cleanup(crowd.Close)
 	return crowd
@@ -98,10 +98,11 @@ func connectCrowd(t *testing.T, s *fixture.Cluster, address string, p clients.Pr
 // movesWith calls move while a tenth of the crowd is active. Most connections must be carried, and all must go on.
 func movesWith(t *testing.T, crowd *clients.Clients, move func() api.Migration) {
 	t.Helper()
-	crowd.Activate(crowdSize/10, 50*time.Millisecond)
+	crowd.Activate(*crowdSize/10, 200*time.Millisecond)
 	m := move()
-	if _, err := crowd.Check(); err != nil || m.Progress.Carried < crowdSize*9/10 {
-		t.Fatalf("%s has carried %d of %d connections: %v", m.ID, m.Progress.Carried, crowdSize, err)
+	t.Logf("%s has paused for %s: %v", m.ID, m.Blackout, m.Pause)
+	if _, err := crowd.Check(); err != nil || m.Progress.Carried < *crowdSize*9/10 {
+		t.Fatalf("%s has carried %d of %d connections: %v", m.ID, m.Progress.Carried, *crowdSize, err)
 	}
 }
 
@@ -137,7 +138,7 @@ func resetsCrowd(t *testing.T, s *fixture.Cluster) {
 	if _, err := stays.Check(); err == nil {
 		t.Error("a connection at the old host's address still works")
 	}
-	soon(t, s.Beta, fmt.Sprintf(`[ "$(for p in $(pgrep -f epoll.files); do ls -l /proc/$p/fd; done | grep -c socket:)" -lt %d ]`, crowdSize+10))
+	soon(t, s.Beta, fmt.Sprintf(`[ "$(for p in $(pgrep -f epoll.files); do ls -l /proc/$p/fd; done | grep -c socket:)" -lt %d ]`, *crowdSize+10))
 }
 
 func TestServicesAndContainersTakeTheirCrowdsAlong(t *testing.T) {

@@ -17,8 +17,10 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/linux/carry"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	crowds "drover/testenv/internal/clients"
 	"drover/testenv/internal/fixture"
 	"drover/testenv/redisload"
 )
@@ -58,6 +60,9 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 		})
 		f.Do(t, "drill", name, "--command", "redis-cli ping") // which closes the point's connections
 	}
+	idle, err := crowds.Connect(t.Context(), f.Client, redisAt, crowds.Redis, carry.Least+8) // so that the points hide them from CRIU
+	fixture.Check(t, err)
+	defer idle.Close()
 	clients := f.count(t, 8)
 	if *heldLong && *powerCuts > 0 {
 		f.otherFaults(t, clients)
@@ -75,6 +80,8 @@ func TestHeldOutputKeepsConnectionsAndAnswers(t *testing.T) {
 		}
 		clients.goOn(t)
 		waits = append(waits, time.Since(recovered).Round(time.Millisecond))
+		_, err := idle.Check()
+		fixture.Check(t, err)
 		t.Logf("power cut %d: all clients had answers %s after the recovery", n+1, waits[n])
 		if n+1 < *powerCuts {
 			f.repair(t, old, false)

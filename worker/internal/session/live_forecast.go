@@ -23,10 +23,10 @@ type forecaster struct {
 	tree tree.SourceTree
 	out  *outgoing
 
-	due      time.Time // of the next forecast
-	segments map[uint32]uint32
-	quiet    int // connections at the last forecast
-	still    int // those of them that the target has, and that had not changed since the one before
+	due      time.Time         // of the next forecast; zero before the first
+	segments map[uint32]uint32 // TCPState.SegsOut at the last forecast, by inode
+	quiet    int               // connections at the last forecast
+	still    int               // those of them that the target has, and that had not changed since the one before
 }
 
 // forecastEvery is the least time between two forecasts. It is longer if they would take more than a fifth of the time.

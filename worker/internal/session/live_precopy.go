@@ -52,7 +52,7 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		if !ready && state.Closes(c.limits, c.rounds) {
 			priority = pace.Closing
 		}
-		if priority != pace.Closing {
+		if !recordsDue && (priority != pace.Closing || c.forecaster.due.IsZero()) { // a container's restore begins with its records
 			if err := c.forecaster.send(ctx); err != nil {
 				return err
 			}

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
@@ -95,6 +97,7 @@ func noSessions(t engine.Tree) error {
 // into that container's cgroup, root and network.
 func (s *arrival) RestoreHooks() []hooks.Restore {
 	var created *container.Arrival
+	var forwarding errgroup.Group // CRIU does not need the flows, which take about 10 µs each
 	return []hooks.Restore{{
 		Name: hooks.Container,
 		Before: func(ctx context.Context, req *engine.RestoreRequest) (err error) {
@@ -112,27 +115,34 @@ func (s *arrival) RestoreHooks() []hooks.Restore {
 			close(s.importer.ready)
 			return nil
 		},
-		ImagesReady: func(req engine.RestoreRequest) error { return s.place(created, req) },
-		After:       func(engine.RestoreRequest, engine.Hold) error { return created.Placed() },
+		ImagesReady: func(req engine.RestoreRequest) error {
+			if !req.Options.ClosedTCP {
+				forwarding.Go(func() error {
+					return errors.Join(addFlows(s.addr(), created.Renumbered, req.Images), addSetFlows(created.Addresses, req.Images))
+				})
+			}
+			return s.place(created, req)
+		},
+		After: func(engine.RestoreRequest, engine.Hold) error {
+			return errors.Join(forwarding.Wait(), created.Placed())
+		},
 		Cleanup: func(err error) {
-			go created.Close() // closing a mount waits for an RCU grace period
+			_ = forwarding.Wait() // After has reported it, or the restore has failed before
+			go created.Close()    // closing a mount waits for an RCU grace period
 			s.importer.err = err
 			close(s.importer.over)
 		},
 	}}
 }
 
-// place gives the created container its forwarded connections, and the files that were received for it.
-func (s *arrival) place(created *container.Arrival, req engine.RestoreRequest) (err error) {
+// place gives the created container its addresses, and the files that were received for it.
+func (s *arrival) place(created *container.Arrival, req engine.RestoreRequest) error {
 	if len(created.Renumbered) > 0 {
 		if err := renumber(created, req.Images); err != nil {
 			return err
 		}
 	}
-	if !req.Options.ClosedTCP {
-		err = errors.Join(addFlows(s.addr(), created.Renumbered, req.Images), addSetFlows(created.Addresses, req.Images))
-	}
-	return errors.Join(err, created.Place(), s.sameVolumes())
+	return errors.Join(created.Place(), s.sameVolumes())
 }
 
 // renumber gives the sockets in the images the container's new addresses. The clients of published ports never see those.

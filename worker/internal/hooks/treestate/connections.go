@@ -32,6 +32,7 @@ func restoreConnections(h *resources.Host, spec workload.Spec) hooks.Restore {
 	return hooks.Restore{
 		Name: hooks.Connections, Before: c.offerForecasts, EngineReady: c.passForecasts, ImagesReady: c.prepare, After: c.fixSegments,
 		Cleanup: func(error) {
+			c.tracking.Wait()
 			if c.stop(); c.engineEnd != nil {
 				c.toEngine.Close()
 				c.engineEnd.Close()
@@ -50,7 +51,8 @@ type connections struct {
 	engineEnd *os.File
 	stop      func()                 // ends passForecasts, and waits for it
 	primed    map[[2]netip.Addr]bool // the local and remote addresses that network.Prime has got
-	any       bool                   // the images have connections
+	tracking  sync.WaitGroup
+	any       bool // the images have connections
 }
 
 const slow = "restored connections may be slow"
@@ -134,11 +136,21 @@ func (c *connections) prepare(req engine.RestoreRequest) error {
 	if c.any = len(all) > 0; err == nil {
 		netns := inheritedNetNS(req.Inherit)
 		if err = c.prime(netns, all); netns == "" {
-			c.warn("a stateful firewall may drop the packets of restored connections", network.Track(all))
+			c.track(req, all)
 		}
 	}
 	c.warn(slow, err)
 	return nil
+}
+
+// track makes connections of the host's network known to its connection tracker. CRIU sends segments to some of those that
+// it restores, so only the carried ones are done in the background.
+func (c *connections) track(req engine.RestoreRequest, all []image.Connection) {
+	const dropped = "a stateful firewall may drop the packets of restored connections"
+	carried, _ := image.ReadCarried(files.Through(req.Images)) // image.Connections has read it
+	ofCRIU := len(all) - len(carried.Connections())
+	c.warn(dropped, network.Track(all[:ofCRIU]))
+	c.tracking.Go(func() { c.warn(dropped, network.Track(all[ofCRIU:])) })
 }
 
 // fixSegments corrects the connections that CRIU has restored.
@@ -147,8 +159,8 @@ func (c *connections) fixSegments(req engine.RestoreRequest, hold engine.Hold) e
 		return nil
 	}
 	images := files.Through(req.Images)
-	ends, err := image.Ends(images)
-	ends = slices.DeleteFunc(ends, func(e image.End) bool { return e.Transport != image.TCP || e.Over || e.IsCarried() })
+	ends, err := image.EndsOfCRIU(images)
+	ends = slices.DeleteFunc(ends, func(e image.End) bool { return e.Transport != image.TCP || e.Over })
 	if err != nil || len(ends) == 0 {
 		c.warn(slow, err)
 		return nil
