@@ -187,7 +187,10 @@ func (e *Engine) startFailed(err error) error {
 // Probe implements engine.Engine.
 func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	wp := track.ProbeWP()
-	f := engine.Features{Engine: "criu", Kernel: kernelRelease(), SoftDirty: softDirty(), WPAsync: wp == nil, DirtyBits: bitsWork() == nil}
+	f := engine.Features{Engine: "criu", Kernel: kernelRelease(), SoftDirty: softDirty(), WPAsync: wp == nil}
+	if wp != nil || !mmwatch.StayAttached() { // programs that stay would slow the host's page faults for nothing
+		f.DirtyBits = bitsWork() == nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s, err := start(e.path, nil)

@@ -57,7 +57,7 @@ func BootPair(ctx context.Context, log io.Writer, megabytes int, kernels [2]Kern
 	defer cable[0].Close()
 	defer cable[1].Close()
 	for i, k := range kernels {
-		o := Options{Kernel: k, Megabytes: megabytes, cable: cable[i], mac: fmt.Sprint("52:54:00:00:00:0", i+1)}
+		o := Options{Kernel: k, Megabytes: megabytes, Bare: true, cable: cable[i], mac: fmt.Sprint("52:54:00:00:00:0", i+1)}
 		if p.Machines[i], err = Start(ctx, log, o); err != nil {
 			return nil, err
 		}

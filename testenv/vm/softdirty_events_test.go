@@ -1,17 +1,11 @@
 package vm_test
 
 import (
-	"bufio"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -20,7 +14,6 @@ import (
 	"drover/internal/linux/mmwatch"
 	"drover/internal/linux/proc"
 	"drover/internal/testwait"
-	"drover/internal/wait"
 	"drover/testenv/internal/fixture"
 )
 
@@ -33,7 +26,6 @@ func eventsAreNoted(t *testing.T) {
 	t.Run("calls", movesAndChangesOfProtectionAreNoted)
 	t.Run("cleared by others", bitsThatSomebodyElseClearsMakeTheRangesIncomplete)
 	t.Run("overflow", moreEventsThanFitMakeTheRangesIncomplete)
-	t.Run("end of a pid namespace", aWatchEndsWithItsPidNamespace)
 	t.Run("execve", anAddressSpaceHasOneWatchUntilItIsReplaced)
 }
 
@@ -170,34 +162,4 @@ func anAddressSpaceHasOneWatchUntilItIsReplaced(t *testing.T) {
 	fixture.Check(t, execute())
 	testwait.Until(t, "it has noticed execve", func() bool { return errors.Is(w.Check(), mmwatch.ErrOther) })
 	watchOf(t, pid)
-}
-
-const watchesEnv = "DROVER_VMTEST_WATCHES"
-
-// With watchesEnv this binary watches itself, says so, and waits to be killed.
-func init() {
-	if os.Getenv(watchesEnv) == "" {
-		return
-	}
-	_, err := mmwatch.Open(os.Getpid())
-	fmt.Println(err)
-	wait.For(time.Hour)
-}
-
-func aWatchEndsWithItsPidNamespace(t *testing.T) {
-	self, err := os.Executable()
-	fixture.Check(t, err)
-	cmd := exec.Command("sh", "-c", `mount --make-rprivate / && mount -t proc proc /proc && `+watchesEnv+`=1 "$0" & wait`, self)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS}
-	out, err := cmd.StdoutPipe()
-	fixture.Check(t, err)
-	fixture.Check(t, cmd.Start())
-	said, _ := bufio.NewReader(out).ReadString('\n')
-	fixture.Check(t, cmd.Process.Kill())
-	if strings.TrimSpace(said) != "<nil>" {
-		t.Errorf("it says %q", said)
-	}
-	var ended atomic.Bool
-	go func() { _ = cmd.Wait(); ended.Store(true) }()
-	testwait.Until(t, "the namespace has ended", ended.Load)
 }

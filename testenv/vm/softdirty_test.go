@@ -52,7 +52,7 @@ func TestNoPageOfADrawnProgramIsWronglyUnchanged(t *testing.T) {
 				return
 			}
 			m := started(t, func() (*vm.Machine, error) {
-				return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: c.kernel, Megabytes: 1024})
+				return vm.Start(t.Context(), os.Stderr, vm.Options{Kernel: c.kernel, Megabytes: 1024, Bare: true})
 			})
 			installPrograms(t, m, []string{"./cmd/drover", "./testenv/victims/shuffle"})
 			out, err := m.RunAloud(t.Context(), "env", insideEnv+"=1", fmt.Sprintf("%s=%d", testseed.SeedEnv, testseed.Seed(t)),
@@ -75,6 +75,9 @@ func drawPrograms(t *testing.T, tracker string, programs int) {
 		return track.NewWP(tree, func() (*inject.Injector, error) { return inject.Start(exec.Command("drover", "keeper", "inject")) }, nil)
 	}
 	if tracker == "softdirty" {
+		if mmwatch.StayAttached() {
+			t.Run("pid namespaces", pidNamespacesHangNobody) // before this process attaches the programs
+		}
 		keepsPrograms, _ := sleeper(t) // loading them for each tracker would take most of the time
 		watchOf(t, keepsPrograms)
 		fixture.Check(t, mmwatch.Probe())

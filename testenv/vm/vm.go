@@ -42,6 +42,9 @@ const Programs = "/usr/local/bin"
 // InsideEnv tells a test binary that it runs in a machine, and so must not boot one.
 const InsideEnv = "DROVER_VMTEST_INSIDE"
 
+// BareEnv tells a machine's init of Options.Bare.
+const BareEnv = "DROVER_VM_BARE"
+
 // Request is a JSON message to the guest.
 type Request struct {
 	Argv []string    // a command to run, or
@@ -61,6 +64,8 @@ type Options struct {
 	Kernel    Kernel
 	Megabytes int
 	With      []string // the extras of its test hosts, which must have all of them (see rootfs.Extras)
+	// Bare says that it will have no test hosts. Otherwise its init calls mmwatch.Anchor for them.
+	Bare bool
 
 	cable *os.File // its end of a Pair's; nil if it has no network
 	mac   string
@@ -132,7 +137,7 @@ func (m *Machine) start(ctx context.Context, p parts, o Options) error {
 	qemu, err := e.command(p.qemu, append(e.processor(), "-m", fmt.Sprint(o.Megabytes),
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.Console(),
 		"-kernel", filepath.Join(p.kernel, "vmlinuz"), "-initrd", initramfs,
-		"-append", e.kernelArgs+" quiet panic=-1 mitigations=off",
+		"-append", e.kernelArgs+" quiet panic=-1 mitigations=off "+BareEnv+"="+strconv.FormatBool(o.Bare),
 		"-device", "virtio-serial-pci", "-chardev", "socket,id=port,path="+socket, "-device", "virtserialport,chardev=port,name=drover",
 		"-drive", "file="+root.disk+",format=raw,if=virtio,snapshot=on,cache=unsafe",
 		"-drive", "file="+m.transferDisk()+",format=raw,if=virtio,readonly=on",

@@ -7,15 +7,14 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"sync"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/kerneltypes"
-	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 )
 
@@ -24,15 +23,16 @@ const (
 	// mostEvents limits the different events that the kernel keeps for all address spaces, and those that a Watch keeps.
 	mostEvents = 1 << 16
 	perBatch   = 1 << 10
+	// attachLimit bounds the wait for a grace period, which a pid namespace that cannot end holds up.
+	attachLimit = 10 * time.Second
 )
 
-// listener has the programs in the kernel. A process has one, while any Watch is open: the programs cost each page fault
-// of the host a little.
+// listener has the programs in the kernel. A process has one. They cost each page fault of the host a little, so it
+// ends with the last Watch, unless StayAttached.
 type listener struct {
 	maps
 	identifier *ebpf.Program
 	programs   []*ebpf.Program
-	pins       *os.File // keeps them attached
 	owned      []io.Closer
 
 	mu      sync.Mutex
@@ -50,10 +50,15 @@ var shared struct {
 func acquire() (*listener, error) {
 	shared.Lock()
 	defer shared.Unlock()
-	if shared.users == 0 {
+	if shared.listener == nil {
 		l := &listener{watches: map[uint64]*Watch{}}
-		if err := l.start(); err != nil {
+		err := l.prepare()
+		if err != nil {
 			l.close()
+		} else {
+			err = l.attach()
+		}
+		if err != nil {
 			return nil, fmt.Errorf("watch page faults with BPF: %w", err)
 		}
 		shared.listener = l
@@ -62,11 +67,11 @@ func acquire() (*listener, error) {
 	return shared.listener, nil
 }
 
-// release undoes acquire. The last user takes the programs out of the kernel.
+// release undoes acquire.
 func release() {
 	shared.Lock()
 	defer shared.Unlock()
-	if shared.users--; shared.users == 0 {
+	if shared.users--; shared.users == 0 && !StayAttached() {
 		shared.listener.close()
 		shared.listener = nil
 	}
@@ -78,9 +83,13 @@ func (l *listener) close() {
 	}
 }
 
-func (l *listener) start() (err error) {
+// prepare makes the maps and loads the programs.
+func (l *listener) prepare() (err error) {
 	if runtime.GOARCH != "amd64" {
 		return errors.ErrUnsupported
+	}
+	if err := checkNamespace(); err != nil {
+		return err
 	}
 	for into, spec := range map[**ebpf.Map]*ebpf.MapSpec{
 		&l.watched: {KeySize: 8, ValueSize: 24, MaxEntries: mostSpaces},
@@ -93,18 +102,16 @@ func (l *listener) start() (err error) {
 		}
 		l.owned = append(l.owned, *into)
 	}
-	if l.pins, err = newPins(); err != nil {
-		return fmt.Errorf("make a BPF file system: %w", err)
-	}
-	l.owned = append(l.owned, l.pins)
 	a := assembler{kerneltypes.New(), l.maps}
 	if l.identifier, err = l.load(a, &ebpf.ProgramSpec{Type: ebpf.RawTracepoint, Instructions: a.identify()}); err != nil {
 		return err
 	}
 	for _, h := range a.hooks() {
-		if err := l.attach(a, h); err != nil {
+		p, err := l.load(a, &ebpf.ProgramSpec{Type: ebpf.Tracing, AttachType: h.when, AttachTo: h.function, Instructions: h.code})
+		if err != nil {
 			return fmt.Errorf("%s: %w", h.function, err)
 		}
+		l.programs = append(l.programs, p)
 	}
 	return nil
 }
@@ -122,37 +129,38 @@ func (l *listener) load(a assembler, spec *ebpf.ProgramSpec) (*ebpf.Program, err
 	return all.Programs[""], nil
 }
 
-func (l *listener) attach(a assembler, h hook) error {
-	p, err := l.load(a, &ebpf.ProgramSpec{Type: ebpf.Tracing, AttachType: h.when, AttachTo: h.function, Instructions: h.code})
-	if err != nil {
+// attach attaches the programs, or else closes l. After attachLimit it returns, and leaves both to a goroutine.
+func (l *listener) attach() error {
+	attached, late := make(chan error), make(chan struct{})
+	go func() {
+		err := l.attachAll()
+		select {
+		case attached <- err:
+			if err == nil {
+				return
+			}
+		case <-late:
+		}
+		l.close()
+	}()
+	select {
+	case err := <-attached:
 		return err
+	case <-time.After(attachLimit):
+		close(late)
+		return ErrStalled
 	}
-	attached, err := link.AttachTracing(link.TracingOptions{Program: p})
-	if err != nil {
-		return err
-	}
-	defer attached.Close()
-	l.programs = append(l.programs, p)
-	return attached.Pin(osfile.Path(l.pins, strconv.Itoa(len(l.programs))))
 }
 
-// newPins returns a BPF file system that is mounted nowhere. When it is closed, a thread of the kernel detaches the
-// links that are pinned in it. A process that closes a link does that itself, and waits for an RCU-tasks grace period.
-// Before Linux 6.9 that never ends if the init of its pid namespace is waiting for the process to exit.
-func newPins() (*os.File, error) {
-	fs, err := unix.Fsopen("bpf", unix.FSOPEN_CLOEXEC)
-	if err != nil {
-		return nil, err
+func (l *listener) attachAll() error {
+	for _, p := range l.programs {
+		attached, err := link.AttachTracing(link.TracingOptions{Program: p})
+		if err != nil {
+			return err
+		}
+		l.owned = append(l.owned, attached)
 	}
-	defer unix.Close(fs)
-	if err := unix.FsconfigCreate(fs); err != nil {
-		return nil, err
-	}
-	fd, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), "bpf"), nil
+	return nil
 }
 
 // identify opens a process's pagemap, and returns the address of the mm_struct that the file refers to.

@@ -19,6 +19,8 @@ import (
 var (
 	ErrBusy  = errors.New("another tracker watches its memory")
 	ErrOther = errors.New("the process has another address space by now")
+	// ErrStalled says that the programs could not be attached in time.
+	ErrStalled = errors.New("the kernel does not answer; the init of a pid namespace may be unable to end")
 )
 
 // Watch follows one address space. It is not safe for concurrent use.

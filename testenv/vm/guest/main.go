@@ -52,7 +52,7 @@ func begin() error {
 	}
 	server := &exec.Cmd{Path: "/proc/1/exe", Args: []string{"guest"}, Stdout: os.Stdout, Stderr: os.Stderr,
 		Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8",
-			rootfs.TestbedEnv + "=" + testbed, built.DirEnv + "=" + vm.Programs}}
+			rootfs.TestbedEnv + "=" + testbed, built.DirEnv + "=" + vm.Programs, vm.BareEnv + "=" + os.Getenv(vm.BareEnv)}}
 	if err := server.Start(); err != nil {
 		return err
 	}

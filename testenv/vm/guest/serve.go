@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"drover/internal/linux/mmwatch"
 	"drover/testenv/vm"
 )
 
@@ -29,6 +30,11 @@ func serve() error {
 	f, err := openPort()
 	if err != nil {
 		return err
+	}
+	if os.Getenv(vm.BareEnv) != "true" {
+		if err := mmwatch.Anchor(); err != nil {
+			return err
+		}
 	}
 	go reportClock()
 	in, out := json.NewDecoder(f), json.NewEncoder(f)
