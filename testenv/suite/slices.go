@@ -92,7 +92,8 @@ var groups = []group{
 		once("./testenv/e2e/upgrade -run TestCoordinators -all"),
 		once("./testenv/e2e/upgrade -run 'TestWorkers|SharedMemory' -all")),
 
-	of("year", split(20, "./testenv/year -run AYear -seeds 20 -steps 250")),
+	of("year", split(20, "./testenv/year -run AYear -seeds 20 -steps 250"),
+		command{"env DROVER_KERNEL=" + oldKernel + " " + goTest + "./testenv/year -run AYear -seeds 3 -steps 150", 3, true}),
 	of("year-docker", split(2, "./testenv/year -run AYear -manager docker -workload box -seeds 4 -steps 100")),
 	of("year-faults",
 		split(3, "./testenv/mutations -run 'TestTheYearFindsOldFaults$' -year"),
