@@ -48,26 +48,31 @@ func resume(file int) error {
 		return nil
 	}
 	defer exitIfKilled(r.Pids)()
-	return asTracer(func() error {
-		// The tree waits for this thread, so it should not wait for other programs.
-		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
-		all := stopAll(r.Pids, r.Detaching)
-		if r.Faulted != nil {
-			return enterHandlers(all, r)
-		}
-		err := putAllRegisters(all, r)
-		if err != nil && r.Restored != nil {
-			return err
-		}
-		err = errors.Join(err, setAllRegisters(all, r))
-		if err := freezer.Release(r.Cgroup); err != nil {
-			return fmt.Errorf("thaw the cgroup: %w", err)
-		}
-		if freezer.Lapsed(r.Cgroup) { // it is still frozen, so its threads can make no call
-			return err
-		}
-		return errors.Join(err, finishCalls(all))
+	var err error
+	inRealTime(func() { // the tree waits for this process, so it should not wait for other programs
+		err = asTracer(func() error { return handOver(r) })
 	})
+	return err
+}
+
+// handOver is the part of resume that runs on the tracing thread.
+func handOver(r calls.Resumption) error {
+	all := stopAll(r.Pids, r.Detaching)
+	if r.Faulted != nil {
+		return enterHandlers(all, r)
+	}
+	err := putAllRegisters(all, r)
+	if err != nil && r.Restored != nil {
+		return err
+	}
+	err = errors.Join(err, setAllRegisters(all, r))
+	if err := freezer.Release(r.Cgroup); err != nil {
+		return fmt.Errorf("thaw the cgroup: %w", err)
+	}
+	if freezer.Lapsed(r.Cgroup) { // it is still frozen, so its threads can make no call
+		return err
+	}
+	return errors.Join(err, finishCalls(all))
 }
 
 // exitIfKilled ends the injector if all the processes are killed before stop is called. Its tracing thread may be waiting
