@@ -38,12 +38,16 @@ type Config struct {
 	// Injector starts an injector (inject.Start). If it is nil, processes that need an injection before a dump are
 	// refused, and a freeze interrupts system calls as with CRIU alone.
 	Injector func() (*inject.Injector, error)
+	// NoTracking says that this process tracks no memory, so Probe leaves Features.DirtyBits false. Before Linux 6.9 that
+	// test leaves BPF programs on the host's page faults until the process ends.
+	NoTracking bool
 }
 
 // Engine drives CRIU. Its zero value is not usable; New makes one.
 type Engine struct {
 	path     string
 	log      *slog.Logger
+	tracks   bool
 	injector func() (*inject.Injector, error)
 	resumer  *resume.Resumer
 	churning sync.Map // of engine.Tree; see churn.go
@@ -60,7 +64,7 @@ func New(c Config) *Engine {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	e := &Engine{path: c.Path, log: c.Log, injector: c.Injector}
+	e := &Engine{path: c.Path, log: c.Log, tracks: !c.NoTracking, injector: c.Injector}
 	if inject.Supported {
 		e.resumer = resume.New(c.Injector, c.Log)
 	}
@@ -188,7 +192,7 @@ func (e *Engine) startFailed(err error) error {
 func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	wp := track.ProbeWP()
 	f := engine.Features{Engine: "criu", Kernel: kernelRelease(), SoftDirty: softDirty(), WPAsync: wp == nil}
-	if wp != nil || !mmwatch.StayAttached() { // programs that stay would slow the host's page faults for nothing
+	if e.tracks && (wp != nil || !mmwatch.StayAttached()) { // programs that stay would slow the host's page faults for nothing
 		f.DirtyBits = bitsWork() == nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -231,7 +235,7 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	if err := watchesCalls(); err != nil {
 		f.Missing = append(f.Missing, fmt.Sprintf("the continuation of system calls (%v): a freeze can end a wait early, with EINTR", err))
 	}
-	if wp != nil && !f.DirtyBits {
+	if e.tracks && wp != nil && !f.DirtyBits {
 		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v) and softdirty (%v): memory is hashed, and every pause grows by about 0.3 s for each GiB", wp, bitsWork()))
 	}
 	return f, nil

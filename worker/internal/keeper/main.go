@@ -135,7 +135,7 @@ func (k *keeper) answerNames() (end func()) {
 
 // newEngine makes the engine of this keeper; tests of the protocol put a model in its place.
 var newEngine = func(c Config, log *slog.Logger) engine.Engine {
-	return criu.New(criu.Config{Path: c.CRIU, Log: log, Injector: StartInjector})
+	return criu.New(criu.Config{Path: c.CRIU, Log: log, Injector: StartInjector, NoTracking: true})
 }
 
 // listen creates the socket. It binds through a directory descriptor, because socket paths are limited to 107 bytes.
