@@ -16,7 +16,7 @@ import (
 )
 
 // TestMovesBetweenKernels has no test hosts: each machine is a host. alpha has Linux 6.1 and the coordinator, and beta 6.12.
-// A tree begins on each, and moves there and back with its address.
+// A tree begins on each, and moves there and back with its address. In between, alpha's worker is killed and started.
 func TestMovesBetweenKernels(t *testing.T) {
 	kernels, names := [2]vm.Kernel{vm.Debian12, vm.Debian13}, [2]string{"alpha", "beta"}
 	pair, err := vm.BootPair(t.Context(), os.Stderr, 2048, kernels, [2]string{"10.77.0.1/24", "10.77.0.2/24"})
@@ -45,7 +45,7 @@ func TestMovesBetweenKernels(t *testing.T) {
 		var token api.Token
 		fixture.Check(t, json.Unmarshal([]byte(sh(desk, "await drover token new --role worker --json")), &token))
 		sh(m, fmt.Sprintf(`drover join --token - --role worker --name %s --advertise 10.77.0.%d:7202 <<<%s
-			setsid drover worker &>/var/log/drover-worker &`, names[i], i+1, token.Token))
+			`+startWorker, names[i], i+1, token.Token))
 	}
 
 	for first, name := range names {
@@ -73,8 +73,13 @@ func TestMovesBetweenKernels(t *testing.T) {
 			haveChecked(t, before)
 		}
 		sh(desk, "drover rm tree --force")
+		if first == 0 { // its exit detaches the programs of softdirty, and the next move from there needs them again
+			sh(desk, "old=$(cat /run/worker.pid); kill -KILL $old; await test ! -e /proc/$old\n"+startWorker)
+		}
 	}
 }
+
+const startWorker = "setsid drover worker &>>/var/log/drover-worker & echo $! >/run/worker.pid"
 
 // awaitFunction defines a shell function that repeats a command until it succeeds, for a minute of the machine's clock.
 const awaitFunction = `await() {
