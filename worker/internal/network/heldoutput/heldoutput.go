@@ -7,10 +7,10 @@
 package heldoutput
 
 import (
-	"errors"
 	"sync"
 
 	"drover/internal/errs"
+	"drover/internal/linux/nfqueue"
 	"drover/worker/internal/network"
 )
 
@@ -19,7 +19,7 @@ const maxBytes = 64 << 20
 
 // Buffer holds the output of one network namespace. Its methods may be called from several goroutines.
 type Buffer struct {
-	queues  *queues
+	queues  *nfqueue.Conn
 	out     *sender
 	waiting chan struct{}
 	ended   chan struct{} // closed when the goroutine that reads the queues has ended
@@ -56,7 +56,7 @@ func Open(netns string) (*Buffer, error) {
 			}
 		}
 		if err != nil {
-			p.queues.close()
+			p.queues.Close()
 		}
 		return err
 	})
@@ -66,7 +66,7 @@ func Open(netns string) (*Buffer, error) {
 	}
 	go func() {
 		defer close(p.ended)
-		p.queues.watch(func() bool {
+		p.queues.Watch(func() bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			return p.readLocked(64)
@@ -99,7 +99,7 @@ func (p *Buffer) Resume() {
 	defer p.mu.Unlock()
 	p.readLocked(queueLength)
 	p.paused = false
-	p.queues.decideUpTo(inputQueue, accept, p.input)
+	p.queues.DecideUpTo(inputQueue, nfqueue.Accept, p.input)
 }
 
 // Release sends the output up to a mark. After Close it does nothing.
@@ -119,7 +119,7 @@ func (p *Buffer) Flush() {
 
 // Close discards the output that waits. Later output is lost until the next Open or Remove.
 func (p *Buffer) Close() {
-	p.queues.close()
+	p.queues.Close()
 	<-p.ended
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +134,7 @@ func (p *Buffer) releaseLocked(to Mark) {
 		p.segments[0], p.segments = segment{}, p.segments[1:]
 	}
 	if to.datagram != p.released.datagram {
-		p.queues.decideUpTo(datagramQueue, accept, to.datagram)
+		p.queues.DecideUpTo(datagramQueue, nfqueue.Accept, to.datagram)
 		p.released.datagram = to.datagram
 	}
 }
@@ -146,28 +146,25 @@ func (p *Buffer) releaseLocked(to Mark) {
 func (p *Buffer) readLocked(n int) (more bool) {
 	last := map[uint16]uint32{}
 	for ; n > 0; n-- {
-		q, err := p.queues.next()
-		if errors.Is(err, errNoPacket) {
-			continue
-		}
-		if err != nil {
+		q, ok := p.queues.Next()
+		if !ok {
 			break
 		}
-		switch last[q.queue] = q.id; q.queue {
+		switch last[q.Queue] = q.ID; q.Queue {
 		case inputQueue:
-			p.input = q.id
+			p.input = q.ID
 		case datagramQueue:
-			p.seen.datagram = q.id
+			p.seen.datagram = q.ID
 			p.notify()
 		case segmentQueue:
-			p.keepLocked(q.segment)
+			p.keepLocked(segment{q.Data, q.Out})
 		}
 	}
 	if id, some := last[segmentQueue]; some {
-		p.queues.decideUpTo(segmentQueue, drop, id)
+		p.queues.DecideUpTo(segmentQueue, nfqueue.Drop, id)
 	}
 	if id, some := last[inputQueue]; some && !p.paused {
-		p.queues.decideUpTo(inputQueue, accept, id)
+		p.queues.DecideUpTo(inputQueue, nfqueue.Accept, id)
 	}
 	return n == 0
 }

@@ -27,7 +27,7 @@ func Probe() error {
 		if err != nil {
 			return err
 		}
-		defer q.close()
+		defer q.Close()
 		return addRules()
 	})
 	if err != nil {

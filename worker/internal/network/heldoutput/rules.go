@@ -1,12 +1,9 @@
 package heldoutput
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
-	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
@@ -19,39 +16,10 @@ const releasedMark = 0xc115
 
 var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-plug"}
 
-// enqueuer returns an expression that sends packets to a queue. With bypass they pass if nobody reads it.
-type enqueuer func(queue uint16, bypass bool) expr.Any
+// addRules replaces the rules in the calling thread's network.
+func addRules() error { return nft.WithQueues(addRulesBy) }
 
-// byExpression needs nft_queue.
-func byExpression(queue uint16, bypass bool) expr.Any {
-	q := &expr.Queue{Num: queue}
-	if bypass {
-		q.Flag = expr.QueueFlagBypass
-	}
-	return q
-}
-
-// byTarget needs nft_compat and xt_NFQUEUE.
-func byTarget(queue uint16, bypass bool) expr.Any {
-	info := make(xt.Unknown, 8) // struct xt_NFQ_info_v2
-	binary.NativeEndian.PutUint16(info, queue)
-	binary.NativeEndian.PutUint16(info[2:], 1)
-	if bypass {
-		binary.NativeEndian.PutUint16(info[4:], 1)
-	}
-	return &expr.Target{Name: "NFQUEUE", Rev: 2, Info: &info}
-}
-
-// addRules replaces the rules in the calling thread's network, by the first means that the kernel has.
-func addRules() error {
-	err := addRulesBy(byExpression)
-	if nft.Unsupported(err) {
-		err = addRulesBy(byTarget)
-	}
-	return err
-}
-
-func addRulesBy(enqueue enqueuer) error {
+func addRulesBy(enqueue nft.ToQueue) error {
 	c, done, err := nft.Open()
 	if err != nil {
 		return err
@@ -65,13 +33,13 @@ func addRulesBy(enqueue enqueuer) error {
 			Priority: nftables.ChainPrioritySecurity,
 		})
 	}
-	rule := func(chain *nftables.Chain, match nft.Part, then ...expr.Any) {
+	rule := func(chain *nftables.Chain, match, then nft.Part) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(match, then)})
 	}
 	// A fence's last chain comes after the output hook: it stops a packet that was queued before the fence stood.
 	in, out := chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
 	for _, passes := range exemptions() {
-		rule(out, passes, nft.Accept...)
+		rule(out, passes, nft.Accept)
 	}
 	rule(out, nft.IsTCP, enqueue(segmentQueue, false))
 	rule(out, nil, enqueue(datagramQueue, false))
