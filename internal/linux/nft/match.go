@@ -103,6 +103,11 @@ func loadPayload(base expr.PayloadBase, offset, size, register uint32) expr.Any 
 	return &expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: size}
 }
 
+// FromMAC matches the sender of a frame. A match on an Ethernet link must precede it.
+func FromMAC(mac net.HardwareAddr) Part {
+	return Part{loadPayload(expr.PayloadBaseLLHeader, 6, 6, 1), equal(mac)}
+}
+
 // NetworkHeaderHas matches bytes at an offset in the IP or ARP header.
 func NetworkHeaderHas(offset uint32, value []byte) Part {
 	return Part{loadPayload(expr.PayloadBaseNetworkHeader, offset, uint32(len(value)), 1), equal(value)}

@@ -75,17 +75,23 @@ func HasAddress(address netip.Addr) (held bool, err error) {
 }
 
 // HolderMAC returns the MAC address of the link that has address in a namespace ("" for the host's), or nil.
-func HolderMAC(nsPath string, address netip.Addr) (mac net.HardwareAddr) {
+func HolderMAC(nsPath string, address netip.Addr) net.HardwareAddr {
+	_, mac := HolderLink(nsPath, address)
+	return mac
+}
+
+// HolderLink is HolderMAC, and also returns the link's index.
+func HolderLink(nsPath string, address netip.Addr) (index int, mac net.HardwareAddr) {
 	_ = within(nsPath, func() error {
 		return eachAddress(address, func(h *netlink.Handle, a netlink.Addr) error {
 			link, err := h.LinkByIndex(a.LinkIndex)
 			if err == nil && len(link.Attrs().HardwareAddr) == 6 {
-				mac = link.Attrs().HardwareAddr
+				index, mac = a.LinkIndex, link.Attrs().HardwareAddr
 			}
 			return err
 		})
 	})
-	return mac
+	return index, mac
 }
 
 // HasCarrier reports whether the link that has address in a namespace ("" for the host's) can send and receive.

@@ -13,11 +13,11 @@ import (
 	"drover/internal/errs"
 )
 
-// A macvlan cannot reach its parent link, so a workload also has a veth pair to its host: homeLink in its namespace,
+// A macvlan cannot reach its parent link, so a workload also has a veth pair to its host: HomeLink in its namespace,
 // and a kernel-numbered link in the host's. Both ends have the same MAC address, no ARP and no IP address; one route in
 // each namespace leads to the other. The kernel removes the pair with the namespace.
 const (
-	homeLink = "drover-host"
+	HomeLink = "drover-host"
 	hostsEnd = "drover%d"
 )
 
@@ -28,7 +28,7 @@ var homeMAC = net.HardwareAddr{0x02, 'd', 'r', 'o', 'v', 'r'}
 // It does nothing if the host lacks veth or an address of the workload's family.
 func addHome(nsPath string, parent netlink.Link, address netip.Addr) error {
 	there := false
-	err := within(nsPath, func() (err error) { there, err = linkExists(homeLink); return err })
+	err := within(nsPath, func() (err error) { there, err = linkExists(HomeLink); return err })
 	if err != nil || there {
 		return err
 	}
@@ -43,7 +43,7 @@ func addHome(nsPath string, parent netlink.Link, address netip.Addr) error {
 	defer ns.Close()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.HardwareAddr, attrs.MTU = hostsEnd, homeMAC, parent.Attrs().MTU
-	veth := &netlink.Veth{LinkAttrs: attrs, PeerName: homeLink, PeerHardwareAddr: homeMAC, PeerNamespace: netlink.NsFd(int(ns.Fd()))}
+	veth := &netlink.Veth{LinkAttrs: attrs, PeerName: HomeLink, PeerHardwareAddr: homeMAC, PeerNamespace: netlink.NsFd(int(ns.Fd()))}
 	err = withHandle(func(h *netlink.Handle) error { return h.LinkAdd(veth) })
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return nil
@@ -53,7 +53,7 @@ func addHome(nsPath string, parent netlink.Link, address netip.Addr) error {
 	}
 	index := 0
 	err = within(nsPath, func() error {
-		return withLink(homeLink, func(h *netlink.Handle, link netlink.Link) error {
+		return withLink(HomeLink, func(h *netlink.Handle, link netlink.Link) error {
 			index = link.Attrs().ParentIndex
 			if err := openHome(h, link); err != nil {
 				return err
@@ -134,7 +134,7 @@ func Home(ctx context.Context, nsPath string, address netip.Prefix, link string)
 	}
 	index := 0
 	err = within(nsPath, func() error {
-		return withLink(homeLink, func(_ *netlink.Handle, l netlink.Link) error { index = l.Attrs().ParentIndex; return nil })
+		return withLink(HomeLink, func(_ *netlink.Handle, l netlink.Link) error { index = l.Attrs().ParentIndex; return nil })
 	})
 	if errs.KindOf(err) == errs.NotFound { // from an earlier release, or addHome made none
 		return nil

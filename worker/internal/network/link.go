@@ -68,7 +68,7 @@ func linkUp(name string) error {
 
 // removeLinks removes a namespace's links at once: the kernel takes its time with those of a namespace that ended.
 func removeLinks() error {
-	for _, name := range []string{eth0, homeLink} {
+	for _, name := range []string{eth0, HomeLink} {
 		err := withLink(name, func(h *netlink.Handle, link netlink.Link) error {
 			err := h.LinkDel(link)
 			return errs.WrapAs(errs.Failed, err, "remove link %s", name)

@@ -42,7 +42,7 @@ func RestoreHome(ctx context.Context, nsPath string, address netip.Prefix, link 
 	index := 0
 	if err == nil {
 		err = within(nsPath, func() error {
-			return withLink(homeLink, func(_ *netlink.Handle, l netlink.Link) error { index = l.Attrs().ParentIndex; return nil })
+			return withLink(HomeLink, func(_ *netlink.Handle, l netlink.Link) error { index = l.Attrs().ParentIndex; return nil })
 		})
 	}
 	if errs.KindOf(err) == errs.NotFound { // addHome has made none

@@ -11,6 +11,7 @@ import (
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/tree"
 )
 
@@ -154,6 +155,8 @@ func (a foreignReservation) NetNS() string {
 	}
 	return ""
 }
+
+func (foreignReservation) ExpectDatagrams(queue.Datagrams) {}
 
 func (a foreignReservation) Wanted() *workerapi.Wanted {
 	if impl, ok := a.Reservation.(Wanting); ok {

@@ -15,6 +15,7 @@ import (
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/tree"
 )
 
@@ -190,6 +191,8 @@ func (foreignSource) ShareVolumes(context.Context, *volumes.Common) error {
 func (foreignSource) Divert(string) (tree.Diversion, error) {
 	return nil, nil //nolint:nilnil // its packets cannot wait
 }
+
+func (foreignSource) Datagrams() queue.Datagrams { return queue.Datagrams{} }
 
 func (a foreignSource) Paused() bool {
 	if impl, ok := a.SourceTree.(interface{ Paused() bool }); ok {

@@ -16,6 +16,7 @@ import (
 	"drover/transfer"
 	"drover/worker/internal/files"
 	"drover/worker/internal/host/pace"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/session/sharedmem"
 	"drover/worker/internal/tree"
 )
@@ -38,6 +39,7 @@ type incoming struct {
 	updated     func() error        // is called after each pass of files; it may be nil
 	told        time.Time           // when the source last sent its priority
 	since       time.Time           // upper bound on when the tree was frozen
+	datagrams   *queue.Datagrams    // that wait on the source; nil if there are none
 }
 
 var (
@@ -193,6 +195,7 @@ func (in *incoming) noteStatus(r sourceStatus) {
 		in.take(min(max(*s, pace.Yielding), pace.Hurrying))
 		return
 	}
+	in.datagrams = r.Datagrams
 	if r.RanFor > 0 && !in.told.IsZero() {
 		in.frozenSince(in.told.Add(r.RanFor))
 	}

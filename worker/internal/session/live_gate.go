@@ -16,8 +16,8 @@ import (
 const gateTries = 5
 
 // connectionGate keeps TCP connections from being half open or half closed at the freeze, because CRIU cannot dump those.
-// It holds back new connections and lets the ones in flight finish. Where it can, it also diverts the tree's packets to
-// the target, where they wait for the restored tree instead of being dropped.
+// It holds back new connections and lets the ones in flight finish. Where it can, it also diverts the tree's packets, so
+// that they wait for the tree instead of being dropped.
 type connectionGate struct {
 	s          *session
 	network    tree.SourceNetwork
@@ -43,17 +43,19 @@ func (g *connectionGate) shut(set *sourceSet) {
 
 // open admits new connections again. A frozen tree does not wait for that. It is idempotent.
 func (g *connectionGate) open() {
-	if gate := g.gate; gate != nil {
-		g.gate = nil
-		g.background.Go(gate.Open)
-	}
-	if d := g.diversion; d != nil {
-		g.diversion = nil
-		g.background.Go(func() { g.warnUndiverted(d.End()) })
-	}
+	gate, diversion := g.gate, g.diversion
+	g.gate, g.diversion = nil, nil
+	g.background.Go(func() {
+		if gate != nil { // first, or it would drop the requests that have waited
+			gate.Open()
+		}
+		if diversion != nil {
+			g.warnUndiverted(diversion.End())
+		}
+	})
 }
 
-// divert sends some of the tree's packets to wait on the target. The move works without that.
+// divert makes some of the tree's packets wait. The move works without that.
 func (g *connectionGate) divert(which func(tree.Diversion) error) {
 	if g.diversion != nil {
 		g.warnUndiverted(which(g.diversion))

@@ -81,7 +81,9 @@ func (r *restorer) finish(ctx context.Context) error {
 		return err
 	}
 	r.t.log.Info("tree rebuilt", "took", time.Since(begun))
-	r.t.pid = r.hold.Pid()
+	if r.t.pid = r.hold.Pid(); r.in.datagrams != nil {
+		r.t.reservation.Process().ExpectDatagrams(*r.in.datagrams)
+	}
 	return nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"drover/transfer/link"
 	"drover/worker/internal/files"
 	"drover/worker/internal/host/pace"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/session/sharedmem"
 )
 
@@ -47,6 +48,8 @@ type sourceStatus struct {
 	FrozenFor time.Duration  `json:"frozen_for_ns"`        // time since the freeze
 	RanFor    time.Duration  `json:"ran_for_ns,omitempty"` // from the last priority message to the freeze
 	Priority  *pace.Priority `json:"stance,omitempty"`
+	// Datagrams is set in the final status if some wait on the source.
+	Datagrams *queue.Datagrams `json:"datagrams,omitempty" since:"9"`
 }
 
 // outgoing turns the output of the engine and the tracker into a page stream.

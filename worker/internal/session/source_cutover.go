@@ -58,7 +58,11 @@ func (s *source) finish(ctx context.Context, caughtUp []workerapi.Round) error {
 	at := s.snapshot().FrozenAt
 	s.finalRound(at, caughtUp)
 	s.pause.finishing.Store(true)
-	digest, err := s.out.finish(ctx, sourceStatus{FrozenFor: time.Since(at), RanFor: at.Sub(s.priority.sentAt)})
+	status := sourceStatus{FrozenFor: time.Since(at), RanFor: at.Sub(s.priority.sentAt)}
+	if waiting := s.tree.Network().Datagrams(); waiting.Count > 0 {
+		status.Datagrams = &waiting
+	}
+	digest, err := s.out.finish(ctx, status)
 	if err != nil {
 		return errs.Wrap(err, "stage %s on %s", s.req.Spec.Name, s.req.Target.Host)
 	}

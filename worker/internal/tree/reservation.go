@@ -10,6 +10,7 @@ import (
 	"drover/internal/model/migration"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
+	"drover/worker/internal/network/queue"
 )
 
 // Reservation is what the target has set up for an incoming tree.
@@ -44,6 +45,8 @@ type TargetProcess interface {
 	Hold() engine.Hold          // like SourceProcess.Hold
 	Inherit() map[string]string // key → path of a namespace file, for RestoreRequest.Inherit
 	NetNS() string              // path of the tree's network namespace, or ""
+	// ExpectDatagrams prepares the restored tree, which is held, for the datagrams that wait on its source.
+	ExpectDatagrams(queue.Datagrams)
 }
 
 // Filler controls the process that copies memory into a lazily restored tree through userfaultfd.

@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/queue"
 )
 
 // SourceTree is a workload's process tree on the source, while a migration has acquired it.
@@ -94,9 +95,11 @@ type SourceNetwork interface {
 	// ShutInSet is Shut for a member of a set, whose local clients move too. It does not count on closed connections to
 	// finish on this host.
 	ShutInSet(inflight.Bridged) Gate
-	// Divert prepares to send the tree's packets to the target, where they wait during the pause. It returns nil if the
-	// tree's address cannot be diverted. The caller ends the diversion.
+	// Divert prepares to make the tree's packets wait during the pause: on the target in a cluster network, and here in a
+	// shared segment. It returns nil if they cannot wait. The caller ends the diversion.
 	Divert(target string) (Diversion, error)
+	// Datagrams describes the UDP datagrams that wait here so far.
+	Datagrams() queue.Datagrams
 	// Committed turns away new clients of the old address. It is called from COMMIT on. Idempotent.
 	Committed() error
 	// TakeBack lets clients reach the tree again. It is called before the tree resumes here. Idempotent.
@@ -145,9 +148,11 @@ type Gate interface {
 	Open()
 }
 
-// Diversion is the interface of routed.Diversion.
+// Diversion is the interface of routed.Diversion and queue.Queue.
 type Diversion interface {
+	// Requests makes new connections wait, and All every packet.
 	Requests() error
 	All() error
+	// End is called after the last attempt to freeze. The packets for a fenced tree go on waiting.
 	End() error
 }

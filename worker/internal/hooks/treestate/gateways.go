@@ -1,21 +1,17 @@
 package treestate
 
 import (
-	"context"
 	"net/netip"
 	"os"
-	"time"
 
 	"drover/engine"
 	"drover/internal/linux/image"
 	"drover/internal/model/migration"
 	"drover/internal/model/routes"
 	"drover/internal/model/workload"
-	"drover/internal/wait"
 	"drover/worker/internal/files"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/network/routed"
-	"drover/worker/internal/network/sockets"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
@@ -77,7 +73,7 @@ func restoreGateways(h *resources.Host, r records.Record, addr netip.Addr) hooks
 		},
 		After: func(req engine.RestoreRequest, _ engine.Hold) error {
 			if r.Role == migration.Target {
-				growUDPBuffers(h, r.Spec.Name, cgroup.Group(req.Cgroup))
+				h.GrowUDPBuffers(r.Spec.Name, cgroup.Group(req.Cgroup))
 			}
 			return nil
 		},
@@ -101,28 +97,4 @@ func connectionsToRoute(spec workload.Spec, gateways routed.Gateways, req engine
 		}
 	}
 	return open, nil
-}
-
-// catchUpTime is how long a moved tree keeps its enlarged UDP buffers.
-const catchUpTime = 10 * time.Second
-
-// growUDPBuffers enlarges the receive buffers of the tree's UDP sockets for a while, because the datagrams that were queued
-// during the pause arrive all at once. A failure only loses datagrams, and is logged.
-func growUDPBuffers(h *resources.Host, name string, g cgroup.Group) {
-	pids, err := g.Pids()
-	var shrink func([]int) error
-	if err == nil {
-		shrink, err = sockets.GrowUDPBuffers(pids)
-	}
-	if err != nil {
-		h.Log.Warn("datagrams that have waited for a workload may be lost", "workload", name, "error", err)
-	}
-	if shrink != nil {
-		h.Go(func(ctx context.Context) {
-			wait.Sleep(ctx, catchUpTime)
-			if pids, err := g.Pids(); err == nil {
-				_ = shrink(pids) // a larger buffer does no harm
-			}
-		})
-	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/network/routed"
 )
 
@@ -57,6 +58,8 @@ type Host struct {
 	Log    *slog.Logger
 	// Go runs work in the background, until the worker ends.
 	Go func(work func(context.Context))
+	// Reachable is called by Publish in a shared segment as soon as packets pass, before its slower steps. It may be nil.
+	Reachable func()
 }
 
 // Of returns the address of a valid spec. It changes nothing.
@@ -89,6 +92,18 @@ func (h Host) at(s workload.Spec, prefix netip.Prefix) repairable {
 		return isolated{own}
 	}
 	return macvlan{own}
+}
+
+// QueuePlace returns where the packets for an address can wait in a blackout, if it is in a shared segment.
+func QueuePlace(a Address) (at queue.Place, ok bool) {
+	if t, is := a.(tracked); is {
+		a = t.repairable
+	}
+	switch a.(type) {
+	case macvlan, held:
+		return queue.Place{Addr: a.Addr(), NetNS: a.NetNS(), Own: a.NetNS() != ""}, true
+	}
+	return at, false
 }
 
 // Isolate changes a spec so that its tree gets an address which nothing can reach. A tree that has used its host's

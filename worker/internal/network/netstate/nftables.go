@@ -27,7 +27,7 @@ const (
 )
 
 // foreignTables are the prefixes of the names of drover's and CRIU's tables, which are not copied.
-var foreignTables = []string{"drover-fence-", "drover-gate-", "drover-names", "drover-plug", "CRIU-"}
+var foreignTables = []string{"drover-fence-", "drover-gate-", "drover-names", "drover-plug", "drover-queue-", "CRIU-"}
 
 // message is a stored request that creates an nftables object. Type is an NFT_MSG_NEW* constant.
 type message struct {

@@ -10,6 +10,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/tree"
 )
 
@@ -42,6 +43,7 @@ func (sourceTree) Supply(context.Context, workerapi.Wanted) error { return error
 func (sourceTree) Shut() tree.Gate                                { return nil }
 func (sourceTree) ShutInSet(inflight.Bridged) tree.Gate           { return nil }
 func (sourceTree) Divert(string) (tree.Diversion, error)          { return nil, nil } //nolint:nilnil // it has no packets
+func (sourceTree) Datagrams() queue.Datagrams                     { return queue.Datagrams{} }
 func (sourceTree) Committed() error                               { return nil }
 func (sourceTree) TakeBack() error                                { return nil }
 func (sourceTree) Stop(context.Context, time.Duration) error      { return tree.ErrNotCold }
@@ -61,5 +63,6 @@ func (sourceTree) Ask(context.Context, func(int64) int64, io.ReadWriter) (int64,
 func (reservation) Container() tree.TargetContainer           { return nil }
 func (reservation) Program() tree.TargetProgram               { return nil }
 func (reservation) NetNS() string                             { return "" }
+func (reservation) ExpectDatagrams(queue.Datagrams)           {}
 func (reservation) Wanted() *workerapi.Wanted                 { return nil }
 func (reservation) Tell(context.Context, io.ReadWriter) error { return errors.ErrUnsupported }

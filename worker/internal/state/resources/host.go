@@ -61,6 +61,7 @@ type Host struct {
 	Barriers  inflight.Barriers
 
 	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
+	udpBuffers sync.Map   // a *grownBuffers for each workload whose UDP buffers are enlarged
 	departures sync.Mutex // guards the list of set members that have left their common volumes
 }
 
@@ -68,8 +69,11 @@ type Host struct {
 func NetNSDir(runDir string) string { return filepath.Join(runDir, "netns") }
 
 // Address returns a workload's address on this host.
-func (h *Host) Address(s workload.Spec) address.Address {
-	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Ledger: &h.Addresses, Log: h.Log, Go: h.Go}.Of(s)
+func (h *Host) Address(s workload.Spec) address.Address { return h.AddressHost().Of(s) }
+
+// AddressHost returns what the addresses need of this host.
+func (h *Host) AddressHost() address.Host {
+	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Ledger: &h.Addresses, Log: h.Log, Go: h.Go}
 }
 
 // AddressFree refuses a workload whose address this host or another machine in its network has already. A tree in the

@@ -72,7 +72,7 @@ func (du *Dumper) retryUndo(e *registry.Entry, was records.Record, then func(und
 // PrepareLocked makes e's tree ready for a dump, and returns its record. It cleans up an unfinished earlier dump, whose
 // marker file a new one would overwrite. If there is none, it replaces a keeper of another release.
 func (du *Dumper) PrepareLocked(ctx context.Context, e *registry.Entry) (records.Record, error) {
-	if !du.Here.Keeper(e.Name).Dumped() {
+	if du.Here.ShrinkUDPBuffers(e.Name); !du.Here.Keeper(e.Name).Dumped() {
 		return e.Record(), du.Keepers.UpgradeLocked(ctx, e)
 	}
 	_, err := du.undoOnceLocked(ctx, e)

@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -41,6 +42,8 @@ type reservation struct {
 	*files.Receiver
 	arrival driver.Arrival
 	writing sync.Mutex // is held while files are written here
+
+	datagrams queue.Datagrams // set by ExpectDatagrams
 }
 
 // Reserve implements tree.Host. It first removes an exited workload of the same name.
@@ -230,6 +233,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		}
 		r.Epoch, r.Started = epoch, time.Now().UTC()
 		r.Runs(pid, st.Birth, stopped)
+		s.followDatagrams()
 	}
 	// Unfence before saving, because the tree is unreachable until then. After a crash both are repeated.
 	if err := s.mover.Here.Address(r.Spec).Publish(ctx); err != nil {

@@ -3,6 +3,7 @@ package moves
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"drover/engine"
 	"drover/engine/track"
@@ -16,6 +17,7 @@ import (
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
@@ -34,6 +36,7 @@ type sourceTree struct {
 	client *keeper.Client
 	opts   engine.Options
 	hold   engine.Hold
+	queue  atomic.Pointer[queue.Queue] // set by Divert in a shared segment
 }
 
 // Acquire implements tree.Host. It is idempotent for the same migration.
@@ -181,6 +184,7 @@ func (src *sourceTree) showState(_ context.Context, s workload.State) error {
 
 // Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
 func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
+	defer src.closeQueue()
 	defer src.mover.Follower.Supervise(src.e)
 	return src.settle(ctx, func(r *records.Record) error {
 		if err := r.NotOlder(epoch); err != nil {
@@ -218,6 +222,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 
 // Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
+	src.closeQueue()
 	return src.settle(ctx, func(r *records.Record) error {
 		// its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
 		if !r.Service.Disarmed || r.Service.Cold {

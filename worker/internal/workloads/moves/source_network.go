@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 
+	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/signals"
@@ -21,14 +22,16 @@ func (src *sourceTree) Unfence(ctx context.Context) error {
 	if src.e.Record().IsAbandoned() {
 		return nil
 	}
-	address := src.mover.Here.Address(src.rec.Spec)
-	if path := address.NetNS(); path != "" && !signals.RootLives(src.rec) {
+	host := src.mover.Here.AddressHost()
+	host.Reachable = src.resumeQueue
+	at := host.Of(src.rec.Spec)
+	if path := at.NetNS(); path != "" && !signals.RootLives(src.rec) {
 		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	return address.Publish(ctx)
+	return at.Publish(ctx)
 }
 
 // Shut implements tree.SourceNetwork. It holds back new connections until the gate is opened.
@@ -45,11 +48,18 @@ func (src *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate {
 func (src *sourceTree) Committed() error { return src.driver.Source.Committed(src.rec) }
 
 // TakeBack implements tree.SourceNetwork.
-func (src *sourceTree) TakeBack() error { return src.driver.Source.TakeBack(src.rec) }
+func (src *sourceTree) TakeBack() error {
+	if src.Datagrams().Count > fewDatagrams {
+		src.mover.Here.GrowUDPBuffers(src.e.Name, src.group())
+	}
+	return src.driver.Source.TakeBack(src.rec)
+}
 
-// Divert implements tree.SourceNetwork. In a cluster network, packets for the tree can wait and then follow it to the
-// target.
+// Divert implements tree.SourceNetwork.
 func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
+	if at, ok := address.QueuePlace(src.mover.Here.Address(src.rec.Spec)); ok {
+		return src.openQueue(at)
+	}
 	addr, ok := src.rec.Spec.Routed()
 	if !ok || src.mover.Here.Router == nil {
 		return nil, nil //nolint:nilnil // its packets cannot wait
