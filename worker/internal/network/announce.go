@@ -31,6 +31,7 @@ const (
 // systems differ; IPv6 uses an unsolicited neighbour advertisement. The first is sent before Announce returns, even
 // behind a fence, so call it only if the address may be visible. Two more follow in the background, unless the address
 // is fenced or removed. In a workload's own namespace, the link's other addresses are announced with it.
+// Neighbours that the link is waiting for are asked for again first.
 //
 // The error is an errs.NotFound if the address is not here. After an error in sending, the background goes on trying.
 func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
@@ -45,6 +46,7 @@ func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 			s, err := newSender(h, a.LinkIndex, addr)
 			if s != nil {
 				senders = append(senders, s)
+				s.askAgain(h, addr)
 			}
 			if s != nil && nsPath != "" {
 				err = s.addOthers(h, addr)
@@ -148,8 +150,21 @@ func (s *sender) addOthers(h *netlink.Handle, first netip.Addr) error {
 	return nil
 }
 
-func (s *sender) send() error {
-	for _, f := range s.frames {
+// askAgain repeats the link's open questions for neighbours, in the name of addr. A fence drops those that name its address,
+// as for the first packets of a released container, and the kernel asks again only after a second.
+func (s *sender) askAgain(h *netlink.Handle, addr netip.Addr) {
+	open, _ := h.NeighListExecute(netlink.Ndmsg{Family: uint8(familyOf(addr)), Index: uint32(s.link), State: netlink.NUD_INCOMPLETE})
+	for _, n := range open {
+		if about, ok := netip.AddrFromSlice(n.IP); ok {
+			_ = s.sendFrames(question(s.mac, addr, about.Unmap())) // an error only delays that neighbour
+		}
+	}
+}
+
+func (s *sender) send() error { return s.sendFrames(s.frames...) }
+
+func (s *sender) sendFrames(frames ...[]byte) error {
+	for _, f := range frames {
 		to := &unix.SockaddrLinklayer{Protocol: binary.NativeEndian.Uint16(f[12:14]), Ifindex: s.link, Halen: 6}
 		copy(to.Addr[:], f[:6])
 		if err := unix.Sendto(int(s.socket.Fd()), f, 0, to); err != nil {

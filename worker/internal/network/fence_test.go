@@ -1,12 +1,15 @@
 package network
 
 import (
+	"errors"
 	"net/netip"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 )
 
 func TestAFenceHidesAConnectionWithoutEndingIt(t *testing.T) {
@@ -132,6 +135,29 @@ func TestWhatWasAskedBehindTheFenceDelaysNothingAfterIt(t *testing.T) {
 		if _, err := l.dial(target, port(clientAddr(address)), 2*time.Minute); err != nil {
 			t.Fatal(err)
 		}
+	})
+}
+
+func TestAnAnnouncementRepeatsTheQuestionsThatTheFenceHasDropped(t *testing.T) {
+	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
+		client, family := clientAddr(address), map[bool]string{true: "ipv4", false: "ipv6"}[address.Addr().Is4()]
+		l.in("beta", func() error {
+			const never = "100000000"
+			err := errors.Join(Fence(ctx, "", address.Addr()), HoldAddress(ctx, "", address),
+				os.WriteFile("/proc/sys/net/"+family+"/neigh/eth0/retrans_time_ms", []byte(never), 0))
+			if err != nil {
+				return err
+			}
+			fd, err := markedSocket(netip.AddrPortFrom(address.Addr(), 0)) // it passes the fence, as a container's packets do
+			t.Cleanup(func() { unix.Close(fd) })
+			unix.Connect(fd, socketAddress(netip.AddrPortFrom(client, 7000)))
+			return err
+		})
+		if known := l.neighbour("beta", client.String()); known != "" {
+			t.Fatalf("the fenced host has found %s", known)
+		}
+		l.in("beta", func() error { return errors.Join(Open(ctx, "", address.Addr()), Announce(ctx, "", address.Addr())) })
+		eventually(t, "the host finds the client", func() bool { return l.neighbour("beta", client.String()) != "" })
 	})
 }
 

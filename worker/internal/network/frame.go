@@ -53,10 +53,21 @@ func checksum(from, to netip.Addr, protocol byte, message []byte) uint16 {
 
 // neighbourSolicitation returns a duplicate address detection frame for addr.
 func neighbourSolicitation(mac net.HardwareAddr, addr netip.Addr) []byte {
-	a := addr.As16()
+	return question(mac, netip.IPv6Unspecified(), addr)
+}
+
+// question returns an ARP request or a neighbour solicitation.
+func question(mac net.HardwareAddr, from, about netip.Addr) []byte {
+	if about.Is4() {
+		return arp(arpRequest, mac, from, about)
+	}
+	a := about.As16()
 	group := netip.AddrFrom16([16]byte{0xff, 0x02, 11: 1, 12: 0xff, 13: a[13], 14: a[14], 15: a[15]})
 	icmp := slices.Concat([]byte{135, 0, 0, 0, 0, 0, 0, 0}, a[:])
-	binary.BigEndian.PutUint16(icmp[2:], checksum(netip.IPv6Unspecified(), group, 58, icmp))
-	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255}, netip.IPv6Unspecified().AsSlice(), group.AsSlice())
+	if !from.IsUnspecified() {
+		icmp = slices.Concat(icmp, []byte{1, 1}, mac) // the source's link-layer address
+	}
+	binary.BigEndian.PutUint16(icmp[2:], checksum(from, group, 58, icmp))
+	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255}, from.AsSlice(), group.AsSlice())
 	return slices.Concat([]byte{0x33, 0x33, 0xff, a[13], a[14], a[15]}, mac, []byte{0x86, 0xdd}, ip, icmp)
 }

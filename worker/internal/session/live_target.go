@@ -186,7 +186,6 @@ func (l *liveTarget) letRun(ctx context.Context) error {
 	l.t.decided()
 	l.cache.settle(false)
 	l.t.noteRelease()
-	l.set.awaitReleases(ctx)
 	return nil
 }
 

@@ -5,13 +5,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/wait"
 	"drover/worker/internal/barrier"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/inflight"
@@ -48,26 +46,6 @@ func (set *targetSet) join(ctx context.Context) (held, unlock func(), err error)
 		member.Leave()
 		set.t.host.background.Go(func() { lock.Close() }) // it waits for the kernel, and the blackout must not
 	}, nil
-}
-
-// releasedWithin bounds awaitReleases. The members get their verdict at the same time.
-const releasedWithin = 100 * time.Millisecond
-
-// awaitReleases waits for the members that have the same address as this one. The packets of all arrive as soon as one
-// announces it, and CRIU drops those of a tree that it holds.
-func (set *targetSet) awaitReleases(ctx context.Context) {
-	address := set.t.req.Spec.Address
-	if address == "" {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, releasedWithin)
-	defer cancel()
-	for _, id := range set.t.req.With {
-		other, err := set.t.host.find(id)
-		if err == nil && other.req.Spec.Address == address && other.ready(ctx) == nil && other.asTarget != nil {
-			_ = wait.On(ctx, other.asTarget.settled) // after that time, its clients retransmit
-		}
-	}
 }
 
 // takeTurn keeps the restores of a set from disturbing each other, until done is called. A tree with its own user

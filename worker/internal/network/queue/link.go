@@ -26,6 +26,9 @@ const (
 	sendWithin = 200 * time.Millisecond
 )
 
+// deliveryMAC is the sender of the frames of link.deliver, which no queue takes again. They never leave the host.
+var deliveryMAC = net.HardwareAddr{0x02, 'd', 'r', 'o', 'v', 'q'}
+
 // errStuck says that a link takes no frames, so that it is no use to try further ones.
 var errStuck = errors.New("the link takes no frames")
 
@@ -155,8 +158,8 @@ func (l *link) sendEndMark(to net.HardwareAddr) error {
 
 // deliver makes a packet arrive on the link itself. A macvlan receives what it sends to its own address. Any other link
 // needs a tap device.
-func (l *link) deliver(from net.HardwareAddr, p packet) (err error) {
-	f := frame(l.mac, from, p.etherType(), p)
+func (l *link) deliver(p packet) (err error) {
+	f := frame(l.mac, deliveryMAC, p.etherType(), p)
 	if l.Own {
 		return l.write(f)
 	}

@@ -217,7 +217,7 @@ func (q *Queue) sendLocked(p packet) (err error) {
 	if q.successor != nil {
 		err = q.link.send(q.successor, p)
 	} else {
-		err = q.link.deliver(q.rules.exempt, p)
+		err = q.link.deliver(p)
 	}
 	q.noteLocked(err)
 	return err

@@ -186,22 +186,6 @@ func TestNoPacketOfAQueuePassesAFence(t *testing.T) {
 	})
 }
 
-func TestTwoQueuesOfOneAddressDeliverEachPacketOnce(t *testing.T) {
-	l := newLAN(t, "10.9.0.%d/24", false)
-	s, first, second := l.serve(l.source), l.queue(), l.queue()
-	datagrams := l.numbered(s)
-	l.blackout(first)
-	l.blackout(second)
-	datagrams.send(20, 8)
-	testwait.Until(t, "the datagrams wait", func() bool { return count(first, datagram)+count(second, datagram) == 20 })
-	l.do(l.source, network.Open)
-	l.check(second.Resume())
-	l.nothingArrived(s) // the other member is still held
-	l.check(first.Resume())
-	datagrams.send(1, 8)
-	datagrams.expect(s)
-}
-
 func TestAHostKeepsOnlyWhatComesForTheAddressByItsLink(t *testing.T) {
 	l := newLAN(t, "10.9.0.%d/24", false)
 	s, q := l.serve(l.source), l.queue()
@@ -217,7 +201,14 @@ func TestAHostKeepsOnlyWhatComesForTheAddressByItsLink(t *testing.T) {
 	(&numbered{lan: l}).next(s)
 	l.source.Addr = l.source.Addr.Next()
 	l.addAddress(l.source.NetNS, l.source.Addr.String()+"/24")
-	l.numbered(l.serve(l.source))
+	s = l.serve(l.source)
+	datagrams, second := l.numbered(s), l.queue()
+	l.check(second.All())
+	datagrams.send(5, 8)
+	l.await(second, datagram, 5)
+	if n := count(q, everything); n > 0 {
+		t.Errorf("%d packets wait for the wrong address", n)
+	}
 }
 
 func TestBeyondItsLimitAQueueTakesNoMorePackets(t *testing.T) {

@@ -30,8 +30,6 @@ const (
 type rules struct {
 	packets *nfqueue.Conn
 	number  uint16
-	// exempt is a sender whose frames are not taken. No link has that address.
-	exempt net.HardwareAddr
 
 	c     *nftables.Conn
 	owner io.Closer
@@ -70,7 +68,6 @@ func (r *rules) bind() (err error) {
 			break
 		}
 	}
-	r.exempt = append(net.HardwareAddr{0x02, 'd', 'r', 'q'}, rawnl.BE16(r.number)...)
 	return err
 }
 
@@ -96,7 +93,7 @@ func (r *rules) fill(t *nftables.Table, l *link, source net.HardwareAddr, enqueu
 		add(nft.Not(nft.AddressIs(nft.Destination, l.Addr)), nft.Accept)
 	}
 	add(nft.Not(nft.MetaIs(expr.MetaKeyPKTTYPE, []byte{unix.PACKET_HOST})), nft.Accept)
-	add(nft.FromMAC(r.exempt), nft.Accept)
+	add(nft.FromMAC(deliveryMAC), nft.Accept)
 	if source != nil {
 		add(nft.FromMAC(source), nft.Accept)
 	}
