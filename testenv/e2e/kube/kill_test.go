@@ -17,6 +17,7 @@ import (
 	"drover/internal/testseed"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/testenv/kubelab"
 	"drover/worker/session/rules"
 )
@@ -222,7 +223,7 @@ func (s *stage) killAt(t *testing.T, v victim, m moment) {
 	s.start(t, owned(kind, "beacon", 1, live, strings.Replace(beacon, "CONTROL", kubelab.Address(s.lab.Control), 1)), 1)
 	l := s.listen(t)
 	l.await(t)
-	reached := halt(t, map[migration.Role]*cluster.Member{migration.Source: source, migration.Target: target}[m.role], m.role, m.op)
+	reached := fixture.Halt(t, map[migration.Role]*cluster.Member{migration.Source: source, migration.Target: target}[m.role], m.role, m.op)
 	drained := s.background(t, "until kubectl drain alpha"+drainFlags+"; do sleep 1; done")
 	letGo := reached()
 	v.kill(t, s, source, target)
@@ -276,7 +277,7 @@ func TestNodesThatStayDown(t *testing.T) {
 	name := func() string { return s.sh(t, "kubectl get pods -l 'app,!drover.dev/role' -o name") }
 
 	t.Log("a container dies in probation, so both resume, and the move is repeated")
-	running := halt(t, s.Beta, migration.Target, rules.TellReleased)
+	running := fixture.Halt(t, s.Beta, migration.Target, rules.TellReleased)
 	moved := s.background(t, "kubectl drover migrate --to beta "+name())
 	letGo := running()
 	killing("a container", beaconOf("b").String()).kill(t, s, s.Beta, gamma)
@@ -287,7 +288,7 @@ func TestNodesThatStayDown(t *testing.T) {
 	sameTree("beta")
 
 	t.Log("the new node dies before the verdict")
-	held := halt(t, gamma, migration.Target, rules.WriteHeld)
+	held := fixture.Halt(t, gamma, migration.Target, rules.WriteHeld)
 	moved = s.background(t, "kubectl drover migrate --to gamma "+name())
 	held()
 	if err := gamma.Kill(t.Context()); err != nil {
@@ -299,7 +300,7 @@ func TestNodesThatStayDown(t *testing.T) {
 	sameTree("beta")
 
 	t.Log("the old node dies after it")
-	committed := halt(t, s.Alpha, migration.Target, rules.LetRun)
+	committed := fixture.Halt(t, s.Alpha, migration.Target, rules.LetRun)
 	moved = s.background(t, "kubectl drover migrate --to alpha "+name())
 	s.soon(t, "kubectl get events | grep 'an earlier migration has not ended; see drover explain pod-'")
 	if err := gamma.PowerOn(t.Context()); err != nil {

@@ -15,6 +15,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
 
@@ -66,7 +67,7 @@ func (s *stage) drainMoves(t *testing.T) {
 	}
 	s.sh(t, "kubectl drain alpha --dry-run=server"+drainFlags+"; [ -z \"$(kubectl get pods -l drover.dev/role -o name)\" ]")
 	old, idle := s.pod(t, "cache"), dialRedis(t, s.Beta, "10.96.0.50")
-	probation := halt(t, s.Alpha, migration.Source, rules.EndTree)
+	probation := fixture.Halt(t, s.Alpha, migration.Source, rules.EndTree)
 	moved := s.background(t, "kubectl drover migrate "+old.Name)
 	letGo := probation()
 	_ = idle.SetReadDeadline(time.Now().Add(hosttest.Patience))
@@ -114,7 +115,7 @@ func (s *stage) connectionsAreKept(t *testing.T) {
 		dialRedis(t, s.lab.Control, s.pod(t, "cache").Status.PodIP).counts(t, "outside"),
 	}
 	s.soon(t, "kubectl logs user | grep -x 3")
-	held := halt(t, s.Beta, migration.Target, rules.WriteHeld)
+	held := fixture.Halt(t, s.Beta, migration.Target, rules.WriteHeld)
 	moved := s.background(t, "kubectl drover migrate "+s.pod(t, "cache").Name)
 	letGo := held()
 	s.abort(t)
@@ -199,7 +200,7 @@ func (s *stage) probesAreAnswered(t *testing.T) {
 	s.start(t, owned("Deployment", "web", 1, live, probed), 1)
 	old := s.pod(t, "web")
 	s.sh(t, "kubectl exec -c redis "+old.Name+" -- redis-cli set word kept")
-	committed := halt(t, s.Beta, migration.Target, rules.LetRun)
+	committed := fixture.Halt(t, s.Beta, migration.Target, rules.LetRun)
 	moved := s.background(t, "kubectl drover migrate "+old.Name)
 	letGo := committed()
 	answers := regexp.MustCompile(`^drover-seat.sitter`)
@@ -281,7 +282,7 @@ func (s *stage) ownersWait(t *testing.T) {
 		left        int
 	}{{"cache", "set env deployment/cache RELEASE=2", 2}, {"db", "scale statefulset/db --replicas 0", 1}, {"cache", "delete deployment/cache", 0}} {
 		p := s.pod(t, c.app)
-		held := halt(t, s.other(p.Spec.NodeName), migration.Target, rules.LetRun)
+		held := fixture.Halt(t, s.other(p.Spec.NodeName), migration.Target, rules.LetRun)
 		moved := s.background(t, "kubectl drover migrate "+p.Name)
 		letGo := held()
 		s.sh(t, "kubectl "+c.change)
@@ -300,7 +301,7 @@ func (s *stage) ownersWait(t *testing.T) {
 
 func (s *stage) removal(t *testing.T) {
 	s.start(t, owned("Deployment", "cache", 1, live, redisPod)+owned("Deployment", "plain", 1, live, redisPod)+bare("blocks", "drover.dev/live: only", redisPod), 3)
-	held := halt(t, s.Beta, migration.Target, rules.LetRun)
+	held := fixture.Halt(t, s.Beta, migration.Target, rules.LetRun)
 	old := s.pod(t, "cache").Name
 	moved := s.background(t, "kubectl exec "+old+" -- redis-cli set word kept; kubectl drover migrate "+old)
 	letGo := held()
