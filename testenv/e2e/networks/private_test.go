@@ -13,6 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/testenv/cluster"
+	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
@@ -51,20 +52,20 @@ func TestConnectionsSurviveMovesBetweenSubnets(t *testing.T) {
 }
 
 func TestDatagramsAndNewConnectionsWaitOnTheTarget(t *testing.T) {
-	s := newSite(t, cluster.Options{Workers: []string{"alpha", "beta"}})
+	s := newSite(t, cluster.Options{Drover: haltingDrover(t), Workers: []string{"alpha", "beta"}})
 	alpha := s.Alpha.Host
 	s.drover("network add inner 10.88.0.0/16")
 	s.drover("network add six fd00:88::/64")
-	for name, at := range map[string]string{"four": s.run("four", "--host alpha --network inner"), "six": s.run("six", "--host alpha --network six")} {
-		all := []*client{s.requests(alpha, at), s.requests(s.Beta.Host, at), s.newConnections(alpha, at)}
-		lost := s.datagrams(alpha, at)
-		m := s.Move(t, name, "beta")
-		s.goOn(all...)
-		// A datagram that the program has not read at the freeze, or answers before its fence opens, is lost.
-		if missing, sent := lost(), int(m.Blackout.Milliseconds()); missing > sent/4 {
-			t.Errorf("%s: %d of the %d datagrams of the blackout are lost", name, missing, sent)
-		}
-		for _, c := range all {
+	s.run("four", "--host alpha --network inner")
+	s.run("six", "--host alpha --network six")
+	s.drover("adopt held --host alpha --network inner --pid " + s.serveAt(7001))
+	for _, w := range []struct {
+		name, at string
+		from     *host.Host
+	}{{"four", s.at("four"), s.Beta.Host}, {"six", s.at("six"), alpha}, {"held", strings.Replace(s.at("held"), ":7000", ":7001", 1), s.Beta.Host}} {
+		tcp := []*client{s.requests(alpha, w.at), s.requests(s.Beta.Host, w.at), s.newConnections(alpha, w.at)}
+		s.losesNoDatagram(w.name, s.counter(w.from, w.at), tcp...)
+		for _, c := range tcp {
 			c.end()
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"drover/internal/model/migration"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
+	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
@@ -37,12 +38,19 @@ func newSubnet(t testing.TB, o cluster.Options) *site {
 	return s
 }
 
-// adoptAt starts the server on alpha, at a port, and adopts it with an address.
-func (s *site) adoptAt(name, address string, port int) {
+// haltingDrover returns a drover for fixture.Halt.
+func haltingDrover(t testing.TB) string {
+	t.Helper()
+	program, err := built.Program(t.Context(), built.Drover, "halts")
+	fixture.Check(t, err)
+	return program
+}
+
+// serveAt starts the server on alpha, at a port, and returns its pid.
+func (s *site) serveAt(port int) string {
 	s.t.Helper()
 	const start = "echo %d > /proc/sys/kernel/ns_last_pid; setsid %s -listen :%d <>/dev/null >&0 2>&0 & echo $!"
-	pid := fixture.Sh(s.t, s.Alpha.Host, fmt.Sprintf(start, 20000+port%100*1000, traffic, port))
-	s.drover("adopt " + name + " --host alpha --pid " + pid + " --address " + address)
+	return fixture.Sh(s.t, s.Alpha.Host, fmt.Sprintf(start, 20000+port%100*1000, traffic, port))
 }
 
 // counter is a client whose datagrams carry the numbers from 0 on.
@@ -53,10 +61,10 @@ type counter struct {
 	sent, answered uint64
 }
 
-func (s *site) counter(at string) *counter {
+func (s *site) counter(from *host.Host, at string) *counter {
 	s.t.Helper()
-	s.reach(s.Client, at)
-	conn, err := s.Client.ListenPacket(s.t.Context(), "udp", ":0")
+	s.reach(from, at)
+	conn, err := from.ListenPacket(s.t.Context(), "udp", ":0")
 	fixture.Check(s.t, err)
 	s.t.Cleanup(func() { conn.Close() })
 	raw, err := conn.(*net.UDPConn).SyscallConn()
@@ -101,6 +109,32 @@ func (s *site) inBlackout(from *cluster.Member, line string, want migration.Phas
 	return m
 }
 
+// burst is a number of datagrams, of which a socket's usual buffer takes 277.
+const burst = 1000
+
+// losesNoDatagram sends datagrams in the blackouts of a rollback and of a move from alpha to beta. The other clients must
+// go on after each.
+func (s *site) losesNoDatagram(name string, udp *counter, tcp ...*client) {
+	s.t.Helper()
+	s.inBlackout(s.Alpha, name+" --to beta", migration.RolledBack, func() {
+		udp.send(burst)
+		s.drover("abort --detach " + name)
+	})
+	udp.answers()
+	s.goOn(tcp...)
+
+	_, routed := s.Workload(s.t, name).Spec.Routed()
+	endStream := func() {}
+	s.inBlackout(s.Alpha, name+" --to beta", migration.Done, func() {
+		if udp.send(burst); !routed { // only in a shared subnet does no later datagram overtake them
+			endStream = s.repeat("datagrams", time.Millisecond, func() error { udp.send(1); return nil }, nil).end
+		}
+	})
+	endStream()
+	udp.answers()
+	s.goOn(tcp...)
+}
+
 // noQueueLeft fails the test unless the hosts, and the namespaces of their workloads, come to have no rules or links of a
 // queue.
 func (s *site) noQueueLeft() {
@@ -113,13 +147,10 @@ func (s *site) noQueueLeft() {
 }
 
 func TestPacketsWaitInASharedSubnet(t *testing.T) {
-	halting, err := built.Program(t.Context(), built.Drover, "halts")
-	fixture.Check(t, err)
-	s := newSubnet(t, cluster.Options{Drover: halting, With: []string{"podman"}})
-	const burst = 1000 // datagrams, of which a socket's usual buffer takes 277
+	s := newSubnet(t, cluster.Options{Drover: haltingDrover(t), With: []string{"podman"}})
 
 	s.drover("run own --host alpha --address 10.77.0.61/24 -- " + traffic)
-	s.adoptAt("held", "fd77::62/64", 7001)
+	s.drover("adopt held --host alpha --address fd77::62/64 --pid " + s.serveAt(7001))
 	hosttest.Image(t, s.Alpha.Host, "traffic", traffic)
 	fixture.Sh(t, s.Alpha.Host, "podman run -d --name box -p 7002:7000 -p 7002:7000/udp traffic "+traffic)
 	s.drover("adopt box --host alpha --container podman:box --address 10.77.0.63/24")
@@ -127,7 +158,7 @@ func TestPacketsWaitInASharedSubnet(t *testing.T) {
 	t.Run("a worker dies while they wait", func(t *testing.T) {
 		s := s.with(t)
 		const at = "[fd77::62]:7001"
-		lost, tcp := s.counter(at), s.requests(s.Client, at)
+		lost, tcp := s.counter(s.Client, at), s.requests(s.Client, at)
 		s.inBlackout(s.Alpha, "held --to beta", migration.RolledBack, func() {
 			lost.send(burst)
 			fixture.Sh(t, s.Alpha.Host, "nft list tables | grep drover-queue")
@@ -145,33 +176,18 @@ func TestPacketsWaitInASharedSubnet(t *testing.T) {
 	for _, w := range []struct{ name, at string }{{"own", "10.77.0.61:7000"}, {"held", "[fd77::62]:7001"}, {"box", "10.77.0.63:7002"}} {
 		t.Run(w.name, func(t *testing.T) {
 			s := s.with(t)
-			udp, tcp := s.counter(w.at), []*client{s.requests(s.Client, w.at), s.newConnections(s.Client, w.at)}
-			s.inBlackout(s.Alpha, w.name+" --to beta", migration.RolledBack, func() {
-				udp.send(burst)
-				s.drover("abort --detach " + w.name)
-			})
-			udp.answers()
-			s.goOn(tcp...)
-
-			var more *client // these must not overtake the others
-			s.inBlackout(s.Alpha, w.name+" --to beta", migration.Done, func() {
-				udp.send(burst)
-				more = s.repeat("datagrams", time.Millisecond, func() error { udp.send(1); return nil }, nil)
-			})
-			more.end()
-			udp.answers()
-			s.goOn(tcp...)
+			s.losesNoDatagram(w.name, s.counter(s.Client, w.at), s.requests(s.Client, w.at), s.newConnections(s.Client, w.at))
 		})
 	}
 	t.Run("a set", func(t *testing.T) {
 		s := s.with(t)
 		s.drover("run six --host alpha --address fd77::64/64 -- " + traffic)
-		s.adoptAt("one", "10.77.0.65/24", 7003)
-		s.adoptAt("two", "10.77.0.66/24", 7004)
+		s.drover("adopt one --host alpha --address 10.77.0.65/24 --pid " + s.serveAt(7003))
+		s.drover("adopt two --host alpha --address 10.77.0.66/24 --pid " + s.serveAt(7004))
 		var udp []*counter
 		var tcp []*client
 		for _, at := range []string{"[fd77::64]:7000", "10.77.0.65:7003", "10.77.0.66:7004"} {
-			udp, tcp = append(udp, s.counter(at)), append(tcp, s.requests(s.Client, at))
+			udp, tcp = append(udp, s.counter(s.Client, at)), append(tcp, s.requests(s.Client, at))
 		}
 		s.inBlackout(s.Alpha, "six --to beta --with one --with two", migration.Done, func() {
 			for _, c := range udp {
@@ -234,9 +250,7 @@ func (s *site) crowd(at string, size int) (longest func() time.Duration) {
 // BenchmarkActiveClients reports by how much the longest wait among 2,000 clients exceeds the blackout: the median of the
 // moves, and the worst. TCP's retransmissions fit some blackouts by chance, so the second case makes them longer.
 func BenchmarkActiveClients(b *testing.B) {
-	halting, err := built.Program(b.Context(), built.Drover, "halts")
-	fixture.Check(b, err)
-	s := newSubnet(b, cluster.Options{Drover: halting})
+	s := newSubnet(b, cluster.Options{Drover: haltingDrover(b)})
 	s.drover("run web --host alpha --address 10.77.0.61/24 -- " + traffic)
 	longest, hosts := s.crowd("10.77.0.61:7000", 2000), slices.Clone(s.Workers)
 	for _, added := range []time.Duration{0, 700 * time.Millisecond} {

@@ -192,6 +192,8 @@ func (foreignSource) Divert(string) (tree.Diversion, error) {
 	return nil, nil //nolint:nilnil // its packets cannot wait
 }
 
+func (foreignSource) Aborted() {}
+
 func (foreignSource) Datagrams() queue.Datagrams { return queue.Datagrams{} }
 
 func (a foreignSource) Paused() bool {

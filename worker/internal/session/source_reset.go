@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"drover/internal/linux/proc"
+	"drover/internal/model/migration"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/external"
 )
@@ -34,6 +35,9 @@ func (s *source) resetConnections() {
 // takeBack undoes what the tree's driver has done about its connections. The tree runs again even if that fails.
 func (s *source) takeBack() {
 	if s.tree != nil {
+		if s.currentRuling().Verdict != migration.Reclaim {
+			s.tree.Network().Aborted()
+		}
 		if err := s.tree.Network().TakeBack(); err != nil {
 			s.log.Error("clients may not reach a tree that runs again", "error", err)
 		}

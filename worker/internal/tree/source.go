@@ -102,6 +102,8 @@ type SourceNetwork interface {
 	Datagrams() queue.Datagrams
 	// Committed turns away new clients of the old address. It is called from COMMIT on. Idempotent.
 	Committed() error
+	// Aborted is called before TakeBack unless the verdict is RECLAIM. The target then has delivered no packet.
+	Aborted()
 	// TakeBack lets clients reach the tree again. It is called before the tree resumes here. Idempotent.
 	TakeBack() error
 }

@@ -58,8 +58,14 @@ type Host struct {
 	Log    *slog.Logger
 	// Go runs work in the background, until the worker ends.
 	Go func(work func(context.Context))
-	// Reachable is called by Publish in a shared segment as soon as packets pass, before its slower steps. It may be nil.
+	// Reachable is called by Publish once the fence has opened, and before its slower steps. It may be nil.
 	Reachable func()
+}
+
+func (h Host) reachable() {
+	if h.Reachable != nil {
+		h.Reachable()
+	}
 }
 
 // Of returns the address of a valid spec. It changes nothing.

@@ -134,7 +134,14 @@ func (a inNetwork) damage(host *network.State, s State) *damage {
 }
 
 func (a inNetwork) Publish(ctx context.Context) error {
-	if err := a.host.Router.Release(a.workload, a.addr, func() error { return network.Open(ctx, a.path, a.addr) }); err != nil {
+	open := func() error {
+		err := network.Open(ctx, a.path, a.addr)
+		if err == nil {
+			a.host.reachable() // while new packets still wait
+		}
+		return err
+	}
+	if err := a.host.Router.Release(a.workload, a.addr, open); err != nil {
 		return err
 	}
 	return network.Unfence(ctx, a.path, a.addr)

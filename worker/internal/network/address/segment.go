@@ -54,8 +54,6 @@ func (s segment) publish(ctx context.Context, ns string, then func()) error {
 		s.host.Log.Warn("neighbours may not find a workload at once", "workload", s.workload, "error", err)
 	}
 	then() // not concurrently with Unfence: a half-removed fence may look closed
-	if s.host.Reachable != nil {
-		s.host.Reachable()
-	}
+	s.host.reachable()
 	return network.Unfence(ctx, ns, s.Addr())
 }

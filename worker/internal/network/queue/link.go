@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -32,38 +33,44 @@ var deliveryMAC = net.HardwareAddr{0x02, 'd', 'r', 'o', 'v', 'q'}
 // errStuck says that a link takes no frames, so that it is no use to try further ones.
 var errStuck = errors.New("the link takes no frames")
 
-// signal describes the frames that end a wait: their EtherType, and what they have at some offsets behind the header.
-type signal struct {
+// pattern describes frames: their EtherType, and what they have at some offsets behind the header.
+type pattern struct {
 	etherType uint16
 	has       map[uint32][]byte
 }
 
-// announcements returns the signal that network.Announce sends. A fenced host never does.
-func announcements(addr netip.Addr) signal {
+// announcements describes what network.Announce sends. A fenced host never does.
+func announcements(addr netip.Addr) pattern {
 	a := addr.AsSlice()
 	if addr.Is4() {
-		return signal{unix.ETH_P_ARP, map[uint32][]byte{14: a, 24: a}}
+		return pattern{unix.ETH_P_ARP, map[uint32][]byte{14: a, 24: a}}
 	}
 	const advertisement = 136
-	return signal{unix.ETH_P_IPV6, map[uint32][]byte{6: {unix.IPPROTO_ICMPV6}, ipv6Header: {advertisement}, ipv6Header + 8: a}}
+	return pattern{unix.ETH_P_IPV6, map[uint32][]byte{6: {unix.IPPROTO_ICMPV6}, ipv6Header: {advertisement}, ipv6Header + 8: a}}
 }
 
-// endMarks returns the signal that sendEndMark sends.
-func endMarks(addr netip.Addr) signal {
-	return signal{endMarkType, map[uint32][]byte{0: addr.AsSlice()}}
+// endMarks describes what sendEndMark sends.
+func endMarks(addr netip.Addr) pattern {
+	return pattern{endMarkType, map[uint32][]byte{0: addr.AsSlice()}}
 }
 
-// filter returns a socket filter that passes the headers of a signal's frames.
-func (s signal) filter() (program []unix.SockFilter) {
-	for offset, value := range s.has {
+// attach makes a packet socket receive only the frames of a pattern.
+func (p pattern) attach(fd int) error {
+	var program []unix.SockFilter
+	expect := func(offset uint32, value []byte) {
 		for i, b := range value {
 			program = append(program,
-				unix.SockFilter{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: frameHeader + offset + uint32(i)},
+				unix.SockFilter{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: offset + uint32(i)},
 				unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(b), Jt: 1},
 				unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K})
 		}
 	}
-	return append(program, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: frameHeader})
+	expect(2*macSize, rawnl.BE16(p.etherType))
+	for offset, value := range p.has {
+		expect(frameHeader+offset, value)
+	}
+	program = append(program, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxInt32})
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
 
 // link is a packet socket on the Ethernet link that has an address.
@@ -76,8 +83,9 @@ type link struct {
 	tap    *os.File // see deliver; nil until it is needed
 }
 
-// openLink opens a socket that receives a signal. It returns nil if the address is on no Ethernet link.
-func openLink(at Place, s signal) (*link, error) {
+// openLink opens a socket that receives a signal: the frames that end a wait. It returns nil if the address is on no
+// Ethernet link.
+func openLink(at Place, signal pattern) (*link, error) {
 	l := &link{Place: at}
 	if l.index, l.mac = network.HolderLink(at.NetNS, at.Addr); l.mac == nil {
 		return nil, nil //nolint:nilnil // there are no frames to keep
@@ -88,11 +96,8 @@ func openLink(at Place, s signal) (*link, error) {
 			return err
 		}
 		l.socket = os.NewFile(uintptr(fd), "frames")
-		program := s.filter()
 		l.raw, err = l.socket.SyscallConn()
-		return errors.Join(err,
-			unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}),
-			unix.Bind(fd, l.address(s.etherType)))
+		return errors.Join(err, signal.attach(fd), unix.Bind(fd, linkAddress(l.index, signal.etherType)))
 	})
 	if err != nil {
 		l.close()
@@ -101,8 +106,8 @@ func openLink(at Place, s signal) (*link, error) {
 	return l, nil
 }
 
-func (l *link) address(etherType uint16) *unix.SockaddrLinklayer {
-	return &unix.SockaddrLinklayer{Ifindex: l.index, Protocol: binary.NativeEndian.Uint16(rawnl.BE16(etherType))}
+func linkAddress(index int, etherType uint16) *unix.SockaddrLinklayer {
+	return &unix.SockaddrLinklayer{Ifindex: index, Protocol: binary.NativeEndian.Uint16(rawnl.BE16(etherType))}
 }
 
 func (l *link) close() {
@@ -174,7 +179,7 @@ func (l *link) deliver(p packet) (err error) {
 
 // write sends a frame. It waits while the link is busy.
 func (l *link) write(f []byte) (err error) {
-	to, waits := l.address(binary.BigEndian.Uint16(f[2*macSize:])), false
+	to, waits := linkAddress(l.index, binary.BigEndian.Uint16(f[2*macSize:])), false
 	stuck := l.raw.Write(func(fd uintptr) (done bool) {
 		if err = unix.Sendto(int(fd), f, 0, to); !errors.Is(err, unix.EAGAIN) {
 			return true

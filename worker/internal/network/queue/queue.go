@@ -7,7 +7,8 @@
 //
 // The kernel removes all of that when this process dies, and the packets are lost as if the fence had dropped them.
 //
-// Start with Open for the source of a move, and with Follow for its target.
+// Start with Open for the source of a move, and with Follow for its target. In a cluster network the packets wait on the
+// target (package routed), and the source only keeps Copies for a rollback.
 package queue
 
 import (

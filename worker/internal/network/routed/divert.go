@@ -23,6 +23,7 @@ const divertFor = 10 * time.Second
 type Diversion struct {
 	r     *Router
 	addr  netip.Addr
+	link  int
 	owner io.Closer
 	// The set requests contains the address while new connections are diverted, and the set all while every packet is.
 	requests, all *nftables.Set
@@ -50,7 +51,7 @@ func (r *Router) Divert(addr netip.Addr, target string) (*Diversion, error) {
 			d.owner.Close()
 			return err
 		}
-		r.diversions[addr] = gateway
+		r.diversions[addr], d.link = gateway, r.tunnel.queue
 		return nil
 	})
 	return d, err
@@ -81,6 +82,9 @@ func (d *Diversion) addRules(t *nftables.Table, p place, gateway netip.Addr) (er
 	}
 	return d.c.Flush()
 }
+
+// Link returns the index of the link by which the diverted packets leave.
+func (d *Diversion) Link() int { return d.link }
 
 // Requests diverts new connections, and lets all else reach the workload.
 func (d *Diversion) Requests() error { return d.set(d.requests, d.all) }

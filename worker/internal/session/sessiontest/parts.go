@@ -45,6 +45,7 @@ func (sourceTree) ShutInSet(inflight.Bridged) tree.Gate           { return nil }
 func (sourceTree) Divert(string) (tree.Diversion, error)          { return nil, nil } //nolint:nilnil // it has no packets
 func (sourceTree) Datagrams() queue.Datagrams                     { return queue.Datagrams{} }
 func (sourceTree) Committed() error                               { return nil }
+func (sourceTree) Aborted()                                       {}
 func (sourceTree) TakeBack() error                                { return nil }
 func (sourceTree) Stop(context.Context, time.Duration) error      { return tree.ErrNotCold }
 

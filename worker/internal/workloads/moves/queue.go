@@ -1,49 +1,112 @@
 package moves
 
 import (
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/queue"
-	"drover/worker/internal/tree"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/cgroup"
 )
-
-// This file makes the packets for an address in a shared segment wait in the blackout. If that fails, the move goes on,
-// and the fence drops them.
 
 // fewDatagrams is how many datagrams need no larger buffers. Enlarging those takes time for each of a tree's sockets.
 const fewDatagrams = 8
 
+// keptPackets is what the source of a move keeps of the packets that arrive in the blackout. The move goes on without them
+// after any error. The zero value keeps none.
+type keptPackets struct {
+	mu      sync.Mutex
+	log     *slog.Logger
+	queue   *queue.Queue  // in a shared segment
+	copies  *queue.Copies // in a cluster network
+	addr    netip.Addr    // of copies
+	aborted bool          // the target discards what waits there
+}
+
 // openQueue returns nil if the address is on a link whose packets cannot wait.
-func (src *sourceTree) openQueue(at queue.Place) (tree.Diversion, error) {
-	q, err := queue.Open(at, src.mover.Log.With("workload", src.e.Name))
-	if q == nil {
-		return nil, err
-	}
-	src.queue.Store(q)
-	return q, nil
+func (k *keptPackets) openQueue(at queue.Place, log *slog.Logger) (q *queue.Queue, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.queue, err = queue.Open(at, log)
+	k.log = log
+	return k.queue, err
 }
 
-// resumeQueue delivers the packets that have waited to the tree on this host.
-func (src *sourceTree) resumeQueue() {
-	if q := src.queue.Load(); q != nil {
-		if err := q.Resume(); err != nil {
-			src.mover.Log.Warn("packets for a workload pass through the worker until its move has ended", "workload", src.e.Name, "error", err)
-		}
+// copyDiverted keeps a copy of the packets that a diversion sends to the target.
+func (k *keptPackets) copyDiverted(d *routed.Diversion, addr netip.Addr, log *slog.Logger) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var err error
+	if k.copies, err = queue.Copy(addr, d.Link()); err != nil {
+		log.Warn("a rollback would lose the packets of the blackout", "error", err)
+	}
+	k.addr, k.log = addr, log
+}
+
+// abort notes that the target's copy of the tree will never run.
+func (k *keptPackets) abort() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.aborted = true
+}
+
+// expectsBurst reports whether resume may deliver more datagrams than a socket takes.
+func (k *keptPackets) expectsBurst() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.queue != nil && k.queue.Datagrams().Count > fewDatagrams || k.copies != nil && k.aborted
+}
+
+func (k *keptPackets) datagrams() queue.Datagrams {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.queue == nil {
+		return queue.Datagrams{}
+	}
+	return k.queue.Datagrams()
+}
+
+// resume delivers the packets to the tree on this host, whose fence has opened.
+func (k *keptPackets) resume() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var err error
+	switch {
+	case k.queue != nil:
+		err = k.queue.Resume()
+	case k.copies == nil:
+	case k.aborted:
+		err = k.deliverCopiesLocked()
+	default: // the target has them, and its tree may run or has run
+		k.copies.Discard()
+	}
+	if err != nil {
+		k.log.Warn("packets that have waited in the blackout may be lost", "error", err)
 	}
 }
 
-func (src *sourceTree) closeQueue() {
-	if q := src.queue.Swap(nil); q != nil {
-		q.Close()
+func (k *keptPackets) deliverCopiesLocked() error {
+	veth, err := net.InterfaceByName(routed.LinkOf(k.addr))
+	if err != nil {
+		return err
 	}
+	return k.copies.Deliver(veth.Index)
 }
 
-// Datagrams implements tree.SourceNetwork.
-func (src *sourceTree) Datagrams() queue.Datagrams {
-	if q := src.queue.Load(); q != nil {
-		return q.Datagrams()
+// close discards what has not been passed on. It is idempotent.
+func (k *keptPackets) close() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.queue != nil {
+		k.queue.Close()
 	}
-	return queue.Datagrams{}
+	if k.copies != nil {
+		k.copies.Close()
+	}
+	k.queue, k.copies = nil, nil
 }
 
 // ExpectDatagrams implements tree.TargetProcess.

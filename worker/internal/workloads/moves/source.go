@@ -3,7 +3,6 @@ package moves
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"drover/engine"
 	"drover/engine/track"
@@ -17,7 +16,6 @@ import (
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/keeper"
-	"drover/worker/internal/network/queue"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
@@ -36,7 +34,7 @@ type sourceTree struct {
 	client *keeper.Client
 	opts   engine.Options
 	hold   engine.Hold
-	queue  atomic.Pointer[queue.Queue] // set by Divert in a shared segment
+	kept   keptPackets
 }
 
 // Acquire implements tree.Host. It is idempotent for the same migration.
@@ -184,7 +182,7 @@ func (src *sourceTree) showState(_ context.Context, s workload.State) error {
 
 // Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
 func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
-	defer src.closeQueue()
+	defer src.kept.close()
 	defer src.mover.Follower.Supervise(src.e)
 	return src.settle(ctx, func(r *records.Record) error {
 		if err := r.NotOlder(epoch); err != nil {
@@ -222,7 +220,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 
 // Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
-	src.closeQueue()
+	src.kept.close()
 	return src.settle(ctx, func(r *records.Record) error {
 		// its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
 		if !r.Service.Disarmed || r.Service.Cold {

@@ -8,6 +8,7 @@ import (
 
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/signals"
 )
@@ -23,7 +24,7 @@ func (src *sourceTree) Unfence(ctx context.Context) error {
 		return nil
 	}
 	host := src.mover.Here.AddressHost()
-	host.Reachable = src.resumeQueue
+	host.Reachable = src.kept.resume
 	at := host.Of(src.rec.Spec)
 	if path := at.NetNS(); path != "" && !signals.RootLives(src.rec) {
 		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
@@ -47,9 +48,15 @@ func (src *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate {
 // Committed implements tree.SourceNetwork.
 func (src *sourceTree) Committed() error { return src.driver.Source.Committed(src.rec) }
 
+// Datagrams implements tree.SourceNetwork.
+func (src *sourceTree) Datagrams() queue.Datagrams { return src.kept.datagrams() }
+
+// Aborted implements tree.SourceNetwork.
+func (src *sourceTree) Aborted() { src.kept.abort() }
+
 // TakeBack implements tree.SourceNetwork.
 func (src *sourceTree) TakeBack() error {
-	if src.Datagrams().Count > fewDatagrams {
+	if src.kept.expectsBurst() {
 		src.mover.Here.GrowUDPBuffers(src.e.Name, src.group())
 	}
 	return src.driver.Source.TakeBack(src.rec)
@@ -57,8 +64,13 @@ func (src *sourceTree) TakeBack() error {
 
 // Divert implements tree.SourceNetwork.
 func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
+	log := src.mover.Log.With("workload", src.e.Name)
 	if at, ok := address.QueuePlace(src.mover.Here.Address(src.rec.Spec)); ok {
-		return src.openQueue(at)
+		q, err := src.kept.openQueue(at, log)
+		if q == nil {
+			return nil, err
+		}
+		return q, nil
 	}
 	addr, ok := src.rec.Spec.Routed()
 	if !ok || src.mover.Here.Router == nil {
@@ -68,5 +80,6 @@ func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
 	if err != nil {
 		return nil, err
 	}
+	src.kept.copyDiverted(d, addr, log)
 	return d, nil
 }
