@@ -27,8 +27,8 @@ var primitives = []struct {
 		"unix.SockaddrNetlink",
 		[]string{
 			"internal/linux/rawnl",
-			"internal/linux/nft",                           // it reaches into the socket of the nftables library
-			"worker/internal/network/heldoutput/queues.go", // it waits for packets in Go's poller, and rawnl never waits
+			"internal/linux/nft",     // it reaches into the socket of the nftables library
+			"internal/linux/nfqueue", // it waits for packets in Go's poller, and rawnl never waits
 		},
 	},
 	{

@@ -90,6 +90,11 @@ func FamilyOf(addr netip.Addr) Part {
 // ProtocolIs matches a transport protocol, such as IPPROTO_TCP.
 func ProtocolIs(protocol byte) Part { return MetaIs(expr.MetaKeyL4PROTO, []byte{protocol}) }
 
+// ProtocolIn matches the transport protocols in a named set.
+func ProtocolIn(set *nftables.Set) Part {
+	return Part{LoadMeta(expr.MetaKeyL4PROTO, 1), SetLookup(set, 1)}
+}
+
 // MarkIs matches a firewall mark.
 func MarkIs(mark int) Part { return MetaIs(expr.MetaKeyMARK, rawnl.U32(uint32(mark))) }
 

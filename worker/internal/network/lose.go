@@ -17,7 +17,7 @@ import (
 const nobodysQueue = 0xc114
 
 var (
-	queued = nft.Part{&expr.Queue{Num: nobodysQueue}} // nft_queue
+	queued = nft.Part{&expr.Queue{Num: nobodysQueue, Total: 1}} // nft_queue; without Total the library would write it
 	// queuedByTarget is for kernels that have only the iptables extension xt_NFQUEUE. Its revision 0 takes just the
 	// number, padded to a word.
 	queuedByTarget = nft.Part{&expr.Target{Name: "NFQUEUE", Info: queueNumber()}}

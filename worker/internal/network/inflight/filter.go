@@ -75,7 +75,8 @@ func portSets(c *nftables.Conn, t *nftables.Table, at []netip.AddrPort, lifetime
 	sets := map[netip.Addr]*nftables.Set{}
 	for addr, elements := range ports {
 		sets[addr] = &nftables.Set{
-			Table: t, Name: "ports" + strconv.Itoa(len(sets)+1), KeyType: nftables.TypeInetService, HasTimeout: lifetime > 0, Timeout: lifetime,
+			Table: t, Name: "ports" + strconv.Itoa(len(sets)+1), ID: uint32(len(sets) + 1), // the library does not lock its own counter
+			KeyType: nftables.TypeInetService, HasTimeout: lifetime > 0, Timeout: lifetime,
 		}
 		if err := c.AddSet(sets[addr], elements); err != nil {
 			return nil, err

@@ -72,8 +72,9 @@ func (r *rules) bind() (err error) {
 }
 
 func (r *rules) fill(t *nftables.Table, l *link, source net.HardwareAddr, enqueue nft.Part) error {
-	r.requests = &nftables.Set{Table: t, Name: "requests", KeyType: nftables.TypeInetProto, HasTimeout: true, Timeout: takeFor}
-	r.all = &nftables.Set{Table: t, Name: "all", KeyType: nftables.TypeInetProto, HasTimeout: true, Timeout: takeFor}
+	// The library would take the ids from a counter that it does not lock.
+	r.requests = &nftables.Set{Table: t, Name: "requests", ID: 1, KeyType: nftables.TypeInetProto, HasTimeout: true, Timeout: takeFor}
+	r.all = &nftables.Set{Table: t, Name: "all", ID: 2, KeyType: nftables.TypeInetProto, HasTimeout: true, Timeout: takeFor}
 	if err := errors.Join(r.c.AddSet(r.requests, nil), r.c.AddSet(r.all, nil)); err != nil {
 		return err
 	}
@@ -97,13 +98,9 @@ func (r *rules) fill(t *nftables.Table, l *link, source net.HardwareAddr, enqueu
 	if source != nil {
 		add(nft.FromMAC(source), nft.Accept)
 	}
-	add(nft.IsSYN, protocolIn(r.requests), enqueue)
-	add(protocolIn(r.all), enqueue)
+	add(nft.IsSYN, nft.ProtocolIn(r.requests), enqueue)
+	add(nft.ProtocolIn(r.all), enqueue)
 	return r.c.Flush()
-}
-
-func protocolIn(set *nftables.Set) nft.Part {
-	return nft.Part{nft.LoadMeta(expr.MetaKeyL4PROTO, 1), &expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID}}
 }
 
 // take makes the rules take these kinds of packet, and no others. Each is taken for takeFor after it was first named.

@@ -58,8 +58,8 @@ func (r *Router) Divert(addr netip.Addr, target string) (*Diversion, error) {
 }
 
 func (d *Diversion) addRules(t *nftables.Table, p place, gateway netip.Addr) (err error) {
-	d.requests = &nftables.Set{Table: t, Name: "requests", KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
-	d.all = &nftables.Set{Table: t, Name: "all", KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
+	d.requests = &nftables.Set{Table: t, Name: "requests", ID: 1, KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
+	d.all = &nftables.Set{Table: t, Name: "all", ID: 2, KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
 	if err := cmp.Or(d.c.AddSet(d.requests, nil), d.c.AddSet(d.all, nil)); err != nil {
 		return err
 	}
