@@ -90,6 +90,11 @@ func FamilyOf(addr netip.Addr) Part {
 // ProtocolIs matches a transport protocol, such as IPPROTO_TCP.
 func ProtocolIs(protocol byte) Part { return MetaIs(expr.MetaKeyL4PROTO, []byte{protocol}) }
 
+// ProtocolIn matches the transport protocols in a named set.
+func ProtocolIn(set *nftables.Set) Part {
+	return Part{LoadMeta(expr.MetaKeyL4PROTO, 1), SetLookup(set, 1)}
+}
+
 // MarkIs matches a firewall mark.
 func MarkIs(mark int) Part { return MetaIs(expr.MetaKeyMARK, rawnl.U32(uint32(mark))) }
 
@@ -101,6 +106,11 @@ func ToLink(name string) Part { return MetaIs(expr.MetaKeyOIFNAME, rawnl.CString
 
 func loadPayload(base expr.PayloadBase, offset, size, register uint32) expr.Any {
 	return &expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: size}
+}
+
+// FromMAC matches the sender of a frame. A match on an Ethernet link must precede it.
+func FromMAC(mac net.HardwareAddr) Part {
+	return Part{loadPayload(expr.PayloadBaseLLHeader, 6, 6, 1), equal(mac)}
 }
 
 // NetworkHeaderHas matches bytes at an offset in the IP or ARP header.

@@ -23,6 +23,7 @@ const divertFor = 10 * time.Second
 type Diversion struct {
 	r     *Router
 	addr  netip.Addr
+	link  int
 	owner io.Closer
 	// The set requests contains the address while new connections are diverted, and the set all while every packet is.
 	requests, all *nftables.Set
@@ -50,15 +51,15 @@ func (r *Router) Divert(addr netip.Addr, target string) (*Diversion, error) {
 			d.owner.Close()
 			return err
 		}
-		r.diversions[addr] = gateway
+		r.diversions[addr], d.link = gateway, r.tunnel.queue
 		return nil
 	})
 	return d, err
 }
 
 func (d *Diversion) addRules(t *nftables.Table, p place, gateway netip.Addr) (err error) {
-	d.requests = &nftables.Set{Table: t, Name: "requests", KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
-	d.all = &nftables.Set{Table: t, Name: "all", KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
+	d.requests = &nftables.Set{Table: t, Name: "requests", ID: 1, KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
+	d.all = &nftables.Set{Table: t, Name: "all", ID: 2, KeyType: addressType(d.addr), HasTimeout: true, Timeout: divertFor}
 	if err := cmp.Or(d.c.AddSet(d.requests, nil), d.c.AddSet(d.all, nil)); err != nil {
 		return err
 	}
@@ -81,6 +82,9 @@ func (d *Diversion) addRules(t *nftables.Table, p place, gateway netip.Addr) (er
 	}
 	return d.c.Flush()
 }
+
+// Link returns the index of the link by which the diverted packets leave.
+func (d *Diversion) Link() int { return d.link }
 
 // Requests diverts new connections, and lets all else reach the workload.
 func (d *Diversion) Requests() error { return d.set(d.requests, d.all) }

@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"os"
 
+	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/network/queue"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/signals"
 )
@@ -21,14 +23,16 @@ func (src *sourceTree) Unfence(ctx context.Context) error {
 	if src.e.Record().IsAbandoned() {
 		return nil
 	}
-	address := src.mover.Here.Address(src.rec.Spec)
-	if path := address.NetNS(); path != "" && !signals.RootLives(src.rec) {
+	host := src.mover.Here.AddressHost()
+	host.Reachable = src.kept.resume
+	at := host.Of(src.rec.Spec)
+	if path := at.NetNS(); path != "" && !signals.RootLives(src.rec) {
 		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	return address.Publish(ctx)
+	return at.Publish(ctx)
 }
 
 // Shut implements tree.SourceNetwork. It holds back new connections until the gate is opened.
@@ -44,12 +48,30 @@ func (src *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate {
 // Committed implements tree.SourceNetwork.
 func (src *sourceTree) Committed() error { return src.driver.Source.Committed(src.rec) }
 
-// TakeBack implements tree.SourceNetwork.
-func (src *sourceTree) TakeBack() error { return src.driver.Source.TakeBack(src.rec) }
+// Datagrams implements tree.SourceNetwork.
+func (src *sourceTree) Datagrams() queue.Datagrams { return src.kept.datagrams() }
 
-// Divert implements tree.SourceNetwork. In a cluster network, packets for the tree can wait and then follow it to the
-// target.
+// Aborted implements tree.SourceNetwork.
+func (src *sourceTree) Aborted() { src.kept.abort() }
+
+// TakeBack implements tree.SourceNetwork.
+func (src *sourceTree) TakeBack() error {
+	if src.kept.expectsBurst() {
+		src.mover.Here.GrowUDPBuffers(src.e.Name, src.group())
+	}
+	return src.driver.Source.TakeBack(src.rec)
+}
+
+// Divert implements tree.SourceNetwork.
 func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
+	log := src.mover.Log.With("workload", src.e.Name)
+	if at, ok := address.QueuePlace(src.mover.Here.Address(src.rec.Spec)); ok {
+		q, err := src.kept.openQueue(at, log)
+		if q == nil {
+			return nil, err
+		}
+		return q, nil
+	}
 	addr, ok := src.rec.Spec.Routed()
 	if !ok || src.mover.Here.Router == nil {
 		return nil, nil //nolint:nilnil // its packets cannot wait
@@ -58,5 +80,6 @@ func (src *sourceTree) Divert(target string) (tree.Diversion, error) {
 	if err != nil {
 		return nil, err
 	}
+	src.kept.copyDiverted(d, addr, log)
 	return d, nil
 }
