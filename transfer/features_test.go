@@ -25,6 +25,19 @@ func TestATargetTellsWhichFeaturesItHasToo(t *testing.T) {
 	}
 }
 
+func TestTheEighthFeatureLengthensStateOnlyForThoseWhoAsk(t *testing.T) {
+	for _, c := range []struct{ wanted, has, want uint8 }{{127, 255, 127}, {255, 127, 127}, {255, 129, 129}} {
+		target := newApplier(featured{&counting{}, Limits{Features: c.has}})
+		if err := target.hello(hello{Version: version, Key: newKey(), Features: c.wanted}, false); err != nil {
+			t.Fatal(err)
+		}
+		said := target.state.encode()
+		if s, err := decodeState(said); err != nil || s.features != c.want || len(said) != stateSize+int(c.want>>7) {
+			t.Errorf("%+v: STATE has %d bytes and the features %d: %v", c, len(said), s.features, err)
+		}
+	}
+}
+
 // Releases without features read and write that whole byte of STATE as the staged flag.
 func TestWithoutFeaturesStateIsAsItWas(t *testing.T) {
 	for _, staged := range []bool{false, true} {

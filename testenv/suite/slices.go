@@ -51,6 +51,7 @@ var groups = []group{
 	of("chaos-network", split(10, moves+"-run 'TestKillPoints$' -rounds 1 -network")),
 	of("chaos-cold", split(3, moves+"-run KillPointsOfAColdMove -rounds 1")),
 	of("soak", repeat(10, moves+"-run TestMovesUnderRandomFaults -soak 50 -beat 5ms")),
+	of("crowds", repeat(2, programs+"-run AServerWithManyConnections -crowd-moves 14")),
 	of("powercut", repeat(5, moves+"-run TestPowerCuts -powermoves 20 -beat 5ms")),
 	of("repeats",
 		once(moves+"-run TestMovesInARow -moves 100"),

@@ -18,6 +18,7 @@ func newTopic(files, tests string) topic {
 var topics = []topic{
 	newTopic(`^engine/|linux/image/|/hooks/|keeper`, `^testenv/engine/|^testenv/vm/|likeness|state_test|unnoticed|suites`),
 	newTopic(`^transfer/|session|moves/|/drive/|journal`, `e2e/moves/`),
+	newTopic(`carr(y|ied)|fdtable|sockopt|forecast`, `crowd|carried`),
 	newTopic(`cold`, `cold`),
 	newTopic(`docker|compose`, `docker|compose`),
 	newTopic(`podman|container|/oci/`, `container|podman|quadlet`),

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/testseed"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
@@ -114,13 +115,14 @@ func newSite(t *testing.T, o cluster.Options, tracker string) *site {
 }
 
 // move moves a workload, and fails unless that has used the kernel's best tracker.
-func (s *site) move(t *testing.T, name, to string, flags ...string) {
+func (s *site) move(t *testing.T, name, to string, flags ...string) api.Migration {
 	t.Helper()
 	m := s.Move(t, name, to, flags...)
 	t.Logf("%s paused for %s", name, m.Blackout)
 	if m.Progress.Tracker != s.tracker {
 		t.Errorf("the move of %s has used the tracker %q, want %q", name, m.Progress.Tracker, s.tracker)
 	}
+	return m
 }
 
 // expect fails the test unless a script prints these words. args become $0 and so on.

@@ -11,8 +11,10 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
+	"drover/internal/linux/carry"
 	"drover/internal/model/migration"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/clients"
 	"drover/testenv/internal/fixture"
 )
 
@@ -78,7 +80,13 @@ func aMoveIsRolledBack(t *testing.T, s *site) {
 		t.Fatalf("alpha has %d copies and beta %d", here, there)
 	}
 	digest = r.change(t)
-	s.move(t, "redis", "beta", "--fill", "running")
+	idle, err := clients.Connect(t.Context(), r.from, r.address+":6379", clients.Redis, carry.Least+8)
+	fixture.Check(t, err)
+	defer idle.Close()
+	m = s.move(t, "redis", "beta", "--fill", "running")
+	if _, err := idle.Check(); err != nil || m.Progress.Carried == 0 {
+		t.Errorf("the move has carried %d connections: %v", m.Progress.Carried, err)
+	}
 	r.has(t, digest)
 	s.Do(t, "rm", "redis", "--force")
 }
@@ -91,15 +99,15 @@ func aConnectionFollowsInAClusterNetwork(t *testing.T, s *site) {
 	address, _ := s.Workload(t, "web").Spec.Routed()
 	inner := netip.AddrPortFrom(address, 7000).String()
 	door := netip.AddrPortFrom(netip.MustParsePrefix(s.Beta.Options.Address).Addr(), 7000).String()
-	var clients []*bufio.ReadWriter
+	var callers []*bufio.ReadWriter
 	for _, c := range []struct{ from, to string }{{"alpha", inner}, {"beta", inner}, {"ceres", door}} {
 		conn := fixture.Dial(t, s.Member(t, c.from).Host, c.to)
 		fmt.Fprintln(conn, "echo")
-		clients = append(clients, bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)))
+		callers = append(callers, bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)))
 	}
 	echo := func(line string) {
 		t.Helper()
-		for i, c := range clients {
+		for i, c := range callers {
 			fmt.Fprintln(c, line)
 			fixture.Check(t, c.Flush())
 			if got, err := c.ReadString('\n'); got != line+"\n" {

@@ -11,15 +11,17 @@ import (
 	"sync"
 	"time"
 
+	"drover/internal/linux/carry"
+	"drover/internal/linux/osfile"
 	"drover/testenv/host"
 )
 
 // client writes numbers to a ledger, and notes those that it acknowledges.
 type client struct {
 	definition
-	desk *host.Host
-	line *line // nil after an error
-	sent int
+	desk  *host.Host
+	lines []*line // each write takes the next; empty after an error
+	sent  int
 
 	mu    sync.Mutex
 	notes []note
@@ -53,18 +55,28 @@ func (l *line) ask(question string) (string, error) {
 	return strings.TrimSpace(said), err
 }
 
+// crowds has the workloads whose clients keep so many connections that moves and restore points carry them.
+var crowds = map[string]int{"job": carry.Least + 8, "db": carry.Least + 8}
+
+func (c *client) hangUp() {
+	osfile.CloseAll(c.lines)
+	c.lines = nil
+}
+
 // write sends the next number.
 func (c *client) write(ctx context.Context) {
-	if c.line == nil {
-		if c.line, _ = c.dial(ctx); c.line == nil {
+	for len(c.lines) < max(1, crowds[c.name]) {
+		l, err := c.dial(ctx)
+		if err != nil {
+			c.hangUp()
 			return
 		}
+		c.lines = append(c.lines, l)
 	}
 	c.sent++
 	n := note{number: strconv.Itoa(c.sent), sent: time.Now()}
-	if said, err := c.line.ask(n.number); err != nil || said != n.number {
-		c.line.Close()
-		c.line = nil
+	if said, err := c.lines[c.sent%len(c.lines)].ask(n.number); err != nil || said != n.number {
+		c.hangUp()
 		return
 	}
 	n.acknowledged = time.Now()

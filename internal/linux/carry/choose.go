@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
@@ -28,7 +27,7 @@ func Worthwhile(pids []int) bool {
 	const many = 16 * Least // descriptors that are not worth counting
 	total := 0
 	for _, pid := range pids {
-		n := fdtable.Count(pid)
+		n := proc.AboutDescriptors(pid)
 		if n >= leastInProcess && n < many {
 			n = 0
 			for d := range proc.Descriptors(pid) {

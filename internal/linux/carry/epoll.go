@@ -2,7 +2,6 @@ package carry
 
 import (
 	"bytes"
-	"os"
 	"strconv"
 	"unsafe"
 
@@ -47,7 +46,7 @@ func (t *table) epolls(descriptors map[uint64]int) (all []image.Epoll) {
 
 // watchesOf reads the entries of an epoll file. It returns false if one of them cannot be added again by its number.
 func (t *table) watchesOf(epoll int) (all []image.Watch, ok bool) {
-	info, err := readInfo(t.pid, epoll, len(t.files))
+	info, err := proc.WholeFDInfo(t.pid, epoll, len(t.files)*(lineSize+16))
 	if err != nil {
 		return nil, false
 	}
@@ -68,18 +67,6 @@ func (t *table) watchesOf(epoll int) (all []image.Watch, ok bool) {
 
 // lineSize is the least length of an entry in fdinfo.
 const lineSize = 70
-
-// readInfo returns the fdinfo of an epoll file with about that many entries.
-func readInfo(pid, epoll, entries int) ([]byte, error) {
-	f, err := os.Open(proc.Path(pid, "fdinfo/"+strconv.Itoa(epoll)))
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	info := bytes.NewBuffer(make([]byte, 0, entries*(lineSize+16)+bytes.MinRead))
-	_, err = info.ReadFrom(f)
-	return info.Bytes(), err
-}
 
 // parseWatch parses a line such as "tfd: 5 events: 19 data: 74253d2500000005  pos:0 ino:61af sdev:7".
 func parseWatch(line []byte) (w image.Watch, inode uint64, ok bool) {

@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
 )
 
 // table is what one pass has found in the descriptors of a process.
@@ -35,7 +36,7 @@ type file struct {
 
 // readTable reads the descriptors of a process. network is the inode of the tree's network namespace.
 func (k *kernel) readTable(pid int, network uint64) (*table, error) {
-	t := &table{pid: pid, files: make([]file, 0, fdtable.Count(pid)), classes: map[string]int{}}
+	t := &table{pid: pid, files: make([]file, 0, proc.AboutDescriptors(pid)), classes: map[string]int{}}
 	var options []byte
 	err := k.Each(pid, func(r fdtable.Record) {
 		f := file{

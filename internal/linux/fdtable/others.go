@@ -68,22 +68,12 @@ func NamesNotConnections(pid int) (names []string) {
 }
 
 func notConnectionsOf(pid int) iter.Seq[proc.Descriptor] {
-	if Count(pid) >= large {
+	if proc.AboutDescriptors(pid) >= large {
 		if numbers, err := notConnections(pid); err == nil {
 			return proc.SomeDescriptors(pid, numbers)
 		}
 	}
 	return proc.Descriptors(pid)
-}
-
-// Count returns how many descriptors a process has. Before Linux 6.2 it returns the size of their table, which is at
-// least 64.
-func Count(pid int) int {
-	var dir unix.Stat_t
-	if unix.Stat(proc.Path(pid, "fd"), &dir) == nil && dir.Size > 0 {
-		return int(dir.Size)
-	}
-	return proc.StatusHead(pid).Int("FDSize")
 }
 
 func notConnections(pid int) (numbers []int, err error) {

@@ -17,7 +17,7 @@ const CarriedImage = "drover-carried.img"
 
 const (
 	magicCarried = 0x72726163
-	mostCarried  = 1 << 30 // bytes: about eight million connections
+	mostCarried  = 1 << 28 // bytes: about two million connections
 	// firstCarriedID plus its inode is the End.ID of a carried connection. CRIU's ids have 32 bits.
 	firstCarriedID = 1 << 32
 )

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"iter"
@@ -84,6 +85,16 @@ func SomeDescriptors(pid int, numbers []int) iter.Seq[Descriptor] {
 	}
 }
 
+// AboutDescriptors returns how many descriptors a process has, without listing them. Before Linux 6.2 it returns the size
+// of their table, which is at least 64.
+func AboutDescriptors(pid int) int {
+	var dir unix.Stat_t
+	if unix.Stat(Path(pid, "fd"), &dir) == nil && dir.Size > 0 {
+		return int(dir.Size)
+	}
+	return StatusHead(pid).Int("FDSize")
+}
+
 // DescriptorNames lists the descriptors of a process sorted as text, which is their order in inventories and images.
 func DescriptorNames(pid int) (names []string, err error) {
 	err = EachDescriptor(pid, func(d Descriptor) error { names = append(names, d.Name); return nil })
@@ -128,6 +139,18 @@ func FDInfo(pid, fd int) Fields { return fields(fdInfoPath(pid, fd), headSize) }
 // FDInfoLines yields all lines of a descriptor's fdinfo. Each is valid only until the next.
 func FDInfoLines(pid, fd int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) { _ = eachLine(fdInfoPath(pid, fd), yield) }
+}
+
+// WholeFDInfo returns all of a descriptor's fdinfo, which is likely to have up to size bytes.
+func WholeFDInfo(pid, fd, size int) ([]byte, error) {
+	f, err := os.Open(fdInfoPath(pid, fd))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err = info.ReadFrom(f)
+	return info.Bytes(), err
 }
 
 func fdInfoPath(pid, fd int) string { return Path(pid, "fdinfo/"+strconv.Itoa(fd)) }

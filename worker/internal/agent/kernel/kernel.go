@@ -31,6 +31,7 @@ var features = []feature{
 	{workerapi.FeatureCacheEvents, 6, 6, cachewatch.HasEvents, "the pause reads each changed file in full"},
 	{workerapi.FeatureCtimeEvents, 6, 13, cachewatch.HasStamps, "the pause lists all names in a volume"},
 	{"PAGEMAP_SCAN", 6, 7, pagemap.HasScan, "the pause grows with the address space that a tree reserves"},
+	{"BPF iterators over one process", 6, 1, nil, "the pause grows with a server's connections"},
 	{"tcx", 6, 6, network.HasTCX, "leases and muting use a tc filter, so the link may have no ingress qdisc"},
 	{"eventfd flags", 6, 5, readsSemaphores, "an eventfd with EFD_SEMAPHORE becomes a counter when it moves"},
 	{"tmpfs noswap", 6, 4, hasNoswap, "a workload's images can reach swap"},

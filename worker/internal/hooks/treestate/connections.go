@@ -83,9 +83,9 @@ func (c *connections) passForecasts(req engine.RestoreRequest) error {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	var passing sync.WaitGroup
-	c.stop = func() { cancel(); passing.Wait() }
-	passing.Go(func() {
+	var sending sync.WaitGroup
+	c.stop = func() { cancel(); sending.Wait() }
+	sending.Go(func() {
 		for {
 			select {
 			case <-ctx.Done():
