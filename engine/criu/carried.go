@@ -48,8 +48,8 @@ func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 }
 
 // startHidingFiles begins to choose the descriptors of the frozen tree, whose network namespace must be locked if it has
-// its own. If that fails, CRIU dumps them all.
-func (d *dump) startHidingFiles() {
+// its own. It first waits for mayRead. If either fails, CRIU is shown them all.
+func (d *dump) startHidingFiles(mayRead func() error) {
 	if d.files == nil {
 		return
 	}
@@ -59,6 +59,9 @@ func (d *dump) startHidingFiles() {
 		lock = func(all []image.Connection) error { return lockConnections(table, all) }
 	}
 	choice := sync.OnceValue(func() carry.Choice {
+		if mayRead() != nil {
+			return carry.Choice{}
+		}
 		c, err := carry.Choose(proc.Below(d.tree.Pid), lock)
 		if err != nil {
 			d.engine.log.Warn("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "error", err)

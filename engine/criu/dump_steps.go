@@ -132,9 +132,6 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 	if err := s.prepareNamespaces(); err != nil {
 		return err
 	}
-	if !s.req.Options.InSet {
-		d.startHidingFiles()
-	}
 	var err error
 	if d.accounts != nil { // CRIU needs these files, so they come before the concurrent work
 		err = d.accounts.write()
@@ -183,17 +180,22 @@ func (s *dumpSteps) prepareNamespaces() (err error) {
 	return err
 }
 
-// startConcurrentWork starts what runs while CRIU writes the images: the scan of the memory that is hidden from CRIU, the
-// survey of open files, and the caller's AtFreeze.
+// startConcurrentWork starts what runs while CRIU writes the images: the scan of the memory and the descriptors that
+// are hidden from CRIU, the survey of open files, and the caller's AtFreeze.
 func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 	d := s.d
 	if d.hidden != nil {
 		d.hidden.startScans()
 	}
-	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files) }()
 	if d.reading = true; s.req.AtFreeze != nil {
 		s.awaitAtFreeze = inBackground(func() error { return s.req.AtFreeze(ctx) })
 	}
+	mayRead := func() error { return nil }
+	if s.req.Options.InSet {
+		mayRead = s.awaitAtFreeze
+	}
+	d.startHidingFiles(mayRead)
+	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files) }()
 }
 
 // listRemainingExternals completes the list of files that CRIU leaves out: it adds POSIX message queues, and the unix
@@ -205,7 +207,6 @@ func (s *dumpSteps) listRemainingExternals() (err error) {
 		if err := s.awaitAtFreeze(); err != nil {
 			return err
 		}
-		d.startHidingFiles()
 		if d.s.external, err = externalUnixSockets(d.tree, s.req.Options); err != nil {
 			return err
 		}

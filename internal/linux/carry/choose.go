@@ -3,6 +3,7 @@ package carry
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -201,6 +202,12 @@ func (r *reading) chooseIn(t *table, descriptors map[uint64]int, locked func(*fi
 	}
 	limit := proc.MostFiles(t.pid)
 	if limit < len(t.files)+leastSpare || limit <= t.files[len(t.files)-1].fd || proc.Namespace(t.pid, "net") != proc.Namespace(r.pids[0], "net") {
+		return c, nil
+	}
+	if slices.ContainsFunc(r.pids, func(other int) bool {
+		order, known := proc.Compare(t.pid, other, proc.Files)
+		return other != t.pid && (order == 0 || !known) // CRIU lists a shared table only once
+	}) {
 		return c, nil
 	}
 	c = image.CarriedTable{Pid: proc.InnerPid(t.pid), Spare: limit - len(t.files), Epolls: t.epolls(descriptors)}

@@ -27,7 +27,7 @@ func Release(list image.Carried, root int) error {
 	return eachSocket(list, root, func(pidfd int, c *image.CarriedConnection) error {
 		fd, err := unix.PidfdGetfd(pidfd, int(c.FD), 0)
 		if err != nil {
-			return err
+			return errs.Except(err, unix.EBADF) // the process was killed
 		}
 		defer unix.Close(fd)
 		if c.Marks&image.IsCut != 0 {

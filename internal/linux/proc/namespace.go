@@ -52,6 +52,7 @@ type Part uintptr
 // The types of kcmp(2).
 const (
 	Memory      Part = 1
+	Files       Part = 2 // the table of descriptors
 	Directories Part = 3 // the root, the working directory and the umask
 	UndoList    Part = 6 // what SEM_UNDO has to undo
 )

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -70,6 +71,7 @@ func TestAServerWithManyConnectionsLosesNone(t *testing.T) {
 		{"run at IPv6", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "run", "fd77::62/64", "[fd77::62]:7000") }},
 		{"adopt at IPv6", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "adopt", "fd77::63/64", "[fd77::63]:7000") }},
 		{"reset", resetsCrowd},
+		{"set", movesCrowdOfASet},
 	})
 }
 
@@ -106,6 +108,15 @@ func movesWith(t *testing.T, crowd *clients.Clients, move func() api.Migration) 
 	}
 }
 
+// wasBuiltAhead fails the test unless the keeper of a workload that has arrived had most connections before the freeze.
+func wasBuiltAhead(t *testing.T, m *cluster.Member, name string) {
+	t.Helper()
+	said := on(t, m, `sed -n 's/.*built_ahead=//p' /run/drover/keepers/`+name+`/log | tail -n 1`)
+	if n, _ := strconv.Atoi(said); n < *crowdSize/2 {
+		t.Errorf("%s has built %q of %d connections ahead", m.Name, said, *crowdSize)
+	}
+}
+
 // movesCrowd moves an echo with quiet, active, short and clogged connections.
 func movesCrowd(t *testing.T, s *fixture.Cluster, kind, prefix, address string) {
 	s.Do(t, append([]string{kind, "crowd", "--host", "alpha", "--address", prefix}, startEcho(t, s, kind)...)...)
@@ -118,6 +129,7 @@ func movesCrowd(t *testing.T, s *fixture.Cluster, kind, prefix, address string) 
 		fixture.Check(t, err)
 		from := s.Workers[i%2]
 		movesWith(t, crowd, func() api.Migration { return s.Move(t, "crowd", s.Workers[1-i%2].Name) })
+		wasBuiltAhead(t, s.Workers[1-i%2], "crowd")
 		fixture.Check(t, drain())
 		if left := on(t, from, "ss -Htn state fin-wait-1 '( sport = 7000 )' | wc -l"); len(left) > 1 {
 			t.Fatalf("%s is still closing %s connections", from.Name, left)
@@ -141,6 +153,37 @@ func resetsCrowd(t *testing.T, s *fixture.Cluster) {
 	soon(t, s.Beta, fmt.Sprintf(`[ "$(for p in $(pgrep -f epoll.files); do ls -l /proc/$p/fd; done | grep -c socket:)" -lt %d ]`, *crowdSize+10))
 }
 
+// pool keeps connections to the echo over loopback, and answers each request on port 7001 by asking over all of them.
+const pool = `import socket
+kept = [socket.create_connection(("127.0.0.1", 7000)) for _ in range(100)]
+listener = socket.create_server(("", 7001))
+while c := listener.accept()[0]:
+    while said := c.recv(99):
+        assert all(s.send(said) and s.recv(99) == said for s in kept)
+        c.send(said)
+`
+
+// movesCrowdOfASet moves two workloads that have many connections with each other.
+func movesCrowdOfASet(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, append([]string{"adopt", "crowd", "--host", "alpha"}, startEcho(t, s, "adopt")...)...)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", "crowd") })
+	pid := hosttest.Run(t, s.Alpha.Host, "sh", "-c", `setsid python3 -c "$0" <>/dev/null >&0 2>&0 & echo $!`, pool)
+	s.Do(t, "adopt", "pool", "--host", "alpha", "--address", "10.77.0.64/24", "--pid", pid)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", "pool") })
+	conn := fixture.Dial(t, s.Client, "10.77.0.64:7001")
+	fixture.Check(t, clients.Echo.Ask(conn))
+	for _, name := range []string{"crowd", "pool"} {
+		s.Do(t, "label", "workload", name, api.SetLabel+"=both")
+	}
+	for _, to := range []string{"beta", "alpha"} {
+		m := s.Move(t, "pool", to)
+		if err := clients.Echo.Ask(conn); err != nil || m.Progress.Carried < 90 {
+			t.Fatalf("the move to %s has carried %d of 100 connections: %v", to, m.Progress.Carried, err)
+		}
+		s.AwaitWorkload(t, "crowd", "it has moved too", func(w api.Workload) bool { return w.Owner == to && w.Migration == "" })
+	}
+}
+
 func TestServicesAndContainersTakeTheirCrowdsAlong(t *testing.T) {
 	s := dockerCluster(t, "")
 	on(t, s.Alpha, `docker run -d --name db -p 6380:6379 small redis-server --protected-mode no --save ""`)
@@ -155,6 +198,7 @@ func TestServicesAndContainersTakeTheirCrowdsAlong(t *testing.T) {
 			crowd := connectCrowd(t, s, address, clients.Redis)
 			for _, to := range []string{"beta", "alpha"} {
 				movesWith(t, crowd, func() api.Migration { return s.Move(t, name, to) })
+				wasBuiltAhead(t, s.Member(t, to), name)
 			}
 		})
 	}
