@@ -69,7 +69,7 @@ func (f *fields) addUnusual(six *fdtable.Object) {
 		all(f.Sock, "sock", "sk_err", "sk_error_queue.qlen", "sk_shutdown", "sk_filter", "sk_user_data"),
 		all(f.Sock, "inet_sock", "mc_list"),
 		all(f.Sock.Follow("inet_sock", "inet_opt"), "ip_options_rcu", "opt.optlen"), // FixSegments leaves an empty list
-		all(f.Sock, "inet_connection_sock", "icsk_ulp_ops"), // such as TLS
+		all(f.Sock, "inet_connection_sock", "icsk_ulp_ops"),                         // such as TLS
 		all(f.Sock, "tcp_sock", "out_of_order_queue.rb_node", "urg_data", "repair", "fastopen_rsk"),
 		some(f.Sock, "tcp_sock", "md5sig_info", "ao_info", "tcp_usec_ts"),
 		all(six, "ipv6_pinfo", "opt", "ipv6_mc_list"),

@@ -155,7 +155,7 @@ func (in *installation) send() error {
 	for i := range moves {
 		moves[i].Args[0] = uint64(m.fds[i])
 	}
-	in.due = append(moves, closeCalls(m.fds[:len(moves)])...)
+	in.due = slices.Concat(moves, closeCalls(m.fds[:len(moves)]))
 	return nil
 }
 
@@ -173,7 +173,7 @@ func closeCalls(fds []int32) (calls []Call) {
 
 // run makes the calls that are due, and more.
 func (in *installation) run(more []Call, data []byte) error {
-	calls := append(in.due, more...) //nolint:gocritic // due is used up
+	calls := slices.Concat(in.due, more)
 	in.due = nil
 	return runAll(in.process, calls, data)
 }
