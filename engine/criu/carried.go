@@ -34,10 +34,10 @@ type hiddenFiles struct {
 // newHiddenFiles returns nil if the tree's connections are left to CRIU.
 func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 	o := req.Options
-	if !o.CarryConnections || !o.TCPEstablished && !d.open || d.network == "" && netnsOf(d.tree.Pid) != "" {
+	if !o.CarryConnections || !o.TCPEstablished && !d.open {
 		return nil
 	}
-	if !carry.Worthwhile(proc.Below(d.tree.Pid)) {
+	if !(carry.Tree{Root: d.tree.Pid, Cgroup: d.tree.Cgroup, HasNetwork: d.network != "" || netnsOf(d.tree.Pid) == ""}).Fits() {
 		return nil
 	}
 	if err := carry.Available(); err != nil {

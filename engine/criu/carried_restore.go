@@ -26,6 +26,8 @@ type carriedFiles struct {
 	// begin sets these, unless the images carry nothing.
 	list    func() (image.Carried, error)
 	isLarge bool // CRIU would take milliseconds to log each placeholder four times
+
+	released bool // some connections may have left repair mode
 }
 
 const (
@@ -143,5 +145,18 @@ func (c *carriedFiles) release(root int) error {
 	if err != nil {
 		return err
 	}
+	c.released = true
 	return carry.Release(list, root)
+}
+
+// retract undoes release before the tree is killed, so that its connections end silently.
+func (c *carriedFiles) retract(root int) {
+	if !c.released {
+		return
+	}
+	c.released = false
+	list, _ := c.list() // release has read it
+	if err := carry.Retract(list, root); err != nil {
+		c.engine.log.Warn("only the fence keeps the copy from closing its connections", "error", err)
+	}
 }

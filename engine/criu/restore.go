@@ -234,10 +234,10 @@ func (r *restore) mayRun() error {
 			return err
 		}
 	}
-	if err := r.carried.release(r.pid); err != nil {
+	if err := r.confiner.release(); err != nil {
 		return err
 	}
-	return r.confiner.release()
+	return r.carried.release(r.pid)
 }
 
 // leaveNetwork unlocks and closes the network namespace. It is idempotent.
@@ -395,6 +395,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 func (r *restore) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+	r.carried.retract(r.pid)
 	r.s.kill()
 	err := errors.Join(kill(ctx, r.cgroup), r.memory.remove())
 	r.leaveNetwork()
@@ -427,6 +428,7 @@ func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 
 // abort kills the restored tree.
 func (r *restore) abort(ctx context.Context) error {
+	r.carried.retract(r.pid)
 	if !r.s.ended() && r.s.answer(false) == nil {
 		_, _ = r.s.result(ctx, false) // the result does not matter, because sweep follows
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"runtime"
 	"slices"
 	"time"
 
@@ -47,6 +48,7 @@ var stash *carry.Stash
 
 func updateStash(r request, file int, a *answer) (err error) {
 	if stash == nil {
+		runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), carry.MostBuilders)) // its threads count against the tree's limit of tasks
 		if stash, err = carry.NewStash(r.Pid); err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -22,30 +21,6 @@ const (
 	// receive into.
 	leastSpare, reserved = 16, 8
 )
-
-// Worthwhile reports whether the processes may have enough connections to carry them. It does not need BPF.
-func Worthwhile(pids []int) bool {
-	const many = 16 * Least // descriptors that are not worth counting
-	total := 0
-	for _, pid := range pids {
-		n := proc.AboutDescriptors(pid)
-		if n >= leastInProcess && n < many {
-			n = 0
-			for d := range proc.Descriptors(pid) {
-				if strings.HasPrefix(d.Object(), "socket:") {
-					n++
-				}
-			}
-		}
-		if n >= leastInProcess {
-			total += n
-		}
-		if total >= Least {
-			return true
-		}
-	}
-	return false
-}
 
 // reading is one look at the descriptors of a tree.
 type reading struct {

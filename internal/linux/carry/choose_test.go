@@ -100,7 +100,7 @@ func TestWhatIsUnusualStaysWithCRIU(t *testing.T) {
 
 func TestFewConnectionsAreLeftToCRIU(t *testing.T) {
 	connect(t, "127.0.0.1", Least/4)
-	if c, hidden := chooseHere(t); c.Count() > 0 || len(hidden) > 0 || Worthwhile([]int{os.Getpid()}) {
+	if c, hidden := chooseHere(t); c.Count() > 0 || len(hidden) > 0 || hasMany([]int{os.Getpid()}) {
 		t.Errorf("%d connections are carried", c.Count())
 	}
 }

@@ -171,7 +171,7 @@ func (s *Stash) fill() error {
 		unix.Close(high)
 	}
 	var next atomic.Int64
-	return parallel.Each(make([]struct{}, min(runtime.GOMAXPROCS(0), mostBuilders)), func(struct{}) error {
+	return parallel.Each(make([]struct{}, min(runtime.GOMAXPROCS(0), MostBuilders)), func(struct{}) error {
 		return inNetwork(s.network, func() (first error) {
 			for n := next.Add(1) - 1; n < int64(len(missing)); n = next.Add(1) - 1 {
 				first = cmp.Or(first, s.rebuild(missing[n][0], missing[n][1]))
@@ -181,8 +181,8 @@ func (s *Stash) fill() error {
 	})
 }
 
-// mostBuilders limits the threads that build at once. They share the lock of their port.
-const mostBuilders = 4
+// MostBuilders limits the threads that build at once. They share the lock of their port.
+const MostBuilders = 4
 
 // rebuild builds a copy anew, unless it is current. The calling thread must be in the network namespace.
 func (s *Stash) rebuild(table, index int) (err error) {

@@ -105,7 +105,7 @@ func (t *table) connections(chosen func(*file) bool, options *optionLists) ([]im
 			}
 			lists[f.class] = list
 		}
-		all = append(all, image.CarriedConnection{TCPState: f.state, Inode: uint32(f.inode), FD: int32(f.fd), Options: list, Marks: f.marks})
+		all = append(all, image.CarriedConnection{TCPState: f.state, Inode: uint32(f.inode), FD: int32(f.fd), Options: list, Marks: f.marks, SourcePort: f.state.LocalPort})
 	}
 	return all, nil
 }

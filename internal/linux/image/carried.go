@@ -47,10 +47,12 @@ type CarriedConnection struct {
 	FD      int32
 	Options uint32 // index into Carried.Options
 	Marks   Marks
+	// SourcePort is LocalPort on the source. Readdress does not change it.
+	SourcePort uint16
 }
 
 // Marks are the properties of a carried descriptor that are true or false.
-type Marks uint32
+type Marks uint16
 
 // The bits of Marks.
 const (

@@ -202,4 +202,13 @@ func TestServicesAndContainersTakeTheirCrowdsAlong(t *testing.T) {
 			}
 		})
 	}
+	t.Run("with few tasks to spare", func(t *testing.T) {
+		for _, m := range s.Workers {
+			on(t, m, "systemctl set-property --runtime redis-server TasksMax=12")
+		}
+		crowd := connectCrowd(t, s, "10.77.0.63:6379", clients.Redis)
+		s.Move(t, "cache", "beta")
+		_, err := crowd.Check()
+		fixture.Check(t, err)
+	})
 }

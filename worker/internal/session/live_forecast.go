@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/internal/errs"
@@ -55,17 +56,18 @@ func (f *forecaster) send(ctx context.Context) error {
 
 // read returns the connections to build ahead, and false if all are left to CRIU.
 func (f *forecaster) read() (list image.Carried, ok bool) {
-	root := f.tree.Tree().Pid
-	pids, before := proc.Below(root), f.segments
-	if f.quiet, f.still = 0, 0; !carry.Worthwhile(pids) || carry.Available() != nil {
+	root, o, before := f.tree.Tree().Pid, f.tree.Process().Options(), f.segments
+	ownNetwork := proc.Namespace(root, "net") != proc.Namespace(proc.ThisThread, "net")
+	provided := !o.Tuns && slices.ContainsFunc(o.External, func(e string) bool { return strings.HasPrefix(e, "net[") })
+	fits := carry.Tree{Root: root, Cgroup: f.tree.Tree().Cgroup, HasNetwork: !ownNetwork || provided}.Fits()
+	if f.quiet, f.still = 0, 0; !fits || carry.Available() != nil {
 		return list, false
 	}
-	list, err := carry.Quiet(pids)
+	list, err := carry.Quiet(proc.Below(root))
 	if err != nil || list.Count() < carry.Least {
 		return list, false // the dump says why it does not carry them
 	}
 	// In its host's network, a connection at another address may get a new one, or collide with one of the target's.
-	ownNetwork := proc.Namespace(root, "net") != proc.Namespace(proc.ThisThread, "net")
 	moves := f.address()
 	f.quiet, f.segments = list.Count(), make(map[uint32]uint32, list.Count())
 	for i := range list.Tables {
