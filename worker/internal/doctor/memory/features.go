@@ -22,7 +22,7 @@ const MostWalked = 4 << 30
 // processes first, since one match is enough and the C library gives most processes the same kinds. A tree too large to
 // scan is assumed to use all.
 func FindKernelFeatures(ctx context.Context, tree *base.Tree) error {
-	if deniesWriteExec(tree) {
+	if DeniesWriteExec(tree) {
 		tree.Inv.Needs = append(tree.Inv.Needs, workerapi.WriteExecDenied)
 	}
 	procs := slices.SortedFunc(slices.Values(tree.Procs), func(a, b base.Process) int { return cmp.Compare(a.RSS, b.RSS) })
@@ -61,9 +61,9 @@ func hasDroppable(pid int) (bool, error) {
 	return proc.HasVMFlag(pid, "dp")
 }
 
-// deniesWriteExec reports whether a dump will record PR_SET_MDWE, which it does for services. Their unit does not tell:
+// DeniesWriteExec reports whether a dump will record PR_SET_MDWE, which it does for services. Their unit does not tell:
 // an older systemd or kernel gives them a seccomp filter instead, which every kernel can restore.
-func deniesWriteExec(tree *base.Tree) bool {
+func DeniesWriteExec(tree *base.Tree) bool {
 	if !tree.IsService || machine.OlderKernel(tree.Inv.Engine.Kernel, "6.3") {
 		return false
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"drover/internal/model/workload"
-	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/memory"
 	"drover/worker/internal/supervisor"
 )
 
@@ -35,7 +35,7 @@ func remedies(tree *base.Tree, undumpable []base.Owner, w supervisor.Watch) (all
 		all = append(all, byVariable(w, "sockets for multipath TCP", "GODEBUG", "multipathtcp=0"))
 	}
 	// On arm64, CRIU's code in a process shares its pages with its data (compel/arch/aarch64/scripts/compel-pack.lds.S).
-	if onARM64 := slices.Contains(tree.Inv.CPU.Features, "asimd"); onARM64 && slices.Contains(tree.Inv.Needs, workerapi.WriteExecDenied) {
+	if onARM64 := slices.Contains(tree.Inv.CPU.Features, "asimd"); onARM64 && memory.DeniesWriteExec(tree) {
 		all = append(all, remedy{what: "a ban on writable code, which CRIU needs on arm64", lines: []string{"MemoryDenyWriteExecute=no"}})
 	}
 	return all
