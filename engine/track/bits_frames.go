@@ -122,16 +122,38 @@ func (s *survey) add(addr uint64, entries, before []pagemap.Entry) {
 	zero := pagemap.Zero()
 	// khugepaged makes a huge page without a fault, and may get back frames that the process has given up.
 	remade := mayBeHuge(entries) && !slices.EqualFunc(entries, before, func(e, was pagemap.Entry) bool { return e.Place() == was })
-	for i, e := range entries {
-		if !e.Private(zero) {
+	for i := 0; i < len(entries); {
+		at := addr + uint64(i)*image.PageSize
+		if n := leadingClean(entries[i:], before[i:]); n > 0 {
+			if s.present = addPages(s.present, at, n); !remade {
+				s.clean = addPages(s.clean, at, n)
+			}
+			i += n
 			continue
 		}
-		at := addr + uint64(i)*image.PageSize
-		s.present = addPage(s.present, at)
-		if !e.SoftDirty() && e.Place() == before[i] && !remade {
-			s.clean = addPage(s.clean, at)
+		if entries[i].Private(zero) {
+			s.present = addPage(s.present, at)
+		}
+		i++
+	}
+}
+
+// leadingClean counts the entries before the first that is not clean in its place. The freeze runs this for each page.
+func leadingClean(entries, places []pagemap.Entry) int {
+	places = places[:len(entries)]
+	for i, e := range entries {
+		if !e.CleanAt(places[i]) {
+			return i
 		}
 	}
+	return len(entries)
+}
+
+// addPages is addPage for n pages in a row.
+func addPages(all []span, addr uint64, n int) []span {
+	all = addPage(all, addr)
+	all[len(all)-1].end = addr + uint64(n)*image.PageSize
+	return all
 }
 
 // mayBeHuge reports whether entries are those of a huge page, or of one that was split.

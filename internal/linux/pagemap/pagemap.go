@@ -46,6 +46,12 @@ func (e Entry) SoftDirty() bool { return e&softDirty != 0 }
 // Place returns only where the page is: its frame, or its slot in swap. The next frame's is greater by one.
 func (e Entry) Place() Entry { return e & (present | swapped | frame) }
 
+// CleanAt reports whether the page is not soft-dirty, and is Private in a place. place is 0, or the Place of an entry
+// that was Private.
+func (e Entry) CleanAt(place Entry) bool {
+	return e&(present|swapped|frame|softDirty|file|guard) == place && place != 0
+}
+
 // Frame returns the number of the page's frame. It is 0 if the page is not in memory, or if the reader may not know.
 func (e Entry) Frame() uint64 {
 	if e&present == 0 {
