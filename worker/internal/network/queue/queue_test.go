@@ -235,6 +235,24 @@ func TestBeyondItsLimitAQueueTakesNoMorePackets(t *testing.T) {
 	datagrams.expect(s)
 }
 
+func TestTheRulesOfAWorkerThatHangsExpire(t *testing.T) {
+	l := newLAN(t, "10.9.0.%d/24", true)
+	q := l.queue()
+	l.check(q.All())
+	for _, set := range []*nftables.Set{q.rules.requests, q.rules.all} {
+		protocols, err := q.rules.c.GetSetElements(set)
+		l.check(err)
+		for _, p := range protocols {
+			if p.Expires <= 0 || p.Expires > takeFor {
+				t.Errorf("protocol %d of set %s expires in %s", p.Key, set.Name, p.Expires)
+			}
+		}
+		if len(protocols) == 0 {
+			t.Errorf("set %s is empty", set.Name)
+		}
+	}
+}
+
 // tcp returns an IPv4 packet with a segment.
 func tcp(port, sequence, flags byte, data string) packet {
 	p := make(packet, ipv4Header+tcpHeader)
