@@ -59,6 +59,7 @@ type counter struct {
 	conn           *net.UDPConn // not connected, because a server in its host's network may answer from the host's address
 	to             netip.AddrPort
 	sent, answered uint64
+	burstEnd       uint64
 }
 
 func (s *site) counter(from *host.Host, at string) *counter {
@@ -82,15 +83,26 @@ func (c *counter) send(n int) {
 	}
 }
 
-// answers fails the test unless every datagram comes back once, in its order.
+// burst sends datagrams whose order counts.
+func (c *counter) burst(n int) {
+	c.t.Helper()
+	c.send(n)
+	c.burstEnd = c.sent
+}
+
+// answers fails the test unless every datagram comes back once, and those of the last burst first and in their order.
 func (c *counter) answers() {
 	c.t.Helper()
 	c.send(1) // it follows any duplicate
 	fixture.Check(c.t, c.conn.SetReadDeadline(time.Now().Add(hosttest.Patience)))
+	first, back := c.answered, map[uint64]bool{}
 	for b := make([]byte, 8); c.answered < c.sent; c.answered++ {
-		if _, err := c.conn.Read(b); err != nil || binary.BigEndian.Uint64(b) != c.answered {
-			c.t.Fatalf("%s: datagram %d has come back in place of %d: %v", c.to, binary.BigEndian.Uint64(b), c.answered, err)
+		_, err := c.conn.Read(b)
+		n := binary.BigEndian.Uint64(b)
+		if err != nil || n < first || back[n] || c.answered < c.burstEnd && n != c.answered {
+			c.t.Fatalf("%s: datagram %d has come back in place of %d: %v", c.to, n, c.answered, err)
 		}
+		back[n] = true
 	}
 }
 
@@ -117,7 +129,7 @@ const burst = 1000
 func (s *site) losesNoDatagram(name string, udp *counter, tcp ...*client) {
 	s.t.Helper()
 	s.inBlackout(s.Alpha, name+" --to beta", migration.RolledBack, func() {
-		udp.send(burst)
+		udp.burst(burst)
 		s.drover("abort --detach " + name)
 	})
 	udp.answers()
@@ -126,7 +138,7 @@ func (s *site) losesNoDatagram(name string, udp *counter, tcp ...*client) {
 	_, routed := s.Workload(s.t, name).Spec.Routed()
 	endStream := func() {}
 	s.inBlackout(s.Alpha, name+" --to beta", migration.Done, func() {
-		if udp.send(burst); !routed { // only in a shared subnet does no later datagram overtake them
+		if udp.burst(burst); !routed { // only in a shared subnet does no later datagram overtake them
 			endStream = s.repeat("datagrams", time.Millisecond, func() error { udp.send(1); return nil }, nil).end
 		}
 	})
@@ -191,7 +203,7 @@ func TestPacketsWaitInASharedSubnet(t *testing.T) {
 		}
 		s.inBlackout(s.Alpha, "six --to beta --with one --with two", migration.Done, func() {
 			for _, c := range udp {
-				c.send(100)
+				c.burst(100)
 			}
 		})
 		for _, c := range udp {

@@ -141,7 +141,12 @@ func (q *Queue) All() error {
 
 // End says that the tree will not be frozen again. New connections then wait only as long as all packets do.
 func (q *Queue) End() error {
-	return q.change(func() error { return q.holdLocked(q.holds &^ request) })
+	return q.change(func() error {
+		if q.holds &^= request; q.holds != 0 { // the tree is frozen, and must not wait for a change of the rules
+			return nil
+		}
+		return q.holdLocked(0)
+	})
 }
 
 // Resume undoes All, and delivers what has waited to this host's tree. Call it when the fence has opened. New connections
@@ -166,6 +171,9 @@ func (q *Queue) change(f func() error) error {
 func (q *Queue) Datagrams() Datagrams {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if !q.closed {
+		q.catchUpLocked()
+	}
 	return Datagrams{Count: q.datagrams, From: q.link.mac}
 }
 
@@ -189,8 +197,8 @@ func (q *Queue) Close() {
 	})
 }
 
-// holdLocked makes some kinds of packet wait, and passes on the others. The rules change last, so that no packet
-// overtakes those that have waited.
+// holdLocked makes some kinds of packet wait, and passes on the others. The rules change last, so that a packet can
+// overtake only those that arrive while they change.
 func (q *Queue) holdLocked(kinds kind) error {
 	q.holds = kinds
 	q.passOnLocked()

@@ -61,7 +61,7 @@ func TestNoDatagramOvertakesThoseOfTheSource(t *testing.T) {
 		datagrams := l.numbered(old)
 		l.blackout(q)
 		datagrams.send(50, 8)
-		l.await(q, datagram, 50)
+		testwait.Until(l.t, "the datagrams wait", func() bool { return q.Datagrams().Count == 50 })
 
 		before := l.contents(l.target.NetNS)
 		follower, err := follow(l.target, q.Datagrams(), time.Hour, slog.Default())
