@@ -61,7 +61,7 @@ func TestNoDatagramOvertakesThoseOfTheSource(t *testing.T) {
 		datagrams := l.numbered(old)
 		l.blackout(q)
 		datagrams.send(50, 8)
-		l.await(q, datagram, 50)
+		testwait.Until(l.t, "the datagrams wait", func() bool { return q.Datagrams().Count == 50 })
 
 		before := l.contents(l.target.NetNS)
 		follower, err := follow(l.target, q.Datagrams(), time.Hour, slog.Default())
@@ -233,6 +233,24 @@ func TestBeyondItsLimitAQueueTakesNoMorePackets(t *testing.T) {
 	l.check(q.Resume())
 	datagrams.sent = datagrams.received + uint32(kept)
 	datagrams.expect(s)
+}
+
+func TestTheRulesOfAWorkerThatHangsExpire(t *testing.T) {
+	l := newLAN(t, "10.9.0.%d/24", true)
+	q := l.queue()
+	l.check(q.All())
+	for _, set := range []*nftables.Set{q.rules.requests, q.rules.all} {
+		protocols, err := q.rules.c.GetSetElements(set)
+		l.check(err)
+		for _, p := range protocols {
+			if p.Expires <= 0 || p.Expires > takeFor {
+				t.Errorf("protocol %d of set %s expires in %s", p.Key, set.Name, p.Expires)
+			}
+		}
+		if len(protocols) == 0 {
+			t.Errorf("set %s is empty", set.Name)
+		}
+	}
 }
 
 // tcp returns an IPv4 packet with a segment.
