@@ -12,9 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"drover/client"
+	"drover/coordinator/api"
+	"drover/internal/linux/carry"
 	"drover/internal/model/migration"
 	"drover/internal/testseed"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/clients"
 	"drover/testenv/internal/fixture"
 	"drover/worker/session/rules"
 )
@@ -114,6 +118,9 @@ func (s *stage) connectionsAreKept(t *testing.T) {
 		dialRedis(t, s.Alpha, "10.96.0.51").counts(t, "source"), dialRedis(t, s.Beta, "10.96.0.51").counts(t, "target"),
 		dialRedis(t, s.lab.Control, s.pod(t, "cache").Status.PodIP).counts(t, "outside"),
 	}
+	idle, err := clients.Connect(t.Context(), s.Alpha.Host, "10.96.0.51:6379", clients.Redis, carry.Least+8)
+	fixture.Check(t, err)
+	defer idle.Close()
 	s.soon(t, "kubectl logs user | grep -x 3")
 	held := fixture.Halt(t, s.Beta, migration.Target, rules.WriteHeld)
 	moved := s.background(t, "kubectl drover migrate "+s.pod(t, "cache").Name)
@@ -126,6 +133,13 @@ func (s *stage) connectionsAreKept(t *testing.T) {
 	s.sh(t, "kubectl drain beta"+drainFlags+"; kubectl uncordon beta; kubectl drover migrate user")
 	for _, stop := range stops {
 		stop()
+	}
+	_, err = idle.Check()
+	fixture.Check(t, err)
+	if !slices.ContainsFunc(fixture.Read(t, s.Cluster, fixture.Of((*client.Client).Migrations, "")), func(m api.Migration) bool {
+		return m.Phase == migration.Done && m.Progress.Carried >= carry.Least
+	}) {
+		t.Error("no move has carried the idle connections")
 	}
 	runsOn(t, s.pod(t, "cache"), "alpha")
 	runsOn(t, s.pod(t, "user"), "beta")
