@@ -5,13 +5,10 @@ import (
 	"errors"
 	"iter"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-
-	"github.com/google/nftables"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -47,22 +44,17 @@ func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 	return &hiddenFiles{onHost: d.hidden.onHost, listed: map[int]int{}}
 }
 
-// startHidingFiles begins to choose the descriptors of the frozen tree, whose network namespace must be locked if it has
-// its own. It first waits for mayRead. If either fails, CRIU is shown them all.
+// startHidingFiles begins to choose the descriptors of the frozen tree, whose connections must be locked. It first
+// waits for mayRead. If either fails, CRIU is shown them all.
 func (d *dump) startHidingFiles(mayRead func() error) {
 	if d.files == nil {
 		return
-	}
-	var lock func([]image.Connection) error
-	if d.network == "" && !d.open && !d.quiet {
-		table := lockOf(d.s.images)
-		lock = func(all []image.Connection) error { return lockConnections(table, all) }
 	}
 	choice := sync.OnceValue(func() carry.Choice {
 		if mayRead() != nil {
 			return carry.Choice{}
 		}
-		c, err := carry.Choose(proc.Below(d.tree.Pid), lock)
+		c, err := carry.Choose(proc.Below(d.tree.Pid))
 		if err != nil {
 			d.engine.log.Warn("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "error", err)
 			return carry.Choice{}
@@ -150,37 +142,4 @@ func (h *hiddenFiles) describe(dir string) error {
 		tables = append(tables, t)
 	}
 	return errs.WrapAs(errs.Failed, errors.Join(image.AddPlaceholders(dir, tables), h.written()), "note which descriptors were left out")
-}
-
-// lockConnections adds connections of the host's network to the lock of a running CRIU (criu/netfilter.c), and so to
-// whatever removes that. Only their outgoing segments are dropped: a peer repeats what was never acknowledged.
-func lockConnections(table string, all []image.Connection) error {
-	if table == "" {
-		return errors.New("CRIU's log does not name its lock")
-	}
-	c, done, err := openTables("")
-	if err != nil {
-		return err
-	}
-	defer done()
-	bySet := map[string][]nftables.SetElement{}
-	for _, conn := range all {
-		set := "conns6"
-		if conn.Local.Addr().Is4() {
-			set = "conns4"
-		}
-		key := append(binary.BigEndian.AppendUint16(conn.Local.Addr().AsSlice(), conn.Local.Port()), 0, 0)
-		key = append(binary.BigEndian.AppendUint16(append(key, conn.Peer.Addr().AsSlice()...), conn.Peer.Port()), 0, 0)
-		bySet[set] = append(bySet[set], nftables.SetElement{Key: key})
-	}
-	const perMessage = 1000 // an attribute has 64 KiB
-	for name, elements := range bySet {
-		set := &nftables.Set{Table: &nftables.Table{Family: nftables.TableFamilyINet, Name: table}, Name: name}
-		for some := range slices.Chunk(elements, perMessage) {
-			if err := errors.Join(c.SetAddElements(set, some), c.Flush()); err != nil {
-				return errs.WrapAs(errs.Failed, err, "lock connections")
-			}
-		}
-	}
-	return nil
 }

@@ -82,7 +82,10 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	progressing, cancel := untilStalled(ctx, req.Timeout, d.s.moved(""))
 	defer cancel()
 	opts := options(req.Options, d.s.images, dumpLog)
-	if d.network != "" {
+	if d.locksEach = d.locksConnections(req.Options); d.network == "" && !d.locksEach && !d.open && !d.quiet {
+		d.files = nil // CRIU would not lock them
+	}
+	if d.network != "" || d.locksEach {
 		opts.NetworkLock = rpc.CriuNetworkLockMethod_SKIP.Enum() // d locks it
 	}
 	opts.Pid = new(int32(req.Tree.Pid))
@@ -210,10 +213,11 @@ type dump struct {
 
 	// network is the path of the tree's network namespace if CRIU runs in it, else "". drover then locks that
 	// namespace, unless open or quiet is set.
-	network string
-	open    bool   // neither CRIU nor drover locks connections (engine.Options.ClosedTCP)
-	quiet   bool   // the caller blocks the traffic (engine.Options.QuietTCP)
-	lock    string // CRIU's lock table, "" if its log does not name it
+	network   string
+	open      bool   // neither CRIU nor drover locks connections (engine.Options.ClosedTCP)
+	quiet     bool   // the caller blocks the traffic (engine.Options.QuietTCP)
+	locksEach bool   // drover locks the tree's connections in its host's network
+	lock      string // CRIU's lock table, "" if its log does not name it
 
 	settings string // lines for CRIU's configuration file
 }

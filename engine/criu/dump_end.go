@@ -21,7 +21,7 @@ import (
 
 // unlock removes drover's own network lock. Call it after CRIU has taken the sockets out of repair mode.
 func (d *dump) unlock() error {
-	if d.network == "" || d.open || d.quiet {
+	if d.network == "" && !d.locksEach || d.open || d.quiet {
 		return nil
 	}
 	return removeLocks(d.network, d.lock)

@@ -162,12 +162,17 @@ func (s *dumpSteps) checkStopped() error {
 	return nil
 }
 
-// prepareNamespaces locks the tree's network namespace and begins to read its UTS and IPC namespaces, where CRIU does not.
+// prepareNamespaces locks the tree's network and begins to read its UTS and IPC namespaces, where CRIU does not.
 // Unless the tree moves with a set, it also lists the unix connections that CRIU is to dump without their peers.
 func (s *dumpSteps) prepareNamespaces() (err error) {
 	d := s.d
 	if d.network != "" && !d.open && !d.quiet {
 		if err := lockNetwork(d.network); err != nil {
+			return err
+		}
+	}
+	if d.locksEach {
+		if err := lockConnections(d.tree.Pid, lockOf(d.s.images)); err != nil {
 			return err
 		}
 	}
@@ -252,6 +257,11 @@ func (s *dumpSteps) addOmittedState(images string) error {
 	}
 	if err := d.messages.describe(d.engine, images); err != nil {
 		return err
+	}
+	if d.locksEach {
+		if err := image.NoteLock(images); err != nil {
+			return err
+		}
 	}
 	return d.files.describe(images)
 }

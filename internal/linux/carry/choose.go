@@ -114,27 +114,19 @@ type Choice struct {
 }
 
 // Choose reads the connections and epoll files of a frozen tree that can be carried. The first pid is the tree's root.
-//
-// No segment may leave a connection after it has been read. If that is not certain for the tree's whole network
-// namespace, lock must see to it for the connections that it is given. Otherwise lock is nil.
-func Choose(pids []int, lock func([]image.Connection) error) (Choice, error) {
+// If the connections are to go on elsewhere, the caller must have locked them.
+func Choose(pids []int) (Choice, error) {
 	r, err := newReading(pids)
 	if err != nil {
 		return Choice{}, err
 	}
 	defer r.network.Close()
-	locked := func(*file) bool { return true }
-	if lock != nil {
-		if locked, err = r.lockQuiet(lock); err != nil {
-			return Choice{}, err
-		}
-	}
 	tables, err := r.tables()
 	if err != nil {
 		return Choice{}, err
 	}
 	descriptors := countDescriptors(tables, func(f *file) bool { return f.isEpoll })
-	carried, err := parallel.Map(tables, func(t *table) (image.CarriedTable, error) { return r.chooseIn(t, descriptors, locked) })
+	carried, err := parallel.Map(tables, func(t *table) (image.CarriedTable, error) { return r.chooseIn(t, descriptors) })
 	if err != nil {
 		return Choice{}, fmt.Errorf("carry connections: %w", err)
 	}
@@ -151,27 +143,9 @@ func Choose(pids []int, lock func([]image.Connection) error) (Choice, error) {
 	return c, err
 }
 
-// lockQuiet locks the connections that are quiet now, and returns a function that recognizes them.
-func (r *reading) lockQuiet(lock func([]image.Connection) error) (func(*file) bool, error) {
-	tables, err := r.tables()
-	if err != nil {
-		return nil, err
-	}
-	var all []image.Connection
-	locked := map[uint64]bool{}
-	for _, t := range tables {
-		for i := range t.files {
-			if f := &t.files[i]; f.isQuiet && !locked[f.id] {
-				all, locked[f.id] = append(all, image.Connection{Local: f.state.Local(), Peer: f.state.Peer()}), true
-			}
-		}
-	}
-	return func(f *file) bool { return locked[f.id] }, lock(all)
-}
-
 // chooseIn returns what can be carried of one process.
-func (r *reading) chooseIn(t *table, descriptors map[uint64]int, locked func(*file) bool) (c image.CarriedTable, err error) {
-	alone := func(f *file) bool { return f.isQuiet && !f.isShared && locked(f) }
+func (r *reading) chooseIn(t *table, descriptors map[uint64]int) (c image.CarriedTable, err error) {
+	alone := func(f *file) bool { return f.isQuiet && !f.isShared }
 	if t.count(alone) < leastInProcess {
 		return c, nil
 	}

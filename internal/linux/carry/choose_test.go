@@ -213,21 +213,3 @@ func TestAKernelThatKeepsAnOptionElsewhereIsNotUsed(t *testing.T) {
 		t.Error("it is used, although SO_MARK could change unnoticed")
 	}
 }
-
-func TestOnlyConnectionsThatWereLockedAreCarried(t *testing.T) {
-	connect(t, "127.0.0.1", Least)
-	var late pair
-	locked := map[image.Connection]bool{}
-	c, err := Choose([]int{os.Getpid()}, func(all []image.Connection) error {
-		for _, conn := range all {
-			locked[conn] = true
-		}
-		late = connect(t, "127.0.0.1", 1)[0]
-		return nil
-	})
-	must(t, err)
-	if c.Count() != 2*Least || slices.ContainsFunc(c.Connections(), func(c image.Connection) bool { return !locked[c] }) ||
-		!slices.Contains(c.Hidden[os.Getpid()].Shown, late.server) {
-		t.Errorf("%d connections are carried, and %d were locked", c.Count(), len(locked))
-	}
-}

@@ -14,7 +14,7 @@ import (
 // fields are the kernel's fields that are read for each descriptor.
 type fields struct {
 	fdtable.Socket
-	operations, flags, refs, inode, network fdtable.Field
+	operations, flags, refs, network fdtable.Field
 
 	watchers [3]fdtable.Field // the first links of the list of epoll entries that watch the file
 	signals  []fdtable.Field  // zero unless the file has an owner or a signal for SIGIO
@@ -32,7 +32,7 @@ type fields struct {
 
 func newFields(file *fdtable.Object) *fields {
 	f := &fields{Socket: fdtable.NewSocket(file)}
-	f.operations, f.flags, f.inode = file.Field("file", "f_op"), file.Field("file", "f_flags"), f.Inode.Field("inode", "i_ino")
+	f.operations, f.flags = file.Field("file", "f_op"), file.Field("file", "f_flags")
 	f.refs = file.Field("file", "f_ref", "f_count")
 	f.signals = []fdtable.Field{file.Field("file", "f_owner.pid", "f_owner"), file.Optional("file", "f_owner.signum")}
 	f.network = f.Sock.Follow("sock_common", "skc_net.net").Field("net", "ns.inum")

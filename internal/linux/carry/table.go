@@ -40,7 +40,7 @@ func (k *kernel) readTable(pid int, network uint64) (*table, error) {
 	var options []byte
 	err := k.Each(pid, func(r fdtable.Record) {
 		f := file{
-			fd: r.FD(), id: r.File(), inode: k.inode.Of(r), marks: k.marksOf(r), watchers: k.watchersOf(r), isSocket: k.Is(r),
+			fd: r.FD(), id: r.File(), inode: k.Number.Of(r), marks: k.marksOf(r), watchers: k.watchersOf(r), isSocket: k.Is(r),
 			isEpoll: k.operations.Of(r) == k.epoll && k.isPlain(r), isQuiet: k.isQuiet(r, network), isShared: k.refs.Of(r) != k.oneRef,
 		}
 		if f.isQuiet {

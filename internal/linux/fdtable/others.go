@@ -14,7 +14,7 @@ import (
 type Socket struct {
 	Inode, Sock *Object // its struct inode and struct sock
 
-	Family                      Field
+	Number, Family              Field // Number is that of the inode
 	mode, kind, protocol, state Field
 }
 
@@ -22,8 +22,9 @@ type Socket struct {
 func NewSocket(file *Object) Socket {
 	inode, sock := file.Follow("file", "f_inode"), file.Follow("file", "private_data").Follow("socket", "sk")
 	return Socket{
-		Inode: inode, Sock: sock, Family: sock.Field("sock_common", "skc_family"), mode: inode.Field("inode", "i_mode"),
-		kind: sock.Field("sock", "sk_type"), protocol: sock.Field("sock", "sk_protocol"), state: sock.Field("sock_common", "skc_state"),
+		Inode: inode, Sock: sock, Number: inode.Field("inode", "i_ino"), Family: sock.Field("sock_common", "skc_family"),
+		mode: inode.Field("inode", "i_mode"), kind: sock.Field("sock", "sk_type"), protocol: sock.Field("sock", "sk_protocol"),
+		state: sock.Field("sock_common", "skc_state"),
 	}
 }
 
@@ -74,6 +75,35 @@ func notConnectionsOf(pid int) iter.Seq[proc.Descriptor] {
 		}
 	}
 	return proc.Descriptors(pid)
+}
+
+// SocketInodes returns the inodes of the processes' sockets.
+func SocketInodes(pids []int) map[uint64]bool {
+	all := map[uint64]bool{}
+	for _, pid := range pids {
+		if proc.AboutDescriptors(pid) >= large && addSocketInodes(all, pid) {
+			continue
+		}
+		for d := range proc.Descriptors(pid) {
+			if inode, is := proc.SocketInode(d.Object()); is {
+				all[inode] = true
+			}
+		}
+	}
+	return all
+}
+
+// addSocketInodes reports whether BPF has found sockets in a process.
+func addSocketInodes(all map[uint64]bool, pid int) (found bool) {
+	k, err := kinds()
+	if err == nil {
+		err = k.Each(pid, func(r Record) {
+			if k.Is(r) {
+				all[k.Number.Of(r)], found = true, true
+			}
+		})
+	}
+	return found && err == nil
 }
 
 func notConnections(pid int) (numbers []int, err error) {

@@ -1,6 +1,10 @@
 package image
 
-import "fmt"
+import (
+	"encoding/binary"
+	"fmt"
+	"path/filepath"
+)
 
 // Task describes a process in the images.
 type Task struct {
@@ -45,6 +49,21 @@ func ReadInventory(dir string) (Inventory, error) {
 		err = bad(name, "it has %d entries", n)
 	}
 	return inv, err
+}
+
+// NoteLock makes the images say that their dump has locked its connections with nftables. A restore on the same host then
+// removes the table.
+func NoteLock(dir string) error {
+	const name, lockMethod, nftables = "inventory.img", 11, 1 // images/inventory.proto and criu/include/cr_options.h
+	out := binary.LittleEndian.AppendUint32(nil, magicInventory)
+	err := eachRecord(dir, name, magicInventory, func(b []byte) error {
+		out = withRecord(out, withNumber(without(b, lockMethod), lockMethod, nftables))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return replace(filepath.Join(dir, name), out)
 }
 
 // ReadTasks reads the processes of a dump from pstree.img and their core images, the root first.

@@ -12,6 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/clients"
@@ -72,6 +73,7 @@ func TestAServerWithManyConnectionsLosesNone(t *testing.T) {
 		{"adopt at IPv6", func(t *testing.T, s *fixture.Cluster) { movesCrowd(t, s, "adopt", "fd77::63/64", "[fd77::63]:7000") }},
 		{"reset", resetsCrowd},
 		{"set", movesCrowdOfASet},
+		{"checkpoint", checkpointsCrowd},
 	})
 }
 
@@ -81,7 +83,7 @@ func startEcho(t *testing.T, s *fixture.Cluster, kind string) []string {
 	if kind == "run" {
 		return []string{"--", "python3", "-c", clients.EchoServer}
 	}
-	const start = `echo 20000 > /proc/sys/kernel/ns_last_pid; setsid python3 -c "$0" <>/dev/null >&0 2>&0 & echo $!`
+	const start = `ulimit -n 4096; echo 20000 > /proc/sys/kernel/ns_last_pid; setsid python3 -c "$0" <>/dev/null >&0 2>&0 & echo $!`
 	pid := hosttest.Run(t, s.Alpha.Host, "sh", "-c", start, clients.EchoServer)
 	soon(t, s.Alpha, `[ "$(grep -c ':1B58 0*:0000 0A' /proc/net/tcp6)" = 2 ]`)
 	return []string{"--pid", pid}
@@ -151,6 +153,26 @@ func resetsCrowd(t *testing.T, s *fixture.Cluster) {
 		t.Error("a connection at the old host's address still works")
 	}
 	soon(t, s.Beta, fmt.Sprintf(`[ "$(for p in $(pgrep -f epoll.files); do ls -l /proc/$p/fd; done | grep -c socket:)" -lt %d ]`, *crowdSize+10))
+}
+
+// checkpointsCrowd has CRIU dump more connections of the host's network than select(2) has room for.
+func checkpointsCrowd(t *testing.T, s *fixture.Cluster) {
+	s.Do(t, append([]string{"adopt", "crowd", "--host", "alpha", "--address", "10.77.0.63/24"}, startEcho(t, s, "adopt")...)...)
+	t.Cleanup(func() { s.Ask(t, "rm", "--force", "crowd") })
+	crowd, err := clients.Connect(t.Context(), s.Client, "10.77.0.63:7000", clients.Echo, 1200)
+	fixture.Check(t, err)
+	defer crowd.Close()
+	for _, final := range []string{"running", "dead"} {
+		dir := "/var/tmp/crowd-" + final
+		defer on(t, s.Alpha, "rm -rf "+dir)
+		if s.Do(t, "checkpoint", "crowd", "--dir", dir, "--final-state", final); final == "dead" {
+			s.AwaitState(t, "crowd", workload.Exited)
+			s.Do(t, "restore", "crowd", "--host", "alpha", "--dir", dir)
+		}
+		_, err := crowd.Check()
+		fixture.Check(t, err)
+		soon(t, s.Alpha, "! nft list tables | grep CRIU")
+	}
 }
 
 // pool keeps connections to the echo over loopback, and answers each request on port 7001 by asking over all of them.

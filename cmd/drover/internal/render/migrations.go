@@ -73,7 +73,13 @@ func (v Moved) WriteText(w io.Writer) {
 		return
 	}
 	if fmt.Fprintln(w, headline(m)); m.Phase == migration.RolledBack {
+		if m.Verdict == migration.Reclaim && slices.ContainsFunc(m.Transitions, func(t api.Transition) bool { return t.Phase == migration.Released }) {
+			fmt.Fprintf(w, "it had run on %s, so its clients may have to connect again\n", m.Target)
+		}
 		return
+	}
+	if asked, used := m.Options.Tracker, m.Progress.Tracker; asked != "" && used != "" && asked != used {
+		fmt.Fprintf(w, "used the tracker %s instead of %s: see drover show host/%s\n", used, asked, m.Source)
 	}
 	pause := "paused for " + Span(m.Blackout)
 	switch d := m.Downtime; {
