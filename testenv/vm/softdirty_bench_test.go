@@ -3,11 +3,16 @@ package vm_test
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/image"
+	"drover/internal/linux/mmwatch"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -27,13 +32,45 @@ func BenchmarkPauseByMemoryEmulated(b *testing.B) {
 				return vm.Start(b.Context(), os.Stderr, vm.Options{Kernel: k, Megabytes: 3072})
 			})
 			installPrograms(b, m, []string{"./cmd/drover", "./testenv/victims/dirtier"})
-			out, err := m.RunAloud(b.Context(), "env", insideEnv+"=1", installTests(b, m, thisPackage),
-				"-test.v", "-test.run", "^$", "-test.bench", "PauseByMemory", "-test.benchtime", "1x")
-			if fmt.Print(out); err != nil {
-				b.Fatal(err)
-			}
+			runBenchmark(b, m, "PauseByMemory")
 		})
 	}
+}
+
+// runBenchmark runs the matching benchmarks of this package in the machine, once, and prints their output.
+func runBenchmark(b *testing.B, m *vm.Machine, match string) {
+	out, err := m.RunAloud(b.Context(), "env", insideEnv+"=1", installTests(b, m, thisPackage),
+		"-test.v", "-test.run", "^$", "-test.bench", match, "-test.benchtime", "1x")
+	if fmt.Print(out); err != nil {
+		b.Fatal(err)
+	}
+}
+
+// BenchmarkHookedFaultsEmulated measures what the programs of softdirty add to the page faults of a process that nobody
+// tracks. A nanosecond of the guest is one instruction.
+func BenchmarkHookedFaultsEmulated(b *testing.B) {
+	if os.Getenv(insideEnv) == "" {
+		runBenchmark(b, started(b, func() (*vm.Machine, error) {
+			return vm.Start(b.Context(), os.Stderr, vm.Options{Kernel: vm.Debian12, Megabytes: 1024, Bare: true})
+		}), "HookedFaults")
+		return
+	}
+	perFault := func() float64 {
+		const pages = 1 << 14
+		memory, err := unix.Mmap(-1, 0, pages*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+		fixture.Check(b, err)
+		defer unix.Munmap(memory)
+		fixture.Check(b, unix.Madvise(memory, unix.MADV_NOHUGEPAGE))
+		began := time.Now()
+		for i := range pages {
+			memory[i*image.PageSize] = 1
+		}
+		return float64(time.Since(began)) / pages
+	}
+	b.ReportMetric(perFault(), "ns/plain-fault")
+	fixture.Check(b, mmwatch.Probe()) // the programs stay
+	runtime.GC()
+	b.ReportMetric(perFault(), "ns/hooked-fault")
 }
 
 func comparePauses(b *testing.B) {
@@ -44,13 +81,13 @@ func comparePauses(b *testing.B) {
 	b.ReportMetric(float64(largePoint)/float64(smallPoint), "point-ratio")
 }
 
-// pausesOf returns the medians of three moves and of five restore points.
+// pausesOf returns the medians of five moves and of five restore points.
 func pausesOf(b *testing.B, c *fixture.Cluster, memory string) (move, point time.Duration) {
 	const name = "memory"
 	c.Do(b, "run", name, "--host", "alpha", "--", "dirtier", "-memory", memory, "-working-set", memory, "-rate", "400", "-say", "500ms", "-verify", "0")
 	hosttest.Eventually(b, "it has filled its memory", func() bool { return strings.Contains(c.Do(b, "logs", name), `"written":`) })
 	var moves, points []time.Duration
-	for _, to := range []string{"beta", "alpha", "beta"} {
+	for _, to := range []string{"beta", "alpha", "beta", "alpha", "beta"} {
 		m := c.Move(b, name, to)
 		moves = append(moves, m.Blackout)
 		b.Logf("%s: a move by %s\n%s", memory, m.Progress.Tracker, c.Do(b, "show", string(m.ID)))
