@@ -19,18 +19,40 @@ func inRealTime(f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	self := unix.Gettid()
-	set := func(tids []int, to *unix.SchedAttr) {
-		for _, tid := range tids {
-			_ = unix.SchedSetAttr(tid, to, 0) // it may have ended
-		}
-	}
-	others := func() []int {
-		tids, _ := proc.Threads(os.Getpid()) // it is this process
-		return slices.DeleteFunc(tids, func(tid int) bool { return tid == self })
-	}
 	if was, err := unix.SchedGetAttr(self, 0); err == nil {
-		set(append(others(), self), &unix.SchedAttr{Policy: unix.SCHED_RR, Priority: 1})
-		defer func() { set(append([]int{self}, others()...), was) }() // new threads have inherited it
+		realTime := &unix.SchedAttr{Policy: unix.SCHED_RR, Priority: 1}
+		scheduleOthers(self, realTime)
+		_ = unix.SchedSetAttr(self, realTime, 0)
+		defer func() {
+			_ = unix.SchedSetAttr(self, was, 0)
+			scheduleOthers(self, was)
+		}()
 	}
 	f()
+}
+
+// mostPasses bounds the wait of scheduleOthers for a thread that stays busy.
+const mostPasses = 100
+
+// scheduleOthers gives a policy to all threads of this process but self. A thread that is being started has inherited
+// the old policy and is not listed yet. So it lists the threads again until each has been seen asleep since its change.
+func scheduleOthers(self int, to *unix.SchedAttr) {
+	pid, slept := os.Getpid(), map[int]bool{self: true}
+	for range mostPasses {
+		tids, _ := proc.Threads(pid) // it is this process
+		tids = slices.DeleteFunc(tids, func(tid int) bool { return slept[tid] })
+		if len(tids) == 0 {
+			return
+		}
+		busy := false
+		for _, tid := range tids {
+			_ = unix.SchedSetAttr(tid, to, 0) // it may have ended
+			p, err := proc.ThreadStat(pid, tid)
+			slept[tid] = err != nil || p.State != "R" && p.State != "D"
+			busy = busy || !slept[tid]
+		}
+		if busy {
+			nap()
+		}
+	}
 }
