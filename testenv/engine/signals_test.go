@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/criu"
 	"drover/internal/model/migration"
 )
 
@@ -43,7 +44,7 @@ func init() {
 
 func TestSignalsThatCannotBeBlockedHarmNoDump(t *testing.T) {
 	onHost(t, func() {
-		g := newGround(t)
+		g := &ground{e: criu.New(criu.Config{Injector: startInjector})} // as a worker has it; without one, each attempt is a matter of chance
 		for habit := range signalHabits {
 			t.Run(habit, func(t *testing.T) {
 				s := g.start(t, signalsEnv+"="+habit)
