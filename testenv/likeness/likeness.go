@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -43,12 +44,13 @@ func Of(pids []int, hostInit int) (Facts, error) {
 	l := look{Facts{}, map[string]int{}}
 	l.namespaces("host", hostInit) // which has the first numbers
 	clear(l.facts)
-	byInner := map[string]int{}
+	byInner := map[int]int{}
 	for _, pid := range pids {
-		byInner[innerPid(pid)] = pid
+		inner, _ := strconv.Atoi(innerPid(pid))
+		byInner[inner] = pid
 	}
 	for _, inner := range slices.Sorted(maps.Keys(byInner)) {
-		name, pid := "process "+inner, byInner[inner]
+		name, pid := fmt.Sprint("process ", inner), byInner[inner]
 		l.process(name, pid)
 		l.namespaces(name, pid)
 		l.mappings(name, pid)

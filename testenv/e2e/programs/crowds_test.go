@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,6 +29,29 @@ var (
 // unsetData matches the data of an epoll entry whose upper half Python has left as it was.
 var unsetData = regexp.MustCompile(`data: [0-9a-f]+0000000([0-9a-f])\b`)
 
+// descriptorsByRank returns the facts about descriptors. It numbers the processes from 0, because their pids differ from
+// one start of a program to the next.
+func descriptorsByRank(facts likeness.Facts) likeness.Facts {
+	byPid := map[int]likeness.Facts{}
+	for fact, value := range facts {
+		var pid int
+		if _, err := fmt.Sscanf(fact, "process %d descriptor", &pid); err != nil {
+			continue
+		}
+		if byPid[pid] == nil {
+			byPid[pid] = likeness.Facts{}
+		}
+		byPid[pid][fact[strings.Index(fact, "descriptor"):]] = unsetData.ReplaceAllString(value, "data: $1")
+	}
+	ranked := likeness.Facts{}
+	for rank, pid := range slices.Sorted(maps.Keys(byPid)) {
+		for fact, value := range byPid[pid] {
+			ranked[fmt.Sprint("process ", rank, " ", fact)] = value
+		}
+	}
+	return ranked
+}
+
 func TestCarriedDescriptorsAreLikeThoseThatCRIUMoves(t *testing.T) {
 	s := newClusterOf(t, cluster.Options{Workers: []string{"alpha", "beta", "gamma"}})
 	gamma := s.Member(t, "gamma")
@@ -46,13 +70,12 @@ func TestCarriedDescriptorsAreLikeThoseThatCRIUMoves(t *testing.T) {
 		alike(t, "moved to "+to.Name, factsOf(t, s.Alpha, "crowd"), facts)
 		s.Do(t, "rm", "crowd", "--host", "alpha")
 		s.Do(t, "rm", "--force", "crowd")
-		maps.DeleteFunc(facts, func(fact, _ string) bool { return !strings.Contains(fact, " descriptor ") })
-		for fact, value := range facts {
-			facts[fact] = unsetData.ReplaceAllString(value, "data: $1")
-		}
-		return facts
+		return descriptorsByRank(facts)
 	}
 	ours, theirs := moved(s.Beta, all), moved(gamma, 0)
+	if len(ours) < all {
+		t.Fatalf("there are only %d facts about %d sockets", len(ours), all)
+	}
 	for _, d := range ours.Since(theirs) {
 		if !strings.Contains(d.String(), " option SOL_SOCKET 15 was \"01.\" and is \".\"") { // CRIU sets SO_REUSEPORT on every connection
 			t.Errorf("after CRIU's move and after drover's: %s", d)
