@@ -1,12 +1,8 @@
 package inject
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"slices"
-	"strconv"
 	"time"
 	"unsafe"
 
@@ -21,7 +17,6 @@ import (
 // another program forks at that moment and takes the id, the tracer tries again.
 
 const (
-	lastPid = "/proc/sys/kernel/ns_last_pid"
 	// Offsets in struct clone_args.
 	cloneExitSignal, cloneSetTid, cloneSetTidSize = 32, 64, 72
 	// How often, and at what interval, a clone3 is repeated while another program has the wanted id.
@@ -43,17 +38,17 @@ func (u *restoreTracer) makeThreads(pid int) error {
 	if err := t.enter(u.Into); err != nil {
 		return err
 	}
-	last, err := os.OpenFile(lastPid, os.O_RDWR, 0)
+	counter, err := openPidCounter()
 	if err != nil {
 		return err
 	}
-	defer last.Close()
+	defer counter.Close()
 	if err := t.again(); err != nil {
 		return err
 	}
 	back := hurry(pid)
 	for range u.Threads[pid] {
-		if err = u.makeThread(t, last); err != nil {
+		if err = u.makeThread(t, counter); err != nil {
 			break
 		}
 	}
@@ -153,7 +148,7 @@ func (t *thread) toClone() (uint64, error) {
 
 // makeThread runs a process through its next clone3, and repeats the call until the new thread has the id that set_tid
 // asked for.
-func (u *restoreTracer) makeThread(t *thread, last *os.File) error {
+func (u *restoreTracer) makeThread(t *thread, counter pidCounter) error {
 	want := 0
 	for try := range cloneTries {
 		args, err := t.toClone()
@@ -163,7 +158,7 @@ func (u *restoreTracer) makeThread(t *thread, last *os.File) error {
 		if err != nil {
 			return err
 		}
-		if err := u.cloneAs(t, want, last); err != nil {
+		if err := u.cloneAs(t, want, counter); err != nil {
 			return err
 		}
 		if kept, err := u.handleNewThread(t, want); kept || err != nil {
@@ -187,34 +182,18 @@ func (t *thread) takeSetTid(args uint64) (int, error) {
 	return int(int32(id)), err
 }
 
-// cloneAs runs a thread from the entry to a clone3 until the new thread exists, with ns_last_pid set so that the next
-// id is want. It uses raw system calls, because Go's scheduler might otherwise start a thread that takes the id.
-func (u *restoreTracer) cloneAs(t *thread, want int, last *os.File) error {
-	u.early = slices.Grow(u.early, 8)
-	before := make([]byte, 16)
-	n, _ := last.ReadAt(before, 0) // it is shorter; without it the second write fails
-	fd, next := last.Fd(), []byte(strconv.Itoa(want-1))
-	write := func(text []byte) unix.Errno {
-		_, _, e := unix.RawSyscall6(unix.SYS_PWRITE64, fd, uintptr(unsafe.Pointer(unsafe.SliceData(text))), uintptr(len(text)), 0, 0, 0)
-		return e
-	}
-	var ws unix.WaitStatus
-	failed := write(next)
-	if failed == 0 {
-		_, _, failed = unix.RawSyscall6(unix.SYS_PTRACE, unix.PTRACE_SYSCALL, uintptr(t.tid), 0, 0, 0, 0)
+// cloneAs runs a thread from the entry to a clone3 until the new thread exists, which is likely to have the id want.
+func (u *restoreTracer) cloneAs(t *thread, want int, counter pidCounter) error {
+	if err := counter.assign(t.tid, want); err != nil {
+		return err
 	}
 	// The end of a process that is killed meanwhile is reported only after that of its new thread.
-	const anybody = ^uintptr(0)
-	for waits := failed == 0; waits; {
-		var tid uintptr
-		tid, _, failed = unix.RawSyscall6(unix.SYS_WAIT4, anybody, uintptr(unsafe.Pointer(&ws)), unix.WALL, 0, 0, 0)
-		other := failed == 0 && int(tid) != t.tid
-		if waits = other || failed == unix.EINTR; other {
-			u.early = append(u.early, event{int(tid), ws})
-		}
+	tid, ws, err := nextEvent(-1)
+	for ; err == nil && tid != t.tid; tid, ws, err = nextEvent(-1) {
+		u.early = append(u.early, event{tid, ws})
 	}
-	if failed = cmp.Or(failed, write(before[:n])); failed != 0 {
-		return failed
+	if err != nil {
+		return err
 	}
 	if int(ws)>>16 == unix.PTRACE_EVENT_CLONE {
 		return nil
@@ -224,21 +203,4 @@ func (u *restoreTracer) cloneAs(t *thread, want int, last *os.File) error {
 		return err
 	}
 	return unix.Errno(-r.result())
-}
-
-// hurry gives this thread and another one a real-time priority, so that other programs have little time to take an id.
-// Without the permission they stay as they are. back undoes it.
-func hurry(tid int) (back func()) {
-	var undo []func()
-	for _, id := range []int{unix.Gettid(), tid} {
-		was, err := unix.SchedGetAttr(id, 0)
-		if err == nil && unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0) == nil {
-			undo = append(undo, func() { _ = unix.SchedSetAttr(id, was, 0) }) // it may have been killed
-		}
-	}
-	return func() {
-		for _, f := range undo {
-			f()
-		}
-	}
 }
