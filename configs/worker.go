@@ -33,6 +33,7 @@ type Worker struct {
 	CopyCPU         int           `yaml:"copy_cpu" help:"CPU limit for copying running trees, in percent of all CPUs (default: no limit)"`
 	CopyNice        int           `yaml:"copy_nice" help:"nice value of the worker while it copies running trees, 0 to 19; not applied to cut-overs"`
 	Connections     string        `yaml:"move_connections" words:",drover,criu" help:"who moves quiet TCP connections: drover, which is faster, or criu"`
+	Tasks           string        `yaml:"move_tasks" words:",drover,criu" help:"who moves plain threads and forks: drover, which is faster, or criu"`
 	Commands        string        `yaml:"maintenance_commands" words:"run,refuse" help:"run or refuse the root commands of drover maintain"`
 	Watchdog        string        `yaml:"watchdog" help:"watchdog device that resets this machine if a lease of protect --auto cannot be enforced, as /dev/watchdog; empty: none"`
 	TunnelAddress   string        `yaml:"tunnel_address" help:"address at which other hosts reach the tunnel of the cluster's networks (default: that of advertise)"`

@@ -74,6 +74,10 @@ copy_nice: 0
 # pauses the server for longer. A move uses criu if either host says so.
 move_connections: drover
 
+# Who saves and creates the threads and forks of a program that has many: drover or criu. CRIU pauses the program for
+# longer. Each host decides about its half of a move. `move_connections: criu` implies criu.
+move_tasks: drover
+
 # Whether to run the commands of `drover maintain` as root: run or refuse.
 maintenance_commands: run
 

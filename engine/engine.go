@@ -174,6 +174,8 @@ type Options struct {
 	// CarryConnections lets a lazy dump hide quiet TCP connections and epoll files from CRIU, and save them itself, which is
 	// much faster. Only an engine of this release or a later one restores such images.
 	CarryConnections bool `json:"carry_connections,omitempty" since:"9"`
+	// CarryTasks does the same for plain threads and forks. In a restore it lets the engine create them itself.
+	CarryTasks bool `json:"carry_tasks,omitempty" since:"9"`
 	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
 	// cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`

@@ -72,6 +72,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 		VerifyEvery:        cfg.VerifyEvery, VerifyShare: float64(cfg.VerifyShare) / 100,
 		PointsLimit: int64(cfg.PointsLimit), RefuseCommands: cfg.Commands == "refuse",
 		CopyCPU: cfg.CopyCPU, CopyNice: cfg.CopyNice, Watchdog: cfg.Watchdog, CRIUConnections: cfg.Connections == "criu",
+		CRIUTasks: cfg.Tasks == "criu",
 		Network: agent.NetworkSettings{
 			Address: cfg.TunnelAddress, Port: cfg.TunnelPort, Mark: cfg.DivertMark, Table: cfg.DivertTable,
 			AnnounceTable: cfg.AnnounceTable, Hook: cfg.AnnounceHook, NoSourceFilter: cfg.AnnounceReplies == "direct",

@@ -94,8 +94,11 @@ func cover(pid int) *os.File {
 }
 
 // write fills the replacement files. The tree must be frozen.
-func (a *accounts) write() error {
+func (a *accounts) write(hidden *hiddenTasks) error {
 	return parallel.Each(slices.Collect(maps.Keys(a.files)), func(pid int) error {
+		if hidden.hides(pid) {
+			return nil
+		}
 		account, err := accountOf(pid)
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
 			return nil // it has ended

@@ -43,7 +43,7 @@ func TestCRIUGetsTheAccountOfMappingsWithoutThatOfPages(t *testing.T) {
 	}
 	var given []byte
 	smaps := fmt.Sprintf("/proc/%d/smaps", pid)
-	if err := onDoomedThread([]func() error{a.prepare, a.write, func() (err error) {
+	if err := onDoomedThread([]func() error{a.prepare, func() error { return a.write(nil) }, func() (err error) {
 		given, err = os.ReadFile(smaps)
 		return err
 	}}); err != nil {

@@ -1,12 +1,9 @@
 package criu
 
 import (
-	"encoding/binary"
 	"errors"
 	"iter"
-	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -34,7 +31,7 @@ func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 	if !o.CarryConnections || !o.TCPEstablished && !d.open {
 		return nil
 	}
-	if !(carry.Tree{Root: d.tree.Pid, Cgroup: d.tree.Cgroup, HasNetwork: d.network != "" || netnsOf(d.tree.Pid) == ""}).Fits() {
+	if !(carry.Tree{Root: d.tree.Pid, Cgroup: d.tree.Cgroup, HasNetwork: d.network != "" || netnsOf(d.tree.Pid) == "", HidesForks: d.tasks != nil}).Fits() {
 		return nil
 	}
 	if err := carry.Available(); err != nil {
@@ -45,16 +42,20 @@ func (d *dump) newHiddenFiles(req engine.DumpRequest) *hiddenFiles {
 }
 
 // startHidingFiles begins to choose the descriptors of the frozen tree, whose connections must be locked. It first
-// waits for mayRead. If either fails, CRIU is shown them all.
-func (d *dump) startHidingFiles(mayRead func() error) {
-	if d.files == nil {
+// waits for mayRead. If either fails, CRIU is shown them all. pids and whole are as for carry.Choose, and may be nil. Only
+// the first call counts.
+func (d *dump) startHidingFiles(mayRead func() error, pids []int, whole map[int]bool) {
+	if d.files == nil || d.files.choice.Load() != nil {
 		return
 	}
 	choice := sync.OnceValue(func() carry.Choice {
 		if mayRead() != nil {
 			return carry.Choice{}
 		}
-		c, err := carry.Choose(proc.Below(d.tree.Pid))
+		if pids == nil {
+			pids = proc.Below(d.tree.Pid)
+		}
+		c, err := carry.Choose(pids, whole)
 		if err != nil {
 			d.engine.log.Warn("CRIU moves all connections, which takes longer", "pid", d.tree.Pid, "error", err)
 			return carry.Choice{}
@@ -102,13 +103,9 @@ func (h *hiddenFiles) shown(pids []int) iter.Seq[proc.Descriptor] {
 	}
 }
 
-// list answers getdents64 for a directory of CRIU, with entries of up to size bytes. It returns false if the kernel is to
-// answer.
-func (h *hiddenFiles) list(directory string, size int) (entries []byte, ok bool) {
-	link, _ := os.Readlink(directory) // the kernel reports a wrong descriptor
-	name, isTable := strings.CutSuffix(strings.TrimPrefix(link, "/proc/"), "/fd")
-	pid, err := strconv.Atoi(name)
-	if !isTable || err != nil || h.choice.Load() == nil {
+// list answers getdents64 for the descriptors of a process, as dump.list does. h may be nil.
+func (h *hiddenFiles) list(pid, size int) (entries []byte, ok bool) {
+	if h == nil || h.choice.Load() == nil {
 		return nil, false
 	}
 	if h.onHost != nil {
@@ -118,14 +115,13 @@ func (h *hiddenFiles) list(directory string, size int) (entries []byte, ok bool)
 	if !hides {
 		return nil, false
 	}
-	const entrySize, link64 = 32, 10 // struct linux_dirent64 with room for the name; DT_LNK
+	const longest, link = 32, 10 // of an entry; DT_LNK
 	rest := table.Shown[h.listed[pid]:]
-	for _, fd := range rest[:min(len(rest), size/entrySize)] {
-		entry := binary.NativeEndian.AppendUint64(binary.NativeEndian.AppendUint64(make([]byte, 0, entrySize), uint64(fd)+1), uint64(fd)+1)
-		entry = strconv.AppendInt(append(binary.NativeEndian.AppendUint16(entry, entrySize), link64), int64(fd), 10)
-		entries = append(entries, entry[:entrySize]...)
+	rest = rest[:min(len(rest), size/longest)]
+	for _, fd := range rest {
+		entries = appendEntry(entries, fd, link, strconv.Itoa(fd))
 	}
-	if h.listed[pid] += len(entries) / entrySize; len(entries) == 0 {
+	if h.listed[pid] += len(rest); len(rest) == 0 {
 		delete(h.listed, pid)
 	}
 	return entries, true

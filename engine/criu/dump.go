@@ -40,7 +40,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		d.handover = e.newHandover(req.Tree)
 		d.handover.Recurs = req.Lazy && final == migration.Running // a restore point
 		h, err := d.run(ctx, req)
-		err = e.closeOrphanedUffds(ctx, req.Tree, err)
+		err = d.withoutHiding(e.closeOrphanedUffds(ctx, req.Tree, err))
 		if err != nil {
 			_ = d.handover.Close() // it cannot fail
 		}
@@ -111,7 +111,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	h := newHold(d.s, req.Tree.Pid, engine.Stats{Frozen: time.Since(d.frozen)})
 	h.committed, h.aborted = d.commit, d.abort
 	if d.untouched() {
-		h.ready = d.handover.hold
+		h.ready = func() error { return errors.Join(d.handover.hold(), d.tasks.check()) }
 	}
 	if d.files != nil && d.final != migration.Running {
 		h.ready = d.silence
@@ -195,6 +195,7 @@ type dump struct {
 	pages       *os.File      // CRIU's end of the page connection, nil if pages go into the images directory
 	hidden      *hiddenMemory // nil if no memory is hidden from CRIU
 	files       *hiddenFiles  // nil if no descriptors are
+	tasks       *hiddenTasks  // nil if no threads or processes are
 	joined      *namespaces   // nil if CRIU dumps the tree's UTS and IPC namespaces itself
 	proxies     *proxies      // nil unless the tree has System V segments in its host's IPC namespace
 	accounts    *accounts     // nil if CRIU reads the real smaps
@@ -217,16 +218,17 @@ type dump struct {
 	open      bool   // neither CRIU nor drover locks connections (engine.Options.ClosedTCP)
 	quiet     bool   // the caller blocks the traffic (engine.Options.QuietTCP)
 	locksEach bool   // drover locks the tree's connections in its host's network
+	locked    bool   // lockTraffic was called
 	lock      string // CRIU's lock table, "" if its log does not name it
 
 	settings string // lines for CRIU's configuration file
 }
 
 // needsFreezer reports whether the cgroup must be frozen while CRIU stops the threads (see churn.go): an earlier dump of
-// the tree has raced with it, or this dump cannot be repeated because its pages leave the host.
+// the tree has raced with it, this dump cannot be repeated because its pages leave the host, or it may hide tasks.
 func (d *dump) needsFreezer() bool {
 	_, churning := d.engine.churning.Load(d.tree)
-	return d.tree.Cgroup != "" && (churning || d.pages != nil)
+	return d.tree.Cgroup != "" && (churning || d.pages != nil || d.tasks != nil)
 }
 
 // untouched reports whether the tree may run as soon as CRIU detaches or dies: its final state is running, and its

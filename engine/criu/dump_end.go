@@ -71,6 +71,7 @@ func (d *dump) silence() error {
 // commit waits for CRIU to apply the final state. The verdict is final: if CRIU dies meanwhile, drover applies it.
 func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 	defer d.handover.Close()
+	d.tasks.applyFinal(map[migration.FinalState]unix.Signal{migration.Dead: unix.SIGKILL, migration.Stopped: unix.SIGSTOP}[d.final])
 	stats := engine.Stats{}
 	resp, err := d.s.result(ctx, true)
 	if err == nil && d.kills {

@@ -40,6 +40,7 @@ func (d *dump) toHold(ctx, progressing context.Context, opts *rpc.CriuOpts, req 
 	defer func() {
 		cancel()
 		d.files.wait()
+		d.tasks.wait()
 		_ = s.awaitAtFreeze() // afterImages has reported its error, or the dump has failed before
 	}()
 	defer freezer.EndDump(d.tree.Cgroup)
@@ -92,7 +93,10 @@ func (s *dumpSteps) beforeStop(ctx, progressing context.Context) (err error) {
 		d.frozen = cmp.Or(d.frozen, time.Now())
 		s.thaw, err = d.freezeWhileStopping(progressing)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return d.hideTasks(s.req, s.opts.GetExternal())
 }
 
 // beforeFreeze calls f, if it is not nil, and then repeats the checks of the tree, which has run meanwhile.
@@ -122,7 +126,12 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 	if d.stopped = true; d.frozen.IsZero() {
 		d.frozen = time.Now()
 	}
-	if d.handover.note(d.s.images); d.hidden == nil { // otherwise the interceptor waits, at CRIU's first scan of pages
+	unstopped := d.tasks.awaitStop(d.tree.Cgroup)
+	d.handover.note(d.s.images)
+	if unstopped != nil {
+		return errs.WrapAs(errs.Failed, unstopped, "dump pid %d: stop its threads and processes", d.tree.Pid)
+	}
+	if d.tasks.fetchContexts(d.handover.awaitWaits); d.hidden == nil { // otherwise the interceptor waits, at CRIU's first scan of pages
 		defer d.handover.awaitWaits()
 	}
 	awaitSignalCheck := inBackground(d.checkSignals)
@@ -134,7 +143,7 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 	}
 	var err error
 	if d.accounts != nil { // CRIU needs these files, so they come before the concurrent work
-		err = d.accounts.write()
+		err = d.accounts.write(d.tasks)
 	}
 	if err := cmp.Or(awaitSignalCheck(), err); err != nil {
 		return err
@@ -157,7 +166,23 @@ func (s *dumpSteps) checkStopped() error {
 		return leaseEnds(d.tree)
 	}
 	if d.hidden != nil && d.hidden.ownFilter {
-		return onlyOwnFilter(d.tree)
+		return onlyOwnFilter(d.tree, d.tasks)
+	}
+	return nil
+}
+
+// lockTraffic locks the frozen tree's network or its connections, where CRIU does not. It is idempotent.
+func (d *dump) lockTraffic() error {
+	if d.locked {
+		return nil
+	}
+	if d.locked = true; d.network != "" && !d.open && !d.quiet {
+		if err := lockNetwork(d.network); err != nil {
+			return err
+		}
+	}
+	if d.locksEach {
+		return lockConnections(d.tree.Pid, lockOf(d.s.images))
 	}
 	return nil
 }
@@ -166,15 +191,8 @@ func (s *dumpSteps) checkStopped() error {
 // Unless the tree moves with a set, it also lists the unix connections that CRIU is to dump without their peers.
 func (s *dumpSteps) prepareNamespaces() (err error) {
 	d := s.d
-	if d.network != "" && !d.open && !d.quiet {
-		if err := lockNetwork(d.network); err != nil {
-			return err
-		}
-	}
-	if d.locksEach {
-		if err := lockConnections(d.tree.Pid, lockOf(d.s.images)); err != nil {
-			return err
-		}
+	if err := d.lockTraffic(); err != nil {
+		return err
 	}
 	if d.joined != nil {
 		d.joined.inspectFrozen()
@@ -190,7 +208,7 @@ func (s *dumpSteps) prepareNamespaces() (err error) {
 func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 	d := s.d
 	if d.hidden != nil {
-		d.hidden.startScans()
+		d.hidden.startScans(d.tasks)
 	}
 	if d.reading = true; s.req.AtFreeze != nil {
 		s.awaitAtFreeze = inBackground(func() error { return s.req.AtFreeze(ctx) })
@@ -199,7 +217,7 @@ func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 	if s.req.Options.InSet {
 		mayRead = s.awaitAtFreeze
 	}
-	d.startHidingFiles(mayRead)
+	d.startHidingFiles(mayRead, nil, nil)
 	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files) }()
 }
 
@@ -226,8 +244,14 @@ func (s *dumpSteps) afterImages() error {
 		return err
 	}
 	images := osfile.Path(s.d.s.images, ".")
-	awaitLateSignals := inBackground(s.d.addLateSignals)
-	if err := cmp.Or(s.addOmittedState(images), awaitLateSignals()); err != nil {
+	late := sync.OnceValues(s.d.findLateSignals)
+	go late() //nolint:errcheck // see below
+	err := s.addOmittedState(images)
+	signals, unread := late()
+	if err = cmp.Or(err, unread); err == nil {
+		err = s.d.addLateSignals(signals)
+	}
+	if err != nil {
 		return err
 	}
 	if err := s.d.putVectors(); err != nil {
@@ -263,6 +287,9 @@ func (s *dumpSteps) addOmittedState(images string) error {
 			return err
 		}
 	}
+	if err := d.tasks.describe(images); err != nil { // they get what their parents' images have by now
+		return errs.WrapAs(errs.Failed, err, "dump pid %d: describe its threads and processes", d.tree.Pid)
+	}
 	return d.files.describe(images)
 }
 
@@ -289,7 +316,8 @@ func (d *dump) freezeForHold() error {
 	if d.tree.Cgroup == "" || d.untouched() {
 		return nil
 	}
-	if err := setFrozen(d.tree.Cgroup, true); err != nil {
+	if err := cmp.Or(setFrozen(d.tree.Cgroup, true), d.tasks.check()); err != nil {
+		_ = d.handover.hold() // giveUp thaws it
 		_ = d.s.answer(false) // this fails only if CRIU has exited, which also ends the dump
 		return d.giveUp(errs.New(errs.Failed, "hold pid %d: %w", d.tree.Pid, err))
 	}

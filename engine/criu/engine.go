@@ -51,6 +51,7 @@ type Engine struct {
 	injector func() (*inject.Injector, error)
 	resumer  *resume.Resumer
 	churning sync.Map // of engine.Tree; see churn.go
+	unplain  sync.Map // of engine.Tree; see withoutHiding
 	faulting sync.Map // of engine.Tree; see faults.go
 	records  sync.Map // sqliteRecords, by engine.Tree
 	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree

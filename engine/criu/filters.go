@@ -23,11 +23,14 @@ import (
 // the filter is suspended and that there is none to read.
 
 // mostFilters returns the largest number of seccomp filters on any thread of a tree.
-func mostFilters(t engine.Tree) int {
+func mostFilters(t engine.Tree) int { return mostFiltersShown(t, nil) }
+
+// mostFiltersShown skips hidden tasks, each of which has the filters of one that is shown.
+func mostFiltersShown(t engine.Tree, hidden *hiddenTasks) int {
 	var threads []int
 	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		tids, _ := proc.Threads(pid) // a process that has ended has none
-		threads = append(threads, tids...)
+		threads = append(threads, slices.DeleteFunc(tids, hidden.hides)...)
 	}
 	filters, _ := parallel.Map(threads, func(tid int) (int, error) { return filtersIn(proc.Status(tid)), nil })
 	return slices.Max(append(filters, 0))
@@ -73,8 +76,8 @@ func hideFilters() error {
 
 // onlyOwnFilter fails if the frozen tree has added a seccomp filter since CRIU was started. CRIU would run code in the
 // tree without suspending that filter.
-func onlyOwnFilter(t engine.Tree) error {
-	if mostFilters(t) <= 1 {
+func onlyOwnFilter(t engine.Tree, hidden *hiddenTasks) error {
+	if mostFiltersShown(t, hidden) <= 1 {
 		return nil
 	}
 	return errs.New(errs.Failed, "dump pid %d: it set a seccomp filter while it was about to be dumped: %w", t.Pid, engine.ErrMoment).

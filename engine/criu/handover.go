@@ -21,6 +21,7 @@ type handover struct {
 	mu     sync.Mutex              // an interceptor calls hold
 	wanted bool                    // CRIU may have stopped the tree, and an injector is to let it go
 	held   bool                    // hold has frozen the cgroup
+	detach func()                  // ends the tracing of the tasks that are hidden from CRIU; nil if there are none
 	owed   map[int]calls.Registers // what CRIU has lost of the threads' registers
 	// Both are set by note. The first waits until the kernel was asked, the second until the answer is in the images.
 	asked func() calls.Waits
@@ -64,10 +65,20 @@ func (h *handover) awaitWaits() {
 
 // Close implements io.Closer.
 func (h *handover) Close() error {
+	if h.detach != nil {
+		h.detach()
+	}
 	if h.noted != nil {
 		_, _ = h.noted() // nobody uses the injector or the images afterwards
 	}
 	return h.Freeze.Close()
+}
+
+// detachWith sets what lets the tasks go that CRIU does not trace.
+func (h *handover) detachWith(detach func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.detach = detach
 }
 
 // owe sets the registers that thaw must put back.
@@ -96,7 +107,9 @@ func (h *handover) holds() bool {
 
 // thaw resumes the tree after CRIU has detached from it, and ends the handover.
 func (h *handover) thaw() error {
-	h.awaitWaits()
+	if h.awaitWaits(); h.detach != nil {
+		h.detach()
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.Close()

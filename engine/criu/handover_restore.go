@@ -45,9 +45,9 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 		case n.GetScript() != "pre-resume":
 		case r.calls != nil && r.freeze.Injector() != nil && r.leaves.done() && freezer.Hold(r.cgroup) == nil:
 			resumption := r.calls()
-			resumption.Detaching = true
+			resumption.Detaching, resumption.Cloned, resumption.Stopped = true, r.cloner != nil, r.stops
 			thawed = inBackground(func() error { return r.thaw(resumption) })
-		case len(r.registers) > 0 && r.engine.resumer != nil: // CRIU lets the tree go whatever the answer is
+		case (len(r.registers) > 0 || r.cloner != nil) && r.engine.resumer != nil: // CRIU lets the tree go whatever the answer is
 			killed := r.killTree()
 			thawed = func() error {
 				return errors.Join(errors.New("the tree's threads cannot be given their registers"), killed)
@@ -66,7 +66,7 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 // thaw hands the released tree over. It kills a tree that stays frozen for lack of its registers.
 func (r *restore) thaw(resumption calls.Resumption) error {
 	err := r.freeze.Thaw(resumption)
-	if err != nil && len(resumption.Registers) > 0 {
+	if err != nil && resumption.NeedsInjector() {
 		return errors.Join(err, r.killTree())
 	}
 	return err

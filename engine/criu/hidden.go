@@ -131,14 +131,16 @@ func (u *hiddenMemory) scanned(c scanCall) (int, bool) {
 
 // startScans starts to scan the address spaces of the frozen tree in the background, so that CRIU need not wait when it
 // asks for their pages.
-func (u *hiddenMemory) startScans() {
+func (u *hiddenMemory) startScans(hidden *hiddenTasks) {
 	u.stopped.Store(true)
 	go func() {
 		for _, m := range u.members() {
 			if u.closed.Load() {
 				return
 			}
-			_, _ = m.space() // CRIU is shown all memory of a process that fails
+			if !hidden.hides(m.pid) {
+				_, _ = m.space() // CRIU is shown all memory of a process that fails
+			}
 		}
 	}()
 }

@@ -26,6 +26,7 @@ type hiddenSpace struct {
 
 	scanned chan struct{} // closed when pages and err are known
 	pages   []image.Range
+	guarded bool // it has guard pages
 	err     error
 }
 
@@ -134,11 +135,15 @@ func (a scanArg) forDump() bool {
 		a.anyOf == pageIsPresent|pageIsSwapped && a.vecLen > 0 && a.vecLen <= mostRegions
 }
 
+var regionBuffers = sync.Pool{New: func() any { return new([regionsPerScan]scanRegion) }}
+
 // inspect lists the pages that CRIU would have found in the hidden mappings. Unlike CRIU, it does not exclude file pages
 // (PAGE_IS_FILE): that test makes the kernel read each page's descriptor, and private anonymous memory has no such
 // pages.
 func (s *hiddenSpace) inspect(file *os.File, told uint64) error {
-	found := make([]scanRegion, regionsPerScan)
+	buffer := regionBuffers.Get().(*[regionsPerScan]scanRegion)
+	defer regionBuffers.Put(buffer)
+	found := buffer[:]
 	for _, m := range s.may {
 		for m.Start < m.End {
 			arg := scanArg{size: uint64(unsafe.Sizeof(scanArg{})), start: m.Start, end: m.End, inverted: pageIsZero, mask: pageIsZero,
@@ -153,6 +158,8 @@ func (s *hiddenSpace) inspect(file *os.File, told uint64) error {
 			for _, r := range regions {
 				if r.categories&pageIsGuard == 0 {
 					s.pages = append(s.pages, image.Range{Start: r.start, End: r.end})
+				} else {
+					s.guarded = true
 				}
 			}
 			m.Start = arg.walkEnd

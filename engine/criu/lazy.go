@@ -50,8 +50,9 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 	}
 	if d.hidden = d.engine.newHiddenMemory(req); d.hidden != nil {
 		d.interceptDetach(&d.hidden.interceptor)
-		if d.files = d.newHiddenFiles(req); d.files != nil {
-			d.hidden.list = d.files.list
+		d.tasks = d.newHiddenTasks(req)
+		if d.files = d.newHiddenFiles(req); d.files != nil || d.tasks != nil {
+			d.hidden.list = d.list
 		}
 		prepare = append(prepare, d.hidden.prepare)
 		if d.hidden.ownFilter {

@@ -13,6 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/lazy"
+	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
 	"drover/internal/linux/carry"
@@ -46,6 +47,9 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	r.carried = r.newCarriedFiles()
 	r.s.beside = append(r.s.beside, r.carried)
 	late, err := r.prepare(ctx, &req, inherit)
+	if r.stops = final == migration.Stopped; err == nil {
+		err = r.hideClones(ctx, req, slices.Concat(inherit, late))
+	}
 	if err != nil {
 		r.giveUp()
 		return nil, err
@@ -199,6 +203,8 @@ type restore struct {
 	repairs   repairs     // set by ready
 	blank     *os.File    // see image.Blank; ready fills it
 	carried   *carriedFiles
+	cloner    *inject.Injector // nil unless tasks are hidden from CRIU
+	stops     bool             // the tree is left stopped
 	confiner  confiner
 	freeze    *resume.Freeze
 	calls     func() calls.Resumption // set by planHandover
@@ -362,6 +368,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
+				unfinished = cmp.Or(unconfined(r.confiner.awaitTracer(ctx)), r.clone(ctx))
+			}
+			if unfinished == nil {
 				unfinished = unconfined(r.confiner.apply(ctx, r.pid))
 			}
 			if unfinished == nil {
@@ -379,6 +388,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		r.planHandover()
 		return nil
 	}
+	_ = r.showClones()                                       // the restore has failed anyway
 	if errors.Is(err, engine.ErrLost) && unfinished == nil { // a tracer that fails kills CRIU
 		unfinished = unconfined(r.confiner.awaitTracer(ctx))
 	}
@@ -418,9 +428,15 @@ func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 		}
 		return stats, nil
 	}
-	err = errs.New(errs.Failed, "release pid %d: CRIU failed or died on the way, and the tree was killed: %w", r.pid, engine.ErrLost)
+	why := "CRIU failed or died on the way"
+	if resp.GetSuccess() && err != nil { // the handover has failed
+		why = err.Error()
+	} else if said := errorLines(readTail(osfile.Path(r.s.images, restoreLog))); said != "" {
+		r.engine.log.Error("CRIU has not released the tree", "pid", r.pid, "said", said)
+	}
+	err = errs.New(errs.Failed, "release pid %d: %s, and the tree was killed: %w", r.pid, why, engine.ErrLost)
 	if swept := r.sweep(context.WithoutCancel(ctx)); swept != nil {
-		err = errs.New(errs.Failed, "release pid %d: CRIU failed or died on the way, and the tree could not be killed: %w: %w", r.pid, engine.ErrLost, swept).
+		err = errs.New(errs.Failed, "release pid %d: %s, and the tree could not be killed: %w: %w", r.pid, why, engine.ErrLost, swept).
 			WithNext("kill what is in %s before the tree may run elsewhere", r.cgroup)
 	}
 	return engine.Stats{}, err

@@ -31,7 +31,9 @@ func (d *dump) noSignalInterferes() error {
 	for _, pid := range proc.Tree(d.tree.Pid, d.tree.Cgroup) {
 		tids, _ := proc.Threads(pid) // a process that has ended has no signals
 		for _, tid := range tids {
-			all = append(all, thread{pid, tid})
+			if !d.tasks.hides(tid) { // no code runs in those
+				all = append(all, thread{pid, tid})
+			}
 		}
 	}
 	return parallel.Each(all, func(t thread) error {

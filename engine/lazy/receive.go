@@ -55,10 +55,18 @@ func (f *Filler) serveEngine(c *net.UnixConn) error {
 	f.changed.Broadcast()
 	f.mu.Unlock()
 	for {
-		what, file, err := receiveFile(c)
+		packet, fd, err := receivePacket(c, 1+pidSize)
 		if err != nil {
 			return f.onEngineGone()
 		}
+		what := packet[0]
+		if what == packetClone && len(packet) == 1+pidSize {
+			if err := f.take(binary.NativeEndian.Uint32(packet[1:]), fd, nil); err != nil {
+				return err
+			}
+			continue
+		}
+		file := receivedFile(fd)
 		if (what == packetRebuilt || what == packetRuns) && file == nil {
 			f.mu.Lock()
 			f.rebuilt, f.released = true, what == packetRuns
@@ -213,17 +221,29 @@ func (f *Filler) listen(c *net.UnixConn) error {
 		case n == 0 || n > maxPid:
 			return fmt.Errorf("CRIU sent %#x in place of a pid", n)
 		}
-		file, err := receiveUffd(c)
-		if err == nil {
-			err = f.begin(uint64(n), file)
-		}
-		if err != nil {
-			if file != nil {
-				file.Close()
-			}
-			return fmt.Errorf("take the userfaultfd of process %d: %w", n, err)
+		_, fd, err := receiveByte(c)
+		if err := f.take(uint32(n), fd, err); err != nil {
+			return err
 		}
 	}
+}
+
+const pidSize = 4
+
+// take calls begin with a descriptor that was received, unless that has failed with err.
+func (f *Filler) take(pid uint32, fd int, err error) error {
+	var file *os.File
+	if err == nil {
+		file, err = asUffd(fd)
+	}
+	if err == nil {
+		err = f.begin(uint64(pid), file)
+	}
+	if err != nil {
+		file.Close() // it may be nil
+		return fmt.Errorf("take the userfaultfd of process %d: %w", pid, err)
+	}
+	return nil
 }
 
 // begin registers a process's userfaultfd and starts to serve it.
@@ -252,18 +272,19 @@ func (f *Filler) begin(pid uint64, uffd *os.File) error {
 // receiveFile reads one byte and the descriptor sent with it, or nil.
 func receiveFile(c *net.UnixConn) (what byte, file *os.File, err error) {
 	what, fd, err := receiveByte(c)
-	if fd >= 0 {
-		file = os.NewFile(uintptr(fd), "received")
-	}
-	return what, file, err
+	return what, receivedFile(fd), err
 }
 
-// receiveUffd reads a userfaultfd from CRIU. It refuses any other descriptor, because the Filler will read from it.
-func receiveUffd(c *net.UnixConn) (*os.File, error) {
-	_, fd, err := receiveByte(c)
-	if err != nil {
-		return nil, err
+// receivedFile returns nil for the descriptor -1.
+func receivedFile(fd int) *os.File {
+	if fd < 0 {
+		return nil
 	}
+	return os.NewFile(uintptr(fd), "received")
+}
+
+// asUffd returns the file of a userfaultfd. It closes any other descriptor, because the Filler would read from it.
+func asUffd(fd int) (*os.File, error) {
 	if to, _ := os.Readlink(osfile.FDPath(fd)); to != "anon_inode:[userfaultfd]" {
 		unix.Close(fd)
 		return nil, errors.New("the descriptor is not a userfaultfd")
@@ -273,7 +294,16 @@ func receiveUffd(c *net.UnixConn) (*os.File, error) {
 
 // receiveByte reads one byte and the descriptor sent with it, or -1. The protocol sends at most one per packet.
 func receiveByte(c *net.UnixConn) (what byte, fd int, err error) {
-	p, err := fdpass.Receive(c, make([]byte, 1), 1)
+	packet, fd, err := receivePacket(c, 1)
+	if err != nil {
+		return 0, -1, err
+	}
+	return packet[0], fd, nil
+}
+
+// receivePacket is like receiveByte for up to size bytes.
+func receivePacket(c *net.UnixConn, size int) (packet []byte, fd int, err error) {
+	p, err := fdpass.Receive(c, make([]byte, size), 1)
 	if err == nil && len(p.Data) == 0 {
 		err = io.EOF
 	}
@@ -286,7 +316,7 @@ func receiveByte(c *net.UnixConn) (what byte, fd int, err error) {
 		}
 	}
 	if err != nil {
-		return 0, -1, err
+		return nil, -1, err
 	}
-	return p.Data[0], fd, nil
+	return p.Data, fd, nil
 }

@@ -36,6 +36,7 @@ var wideTrees = []struct {
 	command []string
 }{
 	{"100-processes", []string{"sh", "-c", "for i in $(seq 100); do sleep 100000 & done; echo ready; wait"}},
+	{"100-forks", []string{"python3", "-c", "import os, signal\nif all(os.fork() for _ in range(100)): print('ready', flush=True)\nsignal.pause()"}},
 	{"500-threads", []string{"python3", "-c", wideSource, "500", "0"}},
 	{"2000-sockets", []string{"python3", "-c", wideSource, "0", "2000"}},
 }

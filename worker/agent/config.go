@@ -52,6 +52,8 @@ type Config struct {
 
 	// CRIUConnections leaves all connections to CRIU, which pauses a server with many clients for longer.
 	CRIUConnections bool
+	// CRIUTasks leaves all threads and processes to CRIU, which pauses a tree with many of them for longer.
+	CRIUTasks bool
 	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool
 	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.
@@ -103,13 +105,13 @@ func (c Config) live() agent.Config {
 		CopyNice:           c.CopyNice,
 		CRIU:               c.CRIU,
 		Log:                c.Log,
-		CRIUConnections:    c.CRIUConnections,
-		RefuseCommands:     c.RefuseCommands,
-		Watchdog:           c.Watchdog,
-		Network:            c.Network,
-		SaveIdentity:       c.SaveIdentity,
-		Version:            func() string { return Version },
-		Parts:              c.Parts.live(),
+		CRIUConnections:    c.CRIUConnections, CRIUTasks: c.CRIUTasks,
+		RefuseCommands: c.RefuseCommands,
+		Watchdog:       c.Watchdog,
+		Network:        c.Network,
+		SaveIdentity:   c.SaveIdentity,
+		Version:        func() string { return Version },
+		Parts:          c.Parts.live(),
 	}
 }
 

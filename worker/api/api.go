@@ -323,6 +323,9 @@ type Progress struct {
 	Stranded int `json:"stranded,omitempty" since:"3"`
 	// Carried counts the TCP connections that drover has moved itself. CRIU has moved the others, which takes longer.
 	Carried int `json:"carried_connections,omitempty" since:"9"`
+	// CarriedThreads and CarriedProcesses count those that drover has dumped itself. CRIU has dumped the others.
+	CarriedThreads   int `json:"carried_threads,omitempty" since:"9"`
+	CarriedProcesses int `json:"carried_processes,omitempty" since:"9"`
 	// Waits is the reason for copying on after rounds have stopped helping. It has no code otherwise.
 	Waits    reason.Reason `json:"waits,omitzero" since:"2"`
 	TimeLeft time.Duration `json:"time_left_ns"`

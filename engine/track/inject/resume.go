@@ -61,6 +61,11 @@ func handOver(r calls.Resumption) error {
 	if r.Faulted != nil {
 		return enterHandlers(all, r)
 	}
+	if r.Cloned {
+		if err := unparkClones(all, r.Stopped); err != nil {
+			return err
+		}
+	}
 	err := putAllRegisters(all, r)
 	if err != nil && r.Restored != nil {
 		return err

@@ -61,6 +61,7 @@ func Serve(socket *os.File) error {
 			unix.Close(r.pidfd)
 		}
 	}
+	held.outlast()
 	if err := <-failed; !errors.Is(err, io.EOF) {
 		return fmt.Errorf("read an injection request: %w", err)
 	}
@@ -85,6 +86,8 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		err = watch()
 	case r.Waits != 0:
 		fd, err = inFile(waitsSince(r.Waits))
+	case r.Hidden != 0:
+		fd, err = serveHidden(r, pidfd, &a)
 	case pidfd < 0:
 		err = fmt.Errorf("the request for pid %d has no pidfd", r.Pid)
 	case r.Resume:
@@ -97,6 +100,10 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		fd, err = inFile(mqueue.Peek(pidfd))
 	case r.Stash:
 		err = updateStash(r, pidfd, &a)
+	case r.HideClones:
+		err = hideClones(pidfd, &a)
+	case r.Clone:
+		err = cloneAll(r.Pid, pidfd)
 	case r.Install:
 		err = install(r.Pid, &a)
 	case r.Peek != nil:

@@ -54,6 +54,11 @@ type (
 		Stash      bool `json:"stash,omitempty"`
 		AwaitStash bool `json:"await_stash,omitempty"`
 		Install    bool `json:"install,omitempty"`
+		// The first step of Hidden comes with a file that has a hiding, in place of the pidfd. HideClones comes with one that has a
+		// cloneOrder, and Clone with a socket.
+		Hidden     hiddenStep `json:"hidden,omitempty"`
+		HideClones bool       `json:"hide_clones,omitempty"`
+		Clone      bool       `json:"clone,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`

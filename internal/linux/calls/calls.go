@@ -125,4 +125,13 @@ type Resumption struct {
 	Restored map[int]int64 `json:"restored"`
 	// Registers has what CRIU has lost of the threads' registers, by their ids. A restored tree must not run without it.
 	Registers map[int]Registers `json:"registers,omitempty"`
+	// Cloned says that the injector has cloned tasks of the restored tree, and has the registers without which none of it can
+	// run. Stopped says that it must stop the cloned processes, as CRIU has stopped the others.
+	Cloned  bool `json:"cloned,omitempty"`
+	Stopped bool `json:"stopped,omitempty"`
+}
+
+// NeedsInjector reports whether the tree must be killed unless an injector has resumed it.
+func (r Resumption) NeedsInjector() bool {
+	return r.Restored != nil && len(r.Registers) > 0 || r.Cloned
 }

@@ -22,7 +22,7 @@ func crowd(b *testing.B) {
 func BenchmarkChoose(b *testing.B) {
 	crowd(b)
 	for b.Loop() {
-		if c, err := Choose([]int{os.Getpid()}); err != nil || c.Count() != benchSockets {
+		if c, err := Choose([]int{os.Getpid()}, nil); err != nil || c.Count() != benchSockets {
 			b.Fatal(c.Count(), err)
 		}
 	}

@@ -114,8 +114,9 @@ type Choice struct {
 }
 
 // Choose reads the connections and epoll files of a frozen tree that can be carried. The first pid is the tree's root.
-// If the connections are to go on elsewhere, the caller must have locked them.
-func Choose(pids []int) (Choice, error) {
+// If the connections are to go on elsewhere, the caller must have locked them. Of the processes in whole it takes
+// also a few; each must have a table of descriptors of its own.
+func Choose(pids []int, whole map[int]bool) (Choice, error) {
 	r, err := newReading(pids)
 	if err != nil {
 		return Choice{}, err
@@ -126,17 +127,17 @@ func Choose(pids []int) (Choice, error) {
 		return Choice{}, err
 	}
 	descriptors := countDescriptors(tables, func(f *file) bool { return f.isEpoll })
-	carried, err := parallel.Map(tables, func(t *table) (image.CarriedTable, error) { return r.chooseIn(t, descriptors) })
+	carried, err := parallel.Map(tables, func(t *table) (image.CarriedTable, error) { return r.chooseIn(t, descriptors, whole[t.pid]) })
 	if err != nil {
 		return Choice{}, fmt.Errorf("carry connections: %w", err)
 	}
 	c := Choice{Hidden: map[int]image.Hidden{}}
 	for i, chosen := range carried {
-		if len(chosen.Connections) >= leastInProcess {
+		if len(chosen.Connections) >= leastInProcess || whole[tables[i].pid] && len(chosen.Connections)+len(chosen.Epolls) > 0 {
 			c.Tables, c.Hidden[tables[i].pid] = append(c.Tables, chosen), tables[i].split(chosen)
 		}
 	}
-	if c.Count() < Least {
+	if c.Count() < Least && len(whole) == 0 {
 		return Choice{}, nil
 	}
 	err = r.finish(&c.Carried)
@@ -144,16 +145,16 @@ func Choose(pids []int) (Choice, error) {
 }
 
 // chooseIn returns what can be carried of one process.
-func (r *reading) chooseIn(t *table, descriptors map[uint64]int) (c image.CarriedTable, err error) {
+func (r *reading) chooseIn(t *table, descriptors map[uint64]int, whole bool) (c image.CarriedTable, err error) {
 	alone := func(f *file) bool { return f.isQuiet && !f.isShared }
-	if t.count(alone) < leastInProcess {
+	if t.count(alone) < leastInProcess && !whole {
 		return c, nil
 	}
 	limit := proc.MostFiles(t.pid)
 	if limit < len(t.files)+leastSpare || limit <= t.files[len(t.files)-1].fd || proc.Namespace(t.pid, "net") != proc.Namespace(r.pids[0], "net") {
 		return c, nil
 	}
-	if slices.ContainsFunc(r.pids, func(other int) bool {
+	if !whole && slices.ContainsFunc(r.pids, func(other int) bool {
 		order, known := proc.Compare(t.pid, other, proc.Files)
 		return other != t.pid && (order == 0 || !known) // CRIU lists a shared table only once
 	}) {

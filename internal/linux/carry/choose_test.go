@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpfiter"
 	"drover/internal/linux/image"
 	"drover/internal/linux/sockopt"
 	"drover/internal/testwait"
@@ -206,9 +206,9 @@ func TestEachOptionOfASocketIsNoticed(t *testing.T) {
 }
 
 func TestAKernelThatKeepsAnOptionElsewhereIsNotUsed(t *testing.T) {
-	layout, file := fdtable.NewLayout()
+	layout, file := bpfiter.NewLayout(bpfiter.Descriptors)
 	f := newFields(file)
-	f.options = slices.DeleteFunc(f.options, func(o fdtable.Field) bool { return o == f.Sock.Field("sock", "sk_mark") })
+	f.options = slices.DeleteFunc(f.options, func(o bpfiter.Field) bool { return o == f.Sock.Field("sock", "sk_mark") })
 	if _, err := load(layout, f); err == nil {
 		t.Error("it is used, although SO_MARK could change unnoticed")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/bpfiter"
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 )
@@ -14,31 +15,31 @@ import (
 // fields are the kernel's fields that are read for each descriptor.
 type fields struct {
 	fdtable.Socket
-	operations, flags, refs, network fdtable.Field
+	operations, flags, refs, network bpfiter.Field
 
-	watchers [3]fdtable.Field // the first links of the list of epoll entries that watch the file
-	signals  []fdtable.Field  // zero unless the file has an owner or a signal for SIGIO
-	unusual  []fdtable.Field  // zero in every socket that is carried
-	options  []fdtable.Field  // change with each option of sockopt.OfConnection: see checkOptions
-	options6 []fdtable.Field  // the same for IPv6 alone
+	watchers [3]bpfiter.Field // the first links of the list of epoll entries that watch the file
+	signals  []bpfiter.Field  // zero unless the file has an owner or a signal for SIGIO
+	unusual  []bpfiter.Field  // zero in every socket that is carried
+	options  []bpfiter.Field  // change with each option of sockopt.OfConnection: see checkOptions
+	options6 []bpfiter.Field  // the same for IPv6 alone
 
-	local4, peer4, localPort, peerPort                fdtable.Field
-	local6, peer6                                     [2]fdtable.Field
-	rcvNxt, copiedSeq, writeSeq, sndUna               fdtable.Field
-	sndWl1, sndWnd, maxWindow, rcvWnd, rcvWup         fdtable.Field
-	mssClamp, stamps, sack, scales, sndScale, rcScale fdtable.Field
-	tsOffset, segsOut, sndBuf, rcvBuf, bufLocks       fdtable.Field
+	local4, peer4, localPort, peerPort                bpfiter.Field
+	local6, peer6                                     [2]bpfiter.Field
+	rcvNxt, copiedSeq, writeSeq, sndUna               bpfiter.Field
+	sndWl1, sndWnd, maxWindow, rcvWnd, rcvWup         bpfiter.Field
+	mssClamp, stamps, sack, scales, sndScale, rcScale bpfiter.Field
+	tsOffset, segsOut, sndBuf, rcvBuf, bufLocks       bpfiter.Field
 }
 
-func newFields(file *fdtable.Object) *fields {
+func newFields(file *bpfiter.Object) *fields {
 	f := &fields{Socket: fdtable.NewSocket(file)}
 	f.operations, f.flags = file.Field("file", "f_op"), file.Field("file", "f_flags")
 	f.refs = file.Field("file", "f_ref", "f_count")
-	f.signals = []fdtable.Field{file.Field("file", "f_owner.pid", "f_owner"), file.Optional("file", "f_owner.signum")}
+	f.signals = []bpfiter.Field{file.Field("file", "f_owner.pid", "f_owner"), file.Optional("file", "f_owner.signum")}
 	f.network = f.Sock.Follow("sock_common", "skc_net.net").Field("net", "ns.inum")
 	list := file.Follow("file", "f_ep")
 	first := list.Follow("hlist_head", "first")
-	f.watchers = [3]fdtable.Field{list.Field("hlist_head", "first"), first.Field("hlist_node", "next"), first.Follow("hlist_node", "next").Field("hlist_node", "next")}
+	f.watchers = [3]bpfiter.Field{list.Field("hlist_head", "first"), first.Field("hlist_node", "next"), first.Follow("hlist_node", "next").Field("hlist_node", "next")}
 	six := f.Sock.Follow("inet_sock", "pinet6")
 	f.addUnusual(six)
 	f.addOptions(six)
@@ -47,14 +48,14 @@ func newFields(file *fdtable.Object) *fields {
 }
 
 // all asks for fields that every kernel has, and some for those that depend on its version or configuration.
-func all(o *fdtable.Object, structure string, names ...string) (found []fdtable.Field) {
+func all(o *bpfiter.Object, structure string, names ...string) (found []bpfiter.Field) {
 	for _, name := range names {
 		found = append(found, o.Field(structure, name))
 	}
 	return found
 }
 
-func some(o *fdtable.Object, structure string, names ...string) (found []fdtable.Field) {
+func some(o *bpfiter.Object, structure string, names ...string) (found []bpfiter.Field) {
 	for _, name := range names {
 		found = append(found, o.Optional(structure, name))
 	}
@@ -62,8 +63,8 @@ func some(o *fdtable.Object, structure string, names ...string) (found []fdtable
 }
 
 // addUnusual lists what leaves a socket to CRIU.
-func (f *fields) addUnusual(six *fdtable.Object) {
-	for _, group := range [][]fdtable.Field{
+func (f *fields) addUnusual(six *bpfiter.Object) {
+	for _, group := range [][]bpfiter.Field{
 		all(f.Inode, "inode", "i_flctx"), // a lock
 		all(f.Sock, "sock_common", "skc_bound_dev_if"),
 		all(f.Sock, "sock", "sk_err", "sk_error_queue.qlen", "sk_shutdown", "sk_filter", "sk_user_data"),
@@ -78,8 +79,8 @@ func (f *fields) addUnusual(six *fdtable.Object) {
 	}
 }
 
-func (f *fields) addOptions(six *fdtable.Object) {
-	for _, group := range [][]fdtable.Field{
+func (f *fields) addOptions(six *bpfiter.Object) {
+	for _, group := range [][]bpfiter.Field{
 		some(f.Sock, "sock_common", "skc_family", "skc_flags", "skc_reuse", "skc_reuseport", "skc_ipv6only"),
 		some(f.Sock, "sock", "sk_priority", "sk_rcvlowat", "sk_mark", "sk_sndtimeo", "sk_rcvtimeo", "sk_no_check_tx", "sk_lingertime",
 			"sk_tsflags", "sk_max_pacing_rate", "sk_ll_usec", "sk_peek_off"),
@@ -95,8 +96,8 @@ func (f *fields) addOptions(six *fdtable.Object) {
 }
 
 func (f *fields) addState() {
-	common := func(name string) fdtable.Field { return f.Sock.Field("sock_common", name) }
-	tcp := func(name string) fdtable.Field { return f.Sock.Field("tcp_sock", name) }
+	common := func(name string) bpfiter.Field { return f.Sock.Field("sock_common", name) }
+	tcp := func(name string) bpfiter.Field { return f.Sock.Field("tcp_sock", name) }
 	f.local4, f.peer4, f.localPort, f.peerPort = common("skc_rcv_saddr"), common("skc_daddr"), common("skc_num"), common("skc_dport")
 	f.local6, f.peer6 = f.Sock.Pair("sock_common", "skc_v6_rcv_saddr"), f.Sock.Pair("sock_common", "skc_v6_daddr")
 	f.rcvNxt, f.copiedSeq, f.writeSeq, f.sndUna = tcp("rcv_nxt"), tcp("copied_seq"), tcp("write_seq"), tcp("snd_una")
@@ -107,7 +108,7 @@ func (f *fields) addState() {
 	f.sndBuf, f.rcvBuf, f.bufLocks = f.Sock.Field("sock", "sk_sndbuf"), f.Sock.Field("sock", "sk_rcvbuf"), f.Sock.Field("sock", "sk_userlocks")
 }
 
-func allZero(r fdtable.Record, fields []fdtable.Field) bool {
+func allZero(r bpfiter.Record, fields []bpfiter.Field) bool {
 	for _, f := range fields {
 		if f.Of(r) != 0 {
 			return false
@@ -117,13 +118,13 @@ func allZero(r fdtable.Record, fields []fdtable.Field) bool {
 }
 
 // isPlain reports whether an open file has no other flag than O_NONBLOCK, and sends no signals.
-func (f *fields) isPlain(r fdtable.Record) bool {
+func (f *fields) isPlain(r bpfiter.Record) bool {
 	return f.flags.Of(r)&^unix.O_NONBLOCK == unix.O_RDWR && allZero(r, f.signals)
 }
 
 // isQuiet reports whether a descriptor has an established connection of a network namespace, with empty queues and
 // nothing unusual.
-func (f *fields) isQuiet(r fdtable.Record, network uint64) bool {
+func (f *fields) isQuiet(r bpfiter.Record, network uint64) bool {
 	return f.IsConnection(r) && f.rcvNxt.Of(r) == f.copiedSeq.Of(r) && f.writeSeq.Of(r) == f.sndUna.Of(r) &&
 		f.network.Of(r) == network && f.isPlain(r) && allZero(r, f.unusual)
 }
@@ -132,7 +133,7 @@ func (f *fields) isQuiet(r fdtable.Record, network uint64) bool {
 const manyWatchers = -1
 
 // watchersOf counts the entries of epoll files that watch a file.
-func (f *fields) watchersOf(r fdtable.Record) int {
+func (f *fields) watchersOf(r bpfiter.Record) int {
 	for n, link := range f.watchers {
 		if link.Of(r) == 0 {
 			return n
@@ -142,7 +143,7 @@ func (f *fields) watchersOf(r fdtable.Record) int {
 }
 
 // appendOptions appends bytes that are equal for two sockets only if their options are.
-func (f *fields) appendOptions(b []byte, r fdtable.Record) []byte {
+func (f *fields) appendOptions(b []byte, r bpfiter.Record) []byte {
 	for _, o := range f.options {
 		b = binary.AppendUvarint(b, o.Of(r))
 	}
@@ -152,7 +153,7 @@ func (f *fields) appendOptions(b []byte, r fdtable.Record) []byte {
 	return b
 }
 
-func (f *fields) marksOf(r fdtable.Record) (m image.Marks) {
+func (f *fields) marksOf(r bpfiter.Record) (m image.Marks) {
 	if r.CloseOnExec() {
 		m |= image.CloseOnExec
 	}
@@ -171,8 +172,8 @@ const (
 )
 
 // stateOf returns the state of a quiet connection.
-func (f *fields) stateOf(r fdtable.Record) image.TCPState {
-	u32 := func(f fdtable.Field) uint32 { return uint32(f.Of(r)) }
+func (f *fields) stateOf(r bpfiter.Record) image.TCPState {
+	u32 := func(f bpfiter.Field) uint32 { return uint32(f.Of(r)) }
 	s := image.TCPState{
 		Family: uint16(f.Family.Of(r)), LocalPort: uint16(f.localPort.Of(r)), PeerPort: bits.ReverseBytes16(uint16(f.peerPort.Of(r))),
 		MSSClamp: uint16(f.mssClamp.Of(r)), RcvNxt: u32(f.rcvNxt), WriteSeq: u32(f.writeSeq), TSOffset: u32(f.tsOffset), SegsOut: u32(f.segsOut),

@@ -16,11 +16,14 @@ type Tree struct {
 	// HasNetwork says that the tree is restored into a network namespace that exists before CRIU starts: its host's, or one
 	// that drover provides.
 	HasNetwork bool
+	// HidesForks says that its plain forks are hidden from CRIU too, which needs all their connections and epoll files carried.
+	HidesForks bool
 }
 
 // Fits reports whether a tree's connections can be carried, and may be enough to pay for that. It does not need BPF.
 func (t Tree) Fits() bool {
-	return t.HasNetwork && hasMany(proc.Below(t.Root)) && hasSpareTasks(t.Cgroup)
+	pids := proc.Below(t.Root)
+	return t.HasNetwork && (t.HidesForks && len(pids) > leastInProcess || hasMany(pids)) && hasSpareTasks(t.Cgroup)
 }
 
 // hasMany reports whether the processes may have Least connections.

@@ -69,7 +69,7 @@ func newEpoll(t testing.TB, watched ...int) int {
 // chooseHere returns what Choose hides of this process.
 func chooseHere(t testing.TB) (image.Carried, map[int]bool) {
 	t.Helper()
-	c, err := Choose([]int{os.Getpid()})
+	c, err := Choose([]int{os.Getpid()}, nil)
 	must(t, err)
 	hidden := map[int]bool{}
 	for _, fd := range c.Hidden[os.Getpid()].Hidden {

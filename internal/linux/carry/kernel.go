@@ -10,14 +10,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpfiter"
 	"drover/internal/linux/image"
 	"drover/internal/linux/sockopt"
 )
 
 // kernel reads this kernel's sockets and epoll files.
 type kernel struct {
-	*fdtable.Reader
+	*bpfiter.Reader
 	*fields
 	epoll  uint64 // the operations of an epoll file
 	oneRef uint64 // the reference count of a file that only one descriptor has
@@ -34,11 +34,11 @@ var loaded = sync.OnceValues(func() (*kernel, error) {
 	if _, err := os.Stat("/sys/fs/selinux/enforce"); err == nil {
 		return nil, errors.New("only CRIU moves the SELinux labels of sockets")
 	}
-	layout, file := fdtable.NewLayout()
+	layout, file := bpfiter.NewLayout(bpfiter.Descriptors)
 	return load(layout, newFields(file))
 })
 
-func load(layout *fdtable.Layout, f *fields) (k *kernel, err error) {
+func load(layout *bpfiter.Layout, f *fields) (k *kernel, err error) {
 	k = &kernel{fields: f}
 	if k.Reader, err = layout.Load(); err != nil {
 		return nil, err
@@ -50,9 +50,9 @@ func load(layout *fdtable.Layout, f *fields) (k *kernel, err error) {
 }
 
 // own returns the records of this process's descriptors, by number.
-func (k *kernel) own() (map[int]fdtable.Record, error) {
-	all := map[int]fdtable.Record{}
-	err := k.Each(os.Getpid(), func(r fdtable.Record) { all[r.FD()] = slices.Clone(r) })
+func (k *kernel) own() (map[int]bpfiter.Record, error) {
+	all := map[int]bpfiter.Record{}
+	err := k.Each(os.Getpid(), func(r bpfiter.Record) { all[r.FD()] = slices.Clone(r) })
 	return all, err
 }
 

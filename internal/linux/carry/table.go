@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/fdtable"
+	"drover/internal/linux/bpfiter"
 	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 )
@@ -38,9 +38,9 @@ type file struct {
 func (k *kernel) readTable(pid int, network uint64) (*table, error) {
 	t := &table{pid: pid, files: make([]file, 0, proc.AboutDescriptors(pid)), classes: map[string]int{}}
 	var options []byte
-	err := k.Each(pid, func(r fdtable.Record) {
+	err := k.Each(pid, func(r bpfiter.Record) {
 		f := file{
-			fd: r.FD(), id: r.File(), inode: k.Number.Of(r), marks: k.marksOf(r), watchers: k.watchersOf(r), isSocket: k.Is(r),
+			fd: r.FD(), id: r.Root(), inode: k.Number.Of(r), marks: k.marksOf(r), watchers: k.watchersOf(r), isSocket: k.Is(r),
 			isEpoll: k.operations.Of(r) == k.epoll && k.isPlain(r), isQuiet: k.isQuiet(r, network), isShared: k.refs.Of(r) != k.oneRef,
 		}
 		if f.isQuiet {

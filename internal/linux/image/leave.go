@@ -23,7 +23,7 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 	if err != nil {
 		return err
 	}
-	left = joined(left)
+	left = Joined(left)
 	var lazy, dumped, known, written []Range
 	for _, m := range mappings {
 		switch {
@@ -42,12 +42,12 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 	}
 	// A process that came from another kernel keeps that kernel's vdso, which looks like anonymous memory. CRIU knows it,
 	// and writes it whatever a scan says (should_dump_entire_vma in criu/mem.c).
-	needed, _ := parted(left, joined(dumped))
-	if _, lost := parted(needed, written); len(lost) > 0 {
+	needed, _ := Parted(left, Joined(dumped))
+	if _, lost := Parted(needed, written); len(lost) > 0 {
 		return bad(PagemapName(space), "page %#x was left out, but a lazy dump must include its mapping", lost[0].Start)
 	}
-	ours, _ := parted(left, joined(lazy))
-	_, ours = parted(ours, known)
+	ours, _ := Parted(left, Joined(lazy))
+	_, ours = Parted(ours, known)
 	for _, r := range ours {
 		entries = append(entries, Entry{r.Start, (r.End - r.Start) / PageSize, PELazy})
 	}
@@ -55,8 +55,8 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 	return replacePagemap(dir, space, id, entries)
 }
 
-// joined sorts ranges and merges those that touch or overlap.
-func joined(all []Range) (rising []Range) {
+// Joined sorts ranges and merges those that touch or overlap.
+func Joined(all []Range) (rising []Range) {
 	for _, r := range slices.SortedFunc(slices.Values(all), func(a, b Range) int { return cmp.Compare(a.Start, b.Start) }) {
 		if n := len(rising); n > 0 && r.Start <= rising[n-1].End {
 			rising[n-1].End = max(rising[n-1].End, r.End)
@@ -67,8 +67,8 @@ func joined(all []Range) (rising []Range) {
 	return rising
 }
 
-// parted splits all into the parts inside and outside others. Both lists must be sorted and free of overlaps.
-func parted(all, others []Range) (within, without []Range) {
+// Parted splits all into the parts inside and outside others. Both lists must be sorted and free of overlaps.
+func Parted(all, others []Range) (within, without []Range) {
 	i := 0
 	for _, r := range all {
 		for i < len(others) && others[i].End <= r.Start {

@@ -121,10 +121,10 @@ func TestPartingLosesNoPage(t *testing.T) {
 				from := rapid.Uint64Range(0, 40).Draw(t, "from")
 				all = append(all, Range{from, from + rapid.Uint64Range(1, 9).Draw(t, "long")})
 			}
-			return joined(all)
+			return Joined(all)
 		}
 		all, others := draw("all"), draw("others")
-		within, without := parted(all, others)
+		within, without := Parted(all, others)
 		has := func(rs []Range, at uint64) bool {
 			return slices.ContainsFunc(rs, func(r Range) bool { return r.Start <= at && at < r.End })
 		}

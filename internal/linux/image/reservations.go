@@ -60,7 +60,7 @@ func mapReservations(dir string, pid uint64) error {
 	}
 	empty := map[uint64]bool{} // by start
 	for _, r := range reserved {
-		if pages, _ := parted([]Range{r}, used); len(pages) == 0 {
+		if pages, _ := Parted([]Range{r}, used); len(pages) == 0 {
 			empty[r.Start] = true
 		}
 	}

@@ -40,6 +40,9 @@ func (e Entry) Private(zero Entry) bool {
 	return e.Exists() && e&(file|guard) == 0 && e.Place() != zero
 }
 
+// Guard reports whether the page is a guard page (MADV_GUARD_INSTALL), which Linux tells since 6.15.
+func (e Entry) Guard() bool { return e&guard != 0 }
+
 // SoftDirty reports whether the page was written, or its mapping made or extended, since the bits were last cleared.
 func (e Entry) SoftDirty() bool { return e&softDirty != 0 }
 

@@ -183,7 +183,7 @@ func (f *Freeze) Thaw(r calls.Resumption) error {
 	if err == nil {
 		return nil
 	}
-	if r.Restored != nil && len(r.Registers) > 0 && freezer.Frozen(r.Cgroup) {
+	if r.NeedsInjector() && freezer.Frozen(r.Cgroup) {
 		return err
 	}
 	f.resumer.log.Warn("the freeze may have interrupted a system call of the tree", "cgroup", r.Cgroup, "error", err)

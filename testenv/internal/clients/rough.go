@@ -22,6 +22,14 @@ import (
 //go:embed echo.py
 var EchoServer string
 
+// Family is a Python program with many threads and forks that check their own state. Its first lines say more.
+//
+//go:embed family.py
+var Family string
+
+// FamilyThreads and FamilyForks count its plain tasks, apart from the first thread of each process.
+const FamilyThreads, FamilyForks = 22, 16
+
 // Echo is the protocol of EchoServer.
 var Echo = Protocol{"ping\n", "ping\n"}
 

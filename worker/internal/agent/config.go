@@ -53,6 +53,8 @@ type Config struct {
 
 	// CRIUConnections leaves all connections to CRIU, which pauses a server with many clients for longer.
 	CRIUConnections bool
+	// CRIUTasks leaves all threads and processes to CRIU, which pauses a tree with many of them for longer.
+	CRIUTasks bool
 	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool
 	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.

@@ -112,6 +112,7 @@ func (d *finalDump) options() engine.Options {
 	o := d.src.tree.Process().Options()
 	o.ResetConnections = d.src.req.Options.ResetConnections
 	o.CarryConnections = d.src.out.Features()&takesConnections != 0
+	o.CarryTasks = o.CarryConnections && !d.src.host.cfg.CRIUTasks
 	o.InSet, o.SetEnds = !d.src.set.alone(), d.src.set.ends()
 	o.SetAddresses, o.SetPeers = d.src.set.addresses()
 	return o
@@ -230,8 +231,11 @@ func (d *finalDump) sendRest(ctx context.Context) error {
 		return err
 	}
 	carried, err := image.ReadCarried(path)
-	d.src.update(func(st *rules.Session) { st.Progress.Carried = carried.Count() })
-	return errs.WrapAs(errs.Failed, err, "read images")
+	threads, processes, unread := image.CountClones(path)
+	d.src.update(func(st *rules.Session) {
+		st.Progress.Carried, st.Progress.CarriedThreads, st.Progress.CarriedProcesses = carried.Count(), threads, processes
+	})
+	return errs.WrapAs(errs.Failed, errors.Join(err, unread), "read images")
 }
 
 // travels reports whether a file of the dump is sent as a file. Logs and statistics are not sent, and pages are sent as

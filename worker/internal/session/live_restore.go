@@ -112,8 +112,10 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 	if r.in.features&takesConnections != 0 {
 		ctx = hooks.WithForecasts(ctx, r.in.forecasts)
 	}
+	options := r.t.reservation.Process().Options()
+	options.CarryTasks = !r.t.host.cfg.CRIUTasks
 	r.hold, err = r.t.reservation.Process().Engine().Restore(hooks.WithTrace(ctx, &r.t.trace), engine.RestoreRequest{
-		Images: dir, Options: r.t.reservation.Process().Options(), FinalState: r.t.final, Cgroup: r.t.reservation.Cgroup(), Inherit: given,
+		Images: dir, Options: options, FinalState: r.t.final, Cgroup: r.t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
 			if err := wait.On(ctx, complete); err != nil {
 				return false, err

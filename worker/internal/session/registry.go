@@ -55,7 +55,9 @@ type Config struct {
 	StillFor time.Duration
 	// CRIUConnections leaves all connections of the trees that leave or arrive to CRIU. See package carry.
 	CRIUConnections bool
-	Log             *slog.Logger
+	// CRIUTasks does the same for threads and processes. See package plain.
+	CRIUTasks bool
+	Log       *slog.Logger
 }
 
 // connectionFeatures returns takesConnections if this host carries connections beside CRIU, and otherwise 0.

@@ -99,6 +99,7 @@ func (p *Points) Dump(
 	req := engine.DumpRequest{Tree: r.Tree(), Options: m.Options, FinalState: migration.Running, Images: dir.File, Lazy: true, LazyShared: true}
 	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
 	req.Options.CarryConnections, p.hasConnections = !p.Host.CRIUConnections, connections
+	req.Options.CarryTasks = req.Options.CarryConnections && !p.Host.CRIUTasks
 	m.Format, m.Point, m.Options.ClosedTCP = max(m.Format, 2), true, true // the connections move on, so only a special restore resumes them
 	hold, err := p.dump(ctx, req, &m, frozen)
 	if errors.Is(err, engine.ErrNotLazy) { // the tree is untouched
@@ -124,7 +125,7 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 		return err
 	}
 	defer dir.Close()
-	if err := image.ExpandCarried(p.Images, p.hasConnections); err != nil {
+	if err := errors.Join(image.ExpandCarried(p.Images, p.hasConnections), image.ExpandClones(p.Images)); err != nil {
 		return err
 	}
 	if err := p.complete(ctx, dir, m, out); err != nil {

@@ -25,6 +25,8 @@ type Config struct {
 	OutputLimit int64
 	// CRIUConnections leaves all connections of restore points to CRIU.
 	CRIUConnections bool
+	// CRIUTasks does the same for threads and processes.
+	CRIUTasks bool
 
 	// Inspect finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
 	// nil takes the options that are safe for any tree.

@@ -108,9 +108,9 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober, Router: cfg.Router,
 		Asides: resources.NewAsides(stored.Dir()), Roots: resources.NewRootCache(stored.Dir(), cfg.Log),
 		Hidden: []string{cfg.StateDir, cfg.RunDir}, Peers: &resources.Peers{}, Wants: cfg.Wants, Vacant: cfg.Vacant,
-		CRIUConnections: cfg.CRIUConnections,
-		LeavesNetwork:   func(name string) { h.outputs.End(name) },
-		Go:              func(work func(context.Context)) { h.registry.Go(func() { work(h.registry.Context()) }) },
+		CRIUConnections: cfg.CRIUConnections, CRIUTasks: cfg.CRIUTasks,
+		LeavesNetwork: func(name string) { h.outputs.End(name) },
+		Go:            func(work func(context.Context)) { h.registry.Go(func() { work(h.registry.Context()) }) },
 	}
 	if p := cfg.parent; p != nil {
 		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true

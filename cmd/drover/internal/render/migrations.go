@@ -92,6 +92,11 @@ func (v Moved) WriteText(w io.Writer) {
 	default:
 		pause += fmt.Sprintf(", within the %s of --downtime", Span(d.Budget))
 	}
+	for i, n := range []int{m.Progress.CarriedProcesses, m.Progress.CarriedThreads} {
+		if n > 0 {
+			Fact(w, []string{"processes", "threads"}[i], fmt.Sprintf("%d moved by drover, the others by CRIU", n))
+		}
+	}
 	if n := m.Progress.Stranded; n > 0 {
 		pause += "; " + Plural(n, "connection") + " broke while opening or closing"
 	}
@@ -113,6 +118,11 @@ func (v Migration) WriteText(w io.Writer) {
 	Fact(w, "found there", foundText(m))
 	if n := m.Progress.Carried; n > 0 {
 		Fact(w, "connections", fmt.Sprintf("%d moved by drover, any others by CRIU", n))
+	}
+	for i, n := range []int{m.Progress.CarriedProcesses, m.Progress.CarriedThreads} {
+		if n > 0 {
+			Fact(w, []string{"processes", "threads"}[i], fmt.Sprintf("%d moved by drover, the others by CRIU", n))
+		}
 	}
 	if n := m.Progress.Stranded; n > 0 && m.Phase != migration.RolledBack {
 		Fact(w, "broken", Plural(n, "connection")+" that had not finished opening or closing in time")

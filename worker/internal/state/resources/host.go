@@ -39,6 +39,8 @@ type Host struct {
 	Router *routed.Router // nil if the host has no cluster networks
 	// CRIUConnections leaves all connections of restore points to CRIU. See package carry.
 	CRIUConnections bool
+	// CRIUTasks does the same for threads and processes. See package plain.
+	CRIUTasks bool
 	// Hidden are the worker's directories, whose mounts trees do not see.
 	Hidden []string
 	// Peers groups the worker's own Host with the Hosts of its drills (trial restores). Drill says that this Host is a

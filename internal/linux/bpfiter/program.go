@@ -1,4 +1,4 @@
-package fdtable
+package bpfiter
 
 import (
 	"slices"
@@ -12,7 +12,7 @@ import (
 const (
 	wordFD = iota
 	wordCloseOnExec
-	wordFile
+	wordRoot
 	headWords
 )
 
@@ -27,7 +27,7 @@ const (
 // Its registers.
 const context, output, descriptor = asm.R6, asm.R7, asm.R8
 
-// assemble returns the iterator's program, and the number of words that it writes for each descriptor.
+// assemble returns the iterator's program, and the number of words that it writes for each Record.
 func (l *Layout) assemble() (code asm.Instructions, words int) {
 	address := func(o *Object) int16 { return int16(scratch - 8 - 8*slices.Index(l.objects, o)) }
 	code = append(l.head(), asm.StoreMem(asm.RFP, address(l.objects[0]), asm.R0, asm.DWord))
@@ -52,21 +52,37 @@ func (l *Layout) assemble() (code asm.Instructions, words int) {
 	return append(append(code, flush(used)...), asm.Mov.Imm(asm.R0, 0).WithSymbol("end"), asm.Return()), words
 }
 
-// head returns the start of the program. It fills the first words, and leaves the address of the file in R0.
+// head returns the start of the program. It fills the first words, and leaves the address of the root in R0.
 func (l *Layout) head() asm.Instructions {
+	code := asm.Instructions{
+		asm.Mov.Reg(context, asm.R1),
+		asm.LoadMem(output, context, l.inContext("meta"), asm.DWord),
+		asm.LoadMem(output, output, int16(l.types.Offset("bpf_iter_meta", "seq")), asm.DWord),
+		asm.Mov.Imm(asm.R0, 0),
+		asm.StoreMem(asm.RFP, buffer+8*wordFD, asm.R0, asm.DWord),
+		asm.StoreMem(asm.RFP, buffer+8*wordCloseOnExec, asm.R0, asm.DWord),
+		asm.LoadMem(asm.R0, context, l.inContext(l.kind.root), asm.DWord),
+		asm.JEq.Imm(asm.R0, 0, "end"),
+		asm.StoreMem(asm.RFP, buffer+8*wordRoot, asm.R0, asm.DWord),
+	}
+	if l.kind == Descriptors {
+		code = append(code, l.descriptorWords()...)
+	}
+	return append(code, asm.LoadMem(asm.R0, asm.RFP, buffer+8*wordRoot, asm.DWord))
+}
+
+func (l *Layout) inContext(field string) int16 {
+	return int16(l.types.Offset("bpf_iter__"+l.kind.iterator, field))
+}
+
+// descriptorWords returns instructions that fill the words that only a descriptor has.
+func (l *Layout) descriptorWords() asm.Instructions {
 	t := l.types
-	in := func(field string) int16 { return int16(t.Offset("bpf_iter__task_file", field)) }
 	return slices.Concat(
 		asm.Instructions{
-			asm.Mov.Reg(context, asm.R1),
-			asm.LoadMem(output, context, in("meta"), asm.DWord),
-			asm.LoadMem(output, output, int16(t.Offset("bpf_iter_meta", "seq")), asm.DWord),
-			asm.LoadMem(asm.R0, context, in("file"), asm.DWord),
-			asm.JEq.Imm(asm.R0, 0, "end"),
-			asm.StoreMem(asm.RFP, buffer+8*wordFile, asm.R0, asm.DWord),
-			asm.LoadMem(descriptor, context, in("fd"), asm.Word),
+			asm.LoadMem(descriptor, context, l.inContext("fd"), asm.Word),
 			asm.StoreMem(asm.RFP, buffer+8*wordFD, descriptor, asm.DWord),
-			asm.LoadMem(asm.R0, context, in("task"), asm.DWord),
+			asm.LoadMem(asm.R0, context, l.inContext("task"), asm.DWord),
 			asm.JEq.Imm(asm.R0, 0, "end"),
 		},
 		t.Read(asm.R0, "task_struct", "files", scratch),
@@ -74,7 +90,6 @@ func (l *Layout) head() asm.Instructions {
 		t.Read(asm.R0, "fdtable", "close_on_exec", scratch),
 		asm.Instructions{asm.RSh.Imm(descriptor, 6), asm.LSh.Imm(descriptor, 3), asm.Add.Reg(asm.R0, descriptor)},
 		kerneltypes.Copy(asm.R0, 0, 8, buffer+8*wordCloseOnExec),
-		asm.Instructions{asm.LoadMem(asm.R0, asm.RFP, buffer+8*wordFile, asm.DWord)},
 	)
 }
 

@@ -1,9 +1,9 @@
-// Package fdtable reads the kernel's objects behind all descriptors of a process in one pass, with a BPF iterator. The
-// process is neither stopped nor changed. That needs Linux 6.1 with BTF, and permission to load BPF programs.
+// Package bpfiter reads the kernel's objects behind all descriptors, mappings or threads of a process in one pass, with a
+// BPF iterator. The process is neither stopped nor changed. That needs Linux 6.1 with BTF, and permission to load BPF
+// programs.
 //
-// A Layout lists the fields to read, and Load turns it into a Reader. NotConnections is a faster proc.Descriptors for
-// servers with many clients.
-package fdtable
+// A Layout lists the fields to read, and Load turns it into a Reader.
+package bpfiter
 
 import (
 	"fmt"
@@ -13,14 +13,24 @@ import (
 	"drover/internal/linux/kerneltypes"
 )
 
-// Layout lists the fields that a Reader reads for each descriptor. The zero Layout is not usable: see NewLayout.
+// Kind says of what a Reader reads one Record each.
+type Kind struct{ iterator, root string } // the kernel's names of the iterator, and of the object in its context
+
+var (
+	Descriptors = Kind{"task_file", "file"} // the root is a struct file
+	Mappings    = Kind{"task_vma", "vma"}   // a struct vm_area_struct
+	Threads     = Kind{"task", "task"}      // a struct task_struct
+)
+
+// Layout lists the fields of a Record. The zero Layout is not usable: see NewLayout.
 type Layout struct {
+	kind    Kind
 	types   *kerneltypes.Types
 	objects []*Object // each after the one that points to it
 	err     error
 }
 
-// Object is a struct of the kernel that pointers lead to from a descriptor's struct file.
+// Object is a struct of the kernel that pointers lead to from the root.
 type Object struct {
 	layout  *Layout
 	parent  *Object
@@ -28,10 +38,27 @@ type Object struct {
 	words   map[int32]*int // for each wanted 8 bytes of the struct, their index in a Record; Load sets it
 }
 
-// NewLayout returns an empty layout, and its struct file.
-func NewLayout() (*Layout, *Object) {
-	l := &Layout{types: kerneltypes.New()}
+// NewLayout returns an empty layout, and its root.
+func NewLayout(kind Kind) (*Layout, *Object) {
+	l := &Layout{kind: kind, types: kerneltypes.New()}
 	return l, l.add(nil, 0)
+}
+
+// Another is like NewLayout, but shares the kernel's types with l, which take long to read. l must not be loaded yet.
+func (l *Layout) Another(kind Kind) (*Layout, *Object) {
+	other := &Layout{kind: kind, types: l.types}
+	return other, other.add(nil, 0)
+}
+
+// Offset returns the position of a field in a struct, in bytes.
+func (l *Layout) Offset(structure, name string) uint64 {
+	return uint64(l.types.Offset(structure, name))
+}
+
+// Has reports whether a struct has a field.
+func (l *Layout) Has(structure, name string) bool {
+	_, _, has := l.types.Bits(structure, name)
+	return has
 }
 
 func (l *Layout) add(parent *Object, pointer int32) *Object {
@@ -82,11 +109,19 @@ func (o *Object) Optional(structure string, names ...string) Field {
 
 // Pair asks for a field of 16 bytes, and returns its halves.
 func (o *Object) Pair(structure, name string) [2]Field {
+	return [2]Field(o.Array(structure, name, 2, 8))
+}
+
+// Array asks for the first n numbers of a field, each of which has size bytes.
+func (o *Object) Array(structure, name string, n, size uint32) (all []Field) {
 	at := uint32(o.layout.types.Offset(structure, name)) * 8
-	if at%64 != 0 {
+	if at%(8*size) != 0 {
 		o.layout.err = fmt.Errorf("the field %s of the kernel's %s is not aligned", name, structure)
 	}
-	return [2]Field{o.bits(at, 64), o.bits(at+64, 64)}
+	for i := range n {
+		all = append(all, o.bits(at+8*size*i, 8*size))
+	}
+	return all
 }
 
 func (o *Object) bits(at, bits uint32) Field {

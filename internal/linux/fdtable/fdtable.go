@@ -1,3 +1,5 @@
+// Package fdtable tells sockets apart in the records of package bpfiter. NotConnections is a faster proc.Descriptors for
+// servers with many clients.
 package fdtable
 
 import (
@@ -7,19 +9,20 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/bpfiter"
 	"drover/internal/linux/proc"
 )
 
 // Socket has the fields that tell what kind of socket a descriptor has.
 type Socket struct {
-	Inode, Sock *Object // its struct inode and struct sock
+	Inode, Sock *bpfiter.Object // its struct inode and struct sock
 
-	Number, Family              Field // Number is that of the inode
-	mode, kind, protocol, state Field
+	Number, Family              bpfiter.Field // Number is that of the inode
+	mode, kind, protocol, state bpfiter.Field
 }
 
 // NewSocket asks for the fields of a Socket.
-func NewSocket(file *Object) Socket {
+func NewSocket(file *bpfiter.Object) Socket {
 	inode, sock := file.Follow("file", "f_inode"), file.Follow("file", "private_data").Follow("socket", "sk")
 	return Socket{
 		Inode: inode, Sock: sock, Number: inode.Field("inode", "i_ino"), Family: sock.Field("sock_common", "skc_family"),
@@ -29,16 +32,16 @@ func NewSocket(file *Object) Socket {
 }
 
 // Is reports whether the descriptor has a socket.
-func (s *Socket) Is(r Record) bool { return s.mode.Of(r)&unix.S_IFMT == unix.S_IFSOCK }
+func (s *Socket) Is(r bpfiter.Record) bool { return s.mode.Of(r)&unix.S_IFMT == unix.S_IFSOCK }
 
 // IsTCP reports whether the descriptor has a TCP socket.
-func (s *Socket) IsTCP(r Record) bool {
+func (s *Socket) IsTCP(r bpfiter.Record) bool {
 	family := s.Family.Of(r)
 	return s.Is(r) && (family == unix.AF_INET || family == unix.AF_INET6) && s.kind.Of(r) == unix.SOCK_STREAM && s.protocol.Of(r) == unix.IPPROTO_TCP
 }
 
 // IsConnection reports whether the descriptor has an established TCP connection.
-func (s *Socket) IsConnection(r Record) bool {
+func (s *Socket) IsConnection(r bpfiter.Record) bool {
 	return s.IsTCP(r) && s.state.Of(r) == unix.BPF_TCP_ESTABLISHED
 }
 
@@ -97,7 +100,7 @@ func SocketInodes(pids []int) map[uint64]bool {
 func addSocketInodes(all map[uint64]bool, pid int) (found bool) {
 	k, err := kinds()
 	if err == nil {
-		err = k.Each(pid, func(r Record) {
+		err = k.Each(pid, func(r bpfiter.Record) {
 			if k.Is(r) {
 				all[k.Number.Of(r)], found = true, true
 			}
@@ -111,7 +114,7 @@ func notConnections(pid int) (numbers []int, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = k.Each(pid, func(r Record) {
+	err = k.Each(pid, func(r bpfiter.Record) {
 		if !k.IsConnection(r) {
 			numbers = append(numbers, r.FD())
 		}
@@ -120,13 +123,13 @@ func notConnections(pid int) (numbers []int, err error) {
 }
 
 type kindReader struct {
-	*Reader
+	*bpfiter.Reader
 	Socket
 }
 
 // kinds loads the program of notConnections. A kernel that denies its reads shows no connection, which only costs time.
 var kinds = sync.OnceValues(func() (k *kindReader, err error) {
-	l, file := NewLayout()
+	l, file := bpfiter.NewLayout(bpfiter.Descriptors)
 	k = &kindReader{Socket: NewSocket(file)}
 	k.Reader, err = l.Load()
 	return k, err

@@ -1,0 +1,205 @@
+package criu
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/engine/track/inject"
+	"drover/internal/errs"
+	"drover/internal/linux/freezer"
+	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
+	"drover/internal/linux/pagemap"
+	"drover/internal/linux/plain"
+)
+
+// hiddenTasks hides a tree's plain threads and forks from CRIU, and describes them in its place (docs/internals/tasks.md).
+// They are chosen while the tree's cgroup is frozen, and the injector keeps them stopped while that is thawed for CRIU.
+//
+// All methods work on a nil hiddenTasks, which hides nothing.
+type hiddenTasks struct {
+	listings atomic.Pointer[taskListings] // nil unless tasks are hidden
+
+	choice   *plain.Choice // nil unless tasks are hidden
+	hidden   map[int]bool  // their ids on this host
+	injector *inject.Injector
+	stopped  func() error // waits until the injector has stopped them
+	contexts func() (map[int]image.Context, error)
+	written  func() error // waits until their pages are in the images
+	release  func()       // lets them go; idempotent
+}
+
+// newHiddenTasks returns nil if all tasks of the tree are left to CRIU.
+func (d *dump) newHiddenTasks(req engine.DumpRequest) *hiddenTasks {
+	threads, _ := os.ReadFile(filepath.Join(d.tree.Cgroup, "cgroup.threads")) // a tree without a cgroup has none
+	_, failed := d.engine.unplain.Load(d.tree)
+	// The interceptor of a tree with seccomp filters comes after CRIU has listed the tasks.
+	if !req.Options.CarryTasks || failed || d.hidden.late != nil || d.engine.resumer == nil || bytes.Count(threads, []byte("\n")) <= plain.Least {
+		return nil
+	}
+	if err := plain.Available(); err != nil {
+		d.engine.log.Info("CRIU moves all threads and processes, which takes longer", "pid", d.tree.Pid, "reason", err)
+		return nil
+	}
+	return &hiddenTasks{}
+}
+
+// hideTasks chooses the tasks of the frozen tree, and begins to stop them.
+func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) {
+	h := d.tasks
+	if h == nil || !freezer.Frozen(d.tree.Cgroup) {
+		return nil
+	}
+	if h.injector, _ = d.handover.Injector().(*inject.Injector); h.injector == nil {
+		return nil
+	}
+	tree := plain.Tree{Root: d.tree.Pid, External: external}
+	if d.files != nil && !req.Options.InSet { // the connections of a set are not locked yet
+		tree.Carry = func(pids []int, whole map[int]bool) map[int]image.Hidden {
+			if err = d.lockTraffic(); err != nil {
+				return nil
+			}
+			d.startHidingFiles(func() error { return nil }, pids, whole)
+			return d.files.chosen().Hidden
+		}
+	}
+	choice, unread := plain.Choose(tree)
+	if unread != nil {
+		d.engine.log.Info("CRIU moves all threads and processes, which takes longer", "pid", d.tree.Pid, "reason", unread)
+	}
+	if err != nil || choice == nil {
+		return err
+	}
+	tids := choice.Hidden()
+	h.choice, h.hidden = choice, make(map[int]bool, len(tids))
+	for _, tid := range tids {
+		h.hidden[tid] = true
+	}
+	h.stopped = inBackground(func() error {
+		return h.injector.StopHidden(context.Background(), tids, d.tree.Cgroup, d.s.cmd.Process.Pid)
+	})
+	h.release = sync.OnceFunc(func() {
+		h.wait()
+		_ = h.injector.ReleaseHidden(context.Background()) // the end of the injector does that too
+	})
+	d.handover.detachWith(h.release)
+	images := osfile.Path(d.s.images, ".")
+	h.written = inBackground(func() error { return choice.WritePages(images, scanAnonymous) })
+	listings, err := newTaskListings(images, choice, d.insidePids)
+	h.listings.Store(listings)
+	return err
+}
+
+// scanAnonymous implements plain.Scan.
+func scanAnonymous(file *os.File, anonymous []image.Range) (pages []image.Range, err error) {
+	s := &hiddenSpace{may: anonymous}
+	if pagemap.HasScan() {
+		err = s.inspect(file, categories())
+	} else {
+		err = s.walk(file, nil)
+	}
+	if s.guarded {
+		err = errors.New("it has guard pages")
+	}
+	return s.pages, err
+}
+
+// any reports whether tasks are hidden.
+func (h *hiddenTasks) any() bool { return h != nil && h.choice != nil }
+
+// hides reports whether a thread, or a process with that pid, is hidden.
+func (h *hiddenTasks) hides(tid int) bool { return h.any() && h.hidden[tid] }
+
+// awaitStop returns when the hidden tasks are stopped. CRIU must have stopped the others, and the cgroup must still be frozen.
+func (h *hiddenTasks) awaitStop(cgroup string) error {
+	if !h.any() {
+		return nil
+	}
+	err := errors.Join(h.stopped(), h.listings.Load().remove())
+	if err == nil && !freezer.Frozen(cgroup) {
+		err = errors.New("the tree has run since they were chosen")
+	}
+	return err
+}
+
+// fetchContexts begins to fetch the contexts, when the injector has answered the request of before.
+func (h *hiddenTasks) fetchContexts(before func()) {
+	if h.any() {
+		h.contexts = sync.OnceValues(func() (map[int]image.Context, error) {
+			before()
+			return h.injector.HiddenContexts(context.Background())
+		})
+		go h.contexts() //nolint:errcheck // describe gets the result
+	}
+}
+
+// wait returns when nothing reads the tasks or writes to the images any more.
+func (h *hiddenTasks) wait() {
+	if !h.any() {
+		return
+	}
+	_, _ = h.stopped(), h.written() // the dump has reported them, or has failed before
+	if h.contexts != nil {
+		_, _ = h.contexts()
+	}
+}
+
+// describe adds the hidden tasks to the images of the finished dump in dir.
+func (h *hiddenTasks) describe(dir string) error {
+	if !h.any() {
+		return nil
+	}
+	contexts, err := h.contexts()
+	if err = cmp.Or(err, h.written()); err != nil {
+		return err
+	}
+	families, err := h.choice.Describe(contexts)
+	if err != nil {
+		return err
+	}
+	return image.AddClones(dir, families, h.choice.Shown)
+}
+
+// check fails if a hidden task may have run. Call it when the tree's cgroup is frozen.
+func (h *hiddenTasks) check() error {
+	if !h.any() {
+		return nil
+	}
+	return h.injector.CheckHidden(context.Background())
+}
+
+// applyFinal sends the hidden forks the signal that CRIU sends to the other processes, and lets all hidden tasks go. The tree's
+// cgroup must be frozen. A signal of 0 is not sent.
+func (h *hiddenTasks) applyFinal(signal unix.Signal) {
+	if !h.any() {
+		return
+	}
+	for _, pid := range h.choice.Forks() {
+		if signal != 0 {
+			_ = unix.Kill(pid, signal) // its frozen parent has not reaped it
+		}
+	}
+	h.release()
+}
+
+// withoutHiding returns the error of a dump that has failed, perhaps because tasks were hidden. The tree's later dumps then
+// leave all tasks to CRIU.
+func (d *dump) withoutHiding(err error) error {
+	if err == nil || !d.tasks.any() || slices.ContainsFunc([]error{engine.ErrMoment, context.Canceled, context.DeadlineExceeded}, func(e error) bool { return errors.Is(err, e) }) {
+		return err
+	}
+	d.engine.unplain.Store(d.tree, true)
+	d.engine.log.Warn("CRIU moves all threads and processes from now on, which takes longer", "pid", d.tree.Pid, "error", err)
+	return errs.New(errs.Failed, "%s: %w", fmt.Sprint(err), engine.ErrMoment).WithNext("try again: CRIU then dumps all threads and processes")
+}

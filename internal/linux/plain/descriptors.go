@@ -1,0 +1,84 @@
+package plain
+
+import (
+	"bytes"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/linux/bpfiter"
+	"drover/internal/linux/image"
+	"drover/internal/linux/proc"
+)
+
+// readTable returns the lowest descriptor of each open file that a process has.
+func (k *kernel) readTable(pid int) (map[uint64]int, error) {
+	table := map[uint64]int{}
+	err := k.files.Each(pid, func(r bpfiter.Record) {
+		if _, has := table[r.Root()]; !has {
+			table[r.Root()] = r.FD()
+		}
+	})
+	return table, err
+}
+
+func (k *kernel) signalsOf(r bpfiter.Record) uint64 {
+	return ^k.file.signals.Of(r) &^ (1<<(unix.SIGKILL-1) | 1<<(unix.SIGSTOP-1))
+}
+
+// plainDescriptors describes the descriptors of a fork. carried lists its own sockets and epoll files, which package carry
+// must take for it to be plain.
+func (c *chooser) plainDescriptors(pid int, parent map[uint64]int) (all []image.ForkDescriptor, carried []int, plain bool) {
+	f := c.file
+	plain = true
+	err := c.files.Each(pid, func(r bpfiter.Record) {
+		d := image.ForkDescriptor{FD: r.FD(), CloseOnExec: r.CloseOnExec(), Parent: -1}
+		theirs, inherited := parent[r.Root()]
+		switch {
+		case !plain:
+			return
+		case f.locks.Of(r) != 0 && hasLock(pid, d.FD):
+			plain = false
+		case inherited:
+			d.Parent = theirs
+		case f.mode.Of(r)&unix.S_IFMT == unix.S_IFSOCK || f.operations.Of(r) == c.epoll:
+			carried = append(carried, d.FD)
+		case f.references.Of(r) != c.oneReference || !allZero(f.owner, r) || f.flags.Of(r)&(unix.O_PATH|unix.O_ASYNC) != 0:
+			plain = false
+		case f.operations.Of(r) == c.signalfd:
+			d.Signalfd = &image.Signalfd{Flags: f.flags.Of(r), Signals: c.signalsOf(r)}
+		default:
+			d.File = c.ownFile(pid, r)
+			plain = d.File != nil
+		}
+		all = append(all, d)
+	})
+	return all, carried, plain && err == nil
+}
+
+// ownFile returns nil unless a descriptor has a regular file.
+func (c *chooser) ownFile(pid int, r bpfiter.Record) *image.RegularFile {
+	f := c.file
+	if f.mode.Of(r)&unix.S_IFMT != unix.S_IFREG {
+		return nil
+	}
+	named := c.names.find(pid, path{f.mount.Of(r), f.name.Of(r)}, proc.Path(pid, "fd/"+strconv.Itoa(r.FD())))
+	if named == nil || f.flags.Of(r)&unix.O_TMPFILE == unix.O_TMPFILE {
+		return nil
+	}
+	file := *named
+	file.Flags, file.Position = f.flags.Of(r)&^unix.O_CLOEXEC, f.position.Of(r)
+	if file.Flags&(unix.O_ACCMODE|unix.O_APPEND) == unix.O_WRONLY|unix.O_APPEND { // a log may grow, as for CRIU
+		file.Size = -1
+	}
+	return &file
+}
+
+func hasLock(pid, fd int) bool {
+	for line := range proc.FDInfoLines(pid, fd) {
+		if bytes.HasPrefix(line, []byte("lock:")) {
+			return true
+		}
+	}
+	return false
+}
