@@ -127,7 +127,7 @@ func (s *dumpSteps) afterStop(ctx context.Context) error {
 		d.frozen = time.Now()
 	}
 	unstopped := d.tasks.awaitStop(d.tree.Cgroup)
-	d.handover.note(d.s.images)
+	d.handover.note(d.s.images, d.tasks)
 	if unstopped != nil {
 		return errs.WrapAs(errs.Failed, unstopped, "dump pid %d: stop its threads and processes", d.tree.Pid)
 	}

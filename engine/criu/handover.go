@@ -41,13 +41,13 @@ func (h *handover) begin() {
 }
 
 // note starts to record in the images the system calls in which the stopped tree's threads are waiting.
-func (h *handover) note(images *os.File) {
+func (h *handover) note(images *os.File, hidden *hiddenTasks) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	asked := sync.OnceValue(h.Waits)
 	h.asked, h.noted = asked, sync.OnceValues(func() ([]stoppedThread, error) {
 		waits := asked()
-		threads := stoppedThreads(proc.Below(h.tree.Pid))
+		threads := hidden.threads(h.tree.Pid)
 		return threads, withPath(images, func(dir string) error { return writeWaits(dir, h.tree.Pid, threads, waits) })
 	})
 	go h.noted() //nolint:errcheck // the end of the dump gets the result

@@ -26,7 +26,7 @@ func (r *restore) planHandover() {
 	}
 	r.calls = sync.OnceValue(func() calls.Resumption {
 		defer images.Close()
-		resumption, err := restoredCalls(osfile.Path(images, "."), r.cgroup, r.pid, r.registers)
+		resumption, err := r.restoredCalls(osfile.Path(images, "."))
 		if err != nil {
 			r.engine.log.Warn("the restore may interrupt system calls of the tree", "error", err)
 		}

@@ -204,7 +204,9 @@ type restore struct {
 	blank     *os.File    // see image.Blank; ready fills it
 	carried   *carriedFiles
 	cloner    *inject.Injector // nil unless tasks are hidden from CRIU
-	stops     bool             // the tree is left stopped
+	clones    []calls.Clone
+	shown     []stoppedThread // the tasks that CRIU has made; set only with clones
+	stops     bool            // the tree is left stopped
 	confiner  confiner
 	freeze    *resume.Freeze
 	calls     func() calls.Resumption // set by planHandover

@@ -22,6 +22,7 @@ import (
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/pagemap"
 	"drover/internal/linux/plain"
+	"drover/internal/linux/proc"
 )
 
 // hiddenTasks hides a tree's plain threads and forks from CRIU, and describes them in its place (docs/internals/tasks.md).
@@ -120,6 +121,19 @@ func (h *hiddenTasks) any() bool { return h != nil && h.choice != nil }
 
 // hides reports whether a thread, or a process with that pid, is hidden.
 func (h *hiddenTasks) hides(tid int) bool { return h.any() && h.hidden[tid] }
+
+// threads returns all threads of the stopped tree, hidden or not.
+func (h *hiddenTasks) threads(root int) (all []stoppedThread) {
+	if !h.any() {
+		return stoppedThreads(proc.Below(root))
+	}
+	for _, threads := range h.choice.All {
+		for _, t := range threads {
+			all = append(all, stoppedThread{threads[0].OnHost, t.OnHost, threads[0].Inner, t.Inner})
+		}
+	}
+	return all
+}
 
 // awaitStop returns when the hidden tasks are stopped. CRIU must have stopped the others, and the cgroup must still be frozen.
 func (h *hiddenTasks) awaitStop(cgroup string) error {

@@ -12,6 +12,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // hideClones hides from CRIU the tasks that the handover's injector will clone, and completes the images of the others that
@@ -60,7 +61,8 @@ func (r *restore) clone(ctx context.Context) error {
 	defer ours.Close()
 	defer context.AfterFunc(ctx, func() { _ = r.killTree() })() // which the injector notices
 	passed := inBackground(func() error { return r.relay.PassUserfaultfds(ours) })
-	err = r.cloner.Clone(context.WithoutCancel(ctx), r.pid, theirs)
+	r.shown = stoppedThreads(proc.Below(r.pid))
+	r.clones, err = r.cloner.Clone(context.WithoutCancel(ctx), r.pid, theirs)
 	shutDownPages(theirs)
 	theirs.Close()
 	if err = errors.Join(err, passed(), r.showClones()); err != nil {

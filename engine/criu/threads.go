@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"drover/internal/errs"
@@ -93,16 +94,29 @@ func readWaits(images string, root int, threads []stoppedThread) (calls.Waits, e
 }
 
 // restoredCalls returns how the interrupted system calls of a restored tree continue.
-func restoredCalls(images, cgroup string, root int, registers []threadRegisters) (r calls.Resumption, err error) {
-	r = calls.Resumption{Cgroup: cgroup, Pids: proc.Below(root), Restored: map[int]int64{}}
-	threads := stoppedThreads(r.Pids)
-	r.Registers = registersOf(registers, threads)
-	r.Waits, err = readWaits(images, root, threads)
+func (r *restore) restoredCalls(images string) (all calls.Resumption, err error) {
+	threads := slices.Clone(r.shown)
+	if r.clones == nil {
+		threads = stoppedThreads(proc.Below(r.pid))
+	}
+	all = calls.Resumption{Cgroup: r.cgroup, Restored: map[int]int64{}, Registers: registersOf(r.registers, threads)}
 	for _, t := range threads {
 		call, unread := image.SystemCall(images, t.innerTid)
 		if err = errors.Join(err, unread); call >= 0 {
-			r.Restored[t.tid] = call
+			all.Restored[t.tid] = call
 		}
 	}
-	return r, err
+	for _, c := range r.clones {
+		if threads = append(threads, stoppedThread{pid: c.Pid, tid: c.Tid, innerTid: c.Inner}); c.Call >= 0 {
+			all.Restored[c.Tid] = c.Call
+		}
+	}
+	for _, t := range threads {
+		if t.tid == t.pid {
+			all.Pids = append(all.Pids, t.pid)
+		}
+	}
+	var unread error
+	all.Waits, unread = readWaits(images, r.pid, threads)
+	return all, errors.Join(err, unread)
 }

@@ -19,6 +19,7 @@ type process struct {
 	mem     *os.File
 	pagemap *os.File
 	regions []region // buffer for scan
+	shares  bool     // see readAll
 	noScan  bool     // the kernel has no PAGEMAP_SCAN
 }
 
@@ -32,7 +33,7 @@ func openProcess(pid int) (*process, error) {
 		mem.Close()
 		return nil, err
 	}
-	return &process{pid: pid, mem: mem, pagemap: pagemap, noScan: oldkernel.Lacks(6, 7)}, nil
+	return &process{pid: pid, mem: mem, pagemap: pagemap, shares: proc.MayShareMemory(pid), noScan: oldkernel.Lacks(6, 7)}, nil
 }
 
 func (p *process) close() {
@@ -81,12 +82,25 @@ func (m mapping) kernelOwned() bool { return strings.HasPrefix(m.name, "[v") }
 // dumped reports whether a dump contains the mapping's pages. It omits kernel mappings and shared files.
 func (m mapping) dumped() bool { return !m.kernelOwned() && (m.private() || !m.file()) }
 
+// readAll fills b from some ranges, and reports whether all their pages were readable.
+//
+// process_vm_readv pins pages, for which the kernel first copies those that the process shares since a fork. That would
+// multiply the memory of a server with many forks. /proc/PID/mem does not do that, and is about half as fast.
+func (p *process) readAll(b []byte, ranges []unix.RemoteIovec) bool {
+	if rest := b; p.shares && !slices.ContainsFunc(ranges, func(r unix.RemoteIovec) bool {
+		_, err := p.mem.ReadAt(rest[:r.Len], int64(r.Base))
+		rest = rest[r.Len:]
+		return err != nil
+	}) {
+		return true
+	}
+	n, err := unix.ProcessVMReadv(p.pid, []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}}, ranges, 0)
+	return err == nil && n == len(b)
+}
+
 // read fills b from addr and reports which pages were readable. An unreadable page was unmapped meanwhile.
 func (p *process) read(addr uint64, b []byte) func(page int) bool {
-	local := []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}}
-	remote := []unix.RemoteIovec{{Base: uintptr(addr), Len: len(b)}}
-	n, err := unix.ProcessVMReadv(p.pid, local, remote, 0)
-	if err == nil && n == len(b) {
+	if p.readAll(b, []unix.RemoteIovec{{Base: uintptr(addr), Len: len(b)}}) {
 		return func(int) bool { return true }
 	}
 	// Fall back to /proc/PID/mem, which can read PROT_NONE memory. Go page by page to find the unmapped ones.

@@ -65,9 +65,7 @@ func (r *reader) flush() error {
 	}
 	ranges, b := r.ranges, r.buf[:r.filled]
 	r.ranges, r.filled = r.ranges[:0], 0
-	local := []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}}
-	n, err := unix.ProcessVMReadv(r.process.pid, local, ranges, 0)
-	whole := err == nil && n == len(b)
+	whole := r.process.readAll(b, ranges)
 	for _, one := range ranges {
 		part := b[:one.Len]
 		b = b[one.Len:]

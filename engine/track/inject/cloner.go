@@ -28,6 +28,8 @@ type cloner struct {
 	family *image.Family
 	relay  int // the socket of Injector.Clone
 
+	processOf map[int]int // the pid of each clone
+
 	place  cloning.Place
 	script *cloning.Script
 	size   uint64   // of the script's mapping

@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/calls"
 	"drover/internal/linux/cloning"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/xsave"
 )
@@ -20,10 +22,17 @@ import (
 func (c *cloner) seize(threads, children []int) (made []*thread, err error) {
 	tids, err := proc.Threads(c.t.tid)
 	tids = slices.DeleteFunc(tids, func(tid int) bool { return slices.Contains(threads, tid) })
+	c.processOf = map[int]int{}
+	for _, tid := range tids {
+		c.processOf[tid] = c.t.tid
+	}
 	listed, unread := os.ReadFile(proc.Path(c.t.tid, fmt.Sprintf("task/%d/children", c.t.tid)))
 	for word := range strings.FieldsSeq(string(listed)) {
 		if pid, _ := strconv.Atoi(word); !slices.Contains(children, pid) {
 			own, _ := proc.Threads(pid) // the count below tells
+			for _, tid := range own {
+				c.processOf[tid] = pid
+			}
 			tids = append(append(tids, slices.DeleteFunc(own, func(tid int) bool { return tid == pid })...), pid)
 		}
 	}
@@ -31,7 +40,7 @@ func (c *cloner) seize(threads, children []int) (made []*thread, err error) {
 		return nil, errors.Join(fmt.Errorf("it has %d of %d new tasks", len(tids), want), err, unread)
 	}
 	for _, tid := range tids {
-		t := &thread{tid: tid, entry: c.t.entry}
+		t := &thread{tid: tid, entry: c.t.entry, blocks: true}
 		if err := t.seize(); err != nil {
 			return nil, err
 		}
@@ -62,7 +71,6 @@ func (c *cloner) park(made []*thread) error {
 }
 
 func (c *cloner) parkOne(t *thread, scratch []byte) error {
-	t.yields = true
 	if err := errors.Join(t.awaitStop(callWithin), t.saved.read(t.tid)); err != nil {
 		return err
 	}
@@ -71,7 +79,7 @@ func (c *cloner) parkOne(t *thread, scratch []byte) error {
 		return errors.New("it has no list")
 	}
 	if l.Fork != nil {
-		if t.yields = false; !t.atEntry() {
+		if !t.atEntry() {
 			return ErrEntry
 		}
 		if err := errors.Join(c.unmap(t), t.stopAgain()); err != nil {
@@ -90,6 +98,7 @@ func (c *cloner) parkOne(t *thread, scratch []byte) error {
 	}
 	clones.mu.Lock()
 	defer clones.mu.Unlock()
+	clones.made = append(clones.made, calls.Clone{Pid: c.processOf[t.tid], Tid: t.tid, Inner: l.Thread.Tid, Call: int64(l.Thread.Registers[image.RegisterCall])})
 	if clones.parked[t.tid] = l.Thread; l.Fork != nil {
 		clones.forks = append(clones.forks, t.tid)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/calls"
 	"drover/internal/linux/cloning"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
@@ -38,9 +40,9 @@ func (i *Injector) HideClones(ctx context.Context, images *os.File, given []stri
 
 // Clone creates those tasks in the tree that CRIU holds. Each fork sends a packet with its pid in the tree and its
 // userfaultfd to the socket, and may then wait for its memory. After an error the tree must be killed.
-func (i *Injector) Clone(ctx context.Context, root int, socket *os.File) error {
-	_, _, err := i.ask(ctx, request{Pid: root, Clone: true}, int(socket.Fd()))
-	return err
+func (i *Injector) Clone(ctx context.Context, root int, socket *os.File) (made []calls.Clone, err error) {
+	err = i.askForFile(ctx, request{Pid: root, Clone: true}, int(socket.Fd()), &made)
+	return made, err
 }
 
 type cloneOrder struct {
@@ -58,9 +60,11 @@ var clones struct {
 	root   int
 	parked map[int]*image.Thread // by their ids on this host
 	forks  []int
+	made   []calls.Clone
 }
 
 func hideClones(file int, a *answer) (err error) {
+	collectRarely()
 	var order cloneOrder
 	if err := readJSON(file, &order); err != nil {
 		return err
@@ -82,18 +86,19 @@ func hideClones(file int, a *answer) (err error) {
 	return err
 }
 
-func cloneAll(root, socket int) error {
+func cloneAll(root, socket int) ([]calls.Clone, error) {
 	onHost := map[int]int{}
 	for _, pid := range proc.Below(root) {
 		onHost[proc.InnerPid(pid)] = pid
 	}
 	clones.root, clones.parked = root, map[int]*image.Thread{}
-	return parallel.Each(clones.families, func(f image.Family) error {
+	err := parallel.Each(clones.families, func(f image.Family) error {
 		if err := cloneFamily(&f, onHost[f.Pid], socket); err != nil {
 			return fmt.Errorf("give process %d its threads and forks: %w", f.Pid, err)
 		}
 		return nil
 	})
+	return clones.made, err
 }
 
 func cloneFamily(f *image.Family, pid, socket int) error {
@@ -191,6 +196,9 @@ func (t *thread) start(blocked uint64) error {
 	}
 	return nil
 }
+
+// collectRarely keeps the garbage collector from taking the CPUs while a tree waits. The process ends soon afterwards.
+func collectRarely() { debug.SetGCPercent(1600) }
 
 // setOOMScore sets a process's oom_score_adj.
 func setOOMScore(pid int, score int32) error {

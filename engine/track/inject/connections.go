@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"runtime"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -87,10 +86,13 @@ func install(root int, a *answer) error {
 	for i := range tables {
 		tables[i] = i
 	}
-	for some := range slices.Chunk(tables, processesAtOnce) {
-		if err := parallel.Each(some, func(table int) error { return installIn(table, onHost[pids[table]]) }); err != nil {
-			return err
-		}
+	running := make(chan struct{}, processesAtOnce)
+	if err := parallel.Each(tables, func(table int) error {
+		running <- struct{}{}
+		defer func() { <-running }()
+		return installIn(table, onHost[pids[table]])
+	}); err != nil {
+		return err
 	}
 	if lost := stash.Lost(); lost != nil {
 		a.Warning = lost.Error()[:min(len(lost.Error()), maxError)]
@@ -105,10 +107,10 @@ func installIn(table, pid int) error {
 		return fmt.Errorf("find a process that has connections: %w", err)
 	}
 	defer unix.Close(pidfd)
-	entry, err := findEntry(pid)
+	entry, err := findEntryAgain(pid)
 	if err == nil {
 		err = withThread(pid, pidfd, entry, func(t *thread) error {
-			t.yields = true
+			t.blocks = true
 			return t.withRunner(pid, func(r *runner) error { return stash.Install(table, pid, r) })
 		}, new(time.Duration))
 	}

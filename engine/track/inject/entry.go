@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,27 @@ func findEntry(pid int) (at uint64, err error) {
 			break
 		}
 		wait.For(time.Millisecond / 2)
+	}
+	return at, err
+}
+
+// lastEntry is the last result of findEntryAgain, with the auxiliary vector of its process.
+var lastEntry atomic.Pointer[foundEntry]
+
+type foundEntry struct {
+	at     uint64
+	vector string
+}
+
+// findEntryAgain is findEntry for one of many processes that are forks of each other. It first tries its last result,
+// if the process has its vdso where the last one had.
+func findEntryAgain(pid int) (at uint64, err error) {
+	vector, _ := proc.Head(pid, "auxv") // it has the addresses of the vdso, the program and the stack
+	if last := lastEntry.Load(); last != nil && len(vector) > 0 && last.vector == string(vector) {
+		return last.at, nil
+	}
+	if at, err = findEntry(pid); err == nil {
+		lastEntry.Store(&foundEntry{at, string(vector)})
 	}
 	return at, err
 }

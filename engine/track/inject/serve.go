@@ -103,7 +103,7 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 	case r.HideClones:
 		err = hideClones(pidfd, &a)
 	case r.Clone:
-		err = cloneAll(r.Pid, pidfd)
+		fd, err = inFile(cloneAll(r.Pid, pidfd))
 	case r.Install:
 		err = install(r.Pid, &a)
 	case r.Peek != nil:

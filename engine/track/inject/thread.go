@@ -46,6 +46,7 @@ type thread struct {
 
 	since  calls.Instant // just before it was stopped
 	yields bool          // waiting for it leaves the CPU to others
+	blocks bool          // waiting for it has no limit, and is faster; only for an injector whose client kills it or the thread
 	halted bool          // a signal has stopped its process
 
 	cloneArgs uint64 // of its last clone3; on arm64 the result overwrites that argument
@@ -335,13 +336,16 @@ func (t *thread) detach() error {
 	return nil
 }
 
-// wait returns the thread's next stop. It polls, because wait4 has no timeout.
+// wait returns the thread's next stop. Unless t.blocks is set it polls, because wait4 has no timeout.
 func (t *thread) wait(within time.Duration) (unix.WaitStatus, error) {
 	const eager = 2000 // polls without sleeping; a running thread stops within microseconds
-	deadline := time.Now().Add(within)
+	deadline, options := time.Now().Add(within), unix.WALL|unix.WNOHANG
+	if t.blocks {
+		options = unix.WALL
+	}
 	for i := 0; ; i++ {
 		var ws unix.WaitStatus
-		pid, err := unix.Wait4(t.tid, &ws, unix.WALL|unix.WNOHANG, nil)
+		pid, err := unix.Wait4(t.tid, &ws, options, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.ECHILD): // another thread's execve has taken its place, which the kernel does not report

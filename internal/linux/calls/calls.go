@@ -131,6 +131,13 @@ type Resumption struct {
 	Stopped bool `json:"stopped,omitempty"`
 }
 
+// Clone is a thread that an injector has added to a restored tree.
+type Clone struct {
+	Pid, Tid int   // on this host
+	Inner    int   // its id in the images
+	Call     int64 // that it was in, or negative
+}
+
 // NeedsInjector reports whether the tree must be killed unless an injector has resumed it.
 func (r Resumption) NeedsInjector() bool {
 	return r.Restored != nil && len(r.Registers) > 0 || r.Cloned

@@ -30,6 +30,7 @@ type Tree struct {
 type Choice struct {
 	Families []*Family
 	Shown    image.Shown
+	All      [][]ID // the threads of each process, hidden or not; the first has its pid
 }
 
 // Family is a process that CRIU dumps, and that has plain threads or forks.
@@ -106,7 +107,11 @@ func Choose(t Tree) (*Choice, error) {
 	c.carry(t)
 	choice := &Choice{Shown: image.Shown{}}
 	for _, p := range c.all {
-		if p.fork == nil {
+		ids := make([]ID, len(p.threads))
+		for i, t := range p.threads {
+			ids[i] = t.ID
+		}
+		if choice.All = append(choice.All, ids); p.fork == nil {
 			c.add(choice, p)
 		}
 	}

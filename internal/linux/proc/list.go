@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -52,6 +53,15 @@ func Children(pid int) (pids []int) {
 		pids = appendListed(pids, threadPath(pid, tid, "children"))
 	}
 	return pids
+}
+
+// MayShareMemory reports whether a process may share pages since a fork, with its parent or with a child of its first thread.
+func MayShareMemory(pid int) bool {
+	own, err := ThreadStat(pid, pid)
+	return err == nil && own.Stack != 0 && slices.ContainsFunc(appendListed([]int{own.Parent}, threadPath(pid, pid, "children")), func(other int) bool {
+		p, _ := ThreadStat(other, other) // one that has ended shares nothing
+		return p.Stack == own.Stack
+	})
 }
 
 func threadPath(pid, tid int, file string) string {

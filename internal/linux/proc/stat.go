@@ -21,6 +21,7 @@ type Process struct {
 	Threads              int
 	RSS                  int64  // bytes
 	Birth                uint64 // start time in clock ticks since boot; detects pid reuse
+	Stack                uint64 // the address at which its stack began; a fork has its parent's until it executes a program
 	Kernel               bool   // a kernel thread
 
 	CPU time.Duration // used in user and kernel mode
@@ -63,12 +64,12 @@ func ParseStat(line string) (p Process, ok bool) {
 	if open < 0 || end < open {
 		return p, false
 	}
-	var f [22]string // from field 3
+	var f [26]string // from field 3
 	rest := strings.TrimSpace(line[end+1:])
 	for i := range f {
 		f[i], rest, _ = strings.Cut(rest, " ")
 	}
-	if f[len(f)-1] == "" {
+	if f[24-3] == "" {
 		return p, false
 	}
 	number := func(field int) int64 {
@@ -80,7 +81,7 @@ func ParseStat(line string) (p Process, ok bool) {
 		Comm: line[open+1 : end], State: f[0], Parent: int(number(4)), Session: int(number(6)), TTY: int(number(7)),
 		Kernel: number(9)&kernelThread != 0, Threads: int(number(20)), RSS: number(24) * int64(os.Getpagesize()),
 	}
-	p.Group = int(number(5))
+	p.Group, p.Stack = int(number(5)), uint64(number(28))
 	p.CPU = time.Duration(number(14)+number(15)) * tick
 	p.Pid, _ = strconv.Atoi(strings.TrimSpace(line[:open]))
 	var err error
