@@ -133,8 +133,8 @@ func (r *Relay) watchFiller() {
 			r.vouched = true
 		case packet == packetFilled:
 			r.filled = true
-			r.closeUffdsLocked()
 			r.mu.Unlock()
+			r.closeUffds()
 			r.filler.Close()
 			return
 		}
@@ -142,12 +142,15 @@ func (r *Relay) watchFiller() {
 	}
 }
 
-// closeUffdsLocked closes the userfaultfds.
-func (r *Relay) closeUffdsLocked() {
-	for _, fd := range r.held {
+// closeUffds closes the userfaultfds. Each takes long enough that Release should not wait for it.
+func (r *Relay) closeUffds() {
+	r.mu.Lock()
+	held := r.held
+	r.held = nil
+	r.mu.Unlock()
+	for _, fd := range held {
 		unix.Close(fd)
 	}
-	r.held = nil
 }
 
 // onFillerGone handles the loss of the Filler. It kills a released tree while the tree's faults are still blocked.
@@ -161,9 +164,7 @@ func (r *Relay) onFillerGone() {
 	for released && r.kill() != nil {
 		wait.For(killRetryDelay) // retrying is the only safe option
 	}
-	r.mu.Lock()
-	r.closeUffdsLocked()
-	r.mu.Unlock()
+	r.closeUffds()
 	r.filler.Close()
 	if !released && criu != nil {
 		go discard(criu)

@@ -18,6 +18,7 @@ import (
 	"drover/engine/criu"
 	"drover/internal/linux/calls"
 	"drover/internal/linux/freezer"
+	"drover/internal/linux/image"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"
 	"drover/internal/model/migration"
@@ -63,11 +64,7 @@ var ways = map[string]func(*waiting){
 	"undumpable lazily":  func(w *waiting) { w.failToDump(true) },
 	"undumpable in full": func(w *waiting) { w.failToDump(false) },
 	"move with signals on the source": func(w *waiting) {
-		w.finish(w.dump(engine.DumpRequest{AtFreeze: func(context.Context) error {
-			eventually(w, "CRIU has read the signals", func() bool { _, err := os.Stat(filepath.Join(w.images.Name(), "inventory.img")); return err == nil })
-			w.signal()
-			return nil
-		}}, func() {}))
+		w.finish(w.dump(engine.DumpRequest{AtFreeze: w.signalLate}, func() {}))
 		w.finish(w.restore())
 	},
 	"point, then move with signals on the target": func(w *waiting) {
@@ -97,9 +94,35 @@ var ways = map[string]func(*waiting){
 	},
 }
 
+// waysWithHiddenTasks are those in which CRIU does not see the plain threads and forks.
+var waysWithHiddenTasks = map[string]func(*waiting){
+	"points with hidden tasks": func(w *waiting) {
+		for signal := w.signal; !w.timedOut(); signal = func() {} {
+			w.finish(w.dumpHiding(engine.DumpRequest{FinalState: migration.Running, Options: engine.Options{ClosedTCP: true}}, signal))
+			w.beforeLong()
+		}
+	},
+	"rollback with hidden tasks": func(w *waiting) { must(w, w.dumpHiding(engine.DumpRequest{}, w.signal).Abort(w.Context())) },
+	"clones with signals on the source": func(w *waiting) {
+		w.finish(w.clone(engine.DumpRequest{AtFreeze: w.signalLate}))
+	},
+	"clones with signals on the target": func(w *waiting) {
+		h := w.clone(engine.DumpRequest{})
+		w.signal()
+		w.finish(h)
+	},
+}
+
 // A blocking call ends as it does in a tree that nobody freezes: with the same result, after the same handlers, and
 // at the same time.
-func TestNoSystemCallNoticesAFreeze(t *testing.T) {
+func TestNoSystemCallNoticesAFreeze(t *testing.T) { noCallNotices(t, ways) }
+
+func TestNoSystemCallNoticesThatItsTaskIsHiddenOrCloned(t *testing.T) {
+	noCallNotices(t, waysWithHiddenTasks)
+}
+
+func noCallNotices(t *testing.T, ways map[string]func(*waiting)) {
+	t.Helper()
 	onHost(t, func() {
 		unfrozen := startWaiting(t, "").outcomes((*waiting).signal)
 		for name, want := range map[string]string{
@@ -265,6 +288,37 @@ func (w *waiting) dump(req engine.DumpRequest, held func()) engine.Hold {
 	return h
 }
 
+// signalLate is an AtFreeze that calls signal when CRIU has read the signals.
+func (w *waiting) signalLate(context.Context) error {
+	eventually(w, "CRIU has read the signals", func() bool { _, err := os.Stat(filepath.Join(w.images.Name(), "inventory.img")); return err == nil })
+	w.signal()
+	return nil
+}
+
+// dumpHiding is dump for a lazy one that hides plain tasks from CRIU.
+func (w *waiting) dumpHiding(req engine.DumpRequest, held func()) engine.Hold {
+	req.Lazy, req.Options.CarryTasks = true, true
+	pending := len(w.pending(""))
+	h := w.dump(req, held)
+	if threads, forks, err := image.CountClones(w.images.Name()); err != nil || threads+forks < pending/2 {
+		w.Errorf("%d threads and %d forks are hidden, of %d waiters: %v", threads, forks, pending, err)
+	}
+	return h
+}
+
+// clone moves the tree up to the hold of its copy, whose plain tasks are clones.
+func (w *waiting) clone(req engine.DumpRequest) engine.Hold {
+	h := w.dumpHiding(req, func() {})
+	memory := copyMemory(w.T, w.tree, w.images.Name())
+	w.finish(h)
+	w.awaitEnd()
+	h = restoreClones(w.T, w.e, w.tree, w.images, memory)
+	if parked := len(clonesIn(w.pids())); parked < len(w.waiters)/2 {
+		w.Errorf("%d tasks are clones, of %d waiters", parked, len(w.waiters))
+	}
+	return h
+}
+
 func (w *waiting) failToDump(lazy bool) {
 	_, err := w.e.Dump(w.Context(), w.request(engine.DumpRequest{Lazy: lazy, AtFreeze: func(context.Context) error { w.signal(); return nil }}))
 	if _, unread := os.Stat(filepath.Join(w.images.Name(), fmt.Sprintf("core-%d.img", w.tree.Pid))); err == nil || unread != nil {
@@ -272,16 +326,19 @@ func (w *waiting) failToDump(lazy bool) {
 	}
 }
 
-func (w *waiting) restore() engine.Hold {
+func (w *waiting) awaitEnd() {
 	eventually(w, "the tree is gone", func() bool {
 		return !slices.ContainsFunc(slices.Collect(maps.Values(w.waiters)), func(one waiter) bool { return unix.Kill(one.pid, 0) == nil })
 	})
+}
+
+func (w *waiting) restore() engine.Hold {
+	w.awaitEnd()
 	h, err := w.e.Restore(w.Context(), engine.RestoreRequest{Images: w.images, Cgroup: w.tree.Cgroup, Options: engine.Options{FileLocks: true}})
 	must(w, err)
 	return h
 }
 
 func (w *waiting) finish(h engine.Hold) {
-	_, err := h.Commit(w.Context())
-	must(w, err)
+	must(w, commitWhenVouched(w.T, h))
 }

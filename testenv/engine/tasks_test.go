@@ -30,7 +30,7 @@ import (
 func TestTheImagesOfPlainTasksAreThoseThatCRIUWrites(t *testing.T) {
 	onHost(t, func() {
 		const start = `ip link set lo up; FAMILY_WAITS=86400 exec python3 -c "$0" "$1"`
-		v := &netTree{outside: startOutside(t, "unshare", "--net", "sh", "-c", start, clients.Family, filepath.Join(t.TempDir(), "bell"))}
+		v := &netTree{outside: startOutside(t, "unshare", "--net", "sh", "-c", start, clients.Family, newBell(t))}
 		eventually(t, "all its tasks wait", func() bool {
 			asleep := slices.Contains(v.reports(t), "fine 0")
 			for status := range proc.ThreadStatuses(proc.Below(v.tree.Pid)) {

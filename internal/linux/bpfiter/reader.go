@@ -57,15 +57,16 @@ func (l *Layout) Load() (*Reader, error) {
 const readSize = 32 << 10
 
 // Each calls f for each descriptor or mapping of a process, the lowest first, or for each thread, the oldest first. A record
-// is valid only during the call. A process that has ended has none.
+// is valid only during the call. A process that has ended has none. The mappings come again for each thread that has descriptors
+// of its own.
 func (r *Reader) Each(pid int, f func(Record)) error {
-	if r.kind == Threads {
+	if r.kind != Descriptors { // the mappings of one thread would never end, if they take more than one read
 		return r.each(pid, &selection{pid: uint32(pid)}, f)
 	}
 	return r.OfThread(pid, f)
 }
 
-// OfThread is like Each, but reads only that thread.
+// OfThread is like Each, but reads only that thread. It is not for Mappings.
 func (r *Reader) OfThread(tid int, f func(Record)) error {
 	return r.each(tid, &selection{tid: uint32(tid)}, f)
 }

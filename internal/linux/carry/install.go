@@ -194,7 +194,8 @@ func runAll(p Process, calls []Call, data []byte) error {
 
 // watch fills the epoll files. An entry belongs to a number, so only the process itself can add it.
 func watch(p Process, epolls []image.Epoll) error {
-	calls, events := make([]Call, 0, MostCalls), make([]byte, 0, MostData)
+	var calls []Call
+	var events []byte
 	for _, e := range epolls {
 		for some := range slices.Chunk(e.Watches, MostCalls) {
 			calls, events = calls[:0], events[:0]

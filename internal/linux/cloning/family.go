@@ -11,8 +11,9 @@ import (
 
 // Write returns the script that gives a restored process its plain threads and forks.
 func Write(f *image.Family, at Place) (*Script, error) {
-	own := &List{}
-	s := &Script{Memory: make([]byte, 8, 1<<20), Lists: []*List{own}, place: at, ends: map[uint64]*List{}} // the first word is the Gate
+	const usual = 32 << 10                                                                                               // bytes for a fork, or for 16 threads
+	s := &Script{Memory: make([]byte, 8, usual*(1+len(f.Forks)+len(f.Threads)/16)), place: at, ends: map[uint64]*List{}} // the first word is the Gate
+	own := s.newList(nil, nil)
 	if len(f.Forks) > 0 {
 		// A fork gets anonymous memory and a userfaultfd of its own. Until then it lacks the memory that rseq writes to.
 		s.setRseq(own, f.Process.Rseq, rseqUnregister)
@@ -55,8 +56,7 @@ func (s *Script) clone(creator, l *List, flags, signal uint64) {
 
 // addThread adds a thread. fork is nil for one of the family's process.
 func (s *Script) addThread(creator *List, pid int, t *image.Thread, fork *image.Fork) {
-	l := &List{Thread: t}
-	s.Lists = append(s.Lists, l)
+	l := s.newList(t, nil)
 	s.setThread(l, pid, t)
 	s.setCredentials(l, t, fork, 0)
 	s.clone(creator, l, unix.CLONE_VM|unix.CLONE_FILES|unix.CLONE_FS|unix.CLONE_SIGHAND|unix.CLONE_THREAD|unix.CLONE_SYSVSEM, 0)
@@ -64,8 +64,7 @@ func (s *Script) addThread(creator *List, pid int, t *image.Thread, fork *image.
 
 func (s *Script) addFork(creator *List, parent *image.Origin, f *image.Fork) {
 	first := &f.Threads[0]
-	l := &List{Thread: first, Fork: f}
-	s.Lists = append(s.Lists, l)
+	l := s.newList(first, f)
 	table := s.inheritDescriptors(l, parent, f)
 	s.setMemory(l, table, parent, f)
 	s.openDescriptors(l, table, f)

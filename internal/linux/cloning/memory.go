@@ -22,7 +22,7 @@ const (
 func (s *Script) setMemory(l *List, t *table, parent *image.Origin, f *image.Fork) {
 	// The script's size is not known yet. Nothing else is near it.
 	kept := slices.Concat(s.place.Vdso, parent.Kernels, []image.Range{{Start: s.place.Address - image.PageSize, End: s.place.Address + PagesAt}})
-	var inherited, anonymous []image.Range
+	inherited, anonymous := make([]image.Range, 0, len(f.Mappings)), []image.Range(nil)
 	for _, m := range f.Mappings {
 		if m.Inherited {
 			inherited = append(inherited, m.Range)
@@ -30,6 +30,7 @@ func (s *Script) setMemory(l *List, t *table, parent *image.Origin, f *image.For
 			anonymous = append(anonymous, m.Range)
 		}
 	}
+	inherited = image.Joined(inherited)
 	_, others := image.Parted([]image.Range{{End: userEnd}}, image.Joined(append(kept, inherited...)))
 	for _, r := range others {
 		l.do(unix.SYS_MUNMAP, r.Start, r.End-r.Start)
@@ -47,7 +48,10 @@ func (s *Script) setMemory(l *List, t *table, parent *image.Origin, f *image.For
 		for len(pages) > 0 && pages[0].End <= m.Start {
 			pages = pages[1:]
 		}
-		own, _ := image.Parted([]image.Range{m.Range}, pages)
+		var own []image.Range
+		if len(pages) > 0 && pages[0].Start < m.End {
+			own, _ = image.Parted([]image.Range{m.Range}, pages)
+		}
 		s.setMapping(l, t, m, own)
 	}
 	const stackAt, auxvAndProgram, size = image.SectionStack, 0xffffffff << 32, 13 * 8 // struct prctl_mm_map

@@ -61,6 +61,7 @@ type Script struct {
 
 	place    Place
 	ends     map[uint64]*List // see ListAt
+	spare    [][]call         // of finished lists
 	pageSize uint64           // of the Pages so far
 }
 
@@ -85,25 +86,35 @@ type List struct {
 	Thread *image.Thread // nil for the family's process
 	Fork   *image.Fork   // nil unless the task is the first thread of a fork
 
-	start     uint64 // its position in Script.Memory
-	calls     []call
-	beforeEnd int // how many calls come before the Gate; all, if it does not wait there
+	start     uint64   // its position in Script.Memory
+	calls     []call   // until finish
+	wants     []uint64 // the result of each call
+	beforeEnd int      // how many calls come before the Gate; all, if it does not wait there
 	checked   int
 }
 
 type call struct {
 	number uint64
 	args   [6]uint64
-	want   uint64
+}
+
+// newList begins a list. Fresh memory is slow in a virtual machine, so it reuses that of a finished one.
+func (s *Script) newList(t *image.Thread, f *image.Fork) *List {
+	l := &List{Thread: t, Fork: f}
+	if n := len(s.spare) - 1; n >= 0 {
+		l.calls, s.spare = s.spare[n], s.spare[:n]
+	}
+	s.Lists = append(s.Lists, l)
+	return l
 }
 
 // do adds a call that must return 0.
 func (l *List) do(number uint64, args ...uint64) { l.expect(0, number, args...) }
 
 func (l *List) expect(want, number uint64, args ...uint64) {
-	c := call{number: number, want: want}
+	c := call{number: number}
 	copy(c.args[:], args)
-	l.calls = append(l.calls, c)
+	l.calls, l.wants = append(l.calls, c), append(l.wants, want)
 }
 
 // words adds data for a call, and returns its address.
@@ -131,6 +142,7 @@ func (s *Script) finish(l *List) uint64 {
 	for _, c := range l.calls {
 		s.words(c.number, c.args[0], c.args[1], c.args[2], c.args[3], c.args[4], c.args[5], notYet)
 	}
+	s.spare, l.calls = append(s.spare, l.calls[:0]), nil
 	end := s.words(Park, 0, 0, 0, 0, 0, 0, notYet)
 	s.ends[end], s.ends[end-callSize] = l, l // it may be stopped just after its last result
 	return s.place.Address + l.start
@@ -146,17 +158,22 @@ func (s *Script) ListAt(address uint64) *List { return s.ends[address] }
 // all. word returns the shared memory at a position. A call with an unexpected result is an error.
 func (s *Script) Check(word func(at uint64) uint64, beforeGate bool) (left int, err error) {
 	for _, l := range s.Lists {
-		end := len(l.calls)
+		end := len(l.wants)
 		if beforeGate {
 			end = l.beforeEnd
 		}
 		for ; l.checked < end; l.checked++ {
-			c, result := l.calls[l.checked], word(l.start+uint64(l.checked)*callSize+resultAt)
+			at := l.start + uint64(l.checked)*callSize
+			want, result := l.wants[l.checked], word(at+resultAt)
 			if result == notYet {
 				break
 			}
-			if c.want != anything && result != c.want {
-				return 0, l.failure(c, int64(result))
+			if want != anything && result != want {
+				c := call{number: word(at)}
+				for i := range c.args {
+					c.args[i] = word(at + 8*uint64(i+1))
+				}
+				return 0, l.failure(c, int64(want), int64(result))
 			}
 		}
 		left += max(0, end-l.checked)
@@ -164,14 +181,14 @@ func (s *Script) Check(word func(at uint64) uint64, beforeGate bool) (left int, 
 	return left, nil
 }
 
-func (l *List) failure(c call, result int64) error {
-	err := fmt.Errorf("it has returned %d instead of %d", result, int64(c.want))
+func (l *List) failure(c call, want, result int64) error {
+	err := fmt.Errorf("it has returned %d instead of %d", result, want)
 	if result < 0 && result > -4096 {
 		err = unix.Errno(-result)
 	}
 	switch {
 	case c.number == unix.SYS_CLONE3:
-		return fmt.Errorf("create task %d: %w", c.want, err)
+		return fmt.Errorf("create task %d: %w", want, err)
 	case l.Thread != nil:
 		return fmt.Errorf("task %d: system call %d with the arguments %#x: %w", l.Thread.Tid, c.number, c.args, err)
 	}

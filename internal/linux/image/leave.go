@@ -57,7 +57,11 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 
 // Joined sorts ranges and merges those that touch or overlap.
 func Joined(all []Range) (rising []Range) {
-	for _, r := range slices.SortedFunc(slices.Values(all), func(a, b Range) int { return cmp.Compare(a.Start, b.Start) }) {
+	if byStart := func(a, b Range) int { return cmp.Compare(a.Start, b.Start) }; !slices.IsSortedFunc(all, byStart) {
+		all = slices.Clone(all)
+		slices.SortFunc(all, byStart)
+	}
+	for _, r := range all {
 		if n := len(rising); n > 0 && r.Start <= rising[n-1].End {
 			rising[n-1].End = max(rising[n-1].End, r.End)
 			continue

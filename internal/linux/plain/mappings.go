@@ -54,6 +54,9 @@ func (k *kernel) readMappings(pid int) (all []mapping, err error) {
 			Range: image.Range{Start: f.start.Of(r), End: f.end.Of(r)}, flags: f.flags.Of(r) &^ vmBookkeeping,
 			file: path{f.mount.Of(r), f.name.Of(r)}, writesFile: f.mode.Of(r)&writes != 0,
 		}
+		if len(all) > 0 && m.Start < all[len(all)-1].End {
+			return
+		}
 		if m.file != (path{}) {
 			m.offset = f.offset.Of(r) * image.PageSize
 		} else {

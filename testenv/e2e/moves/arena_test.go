@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/linux/carry"
+	"drover/internal/linux/plain"
 	"drover/testenv/cluster"
 	"drover/testenv/host/disk"
 	"drover/testenv/host/hosttest"
@@ -28,8 +29,8 @@ type arena struct {
 	clean   map[string]map[string]int // what the hosts look like while the tree lives on that host
 }
 
-// pair is the tree that is struck where its size does not matter.
-var pair = shape{processes: 2, threads: 2, pages: 64, rest: 50 * time.Millisecond, idle: carry.Least + 8}
+// pair is the tree that is struck where its size does not matter. drover carries its threads and its idle connections.
+var pair = shape{processes: 2, threads: plain.Least/2 + 2, pages: 16, rest: 200 * time.Millisecond, idle: carry.Least + 8}
 
 // newArena makes an arena with a tree of that shape on alpha.
 func newArena(t *testing.T, coordinators []string, tree shape) *arena {
@@ -44,6 +45,8 @@ func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 	for _, to := range []string{"beta", "alpha"} {
 		if m := a.Move(t, struckTree, to, append(slices.Clone(quick), "--max-rounds", "1")...); tree.idle > 0 && m.Progress.Carried == 0 {
 			t.Errorf("CRIU has moved all %d idle connections", tree.idle)
+		} else if tree.threads == pair.threads && m.Progress.CarriedThreads == 0 {
+			t.Error("CRIU has moved all threads")
 		}
 		a.service.lives(t, to)
 		a.rooms.settled(t, to)

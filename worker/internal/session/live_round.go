@@ -7,6 +7,7 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
+	"drover/internal/linux/plain"
 	"drover/internal/linux/proc"
 	"drover/transfer"
 	workerapi "drover/worker/api"
@@ -115,6 +116,9 @@ func (c *precopy) shape() (shape cutover.Shape) {
 	shape.Sockets = len(sockets)
 	if c.memory.lazy() {
 		shape.Carried, shape.Rebuilt = c.forecaster.quiet, c.forecaster.quiet-c.forecaster.still
+	}
+	if c.memory.lazy() && c.forecaster.enabled() && !c.s.host.cfg.CRIUTasks {
+		shape.PlainThreads, shape.PlainForks = plain.Estimate(pids, c.tree.Process().Options().NoRing)
 	}
 	return shape
 }

@@ -22,6 +22,8 @@ const (
 	negligible = 3 * time.Millisecond
 	// longBlackout is the blackout of a tree whose processes, threads or sockets take much more time than the fixed costs.
 	longBlackout = 500 * time.Millisecond
+	// briefPatience is too short for such a tree to lose its clients, and with them its processes and sockets.
+	briefPatience = 10 * time.Second
 	// mostClosing is the number of pages (1 GiB) above which rounds still leave the CPUs to other processes, as long as
 	// each round halves what is left.
 	mostClosing = 1 << 18
@@ -98,6 +100,12 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 		s.Waited += last.Since
 	}
 	s.rounds, s.Best, s.overBudgetWhenIdle = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
+	if p.outOfReach(l) && l.Patience <= briefPatience {
+		if l.Strict {
+			return s, GiveUp
+		}
+		s.Waited = max(s.Waited, l.Patience)
+	}
 	switch {
 	case s.Waited < l.Patience:
 		return s, Again
@@ -116,6 +124,9 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	s.tries++
 	return s, Again
 }
+
+// outOfReach reports whether the blackout would be long and far over the budget even without writes and on idle hosts.
+func (p Prediction) outOfReach(l Limits) bool { return p.least > max(l.Downtime*3/2, longBlackout) }
 
 // littleToGain reports whether the blackout would be long and over the budget without any writes, and they cause less
 // than a tenth of it. Neither rounds nor a throttle are then worth their time.

@@ -243,6 +243,16 @@ func TestThreadsSocketsAndDescriptorsLengthenThePause(t *testing.T) {
 	}
 }
 
+func TestPlainThreadsAndForksCostLess(t *testing.T) {
+	all, plain := shaped(Shape{Threads: 500}), shaped(Shape{Threads: 500, PlainThreads: 500, PlainForks: 100})
+	for i := range all {
+		all[i].Track.Processes, plain[i].Track.Processes = 101, 101
+	}
+	if slow, fast := Predict(all, 4000, Watched).Blackout, Predict(plain, 4000, Watched).Blackout; fast > slow/2 {
+		t.Errorf("%s with plain tasks, and %s without", fast, slow)
+	}
+}
+
 func TestAWideTreeIsNeitherCopiedNorThrottledInVain(t *testing.T) {
 	made := shaped(Shape{Threads: 2000})
 	for _, c := range []struct {
@@ -252,7 +262,10 @@ func TestAWideTreeIsNeitherCopiedNorThrottledInVain(t *testing.T) {
 	}{
 		{"rounds still shrink", Limits{Rounds: 16, Downtime: 300 * time.Millisecond}, Freeze},
 		{"it may be throttled", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Throttle: 80}, Freeze},
-		{"its hosts may become less busy", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: time.Second}, Again},
+		{"no quiet moment would do", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: 5 * time.Second}, Freeze},
+		{"it is strict and patient", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: 5 * time.Second, Throttle: 80, Strict: true}, GiveUp},
+		{"its hosts may become less busy", Limits{Rounds: 16, Downtime: time.Second, Patience: time.Second}, Again},
+		{"it may lose its clients", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: time.Hour}, Again},
 		{"it is strict", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Strict: true}, GiveUp},
 	} {
 		if s, got := (State{}).Next(c.limits, made, Predict(made, 4000, Watched)); got != c.want || s.Throttle > 0 {

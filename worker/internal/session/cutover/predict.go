@@ -51,11 +51,14 @@ const (
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
 	eachProcess = 5 * time.Millisecond
 	// The same for the parts of a Shape.
-	eachThread     = 600 * time.Microsecond
-	eachSocket     = 200 * time.Microsecond
-	eachDescriptor = 30 * time.Microsecond
-	eachCarried    = 12 * time.Microsecond
-	eachRebuilt    = 10 * time.Microsecond
+	eachThread      = 600 * time.Microsecond
+	eachSocket      = 200 * time.Microsecond
+	eachDescriptor  = 30 * time.Microsecond
+	eachPlainThread = 300 * time.Microsecond
+	eachCarried     = 12 * time.Microsecond
+	eachRebuilt     = 10 * time.Microsecond
+	// plainShare is what a plain fork and its mappings cost, relative to CRIU's work on them.
+	plainShare = 0.3
 	// trips is the number of round trips for the verdict. The coordinators are assumed to be as far away as the target.
 	trips = 2
 	// coarseShare is what a page costs that is read and found unchanged, relative to a dirty one.
@@ -84,12 +87,21 @@ type Shape struct {
 	// Carried are those of the sockets that drover moves itself, and Rebuilt those of them that the target has to build in the
 	// pause.
 	Carried, Rebuilt int
+	// PlainThreads are those of the threads, and PlainForks those of the processes, that drover is likely to move itself.
+	PlainThreads, PlainForks int
 }
 
 func (s Shape) cost() time.Duration {
 	carried := min(s.Carried, s.Sockets) // they are counted at different times
-	return time.Duration(s.Threads)*eachThread + time.Duration(s.Descriptors-carried)*eachDescriptor + time.Duration(s.Sockets-carried)*eachSocket +
+	return time.Duration(s.Threads-s.PlainThreads)*eachThread + time.Duration(s.PlainThreads)*eachPlainThread +
+		time.Duration(s.Descriptors-carried)*eachDescriptor + time.Duration(s.Sockets-carried)*eachSocket +
 		time.Duration(carried)*eachCarried + time.Duration(min(s.Rebuilt, carried))*eachRebuilt
+}
+
+// processesCost returns the time for that many processes and mappings. It takes the mappings to be spread evenly.
+func (s Shape) processesCost(processes, mappings uint64) time.Duration {
+	plain := min(1, float64(s.PlainForks)/float64(max(processes, 1)))
+	return time.Duration(float64(time.Duration(processes)*eachProcess+time.Duration(mappings)*eachMapping) * (1 - plain*(1-plainShare)))
 }
 
 // Files is a round's work on the tree's mirrored files.
@@ -146,6 +158,7 @@ type Prediction struct {
 	DirtyRate float64       // pages a second
 	Rate      float64       // of the link, bytes a second
 	idle      time.Duration // Blackout if the tree wrote nothing
+	least     time.Duration // idle if the hosts had nothing else to do
 	wire      float64       // bytes that are sent in the freeze
 	pageWire  float64       // bytes that a dirty page takes on the wire
 
@@ -205,14 +218,14 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		files = last.filesWire() / max(last.Since, time.Millisecond).Seconds() * (last.Took + granting).Seconds()
 		scan = last.Files.Look
 	}
-	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + time.Duration(mappings)*eachMapping + scan
+	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + scan
 	p.wire = dirty*p.pageWire + files
 	p.Link = seconds(p.wire / p.Rate)
 	p.Changes = time.Duration(read)*c.dirty + p.Link
 	p.Link = max(0, p.Link-c.hidden)
 	reading, sending := float64(time.Duration(read)*c.dirty), p.Link // what the writes cost
 	if n := len(rounds); n >= 1 {
-		p.Own += time.Duration(rounds[n-1].Track.Processes)*eachProcess + time.Duration(rounds[n-1].Track.Shared)*c.shared
+		p.Own += rounds[n-1].Shape.processesCost(uint64(rounds[n-1].Track.Processes), mappings) + time.Duration(rounds[n-1].Track.Shared)*c.shared
 		p.Own += rounds[n-1].Shape.cost()
 		p.Own = time.Duration(float64(p.Own-scan)*crowded(rounds)) + scan
 		reading *= crowded(rounds)
@@ -222,6 +235,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p.Blackout = time.Duration(float64(p.Own)*slower) + p.Link
 	p.idle = p.Blackout - time.Duration(reading*slower) - sending
 	if n := len(rounds); n >= 1 {
+		p.least = time.Duration(float64(p.idle) / crowded(rounds))
 		last := rounds[n-1].Files
 		p.File = last.Longest
 		p.FileCost = time.Duration((float64(scan)*slower + float64(seconds(files/p.Rate))) * float64(last.LongestTook) / float64(max(last.Took, 1)))
