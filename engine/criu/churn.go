@@ -72,8 +72,9 @@ func (d *dump) freezeWhileStopping(ctx context.Context) (thaw func() error, err 
 	if err := setFrozen(cgroup, true); err != nil {
 		return thaw, err
 	}
-	awaitFrozen(ctx, cgroup, most)
-	d.enterHandlers()
+	if awaitFrozen(ctx, cgroup, most); d.enterHandlers() {
+		awaitFrozen(ctx, cgroup, frozenAtMost)
+	}
 	time.AfterFunc(most, func() { _ = thaw() }) // the caller gets its result
 	return thaw, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -40,7 +41,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		d.handover = e.newHandover(req.Tree)
 		d.handover.Recurs = req.Lazy && final == migration.Running // a restore point
 		h, err := d.run(ctx, req)
-		err = d.withoutHiding(e.closeOrphanedUffds(ctx, req.Tree, err))
+		err = d.withoutHiding(ctx, e.closeOrphanedUffds(ctx, req.Tree, err))
 		if err != nil {
 			_ = d.handover.Close() // it cannot fail
 		}
@@ -206,6 +207,8 @@ type dump struct {
 	stopped     bool // CRIU has stopped the whole tree
 	reading     bool // CRIU was allowed to read the stopped tree, and AtFreeze was started
 	interrupted bool // see noteInterruption
+
+	callerFailed atomic.Bool // AtFreeze has
 
 	kills      bool // CRIU leaves the frozen tree stopped, and the commit kills it
 	insidePids bool // CRIU is in the tree's pid namespace

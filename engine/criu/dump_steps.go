@@ -96,7 +96,10 @@ func (s *dumpSteps) beforeStop(ctx, progressing context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return d.hideTasks(s.req, s.opts.GetExternal())
+	if err := d.hideTasks(s.req, s.opts.GetExternal()); err != nil {
+		return errors.Join(err, d.handover.hold()) // the freeze has interrupted system calls
+	}
+	return nil
 }
 
 // beforeFreeze calls f, if it is not nil, and then repeats the checks of the tree, which has run meanwhile.
@@ -211,7 +214,11 @@ func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 		d.hidden.startScans(d.tasks)
 	}
 	if d.reading = true; s.req.AtFreeze != nil {
-		s.awaitAtFreeze = inBackground(func() error { return s.req.AtFreeze(ctx) })
+		s.awaitAtFreeze = inBackground(func() error {
+			err := s.req.AtFreeze(ctx)
+			d.callerFailed.Store(err != nil && ctx.Err() == nil)
+			return err
+		})
 	}
 	mayRead := func() error { return nil }
 	if s.req.Options.InSet {

@@ -22,11 +22,11 @@ func (d *dump) checkSignals() error {
 }
 
 // enterHandlers delivers the pending fault signals of a tree that checkSignals has marked. The tree is frozen, and
-// stays so.
-func (d *dump) enterHandlers() {
+// stays so. It reports whether there were any.
+func (d *dump) enterHandlers() bool {
 	injector := d.handover.Injector()
 	if _, noted := d.engine.faulting.Load(d.tree); !noted || injector == nil {
-		return
+		return false
 	}
 	r := calls.Resumption{Cgroup: d.tree.Cgroup, Pids: proc.Tree(d.tree.Pid, d.tree.Cgroup)}
 	for _, t := range stoppedThreads(r.Pids) {
@@ -35,9 +35,10 @@ func (d *dump) enterHandlers() {
 		}
 	}
 	if r.Faulted == nil {
-		return
+		return false
 	}
 	if err := injector.Resume(context.Background(), r); err != nil { // checkSignals then finds them
 		d.engine.log.Debug("threads could not enter the handlers of their faults", "pid", d.tree.Pid, "error", err)
 	}
+	return true
 }

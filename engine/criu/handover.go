@@ -65,11 +65,11 @@ func (h *handover) awaitWaits() {
 
 // Close implements io.Closer.
 func (h *handover) Close() error {
-	if h.detach != nil {
-		h.detach()
-	}
 	if h.noted != nil {
 		_, _ = h.noted() // nobody uses the injector or the images afterwards
+	}
+	if h.detach != nil {
+		h.detach()
 	}
 	return h.Freeze.Close()
 }

@@ -370,7 +370,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
-				unfinished = cmp.Or(unconfined(r.confiner.awaitTracer(ctx)), r.clone(ctx))
+				unfinished = r.clone(ctx)
 			}
 			if unfinished == nil {
 				unfinished = unconfined(r.confiner.apply(ctx, r.pid))

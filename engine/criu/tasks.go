@@ -5,12 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -44,7 +43,8 @@ type hiddenTasks struct {
 // newHiddenTasks returns nil if all tasks of the tree are left to CRIU.
 func (d *dump) newHiddenTasks(req engine.DumpRequest) *hiddenTasks {
 	threads, _ := os.ReadFile(filepath.Join(d.tree.Cgroup, "cgroup.threads")) // a tree without a cgroup has none
-	_, failed := d.engine.unplain.Load(d.tree)
+	at, failed := d.engine.unplain.Load(d.tree)
+	failed = failed && time.Since(at.(time.Time)) < retryHidingAfter
 	// The interceptor of a tree with seccomp filters comes after CRIU has listed the tasks.
 	if !req.Options.CarryTasks || failed || d.hidden.late != nil || d.engine.resumer == nil || bytes.Count(threads, []byte("\n")) <= plain.Least {
 		return nil
@@ -76,6 +76,9 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 		}
 	}
 	choice, unread := plain.Choose(tree)
+	if errors.Is(unread, plain.ErrVfork) { // CRIU would wait until the cgroup thaws by itself
+		return unread
+	}
 	if unread != nil {
 		d.engine.log.Info("CRIU moves all threads and processes, which takes longer", "pid", d.tree.Pid, "reason", unread)
 	}
@@ -207,13 +210,16 @@ func (h *hiddenTasks) applyFinal(signal unix.Signal) {
 	h.release()
 }
 
-// withoutHiding returns the error of a dump that has failed, perhaps because tasks were hidden. The tree's later dumps then
-// leave all tasks to CRIU.
-func (d *dump) withoutHiding(err error) error {
-	if err == nil || !d.tasks.any() || slices.ContainsFunc([]error{engine.ErrMoment, context.Canceled, context.DeadlineExceeded}, func(e error) bool { return errors.Is(err, e) }) {
+// retryHidingAfter is how long a tree's tasks are left to CRIU after a dump that has failed while they were hidden.
+const retryHidingAfter = 10 * time.Minute
+
+// withoutHiding returns the error of a dump that has failed. If hiding tasks may be the cause, that is an engine.ErrMoment, and
+// the next attempt hides none.
+func (d *dump) withoutHiding(ctx context.Context, err error) error {
+	if err == nil || !d.tasks.any() && !errors.Is(err, plain.ErrVfork) || d.callerFailed.Load() || ctx.Err() != nil || errors.Is(err, engine.ErrMoment) {
 		return err
 	}
-	d.engine.unplain.Store(d.tree, true)
-	d.engine.log.Warn("CRIU moves all threads and processes from now on, which takes longer", "pid", d.tree.Pid, "error", err)
-	return errs.New(errs.Failed, "%s: %w", fmt.Sprint(err), engine.ErrMoment).WithNext("try again: CRIU then dumps all threads and processes")
+	d.engine.unplain.Store(d.tree, time.Now())
+	d.engine.log.Warn("CRIU moves all threads and processes for a while, which takes longer", "pid", d.tree.Pid, "error", err)
+	return errs.New(errs.Failed, "%s: %w", err.Error(), engine.ErrMoment).WithNext("try again: CRIU then dumps all threads and processes")
 }

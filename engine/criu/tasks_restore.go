@@ -54,6 +54,9 @@ func (r *restore) clone(ctx context.Context) error {
 	if r.cloner == nil {
 		return nil
 	}
+	if err := r.confiner.awaitTracer(ctx); err != nil {
+		return unconfined(err)
+	}
 	ours, theirs, err := osfile.SocketPair(unix.SOCK_SEQPACKET, "userfaultfds")
 	if err != nil {
 		return errs.WrapAs(errs.Failed, err, "restore")

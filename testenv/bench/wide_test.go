@@ -92,6 +92,9 @@ func plainCRIU(b *testing.B, on *host.Host, command []string, load ...string) ti
 func BenchmarkWideDatabase(b *testing.B) {
 	machine(b)
 	c := newHosts(b)
+	if chosen("plain") {
+		b.Logf("light: plain CRIU %s", plainDatabase(b, c.Workers[0].Host).Round(time.Millisecond))
+	}
 	db, at := startWideDatabase(b, c), 0
 	for b.Loop() {
 		for _, load := range []struct {
@@ -110,6 +113,21 @@ func BenchmarkWideDatabase(b *testing.B) {
 			}
 		}
 	}
+}
+
+// plainDatabase returns how long CRIU alone takes for that database under the light load.
+func plainDatabase(b *testing.B, on *host.Host) time.Duration {
+	b.Helper()
+	const (
+		dir    = host.Disk + "/plain"
+		tools  = "PATH=$PATH:$(echo /usr/lib/postgresql/*/bin); export PGHOST=127.0.0.1 PGUSER=postgres; "
+		asUser = "setpriv --reuid=postgres --regid=postgres --init-groups "
+	)
+	hosttest.Run(b, on, "sh", "-c", tools+"install -d -o postgres -m 700 "+dir+" && "+asUser+"initdb -A trust --no-sync "+dir)
+	defer hosttest.Run(b, on, "sh", "-c", "rm -rf "+dir+" /dev/shm/PostgreSQL.*")
+	server := tools + "cd " + dir + "; exec unshare --ipc " + asUser + "postgres -D . -k '' -c shared_buffers=512MB -c max_connections=200 -c log_min_messages=panic"
+	load := fmt.Sprintf("%suntil pg_isready -q; do sleep 0.1; done; pgbench -qis 25 2>&1; pgbench -c %d -R %d -T 60 >/dev/null 2>&1 & sleep 8; echo ready; wait", tools, lightClients, lightRate)
+	return plainCRIU(b, on, []string{"sh", "-c", server}, "sh", "-c", load)
 }
 
 // The light load, in connections and transactions a second.

@@ -256,3 +256,20 @@ func newBell(t *testing.T) string {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return filepath.Join(dir, "bell")
 }
+
+func TestCopyingATreeLeavesItsForksTheirSharedPages(t *testing.T) {
+	onHost(t, func() {
+		const size = 32 << 20
+		v := startOutside(t, "python3", "-c", fmt.Sprintf("import os, signal\nkept = os.urandom(%d)\nos.fork() and print('ready', flush=True)\nsignal.pause()", size))
+		eventually(t, "it has forked", func() bool { return slices.Contains(v.reports(t), "ready") })
+		tracker := newWP(v.tree)
+		defer tracker.Close()
+		_, err := tracker.Round(t.Context(), received{}.take)
+		must(t, err)
+		for _, pid := range v.pids() {
+			if shared := proc.MemoryTotals(pid).Bytes("Shared_Dirty"); shared < size {
+				t.Errorf("pid %d shares %d bytes, want %d", pid, shared, size)
+			}
+		}
+	})
+}

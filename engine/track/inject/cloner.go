@@ -109,7 +109,8 @@ func (c *cloner) findPlace() error {
 	if i < 0 {
 		return errors.Join(err, errors.New("its address space is full"))
 	}
-	c.place.Address, c.place.Bounding = free[i].Start+room, proc.Status(c.t.tid).Bits("CapPrm")
+	status := proc.Status(c.t.tid)
+	c.place.Address, c.place.Permitted, c.place.Bounding = free[i].Start+room, status.Bits("CapPrm"), status.Bits("CapBnd")
 	return err
 }
 
@@ -207,19 +208,19 @@ func (c *cloner) word(at uint64) *atomic.Uint64 {
 
 // await waits until all calls have returned, or those before the gate.
 func (c *cloner) await(beforeGate bool) error {
-	const lookEvery = 100 * time.Millisecond
-	was, changed, looked := -1, time.Now(), time.Now()
+	const pollEvery = 100 * time.Millisecond
+	was, changed, polled := -1, time.Now(), time.Now()
 	for {
 		left, err := c.script.Check(func(at uint64) uint64 { return c.word(at).Load() }, beforeGate)
 		switch now := time.Now(); {
 		case err != nil || left == 0:
 			return err
 		case left != was:
-			was, changed, looked = left, now, now
+			was, changed, polled = left, now, now
 		case now.Sub(changed) > stepWithin:
 			return fmt.Errorf("%d system calls have not returned within %s: %w", left, stepWithin, ErrStuck)
-		case now.Sub(looked) > lookEvery:
-			if looked = now; c.anyEnded() {
+		case now.Sub(polled) > pollEvery:
+			if polled = now; c.anyEnded() {
 				return fmt.Errorf("it or one of its forks has ended: %w", unix.ESRCH)
 			}
 		}

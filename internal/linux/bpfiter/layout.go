@@ -16,6 +16,7 @@ import (
 // Kind says of what a Reader reads one Record each.
 type Kind struct{ iterator, root string } // the kernel's names of the iterator, and of the object in its context
 
+// The kinds.
 var (
 	Descriptors = Kind{"task_file", "file"} // the root is a struct file
 	Mappings    = Kind{"task_vma", "vma"}   // a struct vm_area_struct

@@ -78,7 +78,8 @@ type Place struct {
 	// File and Socket are descriptors of the family's process. Each fork sends its pid and its userfaultfd to the socket.
 	File, Socket int
 	Vdso         []image.Range // the mappings of that process that the kernel provides
-	Bounding     uint64        // its bounding set of capabilities
+
+	Permitted, Bounding uint64 // its capabilities
 }
 
 // List has the calls of one task.

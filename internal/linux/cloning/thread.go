@@ -57,13 +57,12 @@ func (s *Script) setCredentials(l *List, t *image.Thread, fork *image.Fork, extr
 		}
 	}
 	// The inheritable and the ambient set may have what the bounding set or the securebits will forbid to add.
-	all := s.place.Bounding
-	s.setCapabilities(l, all, all, c.Inheritable)
+	s.setCapabilities(l, s.place.Permitted, s.place.Permitted, c.Inheritable)
 	for capability := range uint64(64) {
 		if c.Ambient&(1<<capability) != 0 {
 			l.do(unix.SYS_PRCTL, unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, capability)
 		}
-		if all&^c.Bounding&(1<<capability) != 0 {
+		if s.place.Bounding&^c.Bounding&(1<<capability) != 0 {
 			l.do(unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, capability)
 		}
 	}

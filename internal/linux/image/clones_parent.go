@@ -64,7 +64,7 @@ type entryOfMapping struct {
 
 func decodeMapping(f fields, raw []byte) entryOfMapping {
 	var n [10]uint64
-	f.fill(1, n[:])
+	f.fill(n[:])
 	return entryOfMapping{mapping{Range{n[0], n[1]}, n[4], n[5], n[6], n[8], n[3], n[9]}, n[2], raw}
 }
 

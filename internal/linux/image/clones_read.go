@@ -180,9 +180,9 @@ func (p *parent) decodeProcess(raw []byte, f *Fork) bool {
 	process, _ := parse(raw)
 	timers := process.inner(processTimers)
 	var virtual, profile Alarm
-	timers.inner(timersReal).fill(1, f.Alarm[:])
-	timers.inner(timersReal+1).fill(1, virtual[:])
-	timers.inner(timersReal+2).fill(1, profile[:])
+	timers.inner(timersReal).fill(f.Alarm[:])
+	timers.inner(timersReal+1).fill(virtual[:])
+	timers.inner(timersReal+2).fill(profile[:])
 	f.Threads[0].Blocked, f.OOMScore = process.number(processBlocked), int32(process.number(processOOMScore))
 	var plain bool
 	f.Signals, plain = decodeSignals(process.inner(processSignals))
@@ -201,7 +201,7 @@ func decodeActions(process fields, into *Actions) bool {
 		if f, _ = parseInto(f, raw); i == len(into) || f.number(5) != 0 {
 			return false
 		}
-		f.fill(1, into[i][:])
+		f.fill(into[i][:])
 		i++
 	}
 	return i == len(into)
@@ -211,7 +211,7 @@ func decodeLimits(process fields, into *Limits) bool {
 	all := slices.Collect(process.inner(processLimits).strings(1))
 	for i := range min(len(all), len(into)) {
 		f, _ := parse(all[i])
-		f.fill(1, into[i][:])
+		f.fill(into[i][:])
 	}
 	return len(all) == len(into)
 }
@@ -248,7 +248,7 @@ func (r *cloneReader) readMemory(p *parent, f *Fork) (plain bool, err error) {
 		return false, err
 	}
 	mm, _ := parseInto(make(fields, 0, len(raw)/32), raw)
-	mm.fill(1, f.Sections[:])
+	mm.fill(f.Sections[:])
 	f.Dumpable, f.Mappings = uint32(mm.number(mmDumpable)), make([]ForkMapping, 0, len(mm))
 	var entry fields
 	var mayHavePages []Range

@@ -163,7 +163,7 @@ func (m model) decode(core fields, tid int, filtered bool) (t Thread, plain bool
 		Policy: uint32(own.number(threadPolicy)), Priority: uint32(own.number(threadPriority)),
 		Context: Context{Blocked: own.number(threadBlocked), Rseq: decodeRseq(rseq), Vectors: decodeVectors(info.raw(x86Vectors))},
 	}
-	registers.fill(1, t.Registers[:])
+	registers.fill(t.Registers[:])
 	t.Credentials = decodeCredentials(own.inner(threadCredentials))
 	if !filtered {
 		m.seccomp = nil
@@ -223,7 +223,7 @@ func decodeVectors(entry []byte) []byte {
 // decodeCredentials returns nil if the thread has a security label.
 func decodeCredentials(f fields) *Credentials {
 	var n [8]uint64
-	f.fill(1, n[:])
+	f.fill(n[:])
 	c := &Credentials{
 		Users: IDs{uint32(n[0]), uint32(n[2]), uint32(n[4]), uint32(n[6])}, Groups: IDs{uint32(n[1]), uint32(n[3]), uint32(n[5]), uint32(n[7])},
 		SecureBits: uint32(f.number(credentialsBits)), NoNewPrivileges: f.number(credentialsNoPrivileges) != 0,

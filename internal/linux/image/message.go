@@ -44,10 +44,10 @@ func messageOf(values ...uint64) (m message) {
 	return m
 }
 
-// fill sets values to the fields from first on.
-func (f fields) fill(first protowire.Number, values []uint64) {
+// fill sets values to the fields from 1 on.
+func (f fields) fill(values []uint64) {
 	for _, one := range f {
-		if i := int(one.num - first); i >= 0 && i < len(values) && one.bytes == nil {
+		if i := int(one.num - 1); i >= 0 && i < len(values) && one.bytes == nil {
 			values[i] = one.number
 		}
 	}

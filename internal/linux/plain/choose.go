@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -86,6 +87,9 @@ type chooser struct {
 	owners map[uint64]int // how many processes have each of threadFields.shared
 }
 
+// ErrVfork means that a thread waits for a child, and so cannot be stopped while that is frozen.
+var ErrVfork = errors.New("a thread waits in vfork")
+
 // Choose finds the plain tasks of a tree. It returns nil if there are fewer than Least. Nothing of the tree may run until
 // CRIU has dumped it.
 func Choose(t Tree) (*Choice, error) {
@@ -162,6 +166,9 @@ func (c *chooser) read(pid int, p *process) (children [][]int, err error) {
 	}
 	if slices.ContainsFunc(p.threads, func(t thread) bool { return c.thread.frozen.Of(t.record)|c.thread.ended.Of(t.record) == 0 }) {
 		return nil, fmt.Errorf("a thread of pid %d has not left its system call", pid) // which may yet change the process
+	}
+	if c.thread.vforked.Of(p.first().record) != 0 {
+		return nil, ErrVfork
 	}
 	p.mappings = sync.OnceValues(func() ([]mapping, error) { return c.readMappings(pid) })
 	p.table = sync.OnceValues(func() (map[uint64]int, error) { return c.readTable(pid) })

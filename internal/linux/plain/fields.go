@@ -40,6 +40,7 @@ type threadFields struct {
 	unused []field // zero in every plain task
 	shared []field // equal within a process, and in no two processes
 
+	vforked     field   // it is a child whose parent waits in vfork
 	shadowStack []field // zero unless it has one
 
 	level, frozen, jobs, ended field
@@ -71,12 +72,12 @@ func newThreadFields(l *bpfiter.Layout, task *bpfiter.Object) *threadFields {
 			all(pid, "pid", "level"),
 		),
 		unused: slices.Concat(
-			all(task, t, "ptrace", "pending.signal", "vfork_done", "syscall_dispatch.len", "thread.io_bitmap"),
+			all(task, t, "ptrace", "pending.signal", "syscall_dispatch.len", "thread.io_bitmap"),
 			some(task, t, "io_uring", "utask", "syscall_dispatch.selector", "thread.iopl_emul", "thread.features"),
 			[]field{task.Optional(t, "compat_robust_list", "futex.compat_robust_list")},
 		),
-		shadowStack: some(task, t, "thread.features"),
-		shared:      all(task, t, "mm", "files", "fs", "sighand"),
+		vforked: task.Field(t, "vfork_done"), shadowStack: some(task, t, "thread.features"),
+		shared: all(task, t, "mm", "files", "fs", "sighand"),
 
 		level: pid.Field("pid", "level"), frozen: task.Field(t, "frozen"), jobs: task.Field(t, "jobctl"), ended: task.Field(t, "exit_state"),
 		pids: pid.Array("pid", "numbers", 4*mostLevels, 4), children: task.Field(t, "children.next"), childrenAt: l.Offset(t, "children"),

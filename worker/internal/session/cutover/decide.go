@@ -22,8 +22,8 @@ const (
 	negligible = 3 * time.Millisecond
 	// longBlackout is the blackout of a tree whose processes, threads or sockets take much more time than the fixed costs.
 	longBlackout = 500 * time.Millisecond
-	// briefPatience is too short for such a tree to lose its clients, and with them its processes and sockets.
-	briefPatience = 10 * time.Second
+	// briefWait is too short for such a tree to lose its clients, and with them its processes and sockets.
+	briefWait = 10 * time.Second
 	// mostClosing is the number of pages (1 GiB) above which rounds still leave the CPUs to other processes, as long as
 	// each round halves what is left.
 	mostClosing = 1 << 18
@@ -100,7 +100,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 		s.Waited += last.Since
 	}
 	s.rounds, s.Best, s.overBudgetWhenIdle = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
-	if p.outOfReach(l) && l.Patience <= briefPatience {
+	if p.outOfReach(l) && l.Patience <= briefWait {
 		if l.Strict {
 			return s, GiveUp
 		}
