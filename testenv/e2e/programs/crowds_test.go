@@ -41,7 +41,7 @@ func descriptorsByRank(facts likeness.Facts) likeness.Facts {
 		if byPid[pid] == nil {
 			byPid[pid] = likeness.Facts{}
 		}
-		byPid[pid][fact[strings.Index(fact, "descriptor"):]] = unsetData.ReplaceAllString(value, "data: $1")
+		byPid[pid][strings.TrimPrefix(fact, fmt.Sprint("process ", pid, " "))] = unsetData.ReplaceAllString(value, "data: $1")
 	}
 	ranked := likeness.Facts{}
 	for rank, pid := range slices.Sorted(maps.Keys(byPid)) {
