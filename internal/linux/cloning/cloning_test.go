@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"drover/internal/linux/image"
+	"drover/internal/testseed/property"
 )
 
 func TestAFilterMustAllowTheCallInWhichClonesWait(t *testing.T) {
@@ -72,7 +73,7 @@ func play(t *rapid.T, l *List, table map[int]openFile) {
 }
 
 func TestAForkGetsExactlyItsDescriptors(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		numbers := rapid.SliceOfNDistinct(rapid.IntRange(0, 15), 3, 12, rapid.ID)
 		theirs := numbers.Draw(t, "the script's two descriptors, and the parent's")
 		s, parent, fork := &Script{place: Place{File: theirs[0], Socket: theirs[1]}}, &image.Origin{CloseOnExec: map[int]bool{}}, &image.Fork{}
