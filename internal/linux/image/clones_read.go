@@ -181,8 +181,8 @@ func (p *parent) decodeProcess(raw []byte, f *Fork) bool {
 	timers := process.inner(processTimers)
 	var virtual, profile Alarm
 	timers.inner(timersReal).fill(f.Alarm[:])
-	timers.inner(timersReal+1).fill(virtual[:])
-	timers.inner(timersReal+2).fill(profile[:])
+	timers.inner(timersReal + 1).fill(virtual[:])
+	timers.inner(timersReal + 2).fill(profile[:])
 	f.Threads[0].Blocked, f.OOMScore = process.number(processBlocked), int32(process.number(processOOMScore))
 	var plain bool
 	f.Signals, plain = decodeSignals(process.inner(processSignals))

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -64,10 +66,20 @@ func (f footprint) since(earlier footprint, spare int) []string {
 	diff := slices.DeleteFunc(f.things.Diff(earlier.things), expected)
 	for m, n := range f.descriptors {
 		if before := earlier.descriptors[m]; n > before+spare {
-			diff = append(diff, fmt.Sprintf("+ %s: %d descriptors of its daemon, %d before", m.Name, n, before))
+			diff = append(diff, fmt.Sprintf("+ %s: %d descriptors of its daemon, %d before: %q", m.Name, n, before, openFilesOf(m)))
 		}
 	}
 	return diff
+}
+
+// openFilesOf names what a member's daemon has open.
+func openFilesOf(m *cluster.Member) (names []string) {
+	links, _ := filepath.Glob(m.Path(fmt.Sprintf("/proc/%d/fd/*", m.Daemon.Pid))) // the pattern is valid
+	for _, link := range links {
+		name, _ := os.Readlink(link) // it may be closed by now
+		names = append(names, name)
+	}
+	return names
 }
 
 // nothingLeft fails the test unless the hosts look as they did at remember.
