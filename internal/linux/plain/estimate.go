@@ -1,9 +1,13 @@
 package plain
 
-import "drover/internal/linux/proc"
+import (
+	"drover/internal/linux/proc"
+	"drover/internal/linux/xsave"
+)
 
 // Estimate returns how many threads and forks of a running tree are likely to be plain, without the first thread of each
-// process. ownFilter says that drover has given the tree a seccomp filter.
+// process. It loads no BPF program, which a worker would keep for ever.
+// ownFilter says that drover has given the tree a seccomp filter.
 func Estimate(pids []int, ownFilter bool) (threads, forks int) {
 	all, parents := map[int]proc.Process{}, map[int]bool{}
 	for _, pid := range pids {
@@ -20,7 +24,7 @@ func Estimate(pids []int, ownFilter bool) (threads, forks int) {
 			forks++
 		}
 	}
-	if threads+forks < Least || Available() != nil {
+	if threads+forks < Least || xsave.Here().Size == 0 {
 		return 0, 0
 	}
 	return threads, forks
