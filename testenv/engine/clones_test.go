@@ -93,12 +93,24 @@ func (f *cloned) dump(atFreeze func(context.Context) error) (h engine.Hold, err 
 // hide dumps the tree, and checks whether tasks were hidden.
 func (f *cloned) hide(want bool) engine.Hold {
 	f.Helper()
+	awaitEmptyQueues(f.T, f.pids()[0])
 	h, err := f.dump(nil)
 	must(f, err)
 	if threads, forks, _ := image.CountClones(f.images.Name()); want != (threads > 0 && forks > 0) {
 		f.Fatalf("%d threads and %d forks are hidden", threads, forks)
 	}
 	return h
+}
+
+// awaitEmptyQueues waits until all that a clients.Family has sent is read and acknowledged, so that its forks are plain.
+func awaitEmptyQueues(t *testing.T, pid int) {
+	t.Helper()
+	eventually(t, "its connections are quiet", func() bool {
+		table, err := os.ReadFile(proc.Path(pid, "net/tcp"))
+		return err == nil && !slices.ContainsFunc(strings.Split(string(table), "\n"), func(line string) bool {
+			return strings.Contains(line, " 01 ") && !strings.Contains(line, " 01 00000000:00000000 ")
+		})
+	})
 }
 
 // end dumps the tree and ends it. It returns its memory.
@@ -160,6 +172,7 @@ func TestNoDeathHarmsOrReleasesHiddenTasks(t *testing.T) {
 		f.awaitAnswer()
 
 		t.Log("it dies during the dump: that fails, and the next leaves all tasks to CRIU")
+		awaitEmptyQueues(t, f.tree.Pid)
 		if _, err := f.dump(func(context.Context) error { f.killInjectors(); return nil }); !errors.Is(err, engine.ErrMoment) {
 			t.Fatalf("the dump has returned %v", err)
 		}

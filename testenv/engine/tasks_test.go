@@ -108,6 +108,9 @@ func tasksIn(t *testing.T, dir string) map[string]string {
 				alarm := tc.GetTimers().GetReal()
 				tc.Flags, alarm.Vusec, alarm.Vsec = nil, nil, new((alarm.GetVsec()+5000)/10000) // no restore reads the flags
 			}
+			if later := c.GetThreadInfo().GetFpregs().GetXsave(); later != nil {
+				later.BndregState = nil // of MPX, which CRIU leaves out on some processors that have it
+			}
 			if r := c.GetThreadInfo().GetGpregs(); r.GetOrigAx() == epollWait {
 				r.R10 = new(r.GetR10() / 1e6) // the milliseconds that are left
 			}
