@@ -108,6 +108,7 @@ type processFields struct {
 	unused []field // zero in every plain fork
 
 	signalFlags, timers, exitSignal, memoryFlags field
+	memorySettings                               uint64 // the memoryFlags of PR_SET_THP_DISABLE and PR_SET_MDWE
 	pid, terminal                                field
 	groups                                       []field // the struct pid of the thread, process, group and session
 
@@ -137,6 +138,9 @@ func newProcessFields(l *bpfiter.Layout, task *bpfiter.Object) *processFields {
 		sections: all(mm, m, "start_code", "end_code", "start_data", "end_data", "start_stack", "start_brk", "brk", "arg_start", "arg_end", "env_start", "env_end"),
 		alarmSet: signal.Field(s, "real_timer.is_queued", "real_timer.state"), alarmAt: signal.Field(s, "real_timer.node.expires"),
 		alarmEvery: signal.Field(s, "it_real_incr"), oomScore: signal.Field(s, "oom_score_adj"), umask: fs.Field("fs_struct", "umask"),
+	}
+	if f.memorySettings = 1<<24 | 1<<28 | 1<<29; l.Has(m, "flags.__mm_flags") { // before Linux 6.18 the next has another meaning
+		f.memorySettings |= 1 << 23
 	}
 	if f.dumpable = f.memoryFlags; l.Has(t, "exec_state") {
 		f.dumpable = task.Follow(t, "exec_state").Field("task_exec_state", "dumpable")

@@ -31,11 +31,10 @@ func (k *kernel) isStopped(r bpfiter.Record) bool {
 
 // isLikeParent reports whether a process differs from its parent only in what describeProcess reads.
 func (k *kernel) isLikeParent(r, parent bpfiter.Record) bool {
-	const settings = 1<<23 | 1<<24 | 1<<28 | 1<<29 // the flags of PR_SET_THP_DISABLE and PR_SET_MDWE
 	f := k.process
 	inGroup := allEqual([]field{f.groups[ofGroup], f.groups[ofSession], f.terminal}, r, parent)
 	return allZero(f.unused, r) && allEqual(f.equal, r, parent) && !k.isStopped(r) && f.timers.Of(r) == 0 && f.exitSignal.Of(r) == uint64(unix.SIGCHLD) &&
-		(f.memoryFlags.Of(r)^f.memoryFlags.Of(parent))&settings == 0 && (inGroup || k.leadsSession(r) && f.terminal.Of(r) == 0)
+		(f.memoryFlags.Of(r)^f.memoryFlags.Of(parent))&f.memorySettings == 0 && (inGroup || k.leadsSession(r) && f.terminal.Of(r) == 0)
 }
 
 func (k *kernel) leadsSession(r bpfiter.Record) bool {
