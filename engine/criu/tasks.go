@@ -31,6 +31,8 @@ import (
 type hiddenTasks struct {
 	listings atomic.Pointer[taskListings] // nil unless tasks are hidden
 
+	relies bool // something was chosen that holds only while the tree does not run
+
 	choice   *plain.Choice // nil unless tasks are hidden
 	hidden   map[int]bool  // their ids on this host
 	injector *inject.Injector
@@ -68,7 +70,7 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 	tree := plain.Tree{Root: d.tree.Pid, External: external}
 	if d.files != nil && !req.Options.InSet { // the connections of a set are not locked yet
 		tree.Carry = func(pids []int, whole map[int]bool) map[int]image.Hidden {
-			if err = d.lockTraffic(); err != nil {
+			if h.relies, err = true, d.lockTraffic(); err != nil {
 				return nil
 			}
 			d.startHidingFiles(func() error { return nil }, pids, whole)
@@ -86,7 +88,7 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 		return err
 	}
 	tids := choice.Hidden()
-	h.choice, h.hidden = choice, make(map[int]bool, len(tids))
+	h.relies, h.choice, h.hidden = true, choice, make(map[int]bool, len(tids))
 	for _, tid := range tids {
 		h.hidden[tid] = true
 	}
@@ -122,6 +124,8 @@ func scanAnonymous(file *os.File, anonymous []image.Range) (pages []image.Range,
 // any reports whether tasks are hidden.
 func (h *hiddenTasks) any() bool { return h != nil && h.choice != nil }
 
+func (h *hiddenTasks) reliesOnFreeze() bool { return h != nil && h.relies }
+
 // hides reports whether a thread, or a process with that pid, is hidden.
 func (h *hiddenTasks) hides(tid int) bool { return h.any() && h.hidden[tid] }
 
@@ -139,12 +143,11 @@ func (h *hiddenTasks) threads(root int) (all []stoppedThread) {
 }
 
 // awaitStop returns when the hidden tasks are stopped. CRIU must have stopped the others, and the cgroup must still be frozen.
-func (h *hiddenTasks) awaitStop(cgroup string) error {
-	if !h.any() {
-		return nil
+func (h *hiddenTasks) awaitStop(cgroup string) (err error) {
+	if h.any() {
+		err = errors.Join(h.stopped(), h.listings.Load().remove())
 	}
-	err := errors.Join(h.stopped(), h.listings.Load().remove())
-	if err == nil && !freezer.Frozen(cgroup) {
+	if err == nil && h.reliesOnFreeze() && !freezer.Frozen(cgroup) {
 		err = errors.New("the tree has run since they were chosen")
 	}
 	return err
@@ -216,7 +219,7 @@ const retryHidingAfter = 10 * time.Minute
 // withoutHiding returns the error of a dump that has failed. If hiding tasks may be the cause, that is an engine.ErrMoment, and
 // the next attempt hides none.
 func (d *dump) withoutHiding(ctx context.Context, err error) error {
-	if err == nil || !d.tasks.any() && !errors.Is(err, plain.ErrVfork) || d.callerFailed.Load() || ctx.Err() != nil || errors.Is(err, engine.ErrMoment) {
+	if err == nil || !d.tasks.reliesOnFreeze() && !errors.Is(err, plain.ErrVfork) || d.callerFailed.Load() || ctx.Err() != nil || errors.Is(err, engine.ErrMoment) {
 		return err
 	}
 	d.engine.unplain.Store(d.tree, time.Now())
