@@ -121,6 +121,9 @@ func (c *trial) side(r migration.Role) *cluster.Member {
 	return c.target
 }
 
+// timeToDie is how long a daemon that the OOM killer chose just before it was fed may take to end.
+const timeToDie = 5 * time.Second
+
 func (c *trial) strikeDaemon(m *cluster.Member, what fault) (repair func(), _ error) {
 	again := func() {
 		if err := m.Restart(c.t.Context()); err != nil {
@@ -142,7 +145,7 @@ func (c *trial) strikeDaemon(m *cluster.Member, what fault) (repair func(), _ er
 		select {
 		case <-m.Daemon.Ended():
 			again()
-		default: // it did not ask for memory
+		case <-time.After(timeToDie): // it did not ask for memory
 		}
 	}, nil
 }
