@@ -57,6 +57,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	moved := r.s.moved(req.Cgroup)
 	ctx, cancel := untilStalled(ctx, req.Timeout, func() uint64 { return moved() + r.memory.copied.Load() })
 	defer cancel()
+	go r.stacks.watch(ctx, r.s.cmd.Process.Pid, req.Cgroup)
 	begin := time.Now()
 	opts := options(req.Options, r.s.images, restoreLog)
 	if r.carried.isLarge {
@@ -208,6 +209,7 @@ type restore struct {
 	shown     []stoppedThread // the tasks that CRIU has made; set only with clones
 	stops     bool            // the tree is left stopped
 	confiner  confiner
+	stacks    stacks
 	freeze    *resume.Freeze
 	calls     func() calls.Resumption // set by planHandover
 	leaves    *departure
@@ -397,6 +399,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	if err = failure("restore", r.s.images, restoreLog, resp, err); unfinished != nil {
 		err = unfinished
 	}
+	r.stacks.appendTo(osfile.Path(r.s.images, restoreLog))
 	if err := r.sweep(context.WithoutCancel(ctx)); err != nil {
 		r.engine.log.Error("half-restored processes are left", "cgroup", r.cgroup, "error", err)
 	}

@@ -76,7 +76,8 @@ func (r *run) didNotMove(t *testing.T, m api.Migration, err error) {
 		r.refused(t, err.Error())
 	case m.Phase == migration.RolledBack:
 		r.record.broken++
-		t.Errorf("the doctor said GO, and then: %v", err)
+		log, _ := os.ReadFile(r.tree.other.Path("/run/drover/failed/" + r.tree.name + ".log")) // only a restore leaves one there
+		t.Errorf("the doctor said GO, and then: %v\n%s", err, log)
 	default:
 		t.Fatalf("the move stands at %q: %v", m.Phase, err)
 	}

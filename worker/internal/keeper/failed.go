@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
 )
 
 // Limits on the kept logs of failed dumps and restores. The logs are in the run directory, and so take up memory.
@@ -23,12 +25,15 @@ const (
 
 // keepLog copies CRIU's log from the image directory of a failed dump or restore to c.FailedLog. It returns cause, with
 // the log's path added if cause mentions CRIU. The log of a cancelled or aborted call says nothing new, so it does not
-// replace an earlier log.
+// replace an earlier log, unless the call has hung for long enough to add its stacks.
 func (c *Client) keepLog(cause error, images *os.File, name string) error {
-	if c.FailedLog == "" || errors.Is(cause, context.Canceled) || errs.KindOf(cause) == errs.Aborted {
+	log, err := readEnd(osfile.Path(images, name)) // CRIU may not have begun
+	cancelled := errors.Is(cause, context.Canceled) || errs.KindOf(cause) == errs.Aborted
+	if err != nil || c.FailedLog == "" || cancelled && !bytes.Contains(log, []byte(proc.StacksHeading)) {
 		return cause
 	}
-	if copyEnd(osfile.Path(images, name), c.FailedLog) != nil { // CRIU may not have begun
+	// Only root may read the copy, because it contains the tree's paths and addresses.
+	if os.MkdirAll(filepath.Dir(c.FailedLog), 0o700) != nil || os.WriteFile(c.FailedLog, log, 0o600) != nil {
 		return cause
 	}
 	dropOldest(filepath.Dir(c.FailedLog))
@@ -39,23 +44,18 @@ func (c *Client) keepLog(cause error, images *os.File, name string) error {
 	return errs.New(errs.KindOf(cause), "%w; CRIU's log is %s on %s", cause, c.FailedLog, cmp.Or(host, "that host"))
 }
 
-// copyEnd copies the last failedLogSize bytes of a log, replacing the destination. Only root may read the copy, because
-// it contains the tree's paths and addresses.
-func copyEnd(from, to string) error {
-	f, err := osfile.OpenPlain(from, os.O_RDONLY, 0)
+// readEnd returns the last failedLogSize bytes of a log.
+func readEnd(path string) ([]byte, error) {
+	f, err := osfile.OpenPlain(path, os.O_RDONLY, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer f.Close()
 	st, err := f.Stat()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	end, err := io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-failedLogSize), failedLogSize))
-	if err = errors.Join(err, os.MkdirAll(filepath.Dir(to), 0o700)); err != nil {
-		return err
-	}
-	return os.WriteFile(to, end, 0o600)
+	return io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-failedLogSize), failedLogSize))
 }
 
 // dropOldest removes all but the newest mostFailedLogs logs in dir. The limit is needed because a host on which a

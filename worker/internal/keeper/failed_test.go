@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 )
 
 func TestTheEndOfAFailedLogIsKeptWithinBounds(t *testing.T) {
@@ -37,5 +39,20 @@ func TestTheEndOfAFailedLogIsKeptWithinBounds(t *testing.T) {
 	}
 	if err := c.keepLog(cause, images, "dump.log"); err.Error() != cause.Error() {
 		t.Errorf("without a log, the error is %v", err)
+	}
+}
+
+func TestTheLogOfACancelledRestoreIsKeptOnlyIfItHasHung(t *testing.T) {
+	for log, want := range map[string]bool{"begun": false, "begun" + proc.Stacks([]int{os.Getpid()}): true} {
+		dir := t.TempDir()
+		images, err := os.Open(dir)
+		if err = errors.Join(err, os.WriteFile(dir+"/restore.log", []byte(log), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		c := &Client{FailedLog: filepath.Join(t.TempDir(), "kept.log")}
+		err = errors.Join(c.keepLog(context.Canceled, images, "restore.log"), images.Close())
+		if kept, _ := os.ReadFile(c.FailedLog); (string(kept) == log) != want || !errors.Is(err, context.Canceled) {
+			t.Errorf("of %q, %q is kept: %v", log, kept, err)
+		}
 	}
 }
