@@ -1,6 +1,7 @@
 package criu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,7 +44,7 @@ func amendImages(root int, images string, s survey) error {
 	if err != nil {
 		return errs.New(errs.Failed, "dump pid %d: read the state of its open files: %w", root, err)
 	}
-	if err := image.WriteRepairs(images, all); err != nil {
+	if err := cmp.Or(image.WriteRepairs(images, all), all.ForgetUnlinked(images)); err != nil {
 		return err
 	}
 	err = image.RepairEntries(images, proc.Path(root, "root"))
@@ -71,6 +72,7 @@ func amendFiles(root int, images string, all image.Repairs, s survey) error {
 type repairs struct {
 	image.Repairs
 	locks     []image.Lock
+	inFlight  map[uint64]int // see image.Repairs.InFlight
 	creators  []sysv.Object
 	databases []database
 	images    string
@@ -82,6 +84,12 @@ type repairs struct {
 func readRepairs(images string) (r repairs, err error) {
 	r.images = images
 	if r.Repairs, err = image.ReadRepairs(images); err != nil {
+		return r, err
+	}
+	if err := r.ForgetUnlinked(images); err != nil { // an earlier release may have written them
+		return r, err
+	}
+	if r.inFlight, err = r.InFlight(images); err != nil {
 		return r, err
 	}
 	r.Timers = slices.DeleteFunc(r.Timers, func(t image.Timer) bool { return !restoredWrongly(t) })
@@ -119,7 +127,7 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 			return err
 		}
 	}
-	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds) == 0 {
+	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds)+len(r.inFlight) == 0 {
 		return nil
 	}
 	m, err := membersOf(root, r.images)
@@ -140,6 +148,19 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 		if err := m.with(s.ID, func(fd int) error { return sockopt.Set(fd, s.Options) }); err != nil && !warned {
 			e.log.Warn("a socket has lost options that this kernel refuses", "error", err)
 			warned = true
+		}
+	}
+	return r.checkInFlight(m)
+}
+
+// checkInFlight fails if a unix socket has lost descriptors that were on their way. CRIU silently drops both queues of a
+// connection if it has not yet opened a file that one of them carries (post_open_interconnected_master in criu/sk-unix.c).
+func (r repairs) checkInFlight(m members) error {
+	for id, want := range r.inFlight {
+		d, isOpen := m.files[id]
+		if isOpen && proc.FDInfo(m.pids[d.Pid], d.FD).Int("scm_fds") != want {
+			return errs.New(errs.Refused, "restore: CRIU has dropped messages with open files that process %d had yet to read from descriptor %d", d.Pid, d.FD).
+				WithNext("try again when the process has read them, or use another restore point")
 		}
 	}
 	return nil

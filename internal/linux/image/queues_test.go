@@ -15,7 +15,7 @@ func queuesOf(packets ...string) []byte {
 
 func TestQueuedPacketsKeepTheirBounds(t *testing.T) {
 	whole := queuesOf("1", "22")
-	if got, err := packetsIn(whole); !reflect.DeepEqual(got, map[uint64][][]byte{7: {[]byte("1"), []byte("22")}}) {
+	if got, err := packetsIn(whole); !reflect.DeepEqual(got, map[uint64]queue{7: {packets: [][]byte{[]byte("1"), []byte("22")}}}) {
 		t.Errorf("the packets are %v: %v", got, err)
 	}
 	if got, err := packetsIn(whole[:len(whole)-1]); err == nil {
@@ -28,8 +28,8 @@ func FuzzQueues(f *testing.F) {
 	f.Fuzz(func(t *testing.T, image []byte) {
 		all, _ := packetsIn(image)
 		left := len(image)
-		for _, packets := range all {
-			for _, p := range packets {
+		for _, q := range all {
+			for _, p := range q.packets {
 				if left -= len(p); left < 0 {
 					t.Fatal("the packets are larger than their image")
 				}

@@ -67,6 +67,9 @@ type FIFO struct {
 type Socket struct {
 	ID, Inode uint64
 	Options   []SocketOption // only the options that CRIU does not save
+
+	peer     uint64 // the inode at the other end of a unix socket of the tree, or 0
+	unlinked bool   // see HasUnlinked
 }
 
 // SocketOption is a value for setsockopt(2).
@@ -106,7 +109,9 @@ func ReadRepairs(dir string) (all Repairs, err error) {
 			all.Timers = append(all.Timers, timerOf(id, inner))
 		case typeFIFO:
 			all.FIFOs = append(all.FIFOs, FIFO{ID: id, Pipe: inner.number(2), Flags: flags[inner.number(3)], path: inner.number(3)})
-		case typeInet, typeUnix:
+		case typeUnix:
+			all.Sockets = append(all.Sockets, socketOf(id, inner).withUnix(inner))
+		case typeInet:
 			all.Sockets = append(all.Sockets, socketOf(id, inner))
 		case typeEventfd:
 			all.Eventfds = append(all.Eventfds, Eventfd{ID: id, Flags: int(inner.number(2)), Count: inner.number(4)})

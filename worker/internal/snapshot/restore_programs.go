@@ -14,6 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/crypto/atrest"
+	"drover/internal/linux/image"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/snapshot/points"
@@ -40,7 +41,7 @@ func (x Restoration) usePrograms(ctx context.Context, r *records.Record, req *en
 		}
 	}
 	if plan == nil && len(lacking) == 0 {
-		return done, nil
+		return x.keepImages(req)
 	}
 	if r.Notes = append(r.Notes, programNotes(name, lacking)...); !x.Manifest.Point { // a point's images are assembled
 		if req.Images, done, err = x.From.linkImages(); err != nil {
@@ -102,6 +103,20 @@ func (d *Dir) openPart(volume int, name string) (io.ReadCloser, error) {
 		io.Reader
 		io.Closer
 	}{io.NewSectionReader(content, 0, size), f}, nil
+}
+
+// keepImages has the restore work on links if the engine will correct an image, so that the checkpoint keeps its digests.
+func (x Restoration) keepImages(req *engine.RestoreRequest) (done func(), err error) {
+	if x.Manifest.Point {
+		return func() {}, nil
+	}
+	if all, _ := image.ReadRepairs(files.Through(req.Images)); !all.HasUnlinked() { // the engine reports an error
+		return func() {}, nil
+	}
+	if req.Images, done, err = x.From.linkImages(); err != nil {
+		return func() {}, err
+	}
+	return done, nil
 }
 
 // workPrefix begins the name of a directory in a checkpoint that a restore works in.

@@ -1,0 +1,61 @@
+package image
+
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// Fields of a unix_sk_entry (images/sk-unix.proto).
+const unixType, unixState, unixFlags, unixPeer, unixDeleted = 3, 4, 6, 8, 15
+
+// withUnix adds what only a unix_sk_entry says of a socket.
+func (s Socket) withUnix(f fields) Socket {
+	if f.number(unixFlags)&unixExtern == 0 {
+		s.peer = f.number(unixPeer)
+	}
+	s.unlinked = f.number(unixDeleted) != 0 && f.number(unixType) != unix.SOCK_DGRAM && f.number(unixState) == unix.BPF_TCP_ESTABLISHED
+	return s
+}
+
+// HasUnlinked reports whether a unix connection was accepted at a path that is marked as deleted. If its client has closed it,
+// CRIU waits for ever until the socket is bound, which it never does with a connection (open_unixsk_standalone in criu/sk-unix.c).
+func (r Repairs) HasUnlinked() bool {
+	return slices.ContainsFunc(r.Sockets, func(s Socket) bool { return s.unlinked })
+}
+
+// ForgetUnlinked removes those marks from the images in dir, if they have any.
+func (r Repairs) ForgetUnlinked(dir string) error {
+	changes := map[uint64]func([]byte) []byte{}
+	for _, s := range r.Sockets {
+		if s.unlinked {
+			changes[s.ID] = func(entry []byte) []byte { return without(entry, unixDeleted) }
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return changeFiles(dir, changes)
+}
+
+// InFlight returns how many descriptors wait to be received at each end of the tree's own unix connections, by the end's id. It
+// omits the ends that have none.
+func (r Repairs) InFlight(dir string) (map[uint64]int, error) {
+	peers := map[uint64]uint64{}
+	for _, s := range r.Sockets {
+		if s.peer != 0 {
+			peers[s.Inode] = s.peer
+		}
+	}
+	all := map[uint64]int{}
+	if len(peers) == 0 {
+		return all, nil
+	}
+	queues, err := readQueues(dir)
+	for _, s := range r.Sockets {
+		if n := queues[s.ID].descriptors; n > 0 && peers[s.peer] == s.Inode {
+			all[s.ID] = n
+		}
+	}
+	return all, err
+}
