@@ -14,6 +14,7 @@ import (
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
+	"drover/internal/linux/plain"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sqlite"
 )
@@ -39,6 +40,25 @@ func (o openDatabases) note(d proc.Descriptor) {
 			o[d.Pid] = map[sqlite.ID]int{}
 		}
 		o[d.Pid][id] = d.FD
+	}
+}
+
+// noteForks adds the databases of plain forks. Those of their parents must have been noted.
+func (o openDatabases) noteForks(choice *plain.Choice) {
+	mayInherit := len(o) > 0
+	for pid, all := range choice.Descriptors() {
+		var likely []int
+		for _, d := range all {
+			if d.Parent >= 0 && mayInherit || d.File != nil && sqlite.OpensWith(int(d.File.Flags)|unix.O_CLOEXEC) {
+				likely = append(likely, d.FD)
+			}
+		}
+		if len(likely) == 0 {
+			continue
+		}
+		for d := range proc.SomeDescriptors(pid, likely) {
+			o.note(d)
+		}
 	}
 }
 

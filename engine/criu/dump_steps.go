@@ -225,7 +225,7 @@ func (s *dumpSteps) startConcurrentWork(ctx context.Context) {
 		mayRead = s.awaitAtFreeze
 	}
 	d.startHidingFiles(mayRead, nil, nil)
-	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files) }()
+	go func() { s.surveyed <- d.engine.surveyOf(d.tree, d.files, d.tasks) }()
 }
 
 // listRemainingExternals completes the list of files that CRIU leaves out: it adds POSIX message queues, and the unix

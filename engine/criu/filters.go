@@ -28,7 +28,7 @@ func mostFilters(t engine.Tree) int { return mostFiltersShown(t, nil) }
 // mostFiltersShown skips hidden tasks, each of which has the filters of one that is shown.
 func mostFiltersShown(t engine.Tree, hidden *hiddenTasks) int {
 	var threads []int
-	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
+	for _, pid := range slices.DeleteFunc(proc.Tree(t.Pid, t.Cgroup), hidden.hides) {
 		tids, _ := proc.Threads(pid) // a process that has ended has none
 		threads = append(threads, slices.DeleteFunc(tids, hidden.hides)...)
 	}

@@ -2,6 +2,7 @@ package criu
 
 import (
 	"context"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -21,6 +22,12 @@ type signalQueue struct {
 // findLateSignals returns the queues that have signals, some of which may have come during the dump.
 func (d *dump) findLateSignals() (all []signalQueue, err error) {
 	threads, err := d.handover.noted()
+	if err == nil && d.tasks.any() { // their tracer finds out much faster than /proc
+		_, _ = d.tasks.contexts() // the injector serves one request at a time
+		var signalled map[int]bool
+		signalled, err = d.tasks.injector.SignalledHidden(context.Background())
+		threads = slices.DeleteFunc(slices.Clone(threads), func(t stoppedThread) bool { return d.tasks.hides(t.tid) && !signalled[t.tid] })
+	}
 	statuses, _ := parallel.Map(threads, func(t stoppedThread) (proc.Fields, error) { return proc.ThreadStatus(t.pid, t.tid), nil })
 	for i, t := range threads {
 		if statuses[i].First("State") == "Z" {

@@ -17,13 +17,7 @@ type members struct {
 }
 
 // pidsOf maps the pids of images to those of this host. A launcher may share the tree's cgroup, so it follows the root.
-func pidsOf(root int) map[int]int {
-	pids := map[int]int{}
-	for _, pid := range proc.Below(root) {
-		pids[proc.InnerPid(pid)] = pid
-	}
-	return pids
-}
+func pidsOf(root int) map[int]int { return proc.ByInnerPid(root) }
 
 func membersOf(root int, images string) (members, error) {
 	files, err := image.Descriptors(images)

@@ -60,7 +60,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	go r.stacks.watch(ctx, r.s.cmd.Process.Pid, req.Cgroup)
 	begin := time.Now()
 	opts := options(req.Options, r.s.images, restoreLog)
-	if r.carried.isLarge {
+	if r.carried.isLarge || r.cloner != nil { // CRIU would log each placeholder, or the stack of each thread
 		opts.LogLevel = new(int32(logWarnings))
 	}
 	if r.confiner.init != 0 {
@@ -205,6 +205,7 @@ type restore struct {
 	blank     *os.File    // see image.Blank; ready fills it
 	carried   *carriedFiles
 	cloner    *inject.Injector // nil unless tasks are hidden from CRIU
+	forks     []int            // the pids of those that are processes, in the images
 	clones    []calls.Clone
 	shown     []stoppedThread // the tasks that CRIU has made; set only with clones
 	stops     bool            // the tree is left stopped

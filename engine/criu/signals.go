@@ -29,6 +29,9 @@ func (d *dump) noSignalInterferes() error {
 	type thread struct{ pid, tid int }
 	var all []thread
 	for _, pid := range proc.Tree(d.tree.Pid, d.tree.Cgroup) {
+		if d.tasks.hides(pid) {
+			continue
+		}
 		tids, _ := proc.Threads(pid) // a process that has ended has no signals
 		for _, tid := range tids {
 			if !d.tasks.hides(tid) { // no code runs in those

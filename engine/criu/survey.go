@@ -28,10 +28,10 @@ type survey struct {
 }
 
 // surveyOf reads the survey of a frozen tree while CRIU dumps it.
-func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles) survey {
+func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles, tasks *hiddenTasks) survey {
 	s := survey{options: map[uint64][]image.SocketOption{}, semaphores: map[image.Descriptor]bool{}, failed: map[uint64]error{}}
 	defaults := defaultsBeside(t.Pid)
-	pids := proc.Tree(t.Pid, t.Cgroup)
+	pids := slices.DeleteFunc(proc.Tree(t.Pid, t.Cgroup), tasks.hides) // a plain fork has its parent's program, sockets and eventfds
 	if i := slices.IndexFunc(pids, proc.RunsMemfd); i >= 0 {
 		s.fromMemory = proc.InnerPid(pids[i])
 	}
@@ -49,6 +49,9 @@ func (e *Engine) surveyOf(t engine.Tree, hidden *hiddenFiles) survey {
 		if object == kernelstate.Eventfd {
 			s.noteEventfd(d.Pid, d.FD)
 		}
+	}
+	if tasks.any() {
+		open.noteForks(tasks.choice)
 	}
 	s.databases, s.unsearched = e.findRecords(t, open)
 	return s

@@ -31,14 +31,31 @@ func (r *restore) hideClones(ctx context.Context, req engine.RestoreRequest, inh
 	for _, file := range inherit {
 		given = append(given, file.GetKey())
 	}
-	n, err := injector.HideClones(ctx, r.s.images, given)
+	n, forks, err := injector.HideClones(ctx, r.s.images, given)
 	if err != nil {
 		return errs.WrapAs(errs.Failed, errors.Join(err, image.ShowClones(images)), "restore: read its threads and processes")
 	}
 	if r.engine.log.Info("threads and processes are restored beside CRIU", "cloned", n); n > 0 {
-		r.cloner = injector
+		r.cloner, r.forks = injector, forks
+	}
+	if err := r.linkFiller(ctx); err != nil {
+		return errs.WrapAs(errs.Failed, errors.Join(err, r.showClones()), "restore: connect its forks with the filler")
 	}
 	return nil
+}
+
+// linkFiller connects the injector with the filler, if there are forks to clone.
+func (r *restore) linkFiller(ctx context.Context) error {
+	if len(r.forks) == 0 {
+		return nil
+	}
+	injectors, fillers, err := osfile.SocketPair(unix.SOCK_SEQPACKET, "forks")
+	if err != nil {
+		return err
+	}
+	defer injectors.Close()
+	defer fillers.Close()
+	return errors.Join(r.relay.LinkCloner(fillers), r.cloner.LinkFiller(ctx, injectors))
 }
 
 // showClones makes the images whole again.
@@ -57,18 +74,14 @@ func (r *restore) clone(ctx context.Context) error {
 	if err := r.confiner.awaitTracer(ctx); err != nil {
 		return unconfined(err)
 	}
-	ours, theirs, err := osfile.SocketPair(unix.SOCK_SEQPACKET, "userfaultfds")
+	lender, lent, err := r.carried.lend(ctx, r.pid, r.forks)
 	if err != nil {
-		return errs.WrapAs(errs.Failed, err, "restore")
+		return err
 	}
-	defer ours.Close()
-	defer context.AfterFunc(ctx, func() { _ = r.killTree() })() // which the injector notices
-	passed := inBackground(func() error { return r.relay.PassUserfaultfds(ours) })
+	defer context.AfterFunc(ctx, r.cloner.Kill)() // it may be waiting for the filler; the copy cannot run without it
 	r.shown = stoppedThreads(proc.Below(r.pid))
-	r.clones, err = r.cloner.Clone(context.WithoutCancel(ctx), r.pid, theirs)
-	shutDownPages(theirs)
-	theirs.Close()
-	if err = errors.Join(err, passed(), r.showClones()); err != nil {
+	r.clones, err = r.cloner.Clone(ctx, r.pid, lender, lent)
+	if err = errors.Join(err, r.showClones()); err != nil {
 		return errs.New(errs.Failed, "restore: %w", err).WithNext("try again; move_tasks: criu in a worker's configuration leaves all threads and processes to CRIU")
 	}
 	return nil

@@ -1,6 +1,7 @@
 package lazy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -41,7 +42,7 @@ func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Sta
 	p := &pass{f: f, progress: progress}
 	err := f.await(ctx, func() bool { return f.spaces != nil })
 	if err == nil {
-		err = f.checkComplete() // while CRIU rebuilds the processes
+		err = cmp.Or(f.checkComplete(), p.findNeeded()) // while CRIU rebuilds the processes
 	}
 	if err == nil {
 		err = f.await(ctx, func() bool { return f.missing == 0 && f.rebuilt })
@@ -165,21 +166,29 @@ type pass struct {
 	done     atomic.Uint64
 	zeros    atomic.Uint64
 	given    giving
+	needed   map[uint64][]image.Range // before the tree runs, by pid
 	tells    bool
 	progress func(done, all uint64)
 }
 
-// prepare fills the memory that has to be in place before the tree runs; see image.NeededAtOnce.
-func (p *pass) prepare(ctx context.Context) error {
+// findNeeded finds the memory that has to be in place before the tree runs; see image.NeededAtOnce.
+func (p *pass) findNeeded() (err error) {
+	p.needed = map[uint64][]image.Range{}
 	for _, s := range p.f.list() {
-		needed, err := image.NeededAtOnce(osfile.Path(p.f.dir, "."), s.pid)
-		if err != nil {
+		if p.needed[s.pid], err = image.NeededAtOnce(osfile.Path(p.f.dir, "."), s.pid); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// prepare fills what findNeeded has found.
+func (p *pass) prepare(ctx context.Context) error {
+	for _, s := range p.f.list() {
 		s.mu.Lock()
 		p.all += s.wants.bytes()
 		s.mu.Unlock()
-		for _, r := range needed {
+		for _, r := range p.needed[s.pid] {
 			if err := p.within(ctx, s, r.Start, r.End); err != nil {
 				return err
 			}

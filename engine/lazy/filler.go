@@ -48,6 +48,7 @@ type Filler struct {
 	memory   Memory
 	engine   *net.UnixConn
 	criu     *net.UnixConn
+	cloner   *net.UnixConn // see package forklink
 	spaces   []*space      // processes from the images first; nil until the engine connects
 	unheld   []*space      // spaces whose userfaultfd the engine does not have yet
 	missing  int           // number of userfaultfds that CRIU has yet to send
@@ -152,9 +153,9 @@ func (f *Filler) failWith(err error) error {
 	return f.err
 }
 
-// hangUpLocked closes the connections to the engine and to CRIU.
+// hangUpLocked closes the connections to the engine, CRIU and the injector.
 func (f *Filler) hangUpLocked() {
-	for _, c := range []*net.UnixConn{f.engine, f.criu} {
+	for _, c := range []*net.UnixConn{f.engine, f.criu, f.cloner} {
 		if c != nil {
 			c.Close()
 		}

@@ -55,18 +55,13 @@ func (f *Filler) serveEngine(c *net.UnixConn) error {
 	f.changed.Broadcast()
 	f.mu.Unlock()
 	for {
-		packet, fd, err := receivePacket(c, 1+pidSize)
+		what, file, err := receiveFile(c)
 		if err != nil {
 			return f.onEngineGone()
 		}
-		what := packet[0]
-		if what == packetClone && len(packet) == 1+pidSize {
-			if err := f.take(binary.NativeEndian.Uint32(packet[1:]), fd, nil); err != nil {
-				return err
-			}
+		if what == packetCloner && file != nil && f.acceptCloner(file) {
 			continue
 		}
-		file := receivedFile(fd)
 		if (what == packetRebuilt || what == packetRuns) && file == nil {
 			f.mu.Lock()
 			f.rebuilt, f.released = true, what == packetRuns
@@ -228,8 +223,6 @@ func (f *Filler) listen(c *net.UnixConn) error {
 	}
 }
 
-const pidSize = 4
-
 // take calls begin with a descriptor that was received, unless that has failed with err.
 func (f *Filler) take(pid uint32, fd int, err error) error {
 	var file *os.File
@@ -294,16 +287,7 @@ func asUffd(fd int) (*os.File, error) {
 
 // receiveByte reads one byte and the descriptor sent with it, or -1. The protocol sends at most one per packet.
 func receiveByte(c *net.UnixConn) (what byte, fd int, err error) {
-	packet, fd, err := receivePacket(c, 1)
-	if err != nil {
-		return 0, -1, err
-	}
-	return packet[0], fd, nil
-}
-
-// receivePacket is like receiveByte for up to size bytes.
-func receivePacket(c *net.UnixConn, size int) (packet []byte, fd int, err error) {
-	p, err := fdpass.Receive(c, make([]byte, size), 1)
+	p, err := fdpass.Receive(c, make([]byte, 1), 1)
 	if err == nil && len(p.Data) == 0 {
 		err = io.EOF
 	}
@@ -316,7 +300,7 @@ func receivePacket(c *net.UnixConn, size int) (packet []byte, fd int, err error)
 		}
 	}
 	if err != nil {
-		return nil, -1, err
+		return 0, -1, err
 	}
-	return p.Data, fd, nil
+	return p.Data[0], fd, nil
 }

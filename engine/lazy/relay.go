@@ -3,7 +3,6 @@ package lazy
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -37,7 +36,7 @@ const (
 	packetCRIU    = 'C' // engine: carries CRIU's connection
 	packetRebuilt = 'R' // engine: the restore is held, and every mapping is at its final address
 	packetRuns    = 'G' // engine: the release has succeeded or failed
-	packetClone   = 'P' // engine: is followed by the pid of a process that CRIU has not created, and carries its userfaultfd
+	packetCloner  = 'L' // engine: carries a forklink.Link
 	packetHeld    = 'U' // Filler: carries a userfaultfd to keep open until packetFilled
 	packetVouched = 'V' // Filler: it has every page and has sent every userfaultfd
 	packetFilled  = 'F' // Filler: done; the engine closes the userfaultfds and disconnects
@@ -171,24 +170,9 @@ func (r *Relay) onFillerGone() {
 	}
 }
 
-// PassUserfaultfds gives the Filler the processes that the engine creates itself, until the socket ends. Each packet has a pid of
-// the tree in four bytes, and carries a userfaultfd.
-func (r *Relay) PassUserfaultfds(socket *os.File) error {
-	conn, err := net.FileConn(socket)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	for {
-		p, failed := fdpass.Receive(conn.(*net.UnixConn), make([]byte, pidSize), 1)
-		if failed != nil || len(p.Data) == 0 {
-			return errors.Join(err, errs.Except(failed, io.EOF))
-		}
-		if err == nil { // otherwise the senders must not block
-			err = fdpass.Send(r.filler, append([]byte{packetClone}, p.Data...), p.FDs...)
-		}
-		osfile.CloseAll(p.Files())
-	}
+// LinkCloner gives the Filler its end of a connection with the injector that clones the tree's plain forks.
+func (r *Relay) LinkCloner(socket *os.File) error {
+	return fdpass.SendFiles(r.filler, []byte{packetCloner}, socket)
 }
 
 // Rebuilt tells the Filler that the restore is held, so that it may fill pages. Until then CRIU still moves mappings.

@@ -77,6 +77,9 @@ func (f *Filler) react(s *space, fd int, msg []byte) error {
 		return f.answer(s, fd, arg(1)&^(pageSize-1))
 	case eventFork:
 		child := int(binary.NativeEndian.Uint32(msg[8:])) // a new descriptor, with the flags of the parent's
+		if f.isCloning() {
+			return unix.Close(child)
+		}
 		unix.CloseOnExec(child)
 		uffd, err := unpolled(child)
 		if err != nil {

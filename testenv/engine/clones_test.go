@@ -126,8 +126,17 @@ func (f *cloned) end() copied {
 
 func restoreClones(t *testing.T, e *criu.Engine, tree engine.Tree, images *os.File, memory copied) engine.Hold {
 	t.Helper()
-	filler := startFiller(t, e, tree, images.Name(), memory)
-	go filler.Fill(t.Context(), nil)
+	return restoreFilling(t, e, tree, images, memory, make(chan error, 1))
+}
+
+// restoreFilling is restoreClones with a channel for the filler's result.
+func restoreFilling(t *testing.T, e *criu.Engine, tree engine.Tree, images *os.File, memory copied, filled chan<- error) engine.Hold {
+	t.Helper()
+	filler := startFiller(t, e, tree, images.Name(), memory.deduplicated())
+	go func() {
+		_, err := filler.Fill(t.Context(), nil)
+		filled <- err
+	}()
 	h, err := e.Restore(t.Context(), engine.RestoreRequest{Images: images, Cgroup: tree.Cgroup, Options: familyOptions, Lazy: true})
 	must(t, err)
 	return h

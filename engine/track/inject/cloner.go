@@ -1,7 +1,6 @@
 package inject
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/cloning"
+	"drover/internal/linux/fdpass"
+	"drover/internal/linux/forklink"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -26,7 +27,7 @@ import (
 type cloner struct {
 	t      *thread
 	family *image.Family
-	relay  int // the socket of Injector.Clone
+	lender int // the pid of the injector that has the connections of place.Carried
 
 	processOf map[int]int // the pid of each clone
 
@@ -50,10 +51,13 @@ func (c *cloner) run() error {
 	if err := errors.Join(c.findPlace(), c.mapCode()); err != nil {
 		return err
 	}
-	if err := c.load(); err != nil {
+	load := c.load
+	if len(c.family.Forks) > 0 {
+		load = c.loadWithForks
+	}
+	if err := load(); err != nil {
 		return err
 	}
-	go forward(c.socket, c.relay)
 	r := c.t.saved
 	r.enter(c.code(), 0, []uint64{c.script.Start()})
 	if err := errors.Join(r.write(c.t.tid), unix.PtraceCont(c.t.tid, 0)); err != nil {
@@ -138,14 +142,41 @@ func (c *cloner) mapCode() error {
 		if err != nil {
 			return err
 		}
-		if into == &c.socket { // so that closing it ends a read
-			err = unix.SetNonblock(fd, true)
-		}
-		if *into = os.NewFile(uintptr(fd), "script"); err != nil {
-			return err
-		}
+		*into = os.NewFile(uintptr(fd), "script")
 	}
 	_, err = t.call(unix.SYS_CLOSE, pair>>32)
+	return err
+}
+
+// loadWithForks calls load, and prepares what the forks get from other processes: pages from the filler, and connections.
+func (c *cloner) loadWithForks() error {
+	forks, err := forklink.Open(c.socket)
+	if err != nil {
+		return err
+	}
+	go func() { // until all tasks have closed the other end, so that no packet is left behind
+		defer forks.Close()
+		clones.filler.Forward(forks)
+	}()
+	if len(c.place.Carried) > 0 {
+		pidfd, err := unix.PidfdOpen(c.lender, 0)
+		if err == nil {
+			err = errors.Join(fdpass.Send(forks.UnixConn, []byte{0}, pidfd), unix.Close(pidfd))
+		}
+		if err != nil {
+			return fmt.Errorf("find the injector that has its connections: %w", err)
+		}
+	}
+	setting, unknown := c.t.call(unix.SYS_PRCTL, unix.PR_GET_THP_DISABLE, 0, 0, 0, 0)
+	shared, err := clones.filler.shared()
+	if err := errors.Join(unknown, err); err != nil {
+		return err
+	}
+	c.place.NoHugePages, c.place.Shared = uint64(setting), shared[c.family.Pid]
+	if err := c.load(); err != nil {
+		return err
+	}
+	_, err = clones.filler.filled()
 	return err
 }
 
@@ -179,27 +210,6 @@ func (c *cloner) load() (err error) {
 	}
 	_, err = c.t.call(unix.SYS_MMAP, c.place.Address, c.size, access, unix.MAP_SHARED|unix.MAP_FIXED_NOREPLACE, uint64(c.place.File), 0)
 	return err
-}
-
-// forward passes packets with one descriptor each from one socket to another, until the first is closed.
-func forward(from *os.File, to int) {
-	raw, err := from.SyscallConn()
-	if err != nil {
-		return
-	}
-	data, rights := make([]byte, 8), make([]byte, unix.CmsgSpace(4))
-	_ = raw.Read(func(fd uintptr) bool { // a fork whose packet is lost gets no memory, and the restore fails
-		for {
-			n, size, _, _, err := unix.Recvmsg(int(fd), data, rights, unix.MSG_CMSG_CLOEXEC)
-			if err != nil || size < unix.CmsgLen(4) {
-				return !errors.Is(err, unix.EAGAIN)
-			}
-			for err = unix.EINTR; errors.Is(err, unix.EINTR); {
-				err = unix.Sendmsg(to, data[:n], rights[:size], nil, unix.MSG_NOSIGNAL)
-			}
-			unix.Close(int(binary.NativeEndian.Uint32(rights[unix.CmsgLen(0):])))
-		}
-	})
 }
 
 func (c *cloner) word(at uint64) *atomic.Uint64 {

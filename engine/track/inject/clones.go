@@ -25,24 +25,36 @@ import (
 // whose calls.Resumption says so. Between the last two, each clone waits in a system call with all signals blocked, and
 // has nowhere to go on.
 
-// HideClones chooses the tasks that the injector will clone, and hides them in the directory of images. It returns their number.
-// If that is not 0, the caller must call image.ShowClones when CRIU has rebuilt the rest, or has failed. given has the keys of
-// the files that CRIU inherits.
-func (i *Injector) HideClones(ctx context.Context, images *os.File, given []string) (int, error) {
-	file, err := jsonFile(cloneOrder{proc.Path(os.Getpid(), fmt.Sprint("fd/", images.Fd())), given})
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close()
-	a, _, err := i.ask(ctx, request{HideClones: true}, int(file.Fd()))
-	return a.Number, err
+// HideClones chooses the tasks that the injector will clone, and hides them in the directory of images. It returns their number,
+// and the pids of the forks. If there are any tasks, the caller must call image.ShowClones when CRIU has rebuilt the rest, or has
+// failed. given has the keys of the files that CRIU inherits.
+func (i *Injector) HideClones(ctx context.Context, images *os.File, given []string) (tasks int, forks []int, err error) {
+	var h hiddenClones
+	err = i.askWithFile(ctx, request{HideClones: true}, cloneOrder{proc.Path(os.Getpid(), fmt.Sprint("fd/", images.Fd())), given}, &h)
+	return h.Tasks, h.Forks, err
 }
 
-// Clone creates those tasks in the tree that CRIU holds. Each fork sends a packet with its pid in the tree and its
-// userfaultfd to the socket, and may then wait for its memory. After an error the tree must be killed.
-func (i *Injector) Clone(ctx context.Context, root int, socket *os.File) (made []calls.Clone, err error) {
-	err = i.askForFile(ctx, request{Pid: root, Clone: true}, int(socket.Fd()), &made)
+// LinkFiller gives the injector its end of a connection with the filler. It must follow a HideClones that has returned forks.
+func (i *Injector) LinkFiller(ctx context.Context, socket *os.File) error {
+	_, _, err := i.ask(ctx, request{LinkFiller: true}, int(socket.Fd()))
+	return err
+}
+
+// Clone creates those tasks in the tree that CRIU holds. lent is the result of Lend from the injector with the pid lender, and may
+// be empty. After an error the tree must be killed.
+func (i *Injector) Clone(ctx context.Context, root, lender int, lent map[int]cloning.Carried) (made []calls.Clone, err error) {
+	err = i.askWithFile(ctx, request{Pid: root, Clone: true}, loan{lender, lent}, &made)
 	return made, err
+}
+
+type hiddenClones struct {
+	Tasks int
+	Forks []int
+}
+
+type loan struct {
+	Lender int
+	Lent   map[int]cloning.Carried
 }
 
 type cloneOrder struct {
@@ -55,6 +67,7 @@ var clones struct {
 	images   string
 	families []image.Family
 	trap     image.RootContext
+	filler   *fillerLink // nil if there are no forks
 
 	mu     sync.Mutex
 	root   int
@@ -63,37 +76,38 @@ var clones struct {
 	made   []calls.Clone
 }
 
-func hideClones(file int, a *answer) (err error) {
+func hideClones(file int) (h hiddenClones, err error) {
 	collectRarely()
 	var order cloneOrder
 	if err := readJSON(file, &order); err != nil {
-		return err
+		return h, err
 	}
 	all, err := image.ReadClones(order.Images, order.Given, cloning.MayPark)
 	if err != nil {
-		return err
+		return h, err
 	}
 	for i := range all {
 		f := &all[i]
 		f.Forks = slices.DeleteFunc(f.Forks, func(fork image.Fork) bool { return !cloning.HasRoom(&f.Process, &fork) })
-		a.Number += len(f.Threads)
+		h.Tasks += len(f.Threads)
 		for _, fork := range f.Forks {
-			a.Number += len(fork.Threads)
+			h.Tasks, h.Forks = h.Tasks+len(fork.Threads), append(h.Forks, fork.Pid())
 		}
 	}
 	clones.images, clones.families = order.Images, slices.DeleteFunc(all, func(f image.Family) bool { return len(f.Threads)+len(f.Forks) == 0 })
 	clones.trap, err = image.HideClones(order.Images, clones.families)
-	return err
+	return h, err
 }
 
-func cloneAll(root, socket int) ([]calls.Clone, error) {
-	onHost := map[int]int{}
-	for _, pid := range proc.Below(root) {
-		onHost[proc.InnerPid(pid)] = pid
+func cloneAll(root, order int) ([]calls.Clone, error) {
+	var carried loan
+	if err := errors.Join(clones.filler.fill(), readJSON(order, &carried)); err != nil {
+		return nil, err
 	}
+	onHost := proc.ByInnerPid(root)
 	clones.root, clones.parked = root, map[int]*image.Thread{}
 	err := parallel.Each(clones.families, func(f image.Family) error {
-		if err := cloneFamily(&f, onHost[f.Pid], socket); err != nil {
+		if err := cloneFamily(&f, onHost[f.Pid], carried); err != nil {
 			return fmt.Errorf("give process %d its threads and forks: %w", f.Pid, err)
 		}
 		return nil
@@ -101,7 +115,7 @@ func cloneAll(root, socket int) ([]calls.Clone, error) {
 	return clones.made, err
 }
 
-func cloneFamily(f *image.Family, pid, socket int) error {
+func cloneFamily(f *image.Family, pid int, carried loan) error {
 	pidfd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return err
@@ -112,7 +126,7 @@ func cloneFamily(f *image.Family, pid, socket int) error {
 		return err
 	}
 	return withThread(pid, pidfd, entry, func(t *thread) error {
-		c := &cloner{t: t, family: f, relay: socket}
+		c := &cloner{t: t, family: f, lender: carried.Lender, place: cloning.Place{Carried: carried.Lent}}
 		defer c.close()
 		return c.run()
 	}, new(time.Duration))

@@ -8,11 +8,14 @@ import (
 	"math"
 	"os"
 	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/carry"
+	"drover/internal/linux/cloning"
 	"drover/internal/linux/image"
 	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
@@ -32,6 +35,13 @@ func (i *Injector) Stash(ctx context.Context, pid int, list *os.File, wait bool)
 func (i *Injector) Install(ctx context.Context, pid, pidfd int) (lost string, err error) {
 	a, _, err := i.ask(ctx, request{Pid: pid, Install: true}, pidfd)
 	return a.Warning, err
+}
+
+// Lend says how plain forks can take their connections and epoll files from the injector, by their pids in the tree. Install then
+// skips those forks. It leaves out a fork whose connections are not all built.
+func (i *Injector) Lend(ctx context.Context, root int, forks []int) (lent map[int]cloning.Carried, err error) {
+	err = i.askWithFile(ctx, request{Pid: root, Lend: true}, forks, &lent)
+	return lent, err
 }
 
 // Kill ends the injector at once, and waits until its descriptors are closed. It may be called from any goroutine, but only
@@ -67,30 +77,58 @@ func updateStash(r request, file int, a *answer) (err error) {
 	return err
 }
 
+// lent is the result of Lend.
+var lent = map[int]cloning.Carried{}
+
+func lend(root, order int) (map[int]cloning.Carried, error) {
+	if stash == nil {
+		return nil, errNoStash
+	}
+	var forks []int
+	if err := errors.Join(readJSON(order, &forks), stash.Wait(), stash.CheckNetwork(root)); err != nil {
+		return nil, err
+	}
+	slices.Sort(forks)
+	for i, pid := range stash.Pids() {
+		if _, isFork := slices.BinarySearch(forks, pid); !isFork {
+			continue
+		}
+		if table, fds, whole := stash.Lend(i); whole {
+			c := cloning.Carried{Epolls: table.Epolls}
+			for n, fd := range fds {
+				c.Sockets = append(c.Sockets, cloning.Socket{FD: int(table.Connections[n].FD), From: fd, Marks: table.Connections[n].Marks})
+			}
+			lent[pid] = c
+		}
+	}
+	return lent, nil
+}
+
+var errNoStash = errors.New("no connections were stashed")
+
 // processesAtOnce limits the batches of descriptors that are open beside the stash's.
 const processesAtOnce = 3
 
 func install(root int, a *answer) error {
 	if stash == nil {
-		return errors.New("no connections were stashed")
+		return errNoStash
 	}
 	if err := stash.Wait(); err != nil {
 		return err
 	}
-	onHost := map[int]int{}
-	for _, pid := range proc.Below(root) {
-		onHost[proc.InnerPid(pid)] = pid
-	}
 	pids := stash.Pids()
-	tables := make([]int, len(pids))
-	for i := range tables {
-		tables[i] = i
+	var tables []int
+	for i, pid := range pids {
+		if _, has := lent[pid]; !has {
+			tables = append(tables, i)
+		}
 	}
+	onHost := sync.OnceValue(func() map[int]int { return proc.ByInnerPid(root) })
 	running := make(chan struct{}, processesAtOnce)
 	if err := parallel.Each(tables, func(table int) error {
 		running <- struct{}{}
 		defer func() { <-running }()
-		return installIn(table, onHost[pids[table]])
+		return installIn(table, onHost()[pids[table]])
 	}); err != nil {
 		return err
 	}

@@ -64,6 +64,12 @@ func (i *Injector) HiddenSignals(ctx context.Context, thread int, shared bool) (
 	}
 }
 
+// SignalledHidden returns the stopped threads for which HiddenSignals has a signal, shared or not.
+func (i *Injector) SignalledHidden(ctx context.Context) (threads map[int]bool, err error) {
+	err = i.askForFile(ctx, request{Hidden: findSignalled}, -1, &threads)
+	return threads, err
+}
+
 // CheckHidden fails unless the threads are still stopped, which means that none has run since StopHidden.
 func (i *Injector) CheckHidden(ctx context.Context) error {
 	_, _, err := i.ask(ctx, request{Hidden: checkHidden}, -1)
@@ -83,6 +89,7 @@ const (
 	stopHidden hiddenStep = iota + 1
 	readHidden
 	peekHidden
+	findSignalled
 	checkHidden
 	releaseHidden
 )
@@ -111,8 +118,10 @@ func serveHidden(r request, file int, a *answer) (fd int, err error) {
 		err = errors.New("no thread is stopped")
 	case r.Hidden == readHidden:
 		return held.contextsFile()
+	case r.Hidden == findSignalled:
+		return inFile(held.signalled())
 	case r.Hidden == peekHidden:
-		err = held.do(func() (err error) { a.Signals, err = peekOwn(*r.Peek); return err })
+		err = held.do(func() (err error) { a.Signals, err = peekOwn(*r.Peek, signalsAtOnce); return err })
 	default:
 		err = held.do(noTraceeEnded)
 	}
@@ -198,15 +207,33 @@ func (h *holder) contextsFile() (int, error) {
 	return unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 }
 
-func peekOwn(p peek) ([]byte, error) {
+func (h *holder) signalled() (map[int]bool, error) {
+	found := map[int]bool{}
+	return found, h.do(func() error {
+		for _, tid := range h.Threads {
+			for _, shared := range []bool{false, true} {
+				first, err := peekOwn(peek{Thread: tid, Shared: shared}, 1)
+				if err != nil {
+					return fmt.Errorf("thread %d: %w", tid, err)
+				}
+				if len(first) > 0 {
+					found[tid] = true
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func peekOwn(p peek, most uint32) ([]byte, error) {
 	args := struct {
 		from         uint64
 		flags, count uint32
-	}{from: uint64(p.From), count: signalsAtOnce}
+	}{from: uint64(p.From), count: most}
 	if p.Shared {
 		args.flags = unix.PTRACE_PEEKSIGINFO_SHARED
 	}
-	into := make([]byte, signalsAtOnce*siginfoSize)
+	into := make([]byte, most*siginfoSize)
 	n, _, e := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_PEEKSIGINFO, uintptr(p.Thread), uintptr(unsafe.Pointer(&args)), uintptr(unsafe.Pointer(&into[0])), 0, 0)
 	if e != 0 {
 		return nil, e

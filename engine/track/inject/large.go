@@ -24,6 +24,16 @@ func (i *Injector) askForFile(ctx context.Context, r request, with int, result a
 	return readJSON(fd, result)
 }
 
+// askWithFile is askForFile with an order that may be as large.
+func (i *Injector) askWithFile(ctx context.Context, r request, order, result any) error {
+	file, err := jsonFile(order)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return i.askForFile(ctx, r, int(file.Fd()), result)
+}
+
 // inFile returns the descriptor of a jsonFile with a result, or -1 and an error.
 func inFile(result any, err error) (int, error) {
 	if err != nil {

@@ -101,7 +101,11 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 	case r.Stash:
 		err = updateStash(r, pidfd, &a)
 	case r.HideClones:
-		err = hideClones(pidfd, &a)
+		fd, err = inFile(hideClones(pidfd))
+	case r.LinkFiller:
+		err = linkFiller(pidfd)
+	case r.Lend:
+		fd, err = inFile(lend(r.Pid, pidfd))
 	case r.Clone:
 		fd, err = inFile(cloneAll(r.Pid, pidfd))
 	case r.Install:

@@ -54,10 +54,12 @@ type (
 		Stash      bool `json:"stash,omitempty"`
 		AwaitStash bool `json:"await_stash,omitempty"`
 		Install    bool `json:"install,omitempty"`
+		Lend       bool `json:"lend,omitempty"` // comes with a file that has a list of pids
 		// The first step of Hidden comes with a file that has a hiding, in place of the pidfd. HideClones comes with one that has a
-		// cloneOrder, and Clone with a socket.
+		// cloneOrder, Clone with one that has a loan, and LinkFiller with a socket.
 		Hidden     hiddenStep `json:"hidden,omitempty"`
 		HideClones bool       `json:"hide_clones,omitempty"`
+		LinkFiller bool       `json:"link_filler,omitempty"`
 		Clone      bool       `json:"clone,omitempty"`
 	}
 	answer struct {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"unsafe"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 )
 
@@ -47,8 +49,8 @@ func (s *Stash) Install(table, pid int, p Process) error {
 	if err := unix.Setns(int(s.network.Fd()), unix.CLONE_NEWNET); err != nil {
 		return err
 	}
-	if proc.Namespace(pid, "net") != proc.Namespace(proc.ThisThread, "net") {
-		return errors.New("it was restored into another network namespace than its connections")
+	if err := s.CheckNetwork(pid); err != nil {
+		return err
 	}
 	t := s.list.Tables[table]
 	in := installation{process: p, size: min(mostRights, t.Spare-reserved)}
@@ -78,6 +80,26 @@ func (s *Stash) Install(table, pid int, p Process) error {
 		return err
 	}
 	return watch(p, t.Epolls)
+}
+
+// Lend is the alternative to Install for a process that takes its connections with pidfd_getfd. It returns their descriptors in
+// this process, and false if the stash has had no room for one. Call Wait first.
+func (s *Stash) Lend(table int) (_ image.CarriedTable, fds []int, whole bool) {
+	for _, c := range s.copies[table] {
+		if !c.current {
+			return image.CarriedTable{}, nil, false
+		}
+		fds = append(fds, c.fd)
+	}
+	return s.list.Tables[table], fds, true
+}
+
+// CheckNetwork fails unless a process is in the network namespace of the copies.
+func (s *Stash) CheckNetwork(pid int) error {
+	if own, err := os.Readlink(osfile.Path(s.network)); err != nil || own != proc.Namespace(pid, "net") {
+		return errors.Join(errors.New("it was restored into another network namespace than its connections"), err)
+	}
+	return nil
 }
 
 // mostRights is how many descriptors one message can pass (SCM_MAX_FD).

@@ -98,10 +98,7 @@ func eachSocket(list image.Carried, root int, f func(pidfd int, c *image.Carried
 	if len(list.Tables) == 0 {
 		return nil
 	}
-	pids := map[int]int{}
-	for _, pid := range proc.Below(root) {
-		pids[proc.InnerPid(pid)] = pid
-	}
+	pids := proc.ByInnerPid(root)
 	for _, t := range list.Tables {
 		if pids[t.Pid] == 0 {
 			continue

@@ -48,12 +48,12 @@ func play(t *rapid.T, l *List, table map[int]openFile) {
 		a := c.args
 		file, isOpen := table[int(a[0])]
 		switch c.number {
-		case unix.SYS_OPENAT, unix.SYS_SIGNALFD4:
+		case unix.SYS_OPENAT, unix.SYS_SIGNALFD4, unix.SYS_EPOLL_CREATE1, unix.SYS_PIDFD_GETFD, unix.SYS_RECVMSG:
 			fd := 0
 			for table[fd].name != "" {
 				fd++
 			}
-			if table[fd], isOpen = (openFile{name: "own"}), true; uint64(fd) != l.wants[i] {
+			if table[fd], isOpen = (openFile{name: "own"}), true; uint64(fd) != l.wants[i] && c.number != unix.SYS_RECVMSG {
 				t.Fatalf("call %d returns %d, and is expected to return %d", i, fd, l.wants[i])
 			}
 		case unix.SYS_DUP3:
@@ -76,21 +76,26 @@ func TestAForkGetsExactlyItsDescriptors(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		numbers := rapid.SliceOfNDistinct(rapid.IntRange(0, 15), 3, 12, rapid.ID)
 		theirs := numbers.Draw(t, "the script's two descriptors, and the parent's")
-		s, parent, fork := &Script{place: Place{File: theirs[0], Socket: theirs[1]}}, &image.Origin{CloseOnExec: map[int]bool{}}, &image.Fork{}
+		s, parent, fork := &Script{place: Place{File: theirs[0], Socket: theirs[1]}}, &image.Origin{CloseOnExec: map[int]bool{}}, &image.Fork{Threads: []image.Thread{{}}}
 		table, want := map[int]openFile{theirs[0]: {name: "placeholder"}, theirs[1]: {name: "socket"}, 16: {name: "CRIU's"}}, map[int]openFile{}
 		for _, fd := range theirs[2:] {
 			parent.CloseOnExec[fd] = rapid.Bool().Draw(t, "flag")
 			table[fd] = openFile{fmt.Sprint("the parent's ", fd), parent.CloseOnExec[fd]}
 		}
+		carried, marks := Carried{}, map[bool]image.Marks{true: image.CloseOnExec}
 		for _, fd := range slices.Sorted(slices.Values(numbers.Draw(t, "the fork's"))) {
 			d, name := image.ForkDescriptor{FD: fd, Parent: -1, CloseOnExec: rapid.Bool().Draw(t, "flag")}, "own"
-			switch rapid.IntRange(0, 4).Draw(t, "kind") {
+			switch rapid.IntRange(0, 6).Draw(t, "kind") {
 			case 0:
 				d.File = &image.RegularFile{Name: "/data"}
 			case 1:
 				d.Signalfd = &image.Signalfd{}
 			case 2:
 				name, d.CloseOnExec = "placeholder", false
+			case 3:
+				carried.Sockets = append(carried.Sockets, Socket{FD: fd, Marks: marks[d.CloseOnExec]})
+			case 4:
+				carried.Epolls = append(carried.Epolls, image.Epoll{FD: fd, Marks: marks[d.CloseOnExec]})
 			default:
 				d.Parent = rapid.SampledFrom(theirs[2:]).Draw(t, "inherited")
 				name = table[d.Parent].name
@@ -98,6 +103,7 @@ func TestAForkGetsExactlyItsDescriptors(t *testing.T) {
 			fork.Descriptors, want[fd] = append(fork.Descriptors, d), openFile{name, d.CloseOnExec}
 		}
 		l := &List{}
+		s.place.Carried = map[int]Carried{0: carried}
 		s.openDescriptors(l, s.inheritDescriptors(l, parent, fork), fork)
 		if play(t, l, table); !maps.Equal(table, want) {
 			t.Fatalf("it has %v, want %v", table, want)

@@ -20,14 +20,20 @@ type table struct {
 	file, socket int // Place.File and Place.Socket, under numbers that the fork does not need
 }
 
-// create adds a call that returns a new descriptor.
-func (t *table) create(number uint64, args ...uint64) int {
+// take returns the number that the next new descriptor gets.
+func (t *table) take() int {
 	for t.open[t.lowest] {
 		t.lowest++
 	}
 	t.open[t.lowest] = true
-	t.list.expect(uint64(t.lowest), number, args...)
 	return t.lowest
+}
+
+// create adds a call that returns a new descriptor.
+func (t *table) create(number uint64, args ...uint64) int {
+	fd := t.take()
+	t.list.expect(uint64(fd), number, args...)
+	return fd
 }
 
 func (t *table) close(fd int) {
@@ -139,6 +145,7 @@ func (s *Script) openDescriptors(l *List, t *table, f *image.Fork) {
 			t.setFlag(d)
 		}
 	}
+	s.takeCarried(l, t, s.place.Carried[f.Pid()])
 	t.close(t.file)
 	t.close(t.socket)
 }

@@ -11,17 +11,19 @@ import (
 
 // Write returns the script that gives a restored process its plain threads and forks.
 func Write(f *image.Family, at Place) (*Script, error) {
-	const usual = 32 << 10                                                                                               // bytes for a fork, or for 16 threads
-	s := &Script{Memory: make([]byte, 8, usual*(1+len(f.Forks)+len(f.Threads)/16)), place: at, ends: map[uint64]*List{}} // the first word is the Gate
+	const usual = 32 << 10 // bytes for a fork, or for 16 threads
+	s := &Script{place: at, ends: map[uint64]*List{}}
+	s.Memory = make([]byte, 8, usual*(1+len(f.Forks)+len(f.Threads)/16)) // the first word is the Gate
 	own := s.newList(nil, nil)
 	if len(f.Forks) > 0 {
-		// A fork gets anonymous memory and a userfaultfd of its own. Until then it lacks the memory that rseq writes to.
+		// Until a fork has a userfaultfd of its own, it lacks the memory that rseq writes to.
 		s.setRseq(own, f.Process.Rseq, rseqUnregister)
-		s.adviseAnonymous(own, f.Process, unix.MADV_DONTFORK)
+		withheld := s.withheld(f)
+		own.advise(withheld, unix.MADV_DONTFORK)
 		for i := range f.Forks {
 			s.addFork(own, &f.Process, &f.Forks[i])
 		}
-		s.adviseAnonymous(own, f.Process, unix.MADV_DOFORK)
+		own.advise(withheld, unix.MADV_DOFORK)
 		s.setRseq(own, f.Process.Rseq, 0)
 	}
 	for i := range f.Threads {
@@ -33,15 +35,8 @@ func Write(f *image.Family, at Place) (*Script, error) {
 	return s, nil
 }
 
-// adviseAnonymous advises on the anonymous mappings that a fork would get if nobody did.
-func (s *Script) adviseAnonymous(l *List, o image.Origin, advice uint64) {
-	var all []image.Range
-	for _, m := range o.Anonymous {
-		if m.Advice&(1<<unix.MADV_DONTFORK) == 0 {
-			all = append(all, m.Range)
-		}
-	}
-	for _, r := range image.Joined(all) {
+func (l *List) advise(all []image.Range, advice uint64) {
+	for _, r := range all {
 		l.do(unix.SYS_MADVISE, r.Start, r.End-r.Start, advice)
 	}
 }

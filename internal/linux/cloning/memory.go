@@ -31,15 +31,19 @@ func (s *Script) setMemory(l *List, t *table, parent *image.Origin, f *image.For
 		}
 	}
 	inherited = image.Joined(inherited)
-	_, others := image.Parted([]image.Range{{End: userEnd}}, image.Joined(append(kept, inherited...)))
+	sharing := s.keptAnonymous(parent, f)
+	if len(sharing) > 0 { // until the registration, khugepaged could put zeros where pages are missing
+		l.do(unix.SYS_PRCTL, unix.PR_SET_THP_DISABLE, 1)
+		defer l.do(unix.SYS_PRCTL, unix.PR_SET_THP_DISABLE, s.place.NoHugePages&1, s.place.NoHugePages&^1)
+	}
+	_, others := image.Parted([]image.Range{{End: userEnd}}, image.Joined(slices.Concat(kept, inherited, sharing)))
 	for _, r := range others {
 		l.do(unix.SYS_MUNMAP, r.Start, r.End-r.Start)
 	}
 	written, _ := image.Parted(parent.Written, inherited)
-	_, foreign := image.Parted(written, f.Inherited)
-	for _, r := range foreign { // the parent has changed them since the fork
-		l.do(unix.SYS_MADVISE, r.Start, r.End-r.Start, unix.MADV_DONTNEED)
-	}
+	_, foreign := image.Parted(written, f.Inherited) // the parent has changed them since the fork
+	_, unshared := image.Parted(sharing, s.place.Shared[f.Pid()])
+	l.advise(slices.Concat(foreign, unshared), unix.MADV_DONTNEED)
 	if len(f.Pages.Ranges) > 0 {
 		s.Pages = append(s.Pages, f.Pages.File)
 	}
@@ -47,6 +51,13 @@ func (s *Script) setMemory(l *List, t *table, parent *image.Origin, f *image.For
 	for _, m := range f.Mappings {
 		for len(pages) > 0 && pages[0].End <= m.Start {
 			pages = pages[1:]
+		}
+		if len(sharing) > 0 && sharing[0].Start == m.Start {
+			if end := sharing[0].End; end < m.End {
+				l.expect(m.Start, unix.SYS_MREMAP, m.Start, end-m.Start, m.End-m.Start)
+			}
+			sharing = sharing[1:]
+			continue
 		}
 		var own []image.Range
 		if len(pages) > 0 && pages[0].Start < m.End {

@@ -14,7 +14,8 @@ import (
 )
 
 // Code makes the calls of a list, whose address is its first argument, and stores their results. The task that a clone3
-// creates goes on with the list in that call's third argument. The code uses no stack and no vector register.
+// creates goes on with the list in that call's third argument. An ioctl is repeated while it fails with EBUSY: a fork can
+// register its memory only when the filler has closed the userfaultfd that it has inherited. The code uses no stack and no vector register.
 var Code = []byte{
 	0x48, 0x89, 0xfb, //             mov %rdi, %rbx
 	0x48, 0x8b, 0x03, //             1: mov (%rbx), %rax
@@ -31,11 +32,15 @@ var Code = []byte{
 	0x75, 0x05, //                   jne 2f
 	0x48, 0x89, 0xd3, //             mov %rdx, %rbx
 	0xeb, 0xd1, //                   jmp 1b
-	0x48, 0x89, 0x43, 0x38, //       2: mov %rax, 56(%rbx)
+	0x83, 0x3b, 0x10, //             2: cmpl $16, (%rbx)
+	0x75, 0x06, //                   jne 3f
+	0x48, 0x83, 0xf8, 0xf0, //       cmp $-16, %rax
+	0x74, 0xc6, //                   je 1b
+	0x48, 0x89, 0x43, 0x38, //       3: mov %rax, 56(%rbx)
 	0x83, 0x3b, 0x22, //             cmpl $34, (%rbx)
-	0x74, 0xc8, //                   je 1b
+	0x74, 0xbd, //                   je 1b
 	0x48, 0x83, 0xc3, 0x40, //       add $64, %rbx
-	0xeb, 0xc2, //                   jmp 1b
+	0xeb, 0xb7, //                   jmp 1b
 }
 
 // Park is the call in which a task waits at the end of its list, and until it is released: pause(2), with all signals blocked.
@@ -80,6 +85,11 @@ type Place struct {
 	Vdso         []image.Range // the mappings of that process that the kernel provides
 
 	Permitted, Bounding uint64 // its capabilities
+	NoHugePages         uint64 // its result of PR_GET_THP_DISABLE
+
+	// These go by the pids of its forks.
+	Shared  map[int][]image.Range // the anonymous pages to share, which the process must have; within what is Sharable
+	Carried map[int]Carried
 }
 
 // List has the calls of one task.

@@ -1,16 +1,5 @@
 package image
 
-import (
-	"encoding/json"
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
-
-	"drover/internal/errs"
-	"drover/internal/linux/osfile"
-)
-
 // A plain thread or fork equals its process or its parent in all but what the types of this file hold. A dump hides those
 // from CRIU, and AddClones writes what CRIU would have written for them. A restore reads them with ReadClones, hides them
 // from CRIU again, and clones them.
@@ -181,54 +170,3 @@ type Origin struct {
 	Written     []Range       // the pages that CRIU writes
 	CloseOnExec map[int]bool  // has all its descriptors
 }
-
-// ClonesImage lists the tasks that AddClones has described, and the pages that they share with their parents. Their
-// pagemaps lack those pages, so only a release that knows this file may get it.
-const ClonesImage = "drover-clones.img"
-
-// cloneList is the content of ClonesImage.
-type cloneList struct {
-	Threads []int           `json:"threads"` // without the first ones of forks
-	Forks   map[int][]Range `json:"forks"`   // Fork.Inherited, by pid
-}
-
-func readCloneList(dir string) (list cloneList, err error) {
-	text, err := osfile.ReadPlain(filepath.Join(dir, ClonesImage))
-	if errors.Is(err, fs.ErrNotExist) {
-		return list, nil
-	}
-	if err == nil && json.Unmarshal(text, &list) != nil {
-		err = bad(ClonesImage, "it cannot be read")
-	}
-	for pid, pages := range list.Forks {
-		end := uint64(0)
-		for _, r := range pages {
-			if r.Start < end || r.End <= r.Start || (r.Start|r.End)%PageSize != 0 {
-				return list, bad(ClonesImage, "process %d has pages at %#x-%#x", pid, r.Start, r.End)
-			}
-			end = r.End
-		}
-	}
-	return list, err
-}
-
-func (l cloneList) write(dir string) error {
-	if len(l.Threads)+len(l.Forks) == 0 {
-		return errs.Except(os.Remove(filepath.Join(dir, ClonesImage)), fs.ErrNotExist)
-	}
-	text, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
-	return replace(filepath.Join(dir, ClonesImage), text)
-}
-
-// CountClones returns how many threads and processes a dump has hidden from CRIU. The first thread of a process counts as
-// that process.
-func CountClones(dir string) (threads, processes int, err error) {
-	list, err := readCloneList(dir)
-	return len(list.Threads), len(list.Forks), err
-}
-
-// HasClones reports whether a dump has hidden any task from CRIU.
-func HasClones(dir string) bool { return exists(dir, ClonesImage) }

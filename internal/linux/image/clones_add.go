@@ -233,7 +233,7 @@ func (p *parent) encodeProcess(f *Fork) message {
 
 // encodeMemory returns the mm_entry of a fork.
 func (a *addition) encodeMemory(p *parent, f *Fork) (message, error) {
-	all := slices.Clone(p.kernels)
+	all := append(make([]entryOfMapping, 0, len(p.kernels)+len(f.Mappings)), p.kernels...)
 	for _, m := range f.Mappings {
 		// The vdso of an earlier kernel looks like anonymous memory.
 		if slices.ContainsFunc(p.kernels, func(k entryOfMapping) bool { return k.Start <= m.Start && m.End <= k.End }) {

@@ -223,7 +223,7 @@ func (p *parent) origin() Origin {
 	decodeLimits(process, &o.Limits)
 	for _, start := range slices.Sorted(maps.Keys(p.mappings)) {
 		if m := p.mappings[start]; m.lazy() {
-			o.Anonymous = append(o.Anonymous, ForkMapping{Range: m.Range, Advice: m.advice})
+			o.Anonymous = append(o.Anonymous, ForkMapping{Range: m.Range, Protection: m.prot, Flags: m.flags, Advice: m.advice})
 		}
 	}
 	for _, k := range p.kernels {
@@ -247,7 +247,7 @@ func (r *cloneReader) readMemory(p *parent, f *Fork) (plain bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	mm, _ := parseInto(make(fields, 0, len(raw)/32), raw)
+	mm, _ := parse(raw)
 	mm.fill(f.Sections[:])
 	f.Dumpable, f.Mappings = uint32(mm.number(mmDumpable)), make([]ForkMapping, 0, len(mm))
 	var entry fields

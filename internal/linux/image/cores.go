@@ -82,10 +82,11 @@ func newModel(core fields) model {
 func (m model) encode(t *Thread, process []byte, filtered bool) message {
 	registers := messageOf(t.Registers[:]...)
 	registers.number(registersMode, nativeMode)
-	info := make(message, 0, 4<<10)
+	vectors := encodeVectors(t.Vectors)
+	info := make(message, 0, len(registers)+len(vectors)+len(m.info)+32)
 	info.number(x86ClearTid, t.ClearTid)
 	info.bytes(x86Registers, registers)
-	info.bytes(x86Vectors, encodeVectors(t.Vectors))
+	info.bytes(x86Vectors, vectors)
 
 	own := messageOf(t.RobustList, robustListSize, protowire.EncodeZigZag(int64(t.Nice)), uint64(t.Policy))
 	if policy := t.Policy &^ unix.SCHED_RESET_ON_FORK; policy == unix.SCHED_FIFO || policy == unix.SCHED_RR {
@@ -117,7 +118,7 @@ func (m model) encode(t *Thread, process []byte, filtered bool) message {
 }
 
 func encodeVectors(area []byte) message {
-	m, later := make(message, 0, 3<<10), make(message, 0, 2<<10)
+	m, later := make(message, 0, 3<<9), make(message, 0, 2<<10)
 	for i, c := range legacyFields {
 		var word [8]byte
 		copy(word[:], partOf(area, c))
@@ -196,7 +197,9 @@ func decodeRseq(f fields) Rseq { return Rseq{f.number(1), uint32(f.number(2)), u
 // decodeVectors returns nil if the registers do not fit this host. Like CRIU, it drops the components that this host lacks.
 func decodeVectors(entry []byte) []byte {
 	here := xsave.Here()
-	f, _ := parseInto(make(fields, 0, 512), entry)
+	scratch, _ := scratchFields.Get().(*fields)
+	f, _ := parseInto(*scratch, entry)
+	defer func() { *scratch = f; scratchFields.Put(scratch) }()
 	area, later := make([]byte, here.Used), f.raw(vectorsLater)
 	if here.Size == 0 || later == nil || !f.words(vectorsX87, partOf(area, x87), 4) || !f.words(vectorsSSE, partOf(area, sse), 4) {
 		return nil

@@ -2,6 +2,7 @@ package image
 
 import (
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -70,20 +71,13 @@ func readMM(dir string, pid uint64) (all []mapping, arguments []Range, err error
 		end, _ = mm.one(envEnd)
 		arguments = appendPages(arguments, start, end)
 		var vma fields
+		all = slices.Grow(all, len(mm))
 		for b := range mm.strings(14) {
 			vma, ok = parseInto(vma, b)
-			start, has := vma.one(1)
-			end, also := vma.one(2)
-			if !ok || !has || !also || start >= end {
+			m := decodeMapping(vma, b).mapping
+			if !ok || !vma.has(1) || m.Start >= m.End {
 				return bad(name, "it has a mapping that cannot be read")
 			}
-			m := mapping{Range: Range{start, end}}
-			m.prot, _ = vma.one(5)
-			m.flags, _ = vma.one(6)
-			m.status, _ = vma.one(7)
-			m.advice, _ = vma.one(9)
-			m.file, _ = vma.one(4)
-			m.access, _ = vma.one(10)
 			all = append(all, m)
 		}
 		return nil

@@ -3,17 +3,22 @@ package image
 import (
 	"encoding/binary"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"drover/internal/linux/osfile"
 )
 
 // message builds a protobuf message. Unlike withNumber and its kind, it appends in place.
 type message []byte
 
 func (m *message) number(num protowire.Number, v uint64) {
+	if num < 16 && v < 0x80 { // as for most registers
+		*m = append(*m, byte(num<<3), byte(v))
+		return
+	}
 	*m = protowire.AppendVarint(protowire.AppendTag(*m, num, protowire.VarintType), v)
 }
 
@@ -98,7 +103,7 @@ func readSingle(dir, name string, magic uint32) (record []byte, err error) {
 
 // writeNew writes an image that nobody reads yet.
 func writeNew(dir, name string, content []byte) error {
-	if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+	if err := osfile.WritePlain(filepath.Join(dir, name), content, 0o600); err != nil {
 		return fmt.Errorf("write image: %w", err)
 	}
 	return nil

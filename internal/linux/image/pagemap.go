@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"drover/internal/linux/osfile"
 )
@@ -32,7 +33,7 @@ func PagesName(id uint32) string { return fmt.Sprintf("pages-%d.img", id) }
 type PagemapWriter struct {
 	entryWriter
 	pages *os.File
-	pw    *bufio.Writer
+	pw    *bufio.Writer // nil before the first page, and after Close
 }
 
 // entry is a pagemap entry (images/pagemap.proto).
@@ -53,8 +54,11 @@ func NewPagemapWriter(dir string, s Space, pagesID uint32) (*PagemapWriter, erro
 	if err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
-	return &PagemapWriter{entryWriter: newEntryWriter(e, pagesID), pages: p, pw: bufio.NewWriterSize(p, 64<<10)}, nil
+	return &PagemapWriter{entryWriter: newEntryWriter(e, pagesID), pages: p}, nil
 }
+
+// pageBuffers spares a freeze one buffer for each of many processes.
+var pageBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 64<<10) }}
 
 func create(path string) (*os.File, error) {
 	return osfile.OpenPlain(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -65,6 +69,10 @@ func (w *PagemapWriter) Run(addr uint64, flags uint32, data []byte) error {
 	if err := w.add(addr, flags, uint64(len(data)/PageSize)); err != nil {
 		return err
 	}
+	if w.pw == nil {
+		w.pw, _ = pageBuffers.Get().(*bufio.Writer)
+		w.pw.Reset(w.pages)
+	}
 	_, err := w.pw.Write(data)
 	return err
 }
@@ -74,7 +82,13 @@ func (w *PagemapWriter) Hole(addr uint64, flags uint32, n uint64) error { return
 
 // Close flushes and closes both files. It returns the first write error.
 func (w *PagemapWriter) Close() error {
-	return errors.Join(w.close(), w.pw.Flush(), w.pages.Close())
+	var err error
+	if w.pw != nil {
+		err = w.pw.Flush()
+		pageBuffers.Put(w.pw)
+		w.pw = nil
+	}
+	return errors.Join(w.close(), err, w.pages.Close())
 }
 
 // ErrOrder means that a PagemapWriter got pages out of address order.
@@ -121,7 +135,7 @@ func (w *entryWriter) flush() {
 
 // record appends a length-prefixed protobuf message of varint fields, given as pairs of number and value.
 func (w *entryWriter) record(fields ...uint64) {
-	b := make([]byte, 4, 48)
+	b := append(w.ew.AvailableBuffer(), 0, 0, 0, 0)
 	for i := 0; i < len(fields); i += 2 {
 		b = append(b, byte(fields[i]<<3))
 		b = binary.AppendUvarint(b, fields[i+1])

@@ -9,6 +9,8 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -47,11 +49,17 @@ func eachRecordOf(dir, name string, magic, most uint32, f func(record []byte) er
 		return fmt.Errorf("read image: %w", err)
 	}
 	defer file.Close()
-	return decode(bufio.NewReader(file), name, magic, most, f)
+	r, _ := readers.Get().(*bufio.Reader)
+	defer readers.Put(r)
+	r.Reset(file)
+	return decode(r, name, magic, most, f)
 }
 
+// readers spares a freeze the buffers of thousands of small images.
+var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 32<<10) }}
+
 // decode works like eachRecordOf on an open image.
-func decode(r io.Reader, name string, magic, most uint32, f func(record []byte) error) error {
+func decode(r *bufio.Reader, name string, magic, most uint32, f func(record []byte) error) error {
 	first, err := word(r)
 	if err == nil && (first == magicCommon || first == magicService) && magic != magicInventory { // the inventory alone has one magic
 		first, err = word(r)
@@ -84,12 +92,16 @@ func decode(r io.Reader, name string, magic, most uint32, f func(record []byte) 
 }
 
 // word reads a 32-bit little-endian number. It returns io.EOF only if no byte was left.
-func word(r io.Reader) (uint32, error) {
-	var b [4]byte
-	if _, err := io.ReadFull(r, b[:]); err != nil {
+func word(r *bufio.Reader) (uint32, error) {
+	b, err := r.Peek(4)
+	if len(b) > 0 && errors.Is(err, io.EOF) {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
 		return 0, err
 	}
-	return binary.LittleEndian.Uint32(b[:]), nil
+	_, _ = r.Discard(len(b)) // it is in the buffer
+	return binary.LittleEndian.Uint32(b), nil
 }
 
 // fields holds the varint and bytes fields of a protobuf message, in wire order. It must be cheap: an image has one
@@ -103,12 +115,27 @@ type field struct {
 }
 
 // parse decodes a protobuf message. It skips fields of other wire types.
-func parse(b []byte) (fields, bool) { return parseInto(nil, b) }
+func parse(b []byte) (fields, bool) {
+	scratch, _ := scratchFields.Get().(*fields)
+	defer scratchFields.Put(scratch)
+	var ok bool
+	if *scratch, ok = parseInto(*scratch, b); len(*scratch) == 0 {
+		return nil, ok
+	}
+	return slices.Clone(*scratch), ok
+}
+
+// scratchFields has room for parseInto, so that a long message is not copied again and again while it grows.
+var scratchFields = sync.Pool{New: func() any { return new(fields) }}
 
 // parseInto works like parse, but reuses the memory of all.
 func parseInto(all fields, b []byte) (fields, bool) {
 	all = all[:0]
 	for len(b) > 0 {
+		if len(b) > 1 && b[0]&0x87 == 0 && b[0] != 0 && b[1] < 0x80 { // most fields are a tag and a number of one byte each
+			all, b = append(all, field{num: protowire.Number(b[0] >> 3), number: uint64(b[1])}), b[2:]
+			continue
+		}
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 {
 			return all, false

@@ -68,8 +68,8 @@ type Socket struct {
 	ID, Inode uint64
 	Options   []SocketOption // only the options that CRIU does not save
 
-	peer     uint64 // the inode at the other end of a unix socket of the tree, or 0
-	unlinked bool   // see HasUnlinked
+	Peer     uint64 // the inode at the other end of a unix socket of the tree, or 0
+	Unlinked bool   // see HasUnlinked
 }
 
 // SocketOption is a value for setsockopt(2).

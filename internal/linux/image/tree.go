@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
+
+	"drover/internal/parallel"
 )
 
 // Task describes a process in the images.
@@ -87,13 +89,13 @@ func ReadTasks(dir string) ([]Task, error) {
 	if err == nil && len(tasks) == 0 {
 		err = bad(name, "it has no process")
 	}
-	for i := range tasks {
-		if err != nil {
-			return nil, err
-		}
-		tasks[i].State, err = readState(dir, tasks[i].Pid)
+	if err != nil {
+		return nil, err
 	}
-	return tasks, err
+	return parallel.Map(tasks, func(t Task) (_ Task, err error) {
+		t.State, err = readState(dir, t.Pid)
+		return t, err
+	})
 }
 
 // readState reads the state of a process from its core image: field 1 of the message in field 3.

@@ -12,23 +12,23 @@ const unixType, unixState, unixFlags, unixPeer, unixDeleted = 3, 4, 6, 8, 15
 // withUnix adds what only a unix_sk_entry says of a socket.
 func (s Socket) withUnix(f fields) Socket {
 	if f.number(unixFlags)&unixExtern == 0 {
-		s.peer = f.number(unixPeer)
+		s.Peer = f.number(unixPeer)
 	}
-	s.unlinked = f.number(unixDeleted) != 0 && f.number(unixType) != unix.SOCK_DGRAM && f.number(unixState) == unix.BPF_TCP_ESTABLISHED
+	s.Unlinked = f.number(unixDeleted) != 0 && f.number(unixType) != unix.SOCK_DGRAM && f.number(unixState) == unix.BPF_TCP_ESTABLISHED
 	return s
 }
 
 // HasUnlinked reports whether a unix connection was accepted at a path that is marked as deleted. If its client has closed it,
 // CRIU waits for ever until the socket is bound, which it never does with a connection (open_unixsk_standalone in criu/sk-unix.c).
 func (r Repairs) HasUnlinked() bool {
-	return slices.ContainsFunc(r.Sockets, func(s Socket) bool { return s.unlinked })
+	return slices.ContainsFunc(r.Sockets, func(s Socket) bool { return s.Unlinked })
 }
 
 // ForgetUnlinked removes those marks from the images in dir, if they have any.
 func (r Repairs) ForgetUnlinked(dir string) error {
 	changes := map[uint64]func([]byte) []byte{}
 	for _, s := range r.Sockets {
-		if s.unlinked {
+		if s.Unlinked {
 			changes[s.ID] = func(entry []byte) []byte { return without(entry, unixDeleted) }
 		}
 	}
@@ -43,8 +43,8 @@ func (r Repairs) ForgetUnlinked(dir string) error {
 func (r Repairs) InFlight(dir string) (map[uint64]int, error) {
 	peers := map[uint64]uint64{}
 	for _, s := range r.Sockets {
-		if s.peer != 0 {
-			peers[s.Inode] = s.peer
+		if s.Peer != 0 {
+			peers[s.Inode] = s.Peer
 		}
 	}
 	all := map[uint64]int{}
@@ -53,7 +53,7 @@ func (r Repairs) InFlight(dir string) (map[uint64]int, error) {
 	}
 	queues, err := readQueues(dir)
 	for _, s := range r.Sockets {
-		if n := queues[s.ID].descriptors; n > 0 && peers[s.peer] == s.Inode {
+		if n := queues[s.ID].descriptors; n > 0 && peers[s.Peer] == s.Inode {
 			all[s.ID] = n
 		}
 	}

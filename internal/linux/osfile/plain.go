@@ -32,3 +32,13 @@ func ReadPlain(path string) ([]byte, error) {
 	defer f.Close()
 	return io.ReadAll(f)
 }
+
+// WritePlain is os.WriteFile for a file that never blocks. See OpenPlain.
+func WritePlain(path string, content []byte, mode uint32) error {
+	f, err := OpenPlain(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return errors.Join(err, f.Close())
+}

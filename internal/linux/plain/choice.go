@@ -40,6 +40,17 @@ func (c *Choice) Forks() (pids []int) {
 	return pids
 }
 
+// Descriptors returns those of each plain fork, by its pid on this host.
+func (c *Choice) Descriptors() map[int][]image.ForkDescriptor {
+	all := map[int][]image.ForkDescriptor{}
+	for _, f := range c.Families {
+		for _, fork := range f.forks {
+			all[fork.pid] = fork.Descriptors
+		}
+	}
+	return all
+}
+
 // Describe returns the argument of image.AddClones. contexts has those of the Hidden threads. Call WritePages first.
 func (c *Choice) Describe(contexts map[int]image.Context) (all []image.Family, err error) {
 	threads := func(tasks []task) (described []image.Thread) {

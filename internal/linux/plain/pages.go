@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/pagemap"
 	"drover/internal/linux/proc"
 	"drover/internal/parallel"
@@ -68,7 +70,7 @@ func framesInBoth(before, after []page) map[page]bool {
 var errGuard = errors.New("it has guard pages")
 
 func readFrames(pid int, mappings []mapping) (all []page, err error) {
-	file, err := os.Open(proc.Path(pid, "pagemap"))
+	file, err := osfile.OpenPlain(proc.Path(pid, "pagemap"), os.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +121,10 @@ func (f *fork) divide(pages []page, parents map[page]bool) (own []image.Range) {
 	return own
 }
 
+const pagesAtOnce = 32 * image.PageSize // bytes
+
+var pageBuffers = sync.Pool{New: func() any { return new([pagesAtOnce]byte) }}
+
 func (f *fork) writePages(dir string, own []image.Range, scan Scan) error {
 	entries, err := f.lazyEntries(scan)
 	if err != nil {
@@ -128,7 +134,7 @@ func (f *fork) writePages(dir string, own []image.Range, scan Scan) error {
 		entries = append(entries, image.Entry{Addr: r.Start, Pages: (r.End - r.Start) / image.PageSize, Flags: image.PEPresent})
 	}
 	slices.SortFunc(entries, func(a, b image.Entry) int { return cmp.Compare(a.Addr, b.Addr) })
-	memory, err := os.Open(proc.Path(f.pid, "mem"))
+	memory, err := osfile.OpenPlain(proc.Path(f.pid, "mem"), os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -138,15 +144,15 @@ func (f *fork) writePages(dir string, own []image.Range, scan Scan) error {
 	if err != nil {
 		return err
 	}
-	var buffer []byte
+	room, _ := pageBuffers.Get().(*[pagesAtOnce]byte)
+	defer pageBuffers.Put(room)
 	for _, e := range entries {
 		if e.Flags == image.PELazy {
 			err = cmp.Or(err, w.Hole(e.Addr, e.Flags, e.Pages))
 			continue
 		}
-		for at := e.Addr; at < e.End() && err == nil; at += uint64(len(buffer)) {
-			size := int(min(e.End()-at, 256*image.PageSize))
-			buffer = slices.Grow(buffer[:0], size)[:size]
+		for at := e.Addr; at < e.End() && err == nil; at += pagesAtOnce {
+			buffer := room[:min(e.End()-at, pagesAtOnce)]
 			if _, err = memory.ReadAt(buffer, int64(at)); err == nil {
 				err = w.Run(at, e.Flags, buffer)
 			}
@@ -159,7 +165,7 @@ func (f *fork) writePages(dir string, own []image.Range, scan Scan) error {
 }
 
 func (f *fork) lazyEntries(scan Scan) (entries []image.Entry, err error) {
-	file, err := os.Open(proc.Path(f.pid, "pagemap"))
+	file, err := osfile.OpenPlain(proc.Path(f.pid, "pagemap"), os.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}

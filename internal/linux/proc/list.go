@@ -46,6 +46,15 @@ func Below(root int) []int {
 	return pids
 }
 
+// ByInnerPid returns the pids of a process and its descendants, by those in their innermost namespaces.
+func ByInnerPid(root int) map[int]int {
+	pids := map[int]int{}
+	for _, pid := range Below(root) {
+		pids[InnerPid(pid)] = pid
+	}
+	return pids
+}
+
 // Children lists the children of all threads of a process.
 func Children(pid int) (pids []int) {
 	tids, _ := Threads(pid)

@@ -38,7 +38,7 @@ func Read(g cgroup.Group) (*Settings, error) {
 	usual := usualProcessors(g)
 	ids := slices.Collect(threadsOf(pids))
 	threads, err := parallel.Map(ids, func(id threadID) (Thread, error) {
-		t, err := id.read(usual)
+		t, err := id.read(usual, false)
 		if ended(err) {
 			return Thread{}, nil
 		}
@@ -77,12 +77,16 @@ func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) 
 	}
 	failed := limits.set(g) // first: a cpuset changes the CPUs of all threads
 	usual, offered := usualProcessors(g), Offered(g)
+	slackIsUsual := map[int]bool{} // a restored thread has inherited that of the first one
+	for _, pid := range pids {
+		slackIsUsual[pid] = slackOf(pid) == usualSlack
+	}
 	refused, _ := parallel.Map(slices.Collect(threadsOf(pids)), func(id threadID) ([]error, error) {
 		var want Thread
 		if len(s.Threads) > 0 {
 			want = s.Threads[id.inside()]
 		}
-		return id.set(want, usual, offered), nil
+		return id.set(want, usual, offered, slackIsUsual[id.pid]), nil
 	})
 	for _, err := range append(failed, slices.Concat(refused...)...) {
 		missed = append(missed, err.Error())

@@ -71,8 +71,9 @@ func (id threadID) inside() int {
 	return proc.Status(id.tid).Last("NSpid")
 }
 
-// read returns the thread's settings. usual are the CPUs of one that is not bound.
-func (id threadID) read(usual List) (t Thread, err error) {
+// read returns the thread's settings. usual are the CPUs of one that is not bound. It leaves out the timer slack, which
+// takes longer than all the rest, if that is known to be usual.
+func (id threadID) read(usual List, slackIsUsual bool) (t Thread, err error) {
 	if t.Processors, err = affinity(id.tid); err != nil {
 		return t, err
 	}
@@ -88,8 +89,10 @@ func (id threadID) read(usual List) (t Thread, err error) {
 		return t, err
 	}
 	t.Schedule = Schedule{Policy: a.Policy, Flags: a.Flags, Nice: a.Nice, Priority: a.Priority}
-	if slack, _ := strconv.ParseUint(content(procDir(id.tid), slackFile), 10, 64); slack != usualSlack {
-		t.Slack = slack
+	if !slackIsUsual {
+		if t.Slack = slackOf(id.tid); t.Slack == usualSlack {
+			t.Slack = 0
+		}
 	}
 	if id.tid == id.pid {
 		t.OOM, _ = strconv.Atoi(content(procDir(id.pid), oomFile))
@@ -97,15 +100,20 @@ func (id threadID) read(usual List) (t Thread, err error) {
 	return t, nil
 }
 
+func slackOf(tid int) uint64 {
+	slack, _ := strconv.ParseUint(content(procDir(tid), slackFile), 10, 64) // it may have ended
+	return slack
+}
+
 // set applies the settings that differ, and returns the failures. It sets defaults too, because a restored thread has
 // inherited its keeper's settings.
-func (id threadID) set(want Thread, usual, offered List) (failed []error) {
+func (id threadID) set(want Thread, usual, offered List, slackIsUsual bool) (failed []error) {
 	note := func(err error, format string, args ...any) {
 		if err != nil && !ended(err) {
 			failed = append(failed, fmt.Errorf("%s cannot be set: %w", fmt.Sprintf(format, args...), err))
 		}
 	}
-	have, err := id.read(usual)
+	have, err := id.read(usual, slackIsUsual)
 	if err != nil {
 		note(err, "a thread's settings")
 		return failed
