@@ -353,4 +353,8 @@ type Stats struct {
 	PagesScanned uint64        `json:"pages_scanned,omitempty"`
 	PagesWritten uint64        `json:"pages_written,omitempty"`
 	PagesParent  uint64        `json:"pages_parent,omitempty"` // skipped because the parent image has them
+	// CRIUTasks counts the threads, first ones included, that a held dump has left to CRIU. With Options.CarryTasks,
+	// CRIUReason tells a person why.
+	CRIUTasks  int    `json:"criu_tasks,omitempty" since:"9"`
+	CRIUReason string `json:"criu_reason,omitempty" since:"9"`
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
@@ -31,7 +32,8 @@ import (
 type hiddenTasks struct {
 	listings atomic.Pointer[taskListings] // nil unless tasks are hidden
 
-	relies bool // something was chosen that holds only while the tree does not run
+	relies bool   // something was chosen that holds only while the tree does not run
+	reason string // why CRIU dumps the tasks that are not hidden
 
 	choice   *plain.Choice // nil unless tasks are hidden
 	hidden   map[int]bool  // their ids on this host
@@ -44,18 +46,47 @@ type hiddenTasks struct {
 
 // newHiddenTasks returns nil if all tasks of the tree are left to CRIU.
 func (d *dump) newHiddenTasks(req engine.DumpRequest) *hiddenTasks {
-	threads, _ := os.ReadFile(filepath.Join(d.tree.Cgroup, "cgroup.threads")) // a tree without a cgroup has none
-	at, failed := d.engine.unplain.Load(d.tree)
-	failed = failed && time.Since(at.(time.Time)) < retryHidingAfter
-	// The interceptor of a tree with seccomp filters comes after CRIU has listed the tasks.
-	if !req.Options.CarryTasks || failed || d.hidden.late != nil || d.engine.resumer == nil || bytes.Count(threads, []byte("\n")) <= plain.Least {
+	if !req.Options.CarryTasks || d.whyNoHiding(d.countTasks()) != "" {
 		return nil
+	}
+	return &hiddenTasks{reason: "the tree could not be held for reading them"} // until hideTasks has
+}
+
+func (d *dump) countTasks() int {
+	threads, _ := os.ReadFile(filepath.Join(d.tree.Cgroup, "cgroup.threads")) // a tree without a cgroup has none
+	return bytes.Count(threads, []byte("\n"))
+}
+
+var fewPlainTasks = fmt.Sprintf("fewer than %d are plain", plain.Least)
+
+// whyNoHiding returns "" if the dump can look for plain tasks in a tree that has this many tasks.
+func (d *dump) whyNoHiding(tasks int) string {
+	at, failed := d.engine.unplain.Load(d.tree)
+	switch {
+	case tasks <= plain.Least:
+		return fewPlainTasks
+	case d.hidden == nil || d.engine.resumer == nil:
+		return "drover cannot answer CRIU's calls in this dump"
+	case d.hidden.late != nil: // the interceptor comes after CRIU has listed the tasks
+		return "the tree has seccomp filters"
+	case failed && time.Since(at.(time.Time)) < retryHidingAfter:
+		return "a recent dump by drover has failed; see the keeper's log"
 	}
 	if err := plain.Available(); err != nil {
-		d.engine.log.Info("CRIU moves all threads and processes, which takes longer", "pid", d.tree.Pid, "reason", err)
-		return nil
+		return err.Error()
 	}
-	return &hiddenTasks{}
+	return ""
+}
+
+// statsAtHold returns the statistics of a dump that has reached its hold.
+func (d *dump) statsAtHold(o engine.Options) engine.Stats {
+	stats := engine.Stats{Frozen: time.Since(d.frozen), CRIUTasks: d.countTasks()}
+	if h := d.tasks; h != nil {
+		stats.CRIUTasks, stats.CRIUReason = stats.CRIUTasks-len(h.hidden), h.reason
+	} else if o.CarryTasks {
+		stats.CRIUReason = d.whyNoHiding(stats.CRIUTasks)
+	}
+	return stats
 }
 
 // hideTasks chooses the tasks of the frozen tree, and begins to stop them.
@@ -77,12 +108,15 @@ func (d *dump) hideTasks(req engine.DumpRequest, external []string) (err error) 
 			return d.files.chosen().Hidden
 		}
 	}
-	choice, unread := plain.Choose(tree)
+	choice, causes, unread := plain.Choose(tree)
 	if errors.Is(unread, plain.ErrVfork) { // CRIU would wait until the cgroup thaws by itself
 		return unread
 	}
-	if unread != nil {
+	if h.reason = causes.String(); unread != nil {
+		h.reason = unread.Error()
 		d.engine.log.Info("CRIU moves all threads and processes, which takes longer", "pid", d.tree.Pid, "reason", unread)
+	} else if choice == nil {
+		h.reason = fewPlainTasks + "; " + h.reason
 	}
 	if err != nil || choice == nil {
 		return err

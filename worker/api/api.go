@@ -326,6 +326,10 @@ type Progress struct {
 	// CarriedThreads and CarriedProcesses count those that drover has dumped itself. CRIU has dumped the others.
 	CarriedThreads   int `json:"carried_threads,omitempty" since:"9"`
 	CarriedProcesses int `json:"carried_processes,omitempty" since:"9"`
+	// CRIUTasks counts the threads and processes that CRIU has dumped, and CRIUReason tells a person why. A keeper of an
+	// earlier release reports neither.
+	CRIUTasks  int    `json:"criu_tasks,omitempty" since:"9"`
+	CRIUReason string `json:"criu_reason,omitempty" since:"9"`
 	// Waits is the reason for copying on after rounds have stopped helping. It has no code otherwise.
 	Waits    reason.Reason `json:"waits,omitzero" since:"2"`
 	TimeLeft time.Duration `json:"time_left_ns"`

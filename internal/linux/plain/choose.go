@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -71,6 +72,7 @@ type process struct {
 	children [][]*process // of each thread
 	record   bpfiter.Record
 	fork     *fork // nil unless it is plain
+	cause    cause // why it is not
 
 	// These are read when a child needs them.
 	mappings func() ([]mapping, error)
@@ -85,21 +87,22 @@ type chooser struct {
 	names  names
 	all    []*process     // each after its parent
 	owners map[uint64]int // how many processes have each of threadFields.shared
+	causes Causes
 }
 
 // ErrVfork means that a thread waits for a child, and so cannot be stopped while that is frozen.
 var ErrVfork = errors.New("a thread waits in vfork")
 
-// Choose finds the plain tasks of a tree. It returns nil if there are fewer than Least. Nothing of the tree may run until
-// CRIU has dumped it.
-func Choose(t Tree) (*Choice, error) {
+// Choose finds the plain tasks of a tree. The choice is nil if there are fewer than Least. Nothing of the tree may run
+// until CRIU has dumped it.
+func Choose(t Tree) (*Choice, Causes, error) {
 	k, err := loaded()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	c := &chooser{kernel: k, names: names{external: t.External}, owners: map[uint64]int{}}
+	c := &chooser{kernel: k, names: names{external: t.External}, owners: map[uint64]int{}, causes: Causes{}}
 	if err := c.readTree(t.Root); err != nil {
-		return nil, fmt.Errorf("read the tasks of pid %d: %w", t.Root, err)
+		return nil, nil, fmt.Errorf("read the tasks of pid %d: %w", t.Root, err)
 	}
 	var pairs [][2]*process
 	for _, p := range c.all {
@@ -107,7 +110,10 @@ func Choose(t Tree) (*Choice, error) {
 			pairs = append(pairs, [2]*process{p, child})
 		}
 	}
-	_ = parallel.Each(pairs, func(pair [2]*process) error { pair[1].fork = c.plainFork(pair[1], pair[0]); return nil })
+	_ = parallel.Each(pairs, func(pair [2]*process) error {
+		pair[1].fork, pair[1].cause = c.plainFork(pair[1], pair[0])
+		return nil
+	})
 	c.carry(t)
 	choice := &Choice{Shown: image.Shown{}}
 	for _, p := range c.all {
@@ -120,9 +126,9 @@ func Choose(t Tree) (*Choice, error) {
 		}
 	}
 	if len(choice.Hidden()) < Least {
-		return nil, nil
+		return nil, c.causes, nil
 	}
-	return choice, nil
+	return choice, c.causes, nil
 }
 
 // readTree reads the threads of all processes, one generation after the other.
@@ -131,7 +137,7 @@ func (c *chooser) readTree(root int) error {
 		pid  int
 		into *process
 	}
-	for next := []found{{root, &process{}}}; len(next) > 0; {
+	for next := []found{{root, &process{cause: isRoot}}}; len(next) > 0; {
 		below, err := parallel.Map(next, func(f found) (below []found, err error) {
 			children, err := c.read(f.pid, f.into)
 			for i, pids := range children {
@@ -189,41 +195,51 @@ func (c *chooser) read(pid int, p *process) (children [][]int, err error) {
 	return children, nil
 }
 
-// mayHaveClones reports whether a restored copy of a process can be cloned.
-func (c *chooser) mayHaveClones(p *process) bool {
-	return c.isIdle(p.first()) && !c.isStopped(p.record) && allZero(c.thread.shadowStack, p.first().record)
+// whyNoClones returns "" if a restored copy of a process can be cloned.
+func (c *chooser) whyNoClones(p *process) cause {
+	switch {
+	case c.thread.ended.Of(p.first().record) != 0:
+		return hasEnded
+	case !c.isIdle(p.first()) || c.isStopped(p.record):
+		return isStopped
+	case !allZero(c.thread.shadowStack, p.first().record):
+		return otherState
+	}
+	return ""
 }
 
-// plainFork returns nil unless a process is a plain fork, apart from the descriptors that must be carried.
-func (c *chooser) plainFork(p, parent *process) *fork {
-	if !c.mayHaveClones(parent) || !c.isLikeParent(p.record, parent.record) ||
-		slices.ContainsFunc(c.thread.shared, func(object field) bool { return c.owners[object.Of(p.first().record)] != 1 }) {
-		return nil
+// plainFork returns nil and the cause unless a process is a plain fork, apart from the descriptors that must be carried.
+func (c *chooser) plainFork(p, parent *process) (_ *fork, why cause) {
+	if why = cmp.Or(c.whyNoClones(p), c.whyNoClones(parent), c.whyUnlikeParent(p.record, parent.record)); why != "" {
+		return nil, why
+	}
+	if slices.ContainsFunc(c.thread.shared, func(object field) bool { return c.owners[object.Of(p.first().record)] != 1 }) {
+		return nil, otherState
 	}
 	f := &fork{Fork: c.describeProcess(p.record), pid: p.first().OnHost}
 	for _, t := range p.threads {
-		described, plain := c.plainThread(t, parent.first())
-		if !plain || !allEqual(c.thread.shared, t.record, p.first().record) {
-			return nil
+		described, why := c.plainThread(t, p.first(), parent.first())
+		if why != "" {
+			return nil, why
 		}
 		f.threads = append(f.threads, task{t.OnHost, described})
 	}
 	table, err := parent.table()
-	plain := err == nil
-	if plain {
-		f.Descriptors, f.carried, plain = c.plainDescriptors(f.pid, table)
+	if err != nil {
+		return nil, otherState
 	}
-	if !plain {
-		return nil
+	if f.Descriptors, f.carried, why = c.plainDescriptors(f.pid, table); why != "" {
+		return nil, why
 	}
 	theirs, err := parent.mappings()
 	if err == nil {
 		f.mappings, err = c.readMappings(f.pid)
 	}
+	var plain bool
 	if f.Mappings, plain = c.plainMappings(f.pid, f.mappings, theirs); !plain || err != nil {
-		return nil
+		return nil, otherMapping
 	}
-	return f
+	return f, ""
 }
 
 // carry has the sockets and epoll files of the forks carried. A fork is not plain if one of them stays with CRIU.
@@ -241,7 +257,7 @@ func (c *chooser) carry(t Tree) {
 	}
 	for _, p := range c.all {
 		if p.fork != nil && !slices.Equal(p.fork.carried, hidden[p.fork.pid].Hidden) {
-			p.fork = nil
+			p.fork, p.cause = nil, otherSocket
 		}
 	}
 }
@@ -249,14 +265,22 @@ func (c *chooser) carry(t Tree) {
 // add adds a process that CRIU dumps.
 func (c *chooser) add(choice *Choice, p *process) {
 	f := &Family{ID: p.first().ID}
-	hidesThreads := c.mayHaveClones(p) && c.process.timers.Of(p.record) == 0 // a POSIX timer may signal a thread
+	ofAll := c.whyNoClones(p)
+	if c.process.timers.Of(p.record) != 0 { // a POSIX timer may signal a thread
+		ofAll = hasTimer
+	}
 	for i, t := range p.threads {
-		if i > 0 && hidesThreads && allEqual(c.thread.shared, t.record, p.first().record) {
-			if described, plain := c.plainThread(t, p.first()); plain {
+		why := ofAll
+		if i == 0 {
+			why = p.cause
+		} else if why == "" {
+			var described image.Thread
+			if described, why = c.plainThread(t, p.first(), p.first()); why == "" {
 				f.threads = append(f.threads, task{t.OnHost, described})
 				continue
 			}
 		}
+		c.causes[why]++
 		shown := ShownThread{ID: t.ID}
 		for _, child := range p.children[i] {
 			if child.fork != nil {

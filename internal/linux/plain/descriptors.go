@@ -28,32 +28,35 @@ func (k *kernel) signalsOf(r bpfiter.Record) uint64 {
 
 // plainDescriptors describes the descriptors of a fork. carried lists its own sockets and epoll files, which package carry
 // must take for it to be plain.
-func (c *chooser) plainDescriptors(pid int, parent map[uint64]int) (all []image.ForkDescriptor, carried []int, plain bool) {
+func (c *chooser) plainDescriptors(pid int, parent map[uint64]int) (all []image.ForkDescriptor, carried []int, why cause) {
 	f := c.file
-	plain = true
 	err := c.files.Each(pid, func(r bpfiter.Record) {
 		d := image.ForkDescriptor{FD: r.FD(), CloseOnExec: r.CloseOnExec(), Parent: -1}
 		theirs, inherited := parent[r.Root()]
 		switch {
-		case !plain:
+		case why != "":
 			return
 		case f.locks.Of(r) != 0 && hasLock(pid, d.FD):
-			plain = false
+			why = holdsLock
 		case inherited:
 			d.Parent = theirs
 		case f.mode.Of(r)&unix.S_IFMT == unix.S_IFSOCK || f.operations.Of(r) == c.epoll:
 			carried = append(carried, d.FD)
 		case f.references.Of(r) != c.oneReference || !allZero(f.owner, r) || f.flags.Of(r)&(unix.O_PATH|unix.O_ASYNC) != 0:
-			plain = false
+			why = otherDescriptor
 		case f.operations.Of(r) == c.signalfd:
 			d.Signalfd = &image.Signalfd{Flags: f.flags.Of(r), Signals: c.signalsOf(r)}
 		default:
-			d.File = c.ownFile(pid, r)
-			plain = d.File != nil
+			if d.File = c.ownFile(pid, r); d.File == nil {
+				why = otherDescriptor
+			}
 		}
 		all = append(all, d)
 	})
-	return all, carried, plain && err == nil
+	if err != nil {
+		why = otherState
+	}
+	return all, carried, why
 }
 
 // ownFile returns nil unless a descriptor has a regular file.

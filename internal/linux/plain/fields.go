@@ -40,6 +40,7 @@ type threadFields struct {
 	unused []field // zero in every plain task
 	shared []field // equal within a process, and in no two processes
 
+	pending     field   // its signals
 	vforked     field   // it is a child whose parent waits in vfork
 	shadowStack []field // zero unless it has one
 
@@ -72,11 +73,11 @@ func newThreadFields(l *bpfiter.Layout, task *bpfiter.Object) *threadFields {
 			all(pid, "pid", "level"),
 		),
 		unused: slices.Concat(
-			all(task, t, "ptrace", "pending.signal", "syscall_dispatch.len", "thread.io_bitmap"),
+			all(task, t, "ptrace", "syscall_dispatch.len", "thread.io_bitmap"),
 			some(task, t, "io_uring", "utask", "syscall_dispatch.selector", "thread.iopl_emul", "thread.features"),
 			[]field{task.Optional(t, "compat_robust_list", "futex.compat_robust_list")},
 		),
-		vforked: task.Field(t, "vfork_done"), shadowStack: some(task, t, "thread.features"),
+		pending: task.Field(t, "pending.signal"), vforked: task.Field(t, "vfork_done"), shadowStack: some(task, t, "thread.features"),
 		shared: all(task, t, "mm", "files", "fs", "sighand"),
 
 		level: pid.Field("pid", "level"), frozen: task.Field(t, "frozen"), jobs: task.Field(t, "jobctl"), ended: task.Field(t, "exit_state"),
@@ -104,8 +105,9 @@ func capabilitySets(cred *bpfiter.Object) (sets [][]field) {
 
 // processFields are read for each process.
 type processFields struct {
-	equal  []field // to the parent's
-	unused []field // zero in every plain fork
+	program, directories, equal []field // all equal to the parent's
+	unused                      []field // zero in every plain fork
+	pending                     field   // its signals
 
 	signalFlags, timers, exitSignal, memoryFlags field
 	memorySettings                               uint64 // the memoryFlags of PR_SET_THP_DISABLE and PR_SET_MDWE
@@ -121,13 +123,12 @@ func newProcessFields(l *bpfiter.Layout, task *bpfiter.Object) *processFields {
 	const t, s, m = "task_struct", "signal_struct", "mm_struct"
 	signal, mm, fs := task.Follow(t, "signal"), task.Follow(t, "mm"), task.Follow(t, "fs")
 	f := &processFields{
-		equal: slices.Concat(
-			all(mm.Follow(m, "exe_file"), "file", "f_path.mnt", "f_path.dentry"), mm.Array(m, "saved_auxv", 44, 8),
-			some(mm, m, "membarrier_state", "context.pkey_allocation_map"),
-			all(fs, "fs_struct", "root.mnt", "root.dentry", "pwd.mnt", "pwd.dentry"),
-		),
+		program:     slices.Concat(all(mm.Follow(m, "exe_file"), "file", "f_path.mnt", "f_path.dentry"), mm.Array(m, "saved_auxv", 44, 8)),
+		directories: all(fs, "fs_struct", "root.mnt", "root.dentry", "pwd.mnt", "pwd.dentry"),
+		equal:       some(mm, m, "membarrier_state", "context.pkey_allocation_map"),
+		pending:     signal.Field(s, "shared_pending.signal"),
 		unused: slices.Concat(
-			all(signal, s, "shared_pending.signal", "is_child_subreaper"), signal.Array(s, "it", 4, 8), // timers of CPU time
+			all(signal, s, "is_child_subreaper"), signal.Array(s, "it", 4, 8), // timers of CPU time
 			all(mm, m, "locked_vm", "pinned_vm"), some(mm, m, "ioctx_table", "context.ldt", "context.lam_cr3_mask"),
 		),
 		signalFlags: signal.Field(s, "flags"), timers: signal.Field(s, "next_posix_timer_id", "posix_timer_id"),

@@ -29,12 +29,26 @@ func (k *kernel) isStopped(r bpfiter.Record) bool {
 	return k.process.signalFlags.Of(r)&stopped != 0
 }
 
-// isLikeParent reports whether a process differs from its parent only in what describeProcess reads.
-func (k *kernel) isLikeParent(r, parent bpfiter.Record) bool {
+// whyUnlikeParent returns "" if a running process differs from its parent only in what describeProcess reads.
+func (k *kernel) whyUnlikeParent(r, parent bpfiter.Record) cause {
 	f := k.process
 	inGroup := allEqual([]field{f.groups[ofGroup], f.groups[ofSession], f.terminal}, r, parent)
-	return allZero(f.unused, r) && allEqual(f.equal, r, parent) && !k.isStopped(r) && f.timers.Of(r) == 0 && f.exitSignal.Of(r) == uint64(unix.SIGCHLD) &&
-		(f.memoryFlags.Of(r)^f.memoryFlags.Of(parent))&f.memorySettings == 0 && (inGroup || k.leadsSession(r) && f.terminal.Of(r) == 0)
+	switch {
+	case !allEqual(f.program, r, parent):
+		return otherProgram
+	case !allEqual(f.directories, r, parent):
+		return otherDirectory
+	case f.pending.Of(r) != 0:
+		return hasSignal
+	case f.timers.Of(r) != 0:
+		return hasTimer
+	case !inGroup && (!k.leadsSession(r) || f.terminal.Of(r) != 0):
+		return otherGroup
+	case !allZero(f.unused, r) || !allEqual(f.equal, r, parent) || f.exitSignal.Of(r) != uint64(unix.SIGCHLD) ||
+		(f.memoryFlags.Of(r)^f.memoryFlags.Of(parent))&f.memorySettings != 0:
+		return otherState
+	}
+	return ""
 }
 
 func (k *kernel) leadsSession(r bpfiter.Record) bool {

@@ -55,27 +55,38 @@ func (k *kernel) isIdle(t thread) bool {
 	return f.frozen.Of(t.record) != 0 && f.ended.Of(t.record) == 0 && f.jobs.Of(t.record)&(stopping|stopped|traced) == 0
 }
 
-// plainThread describes a thread, and reports whether it is like first, which is the first thread of a family.
-func (k *kernel) plainThread(t, first thread) (_ image.Thread, plain bool) {
+// plainThread describes a thread, and returns a cause unless it is plain. leader is the first thread of its process, and first
+// that of its family.
+func (k *kernel) plainThread(t, leader, first thread) (image.Thread, cause) {
 	f, r := k.thread, t.record
 	described := k.describe(r)
-	if !k.isIdle(t) || k.hasChildren(t) || !allZero(f.unused, r) || !allEqual(f.equal, r, first.record) || f.policy.Of(r) == unix.SCHED_DEADLINE {
-		return described, false
+	switch {
+	case !k.isIdle(t):
+		return described, isStopped
+	case k.hasChildren(t):
+		return described, hasChildren
+	case f.pending.Of(r) != 0:
+		return described, hasSignal
+	case !allZero(f.unused, r) || !allEqual(f.equal, r, first.record) || !allEqual(f.shared, r, leader.record) || f.policy.Of(r) == unix.SCHED_DEADLINE:
+		return described, otherState
 	}
 	if f.credentials.Of(r) == f.credentials.Of(first.record) {
-		return described, true
+		return described, ""
 	}
 	if labelOf(t.OnHost) != labelOf(first.OnHost) {
-		return described, false
+		return described, otherState
 	}
 	count := f.groupCount.Of(r)
 	sameGroups := f.groupList.Of(r) == f.groupList.Of(first.record) ||
 		count <= mostGroups && count == f.groupCount.Of(first.record) && allEqual(f.groups[:count], r, first.record)
 	if sameGroups && allEqual(f.ids, r, first.record) && allEqual(f.capabilities, r, first.record) {
-		return described, true
+		return described, ""
+	}
+	if count > mostGroups || f.userLevel.Of(r) != 0 { // the images have the ids of the thread's user namespace
+		return described, otherState
 	}
 	described.Credentials = k.credentialsOf(r)
-	return described, count <= mostGroups && f.userLevel.Of(r) == 0 // the images have the ids of the thread's user namespace
+	return described, ""
 }
 
 // labelOf returns a thread's AppArmor label, or "" on a host without them.

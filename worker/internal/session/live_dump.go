@@ -41,6 +41,33 @@ type finalDump struct {
 // run makes the final dump into the image directory. Unless the dump is lazy, CRIU's pages go straight into the
 // stream. If it returns both a hold and an error, the tree is held but its image is incomplete.
 func (d *finalDump) run(ctx context.Context) (engine.Hold, error) {
+	hold, err := d.dump(ctx)
+	if err == nil {
+		d.reportTasks(hold.Stats())
+	}
+	return hold, err
+}
+
+// reportTasks notes how many tasks CRIU has dumped, and why.
+func (d *finalDump) reportTasks(stats engine.Stats) {
+	switch cfg := d.src.host.cfg; {
+	case stats.CRIUTasks == 0:
+		return
+	case cfg.CRIUTasks:
+		stats.CRIUReason = "the source has move_tasks: criu"
+	case cfg.CRIUConnections:
+		stats.CRIUReason = "the source has move_connections: criu"
+	case !d.memory.lazy():
+		stats.CRIUReason = "CRIU has also dumped the memory"
+	case d.src.out.Features()&takesConnections == 0:
+		stats.CRIUReason = "the two hosts cannot carry connections"
+	}
+	d.src.update(func(st *rules.Session) {
+		st.Progress.CRIUTasks, st.Progress.CRIUReason = stats.CRIUTasks, stats.CRIUReason
+	})
+}
+
+func (d *finalDump) dump(ctx context.Context) (engine.Hold, error) {
 	dir, err := d.openImages()
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -35,6 +36,8 @@ func (v Migrations) WriteText(w io.Writer) {
 		blackout := "-"
 		if m.Blackout > 0 {
 			blackout = Span(m.Blackout) + ifCold(m.Options.IsCold())
+		} else if m.Phase.Final() { // a rollback may have paused the tree too
+			blackout = "unmeasured"
 		}
 		rows = append(rows, []string{string(m.ID), m.Workload, m.Source, m.Target, string(m.Phase), Clock(began(m)), Span(lasted(m)), blackout, m.Reason})
 	}
@@ -92,11 +95,6 @@ func (v Moved) WriteText(w io.Writer) {
 	default:
 		pause += fmt.Sprintf(", within the %s of --downtime", Span(d.Budget))
 	}
-	for i, n := range []int{m.Progress.CarriedProcesses, m.Progress.CarriedThreads} {
-		if n > 0 {
-			Fact(w, []string{"processes", "threads"}[i], fmt.Sprintf("%d moved by drover, the others by CRIU", n))
-		}
-	}
 	if n := m.Progress.Stranded; n > 0 {
 		pause += "; " + Plural(n, "connection") + " broke while opening or closing"
 	}
@@ -121,9 +119,10 @@ func (v Migration) WriteText(w io.Writer) {
 	}
 	for i, n := range []int{m.Progress.CarriedProcesses, m.Progress.CarriedThreads} {
 		if n > 0 {
-			Fact(w, []string{"processes", "threads"}[i], fmt.Sprintf("%d moved by drover, the others by CRIU", n))
+			Fact(w, []string{"processes", "threads"}[i], fmt.Sprintf("%d dumped by drover", n))
 		}
 	}
+	Fact(w, "left to CRIU", leftToCRIU(m.Progress))
 	if n := m.Progress.Stranded; n > 0 && m.Phase != migration.RolledBack {
 		Fact(w, "broken", Plural(n, "connection")+" that had not finished opening or closing in time")
 	}
@@ -148,6 +147,14 @@ func (v Migration) WriteText(w io.Writer) {
 	} else if m.Blackout > 0 {
 		fmt.Fprintf(w, "\n%s\n", blackoutText(m.Downtime))
 	}
+}
+
+// leftToCRIU says how many tasks CRIU has dumped and why, or returns "" if that is unknown.
+func leftToCRIU(p workerapi.Progress) string {
+	if p.CRIUTasks == 0 {
+		return ""
+	}
+	return strings.TrimSuffix(Plural(p.CRIUTasks, "task")+": "+p.CRIUReason, ": ")
 }
 
 // reasons writes what the migration waits for, and why its verdict is what it is.
@@ -237,7 +244,7 @@ func roundRows(rounds []workerapi.Round) (rows [][]string) {
 	for _, r := range rounds {
 		name := fmt.Sprint(r.N)
 		if r.Final {
-			name = "frozen"
+			name = "pause"
 		}
 		rows = append(rows, roundRow(name, r))
 		sum.Track.Scanned += r.Track.Scanned
@@ -253,5 +260,9 @@ func roundRows(rounds []workerapi.Round) (rows [][]string) {
 }
 
 func roundRow(name string, r workerapi.Round) []string {
-	return []string{name, count(r.Track.Scanned), count(r.Track.Emitted), count(r.PagesSent), BytesOf(r.WireBytes), Span(r.Took)}
+	scanned, changed := count(r.Track.Scanned), count(r.Track.Emitted)
+	if r.Final && r.Track.Scanned == 0 { // the pass in the pause counts only what it sends
+		scanned, changed = "-", "-"
+	}
+	return []string{name, scanned, changed, count(r.PagesSent), BytesOf(r.WireBytes), Span(r.Took)}
 }

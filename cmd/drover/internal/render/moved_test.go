@@ -20,3 +20,15 @@ func TestAMoveSaysWhatWentOtherwiseThanAsked(t *testing.T) {
 		}
 	}
 }
+
+func TestAMigrationSaysWhichTasksWentWhichWay(t *testing.T) {
+	var m api.Migration
+	m.Progress.CarriedThreads, m.Progress.CRIUTasks, m.Progress.CRIUReason = 500, 3, "2 stopped, 1 at the root"
+	var said strings.Builder
+	Migration(m).WriteText(&said)
+	for _, want := range []string{"500", "3 tasks", m.Progress.CRIUReason} {
+		if !strings.Contains(said.String(), want) {
+			t.Errorf("it does not say %q:\n%s", want, &said)
+		}
+	}
+}
