@@ -19,6 +19,8 @@ const (
 	hasSignal       cause = "with a pending signal"
 	hasTimer        cause = "with a timer"
 	holdsLock       cause = "with a file lock"
+	besideZombie    cause = "beside a zombie"
+	isReferredTo    cause = "that another process refers to"
 	otherProgram    cause = "with another program"
 	otherDirectory  cause = "in another directory"
 	otherGroup      cause = "with another process group or terminal"

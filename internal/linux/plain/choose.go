@@ -76,7 +76,7 @@ type process struct {
 
 	// These are read when a child needs them.
 	mappings func() ([]mapping, error)
-	table    func() (map[uint64]int, error)
+	table    func() (table, error)
 }
 
 func (p *process) first() thread { return p.threads[0] }
@@ -84,10 +84,11 @@ func (p *process) first() thread { return p.threads[0] }
 // chooser is the state of Choose.
 type chooser struct {
 	*kernel
-	names  names
-	all    []*process     // each after its parent
-	owners map[uint64]int // how many processes have each of threadFields.shared
-	causes Causes
+	names   names
+	all     []*process      // each after its parent
+	owners  map[uint64]int  // how many processes have each of threadFields.shared
+	leaders map[uint64]bool // the struct pid of each group and session that has a member other than its leader
+	causes  Causes
 }
 
 // ErrVfork means that a thread waits for a child, and so cannot be stopped while that is frozen.
@@ -100,14 +101,20 @@ func Choose(t Tree) (*Choice, Causes, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &chooser{kernel: k, names: names{external: t.External}, owners: map[uint64]int{}, causes: Causes{}}
+	c := &chooser{kernel: k, names: names{external: t.External}, owners: map[uint64]int{}, leaders: map[uint64]bool{}, causes: Causes{}}
 	if err := c.readTree(t.Root); err != nil {
 		return nil, nil, fmt.Errorf("read the tasks of pid %d: %w", t.Root, err)
 	}
 	var pairs [][2]*process
 	for _, p := range c.all {
-		for _, child := range slices.Concat(p.children...) {
-			pairs = append(pairs, [2]*process{p, child})
+		children := slices.Concat(p.children...)
+		showsAll := slices.ContainsFunc(children, c.isZombieInNamespace)
+		for _, child := range children {
+			if showsAll {
+				child.cause = cmp.Or(c.whyNoClones(child), besideZombie)
+			} else {
+				pairs = append(pairs, [2]*process{p, child})
+			}
 		}
 	}
 	_ = parallel.Each(pairs, func(pair [2]*process) error {
@@ -156,6 +163,11 @@ func (c *chooser) readTree(root int) error {
 			for _, object := range c.thread.shared {
 				c.owners[object.Of(f.into.first().record)]++
 			}
+			for _, group := range c.process.groups[ofGroup:] {
+				if leader := group.Of(f.into.record); leader != c.process.pid.Of(f.into.record) {
+					c.leaders[leader] = true
+				}
+			}
 		}
 		next = slices.Concat(below...)
 	}
@@ -177,7 +189,7 @@ func (c *chooser) read(pid int, p *process) (children [][]int, err error) {
 		return nil, ErrVfork
 	}
 	p.mappings = sync.OnceValues(func() ([]mapping, error) { return c.readMappings(pid) })
-	p.table = sync.OnceValues(func() (map[uint64]int, error) { return c.readTable(pid) })
+	p.table = sync.OnceValues(func() (table, error) { return c.readTable(pid) })
 	p.children, children = make([][]*process, len(p.threads)), make([][]int, len(p.threads))
 	for i, t := range p.threads {
 		if !c.hasChildren(t) {
@@ -193,6 +205,13 @@ func (c *chooser) read(pid int, p *process) (children [][]int, err error) {
 		}
 	}
 	return children, nil
+}
+
+// isZombieInNamespace reports whether a process has ended, and is in another pid namespace than this one. CRIU gives such a
+// zombie the pid of any sibling that it has not dumped (fill_zombies_pids in criu/cr-dump.c), so none may be hidden.
+func (c *chooser) isZombieInNamespace(p *process) bool {
+	r := p.first().record
+	return c.thread.ended.Of(r) != 0 && c.thread.level.Of(r) != c.level
 }
 
 // whyNoClones returns "" if a restored copy of a process can be cloned.
@@ -228,7 +247,12 @@ func (c *chooser) plainFork(p, parent *process) (_ *fork, why cause) {
 	if err != nil {
 		return nil, otherState
 	}
-	if f.Descriptors, f.carried, why = c.plainDescriptors(f.pid, table); why != "" {
+	// CRIU dumps no pidfd of a process that it does not see. It restores a group or session without a leader through a helper,
+	// which takes the leader's pid.
+	if pid := c.process.pid.Of(p.record); table.pidfds[pid] || c.leaders[pid] {
+		return nil, isReferredTo
+	}
+	if f.Descriptors, f.carried, why = c.plainDescriptors(f.pid, table.lowest); why != "" {
 		return nil, why
 	}
 	theirs, err := parent.mappings()

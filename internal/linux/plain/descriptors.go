@@ -11,15 +11,25 @@ import (
 	"drover/internal/linux/proc"
 )
 
-// readTable returns the lowest descriptor of each open file that a process has.
-func (k *kernel) readTable(pid int) (map[uint64]int, error) {
-	table := map[uint64]int{}
+// table describes the descriptors of a parent.
+type table struct {
+	lowest map[uint64]int  // the lowest descriptor of each open file
+	pidfds map[uint64]bool // has the struct pid of each pidfd, among other addresses
+}
+
+func (k *kernel) readTable(pid int) (table, error) {
+	t := table{map[uint64]int{}, map[uint64]bool{}}
 	err := k.files.Each(pid, func(r bpfiter.Record) {
-		if _, has := table[r.Root()]; !has {
-			table[r.Root()] = r.FD()
+		if _, has := t.lowest[r.Root()]; !has {
+			t.lowest[r.Root()] = r.FD()
+		}
+		if k.file.mode.Of(r)&unix.S_IFMT != unix.S_IFSOCK { // of which there may be thousands
+			for _, task := range k.file.task {
+				t.pidfds[task.Of(r)] = true
+			}
 		}
 	})
-	return table, err
+	return t, err
 }
 
 func (k *kernel) signalsOf(r bpfiter.Record) uint64 {

@@ -171,6 +171,7 @@ type fileFields struct {
 	operations, flags, position, references field
 	mount, name, mode, locks                field
 	signals                                 field   // of a signalfd, inverted
+	task                                    []field // of a pidfd: its struct pid is in the first before Linux 6.9, and else in the second
 	owner                                   []field // zero unless the file has an owner or a signal for SIGIO
 }
 
@@ -181,6 +182,7 @@ func newFileFields(file *bpfiter.Object) *fileFields {
 		operations: file.Field(f, "f_op"), flags: file.Field(f, "f_flags"), position: file.Field(f, "f_pos"), references: file.Field(f, "f_ref", "f_count"),
 		mount: file.Field(f, "f_path.mnt"), name: file.Field(f, "f_path.dentry"), mode: inode.Field("inode", "i_mode"), locks: inode.Field("inode", "i_flctx"),
 		signals: file.Follow(f, "private_data").Field("signalfd_ctx", "sigmask"),
+		task:    []field{file.Field(f, "private_data"), inode.Field("inode", "i_private")},
 		owner:   []field{file.Field(f, "f_owner.pid", "f_owner"), file.Optional(f, "f_owner.signum")},
 	}
 }

@@ -40,7 +40,7 @@ func (k *kernel) whyUnlikeParent(r, parent bpfiter.Record) cause {
 		return otherDirectory
 	case f.pending.Of(r) != 0:
 		return hasSignal
-	case f.timers.Of(r) != 0:
+	case f.timers.Of(r) != 0, f.alarmSet.Of(r) == 0 && f.alarmEvery.Of(r) != 0: // setitimer cannot make a periodic timer that has expired
 		return hasTimer
 	case !inGroup && (!k.leadsSession(r) || f.terminal.Of(r) != 0):
 		return otherGroup
