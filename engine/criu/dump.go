@@ -109,7 +109,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if err := d.toHold(ctx, progressing, opts, req); err != nil {
 		return nil, err
 	}
-	h := newHold(d.s, req.Tree.Pid, engine.Stats{Frozen: time.Since(d.frozen)})
+	h := newHold(d.s, req.Tree.Pid, d.statsAtHold(req.Options))
 	h.committed, h.aborted = d.commit, d.abort
 	if d.untouched() {
 		h.ready = func() error { return errors.Join(d.handover.hold(), d.tasks.check()) }

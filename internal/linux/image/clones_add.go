@@ -60,6 +60,9 @@ func (s Shown) check(tree [][]byte) error {
 		for tid := range f.numbers(treeThreads) {
 			threads = append(threads, int(tid))
 		}
+		if len(threads) == 1 { // CRIU leaves the id of a zombie's thread uninitialized
+			threads[0] = pid
+		}
 		if !slices.Equal(slices.Sorted(slices.Values(threads)), slices.Sorted(slices.Values(s[pid]))) {
 			return fmt.Errorf("CRIU has dumped %d threads of process %d, which are not the %d that it was shown", len(threads), pid, len(s[pid]))
 		}

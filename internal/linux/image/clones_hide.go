@@ -48,8 +48,8 @@ func HideClones(dir string, families []Family) (root RootContext, err error) {
 			continue
 		}
 		entry := message(without(record, treeThreads))
-		for tid := range f.numbers(treeThreads) {
-			if !hidden[tid] {
+		for i, tid := range slices.Collect(f.numbers(treeThreads)) {
+			if i == 0 || !hidden[tid] { // the id of a zombie's thread is arbitrary
 				entry.number(treeThreads, tid)
 			}
 		}

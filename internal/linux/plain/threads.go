@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"os"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -17,6 +18,7 @@ import (
 type thread struct {
 	record bpfiter.Record
 	ID
+	label func() string // its labelOf; only the first thread of a process has it
 }
 
 // ID names a task.
@@ -28,10 +30,13 @@ type ID struct {
 // readThreads returns the threads of a process, the first one first.
 func (k *kernel) readThreads(pid int) (all []thread, err error) {
 	err = k.threads.Each(pid, func(r bpfiter.Record) {
-		all = append(all, thread{slices.Clone(r), ID{k.idAt(r, k.level), k.idAt(r, k.thread.level.Of(r))}})
+		all = append(all, thread{record: slices.Clone(r), ID: ID{k.idAt(r, k.level), k.idAt(r, k.thread.level.Of(r))}})
 	})
 	if err == nil && (len(all) == 0 || all[0].OnHost != pid || all[0].Inner == 0) {
 		err = os.ErrProcessDone
+	}
+	if err == nil {
+		all[0].label = sync.OnceValue(func() string { return labelOf(pid) })
 	}
 	return all, err
 }
@@ -73,7 +78,7 @@ func (k *kernel) plainThread(t, leader, first thread) (image.Thread, cause) {
 	if f.credentials.Of(r) == f.credentials.Of(first.record) {
 		return described, ""
 	}
-	if labelOf(t.OnHost) != labelOf(first.OnHost) {
+	if theirs := first.label(); theirs != "" && labelOf(t.OnHost) != theirs {
 		return described, otherState
 	}
 	count := f.groupCount.Of(r)
