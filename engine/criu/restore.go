@@ -293,6 +293,7 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given
 // awaitImages waits until the images are complete. Meanwhile it builds the connections that they are likely to have.
 func (r *restore) awaitImages(ctx context.Context, req *engine.RestoreRequest) (err error) {
 	if req.AtReady != nil {
+		osfile.GrowTable(r.blank, 2048) // for a userfaultfd of each process
 		defer r.carried.buildAhead(ctx, req.Inherit[carry.ForecastsKey])()
 		req.Lazy, err = req.AtReady(ctx)
 	}

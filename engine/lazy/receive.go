@@ -20,6 +20,7 @@ import (
 
 // accept waits for the engine and serves its connection until it ends.
 func (f *Filler) accept() {
+	osfile.GrowTable(f.dir, 4096) // for two userfaultfds of each process
 	for {
 		c, err := f.listener.AcceptUnix()
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/sockopt"
 	"drover/internal/parallel"
@@ -166,10 +167,7 @@ func (s *Stash) fill() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	// A table of descriptors that grows waits for the kernel's grace period each time.
-	if high, err := unix.FcntlInt(s.network.Fd(), unix.F_DUPFD_CLOEXEC, min(s.room, 2*s.list.Count())+ownFiles/2); err == nil {
-		unix.Close(high)
-	}
+	osfile.GrowTable(s.network, min(s.room, 2*s.list.Count())+ownFiles/2)
 	var next atomic.Int64
 	return parallel.Each(make([]struct{}, min(runtime.GOMAXPROCS(0), MostBuilders)), func(struct{}) error {
 		return inNetwork(s.network, func() (first error) {

@@ -96,3 +96,17 @@ func CloseAll[C io.Closer](all []C) {
 		c.Close()
 	}
 }
+
+// GrowTable makes room for n descriptors in this process, or as many as its limit allows. Each time the table of a process with
+// threads doubles, the kernel waits for a grace period, which takes 10 ms or more. f is any open file.
+func GrowTable(f *os.File, n int) {
+	var limit unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // it cannot fail
+	_ = Control(f, func(fd int) error {            // otherwise the table grows later
+		high, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, int(min(uint64(n), limit.Cur))-1)
+		if err != nil {
+			return err
+		}
+		return unix.Close(high)
+	})
+}
