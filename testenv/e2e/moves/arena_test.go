@@ -29,8 +29,8 @@ type arena struct {
 	clean   map[string]map[string]int // what the hosts look like while the tree lives on that host
 }
 
-// pair is the tree that is struck where its size does not matter. drover carries its threads and its idle connections.
-var pair = shape{processes: 2, threads: plain.Least/2 + 2, pages: 16, rest: 200 * time.Millisecond, idle: carry.Least + 8}
+// pair is the tree that is struck where its size does not matter. drover carries its threads, forks and idle connections.
+var pair = shape{processes: 2, forks: 2, threads: plain.Least/2 + 2, pages: 16, rest: 200 * time.Millisecond, idle: carry.Least + 8}
 
 // newArena makes an arena with a tree of that shape on alpha.
 func newArena(t *testing.T, coordinators []string, tree shape) *arena {
@@ -47,6 +47,8 @@ func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 			t.Errorf("CRIU has moved all %d idle connections", tree.idle)
 		} else if tree.threads == pair.threads && m.Progress.CarriedThreads == 0 {
 			t.Error("CRIU has moved all threads")
+		} else if m.Progress.CarriedProcesses < tree.forks {
+			t.Errorf("CRIU has moved forks: %s", m.Progress.CRIUReason)
 		}
 		a.service.lives(t, to)
 		a.rooms.settled(t, to)

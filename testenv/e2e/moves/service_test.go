@@ -36,6 +36,7 @@ type service struct {
 // shape is how large a service's tree is.
 type shape struct {
 	processes, threads, pages int           // threads of each process, pages of each thread
+	forks                     int           // further processes, which are plain forks
 	pause, rest               time.Duration // between two beats; between two steps of a thread
 	witness                   string        // address and port that get its heartbeat; "" for none
 	idle                      int           // further connections, which are used only to check them
@@ -66,8 +67,8 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 		hosttest.Run(t, w.Host, "mkdir", "-p", volumesDir+"/"+name)
 	}
 	volume := volumesDir + "/" + name
-	count := fmt.Sprintf("counter -processes %d -threads %d -pages %d -pause %s -rest %s -say 0 -status %s/status",
-		s.processes, s.threads, s.pages, s.pause, s.rest, volume)
+	count := fmt.Sprintf("counter -processes %d -forks %d -threads %d -pages %d -pause %s -rest %s -say 0 -status %s/status",
+		s.processes, s.forks, s.threads, s.pages, s.pause, s.rest, volume)
 	if s.witness != "" {
 		count += " -witness " + s.witness + " -ledger " + volume
 	}
@@ -137,7 +138,7 @@ func (s *service) lives(t *testing.T, on string) {
 	for _, m := range s.ground.Workers {
 		want := 0
 		if m == home {
-			want = s.shape.processes + 2 // the echo and the init
+			want = s.shape.processes + s.shape.forks + 2 // the echo and the init
 			if s.base != nil {
 				want++
 			}

@@ -13,6 +13,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"time"
 
 	"drover/testenv/victims/vital"
@@ -54,8 +55,16 @@ func main() {
 	flag.Func("witness", "address and port, IPv4, that gets the tree's heartbeat in datagrams", w.set)
 	ledger := flag.String("ledger", "", "directory in which each beat is recorded, on the disk, before the witness hears of it")
 	lasts := flag.Duration("for", 0, "how long to count; 0 is until a signal")
+	forkCount := flag.Int("forks", 0, "further children of the root, which execute no program and count each beat")
 	flag.Parse()
 
+	if *forkCount > 0 {
+		runtime.LockOSThread()
+	}
+	forks, err := vital.Fork(*forkCount)
+	if err != nil {
+		vital.Exit(err, 0)
+	}
 	p, err := startProcess(o)
 	if err != nil {
 		vital.Exit(fmt.Errorf("process %d: %w", o.index, err), 0)
@@ -63,13 +72,13 @@ func main() {
 	if o.index > 0 {
 		vital.Exit(p.answer(), 0)
 	}
-	last, err := lead(p, *lasts, *status, vital.Every{Period: *say}, w, witness.Ledger(*ledger))
+	last, err := lead(p, forks, *lasts, *status, vital.Every{Period: *say}, w, witness.Ledger(*ledger))
 	vital.Say(last)
 	vital.Exit(err, last.Faults)
 }
 
 // lead is the root's work: a beat after the other until the time is over.
-func lead(p *process, lasts time.Duration, status string, say vital.Every, w witnessed, ledger witness.Ledger) (last Report, err error) {
+func lead(p *process, forks *vital.Forks, lasts time.Duration, status string, say vital.Every, w witnessed, ledger witness.Ledger) (last Report, err error) {
 	ctx, stop := vital.Until(lasts)
 	defer stop()
 	var file *os.File
@@ -81,6 +90,9 @@ func lead(p *process, lasts time.Duration, status string, say vital.Every, w wit
 	}
 	for n := uint64(1); ctx.Err() == nil; n++ {
 		if last, err = p.beat(n); err != nil {
+			return last, err
+		}
+		if err := forks.Ask(); err != nil {
 			return last, err
 		}
 		if file != nil {
