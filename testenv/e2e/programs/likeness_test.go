@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"drover/coordinator/api"
+	"drover/internal/linux/plain"
 	"drover/internal/model/workload"
 	"drover/internal/testseed"
 	"drover/testenv/cluster"
@@ -62,8 +64,16 @@ func TestACopyIsLikeItsSource(t *testing.T) {
 	for _, seed := range testseed.Part(t, seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			name := fmt.Sprint("sundry-", seed)
-			runSundry(t, s, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed))
-			was := movesAlike(t, s, name, s.Alpha, s.Beta)
+			runSundry(t, s, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed), "-forks", fmt.Sprint(plain.Least))
+			was, m := movesAlike(t, s, name, s.Alpha, s.Beta)
+			p := m.Progress
+			t.Logf("%d threads and %d forks were hidden; CRIU has dumped %s", p.CarriedThreads, p.CarriedProcesses, p.CRIUReason)
+			if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, name)); p.CarriedProcesses != plain.Least || cloned < plain.Least {
+				t.Errorf("%d tasks were cloned, want all %d forks hidden and cloned", cloned, plain.Least)
+			}
+			if seed != 0 && seed%2 == 0 && p.CarriedThreads == 0 {
+				t.Error("no thread was hidden")
+			}
 
 			s.Do(t, "checkpoint", name, "--dir", "/var/tmp/"+name, "--final-state", "dead")
 			s.AwaitState(t, name, workload.Exited)
@@ -75,15 +85,15 @@ func TestACopyIsLikeItsSource(t *testing.T) {
 }
 
 // movesAlike moves a workload with both copies left stopped, and compares them. The workload then runs on the target.
-// It returns the facts of the source.
-func movesAlike(t *testing.T, s *fixture.Cluster, name string, from, to *cluster.Member) likeness.Facts {
+// It returns the facts of the source, and the move.
+func movesAlike(t *testing.T, s *fixture.Cluster, name string, from, to *cluster.Member) (likeness.Facts, api.Migration) {
 	t.Helper()
-	s.Move(t, name, to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
+	m := s.Move(t, name, to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
 	was := factsOf(t, from, name)
 	alike(t, "moved", was, factsOf(t, to, name))
 	s.Do(t, "rm", name, "--host", from.Name)
 	s.Do(t, "continue", name)
-	return was
+	return was, m
 }
 
 // factsOf describes a workload's tree on a host, once all of it has stopped.

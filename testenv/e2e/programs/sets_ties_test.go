@@ -3,11 +3,13 @@ package programs
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/linux/plain"
 	"drover/internal/model/migration"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -39,6 +41,13 @@ def forever(work, *args):
             while "stop" not in held: work(*args)
         except Exception as e: failures.append(repr(e))
     threading.Thread(target=loop).start()
+def fork(name):  # which sends on a connection of its parent when it is told to
+    (hears, tell), (wait, done) = os.pipe(), os.pipe()
+    held["fork", name] = lambda data: (os.write(tell, data), os.read(wait, 1))
+    if os.fork() == 0:
+        c.close()
+        while True: held[name].send(os.read(hears, 99)), os.write(done, b"!")
+def send(name, data): held.get(("fork", name), held[name].send)(data)
 def note(path, n):
     with open(path, "a") as f: f.write("%d\n" % n)
 def counted(path):
@@ -128,6 +137,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	server.does(`[accept(i, "path") for i in range(100)], accept("half", "abstract"), accept("packet", "packets"), held[3].setsockopt(SOL_SOCKET, SO_PASSCRED, 1)`)
 	client.does(`held[1].setblocking(False), held[2].setsockopt(SOL_SOCKET, SO_RCVTIMEO, struct.pack("2q", 7, 0)), held[2].setsockopt(SOL_SOCKET, SO_SNDBUF, 9000)`)
 	client.does(`keep("poll", select.epoll()), held["poll"].register(held[4], select.EPOLLIN), keep("map", mmap.mmap(os.open("/uploads/map", os.O_RDWR), 0))`)
+	server.does(fmt.Sprintf(`[fork(4 + i) for i in range(%d)]`, plain.Least))
 	const states = `[state(name) for name in (0, 1, 2, 3, "half", "packet")]`
 	was := map[memberAt]string{server: server.ask(states), client: client.ask(states)}
 	if !strings.Contains(was[server], "(33, 33)") {
@@ -136,7 +146,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	client.does(`held["half"].send(b"last"), held["half"].shutdown(SHUT_WR)`)
 	fill := func() {
 		client.does(`[held[i].send(b"up %d" % i) for i in range(4, 100)], held[0].send(b"x" * 150000), held["packet"].send(b"1"), held["packet"].send(b"22")`)
-		server.does(`[held[i].send(b"down %d" % i) for i in range(4, 100)], held["half"].send(b"still")`)
+		server.does(`[send(i, b"down %d" % i) for i in range(4, 100)], held["half"].send(b"still")`)
 	}
 	intact := func(host *cluster.Member) {
 		t.Helper()
@@ -180,7 +190,11 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	soon(t, s.Beta, asItWas)
 
 	for range 1 + *setMoves/2 {
-		t.Log("blackout", s.Move(t, "server", "beta", "--reset-connections").Blackout)
+		m := s.Move(t, "server", "beta", "--reset-connections")
+		t.Log("blackout", m.Blackout)
+		if cloned, _ := strconv.Atoi(clonedOn(t, s.Beta, "server")); m.Progress.CarriedProcesses != plain.Least || cloned < plain.Least {
+			t.Errorf("%d forks were hidden and %d tasks cloned; CRIU has dumped the others: %s", m.Progress.CarriedProcesses, cloned, m.Progress.CRIUReason)
+		}
 		awaitSettled(t, s, "client")
 		intact(s.Beta)
 		soon(t, s.Alpha, "! test -e /srv/both && test -s /srv/site/index") // drover has made only the first
