@@ -96,6 +96,17 @@ func (r *record) gaveUp(id string, back rollback) {
 	r.rollbacks[id] = back
 }
 
+// countCarried counts, among the moves that the cluster still reports on, those in which drover has carried tasks.
+func (w *world) countCarried() {
+	var all []api.Migration
+	read(w, &all, fixture.Of((*drover.Client).Migrations, ""))
+	for _, m := range all {
+		if p := m.Progress; p.CarriedThreads > 0 && p.CarriedProcesses > 0 {
+			w.trace.count("moves that are known to have carried threads and forks", 1)
+		}
+	}
+}
+
 // excuse returns the rollback that a lost write falls into, if there is one.
 func (r *record) excuse(workload string, n note) rollback {
 	r.mu.Lock()

@@ -19,6 +19,7 @@ type definition struct {
 	keeper           string // the workload that has its data, if that is another
 	restart          string // the policy of a run
 	volatile         bool   // it acknowledges writes that are only in its memory
+	family           bool   // it has enough plain threads and forks for drover to carry them
 }
 
 const (
@@ -28,11 +29,11 @@ const (
 )
 
 var definitions = []definition{
-	{name: "job", kind: run, home: "alpha", address: "10.77.0.51", port: "7001", serves: "/data/ledger", restart: "always",
+	{name: "job", kind: run, family: true, home: "alpha", address: "10.77.0.51", port: "7001", serves: "/data/ledger", restart: "always",
 		protection: "--every 6s --offsite s3://backups/year --offsite-every 10s --offsite-keep 30s"},
 	{name: "cache", kind: run, home: "beta", address: "10.77.0.52", port: "7002", serves: "/data/ledger", restart: "always",
 		protection: "--every 6s --auto --lease 5s"},
-	{name: "db", kind: unit, home: "alpha", address: "10.77.0.53", port: "7003", serves: "/var/lib/db/ledger", protection: "--every 6s"},
+	{name: "db", kind: unit, family: true, home: "alpha", address: "10.77.0.53", port: "7003", serves: "/var/lib/db/ledger", protection: "--every 6s"},
 	{name: "box", kind: container, home: "gamma", address: "10.77.0.54", port: "7004", serves: "/data/ledger"},
 	{name: "store", kind: unit, home: "delta", port: "7006", serves: "/var/lib/store/ledger"},
 	{name: "web", kind: unit, home: "delta", address: "10.77.0.55", port: "7005", serves: "--to 127.0.0.1:7006", keeper: "store"},
@@ -54,7 +55,11 @@ func (d definition) command() string {
 	if d.address == "" {
 		listen = "127.0.0.1" + listen
 	}
-	return strings.Join([]string{ledger, d.name, listen, d.serves}, " ")
+	program := ledger
+	if d.family {
+		program += " --family"
+	}
+	return strings.Join([]string{program, d.name, listen, d.serves}, " ")
 }
 
 // unitFiles returns a script that installs the units, and leaves them disabled. A proxy is stopped and restarted with its

@@ -103,6 +103,7 @@ func play(t *testing.T, s script.Script, total *tally) (played script.Script, _ 
 		total.addRound(round)
 	}
 	if w.breach() == nil {
+		w.countCarried()
 		w.end()
 	}
 	total.addCounts(w.trace.counted())

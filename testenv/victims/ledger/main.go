@@ -6,6 +6,8 @@
 //	ledger NAME [IP]:PORT --to ADDRESS    is a proxy in front of another
 //	ledger --has ADDRESS LINE             fails unless the ledger there has the line
 //
+// With --family before NAME it has 16 sleeping threads, and two forks that must count each line before it is answered.
+//
 // It answers a line with the same line, "?" with all its lines, separated by spaces, and "!" with its name. Its process
 // name is L.NAME.COUNT, and the count rises while it executes. W takes the place of L once a freeze has ended its sleep.
 package main
@@ -28,6 +30,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/testenv/victims/vital"
 )
 
 func init() { runtime.LockOSThread() } // the process has the name of its first thread
@@ -40,11 +44,19 @@ func main() {
 }
 
 func run(args []string) error {
+	sleepers, forkCount := 1, 0
+	if len(args) > 0 && args[0] == "--family" {
+		sleepers, forkCount, args = 16, 2, args[1:]
+	}
 	if len(args) < 3 {
-		return errors.New("usage: ledger NAME [IP]:PORT FILE|--memory|--save FILE|--to ADDRESS, or ledger --has ADDRESS LINE")
+		return errors.New("usage: ledger [--family] NAME [IP]:PORT FILE|--memory|--save FILE|--to ADDRESS, or ledger --has ADDRESS LINE")
 	}
 	if args[0] == "--has" {
 		return has(args[1], args[2])
+	}
+	forks, err := vital.Fork(forkCount)
+	if err != nil {
+		return err
 	}
 	ends := make(chan os.Signal, 1)
 	signal.Notify(ends, unix.SIGTERM)
@@ -59,9 +71,17 @@ func run(args []string) error {
 		return err
 	}
 	var turn sync.Mutex
-	go serve(l, &turn, args[0], answer)
+	go serve(l, &turn, args[0], func(line string) (string, error) {
+		if err := forks.Ask(); err != nil { // an exit would pass for a crash, and be healed by a restart
+			fmt.Fprintln(os.Stderr, "ledger:", err)
+			return "", err
+		}
+		return answer(line)
+	})
 	var woken atomic.Bool
-	go func() { sleep(); woken.Store(true) }()
+	for range sleepers {
+		go func() { sleep(); woken.Store(true) }()
+	}
 	for count, tick := 0, time.Tick(50*time.Millisecond); ; count++ {
 		name := fmt.Appendf(nil, "L.%s.%d\x00", args[0], count%1e6)
 		if woken.Load() {
