@@ -244,7 +244,7 @@ func roundRows(rounds []workerapi.Round) (rows [][]string) {
 	for _, r := range rounds {
 		name := fmt.Sprint(r.N)
 		if r.Final {
-			name = "pause"
+			name = "frozen"
 		}
 		rows = append(rows, roundRow(name, r))
 		sum.Track.Scanned += r.Track.Scanned
