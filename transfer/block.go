@@ -51,7 +51,11 @@ func (b *block) reset() {
 
 func (b *block) hash(d *digester) {
 	for at := 0; at < len(b.data); at += PageSize {
-		b.sums = append(b.sums, d.page(b.data[at:at+PageSize]))
+		if page := b.data[at : at+PageSize]; isZero(page) {
+			b.sums = append(b.sums, zeroDigest)
+		} else {
+			b.sums = d.appendOf(b.sums, page)
+		}
 	}
 }
 

@@ -90,9 +90,19 @@ func (d *digester) ofAll(sums []Digest) Digest {
 	return d.of(unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(sums))), len(sums)*len(Digest{})))
 }
 
+// appendOf appends a page's digest to sums. Unlike of, it allocates nothing if sums has room.
+func (d *digester) appendOf(sums []Digest, page []byte) []Digest {
+	sums = append(sums, Digest{})
+	d.mac.Seal(sums[len(sums)-1][:0], d.nonce, nil, page)
+	return sums
+}
+
+// isZero reports whether a page has only zeros.
+func isZero(page []byte) bool { return bytes.Equal(page, zeros[:PageSize]) }
+
 // page returns a page's digest, or zeroDigest for a zero page without hashing it.
 func (d *digester) page(page []byte) Digest {
-	if bytes.Equal(page, zeros[:PageSize]) {
+	if isZero(page) {
 		return zeroDigest
 	}
 	return d.of(page)

@@ -332,10 +332,10 @@ func sumPages(d *digester, payload []byte) (sums []Digest, err error) {
 		if !ok {
 			return sums, err
 		}
-		var sum Digest
 		if p.whole() {
-			sum = d.of(p.pieces)
+			sums = d.appendOf(sums, p.pieces)
+		} else {
+			sums = append(sums, Digest{})
 		}
-		sums = append(sums, sum)
 	}
 }

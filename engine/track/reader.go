@@ -8,8 +8,8 @@ import (
 
 // Limits of one batch. Batching lets many small ranges share a system call.
 const (
-	readPages  = maxRun // small enough to stay in the CPU cache until it is emitted
-	readRanges = 512    // below the kernel's IOV_MAX of 1024
+	readPages  = 64  // small enough to stay in the CPU cache until it is emitted
+	readRanges = 512 // below the kernel's IOV_MAX of 1024
 )
 
 // reader reads scattered ranges of a process's memory in batches and emits them. Readers can use the same buffer in

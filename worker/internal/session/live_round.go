@@ -16,6 +16,9 @@ import (
 	"drover/worker/internal/session/cutover"
 )
 
+// paceEvery is how many bytes a round reads between two checks of its CPU time. A check costs more than a page does.
+const paceEvery = 256 << 10
+
 // round sends the memory and files that changed since the previous round, while the tree runs.
 func (c *precopy) round(ctx context.Context) error {
 	load, shape := c.load(), c.shape()
@@ -30,11 +33,14 @@ func (c *precopy) round(ctx context.Context) error {
 		paced += waited + c.priority.pacer.wait()
 		return err
 	}
-	offering := time.Duration(0)
+	offering, unpaced := time.Duration(0), paceEvery
 	stats, err := c.memory.tracker.Round(ctx, func(sp image.Space, addr uint64, data []byte) error {
 		defer func(since time.Time) { offering += time.Since(since) }(time.Now())
-		if err := keepToShare(); err != nil {
-			return err
+		if unpaced += len(data); unpaced >= paceEvery {
+			unpaced = 0
+			if err := keepToShare(); err != nil {
+				return err
+			}
 		}
 		return c.out.offer(sp, addr, data)
 	})
