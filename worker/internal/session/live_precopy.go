@@ -64,7 +64,8 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 			return err
 		}
 		expected := c.predict()
-		next, do := state.Next(c.limits, c.rounds, expected)
+		c.s.floor.Store(int64(expected.Floor))
+		next, do := state.Next(c.limits.InSet(c.s.floorOfOthers()), c.rounds, expected)
 		if do == cutover.GiveUp {
 			return c.tooLong(next, expected)
 		}
@@ -84,6 +85,9 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 			note := c.overBudget(state, expected)
 			c.s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
 		}
+		if do == cutover.Freeze && c.restForSet(ctx, member) {
+			continue
+		}
 		granted, wait := mayFreeze, state.Rest(c.limits, c.rounds[len(c.rounds)-1])
 		if !ready || c.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
 			granted = nil
@@ -99,6 +103,18 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		case <-time.After(wait):
 		}
 	}
+}
+
+// restForSet lets a tree that writes little rest while other members of its set still copy, and reports whether it has
+// rested. The rest ends as soon as they are done, so that the next round overlaps with the grant of the freeze.
+func (c *precopy) restForSet(ctx context.Context, member *barrier.Member) bool {
+	rest := cutover.SetRest(c.rounds[len(c.rounds)-1])
+	if rest == 0 || member.Reach(allCopied) {
+		return false
+	}
+	resting, cancel := context.WithTimeout(ctx, rest)
+	defer cancel()
+	return member.Wait(resting, allCopied) == nil || resting.Err() != nil && ctx.Err() == nil
 }
 
 // predict estimates the pause that a freeze would cause now.
@@ -142,6 +158,10 @@ func (c *precopy) publishWait(do cutover.Choice, state cutover.State) {
 // tooLong builds the error for giving up because the blackout would exceed the budget.
 func (c *precopy) tooLong(state cutover.State, expected cutover.Prediction) error {
 	p := c.s.progress()
+	if p.Round == 1 && state.Best < expected.Blackout { // the prediction still counts all pages as changed
+		return errs.New(errs.Refused, "a cut-over of %s would take at least %s, more than the %s allowed",
+			c.s.req.Spec.Name, state.Best.Round(time.Millisecond), c.limits.Downtime).WithNext("%s", expected.Advice(c.limits.Downtime))
+	}
 	tried := ""
 	if state.Waited > 0 {
 		tried = fmt.Sprintf(" and %s of waiting for a quiet moment", state.Waited.Round(time.Second))
@@ -161,7 +181,9 @@ func (c *precopy) overBudget(state cutover.State, expected cutover.Prediction) s
 		return ""
 	}
 	tried := "further rounds did not shorten it"
-	if state.Throttle > 0 {
+	if guess <= c.s.floorOfOthers() {
+		tried = "another workload of its set needs longer anyway"
+	} else if state.Throttle > 0 {
 		tried = fmt.Sprintf("throttling the tree's CPU by %d %% did not help enough", state.Throttle)
 	}
 	return fmt.Sprintf("over the budget: %s expected, %s asked for%s; %s", guess.Round(time.Millisecond), c.limits.Downtime, c.culprit(expected), tried)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"drover/internal/errs"
@@ -45,6 +46,7 @@ type session struct {
 	acting       chan struct{}      // lock held while a verdict or confirmation is carried out
 	recoveryNote string             // note for the events published during recovery
 	trace        hooks.Trace        // how long each hook around the dump or the restore has taken
+	floor        atomic.Int64       // a source's latest cutover.Prediction.Floor, for the other members of its set
 
 	mu          sync.Mutex // guards what follows
 	history     history

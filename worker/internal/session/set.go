@@ -57,6 +57,16 @@ func (s *session) commonVolumes(ctx context.Context) (*volumes.Common, error) {
 	return volumes.NewCommon(own, others), nil
 }
 
+// floorOfOthers returns the shortest pause that the other members of the set allow, as far as their rounds have shown.
+func (s *session) floorOfOthers() (floor time.Duration) {
+	for _, id := range s.req.With {
+		if other, err := s.host.find(id); err == nil {
+			floor = max(floor, time.Duration(other.floor.Load()))
+		}
+	}
+	return floor
+}
+
 // tcpPorts returns where a tree listens in its host's network. For a container on a bridge those are its published ports.
 func tcpPorts(inv workerapi.Inventory) (ports []netip.AddrPort) {
 	for _, l := range inv.Listeners {

@@ -92,6 +92,9 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 		return s, Freeze
 	}
 	if !s.settled {
+		if l.Strict && l.Patience <= briefWait && p.farOver(l, p.Floor) {
+			return State{settled: true, Best: p.Floor}, GiveUp
+		}
 		if last.N < l.Rounds && (last.N == 1 || !p.littleToGain(l)) && (!stalled(rounds) || yieldedForSize(l, rounds)) {
 			return s, Again
 		}
@@ -126,12 +129,20 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 }
 
 // outOfReach reports whether the blackout would be long and far over the budget even without writes and on idle hosts.
-func (p Prediction) outOfReach(l Limits) bool { return p.least > max(l.Downtime*3/2, longBlackout) }
+func (p Prediction) outOfReach(l Limits) bool { return p.farOver(l, p.least) }
+
+// farOver reports whether a part of the blackout is long, and exceeds the budget by more than a prediction errs.
+func (p Prediction) farOver(l Limits, part time.Duration) bool {
+	return part > l.Downtime*3/2 && p.isLong(part)
+}
+
+// isLong reports whether a part of the blackout is too long to be explained by an error in the fixed costs.
+func (p Prediction) isLong(part time.Duration) bool { return p.large || part > longBlackout }
 
 // littleToGain reports whether the blackout would be long and over the budget without any writes, and they cause less
 // than a tenth of it. Neither rounds nor a throttle are then worth their time.
 func (p Prediction) littleToGain(l Limits) bool {
-	return p.idle > max(l.Downtime, longBlackout) && 10*(p.Blackout-p.idle) < p.Blackout
+	return p.idle > l.Downtime && p.isLong(p.idle) && 10*(p.Blackout-p.idle) < p.Blackout
 }
 
 // worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.

@@ -55,6 +55,9 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		s, do = s.Next(l, rounds, Predict(rounds, pages, c))
 	}
 	then := Predict(rounds, pages, c)
+	if do == GiveUp && last.N == 1 { // after one round all pages count as dirty
+		then = now
+	}
 	out.Rounds, out.Throttle, out.Blackout = last.N, s.Throttle, then.Blackout
 	out.File = then.Culprit(l.Downtime)
 	out.WireBytes += uint64(then.wire)

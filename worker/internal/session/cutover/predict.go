@@ -63,6 +63,8 @@ const (
 	trips = 2
 	// coarseShare is what a page costs that is read and found unchanged, relative to a dirty one.
 	coarseShare = 0.25
+	// largeTree is how many times the fixed costs a tree must take, without any writes, to count as large.
+	largeTree = 4
 	// mostCrowded caps the slowdown expected from other programs.
 	mostCrowded = 3
 	// defaultPageWire is what a page takes on the wire until it has been measured, in bytes.
@@ -159,6 +161,8 @@ type Prediction struct {
 	Rate      float64       // of the link, bytes a second
 	idle      time.Duration // Blackout if the tree wrote nothing
 	least     time.Duration // idle if the hosts had nothing else to do
+	Floor     time.Duration // least without the search for changed files: no round, wait or throttle shortens it
+	large     bool          // the tree's tasks, sockets and size cost much more than the fixed costs
 	wire      float64       // bytes that are sent in the freeze
 	pageWire  float64       // bytes that a dirty page takes on the wire
 
@@ -224,15 +228,18 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p.Changes = time.Duration(read)*c.dirty + p.Link
 	p.Link = max(0, p.Link-c.hidden)
 	reading, sending := float64(time.Duration(read)*c.dirty), p.Link // what the writes cost
+	var bare time.Duration                                           // Own without writes, files and load
 	if n := len(rounds); n >= 1 {
 		p.Own += rounds[n-1].Shape.processesCost(uint64(rounds[n-1].Track.Processes), mappings) + time.Duration(rounds[n-1].Track.Shared)*c.shared
 		p.Own += rounds[n-1].Shape.cost()
+		bare = p.Own - scan - time.Duration(reading)
 		p.Own = time.Duration(float64(p.Own-scan)*crowded(rounds)) + scan
 		reading *= crowded(rounds)
 		p.Link += trips * rounds[n-1].Trip
 	}
 	slower := correction(c.Past, c.Way, p.Own)
 	p.Blackout = time.Duration(float64(p.Own)*slower) + p.Link
+	p.Floor, p.large = time.Duration(float64(bare)*slower), bare > largeTree*c.fixed
 	p.idle = p.Blackout - time.Duration(reading*slower) - sending
 	if n := len(rounds); n >= 1 {
 		p.least = time.Duration(float64(p.idle) / crowded(rounds))
