@@ -4,7 +4,7 @@
 // On CPUs with fast carry-less multiplication, 4 KiB blocks use a faster method. Each 16 bytes are added to 16 bytes of
 // key, and the two halves are multiplied without carries. The 128-bit sum of the products collides with probability
 // 2^-64. A second sum, with the key shifted by 16 bytes, lowers that to 2^-128. GMAC then reduces the 32 bytes to 16.
-// All other input uses GMAC alone, at a quarter of the speed.
+// All other input uses GMAC alone, at a half to a quarter of the speed.
 //
 // Start with Summer.
 package blocksum
@@ -13,6 +13,7 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
+	"sync"
 )
 
 const (
@@ -36,6 +37,14 @@ const (
 // Best returns the fastest kind that this machine can compute.
 func Best() Kind {
 	if hasProducts {
+		return Products
+	}
+	return GMAC
+}
+
+// Common returns the fastest kind that every release can compute on a machine like this one.
+func Common() Kind {
+	if hasWide {
 		return Products
 	}
 	return GMAC
@@ -74,14 +83,23 @@ var (
 	stretching    = [16]byte{0: 3}
 )
 
+// scratch holds what is passed to the cipher. Local variables would be allocated for each block.
+type scratch struct {
+	both [2 * KeySize]byte
+	sum  Sum
+}
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
 // Sum returns the sum of a block of any size.
-func (s *Summer) Sum(block []byte) (sum Sum) {
+func (s *Summer) Sum(block []byte) Sum {
+	t := scratches.Get().(*scratch)
+	defer scratches.Put(t)
 	if s.kind == Products && len(block) == Block {
-		var both [2 * KeySize]byte
-		products(&both, (*[Block]byte)(block), &s.key)
-		s.mac.Seal(sum[:0], productsNonce[:], nil, both[:])
-		return sum
+		products(&t.both, (*[Block]byte)(block), &s.key)
+		s.mac.Seal(t.sum[:0], productsNonce[:], nil, t.both[:])
+	} else {
+		s.mac.Seal(t.sum[:0], wholeNonce[:], nil, block)
 	}
-	s.mac.Seal(sum[:0], wholeNonce[:], nil, block)
-	return sum
+	return t.sum
 }

@@ -18,7 +18,7 @@ func multiply(a, b uint64) (high, low uint64) {
 }
 
 func TestProductsAreWhatTheyAreByHand(t *testing.T) {
-	if !hasProducts { // without VPCLMULQDQ
+	if !hasProducts {
 		if Best() != GMAC {
 			t.Error("products are chosen that this processor cannot compute")
 		}

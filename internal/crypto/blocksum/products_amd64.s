@@ -8,11 +8,11 @@ TEXT ·features7(SB), NOSPLIT, $0-4
 	MOVL CX, ret+0(FP)
 	RET
 
-// func products(sums *[32]byte, block *[4096]byte, key *[4112]byte)
+// func wideProducts(sums *[32]byte, block *[4096]byte, key *[4112]byte)
 //
 // A round takes 128 bytes of the block: Y4, Y6, Y8 and Y10 with the key's bytes at the same place, Y5, Y7, Y9 and Y11 with those 16 further on.
 // VPCLMULQDQ $0x10 multiplies the lower half of each 16 bytes by the upper.
-TEXT ·products(SB), NOSPLIT, $0-24
+TEXT ·wideProducts(SB), NOSPLIT, $0-24
 	MOVQ sums+0(FP), DI
 	MOVQ block+8(FP), SI
 	MOVQ key+16(FP), DX
@@ -65,4 +65,41 @@ loop:
 	VMOVDQU X0, (DI)
 	VMOVDQU X1, 16(DI)
 	VZEROUPPER
+	RET
+
+// PRODUCTS adds the two products of 16 bytes to X0 and X1. key holds the key's bytes at the same place, and next gets those 16 further on.
+#define PRODUCTS(at, key, next) \
+	VMOVDQU (at+16)(DX), next \
+	VPXOR at(SI), key, X4 \
+	VPXOR at(SI), next, X5 \
+	VPCLMULQDQ $0x10, X4, X4, X4 \
+	VPCLMULQDQ $0x10, X5, X5, X5 \
+	VPXOR X4, X0, X0 \
+	VPXOR X5, X1, X1
+
+// func narrowProducts(sums *[32]byte, block *[4096]byte, key *[4112]byte)
+//
+// The processor's own prefetching stops at the end of a page, and the next page is usually summed next. A prefetch never faults.
+TEXT ·narrowProducts(SB), NOSPLIT, $0-24
+	MOVQ sums+0(FP), DI
+	MOVQ block+8(FP), SI
+	MOVQ key+16(FP), DX
+	VPXOR X0, X0, X0
+	VPXOR X1, X1, X1
+	VMOVDQU (DX), X2
+	MOVQ $64, CX
+
+loop:
+	PREFETCHT0 2048(SI)
+	PRODUCTS(0, X2, X3)
+	PRODUCTS(16, X3, X2)
+	PRODUCTS(32, X2, X3)
+	PRODUCTS(48, X3, X2)
+	ADDQ $64, SI
+	ADDQ $64, DX
+	DECQ CX
+	JNZ loop
+
+	VMOVDQU X0, (DI)
+	VMOVDQU X1, 16(DI)
 	RET

@@ -2,6 +2,6 @@
 
 package blocksum
 
-const hasProducts = false
+const hasProducts, hasWide = false, false
 
 func products(*[2 * KeySize]byte, *[Block]byte, *[Block + KeySize]byte) {}

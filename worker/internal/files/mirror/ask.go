@@ -40,7 +40,7 @@ type earlier struct {
 // conn must be closed, and the source continues as if the target had none.
 func (s *Source) Ask(ctx context.Context, all []Volume, reserve func(need int64) int64, conn io.ReadWriter) (bytes int64, err error) {
 	w := writer{bufio.NewWriter(conn)}
-	if _, err := w.Write(append([]byte{byte(blocksum.Best())}, s.key[:]...)); err != nil {
+	if _, err := w.Write(append([]byte{byte(blocksum.Common())}, s.key[:]...)); err != nil {
 		return 0, err
 	}
 	type file struct{ volume, number int }

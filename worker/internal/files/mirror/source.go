@@ -73,7 +73,7 @@ type Source struct {
 func NewSource() *Source {
 	key := blocksum.NewKey()
 	return &Source{
-		key: key, digests: blocksum.New(blocksum.Best(), key), volumes: map[int]*volume{}, first: rand.Int(),
+		key: key, digests: blocksum.New(blocksum.Common(), key), volumes: map[int]*volume{}, first: rand.Int(),
 		least: usualThresholds,
 	}
 }
