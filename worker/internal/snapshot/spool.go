@@ -42,7 +42,7 @@ func (s *spool) shrink() {
 
 // copyTo writes the spool's content to out.
 func (s *spool) copyTo(out io.Writer) error {
-	_, err := io.Copy(out, io.NewSectionReader(s.file, 0, s.size))
+	_, err := io.CopyBuffer(out, io.NewSectionReader(s.file, 0, s.size), make([]byte, 256<<10))
 	return err
 }
 

@@ -16,10 +16,23 @@ const (
 	s2Block = 1 << 20
 	// slowLink is the rate below which zstd keeps a link busy, in bytes a second.
 	slowLink = 30 << 20
+	// leastBacklog is the backlog, in bytes, that delayed acknowledgements do not explain.
+	leastBacklog = 128 << 10
 )
 
 // isSlow reports whether the link that a point has just gone over is worth zstd.
 func (s *sending) isSlow() bool { return float64(s.frames.n) < slowLink*s.waited.Seconds() }
+
+// linkIsBehind reports whether written bytes wait for the network. A write is also slow when either host is short of CPU
+// time, which zstd would make worse.
+func (s *sending) linkIsBehind() bool {
+	conn, ok := s.conn.(interface{ Backlog() (int, bool) })
+	if !ok {
+		return true
+	}
+	bytes, known := conn.Backlog()
+	return !known || bytes >= leastBacklog
+}
 
 // compressed returns a writer of changes to all of them.
 func compressed(all []*sending, slow bool) (io.WriteCloser, error) {

@@ -5,7 +5,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"io"
+	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // pack returns changes as they are compressed for a host.
@@ -51,4 +54,29 @@ func TestS2GoesOnlyOverFastLinksToHostsThatReadIt(t *testing.T) {
 			t.Errorf("%+v: the stream begins with %x, or has other changes", c, packed[:4])
 		}
 	}
+}
+
+// sluggish is a connection that takes a second for each write.
+type sluggish struct {
+	net.Conn
+	backlog int
+}
+
+func (c sluggish) Backlog() (int, bool) { return c.backlog, true }
+
+func (sluggish) Write(b []byte) (int, error) {
+	time.Sleep(time.Second) //nolint:forbidigo // a bubble's time
+	return len(b), nil
+}
+
+func TestBusyHostsAreNotTakenForASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for backlog, slow := range map[int]bool{0: false, 1 << 20: true} {
+			conn := sluggish{backlog: backlog}
+			s := &sending{conn: conn, frames: &frames{rw: conn, sum: sha256.New()}}
+			if _, err := (everybody{s}).Write(make([]byte, mostFrame)); err != nil || s.isSlow() != slow {
+				t.Errorf("with a backlog of %d bytes: slow %t, %v", backlog, s.isSlow(), err)
+			}
+		}
+	})
 }

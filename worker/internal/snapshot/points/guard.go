@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"drover/internal/crypto/blocksum"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -489,6 +490,8 @@ func (g *Guard) offerTo(ctx context.Context, to workerapi.PointHost, what offer)
 	if err != nil {
 		return nil, errs.Wrap(err, "reach %s at %s", to.Host, to.Address)
 	}
+	key := blocksum.NewKey()
+	what.SumKey = key[:]
 	s, err := offerTo(ctx, to.Host, conn, what)
 	if err != nil {
 		conn.Close()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"drover/internal/crypto/atrest"
+	"drover/internal/crypto/blocksum"
 	"drover/internal/crypto/recoverykey"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -50,12 +51,14 @@ type offer struct {
 	Order  uint64          `json:"order,omitempty"`
 	Line   migration.Epoch `json:"line,omitempty"`
 	Branch time.Time       `json:"branch,omitzero"`
+	// SumKey proposes a keyed digest of the changes: see frames.keyed.
+	SumKey []byte `json:"sum_key,omitempty"`
 }
 
 // last ends a point.
 type last struct {
 	Time   time.Time `json:"time"`             // its instant
-	SHA256 string    `json:"sha256"`           // of the frames' content
+	SHA256 string    `json:"sha256"`           // of the frames' content, or of their keyed sums
 	Hold   uint64    `json:"hold,omitempty"`   // workerapi.Point.Hold
 	Number uint64    `json:"number,omitempty"` // workerapi.Point.Number
 
@@ -83,6 +86,8 @@ type answer struct {
 	S2 bool `json:"s2,omitempty"`
 	// Whole says that the host can restore a point that has the tree's programs.
 	Whole bool `json:"whole,omitempty"`
+	// Keyed accepts offer.SumKey.
+	Keyed bool `json:"keyed,omitempty"`
 	// Number is that of the host's newest point, which the next one must exceed.
 	Number uint64 `json:"number,omitempty"`
 }
@@ -142,6 +147,27 @@ type frames struct {
 	buf  []byte
 	rest []byte // of the frame that is being read
 	over bool
+	// keyed, if not nil, reduces each frame to its GMAC before it enters sum, as the page stream does with pages. Without
+	// instructions for it, SHA-256 of all content costs about as much as compressing it.
+	keyed *blocksum.Summer
+}
+
+// summer returns what computes keyed sums of the offer's frames, or nil if it proposes none.
+func (o offer) summer() *blocksum.Summer {
+	if len(o.SumKey) != blocksum.KeySize {
+		return nil
+	}
+	return blocksum.New(blocksum.GMAC, [blocksum.KeySize]byte(o.SumKey))
+}
+
+// count adds a frame's content to the digest and the size.
+func (f *frames) count(content []byte) {
+	f.n += int64(len(content))
+	if f.keyed != nil && len(content) > 0 {
+		sum := f.keyed.Sum(content)
+		content = sum[:]
+	}
+	f.sum.Write(content)
 }
 
 func (f *frames) Write(b []byte) (int, error) {
@@ -151,8 +177,7 @@ func (f *frames) Write(b []byte) (int, error) {
 		if _, err := f.rw.Write(f.buf); err != nil {
 			return 0, err
 		}
-		f.sum.Write(all[:n])
-		f.n += int64(n)
+		f.count(all[:n])
 		all = all[n:]
 	}
 	return len(b), nil
@@ -180,8 +205,7 @@ func (f *frames) await() (err error) {
 			return err
 		}
 		f.buf, f.over = f.rest, len(f.rest) == 0
-		f.sum.Write(f.rest)
-		f.n += int64(len(f.rest))
+		f.count(f.rest)
 	}
 	return nil
 }
@@ -210,6 +234,7 @@ type sending struct {
 	hold   uint64        // for last
 	number uint64        // likewise; until then, the one that the host has answered
 
+	keyed    bool               // see answer
 	whole    bool               // see answer
 	contents workerapi.Contents // for last
 	started  time.Time          // for last
@@ -231,6 +256,9 @@ func offerTo(ctx context.Context, host string, conn net.Conn, o offer) (*sending
 	if err := s.heard(); err != nil {
 		return nil, err
 	}
+	if s.keyed {
+		s.frames.keyed = o.summer()
+	}
 	return s, nil
 }
 
@@ -240,7 +268,7 @@ func (s *sending) heard() error {
 	if err := hear(s.conn, &a); err != nil {
 		return s.failed(err)
 	}
-	s.s2, s.whole, s.number = a.S2, a.Whole, a.Number
+	s.s2, s.whole, s.keyed, s.number = a.S2, a.Whole, a.Keyed, a.Number
 	if a.All {
 		return errAll
 	}
@@ -289,7 +317,9 @@ func (all everybody) Write(b []byte) (int, error) {
 			if _, err := s.frames.Write(b); err != nil {
 				s.err = s.broken(err)
 			}
-			s.waited += time.Since(begun)
+			if s.linkIsBehind() {
+				s.waited += time.Since(begun)
+			}
 		}
 		takes, failed = takes || s.err == nil, errors.Join(failed, s.err)
 	}
