@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"drover/engine"
+	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/linux/image"
 	"drover/internal/model/migration"
@@ -58,7 +59,7 @@ func newCapture(s Subject) capture {
 	return capture{Subject: s, sender: files.NewSender(s.Host.Log.With("workload", s.Record.Spec.Name))}
 }
 
-// Rounds continue while they help. There are at least two, because the last one's pages are read again in the freeze.
+// Rounds continue while they help. There are usually two or more, because the last one's pages are read again in the freeze.
 const (
 	leastRounds = 2
 	mostRounds  = 5
@@ -72,7 +73,8 @@ const (
 	mostHeld = 256 << 20
 )
 
-// rounds makes at least least rounds, and continues while they help. What does not fit into held goes to out.
+// rounds makes at least least rounds, unless one mostlyHashes, and continues while they help.
+// What does not fit into held goes to out.
 func (c *capture) rounds(ctx context.Context, out io.Writer, least int) error {
 	for n, before := 1, time.Duration(math.MaxInt64); ; n++ {
 		begun := time.Now()
@@ -88,6 +90,9 @@ func (c *capture) rounds(ctx context.Context, out io.Writer, least int) error {
 		if err != nil {
 			return err
 		}
+		if !to.spilled && mostlyHashes(found) {
+			return nil
+		}
 		took := time.Since(begun)
 		// A round that has mostly read the pages of the one before is followed by a much shorter one.
 		shrinks := found.Again > max(fewPages, 2*found.Emitted)
@@ -96,6 +101,14 @@ func (c *capture) rounds(ctx context.Context, out io.Writer, least int) error {
 		}
 		before = took
 	}
+}
+
+// mostlyHashes reports whether a round has mostly hashed unchanged shared memory, such as a database's buffers. Another
+// round would do that again, and so would the freeze, which therefore gains little from it.
+func mostlyHashes(found track.RoundStats) bool {
+	const large = 64 << 20 / image.PageSize
+	private := found.Scanned - found.Shared
+	return found.Shared >= large && found.Shared > 4*private && found.Shared > 2*found.Emitted
 }
 
 // meetMounts refreshes the list of the tree's tmpfs mounts and reports whether it changed. A checkpoint leaves them to

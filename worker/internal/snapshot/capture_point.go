@@ -25,8 +25,8 @@ import (
 // Points captures a tree again and again, as a stream of changes for the hosts that keep its restore points.
 type Points struct {
 	capture
-	Images string   // the directory of each point's images, on a tmpfs
-	sent   []string // the names of the previous point's
+	Images string // the directory of each point's images, on a tmpfs
+	sent   points.ImageSender
 
 	hasConnections bool // the last Dump has the state of the TCP connections
 	warnedOfFull   bool // the log says that CRIU dumps all memory
@@ -63,7 +63,7 @@ func (p *Points) Close() {
 func (p *Points) SetWhole(whole bool) { p.whole.omitted = !whole }
 
 // First reports whether no point has been sent yet.
-func (p *Points) First() bool { return p.sent == nil }
+func (p *Points) First() bool { return !p.sent.HasSent() }
 
 // Begin makes the rounds of a point, until ready no longer asks for more.
 func (p *Points) Begin(ctx context.Context, out io.Writer, ready func(context.Context) (again bool)) error {
@@ -139,7 +139,7 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 		return err
 	}
 	p.held.shrink()
-	if p.sent, err = points.SendImages(out, p.Images, p.sent); err == nil {
+	if err = p.sent.Send(out, p.Images); err == nil {
 		err = p.tracked.trim(p.Images, out)
 	}
 	return errors.Join(err, os.RemoveAll(p.Images))

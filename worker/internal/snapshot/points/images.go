@@ -19,6 +19,11 @@ import (
 // SendImages writes every file in dir to out as a point's images, and returns their names. gone lists the previous
 // point's names; those that no longer exist are dropped.
 func SendImages(out io.Writer, dir string, gone []string) (names []string, err error) {
+	return sendImages(out, dir, gone, sendFile)
+}
+
+// sendImages is SendImages with a function that sends one file.
+func sendImages(out io.Writer, dir string, gone []string, send func(*mirror.Steps, string) error) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -31,7 +36,7 @@ func SendImages(out io.Writer, dir string, gone []string) (names []string, err e
 	for _, e := range entries {
 		here[e.Name()] = true
 		names = append(names, e.Name())
-		if err := sendFile(steps, filepath.Join(dir, e.Name())); err != nil {
+		if err := send(steps, filepath.Join(dir, e.Name())); err != nil {
 			return nil, fmt.Errorf("send image: %w", err)
 		}
 	}
