@@ -96,6 +96,7 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 	by, ok := m.(*byHand)
 	if ok && g.loop == 0 && c.Program == "redis" {
 		g.loop = bareLoop(b, by.on.Host, by.pid)
+		progress("    the bare loop takes %.0f MiB a second", g.loop/mib)
 	}
 	g.shape(b, g.cable)
 	if linkNamed(c.Link).busy {
@@ -119,6 +120,9 @@ methods:
 			}
 			progress("    %s: blackout %.1f ms (predicted %.1f), gap %.1f ms, total %.0f ms, %d bytes, %d rounds, slow-down of %.0f to %.0f a second, and %.0f while filled in",
 				method, r.Blackout, r.Predicted, r.Gap, r.Total, r.Wire, r.Copying(), r.OpsBefore, r.OpsDuring, r.OpsFilling)
+			if len(r.Rounds) > 1 {
+				progress("        copying began at %.0f ms; the first round took %.0f ms, the second %.0f", r.Phases["COPYING"], r.Rounds[0].Took, r.Rounds[1].Took)
+			}
 			all = append(all, r)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 var (
 	databaseRate = flag.Int("rate", 0, "restore points of a database: transactions a second that its clients ask for; 0: as many as go")
 	databaseFor  = flag.Duration("for", time.Minute, "restore points of a database: how long its clients work without points, and with them")
+	databaseDies = flag.Bool("recover", true, "restore points of a database: also measure its recovery")
 )
 
 const databaseEvery = "5s"
@@ -43,6 +44,7 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 		alone := g.transactions(b, db, func() {})
 		c.Do(b, "protect", db.Name, "--every", databaseEvery)
 		g.settle(b, c.Workers[1])
+		progress("%.0f transactions a second without points; the first point is kept", alone)
 		var points pointsSeen
 		takes, keeps := processorShare(b, c.Workers[0]), processorShare(b, c.Workers[1])
 		protected := g.transactions(b, db, func() { points.add(g.Workload(b, db.Name)) })
@@ -52,6 +54,9 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 			median(points.apart), median(points.pauses), takes(), keeps())
 		b.ReportMetric(100*(1-protected/alone), "%fewer")
 		b.ReportMetric(median(points.pauses), "ms/point")
+		if !*databaseDies {
+			continue
+		}
 		back := g.dies(b, db.Name, func() { flush(b, g.Workers[1], "/var/lib/drover/points") }, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
