@@ -244,18 +244,20 @@ func (s *dumpSteps) listRemainingExternals() (err error) {
 	return d.messages.inspectFrozen(&d.s.external)
 }
 
-// afterImages runs when CRIU has written its images. It waits for the concurrent work, and completes the images.
+// afterImages runs when CRIU has written its images. It completes them, and waits for the concurrent work.
 func (s *dumpSteps) afterImages() error {
 	freezer.EndDump(s.d.tree.Cgroup)
-	if err := s.awaitAtFreeze(); err != nil {
-		return err
-	}
 	images := osfile.Path(s.d.s.images, ".")
-	late := sync.OnceValues(s.d.findLateSignals)
+	late := sync.OnceValues(func() ([]signalQueue, error) {
+		if err := s.awaitAtFreeze(); err != nil {
+			return nil, err
+		}
+		return s.d.findLateSignals()
+	})
 	go late() //nolint:errcheck // see below
 	err := s.addOmittedState(images)
 	signals, unread := late()
-	if err = cmp.Or(err, unread); err == nil {
+	if err = cmp.Or(s.awaitAtFreeze(), err, unread); err == nil {
 		err = s.d.addLateSignals(signals)
 	}
 	if err != nil {

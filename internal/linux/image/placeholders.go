@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"drover/internal/parallel"
 )
 
 // PlaceholderKey is the key under which CRIU must be given a file for the placeholders of carried descriptors. No engine
@@ -39,13 +41,15 @@ func AddPlaceholders(dir string, all []Hidden) error {
 		return err
 	}
 	var files [][]byte
+	ids := map[int]uint64{}
 	for _, h := range all {
 		id++
-		if err := h.addTo(dir, id); err != nil {
-			return err
-		}
+		ids[h.Pid] = id
 		file := withText(withText(withNumbers(nil, 1, id, 2, 0, 3, 0), 5, string(noOwner)), 6, "/"+PlaceholderKey)
 		files = append(files, withText(withNumbers(nil, 1, typeRegular, 2, id), fieldRegular, string(file)))
+	}
+	if err := parallel.Each(all, func(h Hidden) error { return h.addTo(dir, ids[h.Pid]) }); err != nil {
+		return err
 	}
 	return appendRecords(dir, filesImage, magicFiles, files)
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"maps"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"drover/internal/linux/fdtable"
 	"drover/internal/linux/filelock"
 	"drover/internal/linux/proc"
+	"drover/internal/parallel"
 )
 
 // Writers is the set of inodes that programs may write without changing their timestamps.
@@ -40,21 +42,31 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	if when == Again {
 		return w
 	}
-	for _, pid := range list() {
-		asynchronous := false
-		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) {
-			asynchronous = asynchronous || strings.HasPrefix(m.Path, "/[aio]")
-			// On a watched file system, a mapping that is read-only now may have been written to earlier.
-			if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device)) {
-				w.files[m.Inode] = true
-			}
-		})
-		if asynchronous || when == Running { // in a frozen tree no other direct write goes on
-			w.direct(pid, asynchronous)
+	found, _ := parallel.Map(list(), func(pid int) (*Writers, error) { return writersIn(pid, when, watch), nil })
+	for _, one := range found {
+		maps.Copy(w.files, one.files)
+		maps.Copy(w.late, one.late)
+		w.aio = append(w.aio, one.aio...)
+	}
+	return w
+}
+
+// writersIn does the work of FindWriters for one process.
+func writersIn(pid int, when When, watch *Watch) *Writers {
+	w := &Writers{files: map[uint64]bool{}, late: map[uint64]bool{}, watch: watch}
+	asynchronous := false
+	_ = proc.EachSharedMapping(pid, func(m proc.Mapping) {
+		asynchronous = asynchronous || strings.HasPrefix(m.Path, "/[aio]")
+		// On a watched file system, a mapping that is read-only now may have been written to earlier.
+		if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device)) {
+			w.files[m.Inode] = true
 		}
-		if watch != nil {
-			w.mappable(pid)
-		}
+	})
+	if asynchronous || when == Running { // in a frozen tree no other direct write goes on
+		w.direct(pid, asynchronous)
+	}
+	if watch != nil {
+		w.mappable(pid)
 	}
 	return w
 }
