@@ -16,7 +16,7 @@ func newTopic(files, tests string) topic {
 }
 
 var topics = []topic{
-	newTopic(`^engine/|linux/image/|/hooks/|keeper`, `^testenv/engine/|^testenv/vm/|likeness|state_test|unnoticed|suites`),
+	newTopic(`^engine/|linux/(image|plain|cloning|forklink|carry)/|/hooks/|keeper`, `^testenv/engine/|^testenv/vm/|likeness|state_test|unnoticed|suites`),
 	newTopic(`^transfer/|session|moves/|/drive/|journal`, `e2e/moves/`),
 	newTopic(`carr(y|ied)|fdtable|sockopt|forecast`, `crowd|carried`),
 	newTopic(`cold`, `cold`),

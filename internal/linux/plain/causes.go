@@ -25,7 +25,7 @@ const (
 	otherDirectory  cause = "in another directory"
 	otherGroup      cause = "with another process group or terminal"
 	otherDescriptor cause = "with a pipe or other special file"
-	otherSocket     cause = "with a socket or epoll file that is not carried"
+	otherSocket     cause = "with a busy or unusual socket or epoll file"
 	otherMapping    cause = "with a special mapping"
 	otherState      cause = "with other kernel state"
 )
