@@ -120,14 +120,14 @@ func (c *carriedFiles) begin(ctx context.Context, images *os.File) error {
 	return nil
 }
 
-// lend returns the descriptors that plain forks can take by themselves, and the pid of the injector that has them.
-func (c *carriedFiles) lend(ctx context.Context, root int, forks []int) (lender int, lent map[int]cloning.Carried, err error) {
+// offer returns the descriptors that plain forks can take by themselves, and the pid of the injector that has them.
+func (c *carriedFiles) offer(ctx context.Context, root int, forks []int) (builder int, offered map[int]cloning.Carried, err error) {
 	if c.list == nil || len(forks) == 0 {
 		return 0, nil, nil
 	}
 	defer context.AfterFunc(ctx, c.injector.Kill)()
-	lent, err = c.injector.Lend(ctx, root, forks)
-	return c.injector.Pid(), lent, errs.WrapAs(errs.Failed, err, "restore: rebuild its connections")
+	offered, err = c.injector.Offer(ctx, root, forks)
+	return c.injector.Pid(), offered, errs.WrapAs(errs.Failed, err, "restore: rebuild its connections")
 }
 
 // install gives the held tree its descriptors. The injector has left its cgroup afterwards.

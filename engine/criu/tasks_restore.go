@@ -74,13 +74,13 @@ func (r *restore) clone(ctx context.Context) error {
 	if err := r.confiner.awaitTracer(ctx); err != nil {
 		return unconfined(err)
 	}
-	lender, lent, err := r.carried.lend(ctx, r.pid, r.forks)
+	builder, offered, err := r.carried.offer(ctx, r.pid, r.forks)
 	if err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, r.cloner.Kill)() // it may be waiting for the filler; the copy cannot run without it
 	r.shown = stoppedThreads(proc.Below(r.pid))
-	r.clones, err = r.cloner.Clone(ctx, r.pid, lender, lent)
+	r.clones, err = r.cloner.Clone(ctx, r.pid, builder, offered)
 	if err = errors.Join(err, r.showClones()); err != nil {
 		return errs.New(errs.Failed, "restore: %w", err).WithNext("try again; move_tasks: criu in a worker's configuration leaves all threads and processes to CRIU")
 	}

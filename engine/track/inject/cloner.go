@@ -25,9 +25,9 @@ import (
 
 // cloner runs the cloning.Script of one family. Its methods run on the thread that traces the family's process.
 type cloner struct {
-	t      *thread
-	family *image.Family
-	lender int // the pid of the injector that has the connections of place.Carried
+	t       *thread
+	family  *image.Family
+	builder int // the pid of the injector that has the connections of place.Carried
 
 	processOf map[int]int // the pid of each clone
 
@@ -159,7 +159,7 @@ func (c *cloner) loadWithForks() error {
 		clones.filler.Forward(forks)
 	}()
 	if len(c.place.Carried) > 0 {
-		pidfd, err := unix.PidfdOpen(c.lender, 0)
+		pidfd, err := unix.PidfdOpen(c.builder, 0)
 		if err == nil {
 			err = errors.Join(fdpass.Send(forks.UnixConn, []byte{0}, pidfd), unix.Close(pidfd))
 		}

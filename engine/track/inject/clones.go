@@ -40,10 +40,10 @@ func (i *Injector) LinkFiller(ctx context.Context, socket *os.File) error {
 	return err
 }
 
-// Clone creates those tasks in the tree that CRIU holds. lent is the result of Lend from the injector with the pid lender, and may
+// Clone creates those tasks in the tree that CRIU holds. offered is the result of Offer from the injector with the pid builder, and may
 // be empty. After an error the tree must be killed.
-func (i *Injector) Clone(ctx context.Context, root, lender int, lent map[int]cloning.Carried) (made []calls.Clone, err error) {
-	err = i.askWithFile(ctx, request{Pid: root, Clone: true}, loan{lender, lent}, &made)
+func (i *Injector) Clone(ctx context.Context, root, builder int, offered map[int]cloning.Carried) (made []calls.Clone, err error) {
+	err = i.askWithFile(ctx, request{Pid: root, Clone: true}, socketOffer{builder, offered}, &made)
 	return made, err
 }
 
@@ -52,9 +52,9 @@ type hiddenClones struct {
 	Forks []int
 }
 
-type loan struct {
-	Lender int
-	Lent   map[int]cloning.Carried
+type socketOffer struct {
+	Builder int
+	Offered map[int]cloning.Carried
 }
 
 type cloneOrder struct {
@@ -100,7 +100,7 @@ func hideClones(file int) (h hiddenClones, err error) {
 }
 
 func cloneAll(root, order int) ([]calls.Clone, error) {
-	var carried loan
+	var carried socketOffer
 	if err := errors.Join(clones.filler.fill(), readJSON(order, &carried)); err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func cloneAll(root, order int) ([]calls.Clone, error) {
 	return clones.made, err
 }
 
-func cloneFamily(f *image.Family, pid int, carried loan) error {
+func cloneFamily(f *image.Family, pid int, carried socketOffer) error {
 	pidfd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func cloneFamily(f *image.Family, pid int, carried loan) error {
 		return err
 	}
 	return withThread(pid, pidfd, entry, func(t *thread) error {
-		c := &cloner{t: t, family: f, lender: carried.Lender, place: cloning.Place{Carried: carried.Lent}}
+		c := &cloner{t: t, family: f, builder: carried.Builder, place: cloning.Place{Carried: carried.Offered}}
 		defer c.close()
 		return c.run()
 	}, new(time.Duration))

@@ -37,11 +37,11 @@ func (i *Injector) Install(ctx context.Context, pid, pidfd int) (lost string, er
 	return a.Warning, err
 }
 
-// Lend says how plain forks can take their connections and epoll files from the injector, by their pids in the tree. Install then
+// Offer says how plain forks can take their connections and epoll files from the injector, by their pids in the tree. Install then
 // skips those forks. It leaves out a fork whose connections are not all built.
-func (i *Injector) Lend(ctx context.Context, root int, forks []int) (lent map[int]cloning.Carried, err error) {
-	err = i.askWithFile(ctx, request{Pid: root, Lend: true}, forks, &lent)
-	return lent, err
+func (i *Injector) Offer(ctx context.Context, root int, forks []int) (offered map[int]cloning.Carried, err error) {
+	err = i.askWithFile(ctx, request{Pid: root, Offer: true}, forks, &offered)
+	return offered, err
 }
 
 // Kill ends the injector at once, and waits until its descriptors are closed. It may be called from any goroutine, but only
@@ -77,10 +77,10 @@ func updateStash(r request, file int, a *answer) (err error) {
 	return err
 }
 
-// lent is the result of Lend.
-var lent = map[int]cloning.Carried{}
+// offered is the result of Offer.
+var offered = map[int]cloning.Carried{}
 
-func lend(root, order int) (map[int]cloning.Carried, error) {
+func offer(root, order int) (map[int]cloning.Carried, error) {
 	if stash == nil {
 		return nil, errNoStash
 	}
@@ -93,15 +93,15 @@ func lend(root, order int) (map[int]cloning.Carried, error) {
 		if _, isFork := slices.BinarySearch(forks, pid); !isFork {
 			continue
 		}
-		if table, fds, whole := stash.Lend(i); whole {
+		if table, fds, whole := stash.Offer(i); whole {
 			c := cloning.Carried{Epolls: table.Epolls}
 			for n, fd := range fds {
 				c.Sockets = append(c.Sockets, cloning.Socket{FD: int(table.Connections[n].FD), From: fd, Marks: table.Connections[n].Marks})
 			}
-			lent[pid] = c
+			offered[pid] = c
 		}
 	}
-	return lent, nil
+	return offered, nil
 }
 
 var errNoStash = errors.New("no connections were stashed")
@@ -119,7 +119,7 @@ func install(root int, a *answer) error {
 	pids := stash.Pids()
 	var tables []int
 	for i, pid := range pids {
-		if _, has := lent[pid]; !has {
+		if _, has := offered[pid]; !has {
 			tables = append(tables, i)
 		}
 	}

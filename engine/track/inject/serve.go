@@ -104,8 +104,8 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		fd, err = inFile(hideClones(pidfd))
 	case r.LinkFiller:
 		err = linkFiller(pidfd)
-	case r.Lend:
-		fd, err = inFile(lend(r.Pid, pidfd))
+	case r.Offer:
+		fd, err = inFile(offer(r.Pid, pidfd))
 	case r.Clone:
 		fd, err = inFile(cloneAll(r.Pid, pidfd))
 	case r.Install:

@@ -54,9 +54,9 @@ type (
 		Stash      bool `json:"stash,omitempty"`
 		AwaitStash bool `json:"await_stash,omitempty"`
 		Install    bool `json:"install,omitempty"`
-		Lend       bool `json:"lend,omitempty"` // comes with a file that has a list of pids
+		Offer      bool `json:"offer,omitempty"` // comes with a file that has a list of pids
 		// The first step of Hidden comes with a file that has a hiding, in place of the pidfd. HideClones comes with one that has a
-		// cloneOrder, Clone with one that has a loan, and LinkFiller with a socket.
+		// cloneOrder, Clone with one that has a socketOffer, and LinkFiller with a socket.
 		Hidden     hiddenStep `json:"hidden,omitempty"`
 		HideClones bool       `json:"hide_clones,omitempty"`
 		LinkFiller bool       `json:"link_filler,omitempty"`

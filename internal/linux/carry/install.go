@@ -82,9 +82,9 @@ func (s *Stash) Install(table, pid int, p Process) error {
 	return watch(p, t.Epolls)
 }
 
-// Lend is the alternative to Install for a process that takes its connections with pidfd_getfd. It returns their descriptors in
+// Offer is the alternative to Install for a process that takes its connections with pidfd_getfd. It returns their descriptors in
 // this process, and false if the stash has had no room for one. Call Wait first.
-func (s *Stash) Lend(table int) (_ image.CarriedTable, fds []int, whole bool) {
+func (s *Stash) Offer(table int) (_ image.CarriedTable, fds []int, whole bool) {
 	for _, c := range s.copies[table] {
 		if !c.current {
 			return image.CarriedTable{}, nil, false
