@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -17,10 +18,32 @@ var pythonModuleNames = []string{
 	"test_poll", "test_select", "test_os", "test_time", "test_epoll", "test_mmap", "test_sqlite3", "test_tempfile",
 }
 
-// knownResets lists the tests that can meet a reset of docs/state.md in a move, with the words of that failure. The
+// knownFailures lists the tests that notice what docs/state.md says of a move, with the words of that failure. The
 // summary counts them, but they do not fail the run.
-var knownResets = map[string]string{
-	"test.test_epoll.TestEPoll.test_control_and_wait": "self.assertFalse(events)", // edges are reported once more
+var knownFailures = []struct{ test, words, cause string }{
+	{`TestEPoll\.test_control_and_wait$`, `self\.assertFalse\(events\)`, "edges of epoll are reported once more"},
+	{`FwalkTests\.test_walk_above_recursion_limit$`, `AssertionError: \d+ != 54\b`, "inode numbers change"},
+	{`TimerfdTests\.test_timerfd_(ns_)?TFD_TIMER_ABSTIME$`, `not greater than`, "the monotonic clock stands still in a move"},
+	// SIGSTOP has the same result. Too few ticks are a failure.
+	{`TimerfdTests\.test_timerfd_(ns_)?(poll|select|interval)$`, `AssertionError: ([2-9] != 1|[4-9] != 3|\d\d != [13])\b`, "a timer ticks on in a pause"},
+}
+
+// knownCause returns the cause of a failure that knownFailures lists, or "".
+func knownCause(test, detail string) string {
+	for _, known := range knownFailures {
+		if regexp.MustCompile(known.test).MatchString(test) && regexp.MustCompile(known.words).MatchString(detail) {
+			return known.cause
+		}
+	}
+	return ""
+}
+
+func TestOnlyTheListedFailureOfATestIsKnown(t *testing.T) {
+	for detail, known := range map[string]bool{"2 != 1": true, "5 != 3": true, "2 != 3": false, "0 != 1 : []": false} {
+		if cause := knownCause("test.test_os.TimerfdTests.test_timerfd_interval", "AssertionError: "+detail); (cause != "") != known {
+			t.Errorf("the cause of %q is %q", detail, cause)
+		}
+	}
 }
 
 func pythonModules() (all []program) {

@@ -97,8 +97,8 @@ func (l *lane) test(t *testing.T, p program, rec *record) {
 		t.Error("nothing passes undisturbed")
 	}
 	for _, test := range c.noticed {
-		if words := knownResets[test.name]; words != "" && strings.Contains(test.detail, words) {
-			rec.note("docs/state.md lists the cause as a reset")
+		if cause := knownCause(test.name, test.detail); cause != "" {
+			rec.note("known cause: " + cause)
 			continue
 		}
 		t.Errorf("%s: %s", test.name, test.detail)
