@@ -109,6 +109,8 @@ type sender struct {
 	link   int
 	mac    net.HardwareAddr
 	frames [][]byte // whole Ethernet frames
+	// questions go before each announcement, because any one of them or its answer can be lost.
+	questions [][]byte
 }
 
 // newSender opens a socket on the link. It returns nil for a link that is down or has no MAC address, such as lo.
@@ -150,18 +152,21 @@ func (s *sender) addOthers(h *netlink.Handle, first netip.Addr) error {
 	return nil
 }
 
-// askAgain repeats the link's open questions for neighbours, in the name of addr. A fence drops those that name its address,
+// askAgain makes s repeat the link's open questions for neighbours, in the name of addr. A fence drops those that name its address,
 // as for the first packets of a released container, and the kernel asks again only after a second.
 func (s *sender) askAgain(h *netlink.Handle, addr netip.Addr) {
 	open, _ := h.NeighListExecute(netlink.Ndmsg{Family: uint8(familyOf(addr)), Index: uint32(s.link), State: netlink.NUD_INCOMPLETE})
 	for _, n := range open {
 		if about, ok := netip.AddrFromSlice(n.IP); ok {
-			_ = s.sendFrames(question(s.mac, addr, about.Unmap())) // an error only delays that neighbour
+			s.questions = append(s.questions, question(s.mac, addr, about.Unmap()))
 		}
 	}
 }
 
-func (s *sender) send() error { return s.sendFrames(s.frames...) }
+func (s *sender) send() error {
+	_ = s.sendFrames(s.questions...) // an error only delays those neighbours
+	return s.sendFrames(s.frames...)
+}
 
 func (s *sender) sendFrames(frames ...[]byte) error {
 	for _, f := range frames {

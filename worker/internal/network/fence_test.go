@@ -2,6 +2,7 @@ package network
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"os"
 	"testing"
@@ -141,13 +142,27 @@ func TestWhatWasAskedBehindTheFenceDelaysNothingAfterIt(t *testing.T) {
 func TestAnAnnouncementRepeatsTheQuestionsThatTheFenceHasDropped(t *testing.T) {
 	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
 		client, family := clientAddr(address), map[bool]string{true: "ipv4", false: "ipv6"}[address.Addr().Is4()]
+		// A new link or address carries nothing for up to a second, and below the kernel never asks twice.
+		if _, err := l.dial(l.path("beta"), port(client), 2*time.Minute); !errors.Is(err, unix.ECONNREFUSED) {
+			t.Fatalf("the client does not answer: %v", err)
+		}
+		l.forget("beta")
+		l.forget("client")
 		l.in("beta", func() error {
 			const never = "100000000"
-			err := errors.Join(Fence(ctx, "", address.Addr()), HoldAddress(ctx, "", address),
+			return errors.Join(Fence(ctx, "", address.Addr()), HoldAddress(ctx, "", address),
 				os.WriteFile("/proc/sys/net/"+family+"/neigh/eth0/retrans_time_ms", []byte(never), 0))
-			if err != nil {
+		})
+		eventually(t, "the address is no longer tentative", func() bool {
+			return within(l.path("beta"), func() error {
+				c, err := net.ListenPacket("udp", port(address.Addr()))
+				if err == nil {
+					c.Close()
+				}
 				return err
-			}
+			}) == nil
+		})
+		l.in("beta", func() error {
 			fd, err := markedSocket(netip.AddrPortFrom(address.Addr(), 0)) // it passes the fence, as a container's packets do
 			t.Cleanup(func() { unix.Close(fd) })
 			unix.Connect(fd, socketAddress(netip.AddrPortFrom(client, 7000)))
