@@ -82,7 +82,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		case dash == len(args):
 			return badUse(cmd, "COMMAND is missing after --")
 		}
-		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections", "fallback", "address", "network"}), e.flags.Changed) {
+		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "job", "no-find-volumes", "reset-connections", "fallback", "address", "network"}), e.flags.Changed) {
 			return badUse(cmd, "nothing is to be changed: give a flag such as --env, or a command after --")
 		}
 		var warnings []string
@@ -104,6 +104,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.Var(&e.limits, "limit", "limits to change: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200; none lifts one")
 	e.flags.StringArrayVar(&e.volumes, "volume", nil, "volume to add, as HOST:INSIDE[:shared]; replaces one at the same INSIDE (repeatable)")
 	e.flags.StringArrayVar(&e.removeVolumes, "remove-volume", nil, "volume to remove, by either of its paths; its files stay on the host (repeatable)")
+	e.flags.StringArrayVar(&e.to.Jobs, "job", nil, jobUsage)
 	e.flags.BoolVar(&e.noFind, "no-find-volumes", false, "stop detecting the tree's directories; =false detects them again")
 	e.flags.BoolVar(&e.to.ResetConnections, "reset-connections", false, resetUsage+"; =false refuses such moves again")
 	e.flags.Var((*fallbackFlag)(&e.to.Fallback), "fallback", fallbackUsage)
@@ -161,6 +162,7 @@ func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 		"run":               func() { s.Run = e.to.Run },
 		"restart":           func() { s.Restart = e.to.Restart },
 		"fallback":          func() { s.Fallback = e.to.Fallback },
+		"job":               func() { s = s.WithJobs(e.to.Jobs) },
 		"no-find-volumes":   func() { s.FindVolumes = !e.noFind },
 		"reset-connections": func() { s.ResetConnections = e.to.ResetConnections },
 	} {

@@ -15,9 +15,11 @@ type treeFlags struct {
 }
 
 // treeFlagNames are the flags of treeFlags that are only for a tree that is not adopted.
-var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link", "network", "fallback"}
+var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "job", "address", "link", "network", "fallback"}
 
 const resetUsage = "let its moves reset the connections that cannot move with it"
+
+const jobUsage = "timer, socket or path unit, or cron FILE[#TEXT], that runs only where the workload is; JOB:stay leaves one behind (repeatable)"
 
 func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.host, "host", "", "host that runs the tree (default: this machine)")
@@ -26,7 +28,8 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.given.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
 	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as docker:NAME or podman:NAME")
 	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the tree, as PATH[:shared]; moves with the tree unless shared (repeatable)")
-	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
+	flags.StringArrayVar(&t.given.Jobs, "job", nil, jobUsage)
+	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories, start files and jobs; move only those that are named")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
 	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the tree, such as 10.0.0.51/24")

@@ -61,6 +61,7 @@ func (w *world) settle() {
 		w.broke(last.rule, "after %s: %s", *patience, last.what)
 		return
 	}
+	s.editUnits()
 	w.bucket.Heal()
 	w.intents.Clear()
 	w.record.settled = time.Now()
@@ -80,7 +81,7 @@ func (s *settling) attempt() *obstacle {
 	}
 	for _, check := range []func() *obstacle{
 		s.allAnswer, s.noneFrozen, s.noneArmed, s.scriptsSucceed, s.nothingLost, s.allAreMembers, s.updatesHold, s.portLeadsRight,
-		s.offsiteReads, s.pointsRestore, s.memoryIsKept,
+		s.jobsAndEditsFollow, s.offsiteReads, s.pointsRestore, s.memoryIsKept,
 	} {
 		if o := check(); o != nil {
 			return o

@@ -72,7 +72,7 @@ func unitFiles() (script string) {
 				partOf = d.keeper + ".service"
 			}
 			script += fmt.Sprintf(`printf '[Unit]\nStartLimitIntervalSec=0\nPartOf=%s\n[Service]\nExecStart=%s\nStateDirectory=%s\nRestart=on-failure\n`+
-				`[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/%[3]s.service`+"\n", partOf, d.command(), d.name)
+				`EnvironmentFile=-/etc/default/%[3]s\n[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/%[3]s.service`+"\n", partOf, d.command(), d.name)
 		}
 	}
 	return script

@@ -95,6 +95,10 @@ type Inventory struct {
 	Found []FoundVolume `json:"found,omitempty" since:"3"`
 	// Configuration is nil if the workload uses no configuration files of its host.
 	Configuration *Configuration `json:"configuration,omitempty" since:"6"`
+	// Attached outlines the workload's start files and jobs, as an attached.Bundle in JSON. Jobs names the jobs, and prevents
+	// a move to a target of an older release, on which they would not run.
+	Attached []byte   `json:"attached,omitempty" since:"9"`
+	Jobs     []string `json:"jobs_that_follow,omitempty" since:"9,needed"`
 	// SingleFiles lists the host paths of the copied volumes that are single files rather than directories.
 	SingleFiles []string `json:"volumes_that_are_files,omitempty" since:"6,needed"`
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A

@@ -49,6 +49,10 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		}
 		hb.Workloads[i].Trouble, hb.Workloads[i].Cgroup, hb.Workloads[i].Notes = base.Short(st.Trouble), base.Short(st.Cgroup), nil
 		hb.Workloads[i].End, hb.Workloads[i].Last = boundEnd(st.End), boundEnd(st.Last)
+		hb.Workloads[i].Jobs = nil
+		for _, job := range st.Jobs[:min(len(st.Jobs), maxProblems)] {
+			hb.Workloads[i].Jobs = append(hb.Workloads[i].Jobs, base.Short(job))
+		}
 		if st.Points != nil {
 			said := *st.Points
 			said.Late, said.Failing = base.Short(said.Late), boundFailures(said.Failing)
@@ -70,7 +74,7 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 // release's, becomes reason.RepairFailed, because views and plans act on some codes.
 func boundProblems(all []reason.Reason) (out []reason.Reason) {
 	for _, p := range all[:min(len(all), maxProblems)] {
-		if p.Code != reason.NetworkOverlaps {
+		if p.Code != reason.NetworkOverlaps && p.Code != reason.StartFilesDiffer {
 			p.Code = reason.RepairFailed
 		}
 		out = append(out, reason.Reason{Code: p.Code, Text: base.Short(p.Text), Since: p.Since, Command: base.Short(p.Command)})

@@ -45,6 +45,7 @@ const (
 	NetworkOverlaps    = "network-overlaps"
 	CertificateExpires = "certificate-expires"
 	WorkloadStopped    = "workload-stopped"
+	StartFilesDiffer   = "start-files-differ"
 	WorkloadStale      = "workload-stale"
 	CopyLeft           = "copy-left"
 	DrillFailed        = "drill-failed"
@@ -164,6 +165,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{NetworkOverlaps, "A host has an address or a route in the range of a cluster network."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},
 	{WorkloadStopped, "All processes of the workload are stopped, and can be continued."},
+	{StartFilesDiffer, "A workload's code, settings or certificates have not come along, so a restart would read others."},
 	{WorkloadStale, "The workload maps programs or libraries that its host has replaced, so a patch has not reached it."},
 	{CopyLeft, "A host that does not own the workload still has a stopped, fenced copy of it."},
 	{DrillFailed, "The last drill of a protected workload has failed, so a recovery may fail too."},

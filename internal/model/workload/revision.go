@@ -6,7 +6,7 @@ func (s Spec) WithSettingsOf(o Spec) Spec {
 	if s.Kind != o.Kind || s.Find != o.Find {
 		return s
 	}
-	s.Revision, s.Restart, s.Limits, s.FindVolumes = o.Revision, o.Restart, o.Limits, o.FindVolumes
+	s.Revision, s.Restart, s.Limits, s.FindVolumes, s.Jobs = o.Revision, o.Restart, o.Limits, o.FindVolumes, o.Jobs
 	if s.ResetConnections, s.Fallback = o.ResetConnections, o.Fallback; s.Network != "" {
 		s.Publish = o.Publish
 	}

@@ -56,6 +56,8 @@ func (s Spec) Equal(o Spec) bool {
 		return false
 	}
 	s.Command, s.Env, s.Volumes, s.Publish = o.Command, o.Env, o.Volumes, o.Publish // an empty list is as good as none
-	s.Revision = o.Revision
+	if s.Revision = o.Revision; slices.Equal(s.Jobs, o.Jobs) {
+		s.Jobs = o.Jobs
+	}
 	return reflect.DeepEqual(s, o)
 }

@@ -54,6 +54,10 @@ type Spec struct {
 	// FindVolumes makes each move discover the tree's directories and carry them as volumes.
 	FindVolumes bool `json:"find_volumes,omitempty" since:"3"`
 
+	// Jobs names the timer, socket and path units and the cron entries that follow the workload, besides those that its host
+	// finds. An entry that ends in JobStays keeps a job from following.
+	Jobs []string `json:"jobs,omitempty" since:"9,needed"`
+
 	// ResetConnections lets every move reset the connections that cannot move with the tree.
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
 	// Fallback says what a drain does if the workload cannot move live.
@@ -193,6 +197,8 @@ type Status struct {
 	// Stale names programs and libraries that the tree maps, and that its host has replaced or has in another version. An
 	// older worker reports none.
 	Stale []string `json:"stale,omitempty" since:"7"`
+	// Jobs names the jobs that follow the workload.
+	Jobs []string `json:"jobs,omitempty" since:"9"`
 	// Notes are the host's findings about a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }
@@ -303,7 +309,7 @@ func (s Spec) ValidateStored() error {
 	if err := s.checkOwnDirs(); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkLimits(), s.checkRestart(), s.checkFallback()); err != nil {
+	if err := cmp.Or(s.checkLimits(), s.checkRestart(), s.checkFallback(), s.checkJobs()); err != nil {
 		return err
 	}
 	for _, e := range s.Env {

@@ -63,7 +63,7 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	s.Do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
 	report := doctorAccepts(t, s, "talks", "beta")
 	finds(t, report, "GO service manager beta", "talks.service")
-	finds(t, report, "WARNING service manager alpha", "talks.timer")
+	finds(t, report, "GO jobs alpha", "talks.timer")
 	finds(t, report, "GO journal beta")
 
 	hosttest.Run(t, s.Alpha.Host, "systemd-run", "--unit=shut", "-p", "TemporaryFileSystem=/opt", "-p", "ProtectHome=yes", "sleep", "100000")

@@ -45,6 +45,7 @@ type Agent struct {
 	log          *slog.Logger
 	workloads    Workloads
 	doctor       Doctor
+	attached     session.Attached // nil if Config.Parts has the workloads
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal
@@ -146,7 +147,7 @@ func (a *Agent) wire() {
 	a.certs = &link.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	a.Registry = session.New(session.Config{
 		CPU: pace.NewCPU(a.cfg.CopyCPU), Nice: a.nice, Host: a.cfg.Name, Boot: a.boot.ID(), Trees: a.workloads, Journal: a.journal, Images: a.imagesDir(),
-		Dial: a.dial, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
+		Dial: a.dial, Attached: a.attached, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 		Tracker: a.tracker, MemoryFree: a.memoryFree, MemoryLimit: a.cfg.MemoryLimit, Log: a.log,
 		Stores: hostmem.Stores{
 			Memory: a.cfg.StoreMemory, Keep: a.cfg.KeepStore, Spill: a.cfg.StoreSpill, SpillFree: func() (int64, error) { return diskFree(a.cfg.StoreSpill) },

@@ -32,6 +32,7 @@ func (a *Agent) makeParts() error {
 	digests := digest.New()
 	a.workloads = p.Workloads
 	var mayMoveCold func(context.Context, workload.Status) error
+	var attached doctor.Attached
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
@@ -47,13 +48,14 @@ func (a *Agent) makeParts() error {
 			return err
 		}
 		a.workloads, mayMoveCold = h, h.MayMoveCold
+		a.attached, attached = h.Attached(), h.Attached()
 	}
 	a.workloadCalls = a.workloads
 	a.doctor = p.Doctor
 	if a.doctor == nil {
 		a.doctor = DoctorOf(doctor.Doctor{
 			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
-			Tunnel: a.router,
+			Tunnel: a.router, Attached: attached,
 		})
 	}
 	return nil

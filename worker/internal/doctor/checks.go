@@ -82,6 +82,9 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	if err := files.MeasureRoot(ctx, tree, w); err != nil {
 		return errs.Wrap(err, "look at the root of workload %s", w.Name)
 	}
+	if err := d.inspectAttached(ctx, tree, w); err != nil {
+		return err
+	}
 	if err := services.InspectManager(ctx, tree, w, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
 		return errs.Wrap(err, "look for the service manager of workload %s", w.Name)
 	}

@@ -29,6 +29,8 @@ type Doctor struct {
 	MayMoveCold func(context.Context, workload.Status) error
 	// Tunnel tests cluster networks. If it is nil, this host refuses workloads that are in one.
 	Tunnel Tunnel
+	// Attached checks start files and jobs. It may be nil.
+	Attached Attached
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -50,6 +52,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, processes.EndedMainThread.Detail).WithNext("%s", processes.EndedMainThread.Fix)
 	}
 	inv, err := d.inspect(ctx, w, all, facts)
+	if d.Attached != nil && slices.ContainsFunc(inv.Findings, isRefusal) && d.Attached.AwaitJobs(ctx) { // a job may have been in the way
+		inv, err = d.inspect(ctx, w, all, facts)
+	}
 	if isEnding(w.Pid) { // errors and findings then say only that parts of it were gone
 		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s has ended while it was looked at", name, facts.Name).WithNext("drover show %s says how it ended", name)
 	}
@@ -88,10 +93,15 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		inv.Files = files.BeyondRoot(inv)
 	}
 	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
+	var attached []workerapi.Finding
+	if err == nil && d.Attached != nil {
+		attached, dst.services.Carried, err = d.Attached.CheckTarget(ctx, facts.Name, inv)
+	}
 	if err != nil {
 		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
 	}
-	return d.checkTarget(ctx, inv, dst)
+	found, err := d.checkTarget(ctx, inv, dst)
+	return append(found, attached...), err
 }
 
 // host returns this host's workloads and the facts about the host itself.

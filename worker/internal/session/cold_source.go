@@ -75,6 +75,11 @@ func (c *coldSource) copyFiles(ctx context.Context) error {
 		case c.ending(p.BlackoutGuess) == workerapi.EndsGivingUp:
 			return errs.New(errs.Refused, "a cold move of %s would take it down for %s, more than the %s allowed",
 				c.src.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), c.src.limits.Downtime).WithNext("raise --downtime, or give --strict=false")
+		case c.src.files.handOverIsDue():
+			if err := c.src.files.handOver(ctx, func() {}); err != nil {
+				return err
+			}
+			continue
 		default:
 			if err := c.src.files.sendRecords(ctx); err != nil {
 				return err

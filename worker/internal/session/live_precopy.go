@@ -69,6 +69,12 @@ func (c *precopy) run(ctx context.Context, member *barrier.Member, mayFreeze <-c
 		if do == cutover.GiveUp {
 			return c.tooLong(next, expected)
 		}
+		if do == cutover.Freeze && !ready && c.files.handOverIsDue() { // one more round catches up
+			if err := c.files.handOver(ctx, func() { _ = c.throttle.set(0) }); err != nil { // a throttle that stays only slows the job
+				return err
+			}
+			continue
+		}
 		if do == cutover.Freeze && member.Reach(allCopied) && recordsDue { // send the container's records last, then catch up with one more round
 			if err := c.files.sendRecords(ctx); err != nil {
 				return err

@@ -34,6 +34,8 @@ type Config struct {
 	Boot    string // its boot id, "" if it is not known
 	Trees   tree.Host
 	Journal *journal.Journal
+	// Attached is nil on a host that moves no start files and jobs.
+	Attached Attached
 	// Dial opens a channel (link.ChannelPages, link.ChannelFiles) to another worker. permit is the transfer certificate
 	// (OpenRequest.Permit), bound to t.
 	Dial func(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error)

@@ -160,6 +160,9 @@ func (s *source) work(ctx context.Context) error {
 	if err := s.files.sendImage(ctx); err != nil {
 		return err
 	}
+	if err := s.files.sendAttached(ctx); err != nil {
+		return err
+	}
 	if _, err := s.run(ctx, rules.Copying); err != nil {
 		return err
 	}

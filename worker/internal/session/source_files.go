@@ -27,6 +27,8 @@ type fileSender struct {
 	pause *pauseTimer
 
 	asked chan struct{} // closed when the target has listed the files that it has; nil if it was not asked
+	// attachedAt is when the start files were sent. It is zero if they need not be sent again.
+	attachedAt time.Time
 }
 
 // dial opens a file channel to the target. Each channel carries one request.

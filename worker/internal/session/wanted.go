@@ -69,5 +69,9 @@ func (t *target) answerFiles(ctx context.Context, conn io.ReadWriter) error {
 		about, _ := in.ReadByte() // cannot fail after Peek
 		return t.answerContainer(ctx, about, readWriter{in, conn})
 	}
+	if first, err := in.Peek(1); err == nil && first[0] == askAttached {
+		_, _ = in.Discard(1) // cannot fail after Peek
+		return t.answerAttached(ctx, readWriter{in, conn})
+	}
 	return t.reservation.Files().Tell(ctx, readWriter{in, conn})
 }

@@ -5,6 +5,7 @@ package snapshot
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"math"
@@ -37,6 +38,8 @@ type Subject struct {
 	CRIU   string         // its version
 	// Configuration outlines the files that configure it on this host. It may be nil.
 	Configuration func(context.Context) *workerapi.Configuration
+	// Attached returns its start files and jobs. It may be nil.
+	Attached func(context.Context) (json.RawMessage, error)
 }
 
 // capture saves a tree with its files as of one instant: most of it in rounds while the tree runs, and the rest while it

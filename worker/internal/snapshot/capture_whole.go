@@ -39,6 +39,11 @@ const (
 
 // askManager brings the tree's setup up to date. The tree runs meanwhile.
 func (c *capture) askManager(ctx context.Context) (err error) {
+	if c.Attached != nil { // so that complete has little to do while a checkpoint's tree is held
+		if _, err := c.Attached(ctx); err != nil {
+			return err
+		}
+	}
 	begun := time.Now()
 	switch {
 	case c.whole.omitted && c.Record.Spec.Traits().FromImage:
@@ -67,6 +72,12 @@ func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Op
 
 // complete sends the image or the programs that the images in dir need, and adds them and the setup to m.
 func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Writer) error {
+	if c.Attached != nil { // after the freeze, so that no code is older than the data
+		var err error
+		if m.Attached, err = c.Attached(ctx); err != nil {
+			return err
+		}
+	}
 	if c.whole.omitted {
 		m.Contents.Lacks = "programs: a host that stores it runs an earlier release"
 		return nil

@@ -73,6 +73,8 @@ type Manifest struct {
 	Boots bool   `json:"boots,omitempty"`
 	// Setup is what its manager needs to run it on a host that does not have it.
 	Setup driver.Setup `json:"setup,omitzero"`
+	// Attached has its start files and jobs; see package workloads/attached. An older release restores it without them.
+	Attached json.RawMessage `json:"attached,omitempty"`
 	// Programs are what it has mapped or open of its host's programs and libraries.
 	Programs []programs.Kept    `json:"programs,omitempty"`
 	Image    *storedImage       `json:"image,omitempty"` // of a container

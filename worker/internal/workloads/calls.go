@@ -28,7 +28,13 @@ var _ tree.Host = (*Host)(nil)
 func (h *Host) Has(name string) bool { return h.registry.Has(name) }
 
 // Workloads calls [registry.Registry.List].
-func (h *Host) Workloads(context.Context) ([]workload.Status, error) { return h.registry.List(), nil }
+func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
+	all := h.registry.List()
+	for i, st := range all {
+		all[i].Jobs = h.attached.Jobs(st.Name)
+	}
+	return all, nil
+}
 
 // Get calls [registry.Registry.Get].
 func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
@@ -43,7 +49,10 @@ func (h *Host) Stale(context.Context) (map[string][]string, error) { return h.re
 
 // Rearm calls [services.Controller.RearmLeftBehind].
 func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
-	return h.services.RearmLeftBehind(ctx, req)
+	if out, err = h.services.RearmLeftBehind(ctx, req); out.Rearmed && out.Workload != "" && req.Confirm {
+		h.attached.Rearmed(ctx, out.Workload)
+	}
+	return out, err
 }
 
 // Data calls [services.LastChanges].
@@ -52,10 +61,14 @@ func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSee
 }
 
 // Pin calls [services.Controller.Pin].
-func (h *Host) Pin(ctx context.Context, name string) error { return h.services.Pin(ctx, name) }
+func (h *Host) Pin(ctx context.Context, name string) error {
+	h.attached.SetProtected(ctx, name, true)
+	return h.services.Pin(ctx, name)
+}
 
 // Unprotected calls [services.Controller.Unpin].
 func (h *Host) Unprotected(ctx context.Context, name string) error {
+	h.attached.SetProtected(ctx, name, false)
 	return h.services.Unpin(ctx, name)
 }
 
@@ -83,7 +96,8 @@ func (h *Host) Mute(link string, names []string) (io.Closer, error) {
 
 // Start calls [orders.Executor.Start].
 func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
-	return h.orders.Start(ctx, spec, epoch)
+	st, err := h.orders.Start(ctx, spec, epoch)
+	return h.withJobs(ctx, st, err)
 }
 
 // Stop calls [orders.Executor.Stop].
@@ -93,7 +107,7 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 
 // Remove calls [orders.Executor.Remove].
 func (h *Host) Remove(ctx context.Context, name string, force bool) error {
-	return h.orders.Remove(ctx, name, force)
+	return h.attached.HandBack(ctx, name, func() error { return h.orders.Remove(ctx, name, force) })
 }
 
 // Continue calls [orders.Executor.Continue].
@@ -113,12 +127,13 @@ func (h *Host) Restart(ctx context.Context, name string, grace time.Duration) (w
 
 // Update calls [orders.Executor.Update].
 func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
-	return h.orders.Update(ctx, spec, epoch, grace)
+	st, err := h.orders.Update(ctx, spec, epoch, grace)
+	return h.withJobs(ctx, st, err)
 }
 
 // Release calls [orders.Executor.Release].
 func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) error {
-	return h.orders.Release(ctx, name, epoch)
+	return h.attached.HandBack(ctx, name, func() error { return h.orders.Release(ctx, name, epoch) })
 }
 
 // Superseded calls [ownership.Fencer.Superseded].
@@ -128,6 +143,7 @@ func (h *Host) Superseded(ctx context.Context, name string, epoch migration.Epoc
 
 // Relinquish calls [ownership.Fencer.Relinquish].
 func (h *Host) Relinquish(ctx context.Context, name string) error {
+	defer h.attached.Update(ctx, name)
 	return h.fencer.Relinquish(ctx, name)
 }
 

@@ -5,6 +5,7 @@
 // before it:
 //
 //	registry   each workload's lock, record and status
+//	attached   the start files and jobs that follow a workload
 //	signals    signals for a tree's processes
 //	keepers    the helper process that watches each tree
 //	services   whether systemd, docker or podman may start a workload

@@ -16,6 +16,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/capture"
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
@@ -38,6 +39,7 @@ type Host struct {
 
 	// Each part uses only those above it.
 	registry   *registry.Registry
+	attached   *attached.Controller // nil in a drill
 	keepers    *keepers.Keepers
 	services   *services.Controller
 	follower   *follow.Follower
@@ -86,6 +88,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 			return nil, errs.New(errs.Failed, "make the run directory: %w", err)
 		}
 	}
+	if err := h.attached.Load(); err != nil {
+		return nil, err
+	}
 	h.here.Peers.Join(stored)
 	if err := h.reconciler.Run(ctx); err != nil {
 		h.Close()
@@ -95,6 +100,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.sweepDrills(ctx)
 		execs.Sweep(ctx, mount)
 		h.here.Go(h.services.Guard)
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.Roots.Expire)
@@ -116,6 +122,9 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true
 	}
 	h.registry = registry.New(h.here)
+	if cfg.parent == nil {
+		h.attached = attached.New(h.here, h.registry.Boot)
+	}
 	h.keepers = &keepers.Keepers{Here: h.here, Log: cfg.Log}
 	h.services = &services.Controller{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Drift: cfg.Drift,
@@ -142,16 +151,16 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.mover = &moves.Mover{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services,
 		Follower: h.follower, Outputs: h.outputs, Dumper: h.dumper, Fit: cfg.Fit, Listening: cfg.Listening,
-		Leased: cfg.Leased,
+		Leased: cfg.Leased, Attached: h.attached,
 	}
 	h.capturer = &capture.Capturer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
 		Outputs: h.outputs, Dumper: h.dumper, Mover: h.mover, Execs: h.execs, Find: cfg.Find,
-		Configuration: cfg.Configuration, Fit: cfg.Fit, Features: cfg.features,
+		Configuration: cfg.Configuration, Fit: cfg.Fit, Features: cfg.features, Attached: h.attached,
 	}
 	h.restorer = &restores.Restorer{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower,
-		Reconfigured: cfg.Reconfigured, Features: cfg.features, RestoresLazily: cfg.restoresLazily,
+		Reconfigured: cfg.Reconfigured, Features: cfg.features, RestoresLazily: cfg.restoresLazily, Attached: h.attached,
 	}
 	h.reconciler = &startup.Reconciler{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Services: h.services, Follower: h.follower, Dumper: h.dumper,

@@ -132,6 +132,7 @@ func (r *reader) workload(at *yaml.Node) Workload {
 		"gateway":           func(n *yaml.Node) { s.Gateway = r.word(n) },
 		"link":              func(n *yaml.Node) { s.Link = r.word(n) },
 		"volumes":           func(n *yaml.Node) { volumes = r.list(n) },
+		"jobs":              func(n *yaml.Node) { s.Jobs = r.words(n) },
 		"find_volumes":      func(n *yaml.Node) { s.FindVolumes = r.flag(n) },
 		"reset_connections": func(n *yaml.Node) { s.ResetConnections = r.flag(n) },
 		"fallback":          func(n *yaml.Node) { s.Fallback = r.fallback(n) },

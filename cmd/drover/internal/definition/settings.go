@@ -100,6 +100,7 @@ func specSettings(spec workload.Spec) (s settings) {
 	s.add("run", scalar(string(spec.Run)), scalar(string(usual.Run)))
 	s.flag("init", spec.Init, usual.Init)
 	s.flag("io_uring", !spec.NoIOUring, !usual.NoIOUring)
+	s.list("jobs", spec.Jobs)
 	s.flag("find_volumes", spec.FindVolumes, usual.FindVolumes)
 	s.flag("reset_connections", spec.ResetConnections, usual.ResetConnections)
 	s.text("fallback", string(spec.Fallback))

@@ -37,6 +37,9 @@ func StartLine(s workload.Spec, host string) string {
 	set("reset-connections", s.ResetConnections)
 	add("fallback", string(s.Fallback))
 	if !s.Traits().Sandboxed {
+		for _, job := range s.Jobs {
+			add("job", job)
+		}
 		add("unit", s.Find.Unit)
 		add("cgroup", s.Find.Cgroup)
 		add("container", s.Find.Container)

@@ -92,6 +92,7 @@ func (v Workload) WriteText(w io.Writer) {
 	Fact(w, "state", StateOf(l))
 	Because(w, l.Reasons)
 	restartFacts(w, l)
+	Fact(w, "jobs", strings.Join(s.Jobs, ", "))
 	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil && !spec.Traits().Transient {
 		Fact(w, "start anew", StartLine(spec, l.Owner))
 	}

@@ -9,8 +9,8 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
-	"drover/worker/internal/doctor/internal/configuration"
 	"drover/worker/internal/doctor/volumes"
+	"drover/worker/internal/files/configuration"
 	"drover/worker/internal/files/discover"
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/supervisor"
@@ -99,10 +99,17 @@ func (dst *Target) CheckConfiguration(f *base.Findings, inv workerapi.Inventory)
 		return
 	}
 	said := len(f.List)
+	comes := false
+	isCarried := func(d configuration.Difference) bool {
+		is := slices.ContainsFunc(dst.Carried, func(root string) bool { return mounts.Below(root, d.Path) })
+		comes = comes || is
+		return is
+	}
 	changed, upgraded := configuration.Compare(source.Files, here.Files)
+	changed = slices.DeleteFunc(changed, isCarried)
 	if dst.HasUnit() { // else CheckUnit has said that there is none
 		unit, newer := configuration.Compare(source.Unit, here.Unit)
-		if upgraded = append(upgraded, newer...); len(unit) > 0 {
+		if unit, upgraded = slices.DeleteFunc(unit, isCarried), append(upgraded, newer...); len(unit) > 0 {
 			f.Warn(configurationCheck, "compare `systemctl cat "+inv.Unit+"` on both hosts; copy what it needs, and run `systemctl daemon-reload`",
 				"%s would start with other settings here: %s", inv.Unit, differences(unit, inv.Host, f.Host))
 		}
@@ -115,6 +122,7 @@ func (dst *Target) CheckConfiguration(f *base.Findings, inv workerapi.Inventory)
 		f.Warn(configurationCheck, "compare them by hand, as with rsync -nci", "%s have too many files to compare all", base.Some(source.Own))
 	case len(upgraded) > 0:
 		f.OK(configurationCheck, "these are unchanged files of other versions of their packages: %s", differences(upgraded, inv.Host, f.Host))
+	case comes: // the check of the start files names them
 	case len(f.List) == said && dst.HasUnit():
 		f.OK(configurationCheck, "equal on both hosts: %s", base.Some(append([]string{inv.Unit}, source.Own...)))
 	case len(f.List) == said && len(source.Own) > 0:

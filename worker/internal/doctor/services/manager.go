@@ -27,6 +27,7 @@ func InspectManager(ctx context.Context, tree *base.Tree, w workload.Status, und
 	tree.Inv.Unit = cmp.Or(watch.Service.Name, supervisor.Systemd(w.Spec.Find.Unit).Name)
 	tree.Inv.Boots, tree.Inv.Hardening = watch.Boots, watch.Hardening
 	tree.Inv.DeniesWriteExec = slices.Contains(watch.Hardening, "MemoryDenyWriteExecute=")
+	watch.Triggers = slices.DeleteFunc(watch.Triggers, func(unit string) bool { return slices.Contains(tree.Inv.Jobs, unit) })
 	f := &tree.Findings
 	checkManager(f, watch, err)
 	checkRemedies(f, remedies(tree, undumpable, watch), watch.Service)

@@ -10,6 +10,8 @@ import (
 // Target holds what a target host has of a tree's systemd unit and configuration.
 type Target struct {
 	Unit supervisor.Offer // the state of the unit with the same name here
+	// Carried are the start files that come along, so that this host's do not matter.
+	Carried []string
 
 	configuration workerapi.Configuration // this host's files at the paths of the source's configuration
 }

@@ -7,7 +7,7 @@ import (
 
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
-	"drover/worker/internal/doctor/internal/configuration"
+	"drover/worker/internal/files/configuration"
 	"drover/worker/internal/files/discover"
 )
 

@@ -220,7 +220,7 @@ func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
 	}
 	for _, d := range r.Left {
 		f.Warn("volumes", "see that the target has what the workload needs of it, or "+inv.Spec.AgainWith([]string{d.Path}),
-			"%s stays here: %s", d.Path, d.Why)
+			"%s"+staysHere+"%s", d.Path, d.Why)
 	}
 	say := f.Warn
 	if r.Splits {
@@ -229,6 +229,16 @@ func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
 	for _, d := range r.Doubts {
 		say("volumes", nameVolumes(inv.Spec, discover.Paths(r.Doubts)), "drover is not sure of %s, and so takes no directory by itself: %s", d.Path, d.Why)
 	}
+}
+
+const staysHere = " stays here: "
+
+// DropStaying removes the warnings that a directory stays, for those that come along as start files or are compared.
+func DropStaying(f *base.Findings, startFiles []string) {
+	f.List = slices.DeleteFunc(f.List, func(one workerapi.Finding) bool {
+		dir, _, is := strings.Cut(one.Detail, staysHere)
+		return is && slices.ContainsFunc(startFiles, func(root string) bool { return mounts.Below(root, dir) })
+	})
 }
 
 // nameVolumes tells how directories become volumes of a workload.

@@ -16,6 +16,7 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/moves"
@@ -31,6 +32,7 @@ type Capturer struct {
 	Registry *registry.Registry
 	Services *services.Controller
 	Follower *follow.Follower
+	Attached *attached.Controller
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
 	Mover    *moves.Mover
@@ -65,6 +67,7 @@ func (ca *Capturer) subject(ctx context.Context, r records.Record) snapshot.Subj
 	return snapshot.Subject{
 		Host: ca.Here, Driver: drivers.For(r.Spec), Record: r, Engine: ca.Dumper.Engine(ca.Here.Keeper(r.Spec.Name), r), CRIU: ca.Features(ctx).Version,
 		Configuration: func(ctx context.Context) *workerapi.Configuration { return ca.configuration(ctx, r) },
+		Attached:      ca.Attached.SaverOf(r).Save,
 	}
 }
 

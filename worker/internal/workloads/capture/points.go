@@ -59,6 +59,7 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	ca.Attached.SetProtected(ctx, name, true)
 	if err := ca.Services.Pin(ctx, name); err != nil {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/dumps"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/keepers"
@@ -38,6 +39,7 @@ type Mover struct {
 	Keepers  *keepers.Keepers
 	Services *services.Controller
 	Follower *follow.Follower
+	Attached *attached.Controller
 	Outputs  *traffic.Outputs
 	Dumper   *dumps.Dumper
 

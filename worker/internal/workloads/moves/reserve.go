@@ -305,6 +305,7 @@ func (s *reservation) Discard(ctx context.Context) error {
 	if err := s.mover.endStartLocked(ctx, r); err != nil {
 		return err
 	}
+	defer s.mover.Attached.Update(ctx, s.e.Name)
 	return s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway)
 }
 
@@ -335,6 +336,7 @@ func (s *reservation) Keep(ctx context.Context) error {
 		return nil
 	}
 	s.mover.Here.SweepPrograms(ctx, r)
+	defer s.mover.Attached.Confirm(ctx, s.e.Name, s.id) // last, because a job may use the service's unit
 	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
 		return nil
 	}

@@ -222,6 +222,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	src.kept.close()
 	return src.settle(ctx, func(r *records.Record) error {
+		src.mover.Attached.Leaving(ctx, *r, src.id)
 		// its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place
 		if !r.Service.Disarmed || r.Service.Cold {
 			r.Service.Cold = false

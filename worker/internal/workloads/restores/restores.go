@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/attached"
 	"drover/worker/internal/workloads/follow"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/services"
@@ -31,6 +32,7 @@ type Restorer struct {
 	Registry *registry.Registry
 	Services *services.Controller
 	Follower *follow.Follower
+	Attached *attached.Controller
 
 	// Reconfigured says how this host's configuration files differ from those of a restored tree. It may be nil.
 	Reconfigured func(ctx context.Context, spec workload.Spec, unit string, was *workerapi.Configuration) ([]string, error)
@@ -96,6 +98,11 @@ func (rs *Restorer) RestoreAs(
 	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
 		PlanPids(rs.Log, &r, images.Pids())
 	}
+	if old.Listed() && old.Epoch >= m.Epoch { // this host has had the workload since, and has later start files
+		m.Attached = nil
+	}
+	attachedNotes, done := rs.Attached.Restore(ctx, r, m.Attached)
+	defer done()
 	var installed resources.Undo
 	defer installed.Run(ctx, rs.Log)
 	if err := drivers.For(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
@@ -153,7 +160,7 @@ func (rs *Restorer) RestoreAs(
 	installed.Keep()
 	rs.Follower.Supervise(e)
 	st := e.Status()
-	st.Notes = slices.Concat(notes, rs.reconfigured(ctx, m))
+	st.Notes = slices.Concat(notes, attachedNotes, rs.reconfigured(ctx, m))
 	return st, nil
 }
 

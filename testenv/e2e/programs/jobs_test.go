@@ -1,0 +1,121 @@
+package programs
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/reason"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+const tillService = `useradd -r -u 871 till; mkdir /opt/till; echo 'import time; time.sleep(1e6)' >/opt/till/app.py; echo V=1 >/etc/default/till
+printf '%s\n' [Service] User=till StateDirectory=till EnvironmentFile=/etc/default/till 'ExecStart=python3 /opt/till/app.py' \
+	[Install] WantedBy=multi-user.target >/etc/systemd/system/till.service
+`
+
+// tillJobs note the minute of each run in /var/backups/till, which stays on each host.
+const tillJobs = `install -d -o till /var/backups/till; cd /etc/systemd/system
+printf '#!/bin/sh\necho $(($(date +%%s) / 60)) >>/var/backups/till/$1\n' >/usr/local/bin/note; chmod +x /usr/local/bin/note
+job() {
+	printf "[Service]\nType=oneshot\nUser=till\nExecStart=/usr/local/bin/note $1\n" >$1.service
+	printf "$3\n[Install]\nWantedBy=$2s.target\n" >$1.$2
+}
+job report timer '[Timer]\nOnCalendar=minutely\nAccuracySec=1ms'
+job tick timer '[Timer]\nOnActiveSec=1\nOnUnitActiveSec=3\nAccuracySec=1ms'
+job inbox path '[Path]\nPathChanged=/var/backups/inbox'
+printf '[Socket]\nListenStream=127.0.0.1:81\n[Install]\nWantedBy=sockets.target\n' >till.socket
+printf 'AS="cron"\n* * * * * till /usr/local/bin/note $AS\n' >/etc/cron.d/till
+echo '0 0 31 2 * tar cf /dev/null /var/lib/till' | crontab -
+printf '#!/bin/sh\nls /var/lib/till\n' >/etc/cron.monthly/till; chmod +x /etc/cron.monthly/till
+echo 20000 >/proc/sys/kernel/ns_last_pid; systemctl -q enable --now till report.timer tick.timer inbox.path; systemctl -q enable till.socket
+`
+
+const tillCrontabs = "cat /etc/cron.d/till /etc/cron.monthly/till; crontab -l"
+
+// tillJobsAre waits until all of till's jobs are "active", or all are "inactive".
+func tillJobsAre(t *testing.T, m *cluster.Member, state string) {
+	t.Helper()
+	soon(t, m, `test "$(systemctl is-active report.timer tick.timer inbox.path | uniq)" = `+state)
+	runs := map[string]string{"active": "1", "inactive": "0"}[state]
+	soon(t, m, `cd /var/backups/till; : >try; grep '^\*' /etc/cron.d/till | cut -d' ' -f7- | AS=try sh; test $(wc -l <try) = `+runs)
+}
+
+func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, tillService+tillJobs)
+	on(t, s.Beta, tillService+"echo own >/opt/till/notes")
+	written := on(t, s.Alpha, tillCrontabs)
+	adopt := []string{"adopt", "till", "--unit", "till", "--host", "alpha"}
+	s.Refuses(t, errs.Invalid, []string{"names no job"}, append(adopt, "--job", "report")...)
+	if a := s.Ask(t, adopt...); !hasAll(a.Complaint, "report.timer", "inbox.path", "till.socket", "cron.d/till#note", "root#tar") {
+		t.Fatalf("the adoption does not name all jobs: %s", a)
+	}
+	finds(t, doctorAccepts(t, s, "till", "beta"), "WARNING jobs alpha", "/etc/cron.monthly/till")
+	s.Do(t, "update", "till", "--job", "/var/spool/cron/crontabs/root#tar", "--job", "/etc/cron.monthly/till")
+	on(t, s.Alpha, "echo V=2 >/etc/default/till; echo '# 2' >>/opt/till/app.py")
+
+	t.Log("a rollback leaves both hosts as they were")
+	const files = "cat /etc/default/till /opt/till/*; ls /etc/cron.d /usr/local/bin /var/backups /etc/systemd/system"
+	betas := on(t, s.Beta, files)
+	failsProbation(t, s, "till", s.Beta, func() { on(t, s.Beta, "grep V=2 /etc/default/till; kill -9 $(pgrep -u till)") })
+	hosttest.Eventually(t, "beta has its own files", func() bool { return on(t, s.Beta, files) == betas })
+	hosttest.Eventually(t, "alpha has its crontabs as they were", func() bool { return on(t, s.Alpha, tillCrontabs) == written })
+	tillJobsAre(t, s.Alpha, "active")
+
+	t.Log("what is due during a move runs once")
+	s.Move(t, "till", "beta", "--probation", "1m")
+	tillJobsAre(t, s.Alpha, "inactive")
+	tillJobsAre(t, s.Beta, "active")
+	due := time.Now()
+	on(t, s.Beta, "date >/var/backups/inbox")
+	soon(t, s.Beta, "cd /var/backups/till; test -s cron -a -s report -a -s tick -a -s inbox")
+	for _, job := range []string{"cron", "report"} {
+		read := "cat /var/backups/till/" + job + " 2>/dev/null || true"
+		minutes := strings.Fields(on(t, s.Alpha, read) + " " + on(t, s.Beta, read))
+		first, _ := strconv.ParseInt(strings.Fields(on(t, s.Beta, read))[0], 10, 64)
+		if first > due.Unix()/60 || len(slices.Compact(slices.Clone(minutes))) != len(minutes) {
+			t.Errorf("%s was due in minute %d, and has run in %v", job, due.Unix()/60, minutes)
+		}
+	}
+	on(t, s.Beta, `grep '# 2' /opt/till/app.py; grep own /var/lib/drover/set-aside/till-*/opt/till/notes
+		systemctl is-enabled till.socket; crontab -l | grep tar; test -x /etc/cron.monthly/till`)
+	soon(t, s.Alpha, "test $(systemctl is-enabled till.socket) = disabled")
+
+	t.Log("the former host's gates are put back")
+	on(t, s.Alpha, `systemctl revert tick.timer 2>&1; systemctl start tick.timer; sed -i 's/\[.*; //' /etc/cron.d/till`)
+	tillJobsAre(t, s.Alpha, "inactive")
+
+	t.Log("a recovery brings the latest files and jobs, and the lost host's boot starts none")
+	on(t, s.Beta, "echo V=3 >/etc/default/till; sed -i 's/note $AS/note $AS 3/' /etc/cron.d/till")
+	s.Do(t, "protect", "till", "--every", "1h")
+	powerOff(t, s.Beta)
+	s.AwaitSilent(t, "beta")
+	s.Insist(t, "recover", "till")
+	tillJobsAre(t, s.Alpha, "active")
+	on(t, s.Alpha, `grep V=3 /etc/default/till; grep '^\*.* 3$' /etc/cron.d/till`)
+	powerOn(t, s.Beta)
+	s.AwaitUp(t, "beta")
+	tillJobsAre(t, s.Beta, "inactive")
+	on(t, s.Beta, "test $(systemctl show -P ActiveEnterTimestampMonotonic tick.timer) = 0")
+	s.Do(t, "unprotect", "till")
+
+	t.Log("what cannot come along is a problem until it is settled")
+	const grow = "truncate -s 5M /opt/till/model; touch -d 2020-01-01 /opt/till/*"
+	on(t, s.Alpha, grow+"; echo V=4 >/etc/default/till")
+	finds(t, doctorAccepts(t, s, "till", "beta"), "WARNING start files beta", "--volume /opt/till")
+	s.Move(t, "till", "beta", "--mode", "cold")
+	on(t, s.Beta, "grep -az V=4 /proc/$(systemctl show -P MainPID till)/environ")
+	s.AwaitProblem(t, reason.StartFilesDiffer, "beta")
+	on(t, s.Beta, grow)
+	s.AwaitNoProblem(t, reason.StartFilesDiffer, "beta")
+
+	s.Do(t, "release", "till")
+	soon(t, s.Beta, "! grep -r drover-till /etc/cron* /etc/systemd/system /var/spool/cron")
+	tillJobsAre(t, s.Beta, "active")
+	tillJobsAre(t, s.Alpha, "inactive")
+}

@@ -1,0 +1,30 @@
+package doctor
+
+import (
+	"context"
+
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/doctor/volumes"
+)
+
+// Attached checks the start files and jobs of workloads. Package workloads/attached documents the methods.
+type Attached interface {
+	Inspect(ctx context.Context, w workload.Status, inv *workerapi.Inventory) (_ []workerapi.Finding, paths []string, err error)
+	CheckTarget(ctx context.Context, host string, inv workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error)
+	AwaitJobs(ctx context.Context) bool
+}
+
+// inspectAttached adds a tree's start files and jobs to its inventory and findings.
+func (d Doctor) inspectAttached(ctx context.Context, tree *base.Tree, w workload.Status) error {
+	if d.Attached == nil {
+		return nil
+	}
+	found, paths, err := d.Attached.Inspect(ctx, w, &tree.Inv)
+	volumes.DropStaying(&tree.Findings, paths)
+	tree.Findings.List = append(tree.Findings.List, found...)
+	return err
+}
+
+func isRefusal(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo }

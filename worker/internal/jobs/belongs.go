@@ -1,0 +1,148 @@
+package jobs
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"drover/worker/internal/files/startfiles"
+)
+
+// Service is what the jobs of a workload, or of another service, can be recognised by.
+type Service struct {
+	Name      string   // of the workload
+	Unit      string   // or ""
+	Container string   // its name, or ""
+	Programs  []string // the names of its processes
+	// Users are the accounts of its processes that exist for services. Logins are those that people use too.
+	Users, Logins []string
+	Dirs          []string // of its data
+	Applications  []string // the directories of its code
+	VariableFiles []string
+	Files         []string // its other start files
+}
+
+// Tie says how closely a job belongs to a service.
+type Tie int
+
+const (
+	None    Tie = iota
+	Related     // it may need the service
+	Clear       // it is the service's, unless it is another's just as clearly
+	Starts      // it starts the service itself
+)
+
+// Candidate is a job of this host, with what it does.
+type Candidate struct {
+	Job
+	Program startfiles.Program
+	GatedBy string // the workload whose gate it has, or ""
+	Idle    bool   // it is a unit that is neither active nor enabled
+
+	packaged        bool // it has come with a package
+	requires, wants []string
+	text            string // of the scripts that it runs
+}
+
+// clients lists the programs that use a server on their own host by default, by the name of the server's process.
+var clients = map[string][]string{
+	"postgres":     {"pg_dump", "pg_dumpall", "pg_basebackup", "pgbackrest", "psql", "vacuumdb", "reindexdb"},
+	"mariadbd":     {"mysql", "mysqldump", "mariadb", "mariadb-dump", "mariabackup"},
+	"mysqld":       {"mysql", "mysqldump"},
+	"redis-server": {"redis-cli"},
+	"mongod":       {"mongodump", "mongosh"},
+}
+
+// starter matches the commands whose first argument says what runs.
+var starter = lazily(`^(cd|(ba|da)?sh|(python|php|ruby)[\d.]*|perl|node)$`)
+
+func wordsOf(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\n\"'`;|&()<>=", r) })
+}
+
+// TieTo says how closely c belongs to a service, and why.
+func (c Candidate) TieTo(s Service) (tie Tie, why string) {
+	var words []string
+	if len(c.Program.Commands) > 0 {
+		words = wordsOf(strings.Join(c.Program.Commands[0], " "))
+	}
+	switch {
+	case s.Unit != "" && c.Starts == s.Unit:
+		return Starts, "it starts " + s.Unit
+	case c.Unit == "certbot.timer" && slices.ContainsFunc(s.Files, func(f string) bool { return strings.HasPrefix(f, "/etc/letsencrypt/") }):
+		return Related, "it renews a certificate of " + s.Name
+	case c.packaged:
+		return None, ""
+	}
+	if why = c.clearTie(s, words); why != "" && c.CanFollow() {
+		return Clear, why
+	}
+	if why == "" {
+		why = c.weakTie(s, append(words, wordsOf(c.text)...))
+	}
+	if why == "" {
+		return None, ""
+	}
+	return Related, why
+}
+
+// CanFollow reports whether a gate can switch the job.
+func (c Candidate) CanFollow() bool {
+	return c.Schedule != "@reboot" && (c.Script == "" || shellScript().MatchString(c.Script))
+}
+
+func (c Candidate) clearTie(s Service, words []string) string {
+	if s.Unit != "" && slices.Contains(c.requires, s.Unit) {
+		return "it requires " + s.Unit
+	}
+	for _, name := range s.Users {
+		if c.User == name || slices.ContainsFunc([]string{"su", "sudo", "runuser"}, func(as string) bool { return operand(words, as) == name }) {
+			return "it runs as " + name
+		}
+	}
+	for _, file := range s.VariableFiles {
+		if slices.Contains(c.Program.Files, file) {
+			return "it reads " + file
+		}
+	}
+	if in := operand(words, "exec"); in != "" && (in == s.Container || in == s.Name && operand(words, "drover") == "exec") {
+		return "it runs in " + in
+	}
+	if len(words) > 1 && starter().MatchString(path.Base(words[0])) {
+		words = words[1:]
+	}
+	for _, at := range append(slices.Clone(words[:min(1, len(words))]), c.Program.Dir) {
+		if startfiles.Within(s.Applications, at) {
+			return "it runs from " + startfiles.ApplicationDir(at)
+		}
+	}
+	return ""
+}
+
+// operand returns the first word after a command that is no option.
+func operand(words []string, command string) string {
+	i := slices.IndexFunc(words, func(w string) bool { return path.Base(w) == command })
+	for _, w := range words[i+1:] {
+		if i >= 0 && !strings.HasPrefix(w, "-") {
+			return w
+		}
+	}
+	return ""
+}
+
+func (c Candidate) weakTie(s Service, words []string) string {
+	switch {
+	case s.Unit != "" && slices.Contains(c.wants, s.Unit):
+		return "it comes after " + s.Unit
+	case slices.Contains(s.Logins, c.User):
+		return "it runs as " + c.User
+	}
+	paths := slices.Concat(s.Dirs, s.Applications, s.VariableFiles, s.Files)
+	for _, w := range words {
+		isClient := slices.ContainsFunc(s.Programs, func(server string) bool { return slices.Contains(clients[server], path.Base(w)) })
+		if isClient || w == s.Unit || w+".service" == s.Unit || w == s.Container || path.IsAbs(w) && startfiles.Within(paths, w) {
+			return "it names " + w
+		}
+	}
+	return ""
+}

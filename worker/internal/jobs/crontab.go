@@ -1,0 +1,244 @@
+package jobs
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"drover/internal/errs"
+	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/host/mounts"
+)
+
+// The files are those of Debian's cron(8), in the format of crontab(5).
+const (
+	systemCrontab = "/etc/crontab"
+	userCrontabs  = "/var/spool/cron/crontabs"
+	cronProgram   = "/usr/sbin/cron"
+)
+
+func lazily(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
+}
+
+var (
+	crontabPath = lazily(`^(/etc/crontab|/etc/cron\.d/[\w-]+|` + userCrontabs + `/\w[\w.-]*)$`)
+	scriptPath  = lazily(`^/etc/cron\.(hourly|daily|weekly|monthly)/[\w-]+$`)
+	assignment  = lazily(`^\s*(\w+)\s*=\s*(.*?)\s*$`)
+	userEntry   = lazily(`^\s*(@\w+|[\d*]\S*(?:\s+\S+){4})()\s+(\S.*)$`)
+	systemEntry = lazily(`^\s*(@\w+|[\d*]\S*(?:\s+\S+){4})\s+(\S+)\s+(\S.*)$`)
+	anyGate     = lazily(`^\[ -e /run/drover-([a-z0-9-]+)\.jobs\.this-boot \] \|\| exit 0;[ \n]`)
+	shellScript = lazily(`^#!\s*\S*(/|env\s+)(ba|da)?sh\b`)
+)
+
+// Places returns the files and directories that change when one of the jobs does, or when a job is added.
+func Places(all []Job) []string {
+	places := []string{systemCrontab, "/etc/cron.d", userCrontabs, "/etc/systemd/system/timers.target.wants"}
+	for _, j := range all {
+		places = append(places, j.File)
+	}
+	return places
+}
+
+func isCrontab(file string) bool    { return crontabPath().MatchString(file) }
+func isCronScript(file string) bool { return scriptPath().MatchString(file) }
+
+// gateCommand returns the command that ends a shell unless the workload's gate is open.
+func gateCommand(workload string) string { return "[ -e " + token(workload) + " ] || exit 0;" }
+
+// cutGate removes a gate from the start of a shell's text, and returns the name of its workload.
+func cutGate(text string) (rest, workload string) {
+	if m := anyGate().FindStringSubmatch(text); m != nil {
+		return text[len(m[0]):], m[1]
+	}
+	return text, ""
+}
+
+// line is one line of a crontab, or all of a script. Its text is head, the gate and tail.
+type line struct {
+	head, tail string
+	gatedBy    string
+	job        Job // zero for a comment or an assignment
+}
+
+// crontab is a crontab or a script of cron. Its lines keep their spelling.
+type crontab struct {
+	file      string
+	lines     []line
+	variables []string // in force at its end
+}
+
+func parseCrontab(file, text string) *crontab {
+	c := &crontab{file: file}
+	if isCronScript(file) && text != "" {
+		first, rest, _ := strings.Cut(text, "\n")
+		l := line{head: first + "\n"}
+		l.tail, l.gatedBy = cutGate(rest)
+		l.job = Job{File: file, Command: file, User: "root", Script: l.head + l.tail}
+		c.lines = []line{l}
+		return c
+	}
+	entry, owner := systemEntry(), ""
+	if path.Dir(file) == userCrontabs {
+		entry, owner = userEntry(), path.Base(file)
+	}
+	for whole := range strings.Lines(text) {
+		l, bare := line{head: whole}, strings.TrimSuffix(whole, "\n")
+		if m := assignment().FindStringSubmatch(bare); m != nil {
+			c.variables = append(slices.DeleteFunc(slices.Clone(c.variables), func(v string) bool { return strings.HasPrefix(v, m[1]+"=") }), m[1]+"="+m[2])
+		} else if m := entry.FindStringSubmatch(bare); m != nil {
+			l.head = strings.TrimSuffix(bare, m[3])
+			l.tail, l.gatedBy = cutGate(whole[len(l.head):])
+			l.job = Job{
+				File: file, Schedule: strings.Join(strings.Fields(m[1]), " "), User: owner + m[2], Command: strings.TrimSuffix(l.tail, "\n"),
+				Variables: c.variables,
+			}
+		}
+		c.lines = append(c.lines, l)
+	}
+	return c
+}
+
+func (c *crontab) String() string {
+	var text strings.Builder
+	for _, l := range c.lines {
+		text.WriteString(l.head)
+		if l.gatedBy != "" && l.job.Script != "" {
+			text.WriteString(gateCommand(l.gatedBy) + "\n")
+		} else if l.gatedBy != "" {
+			text.WriteString(gateCommand(l.gatedBy) + " ")
+		}
+		text.WriteString(l.tail)
+	}
+	return text.String()
+}
+
+// setGate puts a job behind a workload's gate, or behind none for "".
+func (c *crontab) setGate(j Job, workload string) {
+	for i, l := range c.lines {
+		if l.job.Is(j) {
+			c.lines[i].gatedBy = workload
+		}
+	}
+}
+
+// retire turns a job into a comment.
+func (c *crontab) retire(j Job) {
+	for i, l := range c.lines {
+		if l.job.Is(j) && j.Script != "" {
+			c.lines[i] = line{head: l.head + "exit 0 # removed on another host\n" + l.tail}
+		} else if l.job.Is(j) {
+			c.lines[i] = line{head: "# changed or removed on another host: " + l.head + l.tail}
+		}
+	}
+}
+
+// add appends a job with its variables, unless it is there. A script replaces the file's text.
+func (c *crontab) add(j Job) {
+	lacked := func(has []string) []string {
+		return slices.DeleteFunc(slices.Clone(j.Variables), func(v string) bool { return slices.Contains(has, v) })
+	}
+	text := j.Script
+	if text == "" {
+		if slices.ContainsFunc(c.lines, func(l line) bool { return l.job.Is(j) && len(lacked(l.job.Variables)) == 0 }) {
+			return
+		}
+		c.retire(j)
+		fields := []string{j.Schedule, j.User, j.Command}
+		if path.Dir(c.file) == userCrontabs {
+			fields = []string{j.Schedule, j.Command}
+		}
+		if text = c.String(); text != "" && !strings.HasSuffix(text, "\n") {
+			text += "\n"
+		}
+		text += strings.Join(append(lacked(c.variables), strings.Join(fields, " ")), "\n") + "\n"
+	}
+	*c = *parseCrontab(c.file, text)
+}
+
+// cronEntries returns the lines of all of cron's files that are jobs.
+func cronEntries() (all []line) {
+	system, _ := filepath.Glob("/etc/cron.*/*")
+	users, _ := filepath.Glob(userCrontabs + "/*")
+	for _, file := range slices.Concat([]string{systemCrontab}, system, users) {
+		info, err := os.Stat(file)
+		if err != nil || !info.Mode().IsRegular() || info.Size() > mostText || !isCrontab(file) && !(isCronScript(file) && info.Mode()&0o100 != 0) {
+			continue
+		}
+		text, _ := os.ReadFile(file) // it may just have been removed
+		for _, l := range parseCrontab(file, string(text)).lines {
+			if l.job.Script != "" {
+				l.job.Schedule = scheduleOfDir(all, path.Dir(file))
+			}
+			if l.job.Command != "" {
+				all = append(all, l)
+			}
+		}
+	}
+	return all
+}
+
+// mostText is the size in bytes of the largest crontab or script that is read.
+const mostText = 1 << 20
+
+// scheduleOfDir returns when cron runs the scripts in a directory. It is "" if anacron decides that.
+func scheduleOfDir(entries []line, dir string) string {
+	for _, l := range entries {
+		if l.job.File == systemCrontab && strings.Contains(l.job.Command, dir) && !(strings.Contains(l.job.Command, "anacron") && exists("/usr/sbin/anacron")) {
+			return l.job.Schedule
+		}
+	}
+	return ""
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
+// editCrontab changes one of cron's files. It keeps the owner and mode, or gives a new file those that cron demands.
+func editCrontab(file string, edit func(*crontab)) error {
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	c := parseCrontab(file, string(text))
+	before := c.String()
+	if edit(c); c.String() == before {
+		return nil
+	}
+	f := startfiles.File{Path: mounts.Resolve(file), Sum: "new", Mode: 0o644, Modified: time.Now(), Content: []byte(c.String())}
+	switch info, err := os.Stat(file); {
+	case err == nil:
+		st, _ := info.Sys().(*syscall.Stat_t)
+		f.Mode, f.User.ID, f.Group.ID = info.Mode(), int(st.Uid), int(st.Gid)
+	case isCronScript(file):
+		f.Mode = 0o755
+	case path.Dir(file) == userCrontabs:
+		f.Mode, f.User.Name, f.Group.Name = 0o600, path.Base(file), "crontab"
+	}
+	return startfiles.Host{}.Write(f)
+}
+
+// CheckHost fails if this host lacks what runs a job.
+func (j Job) CheckHost() error {
+	if j.File != "" && !exists(cronProgram) {
+		return errs.New(errs.Refused, "job %s needs cron", j.Name())
+	}
+	name := cmp.Or(j.User, "root")
+	if _, err := user.Lookup(name); err != nil && exec.Command("getent", "passwd", "--", name).Run() != nil {
+		return errs.New(errs.Refused, "job %s needs the user %s", j.Name(), name)
+	}
+	return nil
+}

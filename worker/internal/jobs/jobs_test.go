@@ -1,0 +1,110 @@
+package jobs
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"drover/worker/internal/files/startfiles"
+)
+
+const backups = "# nightly\nMAILTO = \"ops\"\n30 2\t* * 1-5  postgres\tpg_dump shop | gzip >/srv/$(date +\\%F).gz\n@daily root true"
+
+func FuzzCrontab(f *testing.F) {
+	for _, text := range []string{backups, strings.ReplaceAll(backups, "\n", "\r\n"), "\xef\xbb\xbf" + backups, "* * * * *\n", "#!/bin/sh\necho \xff\n"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, file := range []string{"/etc/cron.d/shop", userCrontabs + "/shop"} {
+			c := parseCrontab(file, text)
+			for _, l := range c.lines {
+				if l.job.Command == "" || strings.Contains(text, "this-boot") {
+					continue
+				}
+				c.setGate(l.job, "db")
+				gated := parseCrontab(file, c.String())
+				c.setGate(l.job, "")
+				if gated.setGate(l.job, ""); gated.String() != text {
+					t.Errorf("with a gate and without it again, %q is %q", text, gated)
+				}
+			}
+		}
+	})
+}
+
+func TestAnEntryArrivesOnceWithItsVariables(t *testing.T) {
+	job := parseCrontab("/etc/crontab", backups).lines[2].job
+	c := parseCrontab("/etc/crontab", "0 * * * * root own")
+	for range 2 {
+		c.add(job)
+		c.setGate(job, "db")
+	}
+	want := "0 * * * * root own\nMAILTO=\"ops\"\n30 2 * * 1-5 postgres [ -e /run/drover-db.jobs.this-boot ] || exit 0; " + job.Command + "\n"
+	if c.String() != want || job.Name() != "/etc/crontab#pg_dump" || !job.IsNamed(job.Name()) || job.Outline().Validate() != nil {
+		t.Errorf("%s gives:\n%s", job.Name(), c)
+	}
+	if c.retire(job); parseCrontab(c.file, c.String()).lines[2].job.Command != "" {
+		t.Errorf("it is still a job:\n%s", c)
+	}
+}
+
+func TestAJobIsClearlyAServicesOnlyByWhatItRunsAsOrFrom(t *testing.T) {
+	db := Service{
+		Name: "db", Unit: "postgresql.service", Container: "box", Programs: []string{"postgres"}, Users: []string{"postgres"},
+		Logins: []string{"ann"}, Dirs: []string{"/var/lib/postgresql"}, Applications: []string{"/opt/db"},
+	}
+	for entry, want := range map[string]Tie{
+		"@daily postgres vacuumdb":                     Clear,
+		"@daily root sudo -u postgres pg_dump shop":    Clear,
+		"@daily root su - postgres -c 'pg_dump shop'":  Clear,
+		"@daily root docker exec -t box pg_dump":       Clear,
+		"@daily root cd /opt/db && ./report":           Clear,
+		"@reboot postgres vacuumdb":                    Related,
+		"@daily root pg_dump -h elsewhere":             Related,
+		"@daily root tar c /etc /var/lib/postgresql/a": Related,
+		"@daily root systemctl reload postgresql":      Related,
+		"@daily root du /opt/db":                       Related,
+		"@daily ann fetchmail":                         Related,
+		"@daily root docker exec other true":           None,
+		"@daily root fstrim /var/lib":                  None,
+	} {
+		job := parseCrontab(systemCrontab, entry).lines[0].job
+		c := Candidate{Job: job, Program: startfiles.Program{Commands: [][]string{strings.Fields(job.Command)}}}
+		if got, why := c.TieTo(db); got != want {
+			t.Errorf("%s: %d (%s), want %d", entry, got, why, want)
+		}
+	}
+}
+
+// Each host's cron starts a job 1 s after the minute by its own clock, if its gate is open then.
+func TestEveryMinuteRunsOnceWheneverAMoveHappens(t *testing.T) {
+	due := time.Date(2027, 1, 5, 2, 30, 0, 0, time.Local)
+	starts := due.Add(time.Second)
+	for begins := -20 * time.Second; begins < 20*time.Second; begins += 1300 * time.Millisecond {
+		for _, later := range []time.Duration{-15 * time.Second, 0, 2 * time.Second, 15 * time.Second} { // by the target's clock
+			j := Job{Schedule: "30 2 * * *"}
+			await := func(at time.Time) time.Time {
+				for !CanSwitch([]Job{j}, at) {
+					at = at.Add(time.Second)
+				}
+				return at
+			}
+			j.Paused = await(due.Add(begins))
+			opened, runs := await(j.Paused.Add(later)), 0
+			for _, does := range []bool{starts.Before(j.Paused), j.WasMissed(opened), starts.After(opened)} {
+				if does {
+					runs++
+				}
+			}
+			if runs != 1 {
+				t.Errorf("off at %s, on at %s: %d runs", j.Paused, opened, runs)
+			}
+		}
+	}
+}
+
+func TestPercentSignsAreReadAsCronDoes(t *testing.T) {
+	if command, input := splitInput(`mail $(date +\%F)%one%two`); command != "mail $(date +%F)" || input != "one\ntwo\n" {
+		t.Errorf("%q with %q", command, input)
+	}
+}

@@ -1,0 +1,95 @@
+package jobs
+
+import (
+	"context"
+	"crypto/md5" //nolint:gosec // dpkg's records have these sums
+	"encoding/hex"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"drover/worker/internal/files/configuration"
+	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/supervisor"
+)
+
+// Survey returns this host's cron entries, its active timer and path units, and the units named in also.
+func Survey(ctx context.Context, units supervisor.Units, also []string) (all []Candidate, err error) {
+	names, err := units.List(ctx, "active", "*.timer", "*.path")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(names, also)))) {
+		if !isTrigger(name) || strings.Contains(name, "/") {
+			continue
+		}
+		c, err := describeUnit(ctx, units, name, slices.Contains(also, name))
+		if err != nil {
+			return nil, err
+		}
+		if c.Unit != "" {
+			all = append(all, c)
+		}
+	}
+	shipped := sync.OnceValue(configuration.Host{}.Shipped)
+	for _, l := range cronEntries() {
+		c := Candidate{Job: l.job, GatedBy: l.gatedBy, text: l.job.Script}
+		c.Program = startfiles.Program{IsJob: true, Commands: [][]string{strings.Fields(l.job.Command), {cronProgram}}}
+		for command := range strings.Lines(withoutComments(l.job.Script)) {
+			c.Program.Commands = append(c.Program.Commands, []string{strings.TrimSpace(command)})
+		}
+		text, _ := os.ReadFile(l.job.File)
+		sum := md5.Sum(text) //nolint:gosec // as above
+		c.packaged = shipped()[l.job.File] == hex.EncodeToString(sum[:])
+		all = append(all, c.withScripts())
+	}
+	return all, nil
+}
+
+// describeUnit returns the zero Candidate for a unit that has no file which a boot would find. It leaves out what a
+// package's unit runs, unless wanted is set.
+func describeUnit(ctx context.Context, units supervisor.Units, name string, wanted bool) (Candidate, error) {
+	d, err := units.Describe(ctx, name)
+	if err != nil || d.File == "" || strings.HasPrefix(d.File, "/run/") {
+		return Candidate{}, err
+	}
+	c := Candidate{Job: Job{Unit: name, Starts: d.Starts, Enabled: d.Enabled}, Idle: !d.Active && !d.Enabled}
+	if c.packaged = startfiles.IsPackaged(d.File) && !strings.Contains(name, "@"); c.packaged && !wanted {
+		return c, nil
+	}
+	if d.CalendarOnly {
+		c.Last = d.Last
+	}
+	service, err := units.Describe(ctx, d.Starts)
+	c.User, c.requires, c.wants = service.User, slices.Concat(d.Requires, service.Requires), service.Wants
+	c.Program = startfiles.Program{
+		IsJob: true, Commands: service.Commands, Dir: service.Dir, Files: slices.Concat(d.LocalPaths(), service.LocalPaths(), service.VariableFiles),
+	}
+	return c.withScripts(), err
+}
+
+// withScripts adds the text of the local scripts that c's commands name.
+func (c Candidate) withScripts() Candidate {
+	c.text = withoutComments(c.text)
+	for _, word := range slices.Concat(c.Program.Commands...) {
+		if !strings.HasPrefix(word, "/") || startfiles.IsPackaged(word) || c.packaged {
+			continue
+		}
+		if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() && info.Size() <= mostText && (info.Mode()&0o100 != 0 || strings.HasSuffix(word, ".sh")) {
+			text, _ := os.ReadFile(word) // what cannot be read names nothing
+			c.text += withoutComments(string(text))
+		}
+	}
+	return c
+}
+
+func withoutComments(script string) string {
+	var kept strings.Builder
+	for l := range strings.Lines(script) {
+		if l = strings.TrimSpace(l); l != "" && l[0] != '#' {
+			kept.WriteString(l + "\n")
+		}
+	}
+	return kept.String()
+}

@@ -1,0 +1,75 @@
+package session
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	workerapi "drover/worker/api"
+)
+
+// Attached moves the start files and jobs of workloads. Package workloads/attached documents the methods.
+type Attached interface {
+	Jobs(name string) []string
+	PauseJobs(ctx context.Context, name string, id migration.ID, waits func(note string)) error
+	Send(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error
+	Receive(ctx context.Context, name string, id migration.ID, conn io.ReadWriter) error
+}
+
+const (
+	// askAttached is the first byte on a file channel that carries start files and jobs.
+	askAttached = 0xfc
+	// attachedHolds is how long the rounds may take before the start files are sent once more.
+	attachedHolds = 5 * time.Second
+)
+
+// sendAttached has the target install the workload's start files.
+func (f *fileSender) sendAttached(ctx context.Context) error {
+	a, req := f.s.host.cfg.Attached, f.s.req
+	switch {
+	case a != nil && len(req.Inventory.Attached) == 0 && len(a.Jobs(req.Spec.Name)) > 0:
+		return errs.New(errs.Refused, "the jobs of %s cannot follow it while a coordinator runs an earlier release", req.Spec.Name).
+			WithNext("upgrade the coordinators")
+	case a == nil || len(req.Inventory.Attached) == 0:
+		return nil
+	}
+	conn, err := f.dial(ctx)
+	if err == nil {
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		if _, err = conn.Write([]byte{askAttached}); err == nil {
+			err = a.Send(ctx, req.Spec.Name, req.Migration, conn)
+		}
+	}
+	f.attachedAt = time.Now()
+	return errs.Wrap(err, "send the start files and jobs to %s", req.Target.Host)
+}
+
+// handOverIsDue reports whether handOver has anything to do before the freeze.
+func (f *fileSender) handOverIsDue() bool {
+	return !f.attachedAt.IsZero() && (time.Since(f.attachedAt) > attachedHolds || len(f.s.host.cfg.Attached.Jobs(f.s.req.Spec.Name)) > 0)
+}
+
+// handOver switches the workload's jobs off, waits for those that run, and sends them and the start files for the last
+// time. It calls waits before it waits for a job.
+func (f *fileSender) handOver(ctx context.Context, waits func()) error {
+	err := f.s.host.cfg.Attached.PauseJobs(ctx, f.s.req.Spec.Name, f.s.req.Migration, func(note string) {
+		waits()
+		f.s.publish(note, func(st *workerapi.SessionState) { st.Progress.Note = note })
+	})
+	if err == nil {
+		err = f.sendAttached(ctx)
+	}
+	f.attachedAt = time.Time{}
+	return err
+}
+
+// answerAttached serves a request made by sendAttached.
+func (t *target) answerAttached(ctx context.Context, conn io.ReadWriter) error {
+	if t.host.cfg.Attached == nil || t.req.DryRun {
+		return errs.New(errs.Invalid, "migration %s takes no start files", t.req.Migration)
+	}
+	return t.host.cfg.Attached.Receive(ctx, t.req.Spec.Name, t.req.Migration, conn)
+}

@@ -1,0 +1,210 @@
+package attached
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/linux/freezer"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
+	"drover/worker/internal/host/drift"
+	"drover/worker/internal/jobs"
+	"drover/worker/internal/state/records"
+)
+
+const (
+	// surveyEvery is how often a protected workload is searched for new jobs, which need a gate before the next boot.
+	surveyEvery = time.Minute
+	// reportAfter is how long a failure lasts before it is a problem. systemd does not answer while it restarts.
+	reportAfter = 2 * drift.Every
+	stepTimeout = 30 * time.Second
+)
+
+// Reconcile brings the start files and jobs in line with the records, and returns the problems that remain.
+func (c *Controller) Reconcile(ctx context.Context) (problems []reason.Reason) {
+	c.mu.Lock()
+	names := slices.Sorted(maps.Keys(c.all))
+	c.mu.Unlock()
+	for _, name := range names {
+		_ = c.change(name, func(s *state) error { // a state that is not saved is saved with its next change
+			err := c.reconcileLocked(ctx, s)
+			if s.failsSince = cmp.Or(s.failsSince, time.Now()); err == nil {
+				s.failsSince = time.Time{}
+			} else if time.Since(s.failsSince) >= reportAfter {
+				problems = append(problems, drift.Unrepaired("the jobs and start files of workload "+name, err))
+			}
+			problems = append(problems, c.differencesLocked(s)...)
+			if s.saved == nil && !s.isRestoring && c.here.Store.Get(name).State == records.Gone {
+				delete(c.all, name)
+			}
+			return nil
+		})
+	}
+	return problems
+}
+
+// mayRunJobs reports whether the jobs of r's workload are to be on.
+func mayRunJobs(s *state, r records.Record, boot string) bool {
+	switch {
+	case s.Arrival != nil, r.Role == migration.Source && r.Migration == s.PausedBy:
+		return false
+	case r.State == records.Gone:
+		return s.HandedBack
+	case r.Alive():
+		return r.State != workload.Fenced && !r.IsAbandoned() && r.Boot == boot && !freezer.Lapsed(r.Place.Cgroup)
+	}
+	return r.Armed(boot) && r.Stopping != records.Relinquished
+}
+
+func (c *Controller) reconcileLocked(ctx context.Context, s *state) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	r := c.here.Store.Get(s.name)
+	if err := c.concludeLocked(ctx, s, r); err != nil {
+		return err
+	}
+	if r.State == workload.Starting {
+		return nil
+	}
+	if !mayRunJobs(s, r, c.boot) {
+		return c.switchOffLocked(ctx, s, r.State == records.Gone)
+	}
+	if s.Protected = s.Protected && r.Listed(); s.Protected && r.State == workload.Running && time.Now().After(s.nextSurvey) {
+		if _, err := c.refreshLocked(ctx, s, r); err != nil {
+			return err
+		}
+	}
+	if err := c.switchOnLocked(ctx, s); err != nil {
+		return err
+	}
+	if r.State == records.Gone && !s.Gated {
+		*s = state{name: s.name, saved: s.saved}
+	}
+	return nil
+}
+
+// switchOffLocked closes the gate of s's jobs, and puts it back where it was removed.
+func (c *Controller) switchOffLocked(ctx context.Context, s *state, hasLeft bool) error {
+	if len(s.Jobs) == 0 {
+		return nil
+	}
+	gate := jobs.Gate(s.name)
+	for i := range s.Jobs {
+		if s.unitsStopped, s.Jobs[i].Off = s.unitsStopped && s.Jobs[i].Off, true; hasLeft {
+			s.Jobs[i].Paused = time.Time{} // its new host makes up for what is missed
+		}
+	}
+	s.Gated = true
+	err := errors.Join(c.saveLocked(s), gate.SetOpen(false)) // a full disk must not keep them on
+	wasRemoved, failed := gate.Put(ctx, s.Jobs)
+	for i, j := range s.Jobs {
+		if wasRemoved || !s.unitsStopped {
+			failed = errors.Join(failed, s.Jobs[i].StopUnit(ctx))
+		}
+		if j.StartsWorkload && hasLeft && !s.unitsRetired {
+			failed = errors.Join(failed, jobs.Retire(ctx, j))
+		}
+	}
+	s.unitsStopped, s.unitsRetired = failed == nil, failed == nil && hasLeft
+	return errors.Join(err, failed)
+}
+
+// switchOnLocked lets s's jobs run. It removes their gate, unless the workload is protected.
+func (c *Controller) switchOnLocked(ctx context.Context, s *state) (err error) {
+	gate, now := jobs.Gate(s.name), time.Now()
+	switch {
+	case !s.Gated && (!s.Protected || len(s.Jobs) == 0):
+		return nil
+	case !s.Gated:
+		if err := gate.SetOpen(true); err != nil {
+			return err
+		}
+		s.Gated = true
+	case !jobs.CanSwitch(s.Jobs, now):
+		return nil
+	case !gate.IsOpen(): // also after a boot
+		for i := range s.Jobs {
+			s.Jobs[i].Off = true
+		}
+	}
+	if err = c.saveLocked(s); !gate.IsOpen() {
+		if failed := gate.SetOpen(true); failed != nil {
+			return failed
+		}
+	}
+	s.unitsRetired = false
+	for _, units := range []bool{false, true} { // cron entries first, because systemd is slow
+		for i, j := range s.Jobs {
+			if j.Off && (j.Unit != "") == units {
+				err = errors.Join(err, c.startLocked(ctx, s, &s.Jobs[i], now))
+			}
+		}
+	}
+	if s.Protected && len(s.Jobs) > 0 || err != nil {
+		_, failed := gate.Put(ctx, s.Jobs)
+		return cmp.Or(err, failed)
+	}
+	if err := jobs.Ungate(ctx, s.Jobs); err != nil || !jobs.CanSwitch(s.Jobs, time.Now()) { // cron may still have a gated line
+		return err
+	}
+	s.Gated = false
+	return gate.SetOpen(false)
+}
+
+// startLocked switches one job on, whose gate is open since now.
+func (c *Controller) startLocked(ctx context.Context, s *state, j *jobs.Job, now time.Time) (err error) {
+	if j.Unwritten {
+		err = jobs.Gate(s.name).Add(*j)
+	}
+	if err == nil && j.Unit != "" {
+		err = j.StartUnit(ctx)
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "%w", err).WithNext("%s", cmp.Or(errs.NextOf(err), "drover prepare HOST installs what it needs"))
+	}
+	missed := j.WasMissed(now)
+	if j.Off, j.Unwritten, j.Paused = false, false, (time.Time{}); !missed {
+		return nil
+	}
+	c.log.Info("a job was due during a move, and runs now", "workload", s.name, "job", j.Name())
+	if err = cmp.Or(c.saveLocked(s), j.RunMissed(ctx)); err != nil { // saved first, so that no crash repeats it
+		c.log.Error("a job's missed run has failed", "workload", s.name, "error", err)
+	}
+	return err
+}
+
+// SetProtected says whether a workload has restore points. No boot starts the jobs of such a workload, because it may
+// have been recovered elsewhere.
+func (c *Controller) SetProtected(ctx context.Context, name string, is bool) {
+	c.changeAndReconcile(ctx, name, func(s *state) { s.Protected = is })
+}
+
+// changeAndReconcile leaves any failure to Reconcile, which tries again and reports it.
+func (c *Controller) changeAndReconcile(ctx context.Context, name string, f func(*state)) {
+	_ = c.change(name, func(s *state) error { f(s); return c.reconcileLocked(ctx, s) })
+}
+
+// HandBack calls forget, which ends drover's care for a workload, and leaves the workload's jobs to this host.
+func (c *Controller) HandBack(ctx context.Context, name string, forget func() error) error {
+	if c == nil {
+		return forget()
+	}
+	if r := c.here.Store.Get(name); !r.Listed() || r.State == workload.Fenced || r.Stopping == records.Relinquished {
+		return forget()
+	}
+	c.changeAndReconcile(ctx, name, func(s *state) { s.HandedBack = true })
+	err := forget()
+	c.changeAndReconcile(ctx, name, func(s *state) { s.HandedBack = c.here.Store.Get(name).State == records.Gone })
+	return err
+}
+
+// Rearmed gives this host the jobs of a workload that has left, because its unit is put back into use.
+func (c *Controller) Rearmed(ctx context.Context, name string) {
+	c.changeAndReconcile(ctx, name, func(s *state) { s.HandedBack = true })
+}

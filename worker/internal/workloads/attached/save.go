@@ -1,0 +1,54 @@
+package attached
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"drover/worker/internal/jobs"
+	"drover/worker/internal/state/records"
+)
+
+// Saver gives the checkpoint or the restore points of one tree its bundle.
+type Saver struct {
+	c    *Controller
+	r    records.Record
+	last Bundle
+	text json.RawMessage // of last
+}
+
+// SaverOf returns the Saver of r's tree.
+func (c *Controller) SaverOf(r records.Record) *Saver { return &Saver{c: c, r: r} }
+
+// Save returns the present bundle, or nil if it is empty. It reuses the last one while nothing seems to have changed.
+func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
+	c, b := sv.c, sv.last
+	spec := sv.r.Spec.WithSettingsOf(c.here.Store.Get(sv.r.Spec.Name).Spec)
+	if time.Since(b.Read).Abs() < surveyEvery && spec.Equal(sv.r.Spec) && !c.files().MayHaveChanged(b.Files, b.Read, jobs.Places(b.Jobs)) {
+		return sv.text, nil
+	}
+	if sv.r.Spec = spec; len(sv.r.Pids()) == 0 { // a search needs its processes
+		return sv.text, nil
+	}
+	_ = c.change(spec.Name, func(s *state) error { // a full disk prevents no restore point
+		var v survey
+		if v, err = c.refreshLocked(ctx, s, sv.r); err != nil {
+			return err
+		}
+		if b = c.bundle(s, v); s.Arrival != nil {
+			b.Jobs = slices.Clone(s.Arrival.Jobs)
+		}
+		return c.reconcileLocked(ctx, s) // a job gets its gate before a point has it
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i := range b.Jobs {
+		b.Jobs[i].Paused = time.Time{}
+	}
+	if sv.last, sv.text = b, nil; !b.isEmpty() {
+		sv.text, err = json.Marshal(b)
+	}
+	return sv.text, err
+}

@@ -1,0 +1,152 @@
+package attached
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/internal/errs"
+	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/jobs"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/supervisor"
+)
+
+// survey is what a workload has on this host now.
+type survey struct {
+	service
+	follow, stay []foundJob
+	// unknown are the jobs that the spec attaches, and that are not here or cannot follow.
+	unknown []string
+}
+
+// foundJob is a job with the reason why it is taken for a workload's.
+type foundJob struct {
+	jobs.Candidate
+	why string
+	// owner is the other workload that it follows, or "".
+	owner string
+}
+
+// surveyLocked searches for the jobs of r's workload.
+func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Record) (v survey, err error) {
+	if r.Spec.Traits().Transient {
+		return v, nil
+	}
+	units, err := supervisor.OpenUnits(ctx)
+	if err != nil {
+		return v, err
+	}
+	defer units.Close()
+	if v.service, err = c.describe(ctx, units, r); err != nil {
+		return v, err
+	}
+	attach, leave := r.Spec.JobNames()
+	all, err := jobs.Survey(ctx, units, slices.Concat(v.triggers, attach, jobs.Names(s.Jobs)))
+	if err != nil {
+		return v, err
+	}
+	others := sync.OnceValues(func() ([]service, error) { return c.others(ctx, units, v.Name, v.Unit) })
+	for _, j := range all {
+		tie, why := j.TieTo(v.Service)
+		found, known := foundJob{j, why, c.otherOwnerLocked(s, j)}, slices.IndexFunc(s.Jobs, j.Is)
+		if found.StartsWorkload = tie == jobs.Starts; found.StartsWorkload {
+			found.Program.IsJob = false
+		}
+		switch {
+		case slices.ContainsFunc(leave, j.IsNamed), j.Idle && (known < 0 || !s.Jobs[known].Off):
+			continue
+		case found.owner != "" || !j.CanFollow():
+			tie = min(tie, jobs.Related)
+		case slices.ContainsFunc(attach, j.IsNamed):
+			tie, found.why = jobs.Clear, "it is attached"
+		case known >= 0 || j.GatedBy != "":
+			tie, found.why = jobs.Clear, cmp.Or(why, "it has followed it before")
+		case !r.Spec.FindVolumes:
+			tie = min(tie, jobs.Related)
+		case tie == jobs.Clear:
+			rivals, err := others()
+			if err != nil {
+				return v, err
+			}
+			if i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear }); i >= 0 {
+				tie, found.why = jobs.Related, why+", but it may belong to "+rivals[i].Name
+			}
+		}
+		if tie >= jobs.Clear {
+			v.follow = append(v.follow, found)
+		} else if tie == jobs.Related {
+			v.stay = append(v.stay, found)
+		}
+	}
+	v.unknown = slices.DeleteFunc(attach, func(name string) bool {
+		return slices.ContainsFunc(v.follow, func(j foundJob) bool { return j.IsNamed(name) })
+	})
+	return v, nil
+}
+
+// otherOwnerLocked returns the workload other than s's that a job follows or has followed away, or "".
+func (c *Controller) otherOwnerLocked(s *state, j jobs.Candidate) string {
+	for name, other := range c.all {
+		if name != s.name && slices.ContainsFunc(other.Jobs, j.Is) {
+			return name
+		}
+	}
+	if j.GatedBy != s.name {
+		return j.GatedBy
+	}
+	return ""
+}
+
+// refreshLocked is surveyLocked for a workload of this host, whose jobs it brings up to date.
+func (c *Controller) refreshLocked(ctx context.Context, s *state, r records.Record) (survey, error) {
+	if err := c.concludeLocked(ctx, s, r); err != nil {
+		return survey{}, err
+	}
+	v, err := c.surveyLocked(ctx, s, r)
+	if err != nil || s.Arrival != nil {
+		return v, errs.Wrap(err, "search for the start files and jobs of workload %s", s.name)
+	}
+	var now []jobs.Job
+	for _, j := range v.follow {
+		if i := slices.IndexFunc(s.Jobs, j.Is); i >= 0 && s.Jobs[i].Off { // systemd does not know its state
+			j.Off, j.Paused, j.Last, j.Enabled = true, s.Jobs[i].Paused, s.Jobs[i].Last, s.Jobs[i].Enabled
+		}
+		now = append(now, j.Job)
+	}
+	for _, j := range s.Jobs {
+		_, leave := r.Spec.JobNames()
+		switch {
+		case slices.ContainsFunc(now, j.Is):
+		case j.Unwritten && !slices.ContainsFunc(leave, j.IsNamed):
+			now = append(now, j)
+		default:
+			if err := jobs.Ungate(ctx, []jobs.Job{j}); err != nil {
+				return v, err
+			}
+		}
+	}
+	s.Jobs, s.nextSurvey = now, time.Now().Add(surveyEvery)
+	return v, nil
+}
+
+// bundle reads the start files of a workload and of its jobs.
+func (c *Controller) bundle(s *state, v survey) Bundle {
+	programs, h := []startfiles.Program{v.program}, c.files(v.spec.Volumes...)
+	for _, j := range v.follow {
+		programs = append(programs, j.Program)
+	}
+	b := Bundle{Read: time.Now().UTC(), Unit: v.Unit, Jobs: slices.Clone(s.Jobs), Files: h.Read(h.Find(programs...))}
+	for i, root := range b.Files.Roots {
+		if !v.spec.FindVolumes {
+			b.Files.Roots[i] = root.Outline()
+			b.Files.Roots[i].Stays = "the workload has --no-find-volumes"
+		}
+	}
+	// This host's version of what is not settled must not replace the right one elsewhere.
+	b.Files.Roots = slices.DeleteFunc(b.Files.Roots, func(root startfiles.Root) bool { return startfiles.Within(s.Differs.Paths(), root.Path) })
+	b.Files.Roots = append(b.Files.Roots, s.Differs.Roots...)
+	return b
+}
