@@ -84,7 +84,7 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 
 	s.Do(t, "cordon", "gamma")
 	on(t, s.Beta, "echo Nice=1 >> /etc/systemd/system/relay.service; systemctl daemon-reload")
-	const warning = "warning: relay: configuration on beta"
+	const warning = "warning: relay: start files on beta"
 	if a := s.Ask(t, "drain", "alpha"); a.Code != 0 || strings.Count(a.Complaint, warning) != 1 || !strings.Contains(s.Do(t, "plan", "show", "drain-alpha"), warning) {
 		t.Fatalf("the drain says:\n%s%s", a.Out, a.Complaint)
 	}

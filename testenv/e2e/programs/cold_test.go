@@ -129,8 +129,8 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 
 // rebootsBehindBarrier cuts the power of beta while shop starts there. It is enabled on beta, and must not start at the boot.
 func rebootsBehindBarrier(t *testing.T, s *fixture.Cluster) {
-	on(t, s.Beta, `mkdir -p /etc/systemd/system/shop.service.d
-		printf '[Service]\nExecStartPost=sleep infinity\n' > /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload`)
+	on(t, s.Beta, `mkdir -p /run/systemd/system/shop.service.d
+		printf '[Service]\nExecStartPost=sleep infinity\n' > /run/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload`)
 	s.Do(t, "migrate", "shop", "--to", "beta", "--mode", "cold", "--detach")
 	hosttest.Eventually(t, "it listens on beta", func() bool { return on(t, s.Beta, "redis-cli ping 2>/dev/null || true") == "PONG" })
 	if said := askShop(t, s, "set", "orders", "4") + on(t, s.Beta, "timeout 1 redis-cli -h "+shopAddress+" ping || true"); said != "" {
@@ -139,7 +139,7 @@ func rebootsBehindBarrier(t *testing.T, s *fixture.Cluster) {
 	powerOff(t, s.Beta)
 	powerOn(t, s.Beta)
 	hosttest.Eventually(t, "alpha has it again", func() bool { return askShop(t, s, "get", "orders") == "3" && s.Workload(t, "shop").Migration == "" })
-	if state := on(t, s.Beta, "systemctl show -P ActiveState shop; rm /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload"); state != "inactive" {
+	if state := on(t, s.Beta, "systemctl show -P ActiveState shop"); state != "inactive" {
 		t.Errorf("on beta it is %s", state)
 	}
 }

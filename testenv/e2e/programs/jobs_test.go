@@ -95,7 +95,7 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	s.Do(t, "protect", "till", "--every", "1h")
 	powerOff(t, s.Beta)
 	s.AwaitSilent(t, "beta")
-	s.Insist(t, "recover", "till")
+	s.Do(t, "recover", "till", "--off", "beta", "--reason", "a test has switched it off")
 	tillJobsAre(t, s.Alpha, "active")
 	on(t, s.Alpha, `grep V=3 /etc/default/till; grep '^\*.* 3$' /etc/cron.d/till`)
 	powerOn(t, s.Beta)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
+	"time"
 
 	"drover/worker/internal/files/configuration"
 )
@@ -44,6 +46,19 @@ var (
 
 // ApplicationDir returns the directory of the application that a path belongs to, such as /opt/shop, or "".
 func ApplicationDir(at string) string { return application().FindString(at) }
+
+// Data returns the files in an application's directory that look like data: databases, and other files than code and
+// settings that were written after a time.
+func (r Root) Data(after time.Time) (paths []string) {
+	for _, f := range r.Files {
+		isDatabase := slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, path.Ext(f.Path))
+		if f.Path != r.Path && ApplicationDir(f.Path) != "" && f.Mode.IsRegular() && f.Mode&0o111 == 0 &&
+			(isDatabase || f.Modified.After(after) && !readAtStart().MatchString(f.Path)) {
+			paths = append(paths, f.Path)
+		}
+	}
+	return paths
+}
 
 // Named returns the absolute paths that occur in a text.
 func Named(text string) (paths []string) {
@@ -92,7 +107,7 @@ func (s *search) addProgram(p Program) {
 			if !path.IsAbs(word) && path.IsAbs(p.Dir) {
 				word = path.Join(p.Dir, word)
 			}
-			if i == 0 && !p.HasOwnBinary && s.begins(word, elfMagic) || s.isScript(word) || i > 0 && s.runsAsScript(command[0], word) {
+			if i == 0 && !p.HasOwnBinary && s.begins(word, elfMagic) || s.isScript(word) || i > 0 && s.runsAsScript(command[0], word, i) {
 				s.addCode(word)
 			}
 		}
@@ -108,8 +123,8 @@ func (s *search) addProgram(p Program) {
 	}
 }
 
-func (s *search) runsAsScript(program, arg string) bool {
-	return interpreter().MatchString(path.Base(program)) && readAtStart().MatchString(arg) && s.isRegular(arg)
+func (s *search) runsAsScript(program, arg string, position int) bool {
+	return interpreter().MatchString(path.Base(program)) && (position == 1 || readAtStart().MatchString(arg)) && s.isRegular(arg)
 }
 
 // addCode adds a program, with its application's directory if it has one.
@@ -227,12 +242,12 @@ const elfMagic = "\x7fELF"
 
 func (h Host) isScript(at string) bool { return h.begins(at, "#!") }
 
-// begins reports whether a regular file outside the volatile directories starts with these bytes.
+// begins reports whether an executable file outside the volatile directories starts with these bytes.
 func (h Host) begins(at, magic string) bool {
-	if Within(volatile, at) || !h.isRegular(at) {
+	if info, err := os.Stat(h.Root + at); err != nil || info.Mode()&0o111 == 0 || Within(volatile, at) || !h.isRegular(at) {
 		return false
 	}
-	f, err := os.OpenFile(h.Root+at, readFlags, 0)
+	f, err := os.OpenFile(h.Root+at, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return false
 	}

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/linux/filelock"
 	"drover/worker/internal/files/configuration"
 	"drover/worker/internal/host/mounts"
 )
@@ -34,16 +35,14 @@ const (
 	remote     = "it is on a network file system"
 )
 
-const (
-	readFlags = os.O_RDONLY | unix.O_NONBLOCK
-	// mostSummed is how many files of a large directory are compared.
-	mostSummed = 50_000
-)
+// mostSummed is how many files of a large directory are compared.
+const mostSummed = 50_000
 
 // reader reads the roots of one set.
 type reader struct {
 	Host
 	shipped      func() map[string]string
+	opener       *filelock.Opener
 	owners       map[[2]uint32][2]Account
 	files, bytes int64 // left to carry
 }
@@ -51,7 +50,7 @@ type reader struct {
 func (h Host) reader() *reader {
 	return &reader{
 		Host: h, shipped: sync.OnceValue(configuration.Host{Root: h.Root}.Shipped), owners: map[[2]uint32][2]Account{},
-		files: mostFiles, bytes: mostBytes,
+		files: mostFiles, bytes: mostBytes, opener: filelock.Sparing(sync.OnceValue(filelock.Holders)),
 	}
 }
 
@@ -170,12 +169,11 @@ func (r *reader) sumUp(at string, all []entry, why string) Root {
 			fmt.Fprintf(sum, "%q %d %d\n", e.path, e.Size(), e.ModTime().Unix())
 		}
 	}
-	if f, err := r.open(at, readFlags); err == nil {
+	if f, err := r.openRegular(at); err == nil {
 		const end = 256 << 10
-		if size := all[0].Size(); all[0].Mode().IsRegular() {
-			fmt.Fprintln(sum, size)
-			_, _ = io.Copy(sum, io.MultiReader(io.NewSectionReader(f, 0, end), io.NewSectionReader(f, max(0, size-end), end))) // else it differs
-		}
+		size := all[0].Size()
+		fmt.Fprintln(sum, size)
+		_, _ = io.Copy(sum, io.MultiReader(io.NewSectionReader(f, 0, end), io.NewSectionReader(f, max(0, size-end), end))) // else it differs
 		f.Close()
 	}
 	root.Files = []File{{Path: at, Sum: "all " + hex.EncodeToString(sum.Sum(nil)[:16])}}
@@ -200,6 +198,20 @@ func (h Host) open(at string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), at), nil
 }
 
+// openRegular opens a regular file. In an application's directory, which may hold data, it breaks no lease.
+func (r *reader) openRegular(at string) (filelock.File, error) {
+	held, err := r.open(at, unix.O_PATH)
+	if err != nil {
+		return filelock.File{}, err
+	}
+	defer held.Close()
+	var opener *filelock.Opener
+	if ApplicationDir(at) != "" {
+		opener = r.opener
+	}
+	return opener.Reopen(int(held.Fd()), at)
+}
+
 // file reads a file that was listed.
 func (r *reader) file(e entry) (File, error) {
 	f := r.describe(e.path, e)
@@ -211,16 +223,16 @@ func (r *reader) file(e entry) (File, error) {
 		f.Content, f.Sum = []byte(to), "link "+sumOf([]byte(to))
 		return f, err
 	}
-	opened, err := r.open(e.path, readFlags)
+	opened, err := r.openRegular(e.path)
 	if err != nil {
 		return f, err
 	}
 	defer opened.Close()
-	if now, err := opened.Stat(); err != nil || !now.Mode().IsRegular() || now.Size() > mostBytes {
+	if now, err := opened.Stat(); err != nil || now.Size() > mostBytes {
 		return f, cmp.Or(err, fs.ErrInvalid)
 	}
-	f.Content, err = io.ReadAll(io.LimitReader(opened, mostBytes))
-	f.Sum, f.Attributes = sumOf(f.Content), attributesOf(int(opened.Fd()))
+	f.Content, err = io.ReadAll(io.NewSectionReader(opened, 0, mostBytes))
+	f.Sum, f.Attributes = sumOf(f.Content), attributesOf(r.Root+e.path)
 	if strings.HasPrefix(e.path, "/etc/") {
 		sum := md5.Sum(f.Content) //nolint:gosec // as above
 		f.Shipped = hex.EncodeToString(sum[:]) == r.shipped()[e.path]
@@ -258,11 +270,11 @@ func (r *reader) describe(at string, info fs.FileInfo) File {
 // carriedAttributes are the extended attributes that decide what a program may do.
 var carriedAttributes = []string{"system.posix_acl_access", "security.capability"}
 
-func attributesOf(fd int) map[string][]byte {
+func attributesOf(at string) map[string][]byte {
 	all := map[string][]byte{}
 	for _, name := range carriedAttributes {
 		var value [4096]byte
-		if n, err := unix.Fgetxattr(fd, name, value[:]); err == nil {
+		if n, err := unix.Lgetxattr(at, name, value[:]); err == nil {
 			all[name] = slices.Clone(value[:n])
 		}
 	}

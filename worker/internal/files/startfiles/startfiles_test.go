@@ -21,7 +21,7 @@ func hostWith(t *testing.T, files map[string]string) Host {
 		if to, is := strings.CutPrefix(text, "->"); is {
 			err = os.Symlink(to, h.Root+at)
 		} else {
-			err = os.WriteFile(h.Root+at, []byte(text), 0o640)
+			err = os.WriteFile(h.Root+at, []byte(text), 0o750)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"time"
 
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/startfiles"
@@ -110,6 +112,13 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	f, b := findings{host: inv.Host}, c.bundle(s, v)
 	if f.addJobs(v); b.isEmpty() {
 		return f.list, nil, nil
+	}
+	running, _ := proc.Stat(w.Pid) // the doctor notices a tree that has ended
+	for _, root := range b.Files.Roots {
+		if data := root.Data(time.Now().Add(-max(running.Age(), time.Since(cmp.Or(w.Started, time.Now()))))); len(data) > 0 {
+			f.add(filesCheck, "if it writes them, "+v.spec.AgainWith([]string{root.Path}),
+				"%s is copied before the pause, as code, and may hold data: %s", root.Path, some(data))
+		}
 	}
 	inv.Jobs, b.Files = jobs.Names(b.Jobs), b.Files.Outline()
 	for i, j := range b.Jobs {

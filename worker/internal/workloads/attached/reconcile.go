@@ -100,7 +100,7 @@ func (c *Controller) switchOffLocked(ctx context.Context, s *state, hasLeft bool
 			s.Jobs[i].Paused = time.Time{} // its new host makes up for what is missed
 		}
 	}
-	s.Gated = true
+	s.Gated, s.Protected = true, s.Protected && !hasLeft
 	err := errors.Join(c.saveLocked(s), gate.SetOpen(false)) // a full disk must not keep them on
 	wasRemoved, failed := gate.Put(ctx, s.Jobs)
 	for i, j := range s.Jobs {

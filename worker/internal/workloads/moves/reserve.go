@@ -305,7 +305,6 @@ func (s *reservation) Discard(ctx context.Context) error {
 	if err := s.mover.endStartLocked(ctx, r); err != nil {
 		return err
 	}
-	defer s.mover.Attached.Update(ctx, s.e.Name)
 	return s.mover.Follower.Forget(ctx, s.e, r, resources.MoveAway)
 }
 
