@@ -104,6 +104,14 @@ type Inventory struct {
 	// SetAddresses are the IP addresses that other members of the workload's set bring into the target's network. A
 	// coordinator sets them.
 	SetAddresses []string `json:"set_addresses,omitempty" since:"6"`
+	// Uses names the workloads of its host of which the tree is a client. After names those whose units systemd starts
+	// before the tree's.
+	Uses  []string `json:"uses,omitempty" since:"9"`
+	After []string `json:"after,omitempty" since:"9"`
+	// Installed lists the files that a host needs of its own to start the workload again: its programs, and its unit if
+	// that is a package's. A coordinator sets MustRestart to have a target refuse if it lacks one of them, or a user.
+	Installed   []string `json:"installed,omitempty" since:"9"`
+	MustRestart bool     `json:"must_restart,omitempty" since:"9"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty" since:"3"`
 	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as

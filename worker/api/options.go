@@ -40,6 +40,9 @@ type MoveOptions struct {
 	// Clients says what becomes of a workload that would leave its clients behind. "" is like LeaveClients, except in a
 	// drain, where the cluster's rule decides.
 	Clients string `json:"clients,omitempty" since:"7"`
+	// Rank orders the members of a set in a cold move: a member starts after those of a lower rank, and stops before them.
+	// A coordinator sets it, from 1 up to the size of the set. It is 0 in all other moves.
+	Rank int `json:"rank,omitempty" since:"9,needed"`
 }
 
 // The values of MoveOptions.Clients.

@@ -33,6 +33,12 @@ type Calls interface {
 	// StartOnFiles is Worker.Restore without the processes: it starts the workload afresh on the files of a restore point.
 	// A start by a service manager that fails is no error: the files stay, and the status has the cause.
 	StartOnFiles(ctx context.Context, name string, req FilesRequest) (workload.Status, error)
+	// RestoreSet restores the members of a set, and lets none run until all can. It returns their states in the request's
+	// order. After an error, Worker.Withdraw says what has become of each.
+	RestoreSet(ctx context.Context, req SetRestore) ([]workload.Status, error)
+	// DrillSet is Worker.Drill for the members of a set, whose copies reach each other. The reports are in the request's
+	// order.
+	DrillSet(ctx context.Context, req SetDrill) ([]DrillReport, error)
 	// Restart ends a running tree, through its service manager if it has one, and returns when the next one runs or has
 	// failed. The epoch stays. It fails with errs.Refused if nothing knows how to start the tree.
 	Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error)
@@ -176,6 +182,8 @@ var (
 			return w.StartAgain(ctx, name, in.Epoch)
 		})
 	callStartOnFiles = call.NameBody(row("POST /v1/workloads/{name}/start-on-files"), Calls.StartOnFiles)
+	callRestoreSet   = call.Body(row("POST /v1/sets/restore"), Calls.RestoreSet)
+	callDrillSet     = call.Body(row("POST /v1/sets/drill"), Calls.DrillSet)
 	callRestart      = call.NameBody(row("POST /v1/workloads/{name}/restart"),
 		func(w Calls, ctx context.Context, name string, in stopCall) (workload.Status, error) {
 			return w.Restart(ctx, name, in.Grace)
@@ -311,6 +319,14 @@ var (
 
 func (c client) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
 	return callStartAgain(ctx, c.http, name, epochCall{epoch})
+}
+
+func (c client) RestoreSet(ctx context.Context, req SetRestore) ([]workload.Status, error) {
+	return callRestoreSet(ctx, c.http, req)
+}
+
+func (c client) DrillSet(ctx context.Context, req SetDrill) ([]DrillReport, error) {
+	return callDrillSet(ctx, c.http, req)
 }
 
 func (c client) StartOnFiles(ctx context.Context, name string, req FilesRequest) (workload.Status, error) {

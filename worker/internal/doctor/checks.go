@@ -122,6 +122,7 @@ func (d Doctor) checkTarget(ctx context.Context, inv workerapi.Inventory, dst ta
 	if inv.Cold {
 		return append(f.List, checkColdTarget(inv, dst)...), err
 	}
+	sets.CheckInstalled(f, inv, dst.processes.MissingUsers(inv))
 	network.CheckNamespace(f, inv)
 	f.List = append(f.List, checkLiveTarget(inv, dst)...)
 	ipc.CheckTarget(f, inv, d.RunDir)

@@ -15,6 +15,7 @@ import (
 	"drover/worker/internal/doctor/machine"
 	"drover/worker/internal/doctor/network"
 	"drover/worker/internal/doctor/processes"
+	"drover/worker/internal/doctor/sets"
 	"drover/worker/internal/network/peers"
 )
 
@@ -79,7 +80,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	machine.CheckPause(&in.tree.Findings, facts, in.tree.Inv.Dirty, in.tree.VolumeNames)
 	inv := in.tree.Inventory()
 	inv.Started, inv.Paused, inv.KeepStopped = w.Started, w.State == workload.Stopped, w.KeepStopped
-	inv.ColdFindings = d.coldFindings(ctx, w, facts.Name)
+	inv.ColdFindings = d.coldFindings(ctx, w, here, facts.Name)
 	return inv, nil
 }
 
@@ -125,12 +126,17 @@ func DumpOptions(ctx context.Context, spec workload.Spec, t engine.Tree) (engine
 }
 
 // coldFindings says whether this host could stop a workload for a cold move, and start it again after a rollback.
-func (d Doctor) coldFindings(ctx context.Context, w workload.Status, host string) []workerapi.Finding {
+func (d Doctor) coldFindings(ctx context.Context, w workload.Status, here []workload.Status, host string) []workerapi.Finding {
 	f, err := &base.Findings{Host: host}, w.Spec.MayStartAnew()
 	if d.MayMoveCold != nil {
 		err = d.MayMoveCold(ctx, w)
 	}
-	if err != nil {
+	if others := sets.Dependents(err, here); len(others) > 0 {
+		for _, other := range others {
+			f.Refuse(workerapi.CheckCold, "move it together with "+other+", by --with; or "+errs.NextOf(err), "%s", err)
+			f.List[len(f.List)-1].With = other
+		}
+	} else if err != nil {
 		f.Refuse(workerapi.CheckCold, errs.NextOf(err), "%s", err)
 	} else {
 		f.OK(workerapi.CheckCold, "it is stopped here and started on the target: its memory and its connections do not move")

@@ -29,11 +29,16 @@ func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f f
 	return s.watch(ctx, after, f)
 }
 
-// CutOver implements workerapi.Worker.
+// CutOver implements workerapi.Worker. With the epoch of COMMIT, it tells the target of a cold move to go on without the
+// other members of its set.
 func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return err
+	}
+	if s.req.Role == migration.Target && s.req.Options.Rank > 0 && epoch == s.req.Epoch+1 {
+		s.parted.Store(true)
+		return nil
 	}
 	src := s.asSource
 	if src == nil {

@@ -27,11 +27,16 @@ func (c *coldSource) acquire(ctx context.Context) (tree.SourceTree, error) {
 func (c *coldSource) connect(ctx context.Context) error { return c.src.openStream(ctx, "", nil) }
 
 func (c *coldSource) freeze(ctx context.Context) error {
-	_, err := c.src.run(ctx, c.src.snapshot().Freezing())
-	return err
+	return c.src.set.stopInOrder(ctx, func() error {
+		_, err := c.src.run(ctx, c.src.snapshot().Freezing())
+		return err
+	})
 }
 
 func (c *coldSource) giveBack(ctx context.Context, epoch migration.Epoch) error {
+	if c.src.currentRuling().Verdict != migration.Undecided { // without a verdict, stopped members do not start
+		c.src.awaitServers(ctx)
+	}
 	return c.src.tree.Program().Resume(ctx, epoch)
 }
 
@@ -169,6 +174,9 @@ func (c *coldSource) stopProgram(ctx context.Context) error {
 
 // sendLastFiles sends what the program has changed since the last round. Nothing writes any more.
 func (c *coldSource) sendLastFiles(ctx context.Context) error {
+	if err := c.src.set.waitStopped(ctx); err != nil {
+		return err
+	}
 	_, err := c.src.files.send(ctx, mirror.PassOptions{When: mirror.Still, Last: true, Since: time.Now()})
 	return errs.Wrap(err, "carry files")
 }

@@ -64,7 +64,7 @@ func (c *coldTarget) do(ctx context.Context, op rules.Op) error {
 	case rules.Receive:
 		return c.t.receive(ctx, c.stream, c.in)
 	case rules.Settle, rules.Start, rules.Probe, rules.Serve:
-		return c.doProgram(ctx, op)
+		return c.t.inStep(ctx, op, func() error { return c.doProgram(ctx, op) })
 	case rules.TellHeld, rules.TellReleased: // there is no probation: a later exit is handled like any workload's
 		c.t.publishStep(op, c.t.recoveryNote)
 		return nil

@@ -47,6 +47,8 @@ type session struct {
 	recoveryNote string             // note for the events published during recovery
 	trace        hooks.Trace        // how long each hook around the dump or the restore has taken
 	floor        atomic.Int64       // a source's latest cutover.Prediction.Floor, for the other members of its set
+	started      atomic.Int32       // how far the start on a cold target has come, for the other members; see startProbed
+	parted       atomic.Bool        // a cold target no longer shares its verdict with the other members
 
 	mu          sync.Mutex // guards what follows
 	history     history

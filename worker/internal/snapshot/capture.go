@@ -54,6 +54,11 @@ type capture struct {
 	tracked *trackedMemory
 	whole   whole
 
+	// Sharers lists the processes of other workloads that write to the tree's volumes. Dumped is called between CRIU's dump
+	// and the last pass over the files. Both may be nil.
+	Sharers func() []int
+	Dumped  func()
+
 	torn     bool // a pass of the frozen tree was cut short
 	noEvents bool // large files are read whole when they change
 }
@@ -129,11 +134,19 @@ func (c *capture) meetMounts() (changed bool, err error) {
 
 func (c *capture) list() files.List { return c.Driver.Inspector.Files(c.Host, c.Record) }
 
+// writers lists the processes that may write the tree's files.
+func (c *capture) writers() []int {
+	if c.Sharers == nil {
+		return c.Record.Pids()
+	}
+	return append(c.Record.Pids(), c.Sharers()...)
+}
+
 // sendFiles sends what has changed in the tree's files: to the copies of a checkpoint, or else to out.
 func (c *capture) sendFiles(ctx context.Context, options mirror.PassOptions, out io.Writer) error {
 	list, name := c.list(), c.Record.Spec.Name
 	send := func(out io.Writer) error {
-		found, err := c.sender.Pass(ctx, list, c.Record.Pids, options, out)
+		found, err := c.sender.Pass(ctx, list, c.writers, options, out)
 		if found.Scanned != nil {
 			c.Host.Log.Info("every pass looks at all files of a volume", "workload", name, "why", found.Scanned)
 		}
@@ -181,8 +194,8 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest, frozen func(at time.Time)) (engine.Hold, error) {
 	last := mirror.PassOptions{When: mirror.Still, Last: true}
 	req.AtFreeze = func(context.Context) error { // finish copying even if the dump fails: see Retry
+		frozen(time.Now()) // it may wait for the other writers of the files
 		last.Since = time.Now()
-		frozen(last.Since)
 		if changed, err := c.meetMounts(); changed || err != nil {
 			return errors.Join(err, errs.New(errs.Failed, "the tree has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment))
 		}
@@ -205,6 +218,9 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 	}
 	if m.Options.IPCState || files.Exists(filepath.Join(files.Through(req.Images), image.MessageQueues)) {
 		m.Format = queuesFormat
+	}
+	if c.Dumped != nil {
+		c.Dumped()
 	}
 	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files
 }

@@ -84,6 +84,8 @@ type Manifest struct {
 	// because they are verified on receipt.
 	Point  bool          `json:"point,omitempty"`
 	Memory []points.Part `json:"memory,omitempty"`
+	// Instant is the same in the points of all workloads that were frozen together. It is zero in other points.
+	Instant time.Time `json:"instant,omitzero"`
 	// InMemory lists the tmpfs mounts whose files a restore point holds. Other checkpoints have them in CRIU's images.
 	InMemory []files.Tmpfs `json:"in_memory,omitempty"`
 

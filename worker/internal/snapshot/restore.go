@@ -18,6 +18,7 @@ import (
 	"drover/worker/internal/host/mounts"
 	"drover/worker/internal/keeper"
 	"drover/worker/internal/network"
+	"drover/worker/internal/snapshot/joint"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/pids"
@@ -31,6 +32,8 @@ type Restoration struct {
 	Manifest Manifest
 	// Lazy says that this host can restore a tree before its memory is there.
 	Lazy bool
+	// Set is nil unless other members of its set are restored with it.
+	Set *joint.Member
 }
 
 // Run restores the tree into a new place, and leaves it in its final state. r is the record of a starting workload; it
@@ -41,7 +44,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	asking, end := context.WithCancel(ctx)
 	defer end()
 	go func() { free <- h.AddressFree(asking, r.Spec) }() // the tree stays fenced until this has finished
-	if err := h.Claim(r); err != nil {
+	if err := x.claim(ctx, r); err != nil {
 		return err
 	}
 	point, err := x.bring(ctx, r, u)
@@ -52,12 +55,12 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		defer point.close()
 	}
 	u.Add(func(ctx context.Context) error { return x.Driver.Lifecycle.Remove(ctx, h, *r, resources.KeepFiles) })
-	k, err := x.Driver.Target.Prepare(ctx, h, r)
-	if err != nil {
+	var k *keeper.Client
+	if err := x.Set.Prepare(ctx, func() (err error) { k, err = x.Driver.Target.Prepare(ctx, h, r); return err }); err != nil {
 		return err
 	}
 	arrival := x.Driver.Target.Arrive(h, *r)
-	if err := arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest)); err != nil {
+	if err := x.Set.InTurn(func() error { return arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest)) }); err != nil {
 		return err
 	}
 	staged := &files.Receiver{Workload: r.Spec.Name}
@@ -79,8 +82,8 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err != nil {
 		return workerapi.Unrestorable(err)
 	}
-	hold, err := x.rebuild(ctx, r, k, arrival, req)
-	if err != nil {
+	var hold engine.Hold
+	if err := x.Set.InTurn(func() (err error) { hold, err = x.rebuild(ctx, r, k, arrival, req); return err }); err != nil {
 		return workerapi.Unrestorable(err)
 	}
 	u.Add(hold.Abort)
@@ -90,6 +93,9 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		}
 	}
 	if err := <-free; err != nil {
+		return err
+	}
+	if err := x.Set.MayRun(ctx); err != nil {
 		return err
 	}
 	if err := CommitVouched(ctx, hold); err != nil {
@@ -120,14 +126,17 @@ func (d *Dir) Pids() []int { return pids.OfImages(files.Through(d.images().File)
 // RunFiles is Run for a workload that is then started afresh: it brings only its files back.
 func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {
 	r.Options = engine.Options{}
-	if err := x.Host.Claim(r); err != nil {
+	if err := x.claim(ctx, r); err != nil {
 		return err
 	}
 	if err := x.BringFiles(ctx, r, u); err != nil {
 		return err
 	}
 	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
-	return x.Driver.Target.Arrive(x.Host, *r).Recreate(ctx, r, u, x.From.Stored(x.Manifest))
+	if err := x.Set.Prepare(ctx, func() error { return x.Driver.Target.Arrive(x.Host, *r).Recreate(ctx, r, u, x.From.Stored(x.Manifest)) }); err != nil {
+		return err
+	}
+	return x.Set.MayRun(ctx)
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.

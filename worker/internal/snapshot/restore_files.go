@@ -26,6 +26,24 @@ import (
 // migration does. If the restore fails or its worker dies, all of that is undone. The record lists what is set aside
 // before anything is renamed.
 
+// claim records the tree's place, and settles which of its volumes other members of its set bring.
+func (x Restoration) claim(ctx context.Context, r *records.Record) error {
+	if err := x.Host.Claim(r); err != nil {
+		return err
+	}
+	m := x.Manifest
+	if err := x.Set.Divide(ctx, volumes.MemberOf(r.Spec, "").Dirs, cmp.Or(m.Instant, m.Made), m.FilesOnly); err != nil {
+		return err
+	}
+	r.Place.Volumes = slices.Clone(r.Place.Volumes)
+	for i, v := range r.Place.Volumes {
+		if x.Set.Awaits(v.Host) {
+			r.Place.Volumes[i] = volumes.Volume{Volume: v.Volume, Brought: true, Inner: true, On: v.On}
+		}
+	}
+	return nil
+}
+
 // BringFiles puts the files of a checkpoint in place. Directories that hold the same files already are left as they
 // are.
 func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {
@@ -78,9 +96,12 @@ func (x Restoration) planFiles(ctx context.Context, r records.Record) (planned [
 			f.Volume, err = volumes.Incoming(workload.Volume{Host: x.Host.Store.Output(r.Spec.Name), Inside: keeper.OutputInside}, nil)
 		default:
 			v := r.Spec.Volumes[c.Volume]
-			if other := x.Host.UserOf(r.Spec.Name, v.Host); other != "" {
+			if x.Set.Awaits(v.Host) {
+				continue
+			}
+			if other := x.Host.UserOutside(r.Spec.Name, v.Host, x.Set.Names()); other != "" {
 				return nil, errs.New(errs.Conflict, "volume %s is also workload %s's on this host, which would lose its files", v.Host, other).
-					WithNext("restore it on another host, or remove the other one with `drover rm %s`", other)
+					WithNext("restore it on another host, or remove the other one with `drover rm %s`; if they are a set, stop all members and recover that", other)
 			}
 			if err := x.Host.MayReplace(ctx, v); err != nil {
 				return nil, err

@@ -132,6 +132,6 @@ func (s Service) StopsAlone(ctx context.Context) error {
 	if err != nil || len(others) == 0 {
 		return errs.Wrap(err, "ask what depends on %s", s)
 	}
-	return errs.New(errs.Refused, "stopping %s would also stop %s, and nothing would start that again", s, strings.Join(others, ", ")).
+	return errs.New(errs.Refused, "stopping %s %w, and nothing would start that again", s, &DependentsError{others}).
 		WithNext("move it live; or first move or stop what depends on it; or change those units to Wants=%s", s.Name)
 }

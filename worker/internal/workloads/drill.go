@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -11,11 +12,14 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
+	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/snapshot/joint"
 )
 
 // A drill is a trial recovery: it shows that a restore point works, while the real workload runs on.
@@ -48,25 +52,37 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	}()
 	own.here.DrillLog = h.here.FailedLog(name)
 	var saved *container.Saved
+	var isolated workload.Spec
+	set := joint.From(ctx)
 	st, failed := own.restorer.RestoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
 		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
 			return err
 		}
-		report.Point = m.Made
-		report.Age = report.Began.Sub(m.Made)
+		report.Point = cmp.Or(m.Instant, m.Made)
+		report.Age = report.Began.Sub(report.Point)
 		m.Unmounted = m.Spec.Found()
+		ownNetwork := m.Spec.HasOwnNetwork()
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
-			m.Spec.Address, m.Spec.Gateway = saved.Address(), ""
+			m.Spec.Address, m.Spec.Gateway, ownNetwork = saved.Address(), "", true
 		}
-		return h.isolateSpec(m, id)
+		was := m.Spec
+		err := h.isolateSpec(m, id)
+		if isolated = m.Spec; err != nil || set == nil {
+			return err
+		}
+		return drill.Join(ctx, own.here, &m.Spec, was, ownNetwork, filepath.Join(h.drillState(id), "volumes"))
 	})
+	if set.End(failed); set != nil && errors.Is(failed, joint.ErrOtherInstant) { // a newer point has just arrived
+		return report, errs.New(errs.Conflict, "%w", failed)
+	}
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
 		copied := own.prober(st)
-		if saved != nil {
+		if copied.Address = own.here.Address(isolated); saved != nil {
 			copied.Inner = managers.InnerPorts(*saved)
 		}
 		report.Probes, failed = copied.Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
+		defer func() { _ = set.Wait(ctx, drill.Probed) }() // another member's failure is in its own report
 	}
 	if ctx.Err() != nil {
 		return report, ctx.Err()
@@ -102,7 +118,9 @@ func (h *Host) openDrill(ctx context.Context, id string) (*Host, error) {
 
 // endDrill removes a drill with all that it has made.
 func (h *Host) endDrill(ctx context.Context, own *Host, id string) error {
-	err := own.Remove(ctx, id, true)
+	set := joint.From(ctx)
+	err := set.InTurn(func() error { return own.Remove(ctx, id, true) })
+	set.AwaitRemoval() // one of them has the volumes of all
 	if errs.KindOf(err) == errs.NotFound {
 		err = nil
 	}

@@ -91,6 +91,13 @@ func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasU
 	}
 }
 
+// MissingUsers returns the names of the tree's users that this host does not have.
+func (dst *Target) MissingUsers(inv workerapi.Inventory) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Values(inv.Accounts.Users)), func(name string) bool {
+		return slices.ContainsFunc(dst.accounts.users, func(a account) bool { return a.name == name })
+	})
+}
+
 // difference says how a user or a group differs between two hosts.
 type difference struct {
 	detail, fix string

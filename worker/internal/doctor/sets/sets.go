@@ -2,6 +2,7 @@ package sets
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,6 +47,11 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 			return err
 		}
 		loopbackTies(all, w.Name, found.Ties)
+		for _, t := range found.Ties {
+			if t.User == w.Name {
+				set.uses(t.Owner)
+			}
+		}
 		set.splitConnections(all, found)
 		set.checkClientsLeft(found.Ties, len(neighbours) > 1)
 	}
@@ -56,7 +62,7 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 		f.Warn(workerapi.CheckSet, "move both to the same host", "%s", base.Some(all[other]))
 		f.List[len(f.List)-1].With = other
 	}
-	return nil
+	return errors.Join(set.noteUnitOrder(ctx, here), set.noteInstalled(ctx))
 }
 
 // inHostNetwork returns the workloads that run in the host's network namespace.
@@ -132,6 +138,9 @@ func (set *search) unixTies(all ties, name string, here []workload.Status) {
 		end, other := set.sockets.OtherEnds[o], ""
 		if i := slices.IndexFunc(here, func(w workload.Status) bool { return w.Name != name && mounts.Below(w.Cgroup, end.Cgroup) }); i >= 0 {
 			all.add(here[i].Name, "%s and %s talk over a unix socket", min(name, here[i].Name), max(name, here[i].Name))
+			if end.Serves {
+				set.uses(here[i].Name)
+			}
 			if end.Joins {
 				other = here[i].Name
 			}

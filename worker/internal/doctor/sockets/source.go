@@ -34,6 +34,7 @@ type Source struct {
 	sockets   map[string]heldSocket // by "socket:[inode]"
 	peers     map[string]base.Owner // the outside ends of the tree's unix sockets, by "socket:[inode]"
 	datagrams map[string]bool       // whether each entry of peers is a datagram socket
+	servers   map[string]bool       // whether each of the peers has accepted its connection
 	relayed   []base.Owner          // TCP connections that this host will relay after a move; What names the two ends
 	flows     []network.Flow        // the conntrack entries by which the host forwards the workload's address to its container
 	pipes     map[string]pipeEnds   // by "pipe:[inode]"
@@ -44,7 +45,7 @@ type Source struct {
 func NewSource(tree *base.Tree, files *files.Source) *Source {
 	return &Source{
 		tree: tree, files: files, OtherEnds: map[base.Owner]OtherEnd{}, sockets: map[string]heldSocket{},
-		peers: map[string]base.Owner{}, datagrams: map[string]bool{}, pipes: map[string]pipeEnds{},
+		peers: map[string]base.Owner{}, datagrams: map[string]bool{}, servers: map[string]bool{}, pipes: map[string]pipeEnds{},
 	}
 }
 

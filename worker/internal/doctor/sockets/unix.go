@@ -35,6 +35,7 @@ func (src *Source) findPeers() error {
 				mine.What = cmp.Or(all[s.Peer].Name, s.Name)
 			}
 			src.peers[other], src.datagrams[other] = mine.Owner, s.Datagram
+			src.servers[other] = all[s.Peer].Name != "" && s.Name == ""
 		}
 	}
 	src.suspectUnix(all)
@@ -73,6 +74,8 @@ type OtherEnd struct {
 	Cgroup string // the absolute path of that process's cgroup
 	// Joins is true if the connection survives when both workloads move together; see package pairs.
 	Joins bool
+	// Serves is true if the tree is the connection's client.
+	Serves bool
 }
 
 // noteOtherEnd records that process pid holds the named socket, which is the peer of o's socket.
@@ -83,7 +86,7 @@ func (src *Source) noteOtherEnd(o base.Owner, name string, pid int) {
 		return // it has ended
 	}
 	beside := (!src.tree.Inv.OwnNetNS || src.tree.Spec.Traits().SetNetwork) && proc.Namespace(pid, "net") == proc.Namespace(src.tree.Procs[0].Pid, "net")
-	src.OtherEnds[o] = OtherEnd{mount + group, src.tree.CanInject && beside && !src.datagrams[name]}
+	src.OtherEnds[o] = OtherEnd{mount + group, src.tree.CanInject && beside && !src.datagrams[name], src.servers[name]}
 }
 
 // Refusals returns the refusals that the connections cause if the tree moves without other workloads.

@@ -71,6 +71,9 @@ func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here [
 // new ones. It fails with errs.Refused if the tree needs files that cannot be included.
 func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) ([]string, error) {
 	found, err := findVolumes(ctx, tree, w, here, tolerance{readers: true})
+	if err == nil && found.Splits { // as in FindForMove
+		found, err = findVolumes(ctx, tree, w, here, tolerance{readers: true, members: true})
+	}
 	if err != nil {
 		return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
 	}

@@ -13,6 +13,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/hooks"
+	"drover/worker/internal/snapshot/joint"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
@@ -80,7 +81,7 @@ func (a *arrival) Recreate(ctx context.Context, r *records.Record, _ *resources.
 	if err != nil {
 		return err
 	}
-	return errs.Wrap(a.makeHost(keeper, *r, private), "keep a drill's changes apart from this host's files")
+	return errs.Wrap(a.makeHost(keeper, *r, private, joint.From(ctx)), "keep a drill's changes apart from this host's files")
 }
 
 func (a *arrival) Options() engine.Options {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/snapshot/joint"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/sandbox"
@@ -28,8 +30,8 @@ import (
 
 // makeHost turns the keeper's mount namespace into a copy-on-write view of this host, for a tree that has no mount
 // namespace of its own. Each file system gets an overlay that takes the writes, and the copies of the volumes are
-// mounted at the paths of the originals.
-func (a *arrival) makeHost(keeper int, r records.Record, private files.List) error {
+// mounted at the paths of the originals, also those of the other members of its set. set may be nil.
+func (a *arrival) makeHost(keeper int, r records.Record, private files.List, set *joint.Member) error {
 	h := a.Host
 	mounted, err := h.Sees(workload.Spec{Kind: workload.Run, Tmp: workload.Hosts})
 	if err != nil {
@@ -56,6 +58,13 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List) err
 		}
 		w.bind(h.Store.Dir(), h.Store.Dir())
 		w.bind(h.RunDir, h.RunDir)
+		if set != nil {
+			for _, path := range slices.Sorted(maps.Keys(set.Sees)) {
+				if files.Exists(set.Sees[path]) {
+					w.bind(set.Sees[path], path)
+				}
+			}
+		}
 		for _, v := range outerFirst(r.Place.Volumes) {
 			for _, part := range volumes.Members(v.At()) {
 				if files.Exists(part) {

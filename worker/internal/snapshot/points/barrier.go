@@ -11,6 +11,8 @@ import (
 const (
 	// mostStill is how long a frozen tree waits for the others to freeze.
 	mostStill = 2 * time.Second
+	// mostShared is how long it waits in each Step, if it has files in common with them.
+	mostShared = 20 * time.Second
 	// If trees wait for each other longer than waitedLong, they make another round, up to mostLaps in all.
 	waitedLong = shortLap
 	shortLap   = 100 * time.Millisecond
@@ -74,17 +76,31 @@ func (p *Party) Still() {
 
 // Instant waits until all trees are frozen, and returns when the last one froze. If the barrier breaks, it returns own.
 func (p *Party) Instant(ctx context.Context, own time.Time) time.Time {
+	return p.await(ctx, own, mostStill)
+}
+
+// Step signals that the frozen tree has reached its next step. With waits it returns when all have, or the barrier has
+// broken. Its result is like that of Instant.
+func (p *Party) Step(ctx context.Context, own time.Time, waits bool) time.Time {
+	if p.Still(); !waits {
+		return own
+	}
+	return p.await(ctx, own, mostShared)
+}
+
+// await waits until all trees are in the phase that p has entered last, and breaks the barrier after limit.
+func (p *Party) await(ctx context.Context, own time.Time, limit time.Duration) time.Time {
 	if p == nil {
 		return own
 	}
 	s := p.at(p.came)
-	limited, cancel := context.WithTimeout(ctx, mostStill)
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if p.wait(limited, s) {
 		return s.last
 	}
 	if ctx.Err() == nil {
-		p.b.fail(errs.New(errs.Failed, "not all trees stood still within %s", mostStill))
+		p.b.fail(errs.New(errs.Failed, "not all trees stood still within %s", limit))
 	}
 	return own
 }

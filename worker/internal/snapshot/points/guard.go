@@ -157,8 +157,13 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })
 	})
 	w.atOnce = w.atOnce || order.Order != w.order.Order // a recovery waits for hosts of a later order than its point's
+	w.atOnce = w.atOnce || slices.ContainsFunc(order.With, func(other string) bool { return !slices.Contains(w.order.With, other) })
 	w.order, w.said.Every, w.said.Order, w.said.Failing = order, order.Every, order.Order, onlyOf(order, w.said.Failing)
 	w.wake()
+	if first := g.all[names(w)[0]]; first != nil && w.atOnce { // its loop takes the points of all
+		first.atOnce = true
+		first.wake()
+	}
 	return nil
 }
 

@@ -229,6 +229,11 @@ func (h *Host) UserOf(name, path string) string {
 	return h.userBesides(name, path, func(records.Record) bool { return false })
 }
 
+// UserOutside is UserOf without the named members of the workload's set.
+func (h *Host) UserOutside(name, path string, members []string) string {
+	return h.userBesides(name, path, func(r records.Record) bool { return slices.Contains(members, r.Spec.Name) })
+}
+
 // userBesides is UserOf without the workloads that skip selects.
 func (h *Host) userBesides(name, path string, skip func(records.Record) bool) string {
 	table, err := mounts.Own()

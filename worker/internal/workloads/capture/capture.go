@@ -7,6 +7,7 @@ package capture
 import (
 	"context"
 	"log/slog"
+	"sync"
 
 	"drover/engine"
 	"drover/internal/model/workload"
@@ -48,6 +49,7 @@ type Capturer struct {
 	Features func(context.Context) engine.Features
 
 	treeLocks registry.Table[treeLock]
+	copied    sync.Map // for each workload, the volumes.Member with the directories of its Taker
 }
 
 // refreshLocked asks a container's manager for its present settings, stores them in the record, and returns the record.

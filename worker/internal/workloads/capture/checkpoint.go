@@ -135,7 +135,7 @@ func (ca *Capturer) checkpoint(
 func (ca *Capturer) BeginCheckpoint(
 	ctx context.Context, e *registry.Entry, dir *snapshot.Dir,
 ) (c *snapshot.Checkpoint, options engine.Options, err error) {
-	r, err := ca.withFound(ctx, e.Record())
+	r, err := ca.withFound(ctx, e.Record(), false)
 	if errs.KindOf(err) == errs.Refused {
 		ca.Log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", err)
 	} else if err != nil {

@@ -16,8 +16,9 @@ import (
 // Checkpoints and restore points include a tree's found directories, and their manifests list them as volumes. The
 // running tree's record does not, so the directories still belong to the host.
 
-// withFound returns r with its tree's currently discovered directories. Do not store the result.
-func (ca *Capturer) withFound(ctx context.Context, r records.Record) (records.Record, error) {
+// withFound returns r with its tree's currently discovered directories. Do not store the result. With inCommon, they
+// may include one in which another running workload has a volume.
+func (ca *Capturer) withFound(ctx context.Context, r records.Record, inCommon bool) (records.Record, error) {
 	if r.Spec.Traits().NamedVolumes {
 		return withNamedVolumes(ctx, r)
 	}
@@ -26,7 +27,11 @@ func (ca *Capturer) withFound(ctx context.Context, r records.Record) (records.Re
 	}
 	var here []workload.Status
 	for _, other := range ca.Here.Store.Others(r.Spec.Name) {
-		here = append(here, workload.Status{Name: other.Spec.Name, Spec: other.Spec, State: other.State})
+		st := workload.Status{Name: other.Spec.Name, Spec: other.Spec, State: other.State}
+		if inCommon {
+			st.Pid, st.Cgroup = other.Pid, other.Place.Cgroup
+		}
+		here = append(here, st)
 	}
 	dirs, err := ca.Find(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}, here)
 	if err == nil {
@@ -65,7 +70,7 @@ func (t *Taker) checkFound(ctx context.Context) error {
 	if begun.Before(t.nextSearch) || had.Spec.Traits().NamedVolumes { // a running container gets no more volumes
 		return nil
 	}
-	now, err := t.capturer.withFound(ctx, had)
+	now, err := t.capturer.withFound(ctx, had, true)
 	if err != nil {
 		return err
 	}

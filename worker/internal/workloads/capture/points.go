@@ -14,6 +14,7 @@ import (
 	"drover/internal/linux/freezer"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
+	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/state/records"
@@ -66,7 +67,7 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if err := e.WithLock(ctx, func() (err error) { r, err = ca.refreshLocked(ctx, e); return err }); err != nil {
 		return nil, err
 	}
-	if r, err = ca.withFound(ctx, r); err != nil {
+	if r, err = ca.withFound(ctx, r, true); err != nil {
 		return nil, err
 	}
 	src, err := ca.Mover.TreeOf(ctx, e, r)
@@ -87,6 +88,8 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 		_ = os.RemoveAll(rounds)
 		return nil, err
 	}
+	t.Sharers = t.sharers
+	ca.copied.Store(name, volumes.MemberOf(r.Spec, ""))
 	return t, nil
 }
 
@@ -98,6 +101,7 @@ func (ca *Capturer) roundsDir(name string) string {
 // Close implements points.Taker.
 func (t *Taker) Close() {
 	t.Points.Close()
+	t.capturer.copied.Delete(t.e.Name)
 	_ = os.RemoveAll(t.capturer.roundsDir(t.e.Name))
 }
 
@@ -157,10 +161,7 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 	}
 	defer func() { err = resume(err) }()
 	var hold engine.Hold
-	hold, *m, err = t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = at; with.Still() })
-	if err == nil {
-		taken.Time = with.Instant(ctx, taken.Time)
-	}
+	hold, *m, err = t.dumpWith(ctx, with, r, dir, options, &taken)
 	var stats engine.Stats
 	if err == nil {
 		stats, err = snapshot.Commit(ctx, hold)

@@ -2,6 +2,7 @@ package moves
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/state/records"
+	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/signals"
 )
@@ -63,7 +65,11 @@ func (mv *Mover) mayAcquire(ctx context.Context, r records.Record, cold *records
 	if cold == nil {
 		return mv.Fit()
 	}
-	return mv.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
+	err := mv.MayMoveCold(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid})
+	if errors.As(err, new(*supervisor.DependentsError)) { // they may be members of its set; Stop checks that they have stopped
+		return nil
+	}
+	return err
 }
 
 // files lists the directories that go with the tree. A cold move takes only those that a restart would keep.

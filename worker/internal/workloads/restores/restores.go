@@ -17,6 +17,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/snapshot/joint"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/attached"
@@ -140,12 +141,13 @@ func (rs *Restorer) RestoreAs(
 			return err
 		}
 		x := snapshot.Restoration{Host: rs.Here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: m.Point && rs.RestoresLazily(ctx)}
-		if m.FilesOnly {
+		if x.Set = joint.From(ctx); m.FilesOnly {
 			err = rs.startAfresh(ctx, x, r, u)
 		} else {
 			err = x.Run(ctx, r, u, final)
 		}
 		if err != nil {
+			x.Set.End(err) // before its files go
 			return err
 		}
 		notes, r.Restoring = r.Notes, nil
@@ -158,6 +160,7 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
 	}
 	installed.Keep()
+	joint.From(ctx).End(nil)
 	rs.Follower.Supervise(e)
 	st := e.Status()
 	st.Notes = slices.Concat(notes, attachedNotes, rs.reconfigured(ctx, m))

@@ -1,0 +1,58 @@
+package sets
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+
+	"drover/internal/model/workload"
+	"drover/worker/internal/doctor/base"
+	"drover/worker/internal/supervisor"
+)
+
+// uses notes that the tree is a client of another workload.
+func (set *search) uses(server string) {
+	if inv := &set.tree.Inv; !slices.Contains(inv.Uses, server) {
+		inv.Uses = append(inv.Uses, server)
+	}
+}
+
+// noteUnitOrder notes the workloads whose units systemd starts before the tree's.
+func (set *search) noteUnitOrder(ctx context.Context, here []workload.Status) error {
+	inv := &set.tree.Inv
+	if inv.Unit == "" || len(here) < 2 {
+		return nil
+	}
+	units, err := supervisor.Systemd(inv.Unit).StartsAfter(ctx)
+	for _, unit := range units {
+		if name := workloadOf(unit, here); name != "" {
+			inv.After = append(inv.After, name)
+		}
+	}
+	return err
+}
+
+// workloadOf returns the living workload that a unit runs, or "".
+func workloadOf(unit string, here []workload.Status) string {
+	if i := slices.IndexFunc(here, func(w workload.Status) bool { return base.Alive(w.State) && path.Base(w.Cgroup) == unit }); i >= 0 {
+		return here[i].Name
+	}
+	return ""
+}
+
+// Dependents returns the workloads that would stop with a service, if they are the only reason why its cold move was
+// refused. It can move cold together with them.
+func Dependents(refusal error, here []workload.Status) (names []string) {
+	var stopped *supervisor.DependentsError
+	if !errors.As(refusal, &stopped) {
+		return nil
+	}
+	for _, unit := range stopped.Units {
+		names = append(names, workloadOf(unit, here))
+	}
+	if slices.Contains(names, "") {
+		return nil
+	}
+	return names
+}

@@ -1,0 +1,48 @@
+package capture
+
+import (
+	"context"
+	"time"
+
+	"drover/engine"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/state/records"
+)
+
+// Each member's point has its own copy of a volume that members of a set have in common, and a recovery uses one of them.
+// So the copies have to be equal: they are completed while all are frozen and dumped, and none resumes before that.
+
+// sharers lists the processes of the other protected workloads that have a volume in common with the tree.
+func (t *Taker) sharers() (pids []int) {
+	own := volumes.MemberOf(t.Record.Spec, "")
+	for _, value := range t.capturer.copied.Range {
+		if other, ok := value.(volumes.Member); ok && other.Name != own.Name && volumes.NewCommon(own, []volumes.Member{other}) != nil {
+			pids = append(pids, t.capturer.Here.Store.Get(other.Name).Pids()...)
+		}
+	}
+	return pids
+}
+
+// dumpWith is Dump in step with the trees that share the point's instant, which it stores in taken. with may be nil.
+func (t *Taker) dumpWith(
+	ctx context.Context, with *points.Party, r records.Record, dir *snapshot.Dir, options engine.Options, taken *points.Taken,
+) (engine.Hold, snapshot.Manifest, error) {
+	shares := with != nil && len(t.sharers()) > 0
+	if t.Dumped = nil; shares {
+		t.Dumped = func() { with.Step(ctx, taken.Time, true) }
+	}
+	options.ResetConnections = options.ResetConnections || with != nil // the point has the members' unix connections as closed ones
+	hold, m, err := t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = with.Step(ctx, at, shares) })
+	if err != nil || with == nil {
+		return hold, m, err
+	}
+	if !shares {
+		taken.Time = with.Instant(ctx, taken.Time)
+		with.Step(ctx, taken.Time, false) // dumped
+	}
+	with.Step(ctx, taken.Time, shares) // its files are copied
+	m.Instant = taken.Time.UTC()
+	return hold, m, nil
+}
