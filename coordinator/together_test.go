@@ -97,3 +97,30 @@ func TestAGroupGoesBackToOneInstant(t *testing.T) {
 		}
 	})
 }
+
+func TestNoMemberOfASetIsRecoveredWhileOneHasNoPoint(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, beta := c.addHost("alpha"), c.addHost("beta")
+		c.run("redis", "alpha")
+		c.run("db", "alpha")
+		must(0, c.any().Label(t.Context(), api.LabelRequest{Workloads: []string{"redis", "db"}, Set: map[string]string{api.SetLabel: "site"}}))(t)
+		p := everyMinute()
+		p.With = []string{"db"}
+		c.protect(p)
+		c.waitFor("both have points", func() bool { return must(c.any().Workload(t.Context(), "db"))(t).Newest != nil })
+		c.burns(alpha)
+		recoverWith := func(damage string) (api.Recovered, error) {
+			c.world.mu.Lock()
+			beta.points.kept["db"][0].Damage = damage
+			c.world.mu.Unlock()
+			return c.any().Recover(t.Context(), "redis", api.RecoverOptions{Off: "alpha", Reason: "burnt"})
+		}
+		if _, err := recoverWith("a block is wrong"); err == nil || c.redisNow().Epoch != 1 {
+			t.Fatalf("redis is at epoch %d: %v", c.redisNow().Epoch, err)
+		}
+		r := must(recoverWith(""))(t)
+		if db := must(c.any().Workload(t.Context(), "db"))(t); db.Owner != "beta" || r.Workload.Owner != "beta" || !slices.Equal(r.With, p.With) {
+			t.Errorf("redis is on %s with %v, and db on %s", r.Workload.Owner, r.With, db.Owner)
+		}
+	})
+}

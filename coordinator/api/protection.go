@@ -153,6 +153,8 @@ type RecoverOptions struct {
 	Reason string `json:"reason,omitempty"`
 	// FilesOnly starts the workload afresh on the point's files, instead of restoring its processes.
 	FilesOnly bool `json:"files_only,omitempty" since:"5,needed"`
+	// Alone leaves the other members of the workload's set as they are.
+	Alone bool `json:"alone,omitempty" since:"9"`
 }
 
 // Check validates the options, independently of any workload.
@@ -218,4 +220,6 @@ type Recovered struct {
 	Already  bool     `json:"already,omitempty"` // it had been recovered before, and has run since
 	// Without lists workloads that have a point of the same instant but were not recovered from it.
 	Without []string `json:"without,omitempty" since:"2"`
+	// With lists the other members of its set that this call has recovered.
+	With []string `json:"with,omitempty" since:"9"`
 }

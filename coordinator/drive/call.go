@@ -167,7 +167,13 @@ func (d *driver) call(a Action) func(context.Context) answer {
 	case Limit:
 		return func(ctx context.Context) answer { return answer{role: a.Role, err: w.SetBandwidth(ctx, d.id, a.Limit)} }
 	case Decide:
-		return func(ctx context.Context) answer { return state(w.Decide(ctx, d.id, a.Verdict, a.Epoch)) }
+		parted := a.Role == migration.Target && a.Verdict == migration.Commit && d.view.parted()
+		return func(ctx context.Context) answer {
+			if parted {
+				_ = w.CutOver(ctx, d.id, a.Epoch) // if the target needs it, Decide fails too, and both are repeated
+			}
+			return state(w.Decide(ctx, d.id, a.Verdict, a.Epoch))
+		}
 	case Confirm:
 		return func(ctx context.Context) answer { return state(w.Confirm(ctx, d.id, a.Epoch)) }
 	}

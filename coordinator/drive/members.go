@@ -32,11 +32,12 @@ func (v *View) waitForMembers(until string) Action {
 }
 
 // reclaim proposes RECLAIM. In a set that ends the other members' trees on the target, so their source must be there to
-// take over. If it is gone, those trees are the last copies, and only the dead member goes back.
+// take over. If it is gone, those trees are the last copies, and only the dead member goes back. The source of a cold
+// move holds only files, which outlast a reboot.
 func (v *View) reclaim(step record.Step) []Action {
 	switch s := v.Source; {
 	case len(v.Migration.With) == 0 || v.Target.Rebooted:
-	case s.Removed || s.Rebooted || s.Absent || !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= silenceWhileCopying:
+	case s.Removed || s.Rebooted && !v.cold() || s.Absent || !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= silenceWhileCopying:
 		step.Alone = true
 	case !s.Known || !s.Lost.IsZero():
 		return append(v.waitForHost(s), Action{Do: Look, Role: migration.Source})
@@ -46,7 +47,10 @@ func (v *View) reclaim(step record.Step) []Action {
 
 // changed returns the shared volumes that the set may have changed on the target.
 func (v *View) changed(proof reason.Reason) []string {
-	if proof.Code == reason.NeverRan || v.cold() { // a program that starts anew remembers nothing
+	if v.cold() { // a program that starts anew remembers nothing
+		return nil
+	}
+	if proof.Code == reason.NeverRan {
 		return v.Mates.Shared
 	}
 	return slices.Concat(v.Shared, v.Mates.Shared)

@@ -213,7 +213,7 @@ func (v *View) probation() []Action {
 	acts := v.tellSource()
 	end := m.Entered(migration.Released).Add(probationOf(m))
 	switch {
-	case v.cold() && !m.ProbationOver: // it has passed its probe, and its clients rule a RECLAIM out
+	case v.cold() && !m.ProbationOver && m.Proven == nil: // it has passed its probe, and its clients rule a RECLAIM out
 		return append(acts, Action{Do: Record, Change: record.Note{Migration: m.ID, Phase: m.Phase, ProbationOver: true, Answers: v.answers()}})
 	case m.Proven != nil:
 		if !v.Target.Known {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/sets"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/model/migration"
@@ -56,6 +57,7 @@ func New(s Source) *Fleet {
 		f.Problems = append(f.Problems, problems(api.KindGroup, g.Name, g.Reasons, s.Now)...)
 	}
 	f.Problems = append(f.Problems, SetsApart(s.Record)...)
+	f.Problems = append(f.Problems, sets.PartlyProtected(s.Record)...)
 	slices.SortStableFunc(f.Problems, func(a, b api.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	return f
 }

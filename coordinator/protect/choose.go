@@ -16,13 +16,20 @@ import (
 // PointHosts chooses the hosts that store a workload's points, sorted by name, with as few changes as possible. It
 // prefers hosts with newer points or more free disk. If it finds too few, it also returns the reason. The members of a
 // set or a consistent set get the same hosts if there are enough that suit all, so that they can be recovered on one.
+// A set that is protected as a whole gets no others.
 func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	if set := v.set(w); len(set) > 1 {
-		if hosts, why := v.choose(set); why.Code == "" {
+		if hosts, why := v.choose(set); why.Code == "" || v.whole(w) {
 			return hosts, why
 		}
 	}
 	return v.choose([]record.Workload{w})
+}
+
+// whole reports whether w shares its protection with other members of its set.
+func (v View) whole(w record.Workload) bool {
+	set := w.Labels[api.SetLabel]
+	return set != "" && slices.ContainsFunc(w.Protection.With, func(name string) bool { return v.Workloads[name].Labels[api.SetLabel] == set })
 }
 
 // set returns w and the workloads on its host that share its protection, or are in its set and ask as much of their
@@ -80,7 +87,9 @@ func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
 		for i := 0; i < len(set) && why == ""; i++ {
 			var advice string
 			why, advice = v.objection(set[i], h)
-			fix = cmp.Or(fix, advice)
+			if fix = cmp.Or(fix, advice); len(set) > 1 {
+				why = strings.Replace(why, "restore it:", "restore "+set[i].Name+":", 1)
+			}
 		}
 		switch keeps := slices.ContainsFunc(keepers, func(k Host) bool { return k.Name == name }); {
 		case keeps && mayStay(h):

@@ -124,6 +124,9 @@ func (ds *Drills) ToDrill(req api.DrillRequest) (all []record.Workload, err erro
 		}
 		all = append(all, w)
 	}
+	if len(req.Workloads) > 0 {
+		all = ds.withSets(all)
+	}
 	if req.Host != "" {
 		all = slices.DeleteFunc(base.Sorted(ds.node.View().Workloads), func(w record.Workload) bool {
 			return w.Owner != req.Host || w.Protection == nil && ds.fleet.NewestPoint(w) == nil
@@ -208,20 +211,33 @@ func (d *drill) runStages(ctx context.Context, workloads []record.Workload) {
 // together drills workloads in parallel, as far as hosts have capacity, and waits for all. Their results start at index
 // first. stage is nil unless they are part of a site.
 func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, stage *api.Group) {
-	var work sync.WaitGroup
+	var members []member
 	for i, w := range workloads {
+		probing := d.req.Probing
+		if stage != nil {
+			probing = api.Probing{Probes: stage.Workloads[i].Probes, Within: stage.Limit()}
+		} else if d.req.Host == "" && !slices.Contains(d.req.Workloads, w.Name) { // it has come with its set
+			probing.Probes = nil
+		}
+		members = append(members, member{w, first + i, lifecycle.ProbingOf(w, probing)})
+		d.say(first+i, d.result(first+i))
+	}
+	sets := d.bySet(ctx, members)
+	var work sync.WaitGroup
+	for _, m := range members {
 		work.Go(func() {
-			probing := d.req.Probing
-			if stage != nil {
-				probing = api.Probing{Probes: stage.Workloads[i].Probes, Within: stage.Limit()}
-			}
-			i := first + i
-			r := d.result(i)
-			d.say(i, r)
+			i, r := m.index, d.result(m.index)
 			if r.State.Ended() {
 				return
 			}
-			err := d.one(ctx, i, w, lifecycle.ProbingOf(w, probing), &r)
+			err := errApart
+			if withSet := sets[m.Name]; withSet != nil {
+				err = withSet()
+				r = d.result(i)
+			}
+			if errors.Is(err, errApart) {
+				err = d.one(ctx, i, m.Workload, m.probing, &r)
+			}
 			switch {
 			case ctx.Err() != nil:
 				r.State = api.DrillInterrupted
@@ -300,7 +316,7 @@ var errChoiceOutdated = errors.New("its restore points have changed")
 // at drills a workload on the host of a point.
 func (d *drill) at(ctx context.Context, i int, w record.Workload, point api.Point, p api.Probing, r *api.DrillResult) error {
 	r.Host = point.Host
-	leave, err := d.awaitCapacity(ctx, i, w, point, *r)
+	leave, err := d.awaitCapacity(ctx, i, d.recovery.PointNeed(w, point), *r)
 	if err != nil {
 		return err
 	}
@@ -322,20 +338,19 @@ func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.P
 	return d.recovery.ChoosePoint(ctx, w, o)
 }
 
-// awaitCapacity waits until a host has capacity for a workload's drill. It waits without limit while other drills run there,
+// awaitCapacity waits until r.Host has need bytes for a drill. It waits without limit while other drills run there,
 // and otherwise for capacityWithin.
 func (d *drill) awaitCapacity(
-	ctx context.Context, i int, w record.Workload, p api.Point, r api.DrillResult,
+	ctx context.Context, i int, need int64, r api.DrillResult,
 ) (leave func(), err error) {
-	need := d.recovery.PointNeed(w, p)
 	poll := time.NewTicker(capacityPoll)
 	defer poll.Stop()
 	for since := time.Now(); ; {
-		h, err := d.status.Host(p.Host)
+		h, err := d.status.Host(r.Host)
 		if err != nil {
 			return nil, err
 		}
-		leave, why, others := d.reservations.enter(h, w.Name, need)
+		leave, why, others := d.reservations.enter(h, r.Workload, need)
 		switch {
 		case leave != nil:
 			return leave, nil

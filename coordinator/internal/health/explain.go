@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/sets"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/overview"
 	"drover/coordinator/record"
@@ -149,7 +150,7 @@ func (e *explainer) workload(ctx context.Context, name string) (string, error) {
 	e.add(api.KindWorkload, name, w.Reasons...)
 	if set := w.Labels[api.SetLabel]; set != "" {
 		e.node.Read(func(s *record.State) {
-			for _, p := range overview.SetsApart(s) {
+			for _, p := range append(overview.SetsApart(s), sets.PartlyProtected(s)...) {
 				if s.Workloads[p.Name].Labels[api.SetLabel] == set {
 					e.add(p.Kind, p.Name, p.Reason)
 				}

@@ -2,9 +2,10 @@ package moves
 
 import (
 	"context"
-	"strings"
+	"slices"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/sets"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -14,6 +15,9 @@ import (
 
 // coldFormat is the first format whose record and workers move workloads cold.
 const coldFormat = 7
+
+// coldSetFormat is the first that does so with sets.
+const coldSetFormat = 9
 
 // Cold reports whether the examination is that of a cold move.
 func (e Examination) Cold() bool { return e.Inventory.Cold }
@@ -38,7 +42,7 @@ func (mv *Moves) checkModes(ctx context.Context, all *set, to string) (Examinati
 		return mv.checkTargets(ctx, all.forCold(""), to)
 	}
 	live, refused := mv.checkTargets(ctx, all, to)
-	if all.mode != migration.Auto || refused == nil || errs.KindOf(refused) != errs.Refused || len(all.members) > 1 { // no set moves cold
+	if all.mode != migration.Auto || refused == nil || errs.KindOf(refused) != errs.Refused {
 		return live, refused
 	}
 	if all.picks && !live.unmovable() {
@@ -66,26 +70,20 @@ func (mv *Moves) picksTargets(req api.MigrateRequest) (picks bool) {
 // forCold returns the set with the inventories of a cold move. If the cold move is a fallback, notLive says why a live
 // move is impossible.
 func (s *set) forCold(notLive string) *set {
-	first := s.members[0]
-	first.inv = first.inv.ForCold()
-	add := func(f workerapi.Finding) {
-		f.Check, f.Host = workerapi.CheckCold, first.Owner
-		first.inv.Findings = append([]workerapi.Finding{f}, first.inv.Findings...)
+	cold := &set{members: slices.Clone(s.members), mode: migration.Cold, keeps: s.keeps}
+	inventories := map[string]workerapi.Inventory{}
+	for i, m := range s.members {
+		inventories[m.Name], cold.members[i].inv = m.inv, m.inv.ForCold()
 	}
-	var others []string
-	for _, m := range s.members[1:] {
-		others = append(others, m.Name)
+	if len(s.members) > 1 {
+		cold.ranks = sets.Ranks(inventories)
 	}
-	if len(others) > 0 {
-		add(workerapi.Finding{
-			Verdict: workerapi.NoGo, Mend: "move them live; or one by one, with --alone",
-			Detail: "it has to move with " + strings.Join(others, " and ") + ", and a set cannot move cold",
+	if first := &cold.members[0]; notLive != "" {
+		first.inv.Findings = slices.Insert(first.inv.Findings, 0, workerapi.Finding{
+			Check: workerapi.CheckCold, Host: first.Owner, Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: "it cannot move live: " + notLive,
 		})
 	}
-	if notLive != "" {
-		add(workerapi.Finding{Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: "it cannot move live: " + notLive})
-	}
-	return &set{members: []member{first}, mode: migration.Cold, keeps: s.keeps}
+	return cold
 }
 
 // tooOldForCold returns a NO-GO for each part of the cluster whose release knows no cold moves.

@@ -33,7 +33,7 @@ func TestAFallbackCountsOnlyInAPlan(t *testing.T) {
 	}
 }
 
-func TestAColdMoveIsRefusedForItsFilesAndItsSetButNotForItsProcesses(t *testing.T) {
+func TestAColdMoveIsRefusedForItsFilesButNotForItsProcessesOrItsSet(t *testing.T) {
 	objections := func(checks []string, names ...string) string {
 		var inv workerapi.Inventory
 		for _, check := range checks {
@@ -52,7 +52,7 @@ func TestAColdMoveIsRefusedForItsFilesAndItsSetButNotForItsProcesses(t *testing.
 	if no := objections([]string{"volumes"}, "a"); !strings.Contains(no, "volumes") {
 		t.Errorf("a volume that cannot leave: %q", no)
 	}
-	if no := objections(nil, "a", "b"); !strings.Contains(no, "with b") {
+	if no := objections(nil, "a", "b"); no != "" {
 		t.Errorf("a set: %q", no)
 	}
 }

@@ -28,6 +28,7 @@ type Examination struct {
 	older         string           // a host of the two that cannot reset connections, or ""
 	resets        bool             // the move may reset them
 	otherMembers  []examinedMember // the other members of its set
+	ranks         map[string]int   // see set.ranks
 }
 
 // Examine has the source inspect the tree and the target check it, and all that have to move with it. For "anywhere" it

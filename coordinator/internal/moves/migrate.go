@@ -44,6 +44,9 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	exam, err := mv.Examine(ctx, w, req)
 	if err == nil && exam.Cold() {
 		err = mv.mayAdmitCold(ctx, w, req)
+		for _, m := range exam.otherMembers {
+			err = cmp.Or(err, mv.mayAdmitCold(ctx, m.Workload, req))
+		}
 	}
 	if err == nil {
 		err = agrees(exam.Inventory)
@@ -89,6 +92,7 @@ func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRe
 			return api.Migration{}, err
 		}
 		options := m.exam.options(req.Options)
+		options.Rank = exam.ranks[m.Name]
 		if m.exam.Inventory.Paused { // its processes are restored as they are, and only continue lets them run
 			options.FinalState = migration.Stopped
 		}

@@ -35,6 +35,7 @@ func olderOf(hosts ...workerapi.HostFacts) string {
 
 // options returns the options with which the examined move is made.
 func (e Examination) options(asked workerapi.MoveOptions) workerapi.MoveOptions {
+	asked.Rank = 0
 	if asked.ResetConnections, asked.Mode, asked.Clients = e.resets, "", ""; e.Cold() {
 		asked.Mode = migration.Cold
 	}

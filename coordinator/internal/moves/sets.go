@@ -34,8 +34,9 @@ type set struct {
 	alone   bool // the others were left behind on purpose
 	resets  bool // the move may reset connections
 	mode    migration.Mode
-	picks   bool // see picksTargets
-	keeps   bool // see workerapi.KeepClients
+	picks   bool           // see picksTargets
+	keeps   bool           // see workerapi.KeepClients
+	ranks   map[string]int // in a cold move: each member's workerapi.MoveOptions.Rank
 }
 
 func (s *set) has(name string) bool {
@@ -68,6 +69,9 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 		if err := mv.enlist(s, mv.tiedTo(fresh), req.Plan != ""); err != nil {
 			return nil, err
 		}
+	}
+	if slices.ContainsFunc(s.members, func(m member) bool { return modeOf(m.Workload, req) != s.mode }) {
+		s.mode = migration.Live // one member's fallback must not cost the others their memory
 	}
 	return s, nil
 }
@@ -153,6 +157,7 @@ func (mv *Moves) checkSet(ctx context.Context, s *set, to string) (Examination, 
 		return all[0], err
 	}
 	exam := all[0]
+	exam.ranks = s.ranks
 	exam.Findings = slices.Concat(mv.checkTogether(s, to), exam.Findings)
 	for i, m := range s.members[1:] {
 		exam.otherMembers = append(exam.otherMembers, examinedMember{m.Workload, all[i+1]})
@@ -197,6 +202,8 @@ func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 		case f.With == "" || !s.has(f.With):
 		case f.Check == workerapi.CheckSet:
 			f.Grade, f.Mend = "", ""
+		case f.Check == workerapi.CheckCold:
+			f = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: f.With + " depends on it, and is stopped first"}
 		default:
 			f = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: "its connections that need " + f.With + " move with both"}
 		}
@@ -261,7 +268,12 @@ func (mv *Moves) checkTogether(s *set, to string) (all []workerapi.Finding) {
 			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set")
 		} else if !facts.Bridges && s.isBridged() {
 			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set with these containers")
+		} else if s.ranks != nil && facts.Format < coldSetFormat {
+			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set cold")
 		}
+	}
+	if s.ranks != nil && mv.node.Format() < coldSetFormat {
+		refuse(mv.node.Name, "upgrade all coordinators; drover status shows which are older", "some coordinators run an older release, which cannot move a set cold")
 	}
 	if len(all) == 0 {
 		all = append(all, workerapi.Finding{

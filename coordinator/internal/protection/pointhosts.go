@@ -145,10 +145,13 @@ func (pr *Protector) examineAgain(ctx context.Context, of candidate) {
 	}
 }
 
-// findPointHosts refuses a protection if no host can keep the points of the workload and restore it from them.
-func (pr *Protector) findPointHosts(ctx context.Context, w record.Workload) error {
-	for {
-		view := pr.View(time.Now())
+// findPointHosts refuses a protection if no host can keep the points of its workloads and restore them.
+func (pr *Protector) findPointHosts(ctx context.Context, all []record.Workload) error {
+	for i := 0; i < len(all); i++ {
+		w, view := all[i], pr.View(time.Now())
+		for _, one := range all {
+			view.Workloads[one.Name] = one
+		}
 		hosts, why := view.PointHosts(w)
 		switch {
 		case len(hosts) == 0 && view.Early():
@@ -157,16 +160,19 @@ func (pr *Protector) findPointHosts(ctx context.Context, w record.Workload) erro
 		case len(hosts) == 0:
 			return errs.New(errs.Refused, "%s", why.Text).WithNext("%s", why.Command)
 		case w.Life != record.Started || w.Migration != "": // the doctor is asked before the first point is taken
-			return nil
+			continue
 		}
 		var names []string
 		for _, h := range hosts {
 			names = append(names, h.Name)
 		}
-		if refused, err := pr.examinePointHosts(ctx, w, names); err != nil || !refused {
+		if refused, err := pr.examinePointHosts(ctx, w, names); err != nil {
 			return err
+		} else if refused {
+			i = -1 // all get other hosts
 		}
 	}
+	return nil
 }
 
 // cannotRestore asks the doctor about the hosts in an order that have no points of the tree yet. It reports whether the
@@ -245,14 +251,14 @@ func (pr *Protector) examinePointHost(
 		pr.noteSet(ctx, w, inv.Findings)
 		pr.noteLosses(w.Name, inv.Findings)
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
-		inv.SetAddresses = pr.addressesOfSet(w)
+		inv.SetAddresses, inv.MustRestart = pr.addressesOfSet(w), pr.inSet(w)
 		exam, err := pr.moves.CheckTarget(ctx, w, host, asInPoints(inv, whole))
 		if err != nil {
 			return none, err
 		}
 		exam.Findings = slices.DeleteFunc(exam.Findings, func(f workerapi.Finding) bool {
 			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
-			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints
+			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints || pr.settledTogether(w, host, f)
 		})
 		if !exam.Unfinished() {
 			why, fix := exam.Objections()

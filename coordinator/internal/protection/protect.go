@@ -5,6 +5,7 @@ package protection
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -91,7 +92,11 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	if err := mayHoldOutput(w, view.Hosts[w.Owner]); err != nil {
 		return api.Workload{}, err
 	}
-	if err := pr.findPointHosts(ctx, w); err != nil {
+	others, err := pr.sharing(w, p)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	if err := pr.findPointHosts(ctx, append([]record.Workload{w}, others...)); err != nil {
 		for _, host := range p.To { // a mistyped name is the likelier cause
 			if _, unknown := pr.node.Host(host); unknown != nil {
 				return api.Workload{}, unknown
@@ -100,9 +105,6 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		return api.Workload{}, err
 	}
 	if err := pr.mayCopyOffsite(ctx, w); err != nil {
-		return api.Workload{}, err
-	}
-	if err := pr.mayShare(ctx, w, p); err != nil {
 		return api.Workload{}, err
 	}
 	if err := pr.node.Record(ctx, record.WorkloadProtect{Name: name, Protection: &p}); err != nil {
@@ -126,35 +128,35 @@ func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, 
 	return pr.status.Workload(ctx, name)
 }
 
-// mayShare refuses a protection whose workloads cannot have restore points taken at the same instant.
-func (pr *Protector) mayShare(ctx context.Context, w record.Workload, p api.Protection) error {
+// sharing returns the workloads in p.With as they would be with that protection. It refuses if they cannot have restore
+// points of the same instants as w.
+func (pr *Protector) sharing(w record.Workload, p api.Protection) (others []record.Workload, _ error) {
 	for _, name := range p.With {
 		other, err := pr.node.Workload(name)
 		switch {
 		case err != nil:
-			return err
+			return nil, err
 		case name == w.Name:
-			return errs.New(errs.Invalid, "%s is named twice", name)
+			return nil, errs.New(errs.Invalid, "%s is named twice", name)
 		case other.Ended():
-			return errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, other.Life).
+			return nil, errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, other.Life).
 				WithNext("drover show %s", name)
 		case w.Migration != "" || other.Migration != "":
-			return errs.New(errs.Conflict, "%s or %s is being moved: only on one host can they have points of one instant",
+			return nil, errs.New(errs.Conflict, "%s or %s is being moved: only on one host can they have points of one instant",
 				w.Name, name).WithNext("try again when they have moved")
 		case other.Owner != w.Owner:
-			return errs.New(errs.Refused,
+			return nil, errs.New(errs.Refused,
 				"%s runs on %s and %s on %s: only on one host can they have restore points of one instant", w.Name, w.Owner,
 				name, other.Owner).WithNext("drover migrate %s --to %s", name, w.Owner)
 		}
 		if err := mayJoin(w, other, p); err != nil {
-			return err
+			return nil, err
 		}
 		pr.protections.again(name)
 		own := p
+		own.With = append(slices.DeleteFunc(slices.Clone(p.With), func(n string) bool { return n == name }), w.Name)
 		other.Protection = &own
-		if err := pr.findPointHosts(ctx, other); err != nil {
-			return err
-		}
+		others = append(others, other)
 	}
-	return nil
+	return others, nil
 }

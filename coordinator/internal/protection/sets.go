@@ -2,6 +2,7 @@ package protection
 
 import (
 	"context"
+	"slices"
 
 	"drover/coordinator/record"
 	workerapi "drover/worker/api"
@@ -24,4 +25,21 @@ func (pr *Protector) noteSet(ctx context.Context, w record.Workload, findings []
 	if err := pr.node.Record(ctx, label); err != nil {
 		pr.node.Log.Warn("a recovery may part workloads that talk to each other", "workload", w.Name, "others", tied, "error", err)
 	}
+}
+
+// inSet reports whether w's set has other members.
+func (pr *Protector) inSet(w record.Workload) (is bool) {
+	pr.node.Read(func(s *record.State) { is = len(s.SetOf(s.Workloads[w.Name])) > 0 })
+	return is
+}
+
+// jointFormat is the first format whose workers take and restore the points of members that have a volume in common, or a
+// unix connection between them.
+const jointFormat = 9
+
+// settledTogether reports whether a finding about w is no obstacle to its points on a host, because the workload that it
+// names has points of the same instants.
+func (pr *Protector) settledTogether(w record.Workload, host string, f workerapi.Finding) bool {
+	return w.Protection != nil && slices.Contains(w.Protection.With, f.With) && (f.Check == "volumes" || f.Resettable) &&
+		min(pr.fleet.Report(w.Owner).Facts.Format, pr.fleet.Report(host).Facts.Format) >= jointFormat
 }

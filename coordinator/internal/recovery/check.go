@@ -31,7 +31,8 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 		workloads = append(workloads, w)
 	}
 	out := []api.RecoverForecast{}
-	taken := map[string]int64{} // by host: memory
+	taken := map[string]int64{}  // by host: memory
+	hosts := map[string]string{} // by set: where its first member would go
 	for _, w := range workloads {
 		o := api.RecoverOptions{Point: req.Point, To: req.To}
 		if slices.Contains(req.Off, w.Owner) {
@@ -40,8 +41,15 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 		f := api.RecoverForecast{Workload: w.Name, From: w.Owner}
 		if rc.recovered(w, o) {
 			f.From, f.To, f.Point, f.Already = w.Recovery.From, w.Recovery.To, w.Recovery.Point, true
-		} else if err := rc.forecast(ctx, w, o, taken, &f); err != nil {
+			out = append(out, f)
+			continue
+		}
+		set := w.Labels[api.SetLabel]
+		o.To = cmp.Or(o.To, hosts[set], rc.hostOfSet(w, o.Off))
+		if err := rc.forecast(ctx, w, o, taken, &f); err != nil {
 			f.Error, f.Next = err.Error(), errs.NextOf(err)
+		} else if set != "" {
+			hosts[set] = f.To
 		}
 		out = append(out, f)
 	}

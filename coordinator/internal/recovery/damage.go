@@ -18,13 +18,15 @@ const mostCopies = 6
 // fails, the previous owner gets it back. A host that meets damage lists its copy as damaged, so the next attempt takes
 // another copy, or says which older point there is.
 func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptions) (out api.Recovered, err error) {
-	done, err := rc.awaitTurn(ctx, name, o)
+	done, err := rc.awaitTurn(ctx, name)
 	if err != nil {
 		return out, err
 	}
 	defer done()
+	var with []string
 	for range mostCopies {
 		if out, err = rc.recoverOnce(ctx, name, o); err == nil {
+			with = append(with, out.With...)
 			if err = rc.awaitMemory(ctx, out.Workload); workerapi.DamageIn(err) != "" {
 				o.Off, o.Reason = "", "" // it has another owner now
 			}
@@ -34,6 +36,14 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 		}
 		rc.node.Log.Warn("a recovery has met a damaged restore point", "workload", name, "error", err)
 	}
+	for _, other := range with {
+		if w, unknown := rc.lifecycle.Current(ctx, other); unknown == nil && err == nil {
+			if err = rc.awaitMemory(ctx, w); err != nil {
+				err = errs.New(errs.KindOf(err), "%s of its set: %w", other, err).WithNext("drover recover %s", other)
+			}
+		}
+	}
+	out.With = with
 	return out, err
 }
 

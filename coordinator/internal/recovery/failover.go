@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -74,8 +75,8 @@ func (rc *Recovery) recoverAutomatically(ctx context.Context) {
 			}
 		})
 		found, next := rc.casualties(auto, outages)
-		for _, one := range found {
-			work.Go(func() { rc.attemptFailover(ctx, one) })
+		for _, group := range bySet(found) {
+			work.Go(func() { rc.attemptFailovers(ctx, group) })
 		}
 		wait.Sleep(ctx, time.Until(next))
 	}
@@ -89,6 +90,7 @@ func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage
 	defer ls.mu.Unlock()
 	now, before := time.Now(), ls.progress
 	next, ls.progress = now.Add(failoverTick), map[string]*attempt{}
+	ready := map[string]bool{}
 	for _, w := range auto {
 		due, counts := ls.table.Due(w)
 		if counts && due.After(now) && due.Before(next) {
@@ -109,10 +111,19 @@ func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage
 		case now.Before(a.notBefore):
 		case failover.AwaitsBoot(w, now):
 		default:
-			if expiry := ls.table.Revoke(w, now); expiry != nil || w.Life == record.Lost {
-				a.running, found = true, append(found, casualty{w, expiry, fallsBack(w.Protection, a.unrestorable)})
-			}
+			ready[w.Name] = counts && !now.Before(due) || w.Life == record.Lost
 		}
+	}
+	for _, w := range auto {
+		if !ready[w.Name] {
+			continue
+		}
+		a := ls.progress[w.Name]
+		if why := rc.waitsForSetLocked(w, auto, ready, now); why.Code != "" {
+			a.delay(now, 0, cmp.Or(a.why, why))
+			continue
+		}
+		a.running, found = true, append(found, casualty{w, ls.table.Revoke(w, now), fallsBack(w.Protection, a.unrestorable)})
 	}
 	return found, next
 }
@@ -141,9 +152,8 @@ func leftToOwner(w record.Workload, o Outage) reason.Reason {
 		o.Maintenance, w.Owner, w.Name).WithCommand("drover maintenance show %s", o.Maintenance)
 }
 
-// attemptFailover tries once to recover a workload, and notes what came of it.
-func (rc *Recovery) attemptFailover(ctx context.Context, w casualty) {
-	err := rc.failOver(ctx, w)
+// noteAttempt notes what came of an attempt to recover a workload.
+func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 	if err != nil && ctx.Err() == nil {
 		rc.node.Log.Warn("a workload could not be recovered automatically yet", "workload", w.Name, "error", err)
 	}
@@ -167,26 +177,24 @@ func (rc *Recovery) attemptFailover(ctx context.Context, w casualty) {
 		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover points "+w.Name)))
 }
 
-// failOver recovers a workload. After a failed recovery it prefers the old tree, if its host has reported that as
-// fenced.
-func (rc *Recovery) failOver(ctx context.Context, w casualty) error {
+// withoutPoint handles a workload that is not to be restored from a point now. After a failed recovery it prefers the old
+// tree, if its host has reported that as fenced.
+func (rc *Recovery) withoutPoint(ctx context.Context, w casualty) (handled bool, _ error) {
 	left, _ := rc.fleet.Status(w.Owner, w.Name)
 	switch r := w.Recovery; {
 	case w.Migration != "":
-		return rc.abandonMigration(ctx, w)
+		return true, rc.abandonMigration(ctx, w)
 	case w.ByHand:
-		return errs.New(errs.Refused, "it was lost while no coordinator was there, so a person decides").
+		return true, errs.New(errs.Refused, "it was lost while no coordinator was there, so a person decides").
 			WithNext("drover recover %s", w.Name)
 	case w.Vouched() && w.Recovery.Epoch+1 == w.Epoch:
-		return errs.New(errs.Refused, "%s vouched that host %s was off, and that recovery failed", r.By, w.Owner).
+		return true, errs.New(errs.Refused, "%s vouched that host %s was off, and that recovery failed", r.By, w.Owner).
 			WithNext("drover recover %s", w.Name)
 	case w.expiry == nil && left.State == workload.Fenced && !rc.fleet.Silent(w.Owner, time.Now()):
 		_, err := rc.lifecycle.TakeBack(ctx, w.Workload, api.ContinueOptions{Host: w.Owner})
-		return err
-	case left.State == workload.Stopped:
-		return rc.restoreCasualty(ctx, w, migration.Stopped)
+		return true, err
 	}
-	return rc.restoreCasualty(ctx, w, migration.Running)
+	return false, nil
 }
 
 // restoreCasualty records the verdict, and has the workload restored from its newest point.
@@ -196,7 +204,7 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 		return err
 	}
 	defer release()
-	point, err := rc.failoverPoint(ctx, w)
+	point, err := rc.failoverPoint(ctx, w, "")
 	if err != nil {
 		return err
 	}
@@ -235,8 +243,8 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 }
 
 // failoverPoint returns the newest restore point on a host that can take the workload over. Among hosts with the same
-// point, the one on which the last recovery failed is chosen last.
-func (rc *Recovery) failoverPoint(ctx context.Context, w casualty) (api.Point, error) {
+// point, preferred is chosen first, and the one on which the last recovery failed last.
+func (rc *Recovery) failoverPoint(ctx context.Context, w casualty, preferred string) (api.Point, error) {
 	if time.Since(rc.fleet.Since) < heardWithin && rc.protection.View(time.Now()).Early() {
 		return api.Point{}, errs.New(errs.Unavailable, "not all hosts have told the new leader which points they keep")
 	}
@@ -258,6 +266,9 @@ func (rc *Recovery) failoverPoint(ctx context.Context, w casualty) (api.Point, e
 		return api.Point{}, noPoints(w.Workload, unheard)
 	}
 	best, err := protect.ChoosePoint(w.Workload, rc.ofOneInstant(ctx, points), api.RecoverOptions{}, func(host string) int64 {
+		if host == preferred {
+			return math.MaxInt64
+		}
 		if r := w.Recovery; r != nil && r.Failed && r.To == host {
 			return -1
 		}

@@ -33,11 +33,19 @@ func (rc *Recovery) bringBack(
 		}
 		return st, err
 	})
-	if end := out.Status.End; err == nil && filesOnly && end != nil && end.Failed() {
-		err = errs.New(errs.Failed, "%s has its files back on %s, but did not start: %s", w.Name, w.Owner, end).
-			WithNext("drover logs %s may say why; then: drover start %[1]s", w.Name)
+	if err == nil && filesOnly {
+		err = failedStart(out)
 	}
 	return out, err
+}
+
+// failedStart returns an error if a workload has not come up on the files of a point.
+func failedStart(w api.Workload) error {
+	if end := w.Status.End; end != nil && end.Failed() {
+		return errs.New(errs.Failed, "%s has its files back on %s, but did not start: %s", w.Name, w.Owner, end).
+			WithNext("drover logs %s may say why; then: drover start %[1]s", w.Name)
+	}
+	return nil
 }
 
 // adviseFilesOnly adds the advice to use --files-only to the error of a recovery whose processes could not be restored.

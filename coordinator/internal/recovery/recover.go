@@ -84,12 +84,12 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if o.To == "" {
 		o.To = rc.hostOfSet(w, o.Off)
 	}
-	point, vouched, err := rc.mayRecover(ctx, w, o)
-	if errors.Is(err, errEndUnrecorded) && rc.awaitEnd(ctx, &w) {
-		point, vouched, err = rc.mayRecover(ctx, w, o)
-	}
+	point, vouched, err := rc.mayRecoverSoon(ctx, &w, o)
 	if err != nil {
 		return out, err
+	}
+	if others := rc.downWith(w, o); len(others) > 0 {
+		return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched}, others, o)
 	}
 	earlier := point.Earlier
 	if point, err = rc.fetch(ctx, w, point, o.To); err != nil {
@@ -127,6 +127,15 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		err = notOff(w, o.Off, holder)
 	}
 	return out, err
+}
+
+// mayRecoverSoon is mayRecover, but waits for the record if the tree has only just ended. It then updates w.
+func (rc *Recovery) mayRecoverSoon(ctx context.Context, w *record.Workload, o api.RecoverOptions) (api.Point, bool, error) {
+	point, vouched, err := rc.mayRecover(ctx, *w, o)
+	if errors.Is(err, errEndUnrecorded) && rc.awaitEnd(ctx, w) {
+		return rc.mayRecover(ctx, *w, o)
+	}
+	return point, vouched, err
 }
 
 // errEndUnrecorded means that the owner knows that a tree has ended, but the record will learn it only from the next
@@ -208,9 +217,10 @@ func (rc *Recovery) recovered(w record.Workload, o api.RecoverOptions) bool {
 		rc.fleet.Silent(w.Owner, time.Now()) {
 		return false
 	}
-	later := o.Point.Sub(r.Point) // of points in the same second
+	later := o.Point.Sub(r.Point)                                         // of points in the same second
+	withSet := r.Asked && w.Labels[api.SetLabel] != "" && o.Off == r.From // the same request for another member has recovered it
 	return (o.To == "" || o.To == r.To) && (o.Off == "" || o.Off == r.From) &&
-		(o.Point.IsZero() || later >= 0 && later < time.Second)
+		(o.Point.IsZero() || later >= 0 && (later < time.Second || withSet))
 }
 
 // isGone returns nil if the workload cannot be running on its owner: the host has reported the tree's end, or the

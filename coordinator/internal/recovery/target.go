@@ -15,7 +15,7 @@ import (
 const crowded = 10
 
 // preference ranks a host among those that have the same restore point of a workload; higher is better. The rank is
-// normally the free memory. The members of a set are recovered one by one and must end up on the same host. They
+// normally the free memory. The members of a set may be recovered one by one, and must end up on the same host. They
 // therefore follow a member that is already alive, and otherwise rank hosts by total memory, which their own recoveries
 // do not change.
 func (rc *Recovery) preference(w record.Workload, host string) int64 {
@@ -49,12 +49,12 @@ func (rc *Recovery) otherMembers(w record.Workload) (all []record.Workload) {
 	return all
 }
 
-// awaitTurn waits until no other member of a workload's set is being recovered, if the workload is to follow them. Members
-// that chose at the same time could choose different hosts. The caller runs done afterwards.
-func (rc *Recovery) awaitTurn(ctx context.Context, name string, o api.RecoverOptions) (done func(), err error) {
+// awaitTurn waits until no other member of a workload's set is being recovered, which may bring this one back
+// too. The caller runs done afterwards.
+func (rc *Recovery) awaitTurn(ctx context.Context, name string) (done func(), err error) {
 	w, _ := rc.node.Workload(name) // the recovery reports an unknown one
 	set := w.Labels[api.SetLabel]
-	if set == "" || o.To != "" {
+	if set == "" {
 		return func() {}, nil
 	}
 	if !wait.Until(ctx, 20*time.Millisecond, func() (free bool) { done, free = rc.sets.Take(set); return free }) {

@@ -17,6 +17,7 @@ const (
 	NoHostForPoints   = "no-host-for-points"
 	GroupNotApart     = "group-not-apart"
 	SetApart          = "set-apart"
+	SetUnprotected    = "set-unprotected"
 	HostInUse         = "host-in-use"
 	ConnectionsPass   = "connections-pass"
 	AddressUnsettled  = "address-unsettled"
@@ -141,6 +142,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected workload than should."},
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
 	{SetApart, "Members of a set live on different hosts, so they may not reach each other."},
+	{SetUnprotected, "Only some members of a set are protected, or recovered automatically, so a recovery would bring back a part."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{ConnectionsPass, "Connections of a workload that is elsewhere pass through the host, and would break with it."},
 	{AddressUnsettled, "The network outside still delivers an announced address to the host that its workload has left."},

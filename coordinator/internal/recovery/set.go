@@ -1,0 +1,194 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/workload"
+	"drover/internal/rpc"
+	workerapi "drover/worker/api"
+)
+
+// A set is recovered on one host, or not at all. Every member is checked and has its point there before the record gives
+// any of them away, and the host lets none run until it has rebuilt all.
+
+// member is a workload that is recovered with its set.
+type member struct {
+	record.Workload
+	point   api.Point
+	vouched bool           // see mayRecover
+	expiry  *record.Expiry // see casualty
+	final   migration.FinalState
+}
+
+// downWith returns the protected members of w's set that have gone down with it. It returns none if their host still runs
+// a member, or is about to: the files there are newer than any point.
+func (rc *Recovery) downWith(w record.Workload, o api.RecoverOptions) (down []record.Workload) {
+	if o.Alone {
+		return nil
+	}
+	var all []record.Workload
+	rc.node.Read(func(s *record.State) { all = s.SetOf(w) })
+	_, removed := rc.node.Host(w.Owner)
+	hostDown := removed != nil || rc.fleet.Silent(w.Owner, time.Now())
+	for _, other := range all {
+		switch goesOn := !other.Ended() || other.End.Restarts(); {
+		case other.Owner != w.Owner:
+		case goesOn && !hostDown:
+			return nil
+		case other.Protection == nil:
+		case goesOn || other.Life == record.Lost || other.Life == w.Life: // one that had ended before its host stays so
+			down = append(down, other)
+		}
+	}
+	return down
+}
+
+// recoverSet is the rest of recoverOnce for a workload whose set is down. The caller has claimed and checked first.
+func (rc *Recovery) recoverSet(ctx context.Context, first member, others []record.Workload, o api.RecoverOptions) (out api.Recovered, err error) {
+	asked := o
+	o.To, first.final = cmp.Or(o.To, first.point.Host), o.Final
+	all := []member{first}
+	for _, w := range others {
+		release, err := rc.lifecycle.Starting(w.Name)
+		if err != nil {
+			return out, err
+		}
+		defer release()
+		m := member{Workload: w, final: o.Final}
+		if m.point, m.vouched, err = rc.mayRecoverSoon(ctx, &m.Workload, o); err != nil {
+			return out, errs.New(errs.KindOf(err), "%s is recovered with %s of its set: %w", first.Name, w.Name, err).
+				WithNext("%s; or recover the others one by one, with --alone", cmp.Or(errs.NextOf(err), "drover show "+w.Name))
+		}
+		all = append(all, m)
+	}
+	back, err := rc.restoreSet(ctx, all, o)
+	if err != nil {
+		return out, adviseFilesOnly(err, first.Name, asked)
+	}
+	out.Workload, out.Recovery, out.Without = back[0], *all[0].Recovery, rc.notBackAt(first.point, nil)
+	out.Workload.Status.Notes = nil
+	for i, w := range back {
+		for _, note := range append(w.Status.Notes, earlierNote(w.Name, *all[i].Recovery)) {
+			if note != "" {
+				out.Workload.Status.Notes = append(out.Workload.Status.Notes, w.Name+": "+note)
+			}
+		}
+		if i > 0 {
+			out.With = append(out.With, w.Name)
+		}
+		if o.FilesOnly {
+			err = cmp.Or(err, failedStart(w))
+		}
+	}
+	return out, err
+}
+
+// restoreSet gives the members to the host o.To, and has them restored there. It updates their records in all. The caller
+// has claimed them.
+func (rc *Recovery) restoreSet(ctx context.Context, all []member, o api.RecoverOptions) ([]api.Workload, error) {
+	for i, m := range all {
+		free, err := rc.lifecycle.ClaimAddress(m.Spec)
+		if err != nil {
+			return nil, err
+		}
+		defer free()
+		if all[i].point, err = rc.fetch(ctx, m.Workload, m.point, o.To); err != nil {
+			return nil, err
+		}
+		all[i].point.Earlier = m.point.Earlier
+	}
+	for _, m := range all {
+		if m.expiry == nil {
+			if err := rc.lifecycle.Relinquish(ctx, m.Workload, o.To, m.vouched); err != nil {
+				return nil, err
+			}
+		}
+	}
+	req, failed := rc.giveSet(ctx, all, o)
+	var states []workload.Status
+	if failed == nil {
+		states, failed = rc.orderSet(ctx, o.To, req)
+	}
+	if errors.Is(failed, rpc.ErrUnknownCall) {
+		return rc.oneByOne(ctx, all, req)
+	}
+	back, first := make([]api.Workload, len(all)), error(nil)
+	for i := range req.Members { // after a failure, this returns each to its former owner
+		var err error
+		back[i], err = rc.lifecycle.Order(ctx, all[i].Workload, "recover", func(workerapi.Calls) (workload.Status, error) {
+			if failed != nil {
+				return workload.Status{}, failed
+			}
+			return states[i], nil
+		})
+		first = cmp.Or(first, err)
+	}
+	if len(req.Members) < len(all) {
+		return nil, failed
+	}
+	return back, first
+}
+
+// giveSet records the recovery of each member, and returns the order for their new host. After an error, the order lists
+// those that were recorded.
+func (rc *Recovery) giveSet(ctx context.Context, all []member, o api.RecoverOptions) (req workerapi.SetRestore, _ error) {
+	for i, m := range all {
+		p := m.point
+		change := record.WorkloadRecover{
+			Name: m.Name, Epoch: m.Epoch, To: o.To, Point: p.Time, PointEpoch: p.Epoch, PointNumber: p.Number, Earlier: p.Earlier,
+			Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly && m.final != migration.Stopped, Expiry: m.expiry,
+		}
+		if m.vouched {
+			change.Off, change.Reason = o.Off, o.Reason
+		}
+		if change.Resumed = m.Output.Covers(p) && !change.FilesOnly; change.Resumed {
+			p.Dir = p.Resume
+		}
+		w, err := rc.lifecycle.Give(ctx, m.Name, change)
+		if err != nil {
+			return req, err
+		}
+		rc.node.Log.Warn("a workload is recovered with its set", "workload", m.Name, "from", m.Owner, "to", o.To, "point", p.Time,
+			"declared_off", m.vouched, "lease_expired", m.expiry != nil)
+		all[i].Workload, all[i].point = w, p
+		req.Members = append(req.Members, workerapi.MemberRestore{
+			Name: w.Name, Dir: p.Dir, Final: m.final, Epoch: w.Epoch, Key: w.PointsKey, FilesOnly: change.FilesOnly,
+		})
+	}
+	return req, nil
+}
+
+// orderSet has a host restore a set, and returns the state of each member.
+func (rc *Recovery) orderSet(ctx context.Context, host string, req workerapi.SetRestore) ([]workload.Status, error) {
+	h, err := rc.node.Host(host)
+	if err != nil {
+		return nil, err
+	}
+	states, err := rc.fleet.Worker(h).RestoreSet(ctx, req)
+	if err == nil && len(states) != len(req.Members) {
+		err = errs.New(errs.Failed, "host %s has answered for %d of %d members", host, len(states), len(req.Members))
+	}
+	return states, err
+}
+
+// oneByOne restores a set on a host of an older release. Members with an address come first: the others may use that.
+func (rc *Recovery) oneByOne(ctx context.Context, all []member, req workerapi.SetRestore) (back []api.Workload, first error) {
+	back = make([]api.Workload, len(all))
+	for _, addressed := range []bool{true, false} {
+		for i, m := range all {
+			if addressed == (m.Spec.Address != "") {
+				var err error
+				back[i], err = rc.bringBack(ctx, m.Workload, m.point, m.final, req.Members[i].FilesOnly)
+				first = cmp.Or(first, err)
+			}
+		}
+	}
+	return back, first
+}

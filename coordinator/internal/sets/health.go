@@ -1,0 +1,53 @@
+// Package sets has the pure decisions about a set as a whole: the order of its members, and whether all are protected.
+package sets
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/model/reason"
+)
+
+// PartlyProtected returns a problem for each set of which a recovery, or an automatic one, would bring back only some of
+// the living members.
+func PartlyProtected(s *record.State) (all []api.Problem) {
+	sets := map[string][]record.Workload{}
+	for _, w := range s.Workloads {
+		if set := w.Labels[api.SetLabel]; set != "" && !w.Ended() {
+			sets[set] = append(sets[set], w)
+		}
+	}
+	for _, set := range slices.Sorted(maps.Keys(sets)) {
+		what := "protected"
+		have, lack := split(sets[set], func(w record.Workload) bool { return w.Protection != nil })
+		if len(lack) == 0 {
+			what = "recovered automatically"
+			have, lack = split(sets[set], record.Workload.Auto)
+		}
+		if len(have) > 0 && len(lack) > 0 {
+			all = append(all, api.Problem{
+				Subject: api.Subject{Kind: api.KindWorkload, Name: have[0]}, Severity: api.HealthWarning,
+				Reason: reason.New(reason.SetUnprotected, "set %s is %s only in part: %s, but not %s", set, what, strings.Join(have, ", "), strings.Join(lack, ", ")).
+					WithCommand("drover protect %s", have[0]),
+			})
+		}
+	}
+	return all
+}
+
+// split returns the sorted names of the members that pass a test, and of the others.
+func split(members []record.Workload, test func(record.Workload) bool) (pass, fail []string) {
+	for _, w := range members {
+		if test(w) {
+			pass = append(pass, w.Name)
+		} else {
+			fail = append(fail, w.Name)
+		}
+	}
+	slices.Sort(pass)
+	slices.Sort(fail)
+	return pass, fail
+}
