@@ -21,7 +21,7 @@ import (
 var pageDoctor = page{
 	use:   "doctor [WORKLOAD]",
 	short: "check whether a workload can move to a host",
-	long: `Checks a workload and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
+	long: `Checks a workload, or a set, and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
   GO            no obstacle; only --verbose prints these in full
   GO-WITH-FLAG  needs special handling, which drover applies
@@ -73,6 +73,9 @@ func (a *app) cmdDoctor() *cobra.Command {
 		var report api.DoctorReport
 		var err error
 		if spec.Name == "" {
+			if args[0], err = c.workloadName(ctx, args[0], set.Alone); err != nil {
+				return err
+			}
 			options := workerapi.MoveOptions{Mode: mode, ResetConnections: tree.given.ResetConnections}
 			report, err = a.examine(ctx, c, api.MigrateRequest{Workload: args[0], To: to, Options: options, Set: setRequest(set)})
 		} else {

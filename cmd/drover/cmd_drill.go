@@ -22,6 +22,8 @@ var pageDrill = page{
 
 A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy only has to run.
 
+WORKLOAD may be a set, or any member of one. The copies of all protected members then run together and reach each other. The given probes are for the named member; in a set, for the one with an address.
+
 The report gives the age of the point, which is the work that would be lost, and the time until the copy ran and answered. drover drills lists earlier reports.
 
 A site plan (see drover recover) is drilled group by group, with its probes and time limits. The report adds the worst loss and the total recovery time. Workloads that cannot be drilled are skipped.
@@ -49,7 +51,15 @@ func (a *app) cmdDrill() *cobra.Command {
 	var probes probeFlags
 	var sel selectorFlag
 	cmd := a.command(pageDrill, a.ask(func(ctx context.Context, c *cluster, _ []string) (err error) {
-		if req.Workloads, err = sel.workloadNames(ctx, c, req.Workloads); err != nil {
+		var named []string
+		for _, typed := range req.Workloads {
+			member, err := c.workloadName(ctx, typed, false)
+			if err != nil {
+				return err
+			}
+			named = union(named, []string{member})
+		}
+		if req.Workloads, err = sel.workloadNames(ctx, c, named); err != nil {
 			return err
 		}
 		if cron == "" {

@@ -15,7 +15,7 @@ import (
 var pageMigrations = page{
 	use:   "migrations [WORKLOAD]",
 	short: "list migrations, newest first",
-	long:  `Lists migrations, newest first: running ones with their phase, finished ones with their outcome and blackout. A workload name limits the list to that workload.`,
+	long:  `Lists migrations, newest first: running ones with their phase, finished ones with their outcome and blackout. A workload name limits the list to that workload. The move of a set is one row, with its longest pause; --verbose and --json list each member.`,
 	example: `drover migrations
 drover migrations web --json`,
 	exits: exits{errs.NotFound: "there is no such workload"},
@@ -31,6 +31,7 @@ func (a *app) cmdMigrations() *cobra.Command {
 			if err := workload.ValidName("workload", name); err != nil {
 				return err
 			}
+			name, _ = c.workloadName(ctx, name, false) // it fails only with --alone
 		}
 		all, err := c.Migrations(ctx, name)
 		if err != nil {

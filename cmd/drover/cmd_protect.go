@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,6 +29,8 @@ The newest point is always kept. --keep retains more: "1h" keeps all from the la
 
 --tcp, --http and --command are saved as probes for drover drill. Every viewer can read them.
 
+WORKLOAD may be a set, or any member of one. All members are then protected as by --with, on hosts that have their programs, units and users. --alone protects only the one, and drover health warns of the rest.
+
 --with protects other workloads on the same host with points of the same instant, so that they are consistent after a recovery. Each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it. They share their settings: those not given are taken from the protected ones, and none may lose any by joining.
 
 --offsite also copies a point at each --offsite-every interval to a bucket or a directory, encrypted, and sends only the blocks that are not there yet. The storing hosts do that, with the keys in their /etc/drover/offsite.yaml. Off-site points go only by --offsite-keep; they stay after drover unprotect and drover rm.
@@ -36,7 +39,7 @@ Points are stored on hosts that pass the doctor's checks. Such a host is replace
 
 Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points, or ends the off-site copying, only with --force.
 
-The command waits for the first point, and the first off-site one, unless --detach is given. ctrl-C ends only the wait.`,
+The command waits for the first point of each, and the first off-site one, unless --detach is given. ctrl-C ends only the wait.`,
 		example: `drover protect web
 drover protect cache --every 10s --copies 2
 drover protect shop --every 5s --with db --with cache
@@ -53,47 +56,63 @@ drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 	pageUnprotect = page{
 		use:   "unprotect WORKLOAD",
 		short: "stop taking restore points of a workload",
-		long:  `Ends a workload's protection and deletes its restore points. If the workload is lost or its host is silent, the points remain until it runs again or is removed.`,
+		long: `Ends a workload's protection and deletes its restore points. If the workload is lost or its host is silent, the points remain until it runs again or is removed.
+
+The name of a set ends the protection of all its members. A single member takes --alone.`,
 		example: `drover unprotect web
 drover unprotect cache`,
-		exits: exits{errs.NotFound: "there is no such workload"},
+		exits: exits{errs.NotFound: "there is no such workload", errs.Refused: "other members of its set would stay protected; see --alone"},
 	}
 )
 
 func (a *app) cmdProtect() *cobra.Command {
 	var p api.Protection
 	var keep string
-	var detach, reset, force bool
+	var detach, reset, force, alone bool
 	var flags *pflag.FlagSet
 	var probes probeFlags
 	var auto leaseFlags
 	var offsite offsiteFlags
-	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if !reset {
-			if err := keepUnnamed(ctx, c, name, &p, flags.Changed); err != nil {
-				return err
-			}
-		}
-		if err := offsite.apply(&p, flags.Changed); err != nil {
-			return err
-		}
-		if reset || flags.Changed("keep") {
-			if err := a.mindHistory(ctx, c, name, p, force || flags.Changed("keep")); err != nil {
-				return err
-			}
-		}
-		if reset || flags.Changed("offsite") || flags.Changed("offsite-keep") {
-			if err := a.mindOffsite(ctx, c, name, p, flags.Changed, force); err != nil {
-				return err
-			}
-		}
-		w, err := c.Protect(ctx, name, p)
+	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, typed string) error {
+		name, err := c.workloadName(ctx, typed, alone)
 		if err != nil {
 			return err
 		}
-		a.warn(w.Losses)
+		one := func(name string, p api.Protection, named func(string) bool) (none api.Workload, _ error) {
+			if !reset {
+				if err := keepUnnamed(ctx, c, name, &p, named); err != nil {
+					return none, err
+				}
+			}
+			if err := offsite.apply(&p, flags.Changed); err != nil {
+				return none, err
+			}
+			if reset || flags.Changed("keep") {
+				if err := a.mindHistory(ctx, c, name, p, force || flags.Changed("keep")); err != nil {
+					return none, err
+				}
+			}
+			if reset || flags.Changed("offsite") || flags.Changed("offsite-keep") {
+				if err := a.mindOffsite(ctx, c, name, p, flags.Changed, force); err != nil {
+					return none, err
+				}
+			}
+			return c.Protect(ctx, name, p)
+		}
+		w, with, err := setProtection{p, flags.Changed, alone, reset, one}.apply(ctx, c, name)
+		if err != nil {
+			return err
+		}
+		if a.warn(w.Losses); len(with) > 0 {
+			a.Say("%s is protected with %s", name, strings.Join(with, ", "))
+		}
 		if a.warnOfNoRecoveryKey(ctx, c); detach {
 			return a.Show(render.Workload(w))
+		}
+		for _, other := range with {
+			if _, err := a.firstPoint(ctx, c, other); err != nil {
+				return err
+			}
 		}
 		return a.awaitPoint(ctx, c, name)
 	}))
@@ -124,6 +143,7 @@ func (a *app) cmdProtect() *cobra.Command {
 	flags.StringSliceVar(&p.With, "with", nil, "workload on the same host to protect at the same instants (repeatable, or a list)")
 	flags.BoolVar(&p.HoldOutput, "hold-output", false,
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
+	flags.BoolVar(&alone, "alone", false, "leave out the other members of its set")
 	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
 	flags.BoolVar(&reset, "reset", false, "reset all other protection settings to their defaults")
 	flags.BoolVar(&force, "force", false, "let --reset delete older points and end the off-site copying")
@@ -131,7 +151,15 @@ func (a *app) cmdProtect() *cobra.Command {
 }
 
 func (a *app) cmdUnprotect() *cobra.Command {
-	return a.command(pageUnprotect, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+	var alone bool
+	cmd := a.command(pageUnprotect, a.askOne(func(ctx context.Context, c *cluster, typed string) error {
+		name, err := c.workloadName(ctx, typed, alone)
+		if err == nil && !alone {
+			err = a.unprotectOthers(ctx, c, name, typed)
+		}
+		if err != nil {
+			return err
+		}
 		w, err := c.Unprotect(ctx, name)
 		if err != nil {
 			return err
@@ -141,6 +169,8 @@ func (a *app) cmdUnprotect() *cobra.Command {
 		}
 		return a.Show(render.Workload(w))
 	}))
+	cmd.Flags().BoolVar(&alone, "alone", false, "leave the other members of its set protected")
+	return cmd
 }
 
 // firstPointPoll is the polling interval while waiting for a workload's first restore point.
@@ -173,6 +203,15 @@ func noPoint(w api.Workload) error {
 
 // awaitPoint shows a workload until its first restore point is complete.
 func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
+	w, err := a.firstPoint(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	return a.Conclude(render.Workload(w))
+}
+
+// firstPoint shows the progress of a workload's first restore point, and returns the workload when that is complete.
+func (a *app) firstPoint(ctx context.Context, c *cluster, name string) (api.Workload, error) {
 	var last api.Workload
 	poll := func(from api.Coordinator, f func(api.Workload) error) error {
 		tick := time.NewTicker(firstPointPoll)
@@ -204,23 +243,23 @@ func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 			}
 			last = e.value
 			if err := a.Update(render.PointProgress(last)); err != nil {
-				return err
+				return last, err
 			}
 		case err := <-ended:
 			switch {
 			case ctx.Err() != nil && render.HasPoint(last):
-				return errs.New(errs.Failed, "stopped waiting: %s is protected, and its first off-site point is still to come", name).
+				return last, errs.New(errs.Failed, "stopped waiting: %s is protected, and its first off-site point is still to come", name).
 					WithNext("drover points %s", name)
 			case ctx.Err() != nil:
-				return errs.New(errs.Failed,
+				return last, errs.New(errs.Failed,
 					"stopped waiting: %s is protected, and its first restore point is still to come", name).
 					WithNext("drover points %s", name)
 			case err != nil:
-				return err
+				return last, err
 			case !render.HasPoint(last) || render.AwaitsOffsite(last):
-				return noPoint(last)
+				return last, noPoint(last)
 			}
-			return a.Conclude(render.Workload(last))
+			return last, nil
 		}
 	}
 }

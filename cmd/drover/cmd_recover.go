@@ -28,6 +28,8 @@ The old tree must be known to have ended. A rebooted host reports that itself, b
 
 An off-site point is fetched if no host has one that fits as well. --from with --recovery-key recovers a workload that this cluster does not know, and restores its protection. That takes the role admin, and --off must name the host on which it ran.
 
+WORKLOAD may be a set, or any member of one. If the set is down, all its protected members are recovered on one host, or none is. --alone recovers only the one.
+
 --host recovers all protected workloads of a host in parallel and reports each result. Like -l, it skips and lists those that had finished, crashed or were stopped before; name such a workload to recover it.
 
 If a workload's host is back, drover start starts it from the files there instead, which are newer than any point.
@@ -74,6 +76,12 @@ func (a *app) cmdRecover() *cobra.Command {
 	var from fromFlags
 	cmd := a.command(pageRecover, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		off.know(ctx, c)
+		var err error
+		if site == nil && len(args) > 0 && from.target == "" {
+			if args[0], err = c.workloadName(ctx, args[0], o.Alone); err != nil {
+				return err
+			}
+		}
 		switch {
 		case dry:
 			return a.checkRecover(ctx, c, args, recovering{host, sel}, site, off, o)
@@ -83,7 +91,6 @@ func (a *app) cmdRecover() *cobra.Command {
 			return a.recoverSeveral(ctx, c, recovering{host, sel}, off.only(o))
 		}
 		one := off.only(o)
-		var err error
 		if from.target == "" {
 			a.announceFetch(ctx, c, args[0], o.To)
 		} else if one, err = from.fetchFor(ctx, a, c, args[0], one); err != nil {
@@ -113,6 +120,8 @@ func (a *app) cmdRecover() *cobra.Command {
 			return badUse(cmd, "--from recovers one WORKLOAD, and has no --dry-run")
 		case len(off.names) > 1 && !plan:
 			return badUse(cmd, "only a plan has workloads of several hosts: --off can be given once")
+		case o.Alone && (plan || len(args) == 0):
+			return badUse(cmd, "--alone is for one WORKLOAD")
 		case plan && cmd.Flags().Changed("final-state"):
 			return badUse(cmd, "the workloads of a plan are to work: --final-state makes no sense")
 		}
@@ -145,6 +154,7 @@ func (a *app) cmdRecover() *cobra.Command {
 	flags.StringVar(&o.To, "to", "",
 		"host to recover on; it fetches the point if it lacks it (default: the storing host with most free memory)")
 	flags.BoolVar(&o.FilesOnly, "files-only", false, "start it afresh on the point's files, without its processes and memory")
+	flags.BoolVar(&o.Alone, "alone", false, "leave the other members of its set as they are")
 	flags.Var(&final, "final-state", "running or stopped (default running)")
 	flags.StringArrayVar(&off.names, "off", nil,
 		"name of the silent host, to confirm that it is permanently off (repeatable with a plan)")
@@ -187,27 +197,32 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 		return err
 	}
 	var results render.Recoveries
-	addressed := map[string]*sync.WaitGroup{} // the members of each set that bring an address, which the others may use
-	for _, w := range chosen {
+	sets := map[string][]int{} // indexes into chosen; a workload that is in no set has an entry of its own
+	for i, w := range chosen {
 		results = append(results, render.RecoveryResult{Name: w.Name})
-		if set := w.Labels[api.SetLabel]; set != "" && w.Spec.Address != "" {
-			addressed[set] = cmp.Or(addressed[set], &sync.WaitGroup{})
-			addressed[set].Add(1)
+		if key := cmp.Or(w.Labels[api.SetLabel], "/"+w.Name); w.Spec.Address != "" { // an older leader takes them one by one, and the others may use it
+			sets[key] = slices.Insert(sets[key], 0, i)
+		} else {
+			sets[key] = append(sets[key], i)
 		}
 	}
 	slots := make(chan struct{}, recoverAtOnce)
 	var work sync.WaitGroup
-	for i, w := range chosen {
+	for _, members := range sets {
 		work.Go(func() {
-			if first := addressed[w.Labels[api.SetLabel]]; first != nil && w.Spec.Address != "" {
-				defer first.Done()
-			} else if first != nil {
-				first.Wait()
-			}
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			r, err := c.Recover(ctx, w.Name, o)
-			results[i].Record(r, err)
+			var back []string // with an earlier member
+			for _, i := range members {
+				if name := chosen[i].Name; slices.Contains(back, name) {
+					w, err := c.Workload(ctx, name)
+					results[i].Record(api.Recovered{Workload: w, Recovery: *cmp.Or(w.Recovery, &api.Recovery{})}, err)
+				} else {
+					r, err := c.Recover(ctx, name, o)
+					results[i].Record(r, err)
+					back = append(back, r.With...)
+				}
+			}
 		})
 	}
 	work.Wait()

@@ -20,6 +20,7 @@ var pageShow = page{
 	long: `Shows the details of the named object:
 
   workload   command, address, state and processes
+  set        its host, protection and members
   host       kernel, engine, tracker, memory, missing features and unmanaged services
   migration  phases, rounds, blackout and the doctor's findings
   plan       the state of each move
@@ -28,7 +29,7 @@ Anything that is waiting, refused or unhealthy comes with a reason and a next st
 
 --yaml prints a workload's definition for drover apply, without the values of its environment.
 
-Plans are searched last. If a name is ambiguous, write workload/NAME, host/NAME, migration/ID or plan/NAME.`,
+Plans and sets are searched last. If a name is ambiguous, write workload/NAME, set/NAME, host/NAME, migration/ID or plan/NAME.`,
 	example: `drover show web
 drover show web --yaml
 drover show host/alpha
@@ -93,7 +94,9 @@ func find(ctx context.Context, c api.Coordinator, name string) (render.View, err
 	case len(found) > 1:
 		return nil, errs.New(errs.Conflict, "%d things are called %q", len(found), name).WithNext("say which: %s", strings.Join(kinds, " or "))
 	case given && !known:
-		return nil, errs.New(errs.Invalid, "%q is not a known kind of object", kind).WithNext("use workload/, host/, migration/ or plan/")
+		return nil, errs.New(errs.Invalid, "%q is not a known kind of object", kind).WithNext("use workload/, set/, host/, migration/ or plan/")
+	case given && kind == "set":
+		return nil, errs.New(errs.NotFound, "no set is called %q", name).WithNext("drover workloads lists them")
 	case given:
 		return nil, errs.New(errs.NotFound, "no %s is called %q", kind, name).WithNext("%s lists them", reason.Listing(kind))
 	}
@@ -106,7 +109,7 @@ var lookups = []struct {
 	kind string
 	find func(context.Context, api.Coordinator, string) (render.View, error)
 	last bool
-}{{"workload", findWorkload, false}, {"host", findHost, false}, {"migration", findMigration, false}, {"plan", findPlan, true}}
+}{{"workload", findWorkload, false}, {"host", findHost, false}, {"migration", findMigration, false}, {"plan", findPlan, true}, {"set", findSet, true}}
 
 func findPlan(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
 	if err := workload.ValidName("plan", name); err != nil {

@@ -27,6 +27,8 @@ var pageWorkloads = page{
   silent      its host does not answer; it may still be running
   lost        gone with its host, or missing there; drover show gives the next step
 
+A set has a row set/NAME with its totals and its oldest point, and its members below that.
+
 --yaml prints their definitions for drover apply, without the values of their environments.`,
 	example: `drover workloads
 drover workloads --host alpha

@@ -28,6 +28,8 @@ func (a *app) checkRecover(
 		for _, w := range chosen {
 			names = append(names, w.Name)
 		}
+	case !o.Alone:
+		names = append(names, c.downWith(ctx, args[0])...)
 	}
 	if err != nil {
 		return err

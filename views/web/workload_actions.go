@@ -38,7 +38,7 @@ func stop(ctx context.Context, o order) (string, error) {
 	return "", err
 }
 
-// protect refuses a protected workload: the form lacks most settings, and would reset them.
+// protect protects a workload with its set. It refuses a protected one: the form lacks most settings, and would reset them.
 func protect(ctx context.Context, o order) (string, error) {
 	every, err := configs.ParseDuration(o.field("every"))
 	if err != nil {
@@ -51,7 +51,19 @@ func protect(ctx context.Context, o order) (string, error) {
 	if w.Protection != nil {
 		return "", errs.New(errs.Conflict, "%s is protected already", o.name).WithNext("drover protect %s --every %s", o.name, every)
 	}
-	_, err = o.Protect(ctx, o.name, api.Protection{Every: every, Copies: 1})
+	p := api.Protection{Every: every, Copies: 1}
+	if set := w.Labels[api.SetLabel]; set != "" {
+		all, err := o.Workloads(ctx)
+		if err != nil {
+			return "", err
+		}
+		for _, m := range all {
+			if s := m.Status.State; m.Labels[api.SetLabel] == set && m.Name != w.Name && s != workload.Exited && s != workload.Lost {
+				p.With = append(p.With, m.Name)
+			}
+		}
+	}
+	_, err = o.Protect(ctx, o.name, p)
 	return "", err
 }
 

@@ -276,7 +276,7 @@ func tiedByAddressMove(t *testing.T, s *fixture.Cluster) {
 	front.does(`held["socket"].close()`)
 	back.does(`held["socket"].close()`)
 	for name, host := range map[string]string{"front": "alpha", "back": "gamma"} {
-		s.Do(t, "protect", name, "--every", "1h", "--to", host)
+		s.Do(t, "protect", name, "--alone", "--every", "1h", "--to", host)
 		newestPoint(t, s, name)
 	}
 	powerOff(t, s.Beta)

@@ -31,6 +31,9 @@ func (v Migrations) WriteText(w io.Writer) {
 		None(w, "migrations", "drover migrate WORKLOAD --to HOST begins one")
 		return
 	}
+	if !screenOf(w).verbose {
+		v = v.bySet()
+	}
 	var rows [][]string
 	for _, m := range v {
 		blackout := "-"

@@ -204,6 +204,9 @@ func (v Recovered) WriteText(w io.Writer) {
 	if v.Already {
 		fmt.Fprintf(w, "%s has been recovered already\n", v.Workload.Name)
 	}
+	if len(v.With) > 0 {
+		fmt.Fprintf(w, "%s is recovered with %s of its set\n", v.Workload.Name, strings.Join(v.With, ", "))
+	}
 	if len(v.Without) > 0 {
 		fmt.Fprintf(w, "not back at this instant, though protected together with it: %s; for each: drover recover NAME --point %s\n",
 			strings.Join(v.Without, ", "), v.Recovery.Point.UTC().Format(time.RFC3339Nano))

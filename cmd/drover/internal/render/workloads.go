@@ -28,6 +28,7 @@ func (v Workloads) WriteText(w io.Writer) {
 		None(w, "workloads", "to start one: drover run NAME -- COMMAND")
 		return
 	}
+	v = v.bySet()
 	head, restarted := "NAME HOST STATE ADDRESS PROCESSES THREADS MEMORY STARTED POINT", slices.ContainsFunc(v, func(l api.Workload) bool { return l.Restarts > 0 })
 	if restarted {
 		head += " RESTARTS"
@@ -109,6 +110,9 @@ func (v Workload) WriteText(w io.Writer) {
 			state = "stopped and cut off from the network"
 		}
 		Fact(w, "copy", fmt.Sprintf("on %s, %s", left.Host, state))
+	}
+	if set := l.Labels[api.SetLabel]; set != "" {
+		Fact(w, "set", set+"; drover show set/"+set)
 	}
 	Fact(w, "labels", l.Labels.String())
 	protectionFacts(w, l)

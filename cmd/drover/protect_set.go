@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+)
+
+// protecting gives one workload the protection p, completed by the settings that it has. named says which flags count as
+// given.
+type protecting func(name string, p api.Protection, named func(flag string) bool) (api.Workload, error)
+
+// setProtection is a call of drover protect, which applies to the workload's whole set.
+type setProtection struct {
+	asked        api.Protection
+	named        func(flag string) bool
+	alone, reset bool
+	protect      protecting
+}
+
+// apply protects a workload with its set, and returns it and the names of the others that are protected with it. The
+// cluster may find further members when it examines these, so that is repeated until the set stays the same.
+func (s setProtection) apply(ctx context.Context, c *cluster, name string) (w api.Workload, with []string, err error) {
+	for known := -1; ; {
+		now, others, unread := c.setOf(ctx, name)
+		switch {
+		case known >= 0 && (s.alone || len(others) <= known):
+			return w, with, err
+		case unread != nil:
+			return w, nil, unread
+		}
+		known = len(others)
+		w, with, err = s.applyTo(now, others)
+	}
+}
+
+// applyTo is one attempt of apply.
+func (s setProtection) applyTo(now api.Workload, others []api.Workload) (w api.Workload, with []string, err error) {
+	p := s.asked
+	if len(others) == 0 {
+		w, err = s.protect(now.Name, p, s.named)
+		return w, p.With, err
+	}
+	holds := p.HoldOutput
+	if old := now.Protection; old != nil && !s.reset {
+		if holds = holds || old.HoldOutput && !s.named("hold-output"); !s.named("with") {
+			p.With = slices.DeleteFunc(slices.Clone(old.With), func(name string) bool {
+				return slices.ContainsFunc(others, func(m api.Workload) bool { return m.Name == name })
+			})
+		}
+	}
+	var apart []string // members whose points cannot share their instants
+	for _, m := range others {
+		switch {
+		case s.alone || !hasTree(m):
+		case holds || len(others) > api.MaxWith || m.Protection != nil && m.Protection.HoldOutput:
+			apart = append(apart, m.Name)
+		default:
+			p.With = union(p.With, []string{m.Name})
+		}
+	}
+	if w, err = s.protect(now.Name, p, func(flag string) bool { return flag == "with" || s.named(flag) }); err != nil {
+		return w, nil, err
+	}
+	for _, name := range apart {
+		same := *w.Protection
+		same.With, same.Probing = nil, api.Probing{}
+		had := slices.ContainsFunc(others, func(m api.Workload) bool { return m.Name == name && m.Protection != nil })
+		named := func(flag string) bool {
+			return !had || flag == "auto" && same.Lease > 0 || flag != "with" && s.named(flag)
+		}
+		if _, err := s.protect(name, same, named); err != nil {
+			return w, nil, errs.Wrap(err, "%s is protected, but not %s of its set", now.Name, name)
+		}
+	}
+	return w, slices.Concat(p.With, apart), nil
+}
+
+// unprotectOthers ends the protection of the other members of a workload's set. That deletes their points, so it is
+// refused unless the user has typed the set's name.
+func (a *app) unprotectOthers(ctx context.Context, c *cluster, name, typed string) error {
+	w, others, err := c.setOf(ctx, name)
+	protected := namesWhere(others, func(m api.Workload) bool { return m.Protection != nil })
+	switch set := w.Labels[api.SetLabel]; {
+	case err != nil || len(protected) == 0 || typed != set && w.Protection == nil:
+		return err
+	case typed != set:
+		return errs.New(errs.Refused, "%s is protected with %s, as the set %s", name, strings.Join(protected, ", "), set).
+			WithNext("drover unprotect %s --alone; or for all of them: drover unprotect %s", name, set)
+	}
+	for _, other := range protected {
+		if _, err := c.Unprotect(ctx, other); err != nil {
+			return err
+		}
+		a.Say("%s of its set is no longer protected", other)
+	}
+	return nil
+}
