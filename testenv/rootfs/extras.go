@@ -37,6 +37,7 @@ var extras = []extra{
 	{name: "zoo", packages: []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
 	{name: "tools", packages: []string{"tmux", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
+	{name: Site, packages: sitePackages},
 	{name: "bird", packages: []string{"bird2"}},
 	{name: "ufw", packages: []string{"ufw"}, args: []string{`--customize-hook=sed -i s/^ENABLED=no/ENABLED=yes/ "$1/etc/ufw/ufw.conf"`}},
 	{name: "firewalld", packages: []string{"firewalld"}},
@@ -45,8 +46,9 @@ var extras = []extra{
 	{name: PostgresTests, packages: []string{"postgresql-17", "bzip2"}, args: postgresTestsArgs}, // the server too, so that it is as new as the tests
 	{name: OlderSystemd, packages: []string{"libgcrypt20", "libkmod2", "libip4tc2"}, suite: olderSystemdSuite, args: olderSystemdArgs},
 	{name: Patches, packages: []string{"apt"}, args: patchesArgs()},
-	// This one stays last, so that hosts with and without it share all other layers.
+	// This one comes late, so that hosts with and without it share all other layers.
 	{name: NewerCRIU, packages: []string{"criu", "libcompel1"}, suite: newerCRIUSuite, args: newerCRIUArgs, check: checkNewerCRIU},
+	{name: Bare, packages: []string{"apt"}, args: bareArgs()}, // last, because it leaves apt without a mirror
 }
 
 // extra is the recipe of one layer.
