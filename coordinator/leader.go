@@ -18,6 +18,7 @@ import (
 	"drover/coordinator/internal/moves"
 	"drover/coordinator/internal/networks"
 	"drover/coordinator/internal/plans"
+	"drover/coordinator/internal/preparation"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/internal/recovery"
 	"drover/coordinator/internal/site"
@@ -33,6 +34,7 @@ type lead struct {
 	lifecycle    *lifecycle.Lifecycle
 	moves        *moves.Moves
 	discovery    *discovery.Discovery
+	preparation  *preparation.Preparer
 	networks     *networks.Networks
 	heartbeats   *heartbeats.Receiver
 	protection   *protection.Protector
@@ -55,6 +57,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
 	l.moves = moves.New(n, c.members, l.fleet, l.status)
 	l.discovery = discovery.New(n, l.fleet, l.moves)
+	l.preparation = preparation.New(n, l.fleet, l.discovery.Rules, l.status.Invalidate)
 	l.networks = networks.New(n, l.fleet)
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
@@ -67,6 +70,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
 	l.maintenances.Networks = l.networks
+	l.maintenances.OwnCopies, l.status.OwnCopies = l.preparation.Warnings, l.preparation.HostReasons
 	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
 	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
@@ -142,7 +146,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
 	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
-		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run,
+		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

@@ -111,6 +111,10 @@ func (s service) VerifyPoints(ctx context.Context, name string) (api.Verified, e
 	return asLeader(s.Coordinator, func(l *lead) (api.Verified, error) { return l.protection.Verify(ctx, name) })
 }
 
+func (s service) Prepare(ctx context.Context, host string, req api.PrepareRequest, send func(api.Preparation) error) error {
+	return doAsLeader(s.Coordinator, func(l *lead) error { return l.preparation.Prepare(ctx, host, req, send) })
+}
+
 func (s service) Unmanaged(ctx context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
 	return asLeader(s.Coordinator, func(l *lead) ([]api.Unmanaged, error) { return l.discovery.Unmanaged(ctx, q) })
 }

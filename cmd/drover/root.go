@@ -74,7 +74,7 @@ func newRoot(a *app) *cobra.Command {
 			a.cmdDrill(), a.cmdDrills(), a.cmdExec(), a.cmdCp()},
 		"move": {a.cmdDoctor(), a.cmdMigrate(), a.cmdMigrations(), a.cmdWatch(), a.cmdLimit(), a.cmdAbort(), a.cmdResolve(), a.cmdProve()},
 		"plan": {a.cmdApply(), a.cmdPlans(), a.cmdPlan(), a.cmdHosts(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(),
-			a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(),
+			a.cmdPrepare(), a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(),
 			a.cmdReturn(), a.cmdOKToStop(), a.cmdGroups(), a.cmdGroup(), a.cmdNetworks(), a.cmdNetwork()},
 		"watch": {a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(), a.cmdUnmute(), a.cmdWeb(), a.cmdMetrics(), a.cmdNotify()},
 		"cluster": {a.cmdCluster(), a.cmdStatus(), a.cmdToken(), a.cmdJoin(), a.cmdOperator(), a.cmdCoordinator(), a.cmdWorker(),

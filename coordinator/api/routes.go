@@ -79,6 +79,12 @@ type Calls interface {
 	// result lists it.
 	VerifyPoints(ctx context.Context, name string) (Verified, error)
 
+	// Calls for making a host able to take the workloads of others.
+
+	// Prepare adds the users, packages and files that a host lacks. It sends what is missing, its progress, and unless it
+	// is a dry run, the result. What needs a person is no error: the result lists it.
+	Prepare(ctx context.Context, host string, req PrepareRequest, send func(Preparation) error) error
+
 	// Calls for services that drover does not manage.
 
 	// Unmanaged asks hosts for their services. It changes nothing. A host that does not answer is not an error: the result says so.
@@ -170,6 +176,7 @@ var (
 	callUpdateWorkload = call.NameBody(row("POST /v1/workloads/{name}/update", NeedOperator), Calls.UpdateWorkload)
 	callVerifyPoints   = call.Name(row("POST /v1/workloads/{name}/verify-points", NeedOperator), Calls.VerifyPoints)
 	callRelease        = call.Name(row("POST /v1/workloads/{name}/release", NeedOperator), Calls.Release)
+	callPrepare        = call.NameBodyStream(row("POST /v1/hosts/{name}/prepare", NeedOperator), Calls.Prepare)
 	callRearm          = call.NameBody(row("POST /v1/hosts/{name}/rearm", NeedOperator), Calls.Rearm)
 	callExamine        = call.Body(row("POST /v1/examinations", NeedOperator), Calls.Examine)
 	callRemove         = call.NameBody(row("POST /v1/workloads/{name}/remove", NeedOperator), Calls.Remove)
@@ -392,6 +399,10 @@ func (c client) VerifyOffsite(ctx context.Context, name string, progress func(Ve
 
 func (c client) PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error {
 	return callPointFiles(ctx, c.http, name, req, send)
+}
+
+func (c client) Prepare(ctx context.Context, host string, req PrepareRequest, send func(Preparation) error) error {
+	return callPrepare(ctx, c.http, host, req, send)
 }
 
 func (c client) VerifyPoints(ctx context.Context, name string) (Verified, error) {

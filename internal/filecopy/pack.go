@@ -43,6 +43,10 @@ func Top(src string) string {
 type Packing struct {
 	Follow  bool              // follow src if it is a symbolic link
 	Skipped func(name string) // is told of each socket, device and named pipe
+	// Except reports whether to leave a name out, with all below it. Edit may change a file's mode and owners. Both may be
+	// nil.
+	Except func(name string) bool
+	Edit   func(*unix.Stat_t)
 }
 
 // Pack writes the file or directory at src to w. After an error the stream has no end mark, so Unpack rejects it.
@@ -84,6 +88,9 @@ type packer struct {
 
 // add packs the file base of the directory dir under a name.
 func (p *packer) add(dir int, base, name string, follow bool) error {
+	if p.Except != nil && p.Except(name) {
+		return nil
+	}
 	statFlags, openFlags := unix.AT_SYMLINK_NOFOLLOW, unix.O_NOFOLLOW
 	if follow {
 		statFlags, openFlags = 0, 0
@@ -123,6 +130,9 @@ func (p *packer) add(dir int, base, name string, follow bool) error {
 }
 
 func (p *packer) head(h tar.Header, st *unix.Stat_t) error {
+	if p.Edit != nil {
+		p.Edit(st)
+	}
 	h.Format, h.Mode, h.Uid, h.Gid, h.ModTime = tar.FormatPAX, int64(st.Mode&0o7777), int(st.Uid), int(st.Gid), time.Unix(st.Mtim.Unix())
 	p.count.Files++
 	p.count.Bytes += h.Size

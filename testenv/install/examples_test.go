@@ -42,6 +42,10 @@ var elsewhere = map[string]string{
 	"drover cluster unmanaged refuse":                                  "cmd/drover, discover.txtar",
 	"drover cluster unmanaged --own 'zabbix-agent*' --not-own rpcbind": "cmd/drover, discover.txtar",
 
+	"drover prepare beta --dry-run": "cmd/drover, prepare.txtar",
+	"drover prepare beta":           "cmd/drover, prepare.txtar",
+	"drover prepare beta web":       "cmd/drover, prepare.txtar",
+
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 

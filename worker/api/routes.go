@@ -99,6 +99,19 @@ type Calls interface {
 	// Stale returns workload.Status.Stale as it is now, by workload, for those that have any. A status may lag behind.
 	Stale(ctx context.Context) (map[string][]string, error)
 
+	// Calls for making a host able to take the workloads of others.
+
+	// Needs returns what one of the host's workloads needs of any host. It changes nothing.
+	Needs(ctx context.Context, name string) (Needs, error)
+	// Prepare follows an order, and reports what is missing afterwards. An apt that it has started outlives the call.
+	Prepare(ctx context.Context, order PrepareOrder, send func(PrepareReport) error) error
+	// SendNeeded sends a file or directory as a tar stream.
+	SendNeeded(ctx context.Context, file NeededFile, send func([]byte) error) error
+	// ReceiveNeeded takes a piece of such a stream. When the last one returns, the files that the host lacked are in place.
+	ReceiveNeeded(ctx context.Context, piece NeededPiece) error
+	// OwnCopies returns those of the units that the host would start at boot, apart from those of its workloads.
+	OwnCopies(ctx context.Context, units []string) ([]OwnCopy, error)
+
 	// Calls for transit traffic in cluster networks.
 
 	// Passing returns the host's transit traffic: the connections that it forwards for workloads on other hosts.
@@ -306,6 +319,13 @@ var (
 			return w.ExamineAll(ctx, specs, send)
 		})
 
+	// Preparing a host.
+	callNeeds         = call.Name(row("GET /v1/workloads/{name}/needs"), Calls.Needs)
+	callPrepare       = call.BodyStream(row("POST /v1/prepare"), Calls.Prepare)
+	callSendNeeded    = call.BodyStream(row("POST /v1/prepare/send"), Calls.SendNeeded)
+	callReceiveNeeded = call.BodyNoReply(row("POST /v1/prepare/receive"), Calls.ReceiveNeeded)
+	callOwnCopies     = call.Body(row("POST /v1/prepare/copies"), Calls.OwnCopies)
+
 	// Cluster networks.
 	callTransit = call.Body(row("POST /v1/passing"), Calls.Passing)
 	callReset   = call.BodyNoReply(row("POST /v1/passing/reset"),
@@ -412,6 +432,26 @@ func (c client) ExamineAll(ctx context.Context, specs []workload.Spec, f func(Ex
 
 func (c client) Stale(ctx context.Context) (map[string][]string, error) {
 	return callStale(ctx, c.http)
+}
+
+func (c client) Needs(ctx context.Context, name string) (Needs, error) {
+	return callNeeds(ctx, c.http, name)
+}
+
+func (c client) Prepare(ctx context.Context, order PrepareOrder, send func(PrepareReport) error) error {
+	return callPrepare(ctx, c.http, order, send)
+}
+
+func (c client) SendNeeded(ctx context.Context, file NeededFile, send func([]byte) error) error {
+	return callSendNeeded(ctx, c.http, file, send)
+}
+
+func (c client) ReceiveNeeded(ctx context.Context, piece NeededPiece) error {
+	return callReceiveNeeded(ctx, c.http, piece)
+}
+
+func (c client) OwnCopies(ctx context.Context, units []string) ([]OwnCopy, error) {
+	return callOwnCopies(ctx, c.http, units)
 }
 
 func (c client) Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, error) {

@@ -25,5 +25,8 @@ func (ms *Maintenances) rehearse(ctx context.Context, m api.Maintenance) (api.Ma
 	})
 	waves, warnings, err := ms.plans.RehearseWaves(ctx, m.Spec.Name, plan.Waves{Drains: drains[:first], Return: m.Spec.Return})
 	m.Forecast, m.Warnings = maintain.Predict(m.Spec, len(drains), waves, ms.node.Maintenances(), time.Now().UTC()), warnings
+	if ms.OwnCopies != nil {
+		m.Warnings = append(ms.OwnCopies(ctx, m.Spec.Hosts), m.Warnings...)
+	}
 	return m, err
 }

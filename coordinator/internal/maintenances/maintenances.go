@@ -31,6 +31,8 @@ import (
 // Maintenances is a leader's maintenances.
 type Maintenances struct {
 	Networks Networks // set before the first call
+	// OwnCopies warns of the workloads' units that hosts would start at boot. It may be nil.
+	OwnCopies func(ctx context.Context, hosts []string) []api.Warning
 
 	node    *base.Node
 	members *members.Members

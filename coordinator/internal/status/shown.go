@@ -47,6 +47,9 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 			WithCommand("upgrade drover on %s, or try a checkpoint and its restore there", h.Name))
 	}
 	out.Reasons = append(out.Reasons, reportedBy(h.Name, out.Facts.Problems)...)
+	if v.OwnCopies != nil {
+		out.Reasons = append(out.Reasons, v.OwnCopies(h.Name)...)
+	}
 	out.Reasons = append(out.Reasons, members.CertificateReasons("worker", h.Name, out.Facts.CertificateUntil, now)...)
 	return out
 }

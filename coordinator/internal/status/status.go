@@ -32,6 +32,7 @@ type Status struct {
 		PointReasons(record.Workload, workload.Status, *api.NewestPoint, time.Time) []reason.Reason
 		HostReasons(record.Host) []reason.Reason
 	}
+	OwnCopies func(host string) []reason.Reason // may be nil
 
 	node  *base.Node
 	fleet *fleet.Fleet

@@ -42,6 +42,7 @@ const (
 	BackupFailed       = "backup-failed"
 	HostUnfit          = "host-unfit"
 	EngineUntested     = "engine-untested"
+	OwnCopy            = "own-copy"
 	RepairFailed       = "repair-failed"
 	NetworkOverlaps    = "network-overlaps"
 	CertificateExpires = "certificate-expires"
@@ -163,6 +164,7 @@ var Codes = []struct{ Code, Meaning string }{
 
 	{HostUnfit, "The host has no CRIU or no kernel that drover can use, so no workload can move from or to it."},
 	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
+	{OwnCopy, "A host would start the unit of another host's workload at boot, on data of its own."},
 	{RepairFailed, "Something that drover has set up on a host was changed or removed, and its worker cannot put it back."},
 	{NetworkOverlaps, "A host has an address or a route in the range of a cluster network."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},

@@ -60,6 +60,7 @@ var operators = []Event{
 	event(Verb, "plan limit", 4, "{1|none}"),
 	event(Verb, "plan pause", 4, "PLAN"),
 	event(Verb, "plan resume", 4, "PLAN"),
+	event(Verb, "prepare", 4, "$H {||$W|--dry-run}"),
 	event(Verb, "return", 4, "$H "+pace),
 	event(Verb, "uncordon", 4, "$H"),
 

@@ -28,6 +28,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/quarantine"
 	"drover/worker/internal/network/routed"
+	"drover/worker/internal/prepare"
 	"drover/worker/internal/session"
 	"drover/worker/internal/session/hostmem"
 	"drover/worker/internal/snapshot/points"
@@ -65,6 +66,7 @@ type Agent struct {
 	warden       *quarantine.Warden
 	leases       *leases.Holder
 	hostCommands *hostcommands.Runner
+	preparation  *prepare.Target
 	boot         boot.Boot
 	addresses    network.Prober
 	router       *routed.Router
@@ -141,6 +143,7 @@ func (a *Agent) imagesDir() string { return filepath.Join(a.cfg.RunDir, "images"
 
 // wire joins the parts.
 func (a *Agent) wire() {
+	a.preparation = &prepare.Target{Host: a.cfg.Name, Dir: filepath.Join(a.cfg.StateDir, "prepare"), Workloads: a.workloads.Workloads, Log: a.log}
 	a.pool = link.NewPool(a.cfg.Identity, a.dialing()...)
 	a.directory = uplink.NewDirectory(a.cfg.Name, a.cfg.Coordinators)
 	a.coordinators = a.reach(a.pool)

@@ -47,6 +47,15 @@ func (f *Findings) Warn(check, fix, format string, args ...any) {
 	})
 }
 
+// PrepareOr returns the advice for something that a target lacks: drover prepare, or what to do by hand. A source of an
+// older release cannot say what a workload needs, and a tree with a root of its own needs nothing of the host's.
+func (f *Findings) PrepareOr(inv workerapi.Inventory, byHand string) string {
+	if inv.Format < 9 || inv.Spec.Traits().OwnRoot {
+		return byHand
+	}
+	return fmt.Sprintf("run `drover prepare %s`, or %s", f.Host, byHand)
+}
+
 // OnlyLive marks the latest finding as one that does not apply to a cold move, which restarts the workload.
 func (f *Findings) OnlyLive() { f.List[len(f.List)-1].Live = true }
 

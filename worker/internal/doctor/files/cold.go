@@ -30,7 +30,7 @@ func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory)
 		}
 	}
 	if len(programs) > 0 {
-		f.Refuse("files", "install it here: a cold move starts this host's programs", "its program is not here: %s", base.Some(programs))
+		f.Refuse("files", f.PrepareOr(inv, "install it here: a cold move starts this host's programs"), "its program is not here: %s", base.Some(programs))
 	}
 	if len(others) > 0 {
 		f.Warn("files", "copy what it needs from "+inv.Host, "it uses files that are missing or differ here: %s", base.Some(others))

@@ -35,7 +35,11 @@ func (dst *Target) CheckFiles(f *base.Findings, inv workerapi.Inventory) {
 		case c.differs != "":
 			bad++
 			if told++; told <= most {
-				f.Refuse("files", dst.fixFile(inv, want)+orRun(inv, want), "%s %s", want.Path, c.differs)
+				fix := dst.fixFile(inv, want) + orRun(inv, want)
+				if !here && isPrepared(want) {
+					fix = f.PrepareOr(inv, fix)
+				}
+				f.Refuse("files", fix, "%s %s", want.Path, c.differs)
 			}
 		case c.uncompared != "":
 			uncompared[c.uncompared] = append(uncompared[c.uncompared], want.Path)
@@ -124,6 +128,12 @@ func compareContent(inv workerapi.Inventory, want, have workerapi.File) comparis
 		return comparison{differs: "has the same size here, but other content"}
 	}
 	return comparison{}
+}
+
+// isPrepared reports whether drover prepare is likely to bring a missing file. It brings no data.
+func isPrepared(f workerapi.File) bool {
+	isApplication := mounts.Below("/opt", f.Path) || mounts.Below("/usr", f.Path)
+	return !f.Append && !lostInBoot(f.Path) && (f.Mode&unix.S_IFMT == unix.S_IFREG || isApplication)
 }
 
 // fixFile returns the advice for a file that is missing or differs on the target.

@@ -83,11 +83,11 @@ func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasU
 		if hasUnit && len(inv.Spec.Volumes) > 0 && d.renumbered {
 			f.Refuse("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, inv.Unit)
 		} else {
-			f.Warn("users", d.fix, "%s: the tree and its files keep the number", d.detail)
+			f.Warn("users", d.advice(f, inv), "%s: the tree and its files keep the number", d.detail)
 		}
 	}
 	for _, d := range dst.accounts.groups.differences("group", inv.Host, inv.Accounts.Groups) {
-		f.Warn("users", d.fix, "%s: the tree and its files keep the number", d.detail)
+		f.Warn("users", d.advice(f, inv), "%s: the tree and its files keep the number", d.detail)
 	}
 }
 
@@ -102,6 +102,14 @@ func (dst *Target) MissingUsers(inv workerapi.Inventory) []string {
 type difference struct {
 	detail, fix string
 	renumbered  bool // both hosts have the name
+	taken       bool // another account has the number here
+}
+
+func (d difference) advice(f *base.Findings, inv workerapi.Inventory) string {
+	if d.renumbered || d.taken {
+		return d.fix
+	}
+	return f.PrepareOr(inv, d.fix)
 }
 
 // differences compares the names that a source has with these accounts. kind is "user" or "group".
@@ -121,6 +129,7 @@ func (all accounts) differences(kind, source string, names map[int]string) (foun
 			d.fix = fmt.Sprintf("`%smod -%c %d %s`, and chown what %d owns here", kind, kind[0], id, name, all[named].id)
 		}
 		if i := slices.IndexFunc(all, func(a account) bool { return a.id == id }); i >= 0 {
+			d.taken = true
 			d.detail += fmt.Sprintf(", where %d is %s", id, all[i].name)
 			d.fix = fmt.Sprintf("give %s another number, then %s", all[i].name, d.fix)
 		}

@@ -64,10 +64,10 @@ func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	switch {
 	case inv.Unit == "":
 	case o.Cgroup == "" && inv.Options.Seated:
-		f.Refuse(check, "install the service here, as it is on "+inv.Host, "systemd has no unit %s here, or it is masked: nothing could make the tree's sandbox", inv.Unit)
+		f.Refuse(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could make the tree's sandbox", inv.Unit)
 		f.List[len(f.List)-1].InPoints = true
 	case o.Cgroup == "":
-		f.Warn(check, "install the service here, as it is on "+inv.Host+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the tree runs without it", inv.Unit)
+		f.Warn(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host)+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the tree runs without it", inv.Unit)
 	case o.Runs:
 		f.Refuse(check, "systemctl stop "+inv.Unit, "%s runs here already: the tree would be a second one", inv.Unit)
 	case o.Off && inv.Boots:
@@ -115,7 +115,7 @@ func CheckUnitForStart(f *base.Findings, inv workerapi.Inventory, o supervisor.O
 	switch {
 	case inv.Unit == "":
 	case o.Cgroup == "":
-		f.Refuse(check, "install the service here, as it is on "+inv.Host, "systemd has no unit %s here, or it is masked: nothing could start it", inv.Unit)
+		f.Refuse(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could start it", inv.Unit)
 	case o.Runs:
 		f.Refuse(check, "systemctl stop "+inv.Unit, "%s runs here already: it would be a second one", inv.Unit)
 	default:

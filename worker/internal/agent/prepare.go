@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"context"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/prepare"
+)
+
+func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error) {
+	here, err := s.Workloads(ctx)
+	if err != nil {
+		return workerapi.Needs{}, err
+	}
+	i := slices.IndexFunc(here, func(w workload.Status) bool { return w.Name == name })
+	if i < 0 {
+		return workerapi.Needs{}, errs.New(errs.NotFound, "there is no workload %s on %s", name, s.cfg.Name)
+	}
+	inv := workerapi.Inventory{Host: s.cfg.Name, Spec: here[i].Spec}
+	if here[i].Pid != 0 && !inv.Spec.Traits().OwnRoot {
+		if inv, err = s.Inspect(ctx, name); err != nil {
+			return workerapi.Needs{}, err
+		}
+	}
+	var besides prepare.Uses // what neither its tree nor its unit shows
+	return prepare.Find(ctx, inv, prepare.Volumes(here), besides)
+}
+
+func (s service) Prepare(ctx context.Context, order workerapi.PrepareOrder, send func(workerapi.PrepareReport) error) error {
+	return s.preparation.Prepare(ctx, order, send)
+}
+
+func (service) SendNeeded(_ context.Context, file workerapi.NeededFile, send func([]byte) error) error {
+	return prepare.Send(file, send)
+}
+
+func (s service) ReceiveNeeded(_ context.Context, piece workerapi.NeededPiece) error {
+	return s.preparation.Receive(piece)
+}
+
+func (s service) OwnCopies(ctx context.Context, units []string) ([]workerapi.OwnCopy, error) {
+	return s.preparation.OwnCopies(ctx, units)
+}

@@ -1,0 +1,236 @@
+package prepare
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	workerapi "drover/worker/api"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/host/mounts"
+)
+
+// finder sorts the paths that a workload uses into packages and files to copy.
+type finder struct {
+	workerapi.Needs
+	database database
+	owners   map[string]string // packages, by their files
+	data     []string          // volumes and written files, which are never copied
+
+	packages    map[string]string // a file of each package that is needed
+	programs    []string          // those that were added
+	appDirs     []string          // working directories that hold a program
+	usesLocales bool
+}
+
+// reach says where a file that belongs to no package is copied from.
+type reach int
+
+const (
+	anywhere      reach = iota
+	outsideSystem       // not from /etc and /var, which have configuration and data
+	inApplication       // only from an application's directory
+)
+
+func below(path string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, path) })
+}
+
+// mayCopy reports whether a path may come from another host.
+func mayCopy(path string) bool {
+	switch {
+	case !filepath.IsAbs(path) || filepath.Clean(path) != path || isDrovers(path):
+		return false
+	case below(path, "/dev", "/proc", "/sys", "/run", "/tmp", "/var/tmp", "/var/cache", "/var/log", "/boot", "/etc/alternatives"):
+		return false
+	case below(filepath.Dir(path), "/etc/systemd/system", "/etc/systemd/system.control"):
+		return slices.Contains([]string{"", ".control", ".d"}, filepath.Ext(filepath.Dir(path))) // a link in .wants would enable a unit
+	}
+	return volumes.MayReplace(path) == nil
+}
+
+func isDrovers(path string) bool {
+	return filepath.Base(path) == "drover" || below(path, "/var/lib/drover")
+}
+
+var applicationDirs = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(/opt|/srv|/var/www|/home/[^/]+|/usr/local/(lib/python[0-9.]+/dist-packages|lib/node_modules|lib|libexec|share|s?bin|etc)|/usr/local)/[^./][^/]*`)
+})
+
+// applicationOf returns the directory of the application that a path belongs to, or "".
+func (f *finder) applicationOf(path string) string {
+	dir := applicationDirs().FindString(path)
+	if i := slices.IndexFunc(f.appDirs, func(dir string) bool { return below(path, dir) }); dir == "" && i >= 0 {
+		return f.appDirs[i]
+	}
+	return dir
+}
+
+// addCommand adds a program, the files among its arguments, and its working directory.
+func (f *finder) addCommand(c Command) {
+	arguments := outsideSystem
+	if c.observed {
+		arguments = inApplication
+	}
+	for i, word := range c.Words {
+		if _, value, is := strings.Cut(word, "="); is && !filepath.IsAbs(word) {
+			word = value
+		}
+		if i == 0 {
+			word = findProgram(word, systemPath)
+		}
+		if !filepath.IsAbs(word) {
+			word = filepath.Join(cmp.Or(c.Dir, "/"), word)
+		}
+		if info, err := os.Stat(word); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if !c.observed && c.Dir != "" && below(word, c.Dir) && !discover.IsSystem(c.Dir) && !below(c.Dir, "/var") {
+			f.appDirs = appendNew(f.appDirs, mounts.Resolve(c.Dir))
+		}
+		if i == 0 {
+			f.addProgram(word)
+		} else {
+			f.add(word, arguments)
+		}
+	}
+	if !discover.IsSystem(c.Dir) {
+		f.add(c.Dir, inApplication)
+	}
+}
+
+// addProgram adds a program with its modules, and the interpreter of a script that belongs to no package.
+func (f *finder) addProgram(path string) {
+	if path = f.add(path, anywhere); path == "" || slices.Contains(f.programs, path) {
+		return
+	}
+	f.programs = append(f.programs, path)
+	if f.addModules(filepath.Base(path)); f.owners[path] != "" {
+		return
+	}
+	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	head := make([]byte, 256)
+	n, _ := file.Read(head) // what cannot be read names no interpreter
+	line, _, _ := strings.Cut(string(head[:n]), "\n")
+	if line, isScript := strings.CutPrefix(line, "#!"); isScript {
+		for word := range strings.FieldsSeq(line) { // also the argument of env
+			f.addProgram(findProgram(word, systemPath))
+		}
+	}
+}
+
+// add adds a path and the links on the way to it. It returns the path without links, or "" if there is no such file.
+func (f *finder) add(path string, r reach) string {
+	if _, err := os.Stat(path); err != nil || !filepath.IsAbs(path) {
+		return ""
+	}
+	const mostLinks = 40
+	at, rest := "/", strings.Split(path, "/")
+	for links := 0; len(rest) > 0 && links < mostLinks; {
+		next := filepath.Join(at, rest[0])
+		to, err := os.Readlink(next)
+		if rest = rest[1:]; err != nil {
+			at = next
+			continue
+		}
+		if !below(to, "/etc/alternatives") && merged(next+"/") == next+"/" { // else a package's script or the system has made it
+			f.addResolved(next, r)
+		}
+		if links, rest = links+1, append(strings.Split(to, "/"), rest...); filepath.IsAbs(to) {
+			at = "/"
+		}
+	}
+	f.addResolved(at, r)
+	return at
+}
+
+// addResolved adds a path that has no link above it.
+func (f *finder) addResolved(path string, r reach) {
+	info, err := os.Lstat(path)
+	if err != nil || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 || isDrovers(path) {
+		return
+	}
+	application := f.applicationOf(path)
+	switch name := f.owners[path]; {
+	case path == localeArchive:
+		f.usesLocales = true
+	case info.IsDir() && (r != inApplication || name != ""): // an open directory has data, and many packages share one
+	case name != "":
+		if f.packages[name] == "" || below(f.packages[name], "/etc") {
+			f.packages[name] = path
+		}
+	case below(path, f.data...) || !mayCopy(path) || isRemote(filepath.Dir(path)) || isRemote(path):
+	case len(f.owners) == 0 && below(path, "/usr") && !below(path, "/usr/local"):
+		f.Packages = appendNew(f.Packages, workerapi.NeededPackage{For: path})
+	case application != "" && f.owners[application] == "":
+		f.addFile(application, path)
+	case r == anywhere || application != "" || r == outsideSystem && !below(path, "/etc", "/var"):
+		f.addFile(path, path)
+	}
+}
+
+// isRemote reports whether a path is on a file system that the other host has to mount.
+func isRemote(path string) bool {
+	var st unix.Statfs_t
+	remote := []int64{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC}
+	return unix.Statfs(path, &st) == nil && slices.Contains(remote, st.Type)
+}
+
+func (f *finder) addFile(top, used string) {
+	i := slices.IndexFunc(f.Files, func(file workerapi.NeededFile) bool { return file.Path == top })
+	if i < 0 {
+		i, f.Files = len(f.Files), append(f.Files, workerapi.NeededFile{Path: top})
+	}
+	f.Files[i].Uses = appendNew(f.Files[i].Uses, used)
+}
+
+// describeFiles adds to each file what a copy of it needs.
+func (f *finder) describeFiles() {
+	mounted, _ := mounts.Own() // without the table, a mount is copied like a directory
+	for i := range f.Files {
+		file := &f.Files[i]
+		file.UIDs, file.GIDs = idsOf(f.Users), idsOf(f.Groups)
+		except := slices.Clone(f.data)
+		for _, m := range mounted.Under(file.Path) {
+			except = append(except, m.Mountpoint)
+		}
+		file.Except = slices.DeleteFunc(except, func(path string) bool { return !below(filepath.Dir(path), file.Path) })
+		for dir := filepath.Dir(file.Path); dir != "/"; dir = filepath.Dir(dir) {
+			st := unix.Stat_t{Mode: 0o700}
+			_ = unix.Stat(dir, &st) // if it has gone, the copy fails
+			giveToRoot(*file, &st)
+			file.Parents = append(file.Parents, workerapi.Permissions{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid)})
+		}
+		file.Bytes = sizeOf(*file)
+	}
+}
+
+// sizeOf returns about how many bytes a copy has. It stops counting above mostBytes.
+func sizeOf(file workerapi.NeededFile) (size int64) {
+	_ = filepath.Walk(file.Path, func(path string, info fs.FileInfo, failed error) error { // what cannot be read fails the copy
+		switch {
+		case size > mostBytes:
+			return fs.SkipAll
+		case failed != nil:
+		case !isLeftOut(file, path):
+			size += max(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
+		case info.IsDir():
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return size
+}
