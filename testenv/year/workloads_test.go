@@ -179,6 +179,7 @@ func (w *world) populate(old bool) {
 	w.writeTable()
 	for _, d := range definitions {
 		w.insist("create "+d.name, func() bool { return w.create(d, d.home, old) })
+		w.prepareBare(d)
 		if d.protection != "" {
 			w.insist("protect "+d.name, func() bool { return w.protect(d) })
 		}

@@ -151,6 +151,7 @@ func open(t *testing.T, old bool) *world {
 	if inCast("box") {
 		hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
 	}
+	fixture.Check(t, w.strip())
 	w.empty, err = w.bed.Snapshot(w.ctx)
 	fixture.Check(t, err)
 

@@ -1,0 +1,3 @@
+// Package site tests an ordinary site that leaves its old host for one with nothing but Debian and drover. The site has
+// nginx with TLS, an application in Python, PostgreSQL and redis. Start with newSite.
+package site
