@@ -88,6 +88,9 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 	done, failures := adoptions{}, 0
 	for _, u := range all {
 		for _, s := range u.Services {
+			if adoptable(s) && like.Spec.Network != "" {
+				s.Why = inNetwork(s)
+			}
 			one := adoption{Host: u.Host, Service: s, Result: resultAdopted}
 			switch {
 			case s.Kept:
@@ -123,6 +126,21 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 		return errs.New(errs.Failed, "%s could not be adopted", render.Plural(failures, "service")).WithNext("fix what is said above, and repeat the command")
 	}
 	return unknown
+}
+
+// inNetwork returns the findings of a service that gets an address in a cluster network. The doctor has inspected it without.
+func inNetwork(s api.Service) []workerapi.Finding {
+	all := slices.Clone(s.Why)
+	for i, f := range all {
+		if !f.Strands {
+			continue
+		}
+		all[i].Detail, all[i].Mend = strings.Replace(f.Detail, "no address moves with it: ", "when it moves, ", 1), "let them use its address in the network"
+		if !s.Spec.Traits().Bridged {
+			all[i].Mend += ", or " + s.Spec.UpdateWith("--publish PORT")
+		}
+	}
+	return all
 }
 
 // adoptFound adopts one service of a host, as a member of its set.

@@ -23,7 +23,7 @@ A running tree is restarted if it cannot take the change. --limit, --restart, --
 
 The command prints each difference, and whether it restarted the tree. It never prints a value of the environment.
 
-Of an adopted workload only the volumes, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
+Of an adopted workload only the volumes, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
 	example: `drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
 drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
@@ -45,7 +45,7 @@ type specEdit struct {
 }
 
 // sandboxFlags change what only a workload that drover starts has.
-var sandboxFlags = []string{"env", "unset-env", "env-file", "limit", "user", "dir", "restart", "tmp", "run", "publish", "unpublish"}
+var sandboxFlags = []string{"env", "unset-env", "env-file", "limit", "user", "dir", "restart", "tmp", "run"}
 
 func (a *app) cmdUpdate() *cobra.Command {
 	var e specEdit
@@ -82,7 +82,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		case dash == len(args):
 			return badUse(cmd, "COMMAND is missing after --")
 		}
-		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "job", "no-find-volumes", "reset-connections", "fallback", "address", "network"}), e.flags.Changed) {
+		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "job", "reset-connections", "fallback", "address", "network", "publish", "unpublish"}), e.flags.Changed) {
 			return badUse(cmd, "nothing is to be changed: give a flag such as --env, or a command after --")
 		}
 		var warnings []string
@@ -148,7 +148,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	s = have.WithFound(nil).Unresolved()
 	if !s.Traits().Sandboxed && (len(e.command) > 0 || slices.ContainsFunc(sandboxFlags, e.flags.Changed)) {
-		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --address, --network, --fallback and --reset-connections", s.Name).
+		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --address, --network, --publish, --fallback and --reset-connections", s.Name).
 			WithNext("change its unit or container, then drover restart %s", s.Name)
 	}
 	if len(e.command) > 0 {

@@ -15,7 +15,7 @@ type treeFlags struct {
 }
 
 // treeFlagNames are the flags of treeFlags that are only for a tree that is not adopted.
-var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "job", "address", "link", "network", "fallback"}
+var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "job", "address", "link", "network", "publish", "fallback"}
 
 const resetUsage = "let its moves reset the connections that cannot move with it"
 
@@ -34,6 +34,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
 	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the tree, such as 10.0.0.51/24")
 	flags.StringVar(&t.given.Network, "network", "", networkUsage)
+	flags.Var((*portsFlag)(&t.given.Publish), "publish", "TCP port of the tree to which every worker's host leads; needs --network (repeatable)")
 	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
 }
 

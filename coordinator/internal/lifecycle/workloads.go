@@ -72,6 +72,9 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 			return api.Workload{}, err
 		}
 	}
+	if err := l.mayPublish(req.Spec, req.Host); err != nil {
+		return api.Workload{}, err
+	}
 	if err := l.node.RefuseCordoned(req.Host); err != nil {
 		return api.Workload{}, err
 	}

@@ -87,6 +87,9 @@ func (mv *Moves) Inspect(ctx context.Context, w record.Workload) (workerapi.Inve
 		return inv, errs.New(errs.Conflict, "host %s has a later spec of %s than the record: an update was interrupted", w.Owner, w.Name).
 			WithNext("repeat that update")
 	}
+	if h, err := mv.node.Host(w.Owner); err == nil && h.Cordoned {
+		inv.Findings = fromCordoned(inv.Findings)
+	}
 	return withSpec(inv, w.Spec)
 }
 
@@ -113,6 +116,10 @@ func (mv *Moves) CheckTarget(ctx context.Context, w record.Workload, to string, 
 	}
 	exam.sourceBoot, exam.targetBoot, exam.older = source.Boot, here.Boot, olderOf(source, here)
 	if old := mv.tooOldForCold(source, here); inv.Cold && len(old) > 0 {
+		exam.Findings, exam.targetChecked = slices.Concat(old, inv.Findings), true
+		return exam, nil
+	}
+	if old := tooOldToPublish(w.Spec, here); len(old) > 0 {
 		exam.Findings, exam.targetChecked = slices.Concat(old, inv.Findings), true
 		return exam, nil
 	}

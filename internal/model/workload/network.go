@@ -65,6 +65,15 @@ func (s Spec) Published() (texts []string) {
 	return texts
 }
 
+// AdoptedPortsFormat is the first format in which an adopted workload can publish ports.
+const AdoptedPortsFormat = 9
+
+// Publishes reports whether a TCP port at a host's own address leads to the workload, wherever that runs.
+func (s Spec) Publishes(at netip.AddrPort) bool {
+	own, known := s.Routed()
+	return (!known || own.Is4() == at.Addr().Is4()) && slices.ContainsFunc(s.Publish, Port{Host: at.Port()}.Clashes)
+}
+
 // Routed returns the workload's address in a cluster network. The isolated copy that a recovery drill restores has
 // none.
 func (s Spec) Routed() (addr netip.Addr, ok bool) {
@@ -105,8 +114,8 @@ func (s Spec) checkNetwork() error {
 		return invalid("--gateway and --link do not go with --network: its host is the gateway")
 	case s.Address != "" && (err != nil || !prefix.IsSingleIP()):
 		return invalid("in a network, an address is written without a subnet, such as 172.16.128.5, and not %q", s.Address)
-	case len(s.Publish) > 0 && s.Kind != Run:
-		return invalid("an adopted service listens on its host, so its ports cannot be published").
+	case len(s.Publish) > 0 && s.Traits().Bridged:
+		return invalid("a container's manager translates its ports, so drover cannot publish them").
 			WithNext("let its clients use its address, in a network that is announced")
 	case len(s.Publish) > MaxPublished:
 		return invalid("%d ports are published, and %d are possible", len(s.Publish), MaxPublished)
@@ -114,6 +123,10 @@ func (s Spec) checkNetwork() error {
 	for i, p := range s.Publish {
 		if p.Host == 0 || p.Inside == 0 {
 			return invalid("port 0 cannot be published")
+		}
+		if s.Kind != Run && (p.UDP || p.Host != p.Inside) {
+			return invalid("an adopted service can publish only TCP ports, under their own numbers, and not %s", p).
+				WithNext("give --publish the TCP port on which it listens")
 		}
 		if slices.ContainsFunc(s.Publish[:i], p.Clashes) {
 			return invalid("port %d of the hosts is published twice", p.Host)

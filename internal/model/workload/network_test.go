@@ -29,3 +29,21 @@ func TestAnUpdateKeepsTheAddressThatTheRecordHasGiven(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAdoptedServicePublishesTheTCPPortsOnWhichItListens(t *testing.T) {
+	for _, c := range []struct {
+		find  Find
+		port  Port
+		valid bool
+	}{
+		{Find{Unit: "nginx"}, Port{Host: 80, Inside: 80}, true}, {Find{Unit: "nginx"}, Port{Host: 81, Inside: 80}, false},
+		{Find{Unit: "named"}, Port{Host: 53, Inside: 53, UDP: true}, false}, {Find{Container: "docker:web"}, Port{Host: 80, Inside: 80}, false},
+	} {
+		have := Spec{Name: "w", Kind: Adopt, Find: c.find, Network: "inner", Address: "10.88.0.1/32"}
+		want := have
+		want.Publish = []Port{c.port}
+		if _, restart, err := have.Updated(want); (err == nil) != c.valid || restart {
+			t.Errorf("%+v: restart %v: %v", c, restart, err)
+		}
+	}
+}

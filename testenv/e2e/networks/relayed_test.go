@@ -87,7 +87,7 @@ func (s *site) relays(passing, ofSix []*client) {
 		s.goOn(passing...)
 	})
 
-	s.drover("drain alpha --to beta --reset-connections --policy must-move --max-parallel 2 --probation 100ms")
+	s.drover("drain alpha --to beta --leave-clients --reset-connections --policy must-move --max-parallel 2 --probation 100ms")
 	s.goOn(append(ofSix, passing...)...)
 	s.cannotStop("alpha", reason.ConnectionsPass, "5 connections of web pass through alpha (3 to port 7000, 2 outgoing)",
 		"3 connections of six pass through alpha (2 to port 7001, 1 outgoing)")

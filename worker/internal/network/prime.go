@@ -80,6 +80,7 @@ func withMarkedLocal(family int, f func() error) error {
 		}
 		rule := netlink.NewRule()
 		rule.Family, rule.Priority, rule.Mark, rule.Table = family, 1, criuMark, primeTable
+		rule.IifName = "lo" // what the host forwards for a moving workload has the mark too
 		if err := h.RouteReplace(route); err != nil {
 			return err
 		}

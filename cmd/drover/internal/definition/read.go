@@ -103,7 +103,7 @@ func (r *reader) workloads(n *yaml.Node) {
 }
 
 // sandboxKeys are the keys that make no sense for an adopted tree.
-var sandboxKeys = []string{"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "publish", "tmp", "run", "init", "io_uring"}
+var sandboxKeys = []string{"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "tmp", "run", "init", "io_uring"}
 
 func (r *reader) workload(at *yaml.Node) Workload {
 	w, before := Workload{Line: at.Line}, len(r.problems)

@@ -1,80 +1,140 @@
 package sets
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
-	"drover/internal/linux/socktab"
+	"drover/internal/model/routes"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/network/peers"
 )
 
 // checkClientsLeft warns of listening ports that clients will no longer reach after a move, unless those clients are
-// known to be workloads. neighbours is true if other workloads use the host's network.
-func (set *search) checkClientsLeft(found []peers.Tie, neighbours bool) {
+// known to be workloads. here lists the workloads in the host's network and on its bridges. neighbours is true if other
+// workloads use the host's network.
+func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, neighbours bool) {
 	var local, ofHost, tied []int
-	listeners := set.tree.Inv.Listeners
+	spec, listeners := set.tree.Spec, set.tree.Inv.Listeners
 	if set.tree.Inv.OwnNetNS {
 		listeners = set.tree.Inv.Container.Ports
 	}
 	for _, at := range listeners {
 		addr, _ := netip.ParseAddr(at.Address) // a published port may have none
-		known := slices.ContainsFunc(found, func(t peers.Tie) bool { return t.Owner == set.tree.Spec.Name && int(t.At.Port()) == at.Port })
+		known := slices.ContainsFunc(found, func(t peers.Tie) bool { return t.Owner == spec.Name && int(t.At.Port()) == at.Port })
 		if known {
 			tied = append(tied, at.Port)
 		}
 		switch {
 		case !strings.HasPrefix(at.Proto, "tcp"): // a client's UDP socket looks like a server's
-		case addr.IsLoopback() && !known && (neighbours || set.tree.Spec.Address == ""):
+		case addr.IsLoopback() && !known && (neighbours || spec.Address == ""):
 			local = append(local, at.Port)
-		case (addr.IsUnspecified() || !addr.IsValid()) && set.tree.Spec.Address == "":
+		case addr.IsUnspecified() || !addr.IsValid():
 			ofHost = append(ofHost, at.Port)
 		}
 	}
+	if len(local)+len(ofHost) == 0 {
+		return
+	}
+	own := addressesIn("")
+	visits := slices.DeleteFunc(visitsTo(slices.Concat(local, ofHost), own), func(v visit) bool {
+		if routes.HostRange(v.from).Contains(v.from) {
+			return slices.Contains(own, v.from) // it has not come through another host
+		}
+		return v.from.IsLoopback() && slices.Contains(tied, int(v.at.Port())) // those clients move along
+	})
 	f := &set.tree.Findings
 	if len(local) > 0 {
-		f.Warn(workerapi.CheckClients, "if workloads use it, move them along: migrate has --with, and a drain takes a set", "programs that stay on this host lose its loopback port %s", set.withClients(local, nil))
+		f.Warn(workerapi.CheckClients, "if workloads use it, move them along: migrate has --with, and a drain takes a set", "programs that stay on this host lose its loopback port %s", withClients(local, visits))
 	}
-	if len(ofHost) > 0 {
+	switch {
+	case len(ofHost) == 0:
+	case spec.Address != "" || spec.Network != "":
+		visits = slices.DeleteFunc(visits, func(v visit) bool { return !slices.Contains(ofHost, int(v.at.Port())) })
+		checkVisits(f, spec, withoutTies(visits, spec.Name, here))
+	default:
 		by := "address"
 		if slices.ContainsFunc(ofHost, func(port int) bool { return !slices.Contains(tied, port) }) {
 			by += " or loopback"
 		}
-		f.Warn(workerapi.CheckClients, "for an address of its own, "+set.tree.Spec.UpdateWith("--address ADDRESS/PREFIX")+", and let its clients use that",
-			"no address moves with it: clients that use this host's %s lose its port %s", by, set.withClients(ofHost, tied))
+		f.Warn(workerapi.CheckClients, "for an address of its own, "+spec.UpdateWith("--address ADDRESS/PREFIX")+", and let its clients use that",
+			"no address moves with it: clients that use this host's %s lose its port %s", by, withClients(ofHost, visits))
 		f.List[len(f.List)-1].Strands = true
 	}
 }
 
-// withClients lists ports, each with the addresses that are connected to it or have just been. It leaves out
-// loopback for the ports that are tied to workloads, which move along.
-func (set *search) withClients(ports, tied []int) string {
+// checkVisits reports the clients that use the host's address, although the workload has one of its own.
+func checkVisits(f *base.Findings, spec workload.Spec, all []visit) {
+	own, _ := base.PrefixOf(spec) // a tree that is not adopted yet has none in its network
+	var lost, published []visit
+	throughOthers := map[uint16]bool{} // the ports to which other hosts bring clients
+	for _, v := range all {
+		switch {
+		case v.at.Addr().IsLoopback():
+		case v.at.Addr() == own.Addr():
+			if routes.HostRange(v.from).Contains(v.from) {
+				throughOthers[v.at.Port()] = true
+			}
+		case spec.Publishes(v.at):
+			published = append(published, v)
+		default:
+			lost = append(lost, v)
+		}
+	}
+	if len(lost) > 0 {
+		f.Warn(workerapi.CheckClients, adviceFor(spec, lost), "clients use this host's address, which stays behind: they lose its port %s", withClients(portsOf(lost), lost))
+		f.List[len(f.List)-1].Strands = true
+	}
+	published = slices.DeleteFunc(published, func(v visit) bool { return throughOthers[v.at.Port()] })
+	if len(published) > 0 { // the coordinator knows whether the host is being drained
+		f.OK(workerapi.CheckClients, "clients reach its published port %s only through this host, which forwards them unless it is drained", withClients(portsOf(published), published))
+		f.List[len(f.List)-1].Strands = true
+	}
+}
+
+// adviceFor says how the clients of these visits can follow a workload that has an address.
+func adviceFor(spec workload.Spec, lost []visit) string {
+	own, known := base.PrefixOf(spec)
+	advice := "let them use its address"
+	if known {
+		advice += " " + own.Addr().String()
+	}
+	advice += ", and wait two minutes"
+	lost = slices.DeleteFunc(slices.Clone(lost), func(v visit) bool { return known && v.at.Addr().Is4() != own.Addr().Is4() })
+	if spec.Network == "" || spec.Traits().Bridged || len(lost) == 0 {
+		return advice
+	}
+	var flags []string
+	for _, port := range portsOf(lost) {
+		flags = append(flags, fmt.Sprint("--publish ", port))
+	}
+	return spec.UpdateWith(strings.Join(flags, " ")) + ", and every host leads to it; or, if they can reach its network, " + advice
+}
+
+// portsOf returns the visited ports, sorted.
+func portsOf(all []visit) (ports []int) {
+	for _, v := range all {
+		ports = append(ports, int(v.at.Port()))
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
+// withClients lists ports, each with the addresses that have visited it.
+func withClients(ports []int, visits []visit) string {
 	clients := map[int][]string{}
-	add := func(local, remote netip.AddrPort) {
-		if remote.Addr().Unmap().IsLoopback() && slices.Contains(tied, int(local.Port())) {
-			return
-		}
-		if port, from := int(local.Port()), remote.Addr().Unmap().String(); slices.Contains(ports, port) && len(clients[port]) < 100 && !slices.Contains(clients[port], from) {
-			clients[port] = append(clients[port], from)
-		}
-	}
-	for _, c := range set.sockets.Connections {
-		add(c.Local, c.Remote)
-	}
-	closed, _ := socktab.ListTCP(1 << unix.BPF_TCP_TIME_WAIT) // the warning stands without them
-	for _, c := range closed {
-		add(c.Local, c.Remote)
+	for _, v := range visits {
+		clients[int(v.at.Port())] = append(clients[int(v.at.Port())], v.from.String())
 	}
 	var texts []string
 	for _, port := range slices.Compact(slices.Sorted(slices.Values(ports))) {
 		text := strconv.Itoa(port)
 		if from := clients[port]; len(from) > 0 {
-			text += " (used by " + base.Some(slices.Sorted(slices.Values(from))) + ")"
+			text += " (used by " + base.Some(slices.Compact(slices.Sorted(slices.Values(from)))) + ")"
 		}
 		texts = append(texts, text)
 	}

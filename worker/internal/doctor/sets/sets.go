@@ -42,7 +42,8 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 	set.unixTies(all, w.Name, here)
 	if !set.tree.Inv.OwnNetNS || set.tree.Spec.Traits().Bridged {
 		neighbours := inHostNetwork(here)
-		found, err := finder.Find(ctx, append(onBridges(here), neighbours...))
+		near := append(onBridges(here), neighbours...)
+		found, err := finder.Find(ctx, near)
 		if err != nil {
 			return err
 		}
@@ -53,7 +54,7 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 			}
 		}
 		set.splitConnections(all, found)
-		set.checkClientsLeft(found.Ties, len(neighbours) > 1)
+		set.checkClientsLeft(found.Ties, near, len(neighbours) > 1)
 	}
 	set.networkTies(all, w.Name, here)
 	f := &set.tree.Findings

@@ -35,7 +35,7 @@ type Source struct {
 	peers     map[string]base.Owner // the outside ends of the tree's unix sockets, by "socket:[inode]"
 	datagrams map[string]bool       // whether each entry of peers is a datagram socket
 	servers   map[string]bool       // whether each of the peers has accepted its connection
-	relayed   []base.Owner          // TCP connections that this host will relay after a move; What names the two ends
+	relayed   []Connection          // TCP connections that this host will relay after a move; What names the two ends
 	flows     []network.Flow        // the conntrack entries by which the host forwards the workload's address to its container
 	pipes     map[string]pipeEnds   // by "pipe:[inode]"
 	cutPipes  []base.Owner          // pipes whose other end is outside the tree; What is the process that holds it

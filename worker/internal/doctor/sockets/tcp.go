@@ -36,21 +36,24 @@ func (src *Source) findRelayed() error {
 	src.Connections = slices.DeleteFunc(src.Connections, func(c Connection) bool {
 		is := can[image.Connection{Local: c.Local, Peer: c.Remote}]
 		if c.What = fmt.Sprintf("from %s to %s", c.Local, c.Remote); is {
-			src.relayed = append(src.relayed, c.Owner)
+			src.relayed = append(src.relayed, c)
 		}
 		return is
 	})
 	return err
 }
 
-// checkRelayed warns that relayed connections go on depending on this host.
-func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []base.Owner) {
-	if len(all) == 0 {
-		return
-	}
+// checkRelayed warns that relayed connections go on depending on this host. It leaves out those to a published port, which
+// depend on the host that they came by in any case.
+func checkRelayed(f *base.Findings, inv workerapi.Inventory, all []Connection) {
 	var ends []string
-	for _, o := range all {
-		ends = append(ends, o.What)
+	for _, c := range all {
+		if !inv.Spec.Publishes(c.Local) {
+			ends = append(ends, c.What)
+		}
+	}
+	if len(ends) == 0 {
+		return
 	}
 	addr, _ := inv.Spec.Routed()
 	f.Warn("tcp", fmt.Sprintf("let its clients use %s: after the move, this host's address takes no new connections for it", addr),
@@ -123,7 +126,7 @@ func (src *Source) CheckNAT(f *base.Findings) (err error) {
 
 // checkConnections checks established TCP connections. One survives if both ends keep their addresses, or if this
 // host relays it.
-func checkConnections(f *base.Findings, o *engine.Options, inv workerapi.Inventory, all []Connection, relayed []base.Owner) {
+func checkConnections(f *base.Findings, o *engine.Options, inv workerapi.Inventory, all, relayed []Connection) {
 	if len(all)+len(relayed) == 0 {
 		return
 	}

@@ -141,7 +141,12 @@ func (c comparison) checkTables() {
 	}
 	c.needElements(members(c.end.at.Addr()), c.admittedLocked())
 	for _, like := range familiesOf(c.view.Networks) {
-		c.needElements(published(like), c.portsLocked(like))
+		ports := c.portsLocked(like)
+		c.needElements(published(like), ports)
+		c.needElements(publishedAway(like), c.awayPortsLocked(like))
+		if keys := keysOf(published(like)); len(contentOf(keys)) != len(ports) {
+			c.lack("the elements of set %s", keys.Name)
+		}
 	}
 }
 

@@ -21,7 +21,8 @@
 // routed there. A source sends to that queue through a second tunnel device, whose packets are looked up in a table of
 // their own: the target's main table still leads to the source.
 //
-// A workload in its host's network may have connections at the host's own address. See relay.go for those.
+// A workload in its host's network may have connections at the host's own address. See relay.go for those, and
+// held_ports.go for its published ports.
 //
 // A wrong route loses packets, and no more. Fences and the verdict decide which copy can answer.
 //

@@ -13,7 +13,7 @@ import (
 // this way therefore has a set of its keys, which changes in the same transactions.
 
 // keyedMaps are the maps of the networks' table that have a set of their keys.
-var keyedMaps = []func(netip.Addr) *nftables.Set{translatedBy, undecided, away}
+var keyedMaps = []func(netip.Addr) *nftables.Set{translatedBy, undecided, away, published}
 
 func isKeyed(s *nftables.Set) bool {
 	return s.Name == fragmented().Name ||

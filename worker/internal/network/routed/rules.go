@@ -28,8 +28,8 @@ const (
 	last         = 300
 )
 
-// From include/uapi/linux/netfilter: NFT_DYNSET_OP_DELETE, the conntrack state "invalid" and IPS_DST_NAT.
-const deleteElement, invalid, wasDNAT = 2, 1, 1 << 5
+// From include/uapi/linux/netfilter: NFT_DYNSET_OP_DELETE, the conntrack state "invalid", IPS_CONFIRMED and IPS_DST_NAT.
+const deleteElement, invalid, confirmed, wasDNAT = 2, 1, 1 << 3, 1 << 5
 
 // ruleset writes the chains of one family.
 type ruleset struct {
@@ -93,7 +93,7 @@ func (s ruleset) load(carries bool) (err error) {
 		}
 		s.c.AddTable(s.table)
 	}
-	for _, set := range []func(netip.Addr) *nftables.Set{members, published, translatedBy, relayed, undecided, entry, unsettled, entering, away, waiting} {
+	for _, set := range []func(netip.Addr) *nftables.Set{members, published, publishedAway, translatedBy, relayed, undecided, entry, unsettled, entering, away, waiting} {
 		err = errors.Join(err, s.c.AddSet(set(s.like), nil))
 	}
 	for _, m := range keyedMaps {
@@ -108,6 +108,7 @@ func (s ruleset) load(carries bool) (err error) {
 		s.closeRanges()
 		s.steer()
 		s.publish()
+		s.publishHeld()
 		s.relay()
 		s.leave()
 	}
@@ -148,8 +149,11 @@ func (s ruleset) guardPort() {
 }
 
 // sendOn sends a packet to the gateway in the first register through a link, past the fences of the host.
-func sendOn(index int) nft.Part {
-	return slices.Concat(mark(network.CRIUMark), nft.Load(second, rawnl.U32(uint32(index))), duplicate, nft.Drop)
+func sendOn(index int) nft.Part { return slices.Concat(copyTo(index), nft.Drop) }
+
+// copyTo is sendOn for a copy of the packet.
+func copyTo(index int) nft.Part {
+	return slices.Concat(mark(network.CRIUMark), nft.Load(second, rawnl.U32(uint32(index))), duplicate)
 }
 
 // steer adds the rules that run before the connection tracker and the fences: which packets are sent to another host,
@@ -192,6 +196,8 @@ func (s ruleset) steer() {
 	output(among(nft.Source, like, keysOf(undecided(like))), untracked)
 	add(among(nft.Destination, like, relayed(like)), untracked, nft.Accept)
 	add(among(nft.Source, like, relayed(like)), nft.Accept)
+	// A packet that this host has translated for a published port comes back to it, if it has waited for the workload.
+	add(fromOurs, nft.AddressIs(nft.Source, own), toPublishedPort(like), untracked)
 	add(nft.AddressIsLocal(nft.Destination), nft.Accept)
 	add(nft.AddressIs(nft.Source, probeAddress(like)), nft.Accept)
 	for _, p := range append(slices.Clip(s.all), routes.HostRange(like)) {
@@ -212,11 +218,15 @@ func (s ruleset) steer() {
 // publish adds the DNAT rules from published ports to their workloads. A program of the host that listens on such a
 // port takes precedence.
 func (s ruleset) publish() {
-	translate := slices.Concat(nft.AddressIsLocal(nft.Destination), nft.Part{
-		nft.LoadMeta(expr.MetaKeyL4PROTO, first), nft.LoadPort(nft.Destination, first+1), nft.MapLookup(published(s.like), first, 1),
-		&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(s.table.Family), RegAddrMin: 1, RegProtoMin: first + words(s.like), Specified: true},
-	})
+	translateBy := func(ports *nftables.Set) nft.Part {
+		return slices.Concat(nft.AddressIsLocal(nft.Destination), loadPort, nft.Part{
+			nft.MapLookup(ports, first, 1),
+			&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(s.table.Family), RegAddrMin: 1, RegProtoMin: first + words(s.like), Specified: true},
+		})
+	}
+	translate := translateBy(published(s.like))
 	add := addChain(s.c, s.table, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, afterDNAT)
+	add(nft.IsSYN, translateBy(publishedAway(s.like)))
 	add(nft.Part{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, nft.Compare(expr.CmpOpLte, []byte{1})}, nft.Accept) // any socket
 	add(translate)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
@@ -242,14 +252,18 @@ func (s ruleset) relay() {
 	add(incoming, mapped(nft.Destination, s.like, away(s.like), 1), sendOn(s.r.tunnel.queue)) // steer has seen the host's address
 }
 
+// fromThisHost translates a connection's source to the host's address in the tunnel.
+func (s ruleset) fromThisHost() nft.Part {
+	return append(nft.Load(1, s.r.tunnel.own(s.like).AsSlice()), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(s.table.Family), RegAddrMin: 1})
+}
+
 // leave adds the rules for outgoing packets: source NAT, the clearing of drover's marks, and last filters.
 func (s ruleset) leave() {
 	like := s.like
 	add := addChain(s.c, s.table, "translate", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, beforeSNAT)
 	add(nft.AddressIs(nft.Source, probeAddress(like)), masquerade)
 	for _, p := range s.all { // the answers must come back through this host
-		add(nft.AddressWithin(nft.Destination, p), nft.CtHas(expr.CtKeySTATUS, wasDNAT), nft.Load(1, s.r.tunnel.own(like).AsSlice()),
-			nft.Part{&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(s.table.Family), RegAddrMin: 1}})
+		add(nft.AddressWithin(nft.Destination, p), nft.CtHas(expr.CtKeySTATUS, wasDNAT), s.fromThisHost())
 	}
 	for _, p := range s.private {
 		add(nft.AddressWithin(nft.Source, p), nft.Not(toOurs), nft.Not(nft.AddressIsLocal(nft.Source)), masquerade)
@@ -302,6 +316,9 @@ func (r *Router) portsLocked(like netip.Addr) map[string][]byte {
 func (r *Router) syncPortsLocked() error {
 	for _, like := range familiesOf(r.view.Networks) {
 		added, err := replace(published(like), nil, r.portsLocked(like))
+		if err == nil {
+			_, err = replace(publishedAway(like), nil, r.awayPortsLocked(like))
+		}
 		if err != nil {
 			return errs.New(errs.Failed, "publish ports: %w", err)
 		}
