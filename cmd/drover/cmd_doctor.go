@@ -23,10 +23,11 @@ var pageDoctor = page{
 	short: "check whether a workload can move to a host",
 	long: `Checks a workload, or a set, and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
-  GO            no obstacle; only --verbose prints these in full
-  GO-WITH-FLAG  needs special handling, which drover applies
-  WARNING       does not prevent the move, but read it first
-  NO-GO         prevents the move; the finding says how to fix it
+  GO       no obstacle; only --verbose prints these in full
+  WARNING  does not prevent the move, but read it first
+  NO-GO    prevents the move; the finding says how to fix it
+
+In JSON, a GO for which drover gives CRIU an option is GO-WITH-FLAG.
 
 With --unit, --container, --cgroup or --pid, it checks a running tree without adopting it. Give the flags that drover adopt would get. WORKLOAD is then optional, and is the name that it would have.
 

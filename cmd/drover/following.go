@@ -46,6 +46,7 @@ type following struct {
 
 func (f *following) run(ctx context.Context) error {
 	events, ended := watchMigration(ctx, f.cluster, f.last.ID)
+	var others otherMembers
 	for {
 		select {
 		case e := <-events:
@@ -54,7 +55,8 @@ func (f *following) run(ctx context.Context) error {
 				continue
 			}
 			f.last = e.value
-			if err := f.Update(render.MigrationProgress(e.value)); err != nil {
+			progress := render.SetProgress{MigrationProgress: render.MigrationProgress(e.value), Others: others.of(ctx, f.cluster, e.value)}
+			if err := f.Update(progress); err != nil {
 				return err
 			}
 		case err := <-ended:

@@ -397,6 +397,9 @@ type DoctorReport struct {
 	Cold bool `json:"cold,omitempty" since:"7"`
 }
 
+// Shown returns the verdict to display, like workerapi.Finding.Shown.
+func (r DoctorReport) Shown() string { return workerapi.Finding{Verdict: r.Verdict}.Shown() }
+
 // WorstFirst returns the findings sorted by severity, from NO-GO and warnings down to plain GO.
 func (r DoctorReport) WorstFirst() []workerapi.Finding {
 	rank := map[string]int{workerapi.NoGo: -2, "WARNING": -1, workerapi.Go: 1}

@@ -427,14 +427,18 @@ type Finding struct {
 	// too.
 	Live bool `json:"live,omitempty" since:"7"`
 	// Strands is true if the finding is about clients on other machines that would no longer reach the workload after a
-	// move.
+	// move. Without the grade Warning, they lose it only if the source is drained.
 	Strands bool `json:"strands,omitempty" since:"7"`
 }
 
 // Shown returns the verdict to display: "WARNING" for a finding with the grade Warning, and otherwise f.Verdict.
+// GoWithFlag is shown as Go, because it asks nothing of a user.
 func (f Finding) Shown() string {
 	if f.Grade == Warning {
 		return "WARNING"
+	}
+	if f.Verdict == GoWithFlag {
+		return Go
 	}
 	return f.Verdict
 }

@@ -125,7 +125,7 @@ func TestWhatATargetHasInAVolumesDirectoryIsCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := said(targetFindings(t, inv), workerapi.Go, workerapi.Warning); !strings.Contains(got, dir+" holds 4 files and directories, 10 bytes here") {
+	if got := said(targetFindings(t, inv), workerapi.Go, ""); !strings.Contains(got, dir+" holds 4 files and directories, 10 bytes here") {
 		t.Errorf("got %q", got)
 	}
 	many := filepath.Join(dir, "many")
@@ -137,7 +137,7 @@ func TestWhatATargetHasInAVolumesDirectoryIsCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := said(targetFindings(t, inv), workerapi.Go, workerapi.Warning); !strings.Contains(got, "holds more than 10000 files and directories") {
+	if got := said(targetFindings(t, inv), workerapi.Go, ""); !strings.Contains(got, "holds more than 10000 files and directories") {
 		t.Errorf("got %q", got)
 	}
 	inv.Spec = carried(filepath.Join(dir, "d"))

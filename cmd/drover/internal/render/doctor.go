@@ -38,7 +38,7 @@ func (v Doctor) WriteText(w io.Writer) {
 	for _, text := range pause {
 		writeWrapped(w, "", "        ", text, screenOf(w).width)
 	}
-	fmt.Fprintf(w, "%s: %s%s from %s to %s\n", v.Verdict, v.Workload, ifCold(v.Cold), v.Source, v.Target)
+	fmt.Fprintf(w, "%s: %s%s from %s to %s\n", api.DoctorReport(v).Shown(), v.Workload, ifCold(v.Cold), v.Source, v.Target)
 }
 
 // ifCold returns the word that follows the name of a workload that moves cold.
@@ -49,12 +49,9 @@ func ifCold(cold bool) string {
 	return ""
 }
 
-// FindingText formats a finding, with the flag that drover sets or the advice.
+// FindingText formats a finding, with its advice.
 func FindingText(f workerapi.Finding) string {
 	parts := []string{f.Detail}
-	if f.Flag != "" {
-		parts = append(parts, "drover sets "+f.Flag)
-	}
 	if f.Mend != "" {
 		parts = append(parts, "→ "+f.Mend)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
@@ -30,6 +31,7 @@ func checkSourceVolumes(f *base.Findings, all []volumeFacts) {
 
 // checkTargetVolumes says what the workload's volumes would meet in their directories on this host.
 func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeFacts) {
+	var occupied []string
 	for _, v := range all {
 		switch isFile := slices.Contains(inv.SingleFiles, v.dir); {
 		case v.notDir && !isFile:
@@ -52,8 +54,11 @@ func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeF
 				v.dir, base.Who(ownersOf(v.users)), v.users[0].What)
 		}
 		if v.content.entries > 0 {
-			f.Warn("volumes", "", "%s holds %s here: they are set aside while the workload is here, and come back when it leaves", v.dir, v.content)
+			occupied = append(occupied, fmt.Sprintf("%s holds %s here", v.dir, v.content))
 		}
+	}
+	if len(occupied) > 0 {
+		f.OK("volumes", "%s: they are set aside while the workload is here, and come back when it leaves", strings.Join(occupied, "; "))
 	}
 }
 
