@@ -55,6 +55,10 @@ func (s service) Release(ctx context.Context, name string) (api.Removal, error) 
 	return asLeader(s.Coordinator, func(l *lead) (api.Removal, error) { return l.lifecycle.Release(ctx, name) })
 }
 
+func (s service) HandBack(ctx context.Context, name string, req api.HandBackRequest) (api.HandedBack, error) {
+	return asLeader(s.Coordinator, func(l *lead) (api.HandedBack, error) { return l.lifecycle.HandBack(ctx, name, req) })
+}
+
 func (s service) Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
 	return asLeader(s.Coordinator, func(l *lead) (workerapi.Disarmed, error) { return l.lifecycle.Rearm(ctx, host, req) })
 }

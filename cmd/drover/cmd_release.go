@@ -13,17 +13,20 @@ import (
 
 var (
 	pageRelease = page{
-		use:   "release WORKLOAD",
-		short: "stop managing an adopted service, and leave it running",
+		use:   "release [WORKLOAD]",
+		short: "stop managing adopted services, and leave them running",
 		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away.
 
-Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.`,
+Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.
+
+--all is the way out of drover. It releases every adopted workload, and lists the files that moves have set aside. It also ends their protection, which deletes their restore points, and has each host add its services' addresses at boot. A workload that cannot be released stays as it is, and so does its set. See docs/leaving.md.`,
 		example: `drover release db
-drover release db --json`,
+drover release --all --dry-run
+drover release --all`,
 		exits: exits{
 			errs.NotFound: "there is no such workload",
 			errs.Conflict: "the workload is moving or protected",
-			errs.Refused:  "the workload was not adopted",
+			errs.Refused:  "the workload was not adopted; with --all, a workload stays",
 		},
 	}
 	pageRearm = page{
@@ -45,13 +48,32 @@ drover rearm postgresql@17-main.service --host alpha --old-data`,
 )
 
 func (a *app) cmdRelease() *cobra.Command {
-	return a.command(pageRelease, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+	var all, dry bool
+	cmd := a.command(pageRelease, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		if all {
+			return a.releaseEverything(ctx, c, dry)
+		}
+		name := args[0]
 		stays, err := c.Release(ctx, name)
 		if err != nil {
 			return err
 		}
 		return a.Show(render.Removed{Confirmation: render.Confirmation{Done: "released", Name: name}, Removal: stays, Workload: name})
 	}))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case all && len(args) > 0:
+			return badUse(cmd, "WORKLOAD and --all exclude each other")
+		case !all && len(args) == 0:
+			return badUse(cmd, "WORKLOAD is missing, or --all")
+		case !all && dry:
+			return badUse(cmd, "--dry-run is only for --all")
+		}
+		return nil
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "hand every adopted workload back, also protected ones, so that drover can be removed")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --all: print what would happen")
+	return cmd
 }
 
 func (a *app) cmdRearm() *cobra.Command {

@@ -88,6 +88,20 @@ func (f *fake) Release(_ context.Context, name string) (api.Removal, error) {
 	return api.Removal{Unit: w.Spec.Find.Unit}, err
 }
 
+func (f *fake) HandBack(_ context.Context, name string, req api.HandBackRequest) (api.HandedBack, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	w, err := f.workload(name)
+	if err == nil && w.Spec.Kind != workload.Adopt {
+		return api.HandedBack{}, errs.New(errs.Refused, "%s was not adopted", name).WithNext("drover stop %s", name)
+	}
+	if !req.DryRun {
+		delete(f.workloads, name)
+	}
+	older := []api.Directory{{Host: "beta", Path: "/var/lib/" + name, Older: true}}
+	return api.HandedBack{Removal: api.Removal{Unit: w.Spec.Find.Unit, Files: older}, Former: []string{"beta"}}, err
+}
+
 func (f *fake) Rearm(_ context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {
 	if _, err := f.host(host); err != nil || host != "alpha" {
 		return workerapi.Disarmed{Unit: req.Unit, Rearmed: true}, err

@@ -36,6 +36,9 @@ type Calls interface {
 	UpdateWorkload(ctx context.Context, name string, req UpdateRequest) (Updated, error)
 	// Release forgets an adopted workload, and leaves its tree running.
 	Release(ctx context.Context, name string) (Removal, error)
+	// HandBack is Release for a service that is to do without drover. It also ends the workload's protection, which deletes
+	// its restore points, and has its host add its address at each boot.
+	HandBack(ctx context.Context, name string, req HandBackRequest) (HandedBack, error)
 	// Rearm allows a host to start a systemd unit again that drover disarmed when its workload moved away. Without
 	// req.Confirm it only reports the unit's state.
 	Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error)
@@ -177,6 +180,7 @@ var (
 	callVerifyPoints   = call.Name(row("POST /v1/workloads/{name}/verify-points", NeedOperator), Calls.VerifyPoints)
 	callRelease        = call.Name(row("POST /v1/workloads/{name}/release", NeedOperator), Calls.Release)
 	callPrepare        = call.NameBodyStream(row("POST /v1/hosts/{name}/prepare", NeedOperator), Calls.Prepare)
+	callHandBack       = call.NameBody(row("POST /v1/workloads/{name}/hand-back", NeedOperator), Calls.HandBack)
 	callRearm          = call.NameBody(row("POST /v1/hosts/{name}/rearm", NeedOperator), Calls.Rearm)
 	callExamine        = call.Body(row("POST /v1/examinations", NeedOperator), Calls.Examine)
 	callRemove         = call.NameBody(row("POST /v1/workloads/{name}/remove", NeedOperator), Calls.Remove)
@@ -342,6 +346,10 @@ func (c client) UpdateWorkload(ctx context.Context, name string, req UpdateReque
 
 func (c client) Release(ctx context.Context, name string) (Removal, error) {
 	return callRelease(ctx, c.http, name)
+}
+
+func (c client) HandBack(ctx context.Context, name string, req HandBackRequest) (HandedBack, error) {
+	return callHandBack(ctx, c.http, name, req)
 }
 
 func (c client) Rearm(ctx context.Context, host string, req workerapi.RearmRequest) (workerapi.Disarmed, error) {

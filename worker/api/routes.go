@@ -47,6 +47,8 @@ type Calls interface {
 	Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error)
 	// Release forgets an adopted workload, and leaves its tree to its service manager.
 	Release(ctx context.Context, name string, epoch migration.Epoch) error
+	// KeepAddress has each boot add the address of a released workload. It returns the path of the unit that does so.
+	KeepAddress(ctx context.Context, spec workload.Spec) (string, error)
 	// Rearm describes a unit that is disarmed because its workload has left, and with req.Confirm rearms it.
 	Rearm(ctx context.Context, req RearmRequest) (Disarmed, error)
 	// Data says when a file in each of these directories last changed.
@@ -206,6 +208,8 @@ var (
 			in.Spec.Name = name
 			return w.Update(ctx, in.Spec, in.Epoch, in.Grace)
 		})
+	callKeepAddress = call.Body(row("POST /v1/kept-addresses"), Calls.KeepAddress)
+
 	callRelease = call.NameBodyNoReply(row("POST /v1/workloads/{name}/release"),
 		func(w Calls, ctx context.Context, name string, in epochCall) error {
 			return w.Release(ctx, name, in.Epoch)
@@ -363,6 +367,10 @@ func (c client) Update(ctx context.Context, spec workload.Spec, epoch migration.
 
 func (c client) Release(ctx context.Context, name string, epoch migration.Epoch) error {
 	return callRelease(ctx, c.http, name, epochCall{epoch})
+}
+
+func (c client) KeepAddress(ctx context.Context, spec workload.Spec) (string, error) {
+	return callKeepAddress(ctx, c.http, spec)
 }
 
 func (c client) Rearm(ctx context.Context, req RearmRequest) (Disarmed, error) {

@@ -168,6 +168,9 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 	if l.node.Read(func(s *record.State) { err = s.MayRoute(next) }); err != nil { // also for a dry run
 		return out, err
 	}
+	if err := l.mayPublish(next, w.Owner); err != nil {
+		return out, err
+	}
 	var notes []string
 	if !req.DryRun && (out.Changed || l.updateInterrupted(w)) {
 		said, _ := l.fleet.Status(w.Owner, name)
@@ -226,43 +229,68 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 }
 
 // Release forgets an adopted workload, and leaves its tree running.
-func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal, err error) {
+func (l *Lifecycle) Release(ctx context.Context, name string) (api.Removal, error) {
+	return l.release(ctx, name, func(context.Context, record.Workload, workerapi.Calls) *errs.Error { return nil })
+}
+
+// releasable returns a workload and its owner, unless something other than its protection prevents its release.
+func (l *Lifecycle) releasable(name string) (record.Workload, workerapi.Calls, error) {
+	w, host, err := l.services(name, "release")
+	if err != nil {
+		return w, nil, err
+	}
+	if w.Spec.Traits().Sandboxed {
+		return w, nil, errs.New(errs.Refused, "drover has started %s, and it cannot run without its namespaces and its keeper", name).
+			WithNext("drover stop %s ends it, and keeps its files", name)
+	}
+	if err := l.keepsLastPoints(w, true); err != nil {
+		return w, nil, errs.New(errs.Conflict, "%w", err).WithNext("drover recover %s brings it back; if it is not wanted: drover rm %[1]s --force", name)
+	}
+	for _, left := range l.fleet.Copies(name, w.Owner) {
+		if fleet.Ended(left.State) {
+			continue
+		}
+		err := errs.New(errs.Conflict, "host %s still has a copy of %s, %s", left.Host, name, left.State)
+		if l.fleet.Silent(left.Host, time.Now()) {
+			return w, nil, err.WithNext("start that host; if it is gone for good: drover host rm %s --off", left.Host)
+		}
+		return w, nil, err.WithNext("drover rm %s --host %s", name, left.Host)
+	}
+	return w, host, nil
+}
+
+// release is Release. It calls then when the owner has let go of the workload, and the record still has it.
+func (l *Lifecycle) release(ctx context.Context, name string, then func(context.Context, record.Workload, workerapi.Calls) *errs.Error) (stays api.Removal, err error) {
 	release, err := l.Starting(name)
 	if err != nil {
 		return stays, err
 	}
 	defer release()
-	w, host, err := l.services(name, "release")
-	switch {
-	case err != nil:
+	w, host, err := l.releasable(name)
+	if err != nil {
 		return stays, err
-	case w.Spec.Traits().Sandboxed:
-		return stays, errs.New(errs.Refused, "drover has started %s, and it cannot run without its namespaces and its keeper", name).
-			WithNext("drover stop %s ends it, and keeps its files", name)
-	case w.Protection != nil:
+	}
+	if w.Protection != nil {
 		return stays, errs.New(errs.Conflict, "%s is protected, and its restore points would go", name).WithNext("drover unprotect %s, then repeat the command", name)
-	}
-	if err := l.keepsLastPoints(w, true); err != nil {
-		return stays, err
-	}
-	for _, left := range l.fleet.Copies(name, w.Owner) {
-		if !fleet.Ended(left.State) {
-			return stays, errs.New(errs.Conflict, "host %s still has a copy of %s, %s", left.Host, name, left.State).WithNext("drover rm %s --host %s", name, left.Host)
-		}
 	}
 	if stays, err = l.removeCopies(ctx, w, workload.Status{}, false); err != nil {
 		return stays, err
 	}
-	keep(&stays, w.Owner, w.Spec, false)
-	if stays.Unit = unitLeft(w); w.Spec.Network == "" {
-		stays.Address = w.Spec.Address
-	}
+	leftByRelease(&stays, w)
 	return stays, l.forget(ctx, w, func(ctx context.Context) *errs.Error {
 		if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
 			return failedOn("release", w, err)
 		}
-		return nil
+		return then(ctx, w, host)
 	})
+}
+
+// leftByRelease adds a released workload's files, unit and address to stays.
+func leftByRelease(stays *api.Removal, w record.Workload) {
+	keep(stays, w.Owner, w.Spec, false)
+	if stays.Unit = unitLeft(w); w.Spec.Network == "" {
+		stays.Address = w.Spec.Address
+	}
 }
 
 // unitLeft returns the unit of a workload that may have been on other hosts, "" if there is none.

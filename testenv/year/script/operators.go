@@ -19,7 +19,7 @@ var operators = []Event{
 		"$S --every 5s {--auto --lease 5s|--auto=false}", "{web --with store|store} --every 6s --detach"),
 	event(Verb, "rearm", 4, "$U.service --host ~$U"),
 	event(Procedure, "recover", 10, "$S {running|stopped|stopped|crashed} {||--files-only|--to ~$S}"),
-	event(Verb, "release", 4, "$A"),
+	event(Verb, "release", 4, "$A", "$A", "--all --dry-run"),
 	event(Verb, "restart", 8, "$W {|--grace 1s}"),
 	event(Procedure, "restore", 5, "$S"),
 	event(Verb, "rm", 4, "$W", "$W --host ~$W", "$W --force"),

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/bootaddress"
 )
 
 // held is an address that the host holds on its own link, for a tree in the host's network.
@@ -16,6 +17,9 @@ func (a held) Fence(ctx context.Context) error      { return network.Fence(ctx, 
 func (a held) Publish(ctx context.Context) error    { return a.publish(ctx, "", func() {}) }
 
 func (a held) Attach(ctx context.Context, fenced bool) error {
+	if err := bootaddress.Forget(a.Addr()); err != nil {
+		return err
+	}
 	if fenced {
 		if err := a.Fence(ctx); err != nil {
 			return err

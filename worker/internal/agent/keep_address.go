@@ -1,0 +1,37 @@
+package agent
+
+import (
+	"context"
+	"net/netip"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/bootaddress"
+	"drover/worker/internal/supervisor"
+)
+
+// KeepAddress implements workerapi.Calls.
+func (service) KeepAddress(_ context.Context, spec workload.Spec) (string, error) {
+	if err := spec.ValidateStored(); err != nil {
+		return "", err
+	}
+	address, err := netip.ParsePrefix(spec.Address)
+	if err != nil || spec.Network != "" {
+		return "", errs.New(errs.Invalid, "workload %s has no address in a subnet of this host", spec.Name)
+	}
+	if !supervisor.Booted() {
+		return "", errs.New(errs.Refused, "the host does not run systemd")
+	}
+	link, err := network.LinkFor(spec.Link, address)
+	if err != nil {
+		return "", err
+	}
+	before := ""
+	if manager, _ := spec.Container(); manager != "" {
+		before = manager + ".service " + manager + "-restart.service" // systemd ignores the one that does not exist
+	} else if spec.Find.Unit != "" {
+		before = supervisor.Systemd(spec.Find.Unit).Name
+	}
+	return bootaddress.Keep(address, link, before)
+}
