@@ -24,7 +24,7 @@ Repeating the command changes nothing, also after a move. With other volumes or 
 
 Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by supervisord, runit or s6, which would start a second copy after a move.
 
-A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name, so install the unit there. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/services.md.
+A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name; drover prepare installs it there. Its timers, cron entries, settings and scripts follow it; see docs/jobs.md. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/services.md.
 
 A container of root's docker or podman moves with its image, writable layer and named volumes, and keeps its name. Under docker it gets a new ID. See docs/containers.md.
 

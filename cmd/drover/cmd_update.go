@@ -19,11 +19,11 @@ var pageUpdate = page{
 	short: "change a workload's command, environment, limits or volumes",
 	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the workload's files, output and restore points.
 
-A running tree is restarted if it cannot take the change. --limit, --restart, --publish, --no-find-volumes, --fallback and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
+A running tree is restarted if it cannot take the change. --limit, --restart, --publish, --job, --no-find-volumes, --fallback and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
 
 The command prints each difference, and whether it restarted the tree. It never prints a value of the environment.
 
-Of an adopted workload only the volumes, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
+Of an adopted workload only the volumes, --job, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
 	example: `drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
 drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
@@ -148,7 +148,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	s = have.WithFound(nil).Unresolved()
 	if !s.Traits().Sandboxed && (len(e.command) > 0 || slices.ContainsFunc(sandboxFlags, e.flags.Changed)) {
-		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --address, --network, --publish, --fallback and --reset-connections", s.Name).
+		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --job, --address, --network, --publish, --fallback and --reset-connections", s.Name).
 			WithNext("change its unit or container, then drover restart %s", s.Name)
 	}
 	if len(e.command) > 0 {

@@ -17,7 +17,7 @@ import (
 
 func TestABareHostIsPreparedForASite(t *testing.T) {
 	s := newSite(t)
-	s.typeIn(t, "drover adopt --all --address nginx="+address+"/24\ndrover update nginx --volume /etc/nginx --volume /etc/ssl/shop")
+	s.typeIn(t, "drover adopt --all --address nginx="+address+"/24")
 	if a := s.Ask(t, "doctor", "shop", "--to", "new"); !a.Is(errs.Refused) || !strings.Contains(a.Out, "`drover prepare new`") {
 		t.Fatalf("the doctor does not advise to prepare the host: %s", a)
 	}

@@ -8,6 +8,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/prepare"
+	"drover/worker/internal/workloads/attached"
 )
 
 func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error) {
@@ -20,12 +21,15 @@ func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error
 		return workerapi.Needs{}, errs.New(errs.NotFound, "there is no workload %s on %s", name, s.cfg.Name)
 	}
 	inv := workerapi.Inventory{Host: s.cfg.Name, Spec: here[i].Spec}
-	if here[i].Pid != 0 && !inv.Spec.Traits().OwnRoot {
+	if here[i].Pid != 0 && (!inv.Spec.Traits().OwnRoot || len(here[i].Jobs) > 0) {
 		if inv, err = s.Inspect(ctx, name); err != nil {
 			return workerapi.Needs{}, err
 		}
 	}
-	var besides prepare.Uses // what neither its tree nor its unit shows
+	besides, err := attached.Uses(inv)
+	if err != nil {
+		return workerapi.Needs{}, err
+	}
 	return prepare.Find(ctx, inv, prepare.Volumes(here), besides)
 }
 

@@ -116,7 +116,9 @@ func (s *search) addProgram(p Program) {
 	args = slices.DeleteFunc(args, func(arg string) bool { return !s.isRegular(arg) })
 	names := slices.DeleteFunc(slices.Clone(p.Names), interpreter().MatchString)
 	for _, root := range slices.Concat(p.Files, s.etc.Roots(configuration.Program{Names: names, Args: args})) {
-		s.addSettings(root)
+		if s.addSettings(root); p.IsJob && IsPackaged(root) {
+			s.found.Needs = append(s.found.Needs, root)
+		}
 	}
 	if len(p.Files) > 0 && ApplicationDir(p.Dir) != "" && !Within(s.Volumes, p.Dir) && !p.IsJob {
 		s.addCode(p.Dir)

@@ -95,6 +95,11 @@ func (r Root) Outline() Root {
 	return r
 }
 
+// IsProgram reports whether the root is one executable file.
+func (r Root) IsProgram() bool {
+	return r.Stays == compiled || len(r.Files) == 1 && r.Files[0].Mode.IsRegular() && r.Files[0].Mode&0o111 != 0
+}
+
 // Paths returns the paths of all roots.
 func (s Set) Paths() (paths []string) {
 	for _, r := range s.Roots {
