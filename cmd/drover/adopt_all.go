@@ -185,8 +185,11 @@ func (v adoptions) WriteText(w io.Writer) {
 		rows = append(rows, []string{one.Host, one.Name, name, render.OrDash(one.Set), string(one.Moves), one.Result})
 	}
 	render.Table(w, "HOST SERVICE WORKLOAD SET MOVES RESULT", rows)
+	unprepared := v.unprepared()
 	for _, one := range v {
-		why := one.Why
+		why := slices.DeleteFunc(slices.Clone(one.Why), func(f workerapi.Finding) bool {
+			return advisesPrepare(f) || slices.Contains(unprepared, f.Host) && f.Verdict != workerapi.NoGo
+		})
 		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor inspected it without
 			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool {
 				return f.Strands || strings.HasPrefix(f.Mend, "adopt it with --address")
@@ -203,4 +206,21 @@ func (v adoptions) WriteText(w io.Writer) {
 			fmt.Fprintf(w, "  a drain moves it only after: drover update %s --fallback cold\n", one.Spec.Name)
 		}
 	}
+	for _, host := range unprepared {
+		fmt.Fprintf(w, "\n%s lacks packages, users or files that these services need\n  → drover prepare %[1]s\n", host)
+	}
+}
+
+func advisesPrepare(f workerapi.Finding) bool { return strings.Contains(f.Mend, "`drover prepare ") }
+
+// unprepared returns the hosts for which the doctor advises drover prepare. Their warnings would be many, and go with that.
+func (v adoptions) unprepared() (hosts []string) {
+	for _, one := range v {
+		for _, f := range one.Why {
+			if !one.Kept && advisesPrepare(f) && !slices.Contains(hosts, f.Host) {
+				hosts = append(hosts, f.Host)
+			}
+		}
+	}
+	return hosts
 }

@@ -29,7 +29,10 @@ func TestTheManualLeadsASiteToABareHost(t *testing.T) {
 	fixture.Sh(t, s.Old.Host, jobsScript)
 	firstRun, stop := time.Now().Truncate(time.Minute).Add(time.Minute), s.load(t)
 	manual := hosttest.Commands(t, "operations.md", "Moving a site to a new host")[0]
-	said := s.typeIn(t, strings.ReplaceAll(manual, "10.0.0.50", address))
+	said := ""
+	for command := range strings.Lines(manual) {
+		said += s.typeIn(t, strings.ReplaceAll(command, "10.0.0.50", address))
+	}
 	if commands := strings.Count(manual, "drover "); commands > 3 || !strings.Contains(said, "shop-report.timer") || !strings.Contains(said, "shop-backup") {
 		t.Errorf("the manual has %d commands, or they do not name both jobs", commands)
 	}

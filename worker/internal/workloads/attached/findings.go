@@ -41,8 +41,9 @@ func (f *findings) add(check, fix, format string, args ...any) *workerapi.Findin
 	return &f.list[len(f.list)-1]
 }
 
-// addJobs says which jobs follow a workload, and which may need it and do not.
-func (f *findings) addJobs(v survey) {
+// addJobs says which jobs follow a workload, and which may need it and do not. At an adoption it leaves out
+// the jobs of other services, which may be adopted next.
+func (f *findings) addJobs(v survey, atAdoption bool) {
 	attach := func(name string) string { return v.spec.UpdateWith("--job " + workload.ShellWord(name)) }
 	for _, j := range v.follow {
 		f.add(jobsCheck, "", "job %s follows it: %s", j.Name(), j.why)
@@ -50,6 +51,8 @@ func (f *findings) addJobs(v survey) {
 	for _, j := range v.stay {
 		fix := "if it is to follow, " + attach(j.Name())
 		switch {
+		case atAdoption && j.owner+j.rival != "":
+			continue
 		case j.owner != "":
 			f.add(jobsCheck, "", "job %s follows %s, and may need this workload too: %s", j.Name(), j.owner, j.why)
 			continue
@@ -74,7 +77,7 @@ func (c *Controller) Notes(ctx context.Context, name string) (notes []string) {
 			return nil
 		}
 		v, err := c.refreshLocked(ctx, s, r)
-		f.addJobs(v)
+		f.addJobs(v, true)
 		return err
 	})
 	for _, one := range f.list {
@@ -110,7 +113,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 		return nil, nil, err
 	}
 	f, b := findings{host: inv.Host}, c.bundle(s, v)
-	if f.addJobs(v); b.isEmpty() {
+	if f.addJobs(v, !r.Listed()); b.isEmpty() {
 		return f.list, nil, nil
 	}
 	running, _ := proc.Stat(w.Pid) // the doctor notices a tree that has ended
@@ -141,7 +144,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 	spec, f, h := inv.Spec, findings{host: host}, c.files()
 	spec.Name = inv.Workload
 	all, err := c.plan(ctx, spec, b, false)
-	equal, prepare := b.Files.Paths(), "drover prepare "+host
+	equal, prepare := b.Files.Paths(), "run `drover prepare "+host+"`"
 	var left startfiles.Set
 	c.mu.Lock()
 	if s := c.all[spec.Name]; s != nil {

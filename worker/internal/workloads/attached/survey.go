@@ -28,6 +28,8 @@ type foundJob struct {
 	why string
 	// owner is the other workload that it follows, or "".
 	owner string
+	// rival is another service to which it clearly belongs, or "".
+	rival string
 }
 
 // surveyLocked searches for the jobs of r's workload.
@@ -51,7 +53,7 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 	others := sync.OnceValues(func() ([]service, error) { return c.others(ctx, units, v.Name, v.Unit) })
 	for _, j := range all {
 		tie, why := j.TieTo(v.Service)
-		found, known := foundJob{j, why, c.otherOwnerLocked(s, j)}, slices.IndexFunc(s.Jobs, j.Is)
+		found, known := foundJob{Candidate: j, why: why, owner: c.otherOwnerLocked(s, j)}, slices.IndexFunc(s.Jobs, j.Is)
 		if found.StartsWorkload = tie == jobs.Starts; found.StartsWorkload {
 			found.Program.IsJob = false
 		}
@@ -66,13 +68,16 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 			tie, found.why = jobs.Clear, cmp.Or(why, "it has followed it before")
 		case !r.Spec.FindVolumes:
 			tie = min(tie, jobs.Related)
-		case tie == jobs.Clear:
+		case tie == jobs.Clear || tie == jobs.Related:
 			rivals, err := others()
 			if err != nil {
 				return v, err
 			}
-			if i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear }); i >= 0 {
-				tie, found.why = jobs.Related, why+", but it may belong to "+rivals[i].Name
+			i := slices.IndexFunc(rivals, func(o service) bool { theirs, _ := j.TieTo(o.Service); return theirs >= jobs.Clear })
+			if i >= 0 && tie == jobs.Clear {
+				tie, found.why = jobs.Related, why+", because it may belong to "+rivals[i].Name
+			} else if i >= 0 {
+				found.rival = rivals[i].Name
 			}
 		}
 		if tie >= jobs.Clear {
