@@ -33,7 +33,9 @@ func (s setProtection) apply(ctx context.Context, c *cluster, name string) (w ap
 			return w, nil, unread
 		}
 		known = len(others)
-		w, with, err = s.applyTo(now, others)
+		if w, with, err = s.applyTo(now, others); err == nil && w.Labels[api.SetLabel] == "" {
+			return w, with, nil
+		}
 	}
 }
 

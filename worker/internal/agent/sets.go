@@ -7,7 +7,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/snapshot/joint"
+	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/snapshot/points"
 )
 

@@ -14,12 +14,12 @@ import (
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
 	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
-	"drover/worker/internal/snapshot/joint"
 )
 
 // A drill is a trial recovery: it shows that a restore point works, while the real workload runs on.

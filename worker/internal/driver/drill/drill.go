@@ -11,9 +11,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/hooks"
-	"drover/worker/internal/snapshot/joint"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )

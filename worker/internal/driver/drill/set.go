@@ -9,9 +9,9 @@ import (
 
 	"drover/internal/model/workload"
 	"drover/worker/internal/barrier"
+	"drover/worker/internal/barrier/joint"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
-	"drover/worker/internal/snapshot/joint"
 	"drover/worker/internal/state/resources"
 )
 

@@ -229,8 +229,8 @@ func (h *Host) UserOf(name, path string) string {
 	return h.userBesides(name, path, func(records.Record) bool { return false })
 }
 
-// UserOutside is UserOf without the named members of the workload's set.
-func (h *Host) UserOutside(name, path string, members []string) string {
+// UserOutside is Host.UserOf without the named members of the workload's set.
+func UserOutside(h *Host, name, path string, members []string) string {
 	return h.userBesides(name, path, func(r records.Record) bool { return slices.Contains(members, r.Spec.Name) })
 }
 
