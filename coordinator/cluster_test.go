@@ -199,7 +199,8 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 	links := link.NewServer(id, link.Options{Log: c.log})
 	calls := workerapi.NewHandler(h.served())
 	server := &http.Server{ConnContext: link.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if h.older && (strings.HasSuffix(r.URL.Path, "/withdraw") || strings.HasSuffix(r.URL.Path, "/probe")) {
+		// Like a worker of 0.3.0, the fake restores the members of a set only one by one.
+		if strings.HasPrefix(r.URL.Path, "/v1/sets/") || h.older && (strings.HasSuffix(r.URL.Path, "/withdraw") || strings.HasSuffix(r.URL.Path, "/probe")) {
 			http.NotFound(w, r)
 			return
 		}

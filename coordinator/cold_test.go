@@ -32,7 +32,7 @@ func TestADrainMovesColdOnlyWhatItMustAndNotToAnOlderHost(t *testing.T) {
 	})
 }
 
-func TestASetThatCannotMoveLiveSaysWhyAlsoIfItMayMoveCold(t *testing.T) {
+func TestASetThatCannotMoveLiveMovesColdIfItMay(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha").objects = []workerapi.Finding{{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "a ring"}}
 		c.withHosts("beta")
@@ -40,8 +40,11 @@ func TestASetThatCannotMoveLiveSaysWhyAlsoIfItMayMoveCold(t *testing.T) {
 		c.run("web", "alpha")
 		req := api.MigrateRequest{Workload: "redis", To: "beta", Options: workerapi.MoveOptions{Mode: migration.Auto}}
 		req.Set = &api.SetRequest{With: []string{"web"}}
-		if _, err := c.any().Migrate(t.Context(), req); errs.KindOf(err) != errs.Refused || !strings.Contains(err.Error(), "a ring") {
-			t.Error(err)
+		first := must(c.any().Migrate(t.Context(), req))(t)
+		for _, id := range []migration.ID{first.ID, first.With[0]} {
+			if m := c.finish(id); m.Phase != migration.Done || !m.Options.IsCold() || m.Options.Rank != 1 {
+				t.Errorf("%s is %s with %+v: %s", m.Workload, m.Phase, m.Options, m.Reason)
+			}
 		}
 	})
 }
