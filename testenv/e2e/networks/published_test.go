@@ -66,7 +66,7 @@ func TestAnAdoptedServicePublishesItsPort(t *testing.T) {
 		everyHostLeads()
 	}
 	fixture.Check(t, s.Beta.Kill(t.Context()))
-	s.eventually("recover web --off beta")
+	s.eventually("recover web --off beta --reason unplugged")
 	fixture.Check(t, s.Beta.PowerOn(t.Context()))
 	everyHostLeads()
 	s.eventually("drain gamma --to alpha --policy must-move --probation 100ms") // its clients know all hosts
