@@ -88,15 +88,16 @@ func (f *fake) Release(_ context.Context, name string) (api.Removal, error) {
 	return api.Removal{Unit: w.Spec.Find.Unit}, err
 }
 
-func (f *fake) HandBack(_ context.Context, name string, req api.HandBackRequest) (api.HandedBack, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	w, err := f.workload(name)
+// handingBack adds HandBack to a fake, of which api.CallsOf finds only the released calls.
+type handingBack struct{ api.Calls }
+
+func (f handingBack) HandBack(ctx context.Context, name string, req api.HandBackRequest) (api.HandedBack, error) {
+	w, err := f.Workload(ctx, name)
 	if err == nil && w.Spec.Kind != workload.Adopt {
 		return api.HandedBack{}, errs.New(errs.Refused, "%s was not adopted", name).WithNext("drover stop %s", name)
 	}
 	if !req.DryRun {
-		delete(f.workloads, name)
+		_, err = f.Release(ctx, name)
 	}
 	older := []api.Directory{{Host: "beta", Path: "/var/lib/" + name, Older: true}}
 	return api.HandedBack{Removal: api.Removal{Unit: w.Spec.Find.Unit, Files: older}, Former: []string{"beta"}}, err

@@ -30,7 +30,7 @@ func (service) KeepAddress(_ context.Context, spec workload.Spec) (string, error
 	before := ""
 	if manager, _ := spec.Container(); manager != "" {
 		before = manager + ".service " + manager + "-restart.service" // systemd ignores the one that does not exist
-	} else if spec.Find.Unit != "" {
+	} else if spec.Traits().Supervised {
 		before = supervisor.Systemd(spec.Find.Unit).Name
 	}
 	return bootaddress.Keep(address, link, before)

@@ -53,7 +53,7 @@ func NewReleased(w api.Workload, stays api.HandedBack, err error) Released {
 		return Released{Name: w.Name, Host: w.Owner, Result: Stays, Error: OneLine(err.Error()), Next: errs.NextOf(err)}
 	}
 	r := Released{Name: w.Name, Host: w.Owner, Result: IsReleased, HandedBack: stays, LostPorts: w.Spec.Published()}
-	if r.Manager, _ = w.Spec.Container(); w.Spec.Find.Unit != "" {
+	if r.Manager, _ = w.Spec.Container(); w.Spec.Traits().Supervised {
 		r.Manager = cmp.Or(r.Manager, "systemd")
 	}
 	if addr, has := w.Spec.Routed(); has {

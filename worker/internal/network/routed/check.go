@@ -143,7 +143,7 @@ func (c comparison) checkTables() {
 	for _, like := range familiesOf(c.view.Networks) {
 		ports := c.portsLocked(like)
 		c.needElements(published(like), ports)
-		c.needElements(publishedAway(like), c.awayPortsLocked(like))
+		c.needElements(publishedAway(like), awayPorts(c.view, like))
 		if keys := keysOf(published(like)); len(contentOf(keys)) != len(ports) {
 			c.lack("the elements of set %s", keys.Name)
 		}

@@ -13,6 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/nft"
 	"drover/internal/linux/rawnl"
+	"drover/internal/model/routes"
 	"drover/worker/internal/network"
 )
 
@@ -77,38 +78,42 @@ func (s ruleset) publishHeld() {
 		mark(network.CRIUMark), setMeta(expr.MetaKeyPRIORITY, s.r.cfg.Mark))
 }
 
-// awayPortsOfLocked returns the elements of publishedAway for one address.
-func (r *Router) awayPortsOfLocked(addr netip.Addr) map[string][]byte {
+// awayPortsOf returns the elements of publishedAway for one address.
+func awayPortsOf(v routes.View, addr netip.Addr) map[string][]byte {
 	want := map[string][]byte{}
-	_, route := r.routeOfLocked(addr)
-	for _, p := range route.Publish {
-		want[string(slices.Concat([]byte{unix.IPPROTO_TCP, 0, 0, 0}, portField(p.Host)))] = endField(netip.AddrPortFrom(addr, p.Inside))
+	for _, route := range v.Routes {
+		if route.Address != addr {
+			continue
+		}
+		for _, p := range route.Publish {
+			want[string(slices.Concat([]byte{unix.IPPROTO_TCP, 0, 0, 0}, portField(p.Host)))] = endField(netip.AddrPortFrom(addr, p.Inside))
+		}
 	}
 	return want
 }
 
-// awayPortsLocked returns all elements of publishedAway.
-func (r *Router) awayPortsLocked(like netip.Addr) map[string][]byte {
+// awayPorts returns all elements of publishedAway.
+func awayPorts(v routes.View, like netip.Addr) map[string][]byte {
 	want := map[string][]byte{}
 	for key := range contentOf(away(like)) {
-		maps.Copy(want, r.awayPortsOfLocked(addrOf([]byte(key))))
+		maps.Copy(want, awayPortsOf(v, addrOf([]byte(key))))
 	}
 	return want
 }
 
-// sendAwayLocked sends the packets for an address that this host holds, and for its published ports, to a gateway.
-func (r *Router) sendAwayLocked(addr, gateway netip.Addr) error {
+// sendAway sends the packets for an address that this host holds, and for its published ports, to a gateway.
+func sendAway(v routes.View, addr, gateway netip.Addr) error {
 	err := put(away(addr), addr.AsSlice(), gateway.AsSlice())
-	if ports := r.awayPortsOfLocked(addr); err == nil && len(ports) > 0 {
+	if ports := awayPortsOf(v, addr); err == nil && len(ports) > 0 {
 		return setAwayPorts(addr, ports)
 	}
 	return err
 }
 
-// stopSendingAwayLocked undoes sendAwayLocked.
-func (r *Router) stopSendingAwayLocked(addr netip.Addr) error {
+// stopSendingAway undoes sendAway.
+func stopSendingAway(v routes.View, addr netip.Addr) error {
 	err := take(away(addr), addr.AsSlice())
-	if err == nil && len(r.awayPortsOfLocked(addr)) > 0 {
+	if err == nil && len(awayPortsOf(v, addr)) > 0 {
 		return setAwayPorts(addr, nil)
 	}
 	return err

@@ -164,7 +164,7 @@ func (r *Router) redirectLocked(p place, to string) error {
 	}
 	return cmp.Or(
 		withHandle(func(h *netlink.Handle) error { return addPeer(h, r.tunnel.queue, m, []netip.Addr{p.addr}) }),
-		r.sendAwayLocked(p.addr, routes.HostAddress(m.Number, p.addr)))
+		sendAway(r.view, p.addr, routes.HostAddress(m.Number, p.addr)))
 }
 
 // Release routes an address to its link, calls open to lift its fence, and then delivers what has waited. It announces
@@ -206,7 +206,7 @@ func (r *Router) release(workload string, addr netip.Addr, open func() error, an
 func (r *Router) leadHereLocked(h *netlink.Handle, p place) error {
 	var err error
 	if p.held {
-		err = cmp.Or(takeBack(p.addr), r.stopSendingAwayLocked(p.addr), removeRoute(h, netlink.Route{Dst: only(p.addr), Priority: hereMetric}))
+		err = cmp.Or(takeBack(p.addr), stopSendingAway(r.view, p.addr), removeRoute(h, netlink.Route{Dst: only(p.addr), Priority: hereMetric}))
 	} else {
 		err = h.RouteReplace(r.tunnel.via(p.addr, nextHop(p.addr), p.index, unix.RT_TABLE_MAIN, hereMetric))
 	}
@@ -242,7 +242,7 @@ func (r *Router) Close(addr netip.Addr) error {
 		if target, diverted := r.diversions[addr]; diverted {
 			err = h.RouteReplace(r.tunnel.via(addr, target, r.tunnel.queue, unix.RT_TABLE_MAIN, hereMetric))
 			if p.held {
-				err = errors.Join(err, r.sendAwayLocked(addr, target), take(waiting(addr), addr.AsSlice()))
+				err = errors.Join(err, sendAway(r.view, addr, target), take(waiting(addr), addr.AsSlice()))
 			}
 		} else if route.Owner != "" && route.Owner != r.cfg.Host {
 			err = errors.Join(r.withdrawLocked(h, addr), r.redirectLocked(p, route.Owner))
@@ -267,7 +267,7 @@ func (r *Router) Detach(addr netip.Addr) error {
 		}
 		key := addr.AsSlice()
 		return errors.Join(removeRoute(h, netlink.Route{Dst: only(addr), Table: r.cfg.Table, Priority: hereMetric}),
-			r.stopSendingAwayLocked(addr), take(waiting(addr), key), setUndecided(addr, nil), r.setGatewaysLocked(addr, Gateways{}))
+			stopSendingAway(r.view, addr), take(waiting(addr), key), setUndecided(addr, nil), r.setGatewaysLocked(addr, Gateways{}))
 	})
 }
 

@@ -317,7 +317,7 @@ func (r *Router) syncPortsLocked() error {
 	for _, like := range familiesOf(r.view.Networks) {
 		added, err := replace(published(like), nil, r.portsLocked(like))
 		if err == nil {
-			_, err = replace(publishedAway(like), nil, r.awayPortsLocked(like))
+			_, err = replace(publishedAway(like), nil, awayPorts(r.view, like))
 		}
 		if err != nil {
 			return errs.New(errs.Failed, "publish ports: %w", err)
