@@ -58,10 +58,10 @@ drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		short: "stop taking restore points of a workload",
 		long: `Ends a workload's protection and deletes its restore points. If the workload is lost or its host is silent, the points remain until it runs again or is removed.
 
-The name of a set ends the protection of all its members. A single member takes --alone.`,
+set/NAME ends the protection of all members of a set.`,
 		example: `drover unprotect web
 drover unprotect cache`,
-		exits: exits{errs.NotFound: "there is no such workload", errs.Refused: "other members of its set would stay protected; see --alone"},
+		exits: exits{errs.NotFound: "there is no such workload"},
 	}
 )
 
@@ -151,12 +151,8 @@ func (a *app) cmdProtect() *cobra.Command {
 }
 
 func (a *app) cmdUnprotect() *cobra.Command {
-	var alone bool
-	cmd := a.command(pageUnprotect, a.askOne(func(ctx context.Context, c *cluster, typed string) error {
-		name, err := c.workloadName(ctx, typed, alone)
-		if err == nil && !alone {
-			err = a.unprotectOthers(ctx, c, name, typed)
-		}
+	return a.command(pageUnprotect, a.askOne(func(ctx context.Context, c *cluster, typed string) error {
+		name, err := a.unprotectOthers(ctx, c, typed)
 		if err != nil {
 			return err
 		}
@@ -169,8 +165,6 @@ func (a *app) cmdUnprotect() *cobra.Command {
 		}
 		return a.Show(render.Workload(w))
 	}))
-	cmd.Flags().BoolVar(&alone, "alone", false, "leave the other members of its set protected")
-	return cmd
 }
 
 // firstPointPoll is the polling interval while waiting for a workload's first restore point.

@@ -81,23 +81,33 @@ func (s setProtection) applyTo(now api.Workload, others []api.Workload) (w api.W
 	return w, slices.Concat(p.With, apart), nil
 }
 
-// unprotectOthers ends the protection of the other members of a workload's set. That deletes their points, so it is
-// refused unless the user has typed the set's name.
-func (a *app) unprotectOthers(ctx context.Context, c *cluster, name, typed string) error {
-	w, others, err := c.setOf(ctx, name)
-	protected := namesWhere(others, func(m api.Workload) bool { return m.Protection != nil })
-	switch set := w.Labels[api.SetLabel]; {
-	case err != nil || len(protected) == 0 || typed != set && w.Protection == nil:
-		return err
-	case typed != set:
-		return errs.New(errs.Refused, "%s is protected with %s, as the set %s", name, strings.Join(protected, ", "), set).
-			WithNext("drover unprotect %s --alone; or for all of them: drover unprotect %s", name, set)
+// unprotectOthers returns the workload that drover unprotect is for. If the user has named a set, it first ends the
+// protection of the other members. A workload's name never does, because that deletes their points.
+func (a *app) unprotectOthers(ctx context.Context, c *cluster, typed string) (name string, err error) {
+	w, _ := c.workloadOrSet(ctx, typed) // the command's own call reports an unknown name
+	set, isSet := strings.CutPrefix(typed, "set/")
+	if !isSet {
+		set, isSet = w.Labels[api.SetLabel], w.Name != typed && w.Labels[api.SetLabel] == typed
+	}
+	members, err := membersOf(ctx, c, set)
+	switch name = typed; {
+	case err != nil:
+		return "", err
+	case isSet && len(members) == 0:
+		return "", errs.New(errs.NotFound, "no set is called %q", set).WithNext("drover workloads")
+	case isSet:
+		name = members[0].Name
+	}
+	protected := namesWhere(members, func(m api.Workload) bool { return m.Name != name && m.Protection != nil })
+	if !isSet && len(protected) > 0 {
+		a.Say("note: the rest of its set stays protected; drover unprotect set/%s ends that", set)
+		return name, nil
 	}
 	for _, other := range protected {
 		if _, err := c.Unprotect(ctx, other); err != nil {
-			return err
+			return "", err
 		}
-		a.Say("%s of its set is no longer protected", other)
+		a.Say("%s of the set is no longer protected", other)
 	}
-	return nil
+	return name, nil
 }

@@ -27,6 +27,7 @@ var topics = []topic{
 	newTopic(`network|netstate|routes|fence|nft|conntrack|rawnl|socktab`, `network|connection|address|firewall`),
 	newTopic(`snapshot|points|protection|recover|lease|backup`, `e2e/recovery/|point|protected|recovered`),
 	newTopic(`prepar|rootfs/bare`, `e2e/site/`),
+	newTopic(`/jobs|startfiles|attached`, `jobs|configuration|e2e/site/`),
 	newTopic(`drill`, `drill`),
 	newTopic(`/files/|volume`, `files|volume|database|root`),
 	newTopic(`/sets?[/._]|barrier`, `sets|ASet|site`),

@@ -99,7 +99,6 @@ func TestASetMovesColdAndIsProtectedAsOneThing(t *testing.T) {
 	s.Do(t, "protect", "shop", "--auto", "--lease", "30s")
 	s.AwaitNoProblem(t, reason.SetUnprotected, "side")
 	t.Log(s.Do(t, "show", "site"))
-	s.Refuses(t, errs.Refused, []string{"the set site"}, "unprotect", "cache")
 
 	t.Log("the copies of a drill reach each other, and have their volume in common")
 	t.Log(s.Do(t, "drill", "web", "--http", "80/buy", "--tcp", "10.77.0.65:6379", "--command", "grep -q 1234 /var/www/html/orders/all"))
@@ -113,7 +112,10 @@ func TestASetMovesColdAndIsProtectedAsOneThing(t *testing.T) {
 	}
 	on(t, s.Alpha, "systemctl stop squatter")
 	servesOn("alpha")
-	s.Do(t, "unprotect", "site")
+	if s.Do(t, "unprotect", "cache"); s.Workload(t, "web").Protection == nil {
+		t.Error("the end of one member's protection has ended another's")
+	}
+	s.Do(t, "unprotect", "set/site")
 	for _, name := range members {
 		if s.Workload(t, name).Protection != nil {
 			t.Errorf("%s is still protected", name)
