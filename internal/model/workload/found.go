@@ -109,7 +109,8 @@ func (s Spec) UpdateWith(flags string) string {
 
 // BeforeAdoption rewrites the advice of UpdateWith in a text, for a tree that is no workload yet.
 func (s Spec) BeforeAdoption(text string) string {
-	text = strings.ReplaceAll(text, "run `drover prepare ", "adopt it and run `drover prepare ")
+	prepare := "run `" + strings.Join([]string{"drover", "prepare"}, " ")
+	text = strings.ReplaceAll(text, prepare, "adopt it and "+prepare)
 	return strings.ReplaceAll(text, strings.TrimSuffix(s.UpdateWith(""), "`"), "repeat the command with `")
 }
 

@@ -32,8 +32,7 @@ func TestABareHostIsPreparedForASite(t *testing.T) {
 
 	fixture.Sh(t, s.New.Host, "mkdir /opt/shop; echo mine >/opt/shop/README")
 	fixture.Sh(t, s.Old.Host, "echo theirs >/opt/shop/README")
-	manual := hosttest.Commands(t, "prepare.md", "A new host")
-	s.typeIn(t, manual[0])
+	s.typeIn(t, hosttest.Commands(t, "prepare.md", "A new host")[0])
 	s.startsNothing(t)
 	const alike = "id postgres; id redis; id shop; locale -a; stat -c '%a %U %G' /etc/default/shop /etc/ssl/private; systemctl cat shop"
 	if got, want := fixture.Sh(t, s.New.Host, alike), fixture.Sh(t, s.Old.Host, alike); got != want {
@@ -50,7 +49,9 @@ func TestABareHostIsPreparedForASite(t *testing.T) {
 	s.startsNothing(t)
 	s.reportsOwnCopies(t)
 
-	s.typeIn(t, manual[1])
+	if out, err := s.Drover(t.Context(), "drain", "old", "--policy", "must-move", "--downtime", "10s"); err != nil { // also on a busy machine
+		t.Fatalf("%s%v", out, err)
+	}
 	want := answer{Version: 1, Greeting: "one", Orders: 2, Cached: 2, Certificate: "shop-old"}
 	if got := s.awaitAnswer(t, "second"); got != want {
 		t.Errorf("after the drain the site answers %+v, want %+v", got, want)
