@@ -57,13 +57,11 @@ func (s ruleset) publishHeld() {
 		add(translated, nft.AddressWithin(nft.Destination, p), toPublishedPort(like), s.fromThisHost())
 	}
 
-	// If the service comes to this host, its peer is a local address. IPv6 learns no path MTU for such a peer, so the segments
-	// must fit every path.
-	if like.Is6() {
-		add = s.filter("clamp", nftables.ChainHookPrerouting, afterDNAT+1)
-		for _, p := range s.all {
-			add(nft.IsSYN, nft.CtHas(expr.CtKeySTATUS, wasDNAT), nft.AddressWithin(nft.Destination, p), clampSegments)
-		}
+	// If the service comes to this host, its peer is a local address. Its socket does not reliably learn a path MTU then, so
+	// the segments must fit the usual paths.
+	add = s.filter("clamp", nftables.ChainHookPrerouting, afterDNAT+1)
+	for _, p := range s.all {
+		add(nft.IsSYN, nft.CtHas(expr.CtKeySTATUS, wasDNAT), nft.AddressWithin(nft.Destination, p), clampSegments)
 	}
 
 	// The tracker keeps a new connection only if its first packet passes all chains. So that packet is not dropped: it goes
