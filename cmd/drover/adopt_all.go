@@ -188,7 +188,8 @@ func (v adoptions) WriteText(w io.Writer) {
 	unprepared := v.unprepared()
 	for _, one := range v {
 		why := slices.DeleteFunc(slices.Clone(one.Why), func(f workerapi.Finding) bool {
-			return advisesPrepare(f) || slices.Contains(unprepared, f.Host) && f.Verdict != workerapi.NoGo
+			isNoted := f.Check == "jobs" && one.Result == resultAdopted
+			return isNoted || advisesPrepare(f) || slices.Contains(unprepared, f.Host) && f.Verdict != workerapi.NoGo
 		})
 		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor inspected it without
 			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool {
@@ -211,7 +212,9 @@ func (v adoptions) WriteText(w io.Writer) {
 	}
 }
 
-func advisesPrepare(f workerapi.Finding) bool { return strings.Contains(f.Mend, "`drover prepare ") }
+func advisesPrepare(f workerapi.Finding) bool {
+	return strings.Contains(f.Mend, " prepare "+f.Host+"`")
+}
 
 // unprepared returns the hosts for which the doctor advises drover prepare. Their warnings would be many, and go with that.
 func (v adoptions) unprepared() (hosts []string) {

@@ -23,9 +23,9 @@ func TestOneHostCannotDescribeWorkloadsThatNobodyKnows(t *testing.T) {
 
 func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
 	said := make([]reason.Reason, 100)
-	said[0].Code, said[1].Code = reason.NetworkOverlaps, reason.HostSilent
+	said[0].Code, said[1].Code, said[2].Code = reason.NetworkOverlaps, reason.HostSilent, reason.StartFilesDiffer
 	got := boundProblems(said)
-	if len(got) != maxProblems || got[0].Code != reason.NetworkOverlaps || got[1].Code != reason.RepairFailed {
+	if len(got) != maxProblems || got[0].Code != reason.NetworkOverlaps || got[1].Code != reason.RepairFailed || got[2].Code != reason.StartFilesDiffer {
 		t.Errorf("got %+v", got)
 	}
 }

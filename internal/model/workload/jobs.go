@@ -44,10 +44,12 @@ func (s Spec) checkJobs() error {
 			!strings.ContainsFunc(name, func(r rune) bool {
 				return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(`:-_.\@`, r)
 			}) && !strings.Contains(name, "@.")
-		isCron := (strings.HasPrefix(name, "/etc/cron") || strings.HasPrefix(name, "/var/spool/cron/crontabs/")) && !strings.ContainsFunc(name, unicode.IsControl)
+		file, text, hasText := strings.Cut(name, "#")
+		isCron := (file == "/etc/crontab" || strings.HasPrefix(path.Dir(file), "/etc/cron.") || path.Dir(file) == "/var/spool/cron/crontabs") &&
+			path.Clean(file) == file && (!hasText || strings.TrimSpace(text) != "") && !strings.ContainsFunc(name, unicode.IsControl)
 		if !isUnit && !isCron {
 			return errs.New(errs.Invalid, "workload %s: %.80q names no job", s.Name, name).
-				WithNext("name a timer, socket or path unit, such as backup.timer, or a file of cron, such as /etc/cron.d/backup")
+				WithNext("name a timer, socket or path unit, such as backup.timer, or a file of cron, such as /etc/cron.d/backup; only :stay may follow")
 		}
 	}
 	return nil

@@ -9,13 +9,15 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 )
 
-const tillService = `useradd -r -u 871 till; mkdir /opt/till; echo 'import time; time.sleep(1e6)' >/opt/till/app.py; echo V=1 >/etc/default/till
+const tillService = `useradd -r -u 871 till; mkdir -p /opt/till/1; ln -s 1 /opt/till/current
+echo 'import time; time.sleep(1e6)' >/opt/till/app.py; echo V=1 >/etc/default/till
 printf '%s\n' [Service] User=till StateDirectory=till EnvironmentFile=/etc/default/till 'ExecStart=python3 /opt/till/app.py' \
-	[Install] WantedBy=multi-user.target >/etc/systemd/system/till.service
+	WorkingDirectory=/opt/till/current [Install] WantedBy=multi-user.target >/etc/systemd/system/till.service
 `
 
 // tillJobs note the minute of each run in /var/backups/till, which stays on each host.
@@ -30,6 +32,7 @@ job tick timer '[Timer]\nOnActiveSec=1\nOnUnitActiveSec=3\nAccuracySec=1ms'
 job inbox path '[Path]\nPathChanged=/var/backups/inbox'
 printf '[Socket]\nListenStream=127.0.0.1:81\n[Install]\nWantedBy=sockets.target\n' >till.socket
 printf 'AS="cron"\n* * * * * till /usr/local/bin/note $AS\n' >/etc/cron.d/till
+install -D /usr/local/bin/note /home/till/bin/note; echo '@yearly ~/bin/note year' | crontab -u till -
 echo '0 0 31 2 * tar cf /dev/null /var/lib/till' | crontab -
 printf '#!/bin/sh\nls /var/lib/till\n' >/etc/cron.monthly/till; chmod +x /etc/cron.monthly/till
 echo 20000 >/proc/sys/kernel/ns_last_pid; systemctl -q enable --now till report.timer tick.timer inbox.path; systemctl -q enable till.socket
@@ -60,7 +63,7 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	on(t, s.Alpha, "echo V=2 >/etc/default/till; echo '# 2' >>/opt/till/app.py")
 
 	t.Log("a rollback leaves both hosts as they were")
-	const files = "cat /etc/default/till /opt/till/*; ls /etc/cron.d /usr/local/bin /var/backups /etc/systemd/system"
+	const files = "cat /etc/default/till /opt/till/app.py; ls /opt/till /etc/cron.d /usr/local/bin /var/backups /etc/systemd/system"
 	betas := on(t, s.Beta, files)
 	failsProbation(t, s, "till", s.Beta, func() { on(t, s.Beta, "grep V=2 /etc/default/till; kill -9 $(pgrep -u till)") })
 	hosttest.Eventually(t, "beta has its own files", func() bool { return on(t, s.Beta, files) == betas })
@@ -83,7 +86,7 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 		}
 	}
 	on(t, s.Beta, `grep '# 2' /opt/till/app.py; grep own /var/lib/drover/set-aside/till-*/opt/till/notes
-		systemctl is-enabled till.socket; crontab -l | grep tar; test -x /etc/cron.monthly/till`)
+		systemctl is-enabled till.socket; crontab -l | grep tar; test -x /etc/cron.monthly/till -a -x /home/till/bin/note`)
 	soon(t, s.Alpha, "test $(systemctl is-enabled till.socket) = disabled")
 
 	t.Log("the former host's gates are put back")
@@ -92,7 +95,12 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 
 	t.Log("a recovery brings the latest files and jobs, and the lost host's boot starts none")
 	on(t, s.Beta, "echo V=3 >/etc/default/till; sed -i 's/note $AS/note $AS 3/' /etc/cron.d/till")
-	s.Do(t, "protect", "till", "--every", "1h")
+	before := s.Workload(t, "till")
+	on(t, s.Beta, "mkdir /opt/till/2; ln -sfn 2 /opt/till/current; systemctl restart till")
+	awaitNext(t, s, before, workload.Restarted)
+	s.Do(t, "protect", "till", "--every", "1h", "--command", "grep V=3 /etc/default/till")
+	s.Do(t, "drill", "till")
+	on(t, s.Alpha, "grep V=2 /etc/default/till; test ! -e /opt/till/2")
 	powerOff(t, s.Beta)
 	s.AwaitSilent(t, "beta")
 	s.Do(t, "recover", "till", "--off", "beta", "--reason", "a test has switched it off")

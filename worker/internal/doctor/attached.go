@@ -12,7 +12,7 @@ import (
 // Attached checks the start files and jobs of workloads. Package workloads/attached documents the methods.
 type Attached interface {
 	Inspect(ctx context.Context, w workload.Status, inv *workerapi.Inventory) (_ []workerapi.Finding, paths []string, err error)
-	CheckTarget(ctx context.Context, host string, inv workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error)
+	CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error)
 	AwaitJobs(ctx context.Context) bool
 }
 

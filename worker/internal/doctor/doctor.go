@@ -93,11 +93,15 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	if files.TakesRoot(inv) {
 		inv.Files = files.BeyondRoot(inv)
 	}
-	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
 	var attached []workerapi.Finding
-	if err == nil && d.Attached != nil {
-		attached, dst.services.Carried, err = d.Attached.CheckTarget(ctx, facts.Name, inv)
+	var carried []string
+	if d.Attached != nil {
+		if attached, carried, err = d.Attached.CheckTarget(ctx, facts.Name, &inv); err != nil {
+			return nil, errs.Wrap(err, "compare the start files of workload %s on %s", inv.Workload, facts.Name)
+		}
 	}
+	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
+	dst.services.Carried = carried
 	if err != nil {
 		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
 	}

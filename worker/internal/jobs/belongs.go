@@ -3,6 +3,7 @@ package jobs
 import (
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"drover/worker/internal/files/startfiles"
@@ -19,6 +20,7 @@ type Service struct {
 	Dirs          []string // of its data
 	Applications  []string // the directories of its code
 	VariableFiles []string
+	Ports         []int    // on which it listens
 	Files         []string // its other start files
 }
 
@@ -55,6 +57,8 @@ var clients = map[string][]string{
 
 // starter matches the commands whose first argument says what runs.
 var starter = lazily(`^(cd|(ba|da)?sh|(python|php|ruby)[\d.]*|perl|node)$`)
+
+var loopback = lazily(`(localhost|127\.0\.0\.1|\[::1\]):(\d+)`)
 
 func wordsOf(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\n\"'`;|&()<>=", r) })
@@ -139,6 +143,9 @@ func (c Candidate) weakTie(s Service, words []string) string {
 	}
 	paths := slices.Concat(s.Dirs, s.Applications, s.VariableFiles, s.Files)
 	for _, w := range words {
+		if m := loopback().FindStringSubmatch(w); m != nil && slices.ContainsFunc(s.Ports, func(p int) bool { return strconv.Itoa(p) == m[2] }) {
+			return "it names " + m[0]
+		}
 		isClient := slices.ContainsFunc(s.Programs, func(server string) bool { return slices.Contains(clients[server], path.Base(w)) })
 		if isClient || w == s.Unit || w+".service" == s.Unit || w == s.Container || path.IsAbs(w) && startfiles.Within(paths, w) {
 			return "it names " + w

@@ -133,11 +133,13 @@ func (c *crontab) setGate(j Job, workload string) {
 	}
 }
 
+const retiredScript = "exit 0 # removed on another host\n"
+
 // retire turns a job into a comment.
 func (c *crontab) retire(j Job) {
 	for i, l := range c.lines {
 		if l.job.Is(j) && j.Script != "" {
-			c.lines[i] = line{head: l.head + "exit 0 # removed on another host\n" + l.tail}
+			c.lines[i] = line{head: l.head + retiredScript + l.tail}
 		} else if l.job.Is(j) {
 			c.lines[i] = line{head: "# changed or removed on another host: " + l.head + l.tail}
 		}
@@ -181,7 +183,7 @@ func cronEntries() (all []line) {
 			if l.job.Script != "" {
 				l.job.Schedule = scheduleOfDir(all, path.Dir(file))
 			}
-			if l.job.Command != "" {
+			if l.job.Command != "" && !strings.HasPrefix(l.tail, retiredScript) {
 				all = append(all, l)
 			}
 		}

@@ -76,6 +76,16 @@ func (j Job) IsNamed(name string) bool {
 	return j.Unit == name || j.File == file && strings.Contains(j.Command, text)
 }
 
+// Fit returns the length of the longest of the names that means j, or 0.
+func (j Job) Fit(names []string) (longest int) {
+	for _, name := range names {
+		if j.IsNamed(name) {
+			longest = max(longest, len(name))
+		}
+	}
+	return longest
+}
+
 // Names returns the names of jobs.
 func Names(all []Job) (names []string) {
 	for _, j := range all {

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"drover/worker/internal/files/startfiles"
 )
 
 const backups = "# nightly\nMAILTO = \"ops\"\n30 2\t* * 1-5  postgres\tpg_dump shop | gzip >/srv/$(date +\\%F).gz\n@daily root true"
@@ -51,7 +49,7 @@ func TestAnEntryArrivesOnceWithItsVariables(t *testing.T) {
 func TestAJobIsClearlyAServicesOnlyByWhatItRunsAsOrFrom(t *testing.T) {
 	db := Service{
 		Name: "db", Unit: "postgresql.service", Container: "box", Programs: []string{"postgres"}, Users: []string{"postgres"},
-		Logins: []string{"ann"}, Dirs: []string{"/var/lib/postgresql"}, Applications: []string{"/opt/db"},
+		Ports: []int{80}, Logins: []string{"ann"}, Dirs: []string{"/var/lib/postgresql"}, Applications: []string{"/opt/db"},
 	}
 	for entry, want := range map[string]Tie{
 		"@daily postgres vacuumdb":                     Clear,
@@ -59,6 +57,10 @@ func TestAJobIsClearlyAServicesOnlyByWhatItRunsAsOrFrom(t *testing.T) {
 		"@daily root su - postgres -c 'pg_dump shop'":  Clear,
 		"@daily root docker exec -t box pg_dump":       Clear,
 		"@daily root cd /opt/db && ./report":           Clear,
+		"@daily root ${APP}/report":                    Clear,
+		"@daily root ~/db/report":                      Clear,
+		"@daily root curl http://127.0.0.1:80/cron":    Related,
+		"@daily root curl http://127.0.0.1:8000":       None,
 		"@reboot postgres vacuumdb":                    Related,
 		"@daily root pg_dump -h elsewhere":             Related,
 		"@daily root tar c /etc /var/lib/postgresql/a": Related,
@@ -68,8 +70,8 @@ func TestAJobIsClearlyAServicesOnlyByWhatItRunsAsOrFrom(t *testing.T) {
 		"@daily root docker exec other true":           None,
 		"@daily root fstrim /var/lib":                  None,
 	} {
-		job := parseCrontab(systemCrontab, entry).lines[0].job
-		c := Candidate{Job: job, Program: startfiles.Program{Commands: [][]string{strings.Fields(job.Command)}}}
+		job := parseCrontab(systemCrontab, "APP='/opt/db'\n"+entry).lines[1].job
+		c := Candidate{Job: job, Program: job.asProgram("/opt")}
 		if got, why := c.TieTo(db); got != want {
 			t.Errorf("%s: %d (%s), want %d", entry, got, why, want)
 		}

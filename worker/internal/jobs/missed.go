@@ -65,21 +65,15 @@ func (j Job) missedUnit() string {
 // RunMissed starts a cron entry as cron would, except that its output goes to the journal.
 func (j Job) RunMissed(ctx context.Context) error {
 	command, input := splitInput(j.Command)
-	shell := "/bin/sh"
+	shell := j.environment()["SHELL"]
 	args := []string{
 		"--quiet", "--collect", "--no-block", "--unit", j.missedUnit(), "--description", "A missed run of " + j.Name(), "--uid", j.User,
 		"-p", "Type=oneshot", "-p", "WorkingDirectory=-~", "-p", "StandardInput=data", "-p", "IgnoreSIGPIPE=no",
 		"-p", "StandardInputData=" + base64.StdEncoding.EncodeToString([]byte(input)),
 	}
-	env := []string{"PATH=/usr/bin:/bin"}
-	for _, v := range j.Variables {
-		name, value, _ := strings.Cut(v, "=")
-		if len(value) > 1 && strings.ContainsAny(value[:1], `"'`) && value[0] == value[len(value)-1] {
-			value = value[1 : len(value)-1]
-		}
-		if env = append(env, name+"="+workload.ShellWord(value)); name == "SHELL" {
-			shell = value
-		}
+	var env []string
+	for name, value := range j.environment() {
+		env = append(env, name+"="+workload.ShellWord(value))
 	}
 	// Every user can read a unit's environment, but not its files.
 	file := "/run/" + j.missedUnit() + ".env"
@@ -92,6 +86,19 @@ func (j Job) RunMissed(ctx context.Context) error {
 		return errs.New(errs.Failed, "start the missed run of %s: %w: %s", j.Name(), err, strings.TrimSpace(string(out)))
 	}
 	return nil
+}
+
+// environment returns the variables of a cron entry, over cron's defaults.
+func (j Job) environment() map[string]string {
+	all := map[string]string{"PATH": "/usr/bin:/bin", "SHELL": "/bin/sh"}
+	for _, v := range j.Variables {
+		name, value, _ := strings.Cut(v, "=")
+		if len(value) > 1 && strings.ContainsAny(value[:1], `"'`) && value[0] == value[len(value)-1] {
+			value = value[1 : len(value)-1]
+		}
+		all[name] = value
+	}
+	return all
 }
 
 // splitInput separates a cron entry's command from its standard input, in which each unescaped % begins a line.

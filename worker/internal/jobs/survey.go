@@ -1,10 +1,13 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5" //nolint:gosec // dpkg's records have these sums
 	"encoding/hex"
 	"os"
+	"os/user"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -35,7 +38,7 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 	shipped := sync.OnceValue(configuration.Host{}.Shipped)
 	for _, l := range cronEntries() {
 		c := Candidate{Job: l.job, GatedBy: l.gatedBy, text: l.job.Script}
-		c.Program = startfiles.Program{IsJob: true, Commands: [][]string{strings.Fields(l.job.Command), {cronProgram}}}
+		c.Program = l.job.asProgram(homeOf(l.job.User))
 		for command := range strings.Lines(withoutComments(l.job.Script)) {
 			c.Program.Commands = append(c.Program.Commands, []string{strings.TrimSpace(command)})
 		}
@@ -45,6 +48,31 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 		all = append(all, c.withScripts())
 	}
 	return all, nil
+}
+
+func homeOf(name string) string {
+	if u, err := user.Lookup(name); err == nil {
+		return u.HomeDir
+	}
+	return "/"
+}
+
+// asProgram returns what a cron entry runs, with its variables and its user's home filled in.
+func (j Job) asProgram(home string) startfiles.Program {
+	values := j.environment()
+	values["HOME"] = cmp.Or(values["HOME"], home)
+	words := append([]string{j.Command}, wordsOf(j.Command)...) // the whole line, and its single words
+	for i, word := range words {
+		words[i] = os.Expand(strings.ReplaceAll(word, "~/", "$HOME/"), func(name string) string { return cmp.Or(values[name], "$"+name) })
+	}
+	p := startfiles.Program{IsJob: true, Dir: values["HOME"], Commands: [][]string{words[1:], words[:1], {cronProgram}}}
+	if len(words) > 2 && words[1] == "cd" {
+		if p.Dir = path.Join(p.Dir, words[2]); path.IsAbs(words[2]) {
+			p.Dir = words[2]
+		}
+		p.Commands = append(p.Commands, words[3:])
+	}
+	return p
 }
 
 // describeUnit returns the zero Candidate for a unit that has no file which a boot would find. It leaves out what a
@@ -73,7 +101,10 @@ func describeUnit(ctx context.Context, units supervisor.Units, name string, want
 func (c Candidate) withScripts() Candidate {
 	c.text = withoutComments(c.text)
 	for _, word := range slices.Concat(c.Program.Commands...) {
-		if !strings.HasPrefix(word, "/") || startfiles.IsPackaged(word) || c.packaged {
+		if !path.IsAbs(word) && strings.Contains(word, "/") {
+			word = path.Join(c.Program.Dir, word)
+		}
+		if !path.IsAbs(word) || startfiles.IsPackaged(word) || c.packaged {
 			continue
 		}
 		if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() && info.Size() <= mostText && (info.Mode()&0o100 != 0 || strings.HasSuffix(word, ".sh")) {

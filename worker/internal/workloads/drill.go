@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/workloads/attached"
 )
 
 // A drill is a trial recovery: it shows that a restore point works, while the real workload runs on.
@@ -60,7 +61,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 		report.Point = cmp.Or(m.Instant, m.Made)
 		report.Age = report.Began.Sub(report.Point)
-		m.Unmounted = m.Spec.Found()
+		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
 		ownNetwork := m.Spec.HasOwnNetwork()
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
 			m.Spec.Address, m.Spec.Gateway, ownNetwork = saved.Address(), "", true

@@ -268,7 +268,10 @@ func (v Recoveries) WriteText(w io.Writer) {
 	Table(w, "NAME HOST POINT RESULT", rows)
 	for _, r := range v {
 		for _, note := range r.Notes {
-			fmt.Fprintf(w, "note: %s: %s\n", r.Name, note)
+			if member, _, _ := strings.Cut(note, ": "); !slices.ContainsFunc(rows, func(row []string) bool { return row[0] == member }) {
+				note = r.Name + ": " + note
+			}
+			fmt.Fprintf(w, "note: %s\n", note)
 		}
 	}
 }

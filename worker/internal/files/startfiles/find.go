@@ -99,7 +99,9 @@ func (h Host) Find(programs ...Program) Paths {
 func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
 
 func (s *search) addProgram(p Program) {
-	s.job = p.IsJob
+	if s.job = p.IsJob; p.IsJob && path.IsAbs(p.Dir) {
+		s.addDir(path.Clean(p.Dir))
+	}
 	var args []string
 	for _, command := range p.Commands {
 		for i, word := range command {

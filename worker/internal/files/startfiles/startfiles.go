@@ -108,6 +108,13 @@ func (s Set) Paths() (paths []string) {
 	return paths
 }
 
+// Lists reports whether the set has a file or directory at a path.
+func (s Set) Lists(at string) bool {
+	return slices.ContainsFunc(s.Roots, func(r Root) bool {
+		return r.Stays == "" && mounts.Below(r.Path, at) && slices.ContainsFunc(r.Files, func(f File) bool { return f.Path == at && f.Exists() })
+	})
+}
+
 // Has reports whether the set has a file that equals f.
 func (s Set) Has(f File) bool {
 	return slices.ContainsFunc(s.Roots, func(r Root) bool {
@@ -128,7 +135,7 @@ func (s Set) Validate() error {
 		}
 	}
 	for _, d := range s.Dirs {
-		if !isClean(d.Path) || d.Mode.Type() != fs.ModeDir {
+		if !isClean(d.Path) || Within(volatile, d.Path) || d.Mode.Type() != fs.ModeDir {
 			return errs.New(errs.Invalid, "%q cannot be a directory of start files", d.Path)
 		}
 	}

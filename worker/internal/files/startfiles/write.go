@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/user"
 	"path"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -100,4 +101,20 @@ func Save(dir string, all []File) error {
 		}
 	}
 	return nil
+}
+
+// WriteInto puts a set's files into a scratch view of this host, such as an overlay, as far as that can be written.
+func (s Set) WriteInto(view string) {
+	h := Host{Root: mounts.Resolve(view)}
+	all := slices.DeleteFunc(slices.Clone(s.Dirs), func(dir File) bool { return !h.CanCreate(dir.Path) })
+	for _, d := range h.Compare(s.Roots) {
+		for _, c := range d.Changes {
+			if d.Obstacle == "" {
+				all = append(all, c.To)
+			}
+		}
+	}
+	for _, f := range all {
+		_ = h.Write(f) // whoever needs the file reports it
+	}
 }

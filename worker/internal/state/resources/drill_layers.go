@@ -41,6 +41,7 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 		if err := CoverRoot(root, filepath.Join(dir, "root"), root); err != nil {
 			return errs.New(errs.Failed, "over its root: %w", err)
 		}
+		h.DrillFiles.WriteInto(root)
 		for i, path := range paths {
 			at, err := Layer(path, filepath.Join(dir, strconv.Itoa(i)))
 			if err != nil {

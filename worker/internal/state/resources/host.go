@@ -14,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
@@ -50,6 +51,8 @@ type Host struct {
 	// DrillLog is, for a drill's Host, the FailedLog path of the original workload. A log there outlasts the drill's
 	// directories.
 	DrillLog string
+	// DrillFiles are the start files that a drill's copy sees in place of this host's.
+	DrillFiles startfiles.Set
 
 	// Wants returns the programs or root that this host lacks for an incoming tree. Vacant fails if a restore must not
 	// replace dir with a discovered directory. Both may be nil.

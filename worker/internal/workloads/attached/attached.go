@@ -82,6 +82,7 @@ type state struct {
 	name         string
 	saved        []byte       // what its file has
 	sentBy       migration.ID // of Sent
+	ports        []int        // on which the doctor last saw the workload listen
 	isRestoring  bool
 	unitsStopped bool      // since the jobs were switched off, or the worker has started
 	unitsRetired bool      // likewise, of those that start the workload itself

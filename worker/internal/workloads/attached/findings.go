@@ -57,7 +57,7 @@ func (f *findings) addJobs(v survey, atAdoption bool) {
 			f.add(jobsCheck, "", "job %s follows %s, and may need this workload too: %s", j.Name(), j.owner, j.why)
 			continue
 		case !j.CanFollow():
-			fix = "if it is to follow, make it a timer or a line in /etc/cron.d"
+			fix = "@reboot and scripts in other languages than the shell's cannot follow: if it is to, make it a timer or a line in /etc/cron.d"
 		case j.Unit == "certbot.timer":
 			fix = "if it is to follow, " + v.spec.UpdateWith("--job certbot.timer --volume /etc/letsencrypt")
 		}
@@ -101,7 +101,10 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	r, s := c.here.Store.Get(w.Name), &state{name: w.Name}
 	if r.Spec = inv.Spec; r.Listed() && r.Pid == w.Pid {
 		s = cmp.Or(c.all[w.Name], s)
-		c.all[w.Name] = s
+		c.all[w.Name], s.ports = s, nil
+		for _, l := range inv.Listeners {
+			s.ports = append(s.ports, l.Port)
+		}
 		v, err = c.refreshLocked(ctx, s, r)
 	} else {
 		v, err = c.surveyLocked(ctx, s, records.Record{Spec: inv.Spec, Pid: w.Pid, Place: records.Place{Cgroup: w.Cgroup}})
@@ -132,8 +135,8 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 }
 
 // CheckTarget says what becomes of a workload's start files and jobs on this host. It also returns the paths that will
-// be equal to the source's.
-func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error) {
+// be equal to the source's, and takes the files that come along in them from those that the inventory demands.
+func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerapi.Inventory) (_ []workerapi.Finding, equal []string, err error) {
 	if len(inv.Attached) == 0 {
 		return nil, nil, nil
 	}
@@ -160,7 +163,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 			} else if d.Root.Summed {
 				fix += "; or, for it to move along, " + spec.AgainWith([]string{d.Root.Path})
 			}
-			f.add(filesCheck, fix, "a restart would read this host's %s, which differs and is not replaced: %s", some(d.Paths()), d.Obstacle)
+			f.add(filesCheck, fix, "a restart would read this host's %s, which is missing or differs, and is not replaced: %s", some(d.Paths()), d.Obstacle)
 			equal = slices.DeleteFunc(equal, func(at string) bool { return at == d.Root.Path })
 			continue
 		}
@@ -171,6 +174,9 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv workerapi
 			}
 		}
 	}
+	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(open workerapi.File) bool {
+		return !open.Append && open.BuildID == "" && !open.Bound && startfiles.Within(equal, open.Path) && b.Files.Lists(open.Path)
+	})
 	if len(coming) > 0 {
 		f.add(filesCheck, "", "these become as they are on %s, and this host's own are set aside: %s", inv.Host, some(coming))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"drover/worker/internal/files/startfiles"
 	"drover/worker/internal/jobs"
 	"drover/worker/internal/state/records"
 )
@@ -51,4 +52,12 @@ func (sv *Saver) Save(ctx context.Context) (_ json.RawMessage, err error) {
 		sv.text, err = json.Marshal(b)
 	}
 	return sv.text, err
+}
+
+// StartFiles returns the start files of a saved bundle, or none if that cannot be read.
+func StartFiles(saved []byte) (files startfiles.Set) {
+	if b, err := parseBundle(saved); err == nil {
+		files = b.Files
+	}
+	return files
 }

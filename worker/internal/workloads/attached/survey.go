@@ -45,6 +45,7 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 	if v.service, err = c.describe(ctx, units, r); err != nil {
 		return v, err
 	}
+	v.Ports = s.ports
 	attach, leave := r.Spec.JobNames()
 	all, err := jobs.Survey(ctx, units, slices.Concat(v.triggers, attach, jobs.Names(s.Jobs)))
 	if err != nil {
@@ -58,7 +59,7 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 			found.Program.IsJob = false
 		}
 		switch {
-		case slices.ContainsFunc(leave, j.IsNamed), j.Idle && (known < 0 || !s.Jobs[known].Off):
+		case j.Fit(leave) > j.Fit(attach), j.Idle && (known < 0 || !s.Jobs[known].Off):
 			continue
 		case found.owner != "" || !j.CanFollow():
 			tie = min(tie, jobs.Related)

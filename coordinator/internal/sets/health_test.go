@@ -1,0 +1,25 @@
+package sets
+
+import (
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/model/reason"
+)
+
+func TestASetIsAProblemWhileOnlySomeMembersAreProtected(t *testing.T) {
+	for protected, want := range []int{0, 1, 0} {
+		s := &record.State{Workloads: map[string]record.Workload{}}
+		for i, name := range []string{"db", "web"} {
+			w := record.Workload{Name: name, Life: record.Started, Labels: map[string]string{api.SetLabel: "site"}}
+			if i < protected {
+				w.Protection = &api.Protection{}
+			}
+			s.Workloads[name] = w
+		}
+		if got := PartlyProtected(s); len(got) != want || want > 0 && got[0].Code != reason.SetUnprotected {
+			t.Errorf("with %d of 2 protected: %+v", protected, got)
+		}
+	}
+}
