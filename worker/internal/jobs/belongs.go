@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"drover/worker/internal/files/startfiles"
 )
@@ -90,9 +91,10 @@ func (c Candidate) TieTo(s Service) (tie Tie, why string) {
 	return Related, why
 }
 
-// CanFollow reports whether a gate can switch the job.
+// CanFollow reports whether a gate can switch the job, and JSON can hold its text.
 func (c Candidate) CanFollow() bool {
-	return c.Schedule != "@reboot" && (c.Script == "" || shellScript().MatchString(c.Script))
+	return c.Schedule != "@reboot" && (c.Script == "" || shellScript().MatchString(c.Script)) &&
+		utf8.ValidString(c.Command+c.Script+strings.Join(c.Variables, ""))
 }
 
 func (c Candidate) clearTie(s Service, words []string) string {

@@ -57,7 +57,7 @@ func (f *findings) addJobs(v survey, atAdoption bool) {
 			f.add(jobsCheck, "", "job %s follows %s, and may need this workload too: %s", j.Name(), j.owner, j.why)
 			continue
 		case !j.CanFollow():
-			fix = "@reboot and scripts in other languages than the shell's cannot follow: if it is to, make it a timer or a line in /etc/cron.d"
+			fix = "only a scheduled line or shell script in UTF-8 can follow: if it is to, make it one, or a timer"
 		case j.Unit == "certbot.timer":
 			fix = "if it is to follow, " + v.spec.UpdateWith("--job certbot.timer --volume /etc/letsencrypt")
 		}
