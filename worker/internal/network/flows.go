@@ -55,6 +55,12 @@ func AddFlows(all []Flow) error {
 	if len(all) == 0 {
 		return nil
 	}
+	translating.Lock()
+	defer translating.Unlock()
+	return replaceFlows(all)
+}
+
+func replaceFlows(all []Flow) error {
 	c, err := conntrack.Open()
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package network
 import (
 	"net/netip"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -11,6 +12,10 @@ import (
 	"drover/internal/linux/image"
 )
 
+// translating keeps AddFlows from installing a NAT entry between Track's lookup and its write, which would replace that.
+// The members of a set do both at the same time.
+var translating sync.RWMutex
+
 // Track tells the host's connection tracker of connections that are about to be restored in the host's network. A
 // stateful firewall would otherwise drop their segments: as new ones to a closed port, or as invalid if the tracker has
 // an entry with old sequence numbers, from when the workload last ran here. NAT entries are still valid, and are kept.
@@ -18,6 +23,8 @@ func Track(connections []image.Connection) error {
 	if len(connections) == 0 || !conntrack.InUse() { // a host that tracks connections has entries for the worker's own
 		return nil
 	}
+	translating.RLock()
+	defer translating.RUnlock()
 	flows, err := Tracked(connections)
 	if err != nil {
 		return err
@@ -26,7 +33,7 @@ func Track(connections []image.Connection) error {
 	for i, f := range flows {
 		flows[i] = OpenFlow(f.Client, f.Public)
 	}
-	return AddFlows(flows)
+	return replaceFlows(flows)
 }
 
 // TracksDatagrams reports whether the host's connection tracker has an entry for UDP between two ends. It gets one only
