@@ -70,9 +70,9 @@ func TestAComposeProjectMovesAsASet(t *testing.T) { moveComposeProject(t, "", 1)
 
 func moveComposeProject(t *testing.T, settings string, rounds int) {
 	s := dockerCluster(t, settings)
-	on(t, s.Alpha, composeImage+"\n"+composeProject+"\ndocker compose up -d 2>&1")
+	on(t, s.Alpha, composeImage+"\n"+composeProject+"\nip address add 10.77.0.63/24 dev eth0; docker compose up -d 2>&1")
 	hosttest.Eventually(t, "the shop answers", func() bool {
-		v := visit(t, s, strings.Split(s.Alpha.Options.Address, "/")[0]+":80")
+		v := visit(t, s, "10.77.0.63:80")
 		defer v.leave()
 		page, _ := v.page("/first")
 		return strings.TrimSpace(string(page)) != "" && !strings.Contains(string(page), "html")

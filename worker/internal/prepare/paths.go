@@ -220,11 +220,11 @@ func (f *finder) describeFiles() {
 
 // sizeOf returns about how many bytes a copy has. It stops counting above mostBytes.
 func sizeOf(file workerapi.NeededFile) (size int64) {
-	_ = filepath.Walk(file.Path, func(path string, info fs.FileInfo, failed error) error { // what cannot be read fails the copy
+	_ = filepath.Walk(file.Path, func(path string, info fs.FileInfo, _ error) error {
 		switch {
 		case size > mostBytes:
 			return fs.SkipAll
-		case failed != nil:
+		case info == nil: // what cannot be read fails the copy
 		case !isLeftOut(file, path):
 			size += max(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
 		case info.IsDir():

@@ -17,7 +17,7 @@ func hostWith(t *testing.T, files map[string]string) Host {
 	h := Host{Root: t.TempDir()}
 	for at, text := range files {
 		os.MkdirAll(h.Root+path.Dir(at), 0o755)
-		err := error(nil)
+		var err error
 		if to, is := strings.CutPrefix(text, "->"); is {
 			err = os.Symlink(to, h.Root+at)
 		} else {
