@@ -12,11 +12,13 @@ import (
 )
 
 // reporter says what it finds at each path, again and again, and keeps a file of the host's disk open and its own in /tmp.
+// The marks are symbolic links: a move is rightly refused if it finds a file open that differs between the hosts.
 const reporter = `
 cd /srv/disk
 echo kept > /tmp/own; exec 3< /srv/disk/open 4< /tmp/own
 while :; do
-	for f in /run/mark /tmp/mark /srv/disk/mark /srv/other/mark /tmp/own; do test -e $f && echo "$f: $(cat $f)"; done > /tmp/new
+	for f in /run/mark /tmp/mark /srv/disk/mark /srv/other/mark; do ! test -L $f || echo "$f: $(readlink $f)"; done > /tmp/new
+	echo "/tmp/own: $(cat /tmp/own)" >> /tmp/new
 	cat /tmp/new > /data/seen.new; mv /data/seen.new /data/seen; sleep 0.05
 done
 `
@@ -25,9 +27,9 @@ func TestATreeSeesTheFileSystemsOfItsHost(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
 	for _, s := range sites {
-		s.sh("mkdir -p /srv/disk /srv/other; mount -t tmpfs disk /srv/disk; echo same > /srv/disk/open; touch -d @1 /srv/disk/open; for d in /run /tmp /srv/disk; do echo " + s.Name + " > $d/mark; done")
+		s.sh("mkdir -p /srv/disk /srv/other; mount -t tmpfs disk /srv/disk; echo same > /srv/disk/open; touch -d @1 /srv/disk/open; for d in /run /tmp /srv/disk; do ln -s " + s.Name + " $d/mark; done")
 	}
-	beta.sh("mount -t tmpfs other /srv/other; echo beta > /srv/other/mark")
+	beta.sh("mount -t tmpfs other /srv/other; ln -s beta /srv/other/mark")
 	before := snapshotOf(t, bed)
 	spec := workload.Spec{
 		Name: "reporter", Kind: workload.Run, Command: []string{"sh", "-ec", reporter}, Run: workload.Hosts, Init: true,
