@@ -1,6 +1,9 @@
 package api
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // Container is what a target needs to know about an incoming container.
 type Container struct {
@@ -31,6 +34,10 @@ type Container struct {
 	// moves with the container to a digest.
 	Secrets map[string]string `json:"secrets,omitempty" since:"6,needed"`
 
+	// Project is the name of its compose project. Images has the images that come with it, by the names that the project uses.
+	Project string           `json:"project,omitempty" since:"9"`
+	Images  map[string]Image `json:"images,omitempty" since:"9"`
+
 	// Gateways are the host's addresses in the container's networks. Resolving lists the networks that provide DNS for
 	// container names.
 	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`
@@ -38,6 +45,13 @@ type Container struct {
 
 	// Replaces lists the IDs of containers on the restoring host that this one may replace, if they have ended.
 	Replaces []string `json:"replaces,omitempty" since:"5"`
+}
+
+// Image describes an image of containers.
+type Image struct {
+	ID      string    `json:"id"`
+	Created time.Time `json:"created,omitzero"`
+	Bytes   int64     `json:"bytes"`
 }
 
 // Addresses returns the container's addresses on bridges. A nil Container has none.

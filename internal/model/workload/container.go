@@ -3,6 +3,7 @@ package workload
 import (
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -55,10 +56,34 @@ func (s Spec) checkContainer() error {
 	return nil
 }
 
-// mayBeFound reports whether volume discovery could return dir. For a container, discovery returns only named volumes.
+// VolumeName returns the name of the named volume whose files are in dir, or "" if dir is of another form.
+func VolumeName(dir string) string {
+	if path.Clean(dir) != dir || !namedVolume.MatchString(dir) {
+		return ""
+	}
+	return path.Base(path.Dir(dir))
+}
+
+// NamedVolumes returns those of a container's found volumes that its manager keeps, and not its bind mounts.
+func (s Spec) NamedVolumes() []string {
+	manager, _ := s.Container()
+	return slices.DeleteFunc(s.Found(), func(dir string) bool {
+		return manager == Docker && (VolumeName(dir) == "" || path.Base(path.Dir(path.Dir(dir))) != "volumes")
+	})
+}
+
+// MayBeBind reports whether a compose project's bind mount of that path can be a found volume.
+func MayBeBind(at string) bool {
+	top, rest, _ := strings.Cut(strings.TrimPrefix(at, "/"), "/")
+	return path.IsAbs(at) && path.Clean(at) == at && rest != "" && !strings.Contains(at, ".drover-") &&
+		(!slices.Contains([]string{"bin", "boot", "dev", "lib", "lib64", "proc", "run", "sbin", "sys", "usr"}, top) || strings.HasPrefix(at, "/usr/local/"))
+}
+
+// mayBeFound reports whether volume discovery could return dir. For a container, discovery returns only named volumes and
+// the bind mounts of compose projects.
 func (s Spec) mayBeFound(dir string) bool {
-	if s.IsContainer() {
-		return path.Clean(dir) == dir && namedVolume.MatchString(dir)
+	if manager, _ := s.Container(); s.IsContainer() {
+		return VolumeName(dir) != "" || manager == Docker && MayBeBind(dir)
 	}
 	return ProgramDir(dir) != ""
 }

@@ -10,7 +10,8 @@
 //   - docker, podman and kube implement Manager, and managers finds one by name.
 //   - checks, startguard and containerd have the code that several of them share.
 //   - criushim (podman) and placeholder (docker, kube) get CRIU started below the monitor.
-//   - dockerapi is a client of dockerd, oci unpacks images, and probes answers the kubelet's probes.
+//   - dockerapi is a client of dockerd, compose asks docker compose, oci unpacks images, and probes answers the kubelet's
+//     probes.
 package container
 
 import (

@@ -26,6 +26,7 @@ type Manager struct {
 	Mover    Mover
 	Images   Images
 	Restorer Restorer
+	Projects Projects // nil unless it runs compose projects
 }
 
 // Runner finds, starts and stops containers, and controls who else may start them.

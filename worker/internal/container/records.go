@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"drover/internal/errs"
 )
@@ -18,7 +19,8 @@ type Records struct {
 	Streams Streams                      `json:"streams"`
 	Unit    []UnitFile                   `json:"unit,omitempty"`
 
-	HostFiles []HostFile `json:"host_files,omitempty"`
+	HostFiles []HostFile   `json:"host_files,omitempty"`
+	Rest      *ProjectRest `json:"project_rest,omitempty"`
 }
 
 // Streams name the pipes of a container's standard input, output and error, as "pipe:[4711]"; "" for none.
@@ -33,17 +35,21 @@ type Secret struct {
 // HostFile is a file outside the container that is sent with it, such as a compose file, or a directory above such a
 // file.
 type HostFile struct {
-	Path    string      `json:"path"`
-	Mode    fs.FileMode `json:"mode"`
-	UID     int         `json:"uid"`
-	GID     int         `json:"gid"`
-	Content []byte      `json:"content,omitempty"`
+	Path     string      `json:"path"`
+	Mode     fs.FileMode `json:"mode"`
+	UID      int         `json:"uid"`
+	GID      int         `json:"gid"`
+	Content  []byte      `json:"content,omitempty"`
+	Modified time.Time   `json:"modified,omitzero"`
 }
 
 // Check refuses records that a target must not act on.
 func (r Records) Check(c Container) error {
 	if !restartPolicy.MatchString(r.Restart) {
 		return errs.New(errs.Invalid, "the container's records have the restart policy %q", r.Restart)
+	}
+	if !r.Rest.isValid() {
+		return errs.New(errs.Invalid, "the container's records have a project with a malformed id")
 	}
 	for name := range r.Secrets {
 		if !IsSecretName(name) {

@@ -11,7 +11,7 @@ import (
 // Report is the result of Mover.Examine.
 type Report struct {
 	Needs   workerapi.Container
-	Volumes []string // the directories of its named volumes, sorted
+	Volumes []string // the directories of its named volumes, and its compose project's bind mounts
 	Binds   []Bind   // what it has mounted of its host's files
 	Monitor int      // the process that has the other ends of its standard streams
 	Remarks []Finding

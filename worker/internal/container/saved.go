@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/mounts"
 )
 
 // Saved is what a checkpoint or restore point keeps of a container, besides its image and its files.
@@ -42,7 +43,7 @@ const (
 )
 
 // mostOwnFile bounds the content of an OwnFile that is kept.
-const mostOwnFile = 64 << 10
+const mostOwnFile = 1 << 20
 
 // SavedMounts describes the mounts that Container.External leaves out of a dump. r are its records.
 func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
@@ -58,7 +59,9 @@ func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
 		case source == "":
 			m.Kind = OwnCgroup
 		case !strings.Contains(source, c.ID) && !slices.ContainsFunc(r.HostFiles, func(f HostFile) bool { return f.Path == source }):
-			m.Kind, m.Source = HostPath, source
+			if m.Kind, m.Source = HostPath, source; len(c.Definitions) > 0 { // a project's volumes have their real paths
+				m.Source = mounts.Resolve(source)
+			}
 		case err == nil && !info.IsDir():
 			if m.Kind, m.Mode = OwnFile, info.Mode().Perm(); info.Mode().IsRegular() && info.Size() <= mostOwnFile {
 				if m.Content, err = os.ReadFile(source); err != nil {

@@ -73,6 +73,8 @@ type Inspector interface {
 	// Examine asks the container manager what a target needs for the workload, and what prevents a move. It returns nil
 	// unless the workload is a container.
 	Examine(ctx context.Context, w workload.Status) (*container.Report, error)
+	// ProjectFiles returns the start files of the workload's compose project. They are zero if it has none.
+	ProjectFiles(ctx context.Context, r records.Record) (container.ProjectFiles, error)
 }
 
 // Guard keeps a manager or a user from starting a second copy of a workload. It adds to disarming (package supervisor),
@@ -134,8 +136,8 @@ type Target interface {
 type Storer interface {
 	// Setup returns what a checkpoint or restore point keeps for the tree's manager. The tree runs, and is not touched.
 	Setup(ctx context.Context, h *resources.Host, r records.Record) (Setup, error)
-	// SaveImage writes a container's image. For other workloads it writes nothing.
-	SaveImage(ctx context.Context, r records.Record, to io.Writer) error
+	// SaveImage writes the images that a container's setup needs. For other workloads it writes nothing.
+	SaveImage(ctx context.Context, r records.Record, setup Setup, to io.Writer) error
 	// Install adds the parts of a stored Setup that this host lacks, and replaces nothing. Call it before
 	// Target.ExpectService. It adds notes for the user to r, and the steps that undo it to u.
 	Install(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, from Stored) error

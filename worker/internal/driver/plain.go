@@ -68,6 +68,11 @@ func (PlainInspector) Examine(context.Context, workload.Status) (*container.Repo
 	return nil, nil
 }
 
+// ProjectFiles implements Inspector.
+func (PlainInspector) ProjectFiles(context.Context, records.Record) (container.ProjectFiles, error) {
+	return container.ProjectFiles{}, nil
+}
+
 // PlainGuard is the default Guard.
 type PlainGuard struct{}
 
@@ -149,7 +154,7 @@ func (PlainStorer) Setup(context.Context, *resources.Host, records.Record) (Setu
 }
 
 // SaveImage implements Storer.
-func (PlainStorer) SaveImage(context.Context, records.Record, io.Writer) error { return nil }
+func (PlainStorer) SaveImage(context.Context, records.Record, Setup, io.Writer) error { return nil }
 
 // Install implements Storer.
 func (PlainStorer) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {

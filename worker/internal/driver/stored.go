@@ -18,6 +18,14 @@ type Setup struct {
 	Configuration *workerapi.Configuration `json:"configuration,omitempty"`
 }
 
+// Images returns the ids of the images that are stored with a container, its own first.
+func (s Setup) Images() []string {
+	if s.Container == nil {
+		return nil
+	}
+	return append([]string{s.Container.Needs.Image}, s.Container.Records.Rest.ImageIDs()...)
+}
+
 // Stored is what a Driver reads of a checkpoint or restore point.
 type Stored struct {
 	Setup
@@ -32,9 +40,18 @@ type Stored struct {
 	Fill func(ctx context.Context, into files.List) error
 }
 
-// LoadImage gives the container's image to a manager, unless that has it.
+// LoadImage gives the container's images to a manager, unless that has them.
 func (s Stored) LoadImage(ctx context.Context, m container.Images) error {
-	id := s.Container.Needs.Image
+	for _, id := range s.Images() {
+		if err := s.load(ctx, m, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// load loads all images if the one with that id is missing.
+func (s Stored) load(ctx context.Context, m container.Images, id string) error {
 	if has, err := m.HasImage(ctx, id); err != nil || has {
 		return err
 	}

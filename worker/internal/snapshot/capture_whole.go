@@ -35,10 +35,12 @@ type whole struct {
 const (
 	setupHolds = 30 * time.Second
 	setupShare = 500
+	// projectHolds is for a container of a compose project, which may carry the volumes of another as soon as that ends.
+	projectHolds = 5 * time.Second
 )
 
 // askManager brings the tree's setup up to date. The tree runs meanwhile.
-func (c *capture) askManager(ctx context.Context) (err error) {
+func (c *capture) askManager(ctx context.Context) error {
 	if c.Attached != nil { // so that complete has little to do while a checkpoint's tree is held
 		if _, err := c.Attached(ctx); err != nil {
 			return err
@@ -51,13 +53,20 @@ func (c *capture) askManager(ctx context.Context) (err error) {
 	case c.whole.omitted || begun.Before(c.whole.askAgain):
 		return nil
 	}
-	if c.whole.setup, err = c.Driver.Storer.Setup(ctx, c.Host, c.Record); err != nil {
+	setup, err := c.Driver.Storer.Setup(ctx, c.Host, c.Record)
+	if err != nil {
 		return errs.Wrap(err, "save how its manager runs it")
 	}
+	if !slices.Equal(setup.Images(), c.whole.setup.Images()) {
+		c.whole.image = nil
+	}
+	c.whole.setup = setup
 	if c.Configuration != nil {
 		c.whole.setup.Configuration = c.Configuration(ctx)
 	}
-	c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun)))
+	if c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun))); setup.Container != nil && setup.Container.Needs.Project != "" {
+		c.whole.askAgain = time.Now().Add(projectHolds)
+	}
 	return nil
 }
 

@@ -53,7 +53,7 @@ func (c *capture) sendImage(ctx context.Context, out io.Writer) error {
 	}
 	p, sum := &pieces{out: steps}, sha256.New()
 	buffer := bufio.NewWriterSize(p, imagePiece)
-	if err = c.Driver.Storer.SaveImage(ctx, c.Record, io.MultiWriter(buffer, sum)); err == nil {
+	if err = c.Driver.Storer.SaveImage(ctx, c.Record, c.whole.setup, io.MultiWriter(buffer, sum)); err == nil {
 		err = buffer.Flush()
 	}
 	if err != nil {

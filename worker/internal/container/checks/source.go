@@ -128,7 +128,7 @@ func (e *Source) CheckBinds() {
 			continue
 		}
 		in := func(dir string) bool { return mounts.Below(mounts.Resolve(dir), mounts.Resolve(m.Source)) }
-		_, comes := e.Report.Needs.Secrets[m.Source]
+		_, comes := e.Report.Needs.Secrets[filepath.Clean(m.Source)]
 		managers := strings.Contains(m.Source, e.Container.ID) // as /etc/hosts, which the target's manager makes anew
 		b := container.Bind{Host: m.Source, Inside: e.Container.Resolve(m.Destination), Carried: managers || comes || slices.ContainsFunc(spec.Carried(), in)}
 		if e.Report.Binds = append(e.Report.Binds, b); b.Carried {

@@ -17,13 +17,13 @@ type Volume struct {
 	Labels, Options    map[string]string
 }
 
-// isPlain reports whether the volume is an ordinary directory of this host.
-func (v Volume) isPlain() bool { return v.Driver == "local" && len(v.Options) == 0 }
+// IsPlain reports whether the volume is an ordinary directory of this host.
+func (v Volume) IsPlain() bool { return v.Driver == "local" && len(v.Options) == 0 }
 
 // AddVolume adds a named volume to the report, or refuses it if it is no ordinary directory.
 func (e *Source) AddVolume(name string, v Volume) {
 	switch {
-	case !v.isPlain():
+	case !v.IsPlain():
 		e.Refuse("mount it on the hosts, and give the container that directory", "volume %s has a driver or options", name)
 	case !slices.Contains(e.Report.Volumes, v.Mountpoint):
 		e.Report.Volumes = append(e.Report.Volumes, v.Mountpoint)
@@ -39,8 +39,8 @@ type VolumeLookup func(name string) (v Volume, user string, err error)
 // VolumesFree refuses the named volumes of an incoming container that this host cannot receive. root is the directory in
 // which the manager keeps its volumes.
 func VolumesFree(manager, root string, spec workload.Spec, lookup VolumeLookup) (found container.Findings, err error) {
-	for _, dir := range spec.Found() {
-		name := volumeName(dir)
+	for _, dir := range spec.NamedVolumes() {
+		name := workload.VolumeName(dir)
 		switch v, user, err := lookup(name); {
 		case dir != filepath.Join(root, name, "_data"):
 			found.Refuse("set "+manager+" up alike on both hosts", "%s keeps no volume at %s here", manager, dir)
@@ -49,7 +49,7 @@ func VolumesFree(manager, root string, spec workload.Spec, lookup VolumeLookup) 
 			return nil, err
 		case user != "":
 			found.Refuse("remove that, or choose another target", "volume %s belongs to container %s here", name, user)
-		case !v.isPlain():
+		case !v.IsPlain():
 			found.Refuse("remove it, or choose another target", "volume %s has a driver or options here", name)
 		}
 	}
@@ -58,13 +58,10 @@ func VolumesFree(manager, root string, spec workload.Spec, lookup VolumeLookup) 
 
 // MissingVolumes returns the names of an incoming container's named volumes that this host does not have.
 func MissingVolumes(spec workload.Spec) (names []string) {
-	for _, dir := range spec.Found() {
+	for _, dir := range spec.NamedVolumes() {
 		if _, err := os.Lstat(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) {
-			names = append(names, volumeName(dir))
+			names = append(names, workload.VolumeName(dir))
 		}
 	}
 	return names
 }
-
-// volumeName returns the name of the volume whose files are in dir, which has the form ROOT/NAME/_data.
-func volumeName(dir string) string { return filepath.Base(filepath.Dir(dir)) }

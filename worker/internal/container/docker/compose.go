@@ -23,8 +23,9 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
-// compose keeps a project in the labels of its containers, and in files of the host: its definitions, its secrets and its
-// configs. A target gets those that it lacks, and keeps its own.
+// compose keeps a project in the labels of its containers, and in files of the host. Those are its start files, which
+// replace a target's (package attached). The small ones are in a container's records too, for drills, for hosts of earlier
+// releases and for places such as /tmp: there a target gets only those that it lacks. They leave with the project.
 
 const (
 	projectLabel = "com.docker.compose.project"
@@ -41,25 +42,9 @@ func definitionsIn(labels map[string]string) []string {
 	return filesIn(labels[projectLabel+".config_files"])
 }
 
-// projectFiles returns the files of its host that a container of a compose project needs, whether they exist or not.
-func projectFiles(labels map[string]string, mounted []dockerMount) []string {
-	dir := labels[projectLabel+".working_dir"]
-	if !filepath.IsAbs(dir) {
-		return nil
-	}
-	all := slices.Concat(definitionsIn(labels), filesIn(labels[projectLabel+".environment_file"]), []string{filepath.Join(dir, ".env")})
-	for _, m := range mounted {
-		if m.Type == "bind" && !m.RW && (mounts.Below(dir, m.Source) || mounts.Below("/run/secrets", m.Destination)) {
-			all = append(all, m.Source)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-// hostFiles returns the files of the container's compose project that are copied to a target: the small regular ones.
-func (i dockerContainer) hostFiles() []string {
-	return slices.DeleteFunc(projectFiles(i.Config.Labels, i.Mounts), func(path string) bool {
+// hostFiles returns the project's files that are in the records of its containers: the small regular ones.
+func (p parts) hostFiles() []string {
+	return slices.DeleteFunc(p.outsideVolumes(slices.Concat(p.Definitions, p.settings(), p.mounted)), func(path string) bool {
 		info, err := os.Stat(startguard.CurrentPath(path))
 		return err != nil || !info.Mode().IsRegular() || info.Size() > mostHostFile || !container.IsHostPath(path)
 	})
@@ -87,6 +72,7 @@ func readHostFiles(paths []string) (all []container.HostFile, err error) {
 		owner := info.Sys().(*syscall.Stat_t)
 		f := container.HostFile{Path: path, Mode: info.Mode() & (fs.ModeDir | fs.ModePerm), UID: int(owner.Uid), GID: int(owner.Gid)}
 		if !info.IsDir() {
+			f.Modified = info.ModTime().UTC()
 			if f.Content, err = os.ReadFile(startguard.CurrentPath(path)); err != nil {
 				return nil, err
 			}
@@ -102,6 +88,9 @@ func writeHostFiles(all []container.HostFile) error {
 		if _, err := os.Lstat(f.Path); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
+		if retired, err := os.Stat(f.Path + container.Retired); err == nil && !f.Modified.IsZero() && !retired.ModTime().Before(f.Modified) {
+			continue // it has come as a start file
+		}
 		var err error
 		if f.Mode.IsDir() {
 			err = os.Mkdir(f.Path, 0o700)
@@ -116,15 +105,28 @@ func writeHostFiles(all []container.HostFile) error {
 	return nil
 }
 
-// project ties the container to the others of its compose project, and lists the files that come along.
-func (e *examination) project(context.Context) error {
-	name := e.is.Config.Labels[projectLabel]
+// project ties the container to the others of its compose project, and lists the files, volumes and images that come along.
+func (e *examination) project(ctx context.Context) error {
+	defer e.keepVolumes()
+	p, err := e.partsOf(ctx, e.is)
+	if err != nil || p.Name == "" {
+		return err
+	}
+	name, images := p.Name, []string{e.is.imageName()}
+	if p.isFirst(e.is.ID) {
+		images = append(images, p.imageNames()...)
+		e.noteUnknown(p)
+	}
+	e.Report.Needs.Project = name
+	if e.Report.Needs.Images, err = e.namedImages(ctx, images); err != nil {
+		return err
+	}
 	for _, other := range e.others {
-		if name != "" && other.Labels[projectLabel] == name && other.runs() {
+		if other.Labels[projectLabel] == name && other.runs() {
 			e.Report.Mates = append(e.Report.Mates, container.Peer{ID: other.ID, Name: other.name(), Why: "belong to the compose project " + name})
 		}
 	}
-	for _, path := range e.is.hostFiles() {
+	for _, path := range p.hostFiles() {
 		content, err := os.ReadFile(startguard.CurrentPath(path))
 		if err != nil {
 			return err
@@ -139,11 +141,25 @@ func (e *examination) project(context.Context) error {
 			e.Note("", "%s gets the suffix %s here when the project has left, so that compose starts no second copy", path, container.Retired)
 		}
 	}
-	return nil
+	return e.projectVolumes(ctx, p)
 }
 
-// checkHostFiles compares the files that can come along with this host's.
+// noteUnknown warns of the project's files that may stay behind.
+func (e *examination) noteUnknown(p parts) {
+	if p.Err != nil {
+		e.Note("make `docker compose config` work for root in "+p.Dir, "files of the project may stay behind, because compose cannot read it: %v", p.Err)
+	}
+	_, left := p.sources()
+	for _, dir := range left {
+		e.Note("put it on the target before the next `docker compose build` there", "the build context %s is large or outside the project, and stays here", dir)
+	}
+}
+
+// checkHostFiles compares the files that can come along with this host's, unless they come as start files.
 func checkHostFiles(c *workerapi.Container) (found container.Findings) {
+	if c.Project != "" {
+		return nil
+	}
 	for _, path := range slices.Sorted(maps.Keys(c.Secrets)) {
 		switch content, err := os.ReadFile(path); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -177,7 +193,7 @@ func lackingHostFiles(c *workerapi.Container) map[string]string {
 }
 
 // removeHostFiles removes the files that came with a container, unless they were changed here or one of others needs them.
-func removeHostFiles(c container.Container, others []dockerListed) (err error) {
+func removeHostFiles(ctx context.Context, c container.Container, others []dockerListed) (err error) {
 	for _, path := range slices.Backward(slices.Sorted(maps.Keys(c.HostFiles))) {
 		origin, sum, isFile := strings.Cut(c.HostFiles[path], ":")
 		if !isFile {
@@ -185,7 +201,9 @@ func removeHostFiles(c container.Container, others []dockerListed) (err error) {
 			continue
 		}
 		used := slices.ContainsFunc(others, func(l dockerListed) bool {
-			return slices.Contains(projectFiles(l.Labels, l.Mounts), path) || slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path })
+			p := projectIn(l.Labels)
+			return slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path }) ||
+				p.Dir != "" && (mounts.Below(p.Dir, path) || slices.Contains(p.EnvFiles, path) || slices.Contains(p.Model(ctx).Read, path))
 		})
 		for _, file := range []string{path, path + container.Retired} { // a member of its set that has left earlier may have retired it
 			if content, unread := os.ReadFile(file); !used && unread == nil && fileSum(origin, content) == sum {
@@ -204,7 +222,7 @@ func (d manager) Depart(ctx context.Context, c container.Container) error {
 	retired := startguard.RetireDefinitions(c)
 	others, err := d.list(ctx)
 	if err == nil { // another member of its set may have left since Remove has looked
-		err = removeHostFiles(c, others)
+		err = removeHostFiles(ctx, c, others)
 	}
 	return errors.Join(retired, err)
 }

@@ -17,7 +17,7 @@ func TestARetiredFileLeavesWithItsProjectUnlessItWasChanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := container.Container{HostFiles: map[string]string{dir: "", path: "origin:" + fileSum("origin", []byte(came))}}
-		if err := removeHostFiles(c, nil); err != nil {
+		if err := removeHostFiles(t.Context(), c, nil); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(dir); (err == nil) != stays {

@@ -35,7 +35,7 @@ import (
 // New returns the manager. It does not check that this host has it.
 func New() container.Manager {
 	var m manager
-	return container.Manager{Name: workload.Docker, CgroupMark: "/docker", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m}
+	return container.Manager{Name: workload.Docker, CgroupMark: "/docker", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m, Projects: m}
 }
 
 // manager implements all parts of container.Manager.
@@ -166,6 +166,7 @@ func (d manager) container(ctx context.Context, i dockerContainer) (container.Co
 // dockerListed is what drover reads of `docker ps`.
 type dockerListed struct {
 	ID, State       string
+	Image, ImageID  string
 	Names           []string
 	Labels          map[string]string
 	Mounts          []dockerMount
@@ -212,10 +213,15 @@ func (d manager) find(ctx context.Context, id string) (i dockerContainer, c cont
 	return i, c, err
 }
 
-func (manager) setPolicy(ctx context.Context, id, policy string) error {
+// parsePolicy reads what RestartPolicy.String returns.
+func parsePolicy(policy string) container.RestartPolicy {
 	name, count, _ := strings.Cut(policy, ":")
 	retries, _ := strconv.Atoi(count) // none is 0
-	return dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/update"), map[string]any{"RestartPolicy": container.RestartPolicy{Name: name, MaximumRetryCount: retries}}, nil)
+	return container.RestartPolicy{Name: name, MaximumRetryCount: retries}
+}
+
+func (manager) setPolicy(ctx context.Context, id, policy string) error {
+	return dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/update"), map[string]any{"RestartPolicy": parsePolicy(policy)}, nil)
 }
 
 // Disarm implements container.Runner.
@@ -236,9 +242,12 @@ func (d manager) Disarm(ctx context.Context, id string) error {
 
 // Rearm implements container.Runner.
 func (d manager) Rearm(ctx context.Context, id string) (string, error) {
-	_, c, err := d.find(ctx, id)
+	i, c, err := d.find(ctx, id)
 	if container.IsMissing(err) {
 		return "no", nil
+	}
+	if err == nil {
+		err = cmp.Or(d.placeRest(ctx, c, i.Config.Labels[projectLabel]), startguard.UnblockEnded(c))
 	}
 	if err == nil {
 		err = errors.Join(d.unblock(c), startguard.RestoreDefinitions(c))
@@ -304,8 +313,8 @@ func (d manager) end(ctx context.Context, id, verb string, grace time.Duration) 
 }
 
 type dockerImage struct {
-	ID   string
-	Size int64
+	ID, Created string
+	Size        int64
 }
 
 func (manager) image(ctx context.Context, name string) (dockerImage, error) {
@@ -322,8 +331,13 @@ func (d manager) HasImage(ctx context.Context, id string) (bool, error) {
 }
 
 // SaveImage implements container.Images. The archive has no names, so that loading it takes none from another image.
-func (manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
-	archive, err := dockerapi.Stream(ctx, http.MethodGet, "/images/sha256:"+id+"/get", "", nil)
+func (d manager) SaveImage(ctx context.Context, id string, to io.Writer) error {
+	return d.SaveImages(ctx, []string{id}, to)
+}
+
+// SaveImages implements container.Projects.
+func (manager) SaveImages(ctx context.Context, ids []string, to io.Writer) error {
+	archive, err := dockerapi.Stream(ctx, http.MethodGet, "/images/get?names=sha256:"+strings.Join(ids, "&names=sha256:"), "", nil)
 	if err != nil {
 		return err
 	}

@@ -179,7 +179,7 @@ func TestAFileThatCameLeavesUnlessItWasChangedOrIsNeeded(t *testing.T) {
 	if err := writeHostFiles(files); err != nil { // as for the next container of the project
 		t.Fatal(err)
 	}
-	if err := removeHostFiles(c, []dockerListed{{Mounts: []dockerMount{{Source: filepath.Join(dir, "needed")}}}}); err != nil {
+	if err := removeHostFiles(t.Context(), c, []dockerListed{{Mounts: []dockerMount{{Source: filepath.Join(dir, "needed")}}}}); err != nil {
 		t.Fatal(err)
 	}
 	if left, _ := os.ReadDir(dir); fmt.Sprint(left) != "[- changed - needed]" {

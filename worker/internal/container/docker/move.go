@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
@@ -35,25 +34,35 @@ func (d manager) Export(ctx context.Context, c container.Container, _ criushim.D
 // Save implements container.Restorer.
 func (d manager) Save(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
 	r, policy, err := d.export(ctx, c)
-	r.Restart = cmp.Or(policy, r.Restart)
+	if r.Restart = cmp.Or(policy, r.Restart); err == nil && startguard.HasPin(c.ID) {
+		err = startguard.SetEnded(c, endedIDs(r.Rest))
+	}
 	return r, err
 }
 
-// export returns a running container's records, and its restart policy unless it is disarmed.
-func (d manager) export(ctx context.Context, c container.Container) (r container.Records, policy string, err error) {
-	var all dockerRecords
-	if all.Container, err = dockerapi.Get[json.RawMessage](ctx, containerAt(c.ID, "/json")); err == nil {
+// describe returns the records of a container and its networks.
+func (d manager) describe(ctx context.Context, id string) (all dockerRecords, err error) {
+	if all.Container, err = dockerapi.Get[json.RawMessage](ctx, containerAt(id, "/json")); err == nil {
 		err = json.Unmarshal(all.Container, &all.is)
 	}
 	if err != nil {
-		return r, "", err
+		return all, err
 	}
 	for _, name := range all.is.bridges() {
 		n, err := d.network(ctx, name)
 		if err != nil {
-			return r, "", err
+			return all, err
 		}
 		all.Networks = append(all.Networks, n)
+	}
+	return all, nil
+}
+
+// export returns a running container's records, and its restart policy unless it is disarmed.
+func (d manager) export(ctx context.Context, c container.Container) (r container.Records, policy string, err error) {
+	all, err := d.describe(ctx, c.ID)
+	if err != nil {
+		return r, "", err
 	}
 	r.Labels = map[string]map[string]string{}
 	for _, m := range all.is.Mounts {
@@ -71,32 +80,19 @@ func (d manager) export(ctx context.Context, c container.Container) (r container
 	var unread [3]error
 	r.Streams, unread[0] = containerd.RuncStreams(c)
 	r.Restart, unread[1] = startguard.ReadNote(c.Home, startguard.PolicyNote)
-	r.HostFiles, unread[2] = readHostFiles(all.is.hostFiles())
+	unread[2] = d.exportProject(ctx, all.is, &r)
 	return r, all.is.HostConfig.RestartPolicy.String(), errors.Join(err, errors.Join(unread[:]...))
-}
-
-// nameImage returns the image reference with which to create the container. It tags the image with the name that it had
-// on the source. If another image has that name here, it returns the id instead.
-func (d manager) nameImage(ctx context.Context, id, name string) (string, error) {
-	has, err := d.image(ctx, name)
-	switch id = "sha256:" + id; {
-	case err == nil && has.ID == id:
-		return name, nil
-	case err == nil, strings.Contains(name, "@"), strings.HasPrefix(id, "sha256:"+strings.TrimPrefix(name, "sha256:")):
-		return id, nil
-	case !container.IsMissing(err):
-		return "", err
-	}
-	return name, dockerapi.Change(ctx, http.MethodPost, "/images/"+id+"/tag?repo="+url.QueryEscape(name), nil, nil)
 }
 
 // create makes the container, its networks and its volumes, and returns its id.
 func (d manager) create(ctx context.Context, c container.Container, r container.Records, from dockerRecords, afresh bool) (string, error) {
-	image, err := d.nameImage(ctx, c.Image, from.is.Config.Image)
+	image, err := d.nameImage(ctx, projectIn(from.is.Config.Labels).Name, c.Image, from.is.imageName())
 	if err != nil {
 		return "", err
 	}
-	for name, labels := range r.Labels { // parseRecords keeps one that it has
+	from.is.HostConfig.Annotations = maps.Collect(maps.All(from.is.HostConfig.Annotations))
+	from.is.HostConfig.Annotations[imageNote] = from.is.imageName()
+	for name, labels := range r.Labels { // docker keeps one that it has
 		if err := dockerapi.Change(ctx, http.MethodPost, "/volumes/create", map[string]any{"Name": name, "Labels": labels}, nil); err != nil {
 			return "", err
 		}
@@ -143,6 +139,9 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	c, err := d.Inspect(ctx, id)
 	if err == nil && r.Restart != "" {
 		err = startguard.WriteNote(c.Home, startguard.PolicyNote, r.Restart)
+	}
+	if err == nil {
+		err = d.expectRest(ctx, c, r.Rest)
 	}
 	if err != nil {
 		return nil, err
@@ -227,7 +226,11 @@ func (d manager) Remove(ctx context.Context, c container.Container, _ criushim.D
 			c.ID = i.ID
 		}
 	}
-	if err := d.remove(ctx, c.ID); err != nil {
+	networks, err := d.removeEnded(ctx, c)
+	if err == nil {
+		err = d.remove(ctx, c.ID)
+	}
+	if err != nil {
 		return err
 	}
 	others, err := d.list(ctx)
@@ -240,13 +243,13 @@ func (d manager) Remove(ctx context.Context, c container.Container, _ criushim.D
 			return err
 		}
 	}
-	return errors.Join(d.leaveNetworks(ctx, c.Networks), removeHostFiles(c, others))
+	return errors.Join(d.leaveNetworks(ctx, sortedSet(append(networks, c.Networks...))), removeHostFiles(ctx, c, others))
 }
 
 // remove removes a container, if it is there.
 func (manager) remove(ctx context.Context, id string) error {
 	err := dockerapi.Change(ctx, http.MethodDelete, containerAt(id, "?force=1"), nil, nil)
-	if err != nil && errs.KindOf(err) == errs.Conflict { // parseRecords is removing it, because of --rm
+	if err != nil && errs.KindOf(err) == errs.Conflict { // docker is removing it, because of --rm
 		var end struct{}
 		err = dockerapi.Call(ctx, http.MethodPost, containerAt(id, "/wait?condition=removed"), nil, &end)
 	}

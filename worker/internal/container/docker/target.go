@@ -102,6 +102,11 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	if err != nil {
 		return nil, err
 	}
+	tags, more, err := d.checkImageNames(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.Concat(found, tags, checks.DiskSpace(store, more))
 	image, err := checks.ImageFits(ctx, d, c, store)
 	return slices.Concat(found, names, networks, image), err
 }
@@ -111,7 +116,7 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info dockerInfo) (old string, found container.Findings, err error) {
 	c := inv.Container
 	switch other, err := d.inspect(ctx, c.Name); {
-	case container.IsMissing(err) || err == nil && other.name() != c.Name: // parseRecords also takes it for the beginning of an id
+	case container.IsMissing(err) || err == nil && other.name() != c.Name: // docker also takes it for the beginning of an id
 	case err != nil:
 		return "", nil, err
 	case !other.lives() && (slices.Contains(c.Replaces, other.ID) || len(c.Replaces) > 0 && other.origin() == c.Origin):

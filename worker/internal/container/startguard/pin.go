@@ -46,16 +46,18 @@ func WritePin(c container.Container) error {
 }
 
 // pinRules returns the content of the container's pinFile.
-func pinRules(c container.Container) string {
+func pinRules(c container.Container) string { return pinRulesIn(pinFile(c.ID), c) }
+
+func pinRulesIn(file string, c container.Container) string {
 	quoted := func(path string) string { return strconv.Quote(strings.ReplaceAll(path, "%", "%%")) }
 	block := c.BlockPath()
-	return fmt.Sprintf(pinRulesText, quoted(block), quoted(filepath.Join(block, "README")), pinFile(c.ID))
+	return fmt.Sprintf(pinRulesText, quoted(block), quoted(filepath.Join(block, "README")), file)
 }
 
 // Unpin undoes Pin.
 func Unpin(id string) (err error) {
 	unit, link := pinUnitFiles(id)
-	for _, file := range []string{link, unit, pinToken(id), pinFile(id)} {
+	for _, file := range []string{link, unit, pinToken(id), endedPinFile(id), pinFile(id)} {
 		err = errors.Join(err, errs.Except(os.Remove(file), fs.ErrNotExist))
 	}
 	return err

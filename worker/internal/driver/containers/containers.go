@@ -171,7 +171,9 @@ func (source) Refresh(ctx context.Context, r *records.Record) error {
 	if c.Pid != r.Pid {
 		return errs.New(errs.Conflict, "%s does not know process %d as container %.12s", r.Service.Manager, r.Pid, c.ID)
 	}
-	c.Keep(*was)
+	if c.Keep(*was); r.Added == 0 && len(c.Definitions) > 0 { // a volume that it does not mount can be removed while it runs
+		resources.RenewVolumes(r)
+	}
 	r.Place.Container = &c
 	return nil
 }
@@ -254,7 +256,7 @@ func (guard) Relinquish(r records.Record) error {
 	if r.Place.Container == nil {
 		return nil
 	}
-	return startguard.RetireDefinitions(*r.Place.Container)
+	return errors.Join(startguard.RetireDefinitions(*r.Place.Container), startguard.BlockEnded(*r.Place.Container))
 }
 
 // Renew implements driver.Guard. Like Again, it accepts a new container of the same name. If the manager does not

@@ -25,7 +25,10 @@ func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (d
 		return driver.Setup{}, err
 	}
 	saved := &container.Saved{Needs: report.Needs}
-	if saved.Records, err = managerOf(r.Spec).Restorer.Save(ctx, c, dir); err != nil {
+	if saved.Records, err = managerOf(r.Spec).Restorer.Save(ctx, c, dir); err == nil {
+		err = hasVolumesOf(r.Spec, saved.Records.Rest)
+	}
+	if err != nil {
 		return driver.Setup{}, err
 	}
 	if saved.Records.Unit, err = r.Service.UnitFiles(ctx); err == nil {
@@ -35,7 +38,10 @@ func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (d
 }
 
 // SaveImage implements driver.Storer.
-func (storer) SaveImage(ctx context.Context, r records.Record, to io.Writer) error {
+func (storer) SaveImage(ctx context.Context, r records.Record, setup driver.Setup, to io.Writer) error {
+	if ids := setup.Images(); len(ids) > 1 {
+		return managerOf(r.Spec).Projects.SaveImages(ctx, ids, to)
+	}
 	return managerOf(r.Spec).Images.SaveImage(ctx, r.Place.Container.Image, to)
 }
 
@@ -95,6 +101,7 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 	if err != nil {
 		return err
 	}
+	shareHostFiles(h, &c, inv.Container)
 	found, err := supervisor.CheckContainer(ctx, inv.Container)
 	if err := cmp.Or(err, container.Refusal(found)); err != nil {
 		return err

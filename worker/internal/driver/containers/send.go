@@ -2,6 +2,7 @@ package containers
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"net/http/httputil"
 
 	"drover/internal/errs"
+	"drover/worker/internal/container"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
@@ -17,20 +19,37 @@ import (
 // Send implements driver.Source.
 func (source) Send(ctx context.Context, h *resources.Host, r records.Record, stage driver.Stage, conn io.ReadWriter) (sent bool, err error) {
 	if stage == driver.Image {
-		return sendImage(ctx, r, conn)
+		return sendImages(ctx, r, conn)
 	}
 	return true, sendRecords(ctx, h, r, conn)
 }
 
-// sendImage sends the container's image, unless the target has it.
-func sendImage(ctx context.Context, r records.Record, conn io.ReadWriter) (sent bool, err error) {
-	answers := newAnswers(conn)
+// sendImages sends the container's image and those that it carries for its project, unless the target has them.
+func sendImages(ctx context.Context, r records.Record, conn io.ReadWriter) (sent bool, err error) {
+	m, answers := managerOf(r.Spec), newAnswers(conn)
+	if sent, err = sendImage(ctx, m.Images, r.Place.Container.Image, conn, answers); err != nil || !answers.knowsProjects || m.Projects == nil {
+		return sent, err
+	}
+	rest, err := m.Projects.Rest(ctx, r.Place.Container.ID)
+	for _, id := range rest.ImageIDs() {
+		if _, err := io.WriteString(conn, id); err != nil {
+			return sent, err
+		}
+		also, err := sendImage(ctx, m.Images, id, conn, answers)
+		if sent = sent || also; err != nil {
+			return sent, err
+		}
+	}
+	return sent, err
+}
+
+func sendImage(ctx context.Context, m container.Images, id string, conn io.Writer, answers *answers) (sent bool, err error) {
 	if lacks, err := answers.next(); err != nil || !lacks {
 		return false, err
 	}
 	buffer := bufio.NewWriterSize(conn, 256<<10)
 	chunks := httputil.NewChunkedWriter(buffer)
-	if err := managerOf(r.Spec).Images.SaveImage(ctx, r.Place.Container.Image, chunks); err != nil {
+	if err := m.SaveImage(ctx, id, chunks); err != nil {
 		return false, err
 	}
 	if err = errors.Join(chunks.Close(), buffer.Flush()); err == nil {
@@ -49,11 +68,18 @@ func sendRecords(ctx context.Context, h *resources.Host, r records.Record, conn 
 	if err == nil {
 		exported.Unit, err = r.Service.UnitFiles(ctx)
 	}
-	if err != nil {
+	if err := cmp.Or(err, hasVolumesOf(r.Spec, exported.Rest)); err != nil {
 		return err
 	}
+	answers := newAnswers(conn)
 	if err = json.NewEncoder(conn).Encode(exported); err == nil {
-		_, err = newAnswers(conn).next()
+		_, err = answers.next()
+	}
+	if !answers.knowsProjects {
+		exported.Rest = nil
+	}
+	if projects := managerOf(r.Spec).Projects; err == nil && projects != nil {
+		err = projects.HandOver(ctx, *r.Place.Container, exported.Rest)
 	}
 	return err
 }
@@ -63,24 +89,29 @@ type containerAnswer struct {
 	Lacks bool   `json:"lacks,omitempty"` // the target lacks the image
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
+	// KnowsProjects says that the target takes a container.ProjectRest, and further images, each after its id.
+	KnowsProjects bool `json:"knows_projects,omitempty"`
 }
 
 // answerSource sends a containerAnswer and returns err.
 func answerSource(conn io.Writer, lacks bool, err error) error {
-	a := containerAnswer{Lacks: lacks}
+	a := containerAnswer{Lacks: lacks, KnowsProjects: true}
 	if err != nil {
 		a.Error, a.Next = err.Error(), errs.NextOf(err)
 	}
 	return errors.Join(err, json.NewEncoder(conn).Encode(a))
 }
 
-type answers struct{ in *json.Decoder }
-
-func newAnswers(conn io.Reader) answers {
-	return answers{json.NewDecoder(io.LimitReader(conn, 64<<10))}
+type answers struct {
+	in            *json.Decoder
+	knowsProjects bool
 }
 
-func (all answers) next() (lacks bool, err error) {
+func newAnswers(conn io.Reader) *answers {
+	return &answers{in: json.NewDecoder(io.LimitReader(conn, 64<<10))}
+}
+
+func (all *answers) next() (lacks bool, err error) {
 	var a containerAnswer
 	if err := all.in.Decode(&a); err != nil {
 		return false, errs.New(errs.Unavailable, "the target has not answered: %w", err)
@@ -88,5 +119,6 @@ func (all answers) next() (lacks bool, err error) {
 	if a.Error != "" {
 		return false, errs.New(errs.Failed, "%s", a.Error).WithNext("%s", a.Next)
 	}
+	all.knowsProjects = a.KnowsProjects
 	return a.Lacks, nil
 }

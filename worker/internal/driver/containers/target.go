@@ -64,13 +64,25 @@ type arrival struct {
 
 func (s *arrival) Receive(ctx context.Context, stage driver.Stage, conn io.ReadWriter, making sync.Locker) error {
 	if stage == driver.Image {
-		return s.takeImage(ctx, conn)
+		return s.takeImages(ctx, conn)
 	}
 	return s.takeRecords(ctx, conn, making)
 }
 
-func (s *arrival) takeImage(ctx context.Context, conn io.ReadWriter) error {
-	m, id := managerOf(s.Record.Spec).Images, s.Record.Place.Container.Image
+// takeImages answers sendImages.
+func (s *arrival) takeImages(ctx context.Context, conn io.ReadWriter) error {
+	for id := []byte(s.Record.Place.Container.Image); container.IsID(string(id)); {
+		if err := takeImage(ctx, managerOf(s.Record.Spec).Images, string(id), conn); err != nil {
+			return err
+		}
+		if _, err := io.ReadFull(conn, id); err != nil {
+			return nil //nolint:nilerr // the source has no more, or notices the failure itself
+		}
+	}
+	return answerSource(conn, false, errs.New(errs.Invalid, "the source has named no image"))
+}
+
+func takeImage(ctx context.Context, m container.Images, id string, conn io.ReadWriter) error {
 	done, err := awaitImage(ctx, id)
 	if err != nil {
 		return answerSource(conn, false, err)
@@ -152,7 +164,7 @@ func (s *arrival) withRecords(exported container.Records, create func() error) e
 	if err := makeShim(s.Host, s.Record); err != nil {
 		return err
 	}
-	for _, volume := range s.Record.Spec.Found() { // a manager fills an empty one from the image
+	for _, volume := range s.Record.Spec.NamedVolumes() { // a manager fills an empty one from the image
 		filler, err := os.MkdirTemp(volume, ".drover-")
 		if err != nil {
 			return err

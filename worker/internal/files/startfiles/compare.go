@@ -34,8 +34,12 @@ func (h Host) Compare(roots []Root) (all []Difference) {
 	r := h.reader()
 	for _, want := range roots {
 		r.files, r.bytes = mostFiles, mostBytes
+		d := Difference{Root: want, Obstacle: want.Stays}
+		if want.Retires {
+			want = want.movedTo(h.current(want.Path))
+		}
 		have := r.root(want.Path, want.Summed)
-		d := Difference{Root: want, Obstacle: want.Stays, Changes: changes(have.Files, want.Files)}
+		d.Changes = changes(have.Files, want.Files)
 		d.Changes = slices.DeleteFunc(d.Changes, func(c Change) bool { return c.To.Path != want.Path && Within(h.Volumes, c.To.Path) })
 		if len(d.Changes) > 0 {
 			d.Obstacle = cmp.Or(d.Obstacle, h.obstacle(d), have.Stays)

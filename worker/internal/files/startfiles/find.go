@@ -26,10 +26,14 @@ type Program struct {
 	IsJob bool
 	// HasOwnBinary says that its compiled program is looked after elsewhere.
 	HasOwnBinary bool
+	Project      Project
 }
 
 // Paths is where a workload's start files are. Its fields become those of a Set.
-type Paths struct{ Roots, Dirs, Needs []string }
+type Paths struct {
+	Roots, Dirs, Needs   []string
+	definitions, mounted []string // among Roots; see Project
+}
 
 func lazily(pattern string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
@@ -85,9 +89,10 @@ func (h Host) Find(programs ...Program) Paths {
 	s := search{Host: h, seen: map[string]bool{}}
 	s.etc = configuration.Host{Root: h.Root, Moves: func(string) bool { return false }} // a volume's settings name files too
 	for _, p := range programs {
+		s.addProject(p.Project)
 		s.addProgram(p)
 	}
-	all := Paths{Dirs: sorted(s.found.Dirs), Needs: sorted(s.found.Needs)}
+	all := Paths{Dirs: sorted(s.found.Dirs), Needs: sorted(s.found.Needs), definitions: s.found.definitions, mounted: s.found.mounted}
 	for _, root := range sorted(s.found.Roots) {
 		if !Within(all.Roots, root) {
 			all.Roots = append(all.Roots, root)
@@ -145,7 +150,7 @@ func (s *search) addCode(at string) {
 
 // addSettings adds a file or directory, and the files that its text and its links name.
 func (s *search) addSettings(at string) {
-	if at = s.add(at); s.seen[at] || !mayCarry(at) || len(s.seen) > mostFiles {
+	if at = s.add(at); s.seen[at] || !mayCarry(at) || len(s.seen) > mostFiles || slices.Contains(s.found.definitions, at) {
 		return
 	}
 	s.seen[at] = true
@@ -215,7 +220,8 @@ func (s *search) addDir(at string) {
 // add makes roots of a path and of the symbolic links on its way. It returns the path without links.
 func (s *search) add(at string) string {
 	take := func(at string) {
-		if mayCarry(at) && !Within(s.Volumes, at) {
+		hasProject := slices.ContainsFunc(s.found.definitions, func(file string) bool { return strings.HasPrefix(file, at+"/") })
+		if mayCarry(at) && !Within(s.Volumes, at) && !hasProject {
 			s.found.Roots = append(s.found.Roots, at)
 		}
 	}

@@ -60,7 +60,7 @@ func (h Host) Read(paths Paths) Set {
 	roots, dirs := slices.Clone(paths.Roots), slices.Clone(paths.Dirs)
 	slices.SortStableFunc(roots, func(a, b string) int { return cmp.Compare(len(ApplicationDir(a)), len(ApplicationDir(b))) })
 	for _, at := range roots {
-		root := r.root(at, false)
+		root := r.projectRoot(at, paths)
 		if s.Roots = append(s.Roots, root); len(root.Files) > 0 && root.Stays == "" {
 			dirs = append(dirs, path.Dir(at))
 		}

@@ -46,6 +46,8 @@ type Root struct {
 	Stays string `json:"stays,omitempty"`
 	// Summed says that Files has one entry, whose Sum stands for all.
 	Summed bool `json:"summed,omitempty"`
+	// Retires says that the root is one of Project.Definitions.
+	Retires bool `json:"retires,omitempty"`
 }
 
 // File is a regular file, a symbolic link or a directory.
@@ -118,6 +120,9 @@ func (s Set) Lists(at string) bool {
 // Has reports whether the set has a file that equals f.
 func (s Set) Has(f File) bool {
 	return slices.ContainsFunc(s.Roots, func(r Root) bool {
+		if r.Retires && f.Path == r.Path+retired {
+			r = r.movedTo(f.Path)
+		}
 		return mounts.Below(r.Path, f.Path) && slices.ContainsFunc(r.Files, func(o File) bool { return o.Path == f.Path && o.Equal(f) })
 	})
 }

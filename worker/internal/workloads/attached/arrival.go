@@ -63,7 +63,7 @@ func (c *Controller) plan(ctx context.Context, spec workload.Spec, b Bundle, isR
 			if err != nil {
 				return nil, err
 			}
-			if j := slices.IndexFunc(users, func(o service) bool { return o.uses(d) }); j >= 0 {
+			if j := slices.IndexFunc(users, func(o service) bool { return o.uses(d) && (b.Project == "" || o.project != b.Project) }); j >= 0 {
 				all[i].Obstacle = users[j].Name + " uses it here"
 			}
 		}
@@ -73,7 +73,7 @@ func (c *Controller) plan(ctx context.Context, spec workload.Spec, b Bundle, isR
 
 // uses reports whether a difference is in one of the service's start files or directories.
 func (s service) uses(d startfiles.Difference) bool {
-	paths := slices.Concat(s.Files, s.Dirs)
+	paths := slices.Concat(s.Files, s.Dirs, s.projectFiles())
 	return slices.ContainsFunc(d.Changes, func(ch startfiles.Change) bool { return startfiles.Within(paths, ch.To.Path) })
 }
 
@@ -247,7 +247,7 @@ func (c *Controller) undoLocked(ctx context.Context, s *state) error {
 	for _, r := range c.here.Store.Others(s.name) {
 		if len(changes) > 0 && (r.State == records.Reserved || r.Started.After(s.Arrival.Began)) {
 			other, failed := c.describe(ctx, units, r)
-			inUse, err = append(inUse, other.Files...), errors.Join(err, failed)
+			inUse, err = slices.Concat(inUse, other.Files, other.projectFiles()), errors.Join(err, failed)
 		}
 	}
 	var kept []startfiles.Change

@@ -28,10 +28,11 @@ import (
 
 // Bundle is what goes with a workload besides its tree and volumes.
 type Bundle struct {
-	Read  time.Time      `json:"read,omitzero"`
-	Unit  string         `json:"unit,omitempty"`
-	Files startfiles.Set `json:"files,omitzero"`
-	Jobs  []jobs.Job     `json:"jobs,omitempty"`
+	Read    time.Time      `json:"read,omitzero"`
+	Unit    string         `json:"unit,omitempty"`
+	Project string         `json:"project,omitempty"` // of compose; all its containers bring its files
+	Files   startfiles.Set `json:"files,omitzero"`
+	Jobs    []jobs.Job     `json:"jobs,omitempty"`
 }
 
 func (b Bundle) isEmpty() bool { return len(b.Files.Roots)+len(b.Jobs) == 0 }

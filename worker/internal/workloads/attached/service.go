@@ -25,6 +25,7 @@ type service struct {
 	spec     workload.Spec
 	program  startfiles.Program // zero if nothing restarts it from the host's files
 	triggers []string
+	project  string // its compose project, or ""
 }
 
 // describe finds out how r's workload is started, and by what its jobs can be recognised.
@@ -32,7 +33,8 @@ func (c *Controller) describe(ctx context.Context, units supervisor.Units, r rec
 	traits := r.Spec.Traits()
 	s.spec, s.Name, s.Dirs = r.Spec, r.Spec.Name, r.Spec.Carried()
 	if _, s.Container = r.Spec.Container(); traits.OwnRoot {
-		return s, nil
+		err = s.readProject(ctx, r)
+		return s, err
 	}
 	s.readProcesses(proc.InCgroup(r.Place.Cgroup))
 	if traits.Sandboxed {
@@ -121,7 +123,7 @@ func (c *Controller) others(ctx context.Context, units supervisor.Units, name, u
 			continue
 		}
 		s, err := c.describe(ctx, units, r)
-		if err != nil {
+		if err != nil && !r.Spec.Traits().OwnRoot { // a dockerd that is down hinders no other workload
 			return nil, err
 		}
 		all = append(all, s)

@@ -144,7 +144,7 @@ func (c *Controller) bundle(s *state, v survey) Bundle {
 	for _, j := range v.follow {
 		programs = append(programs, j.Program)
 	}
-	b := Bundle{Read: time.Now().UTC(), Unit: v.Unit, Jobs: slices.Clone(s.Jobs), Files: h.Read(h.Find(programs...))}
+	b := Bundle{Read: time.Now().UTC(), Unit: v.Unit, Project: v.project, Jobs: slices.Clone(s.Jobs), Files: h.Read(h.Find(programs...))}
 	for i, root := range b.Files.Roots {
 		if !v.spec.FindVolumes {
 			b.Files.Roots[i] = root.Outline()

@@ -67,7 +67,7 @@ const (
 // includes them.
 func (t *Taker) checkFound(ctx context.Context) error {
 	begun, had := time.Now(), t.Record
-	if begun.Before(t.nextSearch) || had.Spec.Traits().NamedVolumes { // a running container gets no more volumes
+	if begun.Before(t.nextSearch) || had.Spec.Traits().NamedVolumes { // its driver notices more volumes
 		return nil
 	}
 	now, err := t.capturer.withFound(ctx, had, true)

@@ -1,0 +1,189 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/dockerapi"
+	"drover/worker/internal/container/startguard"
+	"drover/worker/internal/host/mounts"
+)
+
+// An ended container of a project travels as its records and an image. If it has written to its own layer, that image is
+// committed for the purpose. compose does not notice, because it compares a label with the service's image.
+
+// layerLabel marks a committed image. Its value is the container's id, and the time at which that has ended.
+const layerLabel = "drover.layer"
+
+func isUnavailable(err error) bool { return err != nil && errs.KindOf(err) == errs.Unavailable }
+
+// Rest implements container.Projects.
+func (d manager) Rest(ctx context.Context, id string) (*container.ProjectRest, error) {
+	i, err := d.inspect(ctx, id)
+	r := container.Records{Labels: map[string]map[string]string{}}
+	if err == nil {
+		err = d.exportProject(ctx, i, &r)
+	}
+	return r.Rest, err
+}
+
+// exportProject adds to a container's records what it carries for its project.
+func (d manager) exportProject(ctx context.Context, i dockerContainer, r *container.Records) error {
+	p, err := d.partsOf(ctx, i)
+	if err == nil {
+		r.HostFiles, err = readHostFiles(p.hostFiles())
+	}
+	if err != nil || !p.isFirst(i.ID) {
+		return err
+	}
+	named, binds, err := d.idleVolumes(ctx, p)
+	if err != nil {
+		return err
+	}
+	rest := &container.ProjectRest{Volumes: binds, Names: map[string]string{}}
+	for name, v := range named {
+		r.Labels[name], rest.Volumes = v.Labels, append(rest.Volumes, v.Mountpoint)
+	}
+	images, err := d.namedImages(ctx, p.imageNames())
+	if err != nil {
+		return err
+	}
+	for name, image := range images {
+		rest.Names[name], rest.Images = image.ID, append(rest.Images, image.ID)
+	}
+	for _, l := range p.ended {
+		switch ended, err := d.exportEnded(ctx, l.ID, p); {
+		case err == nil:
+			rest.Ended, rest.Images = append(rest.Ended, ended), append(rest.Images, ended.Image)
+		case !container.IsMissing(err): // else it, its image or its network was removed, and it could not start here either
+			return errs.Wrap(err, "save container %s", l.name())
+		}
+	}
+	for _, l := range p.running {
+		rest.Images = slices.DeleteFunc(rest.Images, func(id string) bool { return id == bareID(l.ImageID) })
+		if !isRetired(p.Definitions) {
+			rest.Running = append(rest.Running, l.name())
+		}
+	}
+	rest.Images, r.Rest = sortedSet(rest.Images), rest
+	return nil
+}
+
+func isRetired(definitions []string) bool {
+	return slices.ContainsFunc(definitions, func(path string) bool { return startguard.CurrentPath(path) != path })
+}
+
+func (d manager) exportEnded(ctx context.Context, id string, p parts) (e container.EndedContainer, err error) {
+	all, err := d.describe(ctx, id)
+	if err != nil {
+		return e, err
+	}
+	c, err := d.container(ctx, all.is)
+	if err != nil {
+		return e, err
+	}
+	var failed [3]error
+	e.Records, failed[0] = json.Marshal(all)
+	e.Restart, failed[1] = startguard.ReadNote(c.Home, startguard.PolicyNote)
+	e.Image, failed[2] = d.imageWithLayer(ctx, all.is)
+	e.ID, e.Restart = id, cmp.Or(all.is.HostConfig.RestartPolicy.String(), e.Restart)
+	for _, l := range p.host {
+		if all.is.HostConfig.NetworkMode == "container:"+l.ID {
+			e.Joins = l.name()
+		}
+	}
+	return e, cmp.Or(failed[:]...)
+}
+
+// imageWithLayer returns the id of an image that has all files of an ended container.
+func (d manager) imageWithLayer(ctx context.Context, i dockerContainer) (string, error) {
+	if _, err := d.image(ctx, i.Image); err != nil || i.State.FinishedAt.IsZero() {
+		return bareID(i.Image), err
+	}
+	mark := fmt.Sprint(i.ID, "@", i.State.FinishedAt.UnixNano())
+	if made, err := d.committed(ctx); err != nil || made[mark] != "" {
+		return bareID(made[mark]), err
+	}
+	type change struct{ Path string }
+	changes, err := dockerapi.Get[[]change](ctx, containerAt(i.ID, "/changes"))
+	if !slices.ContainsFunc(changes, func(c change) bool { // docker makes the mount points
+		return !mounts.Below(c.Path, "/usr/sbin/docker-init") && !mounts.Below(c.Path, "/sbin/docker-init") &&
+			!slices.ContainsFunc(i.Mounts, func(m dockerMount) bool { return mounts.Below(c.Path, m.Destination) })
+	}) {
+		return bareID(i.Image), err
+	}
+	var image struct{ ID string }
+	d.removeCommitted(ctx, i)
+	err = dockerapi.Call(ctx, http.MethodPost, "/commit?pause=0&container="+i.ID, map[string]any{"Labels": map[string]string{layerLabel: mark}}, &image)
+	return bareID(image.ID), err
+}
+
+// committed returns the ids of the images that imageWithLayer has made, by their layerLabel.
+func (manager) committed(ctx context.Context) (map[string]string, error) {
+	images, err := dockerapi.Get[[]struct {
+		ID     string
+		Labels map[string]string
+	}](ctx, "/images/json"+withLabel(layerLabel))
+	all := map[string]string{}
+	for _, image := range images {
+		all[image.Labels[layerLabel]] = image.ID
+	}
+	return all, err
+}
+
+// removeCommitted removes the images that were committed for a container. What remains goes with `docker image prune`.
+func (d manager) removeCommitted(ctx context.Context, i dockerContainer) {
+	made, _ := d.committed(ctx)
+	for mark, id := range made {
+		if strings.HasPrefix(mark, i.ID) || id == i.Image { // docker keeps one that a container has
+			_ = dockerapi.Change(ctx, http.MethodDelete, "/images/"+id+"?noprune=1", nil, nil)
+		}
+	}
+}
+
+func endedIDs(rest *container.ProjectRest) (ids []string) {
+	for _, e := range cmp.Or(rest, &container.ProjectRest{}).Ended {
+		ids = append(ids, e.ID)
+	}
+	return ids
+}
+
+// HandOver implements container.Projects.
+func (d manager) HandOver(ctx context.Context, c container.Container, rest *container.ProjectRest) error {
+	if err := errors.Join(startguard.SetEnded(c, endedIDs(rest)), startguard.BlockEnded(c)); err != nil {
+		return err
+	}
+	for _, id := range endedIDs(rest) {
+		if i, err := d.inspect(ctx, id); err != nil || i.State.Running {
+			return errs.New(errs.Conflict, "container %s was started or removed during the move", cmp.Or(i.name(), id)).WithNext("try again")
+		}
+	}
+	return nil
+}
+
+// removeEnded removes the ended containers that have left with c, and returns their networks.
+func (d manager) removeEnded(ctx context.Context, c container.Container) (networks []string, err error) {
+	for _, e := range startguard.Ended(c) {
+		i, err := d.inspect(ctx, e.ID)
+		if container.IsMissing(err) || i.lives() {
+			continue
+		}
+		if err == nil {
+			err = d.remove(ctx, e.ID)
+		}
+		if err != nil {
+			return nil, err
+		}
+		networks = append(networks, i.bridges()...)
+		d.removeCommitted(ctx, i)
+	}
+	return networks, nil
+}

@@ -1,0 +1,117 @@
+package docker
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+	"os"
+	"slices"
+
+	"drover/internal/model/workload"
+	"drover/worker/internal/container"
+	"drover/worker/internal/container/checks"
+	"drover/worker/internal/container/dockerapi"
+	"drover/worker/internal/host/mounts"
+)
+
+// withLabel returns the query that selects docker's objects by a label, given as NAME or NAME=VALUE.
+func withLabel(label string) string {
+	filter, _ := json.Marshal(map[string][]string{"label": {label}}) // strings always can be
+	return "?filters=" + url.QueryEscape(string(filter))
+}
+
+// idleVolumes returns the project's named volumes and bind mounts that no running container has.
+func (d manager) idleVolumes(ctx context.Context, p parts) (named map[string]checks.Volume, binds []string, err error) {
+	type listed struct {
+		Name string
+		checks.Volume
+	}
+	all, err := dockerapi.Get[struct{ Volumes []listed }](ctx, "/volumes")
+	named = map[string]checks.Volume{}
+	for _, v := range all.Volumes {
+		isProjects := v.Labels[projectLabel] == p.Name && v.IsPlain() || slices.ContainsFunc(p.ended, func(l dockerListed) bool { return l.hasVolume(v.Name) })
+		if isProjects && !slices.ContainsFunc(p.running, func(l dockerListed) bool { return l.hasVolume(v.Name) }) {
+			named[v.Name] = v.Volume
+		}
+	}
+	var used []string
+	for _, l := range p.running {
+		used = append(used, p.volumesIn(l.Mounts)...)
+	}
+	for _, source := range p.binds {
+		if dir := p.volumeOf(source); !slices.Contains(used, dir) {
+			binds = append(binds, dir)
+		}
+	}
+	return named, sortedSet(binds), err
+}
+
+// volumesIn returns the volumes that a container's bind mounts need.
+func (p parts) volumesIn(all []dockerMount) (dirs []string) {
+	for _, m := range all {
+		if dir := p.volumeOf(m.Source); m.Type == "bind" && dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// projectVolumes adds the container's bind mounts in its project's directory to the report, and for the first container
+// the project's idle volumes.
+func (e *examination) projectVolumes(ctx context.Context, p parts) error {
+	dirs := p.volumesIn(e.is.Mounts)
+	if p.isFirst(e.is.ID) {
+		named, binds, err := e.idleVolumes(ctx, p)
+		if dirs = append(dirs, binds...); err != nil {
+			return err
+		}
+		for _, name := range sortedKeys(named) {
+			e.AddVolume(name, named[name])
+		}
+		e.noteEnded(p)
+	}
+	for _, dir := range sortedSet(dirs) {
+		if !slices.ContainsFunc(e.Spec.Named(), func(v workload.Volume) bool { return mounts.Below(mounts.Resolve(v.Host), dir) }) {
+			e.Report.Volumes = append(e.Report.Volumes, dir)
+			e.Note("", "%s moves along", dir)
+		}
+	}
+	return nil
+}
+
+// noteEnded names the project's ended containers, and warns of what they have written outside the project.
+func (e *examination) noteEnded(p parts) {
+	for _, l := range p.ended {
+		e.Note("", "container %s, which does not run, moves along", l.name())
+		for _, m := range l.Mounts {
+			has := func(other dockerListed) bool {
+				return slices.ContainsFunc(other.Mounts, func(o dockerMount) bool { return o.RW && mounts.Below(o.Source, m.Source) })
+			}
+			if info, err := os.Stat(m.Source); err == nil && info.IsDir() && m.Type == "bind" && m.RW && p.volumeOf(m.Source) == "" &&
+				!isWithin(slices.Concat(e.Spec.Carried(), e.Spec.Shared()), m.Source) && !slices.ContainsFunc(p.running, has) {
+				e.Note("for it to move, "+e.Spec.AgainWith([]string{m.Source}), "%s stays here, although container %s has it mounted", m.Source, l.name())
+			}
+		}
+	}
+}
+
+// keepVolumes puts the volumes that have come to this host with the container at the beginning of the report's, even if it
+// mounts them no more: no other host has their files. It ties the container to others that use any of its volumes.
+func (e *examination) keepVolumes() {
+	kept := slices.DeleteFunc(e.Spec.Found(), func(dir string) bool { return !container.Exists(dir) })
+	e.Report.Volumes = slices.Concat(kept, slices.DeleteFunc(e.Report.Volumes, func(dir string) bool { return slices.Contains(kept, dir) }))
+	if n := len(e.Report.Volumes); n > workload.MostFound {
+		e.Refuse("name a directory that has several of them with --volume, or remove unused ones", "it has %d volumes, and at most %d are detected", n, workload.MostFound)
+	}
+	for _, other := range e.others {
+		isTied := slices.ContainsFunc(e.Report.Mates, func(m container.Peer) bool { return m.ID == other.ID && m.Needed })
+		for _, dir := range e.Report.Volumes {
+			uses := slices.ContainsFunc(other.Mounts, func(m dockerMount) bool { return m.Type == "bind" && mounts.Below(dir, mounts.Resolve(m.Source)) }) ||
+				other.hasVolume(workload.VolumeName(dir))
+			if uses && other.runs() && !isTied {
+				e.Report.Mates = append(e.Report.Mates, container.Peer{ID: other.ID, Name: other.name(), Why: "have " + dir, Needed: true})
+				break
+			}
+		}
+	}
+}

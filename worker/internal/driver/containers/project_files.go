@@ -1,0 +1,54 @@
+package containers
+
+import (
+	"context"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/container"
+	"drover/worker/internal/host/mounts"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+)
+
+// ProjectFiles implements driver.Inspector.
+func (inspector) ProjectFiles(ctx context.Context, r records.Record) (container.ProjectFiles, error) {
+	projects, id := managerOf(r.Spec).Projects, container.IDIn(r.Place.Cgroup)
+	if c := r.Place.Container; projects == nil || id == "" || c != nil && (len(c.Definitions) == 0 || !r.Alive()) {
+		return container.ProjectFiles{}, nil
+	}
+	return projects.Files(ctx, id)
+}
+
+// hasVolumesOf fails if a service has ended since a workload's volumes were listed, and the workload would carry its
+// container without its files.
+func hasVolumesOf(s workload.Spec, rest *container.ProjectRest) error {
+	if rest == nil {
+		return nil
+	}
+	for _, dir := range rest.Volumes {
+		if !slices.ContainsFunc(s.Volumes, func(v workload.Volume) bool { return mounts.Below(mounts.Resolve(v.Host), mounts.Resolve(dir)) }) {
+			return errs.New(errs.Conflict, "its compose project has changed, and it now carries %s too", dir).WithNext("try again")
+		}
+	}
+	return nil
+}
+
+// shareHostFiles lets an incoming container count the files as brought that other members of its project have brought
+// before it. Whichever leaves last then removes them.
+func shareHostFiles(h *resources.Host, c *container.Container, needs *workerapi.Container) {
+	for _, other := range h.Store.All() {
+		if other.Place.Container == nil || c.HostFiles == nil {
+			continue
+		}
+		for brought, sum := range other.Place.Container.HostFiles {
+			for path := range needs.Secrets {
+				if mounts.Below(brought, path) && c.HostFiles[brought] == "" && other.State != records.Gone {
+					c.HostFiles[brought] = sum
+				}
+			}
+		}
+	}
+}

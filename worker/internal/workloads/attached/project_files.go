@@ -1,0 +1,24 @@
+package attached
+
+import (
+	"context"
+	"slices"
+
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files/startfiles"
+	"drover/worker/internal/state/records"
+)
+
+// readProject adds the files of the compose project to which r's container belongs, if any.
+func (s *service) readProject(ctx context.Context, r records.Record) error {
+	f, err := drivers.For(r.Spec).Inspector.ProjectFiles(ctx, r)
+	s.project = f.Project
+	s.program.Project = startfiles.Project{Definitions: f.Definitions, Files: slices.Concat(f.Settings, f.Sources), Mounted: f.Mounted, Volumes: f.Volumes}
+	return err
+}
+
+// projectFiles returns the files that the service shares with the other containers of its project.
+func (s service) projectFiles() []string {
+	p := s.program.Project
+	return slices.Concat(p.Definitions, p.Files, p.Mounted)
+}
