@@ -35,6 +35,7 @@ var extras = []extra{
 	{name: "rsync", packages: []string{"rsync"}},
 	{name: "jq", packages: []string{"jq"}},
 	{name: "zoo", packages: []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
+	{name: "projects", packages: []string{"busybox-static", "git", "prometheus", "prometheus-node-exporter"}},            // for testenv/e2e/compose
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
 	{name: "tools", packages: []string{"tmux", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
 	{name: Site, packages: sitePackages},

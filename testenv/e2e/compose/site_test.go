@@ -1,0 +1,176 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"drover/client"
+	"drover/coordinator/api"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/internal/fixture"
+	"drover/testenv/rootfs"
+)
+
+const (
+	address     = "10.77.0.60"
+	bucket      = "s3://backups/drover"
+	credentials = "backups:\n  endpoint: http://10.77.0.99:9000\n  access_key: drover\n  secret_key: only-for-this-test\n"
+)
+
+// site is three hosts with docker, of which the first runs a project, and a client that also has the bucket.
+type site struct {
+	*fixture.Cluster
+	project
+	t    *testing.T
+	keys []string // that the project has acknowledged
+}
+
+func newSite(t *testing.T, p project) *site {
+	s3, err := rootfs.S3Server(t.Context(), t.Output())
+	fixture.Check(t, err)
+	options := cluster.Options{Workers: []string{"alpha", "beta", "gamma"}, With: []string{"docker", "projects"}, Systemd: true}
+	s := &site{Cluster: fixture.New(t, options), project: p, t: t}
+	fixture.Check(t, s.AddClient(t, "10.77.0.99/24").Install(s3, "/usr/local/bin/minio"))
+	hosttest.Run(t, s.Client, "mkdir", "-p", "/srv/s3/backups")
+	_, err = s.Client.Start(t.Context(), "minio", []string{"/usr/local/bin/minio", "server", "--quiet", "--address", "10.77.0.99:9000", "/srv/s3"},
+		"MINIO_ROOT_USER=drover", "MINIO_ROOT_PASSWORD=only-for-this-test", "MINIO_BROWSER=off", "MINIO_UPDATE=off", "MINIO_CI_CD=on", "HOME=/root")
+	fixture.Check(t, err)
+	for _, m := range s.Workers {
+		fixture.Check(t, os.WriteFile(m.Path("/etc/drover/offsite.yaml"), []byte(credentials), 0o600))
+		fixture.Check(t, os.CopyFS(m.Path("/opt"), os.DirFS("testdata")))
+		hosttest.StartDocker(t, "", m.Host)
+	}
+	fixture.Sh(t, s.Alpha.Host, "cp -r /opt/"+p.name+"* /srv; for name in "+strings.Join(p.images, " ")+"; do sh -e /opt/image.sh $name 1; done")
+	s.sh(s.Alpha, cmp.Or(p.start, "docker compose up -d"))
+	return s
+}
+
+// sh runs a script in the project's directory.
+func (s *site) sh(m *cluster.Member, script string) string {
+	s.t.Helper()
+	return fixture.Sh(s.t, m.Host, "cd /srv/"+s.name+"; "+script)
+}
+
+func (s *site) get(ctx context.Context, path string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+	if err != nil {
+		return "", err
+	}
+	resp, err := (&http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: s.Client.Dial, DisableKeepAlives: true}}).Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s: %s", path, resp.Status, body)
+	}
+	return string(body), err
+}
+
+// put stores a new key.
+func (s *site) put() error {
+	key := fmt.Sprint(time.Now().UnixMicro())
+	_, err := s.get(s.t.Context(), "/put/"+key)
+	if err == nil {
+		s.keys = append(s.keys, key)
+	}
+	return err
+}
+
+func (s *site) awaitVersion(want string) {
+	s.t.Helper()
+	fixture.Until(s.t, "the project answers", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		got, err := s.get(ctx, "/version")
+		if err == nil && got != want {
+			s.t.Fatalf("its image and settings are %q, not %q", got, want)
+		}
+		return err
+	})
+}
+
+// move moves the project while keys are stored. In a live move, no request may fail.
+func (s *site) move(from, to *cluster.Member) {
+	s.t.Helper()
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var storing sync.WaitGroup
+	defer func() { cancel(); storing.Wait() }()
+	storing.Go(func() {
+		requests, failed := 0, 0
+		for ; wait.Sleep(ctx, 200*time.Millisecond); requests++ {
+			if err := s.put(); err != nil {
+				if failed++; !s.isCold {
+					s.t.Errorf("during the move to %s: %v", to.Name, err)
+				}
+			}
+		}
+		s.t.Logf("%d of %d requests have failed", failed, requests)
+	})
+	mode := map[bool]string{false: "live", true: "auto"}[s.isCold]
+	said := s.Ask(s.t, "migrate", s.name, "--to", to.Name, "--mode", mode, "--policy", "must-move")
+	if s.t.Log(said); said.Code != 0 {
+		s.t.FailNow()
+	}
+	fixture.Sh(s.t, from.Host, `(cd /srv/`+s.name+` && docker compose up -d) || true; test -z "$(docker ps --all --quiet)"`)
+}
+
+// works checks the project on its owner after a step.
+func (s *site) works(step string, on *cluster.Member, version string) {
+	s.t.Helper()
+	s.t.Log("after", step)
+	s.awaitVersion(version)
+	fixture.Until(s.t, "it stores a key", func(context.Context) error { return s.put() })
+	list, err := s.get(s.t.Context(), "/list")
+	if lost := slices.DeleteFunc(slices.Clone(s.keys), func(key string) bool { return strings.Contains(list, key) }); len(lost) > 0 {
+		s.t.Fatalf("%d of %d keys are lost: %v", len(lost), len(s.keys), err)
+	}
+	s.awaitMembers("run on "+on.Name, func(w api.Workload) bool {
+		return w.Owner == on.Name && w.Status.State == workload.Running && fixture.Try(s.t, on.Host, "test", "-d", fmt.Sprint("/proc/", w.Status.Pid)).Code == 0
+	})
+	fixture.AwaitSh(s.t, on.Host, "it is whole", "set -e; cd /srv/"+s.name+"; docker compose ps; "+s.check)
+	fixture.AwaitSh(s.t, s.Client, "its other ports answer", cmp.Or(s.outside, "true"))
+	const ids = "docker ps --all --format '{{.Names}} {{.ID}}' | sort"
+	if before, after := s.sh(on, ids), s.sh(on, "docker compose up -d >&2; "+ids); before != after {
+		s.t.Fatalf("up -d has changed the containers\n%s\nto\n%s", before, after)
+	}
+	if s.Alpha.Up() {
+		fixture.Await(s.t, s.Cluster, "health is ok", (*client.Client).Health, func(h api.Health) bool { return len(h.Checks) == 0 })
+	}
+}
+
+// awaitMembers waits until something holds for as many workloads as the project has running containers.
+func (s *site) awaitMembers(what string, holds func(api.Workload) bool) {
+	s.t.Helper()
+	fixture.Await(s.t, s.Cluster, "all members "+what, (*client.Client).Workloads, func(all []api.Workload) bool {
+		return len(slices.DeleteFunc(slices.Clone(all), func(w api.Workload) bool { return !holds(w) })) == s.running
+	})
+}
+
+func (s *site) awaitBucket() {
+	s.t.Helper()
+	now := time.Now()
+	s.awaitMembers("have a new point in the bucket", func(w api.Workload) bool { return w.Offsite != nil && w.Offsite.Newest.After(now) })
+}
+
+func (s *site) reboot(m *cluster.Member) {
+	s.t.Helper()
+	fixture.Try(s.t, m.Host, "systemctl", "reboot") // the shutdown may end the command
+	hosttest.Eventually(s.t, m.Name+" is down", func() bool { return !m.Up() })
+	fixture.Check(s.t, m.Kill(s.t.Context()))
+	fixture.Check(s.t, m.PowerOn(s.t.Context()))
+	s.AwaitUp(s.t, m.Name)
+}

@@ -1,0 +1,3 @@
+services:
+  cpu:
+    environment: {STORE: postgres}
