@@ -21,7 +21,8 @@ type project struct {
 func TestAPhotoServerOfCompose(t *testing.T) {
 	project{
 		name: "photos", images: []string{"app", "redis", "postgres"}, settings: ".env", running: 4,
-		check: "test -s library/keys -a -s postgres/PG_VERSION",
+		start: "chown nobody .; chmod 750 .; docker compose up -d",
+		check: `test -s library/keys -a -s postgres/PG_VERSION -a "$(stat -c '%U %a' .)" = 'nobody 750'`,
 	}.lives(t)
 }
 

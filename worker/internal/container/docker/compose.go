@@ -37,10 +37,20 @@ func filesIn(label string) []string {
 	return slices.DeleteFunc(strings.Split(label, ","), func(path string) bool { return !filepath.IsAbs(path) })
 }
 
-// definitionsIn returns the compose files that a container's labels name.
+// definitionsIn returns the compose files that a container's labels name. If the first was renamed since, it returns
+// the file that compose finds by itself instead.
 func definitionsIn(labels map[string]string) []string {
-	return filesIn(labels[projectLabel+".config_files"])
+	all := filesIn(labels[projectLabel+".config_files"])
+	for _, name := range []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"} {
+		if path := filepath.Join(labels[projectLabel+".working_dir"], name); len(all) > 0 && isGone(all[0]) && filepath.IsAbs(path) && !isGone(path) {
+			all[0] = path
+		}
+	}
+	return all
 }
+
+// isGone reports whether a compose file is missing, and not only retired.
+func isGone(path string) bool { return !container.Exists(startguard.CurrentPath(path)) }
 
 // hostFiles returns the project's files that are in the records of its containers: the small regular ones.
 func (p parts) hostFiles() []string {

@@ -86,6 +86,8 @@ func (d manager) export(ctx context.Context, c container.Container) (r container
 
 // create makes the container, its networks and its volumes, and returns its id.
 func (d manager) create(ctx context.Context, c container.Container, r container.Records, from dockerRecords, afresh bool) (string, error) {
+	networking.Lock() // also because another member may have another image of the same name
+	defer networking.Unlock()
 	image, err := d.nameImage(ctx, projectIn(from.is.Config.Labels).Name, c.Image, from.is.imageName())
 	if err != nil {
 		return "", err
@@ -97,8 +99,6 @@ func (d manager) create(ctx context.Context, c container.Container, r container.
 			return "", err
 		}
 	}
-	networking.Lock()
-	defer networking.Unlock()
 	if err := writeHostFiles(r.HostFiles); err != nil {
 		return "", err
 	}

@@ -58,7 +58,16 @@ func (d manager) partsOf(ctx context.Context, i dockerContainer) (p parts, err e
 			p.ended = append(p.ended, l)
 		}
 	}
-	p.Model = p.Project.Model(ctx)
+	for _, l := range p.running { // each knows the files with which it was created
+		for _, path := range definitionsIn(l.Labels) {
+			if !slices.Contains(p.Definitions, path) {
+				p.Definitions = append(p.Definitions, path)
+			}
+		}
+	}
+	present := p.Project
+	present.Definitions = slices.DeleteFunc(slices.Clone(p.Definitions), isGone)
+	p.Model = present.Model(ctx)
 	p.sortMounts()
 	return p, nil
 }
@@ -193,6 +202,11 @@ func (d manager) Files(ctx context.Context, id string) (f container.ProjectFiles
 		return f, err
 	}
 	f = container.ProjectFiles{Project: p.Name, Definitions: p.outsideVolumes(p.Definitions), Settings: p.settings(), Mounted: p.mounted, Volumes: p.binds}
+	for _, path := range filesIn(i.Config.Labels[projectLabel+".config_files"]) {
+		if !slices.Contains(p.Definitions, path) { // it was renamed, and a former host must not keep it
+			f.Definitions = append(f.Definitions, path)
+		}
+	}
 	if p.isFirst(i.ID) {
 		f.Sources, _ = p.sources()
 	}

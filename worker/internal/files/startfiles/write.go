@@ -47,15 +47,31 @@ func (h Host) Write(f File) error {
 	return errs.Wrap(cmp.Or(err, dir.Sync()), "write %s", f.Path)
 }
 
-// create makes a file with its attributes.
-func create(at string, f File) error {
-	uid, gid := f.User.ID, f.Group.ID
+// SetOwnerAndMode makes a directory that exists like dir.
+func (h Host) SetOwnerAndMode(dir File) error {
+	f, err := h.open(dir.Path, os.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return cmp.Or(f.Chown(dir.owner()), f.Chmod(dir.Mode))
+}
+
+// owner returns the numbers that f's user and group have on this host.
+func (f File) owner() (uid, gid int) {
+	uid, gid = f.User.ID, f.Group.ID
 	if u, err := user.Lookup(f.User.Name); err == nil {
 		uid, _ = strconv.Atoi(u.Uid)
 	}
 	if g, err := user.LookupGroup(f.Group.Name); err == nil {
 		gid, _ = strconv.Atoi(g.Gid)
 	}
+	return uid, gid
+}
+
+// create makes a file with its attributes.
+func create(at string, f File) error {
+	uid, gid := f.owner()
 	setTime := func() error {
 		modified := unix.NsecToTimespec(f.Modified.UnixNano())
 		return unix.UtimesNanoAt(unix.AT_FDCWD, at, []unix.Timespec{modified, modified}, unix.AT_SYMLINK_NOFOLLOW)

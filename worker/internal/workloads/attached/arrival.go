@@ -94,6 +94,10 @@ func (c *Controller) installLocked(ctx context.Context, s *state, r records.Reco
 	for _, dir := range b.Files.Dirs {
 		if h.CanCreate(dir.Path) {
 			changes = append(changes, startfiles.Change{From: startfiles.File{Path: dir.Path}, To: dir})
+		} else if b.Project != "" && c.wasMadeForVolume(dir.Path) {
+			if err := h.SetOwnerAndMode(dir); err != nil {
+				return err
+			}
 		}
 	}
 	for _, d := range all {

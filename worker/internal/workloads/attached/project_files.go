@@ -22,3 +22,8 @@ func (s service) projectFiles() []string {
 	p := s.program.Project
 	return slices.Concat(p.Definitions, p.Files, p.Mounted)
 }
+
+// wasMadeForVolume reports whether a directory exists only because a volume is arriving below it, as root's and for all to read.
+func (c *Controller) wasMadeForVolume(dir string) bool {
+	return slices.ContainsFunc(c.here.Store.All(), func(r records.Record) bool { return r.State == records.Reserved && slices.Contains(r.Place.Made, dir) })
+}
