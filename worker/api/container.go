@@ -43,6 +43,12 @@ type Container struct {
 	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`
 	Resolving []string     `json:"resolving,omitempty" since:"6"`
 
+	// Static lists those of its addresses that its user has chosen.
+	Static []netip.Addr `json:"static,omitempty" since:"9"`
+	// NetworkOf names the container whose network namespace it joins. JoinedAddress is that one's first IPv4 address.
+	NetworkOf     string `json:"network_of,omitempty" since:"9,needed"`
+	JoinedAddress string `json:"joined_address,omitempty" since:"9"`
+
 	// Replaces lists the IDs of containers on the restoring host that this one may replace, if they have ended.
 	Replaces []string `json:"replaces,omitempty" since:"5"`
 }
@@ -53,6 +59,10 @@ type Image struct {
 	Created time.Time `json:"created,omitzero"`
 	Bytes   int64     `json:"bytes"`
 }
+
+// AddressesTaken begins the text of a finding or an error which says that a host can start a container, but not restore its
+// processes, because it cannot give it the same addresses.
+const AddressesTaken = "it cannot keep its addresses: "
 
 // Addresses returns the container's addresses on bridges. A nil Container has none.
 func (c *Container) Addresses() (all []netip.Addr) {

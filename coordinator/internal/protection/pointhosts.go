@@ -256,7 +256,7 @@ func (pr *Protector) examinePointHost(
 		if err != nil {
 			return none, err
 		}
-		exam.Findings = slices.DeleteFunc(exam.Findings, func(f workerapi.Finding) bool {
+		exam.Findings = slices.DeleteFunc(pr.withFallback(w, exam.Findings), func(f workerapi.Finding) bool {
 			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
 			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints || pr.settledTogether(w, host, f)
 		})

@@ -25,7 +25,7 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 	defer done()
 	var with []string
 	for range mostCopies {
-		if out, err = rc.recoverOnce(ctx, name, o); err == nil {
+		if out, err = rc.recoverOrStart(ctx, name, o); err == nil {
 			with = append(with, out.With...)
 			if err = rc.awaitMemory(ctx, out.Workload); workerapi.DamageIn(err) != "" {
 				o.Off, o.Reason = "", "" // it has another owner now

@@ -40,6 +40,8 @@ type attempt struct {
 	why       reason.Reason // of the delay
 	// unrestorable counts the tries at which the processes could not be restored.
 	unrestorable int
+	// renumbered counts those at which its containers could not keep their addresses, if it may then start afresh.
+	renumbered int
 }
 
 // delay puts the next try off, and notes why.
@@ -123,7 +125,8 @@ func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage
 			a.delay(now, 0, cmp.Or(a.why, why))
 			continue
 		}
-		a.running, found = true, append(found, casualty{w, ls.table.Revoke(w, now), fallsBack(w.Protection, a.unrestorable)})
+		filesOnly := fallsBack(w.Protection, a.unrestorable) || a.renumbered >= max(1, w.Protection.Copies)
+		a.running, found = true, append(found, casualty{w, ls.table.Revoke(w, now), filesOnly})
 	}
 	return found, next
 }
@@ -162,6 +165,7 @@ func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 		rc.node.Observe(ctx, record.LeaseReissue{Name: w.Name, ID: w.expiry.ID}) != nil {
 		wait.Sleep(ctx, failoverTick)
 	}
+	taken := rc.takenAddresses(w.Name, err)
 	rc.leases.mu.Lock()
 	defer rc.leases.mu.Unlock()
 	a := rc.leases.progress[w.Name]
@@ -171,6 +175,9 @@ func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 	}
 	if workerapi.IsUnrestorable(err) {
 		a.unrestorable++
+	}
+	if taken != "" {
+		a.renumbered++
 	}
 	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
 	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",

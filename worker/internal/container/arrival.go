@@ -161,7 +161,7 @@ func (a *Arrival) openNetwork() (err error) {
 	if a.Inherit[NetKey], err = os.Open(path); err != nil {
 		return err
 	}
-	if a.Addresses, err = network.Addresses(path); err == nil && len(a.Addresses) > 0 {
+	if a.Addresses, err = network.Addresses(path); err == nil && len(a.Addresses) > 0 && a.c.NetworkOwner == "" {
 		err = network.ForgetFlows(a.Addresses)
 	}
 	if err != nil {

@@ -38,6 +38,9 @@ type Container struct {
 	Log     string `json:"log,omitempty"`   // its output, if that is a file which goes when the container is removed
 	Shm     string `json:"shm,omitempty"`   // where the manager has mounted its /dev/shm
 
+	// NetworkOwner is the id of the container whose network namespace this one joins, or "".
+	NetworkOwner string `json:"network_owner,omitempty"`
+
 	// Set for docker:
 	Manager     string   `json:"manager,omitempty"`
 	Name        string   `json:"name,omitempty"`
@@ -80,6 +83,11 @@ type Container struct {
 
 // IsPlanned reports whether c still has its made-up id, because the manager has not created it yet.
 func (c Container) IsPlanned() bool { return c.Planned != "" && c.ID == c.Planned }
+
+// IsManagers reports whether a path is in the manager's directory for the container, or for its network's owner.
+func (c Container) IsManagers(path string) bool {
+	return strings.Contains(path, c.ID) || c.NetworkOwner != "" && strings.Contains(path, "/"+c.NetworkOwner+"/")
+}
 
 // Keep copies the fields that only drover knows from an earlier description into c, which comes fresh from
 // Runner.Inspect.

@@ -48,10 +48,17 @@ func (c Container) IsBlocked() bool {
 // MountSource returns the current path of a bind mount's source, which is renamed if a directory blocks starts in its
 // place.
 func (c Container) MountSource(source string) string {
-	if source == filepath.Join(c.Home, dockerBlockName) && IsDir(source) {
-		return source + AsideSuffix
+	file := filepath.Join(c.Home, dockerBlockName)
+	if c.NetworkOwner != "" {
+		file = filepath.Join(filepath.Dir(c.Home), c.NetworkOwner, dockerBlockName)
 	}
-	return source
+	switch {
+	case source != file && source != file+AsideSuffix:
+		return source
+	case IsDir(file):
+		return file + AsideSuffix
+	}
+	return file
 }
 
 // AwayNotes returns the files that exist while the container's compose files are retired for it. c may be nil.

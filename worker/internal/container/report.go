@@ -28,6 +28,8 @@ type Peer struct {
 	ID, Name string
 	Why      string // what both do
 	Needed   bool   // neither may move without the other
+	// SharesNetwork says that one of the two joins the other's network namespace.
+	SharesNetwork bool
 }
 
 // Neighbour is another running container in one of a container's networks.
@@ -46,6 +48,9 @@ type Finding struct {
 	Detail, Mend string
 	Live         bool // it refuses only what needs a dump
 }
+
+// PortsStay is the detail of the warning for a container that publishes ports, and has no address of its own.
+const PortsStay = "its published ports will be at the target's address"
 
 // Findings collects the results of checks.
 type Findings []Finding

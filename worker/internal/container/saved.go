@@ -58,7 +58,7 @@ func (c Container) SavedMounts(r Records) (all []SavedMount, err error) {
 		switch info, err := os.Stat(source); {
 		case source == "":
 			m.Kind = OwnCgroup
-		case !strings.Contains(source, c.ID) && !slices.ContainsFunc(r.HostFiles, func(f HostFile) bool { return f.Path == source }):
+		case !c.IsManagers(source) && !slices.ContainsFunc(r.HostFiles, func(f HostFile) bool { return f.Path == source }):
 			if m.Kind, m.Source = HostPath, source; len(c.Definitions) > 0 { // a project's volumes have their real paths
 				m.Source = mounts.Resolve(source)
 			}
@@ -83,5 +83,5 @@ func (s Saved) Address() string {
 			}
 		}
 	}
-	return ""
+	return s.Needs.JoinedAddress
 }

@@ -51,8 +51,13 @@ func FlowsOf(container []netip.Prefix) (all []Flow, err error) {
 // the container ran here has old sequence numbers, so a firewall would drop the connection's packets as invalid.
 func ForgetFlows(container []netip.Prefix) error {
 	all, err := FlowsOf(container)
-	if err != nil || len(all) == 0 {
-		return err
+	return errors.Join(err, DeleteFlows(all))
+}
+
+// DeleteFlows removes entries of a container from this host's connection tracker.
+func DeleteFlows(all []Flow) error {
+	if len(all) == 0 {
+		return nil
 	}
 	c, err := conntrack.Open()
 	if err != nil {

@@ -186,6 +186,7 @@ func (l *liveTarget) letRun(ctx context.Context) error {
 		return errs.Wrap(err, "release the tree")
 	}
 	l.t.decided()
+	l.set.awaitPublishers(ctx)
 	l.cache.settle(false)
 	l.t.noteRelease()
 	return nil

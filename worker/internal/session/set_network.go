@@ -1,9 +1,12 @@
 package session
 
 import (
+	"context"
 	"net/netip"
 	"slices"
+	"time"
 
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network/inflight"
 )
@@ -61,9 +64,31 @@ func (set *sourceSet) bridged() (b inflight.Bridged) {
 	if len(own) == 0 {
 		return b
 	}
-	b.Near, _ = set.addresses()
+	b.Near, _ = set.addresses() // with loopback, over which a member that joins its network reaches it
 	if slices.ContainsFunc(set.others(), func(inv workerapi.Inventory) bool { return !inv.OwnNetNS }) {
 		b.Own, b.Published = own, tcpPorts(set.s.req.Inventory)
 	}
 	return b
+}
+
+// publishersWithin is how long an address stays fenced for other members that publish ports at it.
+const publishersWithin = 200 * time.Millisecond
+
+// awaitPublishers delays the opening of the tree's address until the containers of its set run that have ports there.
+// Their locked networks would drop the packets that have waited.
+func (set *targetSet) awaitPublishers(ctx context.Context) {
+	if set.t.req.Spec.Address == "" || !set.t.req.Spec.Traits().Bridged {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, publishersWithin)
+	defer cancel()
+	for _, id := range set.t.req.With {
+		other, err := set.t.host.find(id)
+		if err != nil || other.asTarget == nil || other.req.Spec.Address != "" {
+			continue
+		}
+		if c := other.req.Inventory.Container; c != nil && (len(c.Ports) > 0 || c.NetworkOf != "") {
+			_ = wait.On(ctx, other.asTarget.settled) // clients repeat what is dropped
+		}
+	}
 }

@@ -60,7 +60,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		return err
 	}
 	arrival := x.Driver.Target.Arrive(h, *r)
-	if err := x.Set.InTurn(func() error { return arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest)) }); err != nil {
+	if err := x.recreate(ctx, arrival, r, u); err != nil {
 		return err
 	}
 	staged := &files.Receiver{Workload: r.Spec.Name}
@@ -133,7 +133,7 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 		return err
 	}
 	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
-	if err := x.Set.Prepare(ctx, func() error { return x.Driver.Target.Arrive(x.Host, *r).Recreate(ctx, r, u, x.From.Stored(x.Manifest)) }); err != nil {
+	if err := x.recreateEnded(ctx, r, u); err != nil {
 		return err
 	}
 	return x.Set.MayRun(ctx)

@@ -18,6 +18,8 @@ const (
 	claimed  barrier.Point = "claimed"  // all have said which volumes they have
 	filled   barrier.Point = "filled"   // all files are in place
 	prepared barrier.Point = "prepared" // all addresses are there, so that a member can bind to another's
+	created  barrier.Point = "created"  // all containers exist that have a network of their own
+	joined   barrier.Point = "joined"   // and those that join another's
 	rebuilt  barrier.Point = "rebuilt"  // all could run
 	supplied barrier.Point = "supplied" // the members that bring their own files are restored for good
 )
@@ -163,6 +165,22 @@ func (m *Member) Prepare(ctx context.Context, prepare func() error) error {
 		return err
 	}
 	return m.Wait(ctx, prepared)
+}
+
+// Create calls create in the member's turn, and returns when all have done so. A member that joins another's network
+// comes after those that do not.
+func (m *Member) Create(ctx context.Context, joins bool, create func() error) error {
+	for _, p := range []barrier.Point{created, joined} {
+		if joins == (p == joined) {
+			if err := m.InTurn(create); err != nil {
+				return err
+			}
+		}
+		if err := m.Wait(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // MayRun returns nil once the member may run. One that uses another's files goes last, because a restore that fails or is

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 
@@ -115,7 +114,7 @@ func SizeOf(ctx context.Context, path string) (int64, error) {
 // NotePorts warns if the container publishes ports, and the workload has no address that moves with it.
 func (e *Source) NotePorts() {
 	if len(e.Report.Needs.Ports) > 0 && e.Spec.Address == "" {
-		e.Note("adopt it with --address, and have clients use that", "its published ports will be at the target's address")
+		e.Note("adopt it with --address, and have clients use that", container.PortsStay)
 	}
 }
 
@@ -129,7 +128,7 @@ func (e *Source) CheckBinds() {
 		}
 		in := func(dir string) bool { return mounts.Below(mounts.Resolve(dir), mounts.Resolve(m.Source)) }
 		_, comes := e.Report.Needs.Secrets[filepath.Clean(m.Source)]
-		managers := strings.Contains(m.Source, e.Container.ID) // as /etc/hosts, which the target's manager makes anew
+		managers := e.Container.IsManagers(m.Source) // as /etc/hosts, which the target's manager makes anew
 		b := container.Bind{Host: m.Source, Inside: e.Container.Resolve(m.Destination), Carried: managers || comes || slices.ContainsFunc(spec.Carried(), in)}
 		if e.Report.Binds = append(e.Report.Binds, b); b.Carried {
 			continue

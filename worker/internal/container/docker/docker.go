@@ -90,6 +90,8 @@ type dockerMount struct {
 type dockerEndpoint struct {
 	IPAddress, GlobalIPv6Address, Gateway, IPv6Gateway netip.Addr
 	IPPrefixLen, GlobalIPv6PrefixLen                   int
+	NetworkID                                          string
+	IPAMConfig                                         addressWish
 }
 
 func (e dockerEndpoint) addresses() []netip.Prefix {
@@ -138,7 +140,7 @@ func (d manager) container(ctx context.Context, i dockerContainer) (container.Co
 		Finished: i.State.FinishedAt, ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
 		StopSignal: i.Config.StopSignal, StopTimeout: time.Duration(i.Config.StopTimeout) * time.Second,
 	}
-	if i.HostnamePath == "" { // it has never been started
+	if c.NetworkOwner = i.networkOwner(); i.HostnamePath == "" || c.NetworkOwner != "" { // it has never been started, or has the owner's
 		info, err := d.info(ctx)
 		if err != nil {
 			return c, err
@@ -265,8 +267,8 @@ func (d manager) Rearm(ctx context.Context, id string) (string, error) {
 }
 
 // Start implements container.Runner.
-func (manager) Start(ctx context.Context, id string) error {
-	err := dockerapi.Change(ctx, http.MethodPost, containerAt(id, "/start"), nil, nil)
+func (d manager) Start(ctx context.Context, id string) error {
+	err := d.startProgram(ctx, id)
 	if container.IsMissing(err) { // the message becomes the cause of an end, which has no place for advice
 		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or remove the workload", err)
 	}

@@ -61,6 +61,9 @@ func (d manager) describe(ctx context.Context, id string) (all dockerRecords, er
 // export returns a running container's records, and its restart policy unless it is disarmed.
 func (d manager) export(ctx context.Context, c container.Container) (r container.Records, policy string, err error) {
 	all, err := d.describe(ctx, c.ID)
+	if err == nil {
+		err = d.noteNeighbours(ctx, c, &all)
+	}
 	if err != nil {
 		return r, "", err
 	}
@@ -103,16 +106,11 @@ func (d manager) create(ctx context.Context, c container.Container, r container.
 		return "", err
 	}
 	var made struct{ ID string }
-	for _, refused := range []bool{false, true} {
-		var links map[string]object
-		if links, err = d.joinLocked(ctx, from, afresh, refused); err == nil {
-			err = dockerapi.Change(ctx, http.MethodPost, "/containers/create?name="+url.QueryEscape(c.Name), from.order(c, image, links), &made)
-		}
-		if !refusesWish(err) {
-			return made.ID, err
-		}
+	links, err := d.joinLocked(ctx, from, afresh)
+	if err == nil {
+		err = dockerapi.Change(ctx, http.MethodPost, "/containers/create?name="+url.QueryEscape(c.Name), from.order(c, image, links), &made)
 	}
-	return "", errs.New(errs.Refused, "%w", err).WithNext("create the network here anew with a subnet of its own, or move the container with --mode cold")
+	return made.ID, err
 }
 
 // Import implements container.Mover.
@@ -132,6 +130,11 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	if err := dir.Prepare(); err != nil {
 		return nil, err
 	}
+	joined, err := d.awaitOwner(ctx, &from, afresh)
+	if err != nil {
+		return nil, errs.Wrap(err, "create container %s", planned.Name)
+	}
+	defer func() { _ = joined() }() // only after another error
 	id, err := d.create(ctx, planned, r, from, afresh)
 	if err != nil {
 		return nil, errs.Wrap(err, "create container %s", planned.Name)
@@ -150,7 +153,7 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	if err != nil {
 		return nil, errs.New(errs.Failed, "put the container's log in place: %w", err)
 	}
-	conn, req, err := criushim.Dir(dir).Await(ctx, func() error { return d.Start(ctx, id) })
+	conn, req, err := criushim.Dir(dir).Await(ctx, func() error { return d.startNow(ctx, id) })
 	if err != nil {
 		return nil, errs.Wrap(err, "prepare container %s for its tree", planned.Name)
 	}
@@ -170,7 +173,7 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	created.Config, failed[0] = c.Config()
 	created.Container.Cgroup, failed[1] = cgroup.Of(strconv.Itoa(c.Pid))
 	created.Root, failed[2] = created.Config.Root.Path, d.BlockStarts(c)
-	if err := errors.Join(failed[:]...); err != nil {
+	if err := errors.Join(errors.Join(failed[:]...), joined()); err != nil {
 		return nil, err
 	}
 	return created.Open(conn, req.Runtime, created.Container.Monitor, r.Streams)
@@ -190,6 +193,8 @@ func renumbered(was, is dockerContainer) map[netip.Addr]netip.Addr {
 // Create implements container.Restorer by starting a placeholder, putting the files in place, and letting the
 // placeholder end.
 func (d manager) Create(ctx context.Context, planned container.Container, r container.Records, _ criushim.Dir) (container.Container, error) {
+	briefPlaceholders.Store(planned.Staged(""), true)
+	defer briefPlaceholders.Delete(planned.Staged(""))
 	a, err := d.startPlaceholder(ctx, planned, r, true)
 	if err != nil {
 		return planned, err

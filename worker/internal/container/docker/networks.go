@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/vishvananda/netlink"
+
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
@@ -27,6 +29,9 @@ import (
 const (
 	defaultBridge = "bridge"
 	madeLabel     = "drover.made"
+
+	ownSubnet    = "give the network a subnet that no other has on any host"
+	fixAddresses = ownSubnet + ", or move it with --mode cold"
 )
 
 // networking is held while this worker changes networks, and until a container uses those that it has made.
@@ -72,7 +77,7 @@ func (n dockerNetwork) takes(addresses []netip.Prefix, gateways []netip.Addr) bo
 	return !slices.ContainsFunc(addresses, func(a netip.Prefix) bool {
 		return !slices.ContainsFunc(n.IPAM.Config, func(s dockerSubnet) bool {
 			return s.Subnet == a.Masked() && !slices.ContainsFunc(gateways, func(g netip.Addr) bool {
-				return s.Subnet.Contains(g) && g != cmp.Or(s.Gateway, s.Subnet.Addr().Next())
+				return s.Subnet.Contains(g) && g != s.gateway()
 			})
 		})
 	})
@@ -112,20 +117,28 @@ func (h dockerHost) user(network string) string {
 	return ""
 }
 
+// isBusy reports whether a container runs in a network, which can then not be created anew.
+func (h dockerHost) isBusy(network string) bool {
+	return slices.ContainsFunc(h.containers, func(l dockerListed) bool {
+		_, in := l.NetworkSettings.Networks[network]
+		return in && l.runs()
+	})
+}
+
 // obstacle says why a container cannot have these addresses in a network of that name here, or returns "".
 func (h dockerHost) obstacle(name string, addresses []netip.Prefix, gateways []netip.Addr) string {
 	n, exists := h.network(name)
 	if exists && n.takes(addresses, gateways) {
 		for _, l := range h.containers {
 			for _, taken := range l.NetworkSettings.Networks[name].addresses() {
-				if slices.Contains(addresses, taken) {
+				if l.runs() && slices.Contains(addresses, taken) {
 					return fmt.Sprintf("container %s has the address %s here", l.name(), taken.Addr())
 				}
 			}
 		}
 		return ""
 	}
-	if exists && (!n.isDisposable() || h.user(name) != "") {
+	if exists && (!n.isDisposable() || h.isBusy(name)) {
 		return fmt.Sprintf("network %s has another subnet or gateway here", name)
 	}
 	for _, a := range addresses {
@@ -140,6 +153,22 @@ func (h dockerHost) obstacle(name string, addresses []netip.Prefix, gateways []n
 		}
 	}
 	return ""
+}
+
+// askObstacle is obstacle, and also asks docker whether a network that has to stay takes fixed addresses.
+func (h dockerHost) askObstacle(ctx context.Context, name string, addresses []netip.Prefix, gateways []netip.Addr) string {
+	why := h.obstacle(name, addresses, gateways)
+	if why == "" && len(addresses) > 0 && h.isBusy(name) && refusesWish(ctx, name, addressesIn(addresses)) {
+		return fmt.Sprintf("network %s is in use here, and takes no fixed address because it was created without a subnet", name)
+	}
+	return why
+}
+
+func addressesIn(prefixes []netip.Prefix) (all []netip.Addr) {
+	for _, p := range prefixes {
+		all = append(all, p.Addr())
+	}
+	return all
 }
 
 // checkNetworks checks that the container can keep its addresses. old is the id of the stopped container that it
@@ -160,13 +189,20 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 		if exists {
 			found = append(found, n.check()...)
 		}
-		switch why := h.obstacle(name, addresses, c.Gateways); {
+		isStatic := func(a netip.Prefix) bool { return slices.Contains(c.Static, a.Addr()) }
+		isExposed := func(a netip.Prefix) bool { return n.handsOut(a.Addr()) && !isStatic(a) }
+		switch why := h.askObstacle(ctx, name, addresses, c.Gateways); {
 		case name == defaultBridge && !exists:
 			found.Refuse("put the container into a network of its own", "docker has no default network here")
+		case why != "" && afresh && slices.ContainsFunc(addresses, isStatic):
+			found.Note(ownSubnet, "it loses its static address, and cannot be created anew with that here: %s", why)
 		case why != "" && afresh:
 			found.Note("", "it gets another address: %s", why)
 		case why != "":
-			found.Refuse("give the network a subnet that no other has on any host, or move it with --mode cold", "%s", why)
+			found.Refuse(fixAddresses, "%s%s", workerapi.AddressesTaken, why)
+		case !afresh && h.isBusy(name) && slices.ContainsFunc(addresses, isExposed):
+			found.Note("create the container anew after the move, or move it with --mode cold",
+				"other containers use network %s here, and one may take its address while it is down; `drover start` then gives it another", name)
 		case !exists:
 			found.Note("", "network %s comes along", name)
 		}
@@ -174,58 +210,123 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 	return found, nil
 }
 
+// noteNeighbours adds to a container's records what they need of other containers.
+func (d manager) noteNeighbours(ctx context.Context, c container.Container, r *dockerRecords) error {
+	if id := r.is.networkOwner(); id != "" {
+		owner, err := d.inspect(ctx, id)
+		r.NetworkOf, r.Hashed = owner.name(), r.is.hashedText(ctx, c)
+		if container.IsMissing(err) { // Examine refuses that
+			return nil
+		}
+		return err
+	}
+	all, err := d.list(ctx)
+	r.Taken = map[string][]netip.Addr{}
+	for _, n := range r.Networks {
+		for _, l := range all {
+			e := l.NetworkSettings.Networks[n.Name]
+			own := valid(cmp.Or(e.IPAddress, e.IPAMConfig.IPv4Address), cmp.Or(e.GlobalIPv6Address, e.IPAMConfig.IPv6Address))
+			r.Taken[n.Name] = append(r.Taken[n.Name], own...)
+		}
+	}
+	return err
+}
+
 // joinLocked creates the networks of an incoming container, and returns the EndpointsConfig for docker's create call.
 // The caller holds the lock networking.
-//
-// refused says that docker has rejected a fixed address in an earlier attempt. docker accepts one only in a network
-// that was created with an explicit subnet, and does not tell which networks were. So the unused ones are then
-// recreated.
-func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh, refused bool) (map[string]object, error) {
-	h, err := d.host(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (d manager) joinLocked(ctx context.Context, r dockerRecords, afresh bool) (map[string]object, error) {
 	links := map[string]object{}
 	for _, n := range r.Networks {
-		was, had := r.is.NetworkSettings.Networks[n.Name], r.raw.NetworkSettings.Networks[n.Name]
-		if links[n.Name] = had.only("Aliases", "Links", "DriverOpts", "GwPriority"); n.Name == defaultBridge {
+		if links[n.Name] = r.link(n, nil); n.Name == defaultBridge {
 			continue
 		}
-		here, exists := h.network(n.Name)
-		gateways := []netip.Addr{was.Gateway, was.IPv6Gateway}
-		why, unused := h.obstacle(n.Name, was.addresses(), gateways), h.user(n.Name) == ""
-		keeps := why == "" && (!refused || unused || !afresh)
-		switch {
-		case why != "" && !afresh:
-			err = errs.New(errs.Conflict, "%s", why)
-		case why != "" && !exists:
-			n.IPAM.Config = nil
-			err = d.makeNetwork(ctx, n, false)
-		case !keeps:
-		case !exists || !here.takes(was.addresses(), gateways):
-			err = d.makeNetwork(ctx, n, exists)
-		case refused && unused:
-			err = d.makeNetwork(ctx, here, true)
+		h, err := d.host(ctx)
+		if err != nil {
+			return nil, err
+		}
+		was := r.is.NetworkSettings.Networks[n.Name]
+		var kept []netip.Addr
+		_, exists := h.network(n.Name)
+		switch why := h.askObstacle(ctx, n.Name, was.addresses(), valid(was.Gateway, was.IPv6Gateway)); {
+		case why == "":
+			kept, err = addressesIn(was.addresses()), d.provide(ctx, h, n, was, r.Taken[n.Name])
+		case !afresh:
+			err = errs.New(errs.Conflict, "%s%s", workerapi.AddressesTaken, why).WithNext(fixAddresses)
+		case !exists:
+			err = d.makeElsewhere(ctx, h, n, r.Networks)
+		}
+		here, unknown := d.network(ctx, n.Name)
+		if err = cmp.Or(err, unknown); err == nil {
+			err = h.relink(ctx, here)
 		}
 		if err != nil {
 			return nil, errs.Wrap(err, "make network %s", n.Name)
 		}
-		if keeps {
-			wish := map[string]netip.Addr{"IPv4Address": was.IPAddress, "IPv6Address": was.GlobalIPv6Address}
-			maps.DeleteFunc(wish, func(_ string, a netip.Addr) bool { return !a.IsValid() })
-			links[n.Name].set("IPAMConfig", wish)
-			maps.Copy(links[n.Name], had.only("MacAddress"))
-		}
+		links[n.Name] = r.link(here, slices.DeleteFunc(kept, func(a netip.Addr) bool {
+			return afresh && here.handsOut(a) && !slices.Contains(r.is.static(n.Name), a)
+		}))
 	}
 	return links, nil
 }
 
-// refusesWish reports whether err says that docker does not let a container choose its address in a network.
-func refusesWish(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "user configured subnets")
+// provide sees to it that this host has the source's network n, in which a container can have the link was. Unless
+// containers run in the network, it then hands out none of the taken addresses.
+func (d manager) provide(ctx context.Context, h dockerHost, n dockerNetwork, was dockerEndpoint, taken []netip.Addr) error {
+	own := addressesIn(was.addresses())
+	if len(taken) == 0 { // an earlier release has written the records
+		taken = own
+	}
+	here, exists := h.network(n.Name)
+	if !exists || !here.takes(was.addresses(), valid(was.Gateway, was.IPv6Gateway)) {
+		return d.makeNetwork(ctx, n.reserving(taken), exists)
+	}
+	better := here.reserving(taken)
+	gains := slices.ContainsFunc(taken, func(a netip.Addr) bool { return here.handsOut(a) && !better.handsOut(a) })
+	if h.isBusy(n.Name) || !gains && !refusesWish(ctx, n.Name, own) {
+		return nil
+	}
+	return d.makeNetwork(ctx, better, true)
 }
 
-// makeNetwork creates a network. again says that it replaces one that no container uses.
+// makeElsewhere creates the source's network n with other subnets, which are none of those in beside either.
+func (d manager) makeElsewhere(ctx context.Context, h dockerHost, n dockerNetwork, beside []dockerNetwork) error {
+	info, err := d.info(ctx)
+	if err != nil {
+		return err
+	}
+	inUse := slices.Clone(h.own)
+	for _, other := range slices.Concat(h.networks, beside) {
+		for _, s := range other.IPAM.Config {
+			inUse = append(inUse, s.Subnet)
+		}
+	}
+	routes, _ := netlink.RouteList(nil, netlink.FAMILY_ALL) // a list that has changed meanwhile will do
+	for _, route := range routes {
+		if to, err := netip.ParsePrefix(route.Dst.String()); err == nil && to.Bits() >= 8 { // a wider one serves as a default route
+			inUse = append(inUse, to)
+		}
+	}
+	var subnets []dockerSubnet
+	for _, s := range n.IPAM.Config {
+		if free := freeSubnet(n.Name, s.Subnet.Addr(), info.DefaultAddressPools, inUse); free.IsValid() { // else docker chooses
+			subnets, inUse = append(subnets, dockerSubnet{Subnet: free}), append(inUse, free)
+		}
+	}
+	n.IPAM.Config = subnets
+	return d.makeNetwork(ctx, n, false)
+}
+
+// refusesWish reports whether docker does not let a container choose these addresses in a network. Before release 29 it
+// does so only if the network was created with a subnet, and does not tell which were. So it is asked for a container
+// without an image or a command, which it refuses after it has checked the addresses.
+func refusesWish(ctx context.Context, network string, addresses []netip.Addr) bool {
+	links := map[string]any{network: map[string]any{"IPAMConfig": wishFor(addresses)}}
+	order := map[string]any{"Image": "", "HostConfig": map[string]any{"NetworkMode": network}, "NetworkingConfig": map[string]any{"EndpointsConfig": links}}
+	err := dockerapi.Change(ctx, http.MethodPost, "/containers/create", order, nil)
+	return err != nil && (strings.Contains(err.Error(), "user configured subnets") || strings.Contains(err.Error(), "no configured subnet"))
+}
+
+// makeNetwork creates a network. again says that it replaces one in which no container runs.
 func (manager) makeNetwork(ctx context.Context, n dockerNetwork, again bool) error {
 	if again {
 		if err := dockerapi.Change(ctx, http.MethodDelete, networkAt(n.Name), nil, nil); err != nil {

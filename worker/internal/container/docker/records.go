@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,6 +24,13 @@ const dockerFile = "docker.json"
 type dockerRecords struct {
 	Container json.RawMessage `json:"container"`
 	Networks  []dockerNetwork `json:"networks,omitempty"`
+	// Taken lists the addresses of all containers in each of the networks.
+	Taken map[string][]netip.Addr `json:"taken,omitempty"`
+	// NetworkOf names the container whose network this one joins, and ownerID is that one's id on this host. Hashed is the
+	// result of hashedText.
+	NetworkOf string `json:"network_of,omitempty"`
+	Hashed    string `json:"hashed,omitempty"`
+	ownerID   string
 
 	// Container is decoded twice: is has the fields that drover reads, and raw keeps all options, also unknown ones.
 	is  dockerContainer
@@ -48,6 +56,7 @@ func parseRecords(r container.Records) (d dockerRecords, err error) {
 func (r dockerRecords) order(c container.Container, image string, links map[string]object) object {
 	config, host := maps.Clone(r.raw.Config), maps.Clone(r.raw.HostConfig)
 	notes := maps.Collect(maps.All(r.is.HostConfig.Annotations))
+	r.noteFixed(notes, links)
 	notes[originNote], notes[plannedNote], notes[placeholder.Annotation] = r.is.origin(), c.Planned, c.Staged("")
 	host.set("Annotations", notes)
 	host.set("Runtime", placeholder.Runtime)
@@ -55,6 +64,7 @@ func (r dockerRecords) order(c container.Container, image string, links map[stri
 	if mode := r.is.HostConfig.NetworkMode; len(r.Networks) > 0 && links[mode] == nil { // "default", an id, or one that it has left
 		host.set("NetworkMode", r.Networks[0].Name)
 	}
+	r.joinOwner(config, host)
 	var ports map[string][]checks.PortBinding
 	_ = json.Unmarshal(host["PortBindings"], &ports) // there may be none
 	for inner, bound := range r.is.NetworkSettings.Ports {

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"context"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -57,7 +56,7 @@ func (i dockerContainer) check() (found container.Findings) {
 		{Applies: len(h.Links) > 0 && slices.Contains(i.bridges(), defaultBridge), What: "has a --link",
 			Fix: "put both containers into a network of their own"},
 		{Applies: len(h.VolumesFrom) > 0, What: "has --volumes-from", Fix: "name the volumes with --volume"},
-		{Applies: joins(h.NetworkMode) || joins(h.PidMode) || joins(h.IpcMode), What: "is in a namespace of another container",
+		{Applies: joins(h.PidMode) || joins(h.IpcMode), What: "is in the pid or IPC namespace of another container",
 			Fix: "start it with namespaces of its own"},
 		{Applies: i.Config.Tty, What: "has a terminal", Fix: "start it without --tty", LiveOnly: true},
 		{Applies: h.Privileged, What: "is privileged", Fix: "start it without --privileged", LiveOnly: true},
@@ -76,21 +75,13 @@ func mayChangeNetwork(capability string) bool {
 	return slices.Contains([]string{"ALL", "NET_ADMIN"}, strings.TrimPrefix(strings.ToUpper(capability), "CAP_"))
 }
 
-// process checks the container's first process, its shim, and who shares its namespaces.
+// process checks the container's first process, its shim and its bundle.
 func (e *examination) process(context.Context) (err error) {
 	if shim, err := proc.Stat(e.Container.Monitor); err != nil || !strings.HasPrefix(shim.Comm, "containerd-shim") {
 		e.Refuse("docker restart "+e.Container.Name, "the shim of container %s has died", e.Container.Name)
 	}
 	if e.Report.Needs.Cgroup, err = cgroup.Of(strconv.Itoa(e.Container.Pid)); err != nil {
 		return err
-	}
-	for _, other := range e.others {
-		if !other.runs() {
-			continue
-		}
-		if with, ok := strings.CutPrefix(other.HostConfig.NetworkMode, "container:"); ok && (with == e.Container.Name || strings.HasPrefix(e.Container.ID, with)) {
-			e.Refuse("docker rm --force "+other.name(), "container %s is in the network of %s", other.name(), e.Container.Name)
-		}
 	}
 	found, err := e.CheckBundle()
 	e.Findings = append(e.Findings, found.OnlyLive()...)
@@ -158,8 +149,8 @@ func (e *examination) networks(ctx context.Context) error {
 		for _, address := range link.addresses() {
 			needs.Networks[name] = append(needs.Networks[name], address.String())
 		}
-		needs.Gateways = append(needs.Gateways, slices.DeleteFunc([]netip.Addr{link.Gateway, link.IPv6Gateway}, func(a netip.Addr) bool { return !a.IsValid() })...)
-		needs.Resolving = append(needs.Resolving, name)
+		needs.Gateways = append(needs.Gateways, valid(link.Gateway, link.IPv6Gateway)...)
+		needs.Resolving, needs.Static = append(needs.Resolving, name), append(needs.Static, e.is.static(name)...)
 		for _, other := range e.others {
 			if _, in := other.NetworkSettings.Networks[name]; in && other.runs() {
 				e.Report.Neighbours = append(e.Report.Neighbours, container.Neighbour{ID: other.ID, Name: other.name(), Network: name})
@@ -172,5 +163,5 @@ func (e *examination) networks(ctx context.Context) error {
 		}
 	}
 	e.NotePorts()
-	return nil
+	return e.sharedNetwork(ctx)
 }

@@ -25,6 +25,7 @@ import (
 type dockerInfo struct {
 	ServerVersion, Driver, DockerRootDir, CgroupVersion string
 	SecurityOptions                                     []string
+	DefaultAddressPools                                 []addressPool
 }
 
 // The storage drivers of docker's own image store, and of containerd's.
@@ -62,6 +63,18 @@ func (i dockerInfo) unfit() (found container.Findings) {
 	return found
 }
 
+// needed returns a container's needs without those that docker meets by itself. It loads its own AppArmor profile at a
+// start, and a container that is started afresh gets whatever this host has.
+func (i dockerInfo) needed(c workerapi.Container, cold bool) *workerapi.Container {
+	if c.AppArmor == "docker-default" && (cold || slices.Contains(i.SecurityOptions, "name=apparmor")) {
+		c.AppArmor = ""
+	}
+	if cold {
+		c.Masks = nil
+	}
+	return &c
+}
+
 // store returns the directory below which the writable layers are.
 func (i dockerInfo) store() (dir string, err error) {
 	if dir = i.DockerRootDir; i.Driver == containerdStore {
@@ -89,7 +102,7 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	if err != nil {
 		return checks.AsRefusal(err)
 	}
-	found := slices.Concat(info.unfit(), checks.HostProvides(c), checks.SameSetup(workload.Docker, info.setup(), inv), checkHostFiles(c))
+	found := slices.Concat(info.unfit(), checks.HostProvides(info.needed(*c, inv.Cold)), checks.SameSetup(workload.Docker, info.setup(), inv), checkHostFiles(c))
 	afresh := inv.Cold || c.Setup == nil
 	if !inject.Supported && !afresh {
 		found.Refuse("move it with --mode cold", "on this architecture a tree cannot be restored into a container of docker")

@@ -13,6 +13,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
 )
 
 // call is the command line that the shim has meant for runc.
@@ -119,6 +121,9 @@ func (d Dir) answer(c call) (done bool, err error) {
 func (d Dir) startSubreaper(c call) error {
 	if err := os.Remove(d.file(ticketFile)); err != nil {
 		return errSecondCopy
+	}
+	if err := errs.Except(mountAside(c.flag("--bundle")), os.ErrNotExist); err != nil { // runc reports a missing bundle
+		return err
 	}
 	lock, err := os.Create(d.file(lockFile))
 	if err != nil {

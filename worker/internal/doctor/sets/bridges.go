@@ -6,6 +6,7 @@ import (
 
 	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/network/peers"
@@ -44,6 +45,9 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 		switch other := workloads[m.ID]; {
 		case other != "":
 			all.add(other, "%s and %s %s", min(name, other), max(name, other), m.Why)
+			if m.SharesNetwork {
+				set.tieNetwork(m, other)
+			}
 		case m.Needed:
 			f.Refuse(base.ContainerCheck, "adopt that one too, so that both move together", "it and container %s, which is no workload, %s", m.Name, m.Why)
 		}
@@ -58,4 +62,32 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 		f.Warn(base.ContainerCheck, "adopt those that need it, and move them along with --with",
 			"other containers in network %s lose it if they stay on this host: %s", network, base.Some(slices.Sorted(slices.Values(untied[network]))))
 	}
+}
+
+// tieNetwork refuses a move without the workload other, whose container m has the tree's network namespace.
+func (set *search) tieNetwork(m container.Peer, other string) {
+	f := &set.tree.Findings
+	f.Refuse(base.ContainerCheck, "move it together with "+other+", by --with", "it and %s %s", other, m.Why)
+	f.List[len(f.List)-1].With, f.List[len(f.List)-1].InPoints = other, true
+	if m.Name == set.tree.Container.Needs.NetworkOf {
+		set.tree.Inv.After = append(set.tree.Inv.After, other)
+	}
+}
+
+// shareAddress returns the tree's spec with the address at which its ports are published after a move. A container without
+// one uses that of another in its project, and then needs no warning.
+func (set *search) shareAddress(here []workload.Status) workload.Spec {
+	spec, f := set.tree.Spec, &set.tree.Findings
+	if set.tree.Container == nil || spec.Address != "" || spec.Network != "" {
+		return spec
+	}
+	for _, w := range here {
+		isMate := slices.ContainsFunc(set.tree.Container.Mates, func(m container.Peer) bool { return m.ID == container.IDIn(w.Cgroup) })
+		if isMate && w.Spec.Address != "" {
+			spec.Address = w.Spec.Address
+			f.List = slices.DeleteFunc(f.List, func(found workerapi.Finding) bool { return found.Detail == container.PortsStay })
+			break
+		}
+	}
+	return spec
 }

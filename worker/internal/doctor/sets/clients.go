@@ -16,10 +16,10 @@ import (
 
 // checkClientsLeft warns of listening ports that clients will no longer reach after a move, unless those clients are
 // known to be workloads. here lists the workloads in the host's network and on its bridges. neighbours is true if other
-// workloads use the host's network.
-func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, neighbours bool) {
+// workloads use the host's network. spec has the address at which the tree is reached.
+func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, neighbours bool, spec workload.Spec) {
 	var local, ofHost, tied []int
-	spec, listeners := set.tree.Spec, set.tree.Inv.Listeners
+	listeners := set.tree.Inv.Listeners
 	if set.tree.Inv.OwnNetNS {
 		listeners = set.tree.Inv.Container.Ports
 	}

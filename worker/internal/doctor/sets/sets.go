@@ -54,7 +54,7 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 			}
 		}
 		set.splitConnections(all, found)
-		set.checkClientsLeft(found.Ties, near, len(neighbours) > 1)
+		set.checkClientsLeft(found.Ties, near, len(neighbours) > 1, set.shareAddress(here))
 	}
 	set.networkTies(all, w.Name, here)
 	f := &set.tree.Findings

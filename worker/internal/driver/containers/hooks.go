@@ -34,7 +34,7 @@ import (
 // These files among the images hold entries of the host's connection tracker, without which the target would not forward
 // the packets of a container's open connections.
 const (
-	flowsImage    = "drover-flows.img"     // connections to the container's published ports
+	flowsImage    = "drover-flows.img"     // connections to published ports at the workload's address, also other members'
 	setFlowsImage = "drover-set-flows.img" // connections with the other members of its set
 )
 
@@ -186,6 +186,16 @@ func addFlows(addr netip.Addr, renumbered map[netip.Addr]netip.Addr, images *os.
 		flows[i].Inner = netip.AddrPortFrom(cmp.Or(renumbered[f.Inner.Addr()], f.Inner.Addr()), f.Inner.Port())
 	}
 	return network.AddFlows(flows)
+}
+
+// forgetFlows undoes addFlows before the address's fence falls. Another member's copy may be killed only after that, and
+// its resets must not reach the clients under the address.
+func forgetFlows(addr netip.Addr) error {
+	if !addr.IsValid() {
+		return nil
+	}
+	flows, err := network.Flows(addr)
+	return errors.Join(err, network.DeleteFlows(flows))
 }
 
 // addSetFlows tracks the connections between a container and the other members of its set, as the source has.

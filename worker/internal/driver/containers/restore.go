@@ -119,6 +119,11 @@ func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, 
 // Recreate implements Arrival. The manager creates the container from its records, and waits for the tree.
 func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.Undo, from driver.Stored) error {
 	h, m, c, dir := s.Host, managerOf(r.Spec), *r.Place.Container, shimDir(s.Host, r.Spec.Name)
+	if owner := from.Container.Needs.NetworkOf; owner != "" {
+		if found, err := m.Runner.Inspect(ctx, owner); container.IsMissing(err) || err == nil && (found.Name != owner || found.Pid == 0 && !from.FilesOnly) {
+			return errs.New(errs.Refused, "it is in the network of container %s, which does not run here", owner).WithNext("bring that one back first")
+		}
+	}
 	if err := errors.Join(c.MakeStaging(), makeShim(h, *r)); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ type member struct {
 	dir     string          // where it would keep the volumes of all
 	volumes []workload.Volume
 	first   *string // in the first member: the namespace that the first copy from the host's network has made
+	joined  *string // in the first member with an address: the namespace that the first copy with that address has made
 }
 
 // Join changes spec, the isolated form of was, for a copy that is drilled with its set. ownNetwork says that the original
@@ -47,7 +48,7 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 		}
 	}
 	prefix, _ := netip.ParsePrefix(was.Address) // it may have none
-	me := member{netns: h.Address(*spec).NetNS(), own: ownNetwork, address: prefix.Addr(), inside: h.Address(*spec), dir: dir, volumes: was.Volumes, first: new(string)}
+	me := member{netns: h.Address(*spec).NetNS(), own: ownNetwork, address: prefix.Addr(), inside: h.Address(*spec), dir: dir, volumes: was.Volumes, first: new(string), joined: new(string)}
 	all, err := joint.Pool(ctx, set, described, me)
 	if err != nil {
 		return err
@@ -66,8 +67,19 @@ func Join(ctx context.Context, h *resources.Host, spec *workload.Spec, was workl
 	shared := all[0].first
 	if ownNetwork {
 		addresses = slices.DeleteFunc(addresses, func(a netip.Addr) bool { return !a.IsValid() || a == me.address })
+		// Containers with one address have one namespace, and the first of them links it.
+		twin := all[slices.IndexFunc(all, func(m member) bool {
+			return m.netns == me.netns || m.own && me.address.IsValid() && m.address == me.address
+		})]
+		set.BeforePrepare = func() error {
+			if *twin.joined == "" {
+				*twin.joined = me.netns
+				return nil
+			}
+			return network.Alias(*twin.joined, me.netns)
+		}
 		set.BeforeRun = func() error {
-			if hub := cmp.Or(*shared, all[0].netns); hub != me.netns {
+			if hub := cmp.Or(*shared, all[0].netns); hub != me.netns && twin.netns == me.netns {
 				return network.LinkToHub(me.netns, hub, slices.IndexFunc(all, func(m member) bool { return m.netns == me.netns }), me.address, addresses)
 			}
 			return nil

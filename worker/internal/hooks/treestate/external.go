@@ -56,6 +56,12 @@ func readNAT(policy *external.Policy, pid int) (err error) {
 	if policy.Address.IsValid() {
 		published, err = network.Flows(policy.Address)
 	}
+	for _, at := range policy.Options.SetEnds {
+		if at.Port() == 0 { // another member's address
+			more, failed := network.Flows(at.Addr())
+			published, err = append(published, more...), errors.Join(err, failed)
+		}
+	}
 	withinSet, setErr := external.SetFlows(proc.Path(pid, "ns/net"), policy.Options)
 	policy.NAT = external.NewNAT(append(published, withinSet...))
 	return errors.Join(err, setErr)
