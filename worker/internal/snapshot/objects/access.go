@@ -4,11 +4,13 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"net"
 	"net/url"
 	"os"
 	"regexp"
 	"strings"
 
+	"github.com/minio/minio-go/v7"
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
 
@@ -24,13 +26,21 @@ type access struct {
 	AccessKey string `yaml:"access_key"`
 	SecretKey string `yaml:"secret_key"`
 	CAFile    string `yaml:"ca_file"`
+	// Addressing is a key of addressingStyles.
+	Addressing string `yaml:"addressing"`
 
 	url *url.URL
 }
 
+// addressingStyles say where a request names its bucket: in the path, or in the host name. The words are those of Amazon's
+// own command.
+var addressingStyles = map[string]minio.BucketLookupType{
+	"": minio.BucketLookupAuto, "auto": minio.BucketLookupAuto, "path": minio.BucketLookupPath, "virtual": minio.BucketLookupDNS,
+}
+
 const (
 	mostAccess = 1 << 20
-	entryHas   = "endpoint, access_key and secret_key, and if needed region and ca_file"
+	entryHas   = "endpoint, access_key and secret_key, and if needed region, addressing and ca_file"
 )
 
 // readAccess reads a bucket's entry. The file is read for every use, so new keys need no restart.
@@ -88,7 +98,20 @@ func parseAccess(content []byte, file, bucket string) (a access, err error) {
 	if err != nil || a.url.Scheme != "http" && a.url.Scheme != "https" || a.url.Hostname() == "" || a.url.User != nil || strings.Trim(a.url.Path, "/") != "" || a.url.RawQuery != "" {
 		return a, errs.New(errs.Invalid, "the endpoint of bucket %s in %s is not of the form https://HOST[:PORT]", bucket, file)
 	}
-	return a, nil
+	a.Addressing = strings.ToLower(strings.TrimSpace(a.Addressing))
+	return a, a.checkAddressing(file, bucket)
+}
+
+// checkAddressing refuses an addressing style that is unknown, or that cannot work with the endpoint.
+func (a access) checkAddressing(file, bucket string) error {
+	switch style, known := addressingStyles[a.Addressing]; {
+	case !known:
+		return errs.New(errs.Invalid, "the addressing of bucket %s in %s is not path, virtual or auto", bucket, file)
+	case style == minio.BucketLookupDNS && net.ParseIP(a.url.Hostname()) != nil:
+		return errs.New(errs.Invalid, "bucket %s in %s has virtual addressing, and an IP address as its endpoint", bucket, file).
+			WithNext("use the server's name, or set `addressing: path`")
+	}
+	return nil
 }
 
 // likelyCause names what a text has that YAML does not allow and that is easy to overlook, after a colon.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"drover/internal/errs"
 )
@@ -35,6 +36,7 @@ type bucket struct {
 	name, prefix string
 	file         string // of the credentials
 	proxy        func(*http.Request) (*url.URL, error)
+	virtual      bool // requests name the bucket in their host name
 }
 
 // openBucket signs only with the keys in the credentials file. It connects to the endpoint there, through the proxy of the
@@ -57,14 +59,16 @@ func openBucket(name, prefix, file string) (Store, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
+	style := addressingStyles[a.Addressing]
 	client, err := minio.New(a.url.Host, &minio.Options{
 		Creds: credentials.NewStaticV4(a.AccessKey, a.SecretKey, ""), Secure: a.url.Scheme == "https",
-		Region: a.Region, Transport: transport, MaxRetries: tries,
+		Region: a.Region, Transport: transport, MaxRetries: tries, BucketLookup: style,
 	})
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "the endpoint of bucket %s in %s: %w", name, file, err)
 	}
-	return &bucket{client, name, prefix, file, transport.Proxy}, nil
+	virtual := style == minio.BucketLookupDNS || style == minio.BucketLookupAuto && s3utils.IsVirtualHostSupported(*a.url, name)
+	return &bucket{client, name, prefix, file, transport.Proxy, virtual}, nil
 }
 
 func (b *bucket) String() string { return "s3://" + path.Join(b.name, b.prefix) }

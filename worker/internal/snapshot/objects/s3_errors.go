@@ -27,20 +27,32 @@ func (b *bucket) failed(what string, err error) error {
 		return err
 	}
 	as := func(kind errs.Kind) *errs.Error { return errs.New(kind, "%s %s: %w", what, b, err) }
-	switch answer := minio.ToErrorResponse(err); {
+	because := func(kind errs.Kind, cause, next string) error {
+		return errs.New(kind, "%s %s: %s: %w", what, b, cause, err).WithNext("%s", next)
+	}
+	if cause, next := b.whyUnreached(err); cause != "" {
+		return because(errs.Unavailable, cause, next)
+	}
+	answer := minio.ToErrorResponse(err)
+	switch cause, next := b.whyRefused(answer); {
 	case answer.Code == minio.NoSuchBucket:
-		return errs.New(errs.Refused, "%s has no bucket %s", b.client.EndpointURL(), b.name).WithNext("create the bucket")
+		return errs.New(errs.Refused, "%s has no bucket %s", b.client.EndpointURL(), b.name).
+			WithNext("create the bucket; if it exists, correct the endpoint, or %s", b.otherStyle())
 	case answer.Code == "InvalidObjectState":
 		return tagged{errs.New(errs.Refused, "%s %s: the bucket has archived it, so it must be restored there first", what, b).
 			WithNext("restore the archived objects below %s, and take them out of the bucket's rules for archiving", b), ErrUnreadable}
 	case answer.Code == "RequestTimeTooSkewed":
-		return as(errs.Refused).WithNext("set the clock of the host that asks, or that of the bucket's server")
+		return because(errs.Refused, "the clocks differ", "set the clock of the host that asks, or that of the bucket's server")
 	case slices.Contains(busyStatuses, answer.StatusCode), slices.Contains(busyCodes, answer.Code):
 		return as(errs.Unavailable).WithNext("the bucket is busy, or the link is slow; a later try goes on with what has arrived")
+	case cause != "" && answer.StatusCode/100 != 4: // it is about no single object, and may pass
+		return because(errs.Unavailable, cause, next)
+	case cause != "":
+		return tagged{because(errs.Refused, cause, next), errDenied}
 	case answer.StatusCode == http.StatusInternalServerError:
 		return tagged{as(errs.Unavailable).WithNext("if that lasts, see the log of the server at %s", b.client.EndpointURL()), errDenied}
 	case answer.StatusCode >= http.StatusBadRequest && answer.StatusCode < http.StatusInternalServerError:
-		return tagged{as(errs.Refused).WithNext("check the keys and the region in %s, and the bucket's policy and locks", b.file), errDenied}
+		return tagged{as(errs.Refused).WithNext("look up the provider's answer %d %s; see the bucket's policy and locks, and %s", answer.StatusCode, answer.Code, b.file), errDenied}
 	}
 	return as(errs.Unavailable).WithNext("see that %s can be reached", b.route(err))
 }
