@@ -21,7 +21,7 @@ var (
 	pagePointsLs = page{
 		use:   "ls WORKLOAD[:PATH]",
 		short: "list the files in a restore point",
-		long: `Lists a file, or a directory and what is in it, as the workload saw it at the instant of a restore point. A point has the workload's volumes, its output and a root of its own. No symbolic link is followed. It takes the role operator.
+		long: `Lists a file, or a directory and what is in it, as the workload saw it at the instant of a restore point. A point has the workload's volumes, its output and a root of its own. A container's has its volumes and its writable layer; a path that the container did not have is taken as one of its host. No symbolic link is followed. It takes the role operator.
 
 Without --point it reads the newest point. An off-site point is used if no host has one that fits as well.`,
 		example: `drover points ls web

@@ -30,9 +30,9 @@ func (s service) PointFiles(ctx context.Context, name string, from workerapi.Poi
 		return err
 	}
 	defer release()
-	places, err := snapshot.PlacesIn(ctx, point)
+	views, err := snapshot.PlacesIn(ctx, point)
 	if err != nil {
 		return err
 	}
-	return browse.Files(ctx, point, places, q, send)
+	return browse.First(ctx, point, views, q, send)
 }

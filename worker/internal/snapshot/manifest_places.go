@@ -14,8 +14,9 @@ import (
 	"drover/worker/internal/snapshot/repository"
 )
 
-// PlacesIn returns the directories whose files a point has: the path in the point, by the path in the workload.
-func PlacesIn(ctx context.Context, point repository.Source) (map[string]string, error) {
+// PlacesIn returns the directories whose files a point has: the path in the point, by the path in the workload. A
+// container's point has two such views: by the container's paths, and by those on its host.
+func PlacesIn(ctx context.Context, point repository.Source) (views []map[string]string, _ error) {
 	var text manifestText
 	if err := point.Walk(ctx, repository.Query{Path: manifestFile, Content: true}, &text); err != nil {
 		return nil, err
@@ -40,7 +41,10 @@ func PlacesIn(ctx context.Context, point repository.Source) (map[string]string, 
 			}
 		}
 	}
-	return places, nil
+	if m.Setup.Container != nil {
+		views = append(views, containerPlaces(m, places))
+	}
+	return append(views, places), nil
 }
 
 // familyIn adds a place for each file in the copy of a single file.

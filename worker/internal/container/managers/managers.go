@@ -45,3 +45,11 @@ func InnerPorts(s container.Saved) func(published string) string {
 		return podman.InnerPort(s.Records, port)
 	}
 }
+
+// Binds maps the paths of a saved container's volumes and bind mounts to their sources on its host.
+func Binds(s container.Saved) map[string]string {
+	if all, ok := docker.Binds(s.Records); ok {
+		return all
+	}
+	return podman.Binds(s.Records)
+}

@@ -50,6 +50,11 @@ const overlayMark, storedMark = "trusted.overlay.", "trusted.drover.overlay."
 // cannot be used, because the copy may itself lie on an overlay. No driver has this number.
 const storedWhiteout = 0xff
 
+// IsStoredWhiteout reports whether a file in a stored copy of a layer only marks a file of the image as deleted.
+func IsStoredWhiteout(a Attributes) bool {
+	return a.Mode&unix.S_IFMT == unix.S_IFCHR && a.Device == storedWhiteout
+}
+
 // renameMarks gives a record's marks and whiteouts the form that they have in a layer, or else in a stored copy.
 func renameMarks(a *Attributes, inLayer bool) {
 	switch isDevice := a.Mode&unix.S_IFMT == unix.S_IFCHR; {

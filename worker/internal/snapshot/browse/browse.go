@@ -3,6 +3,7 @@ package browse
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -15,6 +16,25 @@ import (
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/snapshot/repository"
 )
+
+// First is Files with the first of several sets of places that has the path.
+func First(ctx context.Context, point repository.Source, views []map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
+	all := map[string]string{}
+	for _, places := range views {
+		if err := Files(ctx, point, places, q, send); !errors.Is(err, errNoPath) {
+			return err
+		}
+		maps.Copy(all, places)
+	}
+	return noPath(q.Path, all)
+}
+
+var errNoPath = errors.New("the restore point has no")
+
+func noPath(asked string, places map[string]string) error {
+	return errs.New(errs.NotFound, "%w %s", errNoPath, asked).
+		WithNext("it has the files in %s, and no symbolic link is followed", errs.List(slices.Sorted(maps.Keys(places))))
+}
 
 // Files answers a query from a point. places has the path in the point of each directory of the workload.
 func Files(ctx context.Context, point repository.Source, places map[string]string, q workerapi.FilesQuery, send func(workerapi.FilesPiece) error) error {
@@ -36,8 +56,7 @@ func Files(ctx context.Context, point repository.Source, places map[string]strin
 		return err
 	}
 	if !v.found {
-		return errs.New(errs.NotFound, "the restore point has no %s", q.Path).
-			WithNext("it has the files in %s, and no symbolic link is followed", errs.List(slices.Sorted(maps.Keys(places))))
+		return noPath(q.Path, places)
 	}
 	return out.finish()
 }
@@ -111,7 +130,7 @@ func (v *view) leadTo(dir string) error {
 func (v *view) Entry(e *repository.Entry) error {
 	shown := *e
 	shown.Path = path.Join(v.place, strings.TrimPrefix(e.Path, v.places[v.place]))
-	if v.hidden = v.placeOf(shown.Path) != v.place || !v.selects(shown.Path); v.hidden {
+	if v.hidden = v.placeOf(shown.Path) != v.place || !v.selects(shown.Path) || mirror.IsStoredWhiteout(e.Attributes); v.hidden {
 		return nil
 	}
 	if _, leads := v.above[shown.Path]; leads {
