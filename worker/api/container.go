@@ -27,6 +27,9 @@ type Container struct {
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
 
+	// FilesOnly says why the container cannot be dumped, or is "". Its restore points then have no processes.
+	FilesOnly string `json:"files_only,omitempty" since:"9"`
+
 	// Origin is the container's ID on its first host. It is set if the manager assigns a new ID on each host.
 	Origin string `json:"origin,omitempty" since:"8,needed"`
 

@@ -99,6 +99,8 @@ type DrillReport struct {
 	Probes   []ProbeResult `json:"probes,omitempty"`
 	Error    string        `json:"error,omitempty"` // what would have failed
 	Next     string        `json:"next,omitempty"`  // how to fix it
+	// FilesOnly says that the point has no processes, and was only read. Error then says why, and nothing has failed.
+	FilesOnly bool `json:"files_only,omitempty" since:"9"`
 }
 
 // ProbeResult is the result of one probe.

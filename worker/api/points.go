@@ -115,6 +115,8 @@ type Contents struct {
 	Whole bool `json:"whole,omitempty"`
 	// Lacks says what the point does not contain, and why. It is "" if Whole is true.
 	Lacks string `json:"lacks,omitempty"`
+	// FilesOnly says why the point has no processes, or is "". A recovery then starts the workload on the point's files.
+	FilesOnly string `json:"files_only,omitempty" since:"9"`
 }
 
 // KeptPoints summarises a host's restore points of one workload.

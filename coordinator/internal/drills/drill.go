@@ -247,6 +247,8 @@ func (d *drill) together(ctx context.Context, first int, workloads []record.Work
 					break
 				}
 				r.State = api.DrillFailed
+			case r.FilesOnly:
+				r.State = api.DrillSkipped
 			case r.Error != "":
 				r.State = api.DrillFailed
 			case stage != nil && r.Answered > stage.Limit():

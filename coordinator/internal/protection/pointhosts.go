@@ -249,6 +249,9 @@ func (pr *Protector) examinePointHost(
 			return none, err
 		}
 		pr.noteSet(ctx, w, inv.Findings)
+		if inv = asFilesOnly(inv); inv.Cold && pr.fleet.Report(host).Facts.Format < filesOnlyFormat {
+			return protect.Refusal{Why: "its release has no restore points without processes", Mend: "upgrade drover on " + host}, nil
+		}
 		pr.noteLosses(w.Name, inv.Findings)
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
 		inv.SetAddresses, inv.MustRestart = pr.addressesOfSet(w), pr.inSet(w)

@@ -111,7 +111,9 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		return api.Workload{}, err
 	}
 	protected, err := pr.status.Workload(ctx, name)
-	protected.Losses = pr.takeLosses(name)
+	for _, member := range append([]string{name}, p.With...) {
+		protected.Losses = append(protected.Losses, pr.takeLosses(member)...)
+	}
 	return protected, err
 }
 

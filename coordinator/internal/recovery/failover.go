@@ -232,7 +232,7 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, PointNumber: point.Number, Expiry: w.expiry,
 	}
 	change.Earlier = point.Earlier
-	change.FilesOnly = w.filesOnly && final == migration.Running
+	change.FilesOnly = w.filesOnly && final == migration.Running || startsAfresh(point, final)
 	if change.Resumed = w.Output.Covers(point) && !change.FilesOnly; change.Resumed {
 		point.Dir = point.Resume
 	}

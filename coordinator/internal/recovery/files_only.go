@@ -39,6 +39,12 @@ func (rc *Recovery) bringBack(
 	return out, err
 }
 
+// startsAfresh reports whether a recovery has to start the workload on a point's files, because the point has no processes.
+// It never starts one that is to stay stopped: the host refuses that recovery.
+func startsAfresh(p api.Point, final migration.FinalState) bool {
+	return p.Contents.FilesOnly != "" && final != migration.Stopped
+}
+
 // failedStart returns an error if a workload has not come up on the files of a point.
 func failedStart(w api.Workload) error {
 	if end := w.Status.End; end != nil && end.Failed() {

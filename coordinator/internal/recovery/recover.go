@@ -103,6 +103,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if err := rc.lifecycle.Relinquish(ctx, w, point.Host, vouched); err != nil {
 		return out, err
 	}
+	o.FilesOnly = o.FilesOnly || startsAfresh(point, o.Final)
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
 		PointEpoch: point.Epoch, PointNumber: point.Number, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly, Earlier: earlier}
 	if vouched {

@@ -83,7 +83,7 @@ func (rc *Recovery) recoverSet(ctx context.Context, first member, others []recor
 		if i > 0 {
 			out.With = append(out.With, w.Name)
 		}
-		if o.FilesOnly {
+		if all[i].Recovery.FilesOnly {
 			err = cmp.Or(err, failedStart(w))
 		}
 	}
@@ -145,6 +145,7 @@ func (rc *Recovery) giveSet(ctx context.Context, all []member, o api.RecoverOpti
 			Name: m.Name, Epoch: m.Epoch, To: o.To, Point: p.Time, PointEpoch: p.Epoch, PointNumber: p.Number, Earlier: p.Earlier,
 			Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly && m.final != migration.Stopped, Expiry: m.expiry,
 		}
+		change.FilesOnly = change.FilesOnly || startsAfresh(p, m.final)
 		if m.vouched {
 			change.Off, change.Reason = o.Off, o.Reason
 		}

@@ -27,6 +27,10 @@ type Manager struct {
 	Images   Images
 	Restorer Restorer
 	Projects Projects // nil unless it runs compose projects
+
+	// HoldChecks delays new health checks of a container, whose cgroup is the directory group, and lets a running one
+	// end. release is never nil. HoldChecks itself is nil if the manager's checks cannot be delayed.
+	HoldChecks func(ctx context.Context, id, group string) (release func(), err error)
 }
 
 // Runner finds, starts and stops containers, and controls who else may start them.

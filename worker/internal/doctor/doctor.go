@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 
 	"drover/engine"
@@ -16,6 +17,7 @@ import (
 	"drover/worker/internal/doctor/network"
 	"drover/worker/internal/doctor/processes"
 	"drover/worker/internal/doctor/sets"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/network/peers"
 )
 
@@ -70,6 +72,9 @@ func isEnding(pid int) bool {
 
 // inspect returns the inventory of a workload that has a tree. here lists this host's workloads.
 func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (workerapi.Inventory, error) {
+	if w.State != workload.Migrating && w.State != workload.HeldState { // a move has a hold of its own
+		defer drivers.For(w.Spec).Inspector.HoldChecks(ctx, slog.New(slog.DiscardHandler), w.Spec, w.Cgroup)() // a check in the way is a finding
+	}
 	in, err := inspectWithVolumes(ctx, w, here, facts)
 	if err == nil {
 		err = d.checkSource(ctx, in, w, here)

@@ -11,6 +11,7 @@ package driver
 import (
 	"context"
 	"io"
+	"log/slog"
 	"sync"
 
 	"drover/engine"
@@ -75,6 +76,10 @@ type Inspector interface {
 	Examine(ctx context.Context, w workload.Status) (*container.Report, error)
 	// ProjectFiles returns the start files of the workload's compose project. They are zero if it has none.
 	ProjectFiles(ctx context.Context, r records.Record) (container.ProjectFiles, error)
+	// HoldChecks delays the health checks that a manager runs in the tree's cgroup, and waits a limited time for a running
+	// one to end. A check is no part of the tree, so it cannot be dumped, and it would fail while the tree is frozen. The
+	// hold ends with release, which is idempotent, or with the worker.
+	HoldChecks(ctx context.Context, log *slog.Logger, s workload.Spec, cgroup string) (release func())
 }
 
 // Guard keeps a manager or a user from starting a second copy of a workload. It adds to disarming (package supervisor),

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"io"
+	"log/slog"
 	"sync"
 
 	"drover/engine"
@@ -71,6 +72,11 @@ func (PlainInspector) Examine(context.Context, workload.Status) (*container.Repo
 // ProjectFiles implements Inspector.
 func (PlainInspector) ProjectFiles(context.Context, records.Record) (container.ProjectFiles, error) {
 	return container.ProjectFiles{}, nil
+}
+
+// HoldChecks implements Inspector.
+func (PlainInspector) HoldChecks(context.Context, *slog.Logger, workload.Spec, string) (release func()) {
+	return func() {}
 }
 
 // PlainGuard is the default Guard.

@@ -41,6 +41,8 @@ func (k *keeper) do(cl *call, r request, files []*os.File) (any, error) {
 		return k.preDump(cl, r, files)
 	case opDump:
 		return k.dump(cl, r, files)
+	case opFreeze:
+		return k.freeze(cl, r)
 	case opRestore:
 		return k.restore(cl, r, files)
 	case opContinue:

@@ -42,6 +42,7 @@ const (
 	opProbe     = "probe"
 	opPreDump   = "predump"
 	opDump      = "dump"
+	opFreeze    = "freeze" // holds the tree like a dump, without CRIU
 	opRestore   = "restore"
 	opContinue  = "continue"
 	opHold      = "hold"

@@ -172,6 +172,8 @@ func (a foreignSource) Throttle() (tree.Throttle, error)     { return a.SourceTr
 func (a foreignSource) Memory() (tree.Memory, error)         { return a.SourceTree.Memory() }
 func (a foreignSource) ShutInSet(inflight.Bridged) tree.Gate { return a.Shut() }
 
+func (foreignSource) HoldChecks(context.Context) {}
+
 func (a foreignSource) Container() tree.SourceContainer {
 	impl, _ := a.SourceTree.(SourceContainer)
 	return impl

@@ -121,6 +121,7 @@ const (
 // freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
 func (l *liveSource) freeze(ctx context.Context) (err error) {
 	defer l.src.set.awaitVerdict(ctx)
+	l.src.tree.Process().HoldChecks(ctx) // before any gate is shut, because a running check may connect to another member
 	if err := l.src.set.wait(ctx, allGranted); err != nil {
 		return err
 	}

@@ -59,8 +59,9 @@ type capture struct {
 	Sharers func() []int
 	Dumped  func()
 
-	torn     bool // a pass of the frozen tree was cut short
-	noEvents bool // large files are read whole when they change
+	filesOnly bool // the processes are left out, and with them the files in memory
+	torn      bool // a pass of the frozen tree was cut short
+	noEvents  bool // large files are read whole when they change
 }
 
 func newCapture(s Subject) capture {
@@ -122,7 +123,7 @@ func mostlyHashes(found track.RoundStats) bool {
 // meetMounts refreshes the list of the tree's tmpfs mounts and reports whether it changed. A checkpoint leaves them to
 // CRIU, which archives them during the freeze.
 func (c *capture) meetMounts() (changed bool, err error) {
-	if c.copies != nil || !c.Record.Spec.Traits().OwnTmpfs {
+	if c.copies != nil || c.filesOnly || !c.Record.Spec.Traits().OwnTmpfs {
 		return false, nil
 	}
 	here, err := c.Driver.Inspector.Tmpfs(c.Record, engine.Options{})

@@ -109,6 +109,9 @@ func (p *Points) Dump(
 		p.warnedOfFull = true
 		hold, err = p.dumpFull(ctx, req, &m, frozen)
 	}
+	if p.filesOnly {
+		return hold, m, err
+	}
 	if err == nil {
 		err = p.keepsNames(r, m)
 	}

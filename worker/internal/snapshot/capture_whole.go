@@ -61,6 +61,9 @@ func (c *capture) askManager(ctx context.Context) error {
 		c.whole.image = nil
 	}
 	c.whole.setup = setup
+	if err := c.checkKind(); err != nil {
+		return err
+	}
 	if c.Configuration != nil {
 		c.whole.setup.Configuration = c.Configuration(ctx)
 	}
@@ -91,7 +94,7 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 		m.Contents.Lacks = "programs: a host that stores it runs an earlier release"
 		return nil
 	}
-	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true}
+	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true, FilesOnly: c.whyFilesOnly()}
 	if m.Spec.Traits().FromImage {
 		err := c.sendImage(ctx, out)
 		m.Format, m.Image = max(m.Format, wholeFormat), c.whole.image

@@ -51,6 +51,9 @@ type SourceProcess interface {
 	// that a dead worker left behind, but does not thaw the tree: Thaw does.
 	Throttle() (Throttle, error)
 	Unthrottle(before string) error
+	// HoldChecks lets a running health check of a container end, and delays further ones until Return or Leave. Call it
+	// once, shortly before the freeze.
+	HoldChecks(ctx context.Context)
 	// Memory opens the memory of a tree that is held by a lazy dump (engine.DumpRequest.Lazy). The caller closes it.
 	Memory() (Memory, error)
 }

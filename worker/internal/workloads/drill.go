@@ -61,6 +61,9 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 		report.Point = cmp.Or(m.Instant, m.Made)
 		report.Age = report.Began.Sub(report.Point)
+		if report.FilesOnly = m.Contents.FilesOnly != ""; report.FilesOnly { // a copy could not be kept apart from this host
+			return errs.New(errs.Refused, "its point is intact, but no copy was started, because the point has only files: %s", m.Contents.FilesOnly)
+		}
 		m.Unmounted, own.here.DrillFiles = m.Spec.Found(), attached.StartFiles(m.Attached)
 		ownNetwork := m.Spec.HasOwnNetwork()
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {

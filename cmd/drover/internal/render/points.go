@@ -64,6 +64,7 @@ func (v Points) WriteText(w io.Writer) {
 	}
 	v.writeLast(w)
 	v.writeLacks(w)
+	v.writeFilesOnly(w)
 	if len(v.Unheard) > 0 {
 		fmt.Fprintf(w, "not asked, for they do not answer: %s\n", strings.Join(v.Unheard, ", "))
 	}
@@ -99,6 +100,17 @@ func (v Points) writeLacks(w io.Writer) {
 	for _, l := range order {
 		fmt.Fprintf(w, "%s: missing in %s up to %s: %s; the restoring host must have them\n",
 			l.workload, Plural(count[l], "point"), Clock(newest[l]), OneLine(l.what))
+	}
+}
+
+// writeFilesOnly names the workloads that have points without processes.
+func (v Points) writeFilesOnly(w io.Writer) {
+	said := map[string]bool{}
+	for _, p := range slices.Concat(v.Points, v.Offsite) {
+		if why := p.Contents.FilesOnly; why != "" && !said[p.Workload] {
+			said[p.Workload] = true
+			fmt.Fprintf(w, "%s: points up to %s have only files, and a recovery starts it afresh: %s\n", p.Workload, Clock(p.Time), OneLine(why))
+		}
 	}
 }
 

@@ -49,7 +49,8 @@ func (e *Source) Run(ctx context.Context, steps ...func(context.Context) error) 
 		}
 	}
 	e.CheckBinds()
-	e.Report.Remarks = e.Findings
+	e.checkHostMounts()
+	e.Report.Remarks, e.Report.Needs.FilesOnly = e.Findings, e.whyNoDump()
 	return e.Report, nil
 }
 
@@ -134,7 +135,7 @@ func (e *Source) CheckBinds() {
 			continue
 		}
 		e.Report.Needs.Paths = append(e.Report.Needs.Paths, m.Source)
-		if m.Has("ro", "rro") || slices.ContainsFunc(spec.Shared(), in) {
+		if m.Has("ro", "rro") || holdsNoData(m.Source) || slices.ContainsFunc(spec.Shared(), in) {
 			e.Note("", "%s does not move: the container gets the target's", m.Source)
 			continue
 		}
@@ -143,7 +144,7 @@ func (e *Source) CheckBinds() {
 			dir = filepath.Dir(dir)
 		}
 		fix := "adopt it with --volume " + dir + " if all of that is the container's, or with --volume " + dir + ":shared if every host has it"
-		if discover.IsSystem(dir) {
+		if discover.IsSystem(dir) || discover.IsSystem(mounts.Resolve(dir)) {
 			fix = dir + " belongs to the host and cannot move: give the container a named volume instead"
 		}
 		e.Refuse(fix+"; or mount it with :ro", "container %s may write this host's %s", e.Report.Needs.Name, m.Source)

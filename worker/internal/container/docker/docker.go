@@ -35,7 +35,10 @@ import (
 // New returns the manager. It does not check that this host has it.
 func New() container.Manager {
 	var m manager
-	return container.Manager{Name: workload.Docker, CgroupMark: "/docker", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m, Projects: m}
+	return container.Manager{
+		Name: workload.Docker, CgroupMark: "/docker", HasCommand: true,
+		Runner: m, Mover: m, Images: m, Restorer: m, Projects: m, HoldChecks: m.holdChecks,
+	}
 }
 
 // manager implements all parts of container.Manager.
@@ -62,6 +65,7 @@ type dockerContainer struct {
 	Config      struct {
 		Image       string
 		Tty         bool
+		Healthcheck healthCheck
 		StopTimeout int
 		StopSignal  container.StopSignal
 		Labels      map[string]string

@@ -14,6 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/linux/proc"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container"
@@ -207,6 +208,9 @@ func (inspector) NetNS(_ *resources.Host, r records.Record) string { return r.Pl
 // Tmpfs implements driver.Inspector. It includes /dev/shm, but not mounts that only mask a directory.
 func (inspector) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, error) {
 	all, err := tmpfs.Own(r.Pid, r.Pids(), r.Place.Container.Shm)
+	if err == nil && len(all) == 0 { // a health check joins the cgroup before it enters the mount namespace
+		all, err = tmpfs.Own(r.Pid, proc.Below(r.Pid), r.Place.Container.Shm)
+	}
 	return slices.DeleteFunc(all, func(o tmpfs.Opened) bool {
 		hides := slices.ContainsFunc(dump.External, func(e string) bool { return strings.HasPrefix(e, "mnt["+o.Inside+"]:") })
 		if hides {

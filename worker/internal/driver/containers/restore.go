@@ -21,7 +21,7 @@ import (
 func (storer) Setup(ctx context.Context, h *resources.Host, r records.Record) (driver.Setup, error) {
 	c, dir := *r.Place.Container, shimDir(h, r.Spec.Name)
 	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec.WithFound(nil))
-	if err := cmp.Or(err, container.Refusal(report.Remarks), makeShim(h, r)); err != nil {
+	if err := cmp.Or(err, container.ColdRefusal(report.Remarks), makeShim(h, r)); err != nil {
 		return driver.Setup{}, err
 	}
 	saved := &container.Saved{Needs: report.Needs}

@@ -296,6 +296,8 @@ func (l sourceTree) Throttle() (tree.Throttle, error) { return throttle(l), l.st
 
 func (l sourceTree) Unthrottle(before string) error { return l.step("unthrottle-" + before) }
 
+func (sourceTree) HoldChecks(context.Context) {}
+
 type throttle struct{ *place }
 
 func (throttle) Before() string { return "as-before" }

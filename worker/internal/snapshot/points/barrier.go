@@ -67,6 +67,19 @@ func (p *Party) Ready(ctx context.Context) (again bool) {
 	return p.laps < mostLaps && s.last.Sub(s.first) > waitedLong
 }
 
+// Prepare follows the last Ready. It calls f, and waits until all trees have. If that has taken long, it returns true: all
+// should make one more round and call Ready again.
+func (p *Party) Prepare(ctx context.Context, f func()) (again bool) {
+	begun := time.Now()
+	if f(); p == nil {
+		return time.Since(begun) > waitedLong
+	}
+	p.laps = mostLaps
+	ready := p.at(p.came)
+	s := p.arrive()
+	return p.wait(ctx, s) && s.last.Sub(ready.last) > waitedLong
+}
+
 // Still signals that the tree is frozen.
 func (p *Party) Still() {
 	if p != nil {

@@ -87,14 +87,18 @@ func (ca *Capturer) checkpoint(
 	report := workerapi.CheckpointReport{Dir: dir.Path(), Final: final}
 	var hold engine.Hold
 	var m snapshot.Manifest
+	var releaseChecks func()
 	c, options, err := ca.BeginCheckpoint(ctx, e, dir)
 	if err == nil {
 		defer c.Close()
+		releaseChecks = c.Driver.Inspector.HoldChecks(ctx, ca.Log, r.Spec, r.Place.Cgroup)
+		defer releaseChecks()
 		hold, m, err = ca.DumpCheckpoint(ctx, e, c, options, final)
 	}
 	// A tree that keeps running need not wait for the digests. Otherwise the checkpoint must be on disk first.
 	if err == nil && final == migration.Running {
 		report.Stats, err = snapshot.Commit(ctx, hold)
+		releaseChecks()
 	}
 	if err == nil {
 		report.Digest, report.Bytes, err = c.Seal(ctx, m)

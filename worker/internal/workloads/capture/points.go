@@ -70,27 +70,39 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	if r, err = ca.withFound(ctx, r, true); err != nil {
 		return nil, err
 	}
-	src, err := ca.Mover.TreeOf(ctx, e, r)
-	if err != nil {
-		return nil, err
-	}
-	t, rounds := &Taker{capturer: ca, e: e}, ca.roundsDir(name)
-	var tracker track.Tracker
-	if err = os.MkdirAll(rounds, 0o700); err == nil {
-		tracker, err = tracking(ctx, "", src, rounds)
-	}
-	if err != nil {
-		err = errs.New(errs.KindOf(err), "track the memory of workload %s: %w", name, err)
-	} else {
-		t.Points, err = snapshot.NewPoints(ca.subject(ctx, r), tracker, func(ctx context.Context) (context.Context, func()) { return ca.whileThawed(ctx, e) })
-	}
-	if err != nil {
-		_ = os.RemoveAll(rounds)
+	t := &Taker{capturer: ca, e: e}
+	if t.Points, err = ca.newPoints(ctx, e, r, tracking); err != nil {
+		_ = os.RemoveAll(ca.roundsDir(name))
 		return nil, err
 	}
 	t.Sharers = t.sharers
 	ca.copied.Store(name, volumes.MemberOf(r.Spec, ""))
 	return t, nil
+}
+
+// newPoints begins to track r's tree, or only its files if it is a container that cannot be dumped.
+func (ca *Capturer) newPoints(ctx context.Context, e *registry.Entry, r records.Record, tracking Tracking) (*snapshot.Points, error) {
+	s := ca.subject(ctx, r)
+	thawed := func(ctx context.Context) (context.Context, func()) { return ca.whileThawed(ctx, e) }
+	report, err := s.Driver.Inspector.Examine(ctx, workload.Status{Name: e.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+	if err != nil {
+		return nil, err
+	}
+	if report != nil && report.Needs.FilesOnly != "" {
+		return snapshot.NewFilePoints(s, thawed)
+	}
+	src, err := ca.Mover.TreeOf(ctx, e, r)
+	if err != nil {
+		return nil, err
+	}
+	var tracker track.Tracker
+	if err = os.MkdirAll(ca.roundsDir(e.Name), 0o700); err == nil {
+		tracker, err = tracking(ctx, "", src, ca.roundsDir(e.Name))
+	}
+	if err != nil {
+		return nil, errs.New(errs.KindOf(err), "track the memory of workload %s: %w", e.Name, err)
+	}
+	return snapshot.NewPoints(s, tracker, thawed)
 }
 
 // roundsDir returns the directory in which the tracker of a workload's restore points may keep images.
@@ -111,16 +123,14 @@ func (t *Taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 	if err := t.capturer.Execs.Disconnect(ctx, t.e.Name); err != nil {
 		return taken, err
 	}
-	if err := t.Begin(ctx, out, with.Ready); err != nil {
-		return taken, err
-	}
-	done, err := t.capturer.lockTree(ctx, t.e, allReaders)
-	if err != nil {
-		return taken, err
+	own := &turn{taker: t, with: with}
+	defer own.end()
+	if err := t.Begin(ctx, out, own.ready); err != nil || own.err != nil {
+		return taken, cmp.Or(err, own.err)
 	}
 	var m snapshot.Manifest
 	err = t.Retry(ctx, func() (err error) { taken, err = t.Freeze(ctx, with, &m); return err })
-	if done(); err == nil {
+	if own.end(); err == nil {
 		err = t.Send(ctx, &m, out)
 		taken.Stops, taken.Stopped = t.Stops()
 		taken.Contents, taken.Started = m.Contents, cmp.Or(t.Record.Began, t.Record.Started)
@@ -149,7 +159,10 @@ func (t *Taker) Freeze(ctx context.Context, with *points.Party, m *snapshot.Mani
 		return taken, err
 	}
 	defer dir.Close()
-	options, err := t.capturer.Dumper.Options(ctx, r)
+	var options engine.Options
+	if !t.FilesOnly() {
+		options, err = t.capturer.Dumper.Options(ctx, r)
+	}
 	if err != nil {
 		with.Fail(err)
 		return taken, err

@@ -3,6 +3,7 @@ package moves
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"drover/engine"
 	"drover/engine/track"
@@ -35,6 +36,7 @@ type sourceTree struct {
 	opts   engine.Options
 	hold   engine.Hold
 	kept   keptPackets
+	checks atomic.Pointer[func()] // ends HoldChecks
 }
 
 // Acquire implements tree.Host. It is idempotent for the same migration.
@@ -169,6 +171,19 @@ func (src *sourceTree) Throttle() (tree.Throttle, error) {
 // Unthrottle implements tree.SourceProcess.
 func (src *sourceTree) Unthrottle(before string) error { return src.group().Unthrottle(before) }
 
+// HoldChecks implements tree.SourceProcess.
+func (src *sourceTree) HoldChecks(ctx context.Context) {
+	release := src.driver.Inspector.HoldChecks(ctx, src.mover.Log, src.rec.Spec, src.rec.Place.Cgroup)
+	src.checks.Store(&release)
+}
+
+// releaseChecks undoes HoldChecks, if that was called.
+func (src *sourceTree) releaseChecks() {
+	if release := src.checks.Swap(nil); release != nil {
+		(*release)()
+	}
+}
+
 // showState changes a source tree's state in memory only. That avoids an fsync in the pause; a restarted worker
 // reads the state from the cgroup.
 func (src *sourceTree) showState(_ context.Context, s workload.State) error {
@@ -184,6 +199,7 @@ func (src *sourceTree) showState(_ context.Context, s workload.State) error {
 func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
 	defer src.kept.close()
 	defer src.mover.Follower.Supervise(src.e)
+	defer src.releaseChecks()
 	return src.settle(ctx, func(r *records.Record) error {
 		if err := r.NotOlder(epoch); err != nil {
 			return err
@@ -221,6 +237,7 @@ func (src *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error 
 // Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (src *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	src.kept.close()
+	src.releaseChecks()
 	return src.settle(ctx, func(r *records.Record) error {
 		src.mover.Attached.Leaving(ctx, *r, src.id)
 		// its migration was begun by an earlier release, or a cold move has left the unit's stop commands in place

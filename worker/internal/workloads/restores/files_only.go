@@ -2,6 +2,7 @@ package restores
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"drover/internal/errs"
@@ -16,16 +17,28 @@ import (
 // StartOnFiles restores only the files of a restore point, and starts the program afresh on them.
 func (rs *Restorer) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
 	began := time.Now()
+	var notes []string
 	st, err := rs.RestoreAs(ctx, name, req.Dir, migration.Running, req.Epoch, req.Key, func(m *snapshot.Manifest) error {
 		m.FilesOnly, m.KeepStopped = true, nil
+		if why := m.Contents.FilesOnly; why != "" {
+			notes = []string{"it was started afresh, because its point has only files: " + why}
+		}
 		return m.IsOf(name, "restore point "+req.Dir)
 	})
 	if err != nil {
 		return st, err
 	}
 	now := rs.Follower.AwaitStart(ctx, rs.Registry.Entry(name), nil, began)
-	now.Notes = st.Notes
+	now.Notes = slices.Concat(notes, st.Notes)
 	return now, nil
+}
+
+// checkProcesses fails if the processes are to be restored from a point that has none.
+func checkProcesses(m snapshot.Manifest) error {
+	if m.FilesOnly || m.Contents.FilesOnly == "" {
+		return nil
+	}
+	return workerapi.Unrestorable(errs.New(errs.Refused, "the restore point of %s has only its files: %s", m.Spec.Name, m.Contents.FilesOnly))
 }
 
 // mayStartAfresh fails if nothing on this host knows how to start the workload that r is about to restore.

@@ -84,6 +84,9 @@ func (rs *Restorer) RestoreAs(
 	if err := as(&m); err != nil {
 		return workload.Status{}, err
 	}
+	if err := checkProcesses(m); err != nil {
+		return workload.Status{}, err
+	}
 	if err := m.RestorableBy(rs.Features(ctx)); err != nil && !m.FilesOnly {
 		return workload.Status{}, workerapi.Unrestorable(err)
 	}
