@@ -19,6 +19,7 @@ import (
 	"drover/coordinator/internal/networks"
 	"drover/coordinator/internal/plans"
 	"drover/coordinator/internal/preparation"
+	"drover/coordinator/internal/projects"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/internal/recovery"
 	"drover/coordinator/internal/site"
@@ -38,6 +39,7 @@ type lead struct {
 	networks     *networks.Networks
 	heartbeats   *heartbeats.Receiver
 	protection   *protection.Protector
+	projects     *projects.Projects
 	archive      *archive.Archive
 	recovery     *recovery.Recovery
 	sites        *site.Sites
@@ -61,6 +63,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.networks = networks.New(n, l.fleet)
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
+	l.projects = &projects.Projects{Node: n, Discovery: l.discovery}
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
 	l.archive = archive.New(n, l.fleet, l.protection)
 	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching

@@ -26,6 +26,9 @@ var _ api.Calls = service{}
 func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
 	return asLeader(s.Coordinator, func(l *lead) (api.Workload, error) {
 		w, err := l.lifecycle.Start(ctx, req)
+		if err == nil {
+			w, err = l.projects.Join(ctx, w)
+		}
 		if err == nil && w.Spec.Network != "" { // its clients may try it at once, through any host
 			l.networks.Await(ctx)
 		}

@@ -51,12 +51,20 @@ func parseAddresses(list string) (addresses, error) {
 // assign puts each address into the spec of its service. It fails if a name is neither that of a service to adopt, nor
 // that of a workload that has the address already.
 func (given addresses) assign(ctx context.Context, c *cluster, found []api.Unmanaged) error {
-	specs := map[string]api.Service{}
+	specs, projects := map[string]api.Service{}, map[string][]api.Service{}
 	for _, u := range found {
 		for _, s := range u.Services {
 			if adoptable(s) {
 				specs[s.Spec.Name] = s
 			}
+			if adoptable(s) && s.Project != "" {
+				projects[s.Set] = append(projects[s.Set], s)
+			}
+		}
+	}
+	for set, services := range projects {
+		if specs[set].Spec == nil {
+			specs[set], _ = bestForAddress(services, given[set])
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
@@ -67,7 +75,7 @@ func (given addresses) assign(ctx context.Context, c *cluster, found []api.Unman
 			}
 			continue
 		}
-		switch w, err := c.Workload(ctx, name); {
+		switch w, err := c.workloadOrSet(ctx, name); {
 		case errs.KindOf(err) == errs.NotFound:
 			return errs.New(errs.NotFound, "--address names %s, but no service would be adopted under that name", name).
 				WithNext("drover adopt --all --dry-run shows the names")
@@ -75,7 +83,7 @@ func (given addresses) assign(ctx context.Context, c *cluster, found []api.Unman
 			return err
 		case w.Spec.Address != given[name]:
 			return errs.New(errs.Conflict, "%s is a workload already, and does not have the address %s", name, given[name]).
-				WithNext("drover update %s --address %s", name, given[name])
+				WithNext("drover update %s --address %s", w.Name, given[name])
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/labels"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -21,6 +23,8 @@ import (
 type adoptAll struct {
 	on, dry   bool
 	addresses addresses
+	// projectFallback is the fallback of the containers of compose projects.
+	projectFallback workload.Fallback
 }
 
 func (o *adoptAll) add(flags *pflag.FlagSet) {
@@ -102,15 +106,19 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 			case ctx.Err() != nil:
 				continue
 			default:
-				s.Spec.Fallback = like.Spec.Fallback
-				if err := a.adoptFound(ctx, c, like, u, s); err != nil {
+				req := like
+				if s.Project != "" {
+					req.Spec.Fallback = o.projectFallback
+				}
+				s.Spec.Fallback = req.Spec.Fallback
+				if err := a.adoptFound(ctx, c, req, u, s); err != nil {
 					one.Result, one.Error, one.Next, failures = resultFailed, err.Error(), errs.NextOf(err), failures+1
 				}
 			}
 			done = append(done, one)
 		}
 	}
-	unknown := allKnown(all)
+	unknown := cmp.Or(done.markProjects(ctx, c), allKnown(all))
 	if len(done) > 0 || unknown == nil || a.json {
 		if err := a.Show(done); err != nil {
 			return err

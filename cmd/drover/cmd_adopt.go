@@ -20,7 +20,9 @@ var pageAdopt = page{
 
 Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
---all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS here, once for each service that other machines reach. See docs/discovery.md.
+--all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach. See docs/discovery.md.
+
+NAME alone adopts the compose project of that name, on whichever host runs it. Its containers become the set NAME, with --fallback cold, and those that start later join by themselves. --address goes to one that publishes a port. See docs/compose.md.
 
 Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by supervisord, runit or s6, which would start a second copy after a move.
 
@@ -33,7 +35,7 @@ A tree in the host's namespaces needs a target where its ports are free and the 
 drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
 drover adopt --all --dry-run`,
 	exits: exits{
-		errs.NotFound: "there is no such host, process, cgroup, unit or container",
+		errs.NotFound: "there is no such host, process, cgroup, unit, container or compose project",
 		errs.Conflict: "the name is taken, or the tree is already a workload",
 		errs.Refused:  "the tree is a kernel thread, part of drover, under another service manager, or an unsupported container",
 	},
@@ -47,15 +49,22 @@ func (a *app) cmdAdopt() *cobra.Command {
 	var labelled labels.Set
 	cmd := a.command(pageAdopt, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := all.check(cmd, args, tree.given.Address); err != nil || all.on {
+		if err := all.check(cmd, args, tree.given.Address); err != nil || all.on || namesProject(cmd) {
 			return err
 		}
 		spec, err = tree.spec(args[0])
 		return err
 	}
-	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		like := api.RunRequest{Spec: tree.given, Host: tree.host, Group: group, Labels: labelled}
+		if all.projectFallback = like.Spec.Fallback; !cmd.Flags().Changed("fallback") {
+			all.projectFallback = workload.MoveCold
+		}
 		if all.on {
-			return a.adoptEverything(ctx, c, api.RunRequest{Spec: tree.given, Host: tree.host, Group: group, Labels: labelled}, all)
+			return a.adoptEverything(ctx, c, like, all)
+		}
+		if like.Spec.Fallback = all.projectFallback; namesProject(cmd) {
+			return a.adoptProject(ctx, c, args[0], like)
 		}
 		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
 		if errs.KindOf(err) == errs.NotFound && errs.NextOf(err) == "drover hosts" && !cmd.Flags().Changed("host") {

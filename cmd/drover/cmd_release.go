@@ -15,7 +15,7 @@ var (
 	pageRelease = page{
 		use:   "release [WORKLOAD]",
 		short: "stop managing adopted services, and leave them running",
-		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away.
+		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away. The name of a set or compose project releases all its members.
 
 Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.
 
@@ -54,6 +54,9 @@ func (a *app) cmdRelease() *cobra.Command {
 			return a.releaseEverything(ctx, c, dry)
 		}
 		name := args[0]
+		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+			return a.releaseSet(ctx, c, set)
+		}
 		stays, err := c.Release(ctx, name)
 		if err != nil {
 			return err

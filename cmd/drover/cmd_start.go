@@ -17,7 +17,7 @@ var (
 	pageStart = page{
 		use:   "start WORKLOAD",
 		short: "start a workload that has ended",
-		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager.
+		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. The name of a set or compose project starts all its members.
 
 Nothing happens if the workload runs. To continue from a restore point instead, use drover recover.`,
 		example: `drover start job
@@ -30,7 +30,7 @@ drover stop job && drover start job`,
 	pageRestart = page{
 		use:   "restart WORKLOAD",
 		short: "end a workload's tree and start another",
-		long:  `Ends the workload's tree as drover stop does, and starts another as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A workload that has ended is only started.`,
+		long:  `Ends the workload's tree as drover stop does, and starts another as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A workload that has ended is only started. The name of a set or compose project stops all its members, and then starts them.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,
@@ -39,6 +39,9 @@ drover restart job --grace 1m`,
 
 func (a *app) cmdStart() *cobra.Command {
 	return a.command(pageStart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+			return a.startSet(ctx, c, set)
+		}
 		return a.showStarted(c.StartWorkload(ctx, name))
 	}))
 }
@@ -46,6 +49,12 @@ func (a *app) cmdStart() *cobra.Command {
 func (a *app) cmdRestart() *cobra.Command {
 	var grace time.Duration
 	cmd := a.command(pageRestart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+			if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
+				return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start %s starts the members that were stopped", name)
+			}
+			return a.startSet(ctx, c, set)
+		}
 		return a.showStarted(c.RestartWorkload(ctx, name, grace))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return checkGrace(cmd, grace) }

@@ -16,7 +16,7 @@ import (
 var pageStop = page{
 	use:   "stop WORKLOAD",
 	short: "terminate a workload",
-	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does.
+	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 
@@ -41,6 +41,12 @@ func (a *app) cmdStop() *cobra.Command {
 		return checkGrace(cmd, grace)
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+			if err := a.stopSet(ctx, c, set, signal, grace); err != nil {
+				return err
+			}
+			return a.showSet(ctx, c, set.Name)
+		}
 		w, err := c.Stop(ctx, name, signal, grace)
 		if err != nil {
 			return err

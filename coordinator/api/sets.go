@@ -5,6 +5,10 @@ import "drover/internal/errs"
 // SetLabel is the label that puts workloads into a set. Those with the same value on one host move together.
 const SetLabel = "drover/set"
 
+// ProjectLabel has the name of a workload's compose project, if that was adopted as a whole. The project's further
+// containers then join the set by themselves.
+const ProjectLabel = "drover/project"
+
 // MaxSet is how many workloads can move together.
 const MaxSet = 32
 

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"net/netip"
+
 	"drover/internal/model/workload"
 )
 
@@ -23,6 +25,9 @@ type Service struct {
 	Ports []string    `json:"ports,omitempty"` // as "80", "127.0.0.1:6379" or "53/udp"
 	// Find identifies the service in a spec that adopts it. It is zero if drover has no driver for the service.
 	Find workload.Find `json:"find,omitzero"`
+	// Project is the compose project of a container, and Published are the host's ports that lead to such a container.
+	Project   string           `json:"project,omitempty" since:"9"`
+	Published []netip.AddrPort `json:"published,omitempty" since:"9"`
 }
 
 // Examined is the doctor's inspection of one tree that is not adopted.

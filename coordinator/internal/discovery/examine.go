@@ -32,6 +32,10 @@ func (d *Discovery) Discover(ctx context.Context, q api.UnmanagedQuery) ([]api.U
 			return known || slices.ContainsFunc(s.Left, func(f record.LeftFiles) bool { return f.Name == name && f.Host != host })
 		})
 	})
+	if d.nameProjects(all); q.Project != "" {
+		keepProject(all, q.Project)
+		return all, nil
+	}
 	var inspections errgroup.Group
 	inspections.SetLimit(examinedAtOnce)
 	for _, u := range all {
@@ -136,6 +140,9 @@ func (d *Discovery) checkTargets(ctx context.Context, host string, names []strin
 		} else if w, err := d.node.Workload(name); err == nil {
 			adopted, set = append(adopted, name), cmp.Or(set, w.Labels[api.SetLabel])
 		}
+	}
+	for _, t := range trees { // a compose project gives the set its name
+		set = cmp.Or(set, byName[t.Spec.Name].Set)
 	}
 	prediction, err := d.moves.PredictDrain(ctx, host, trees, adopted)
 	for _, t := range trees {

@@ -53,6 +53,10 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		for _, job := range st.Jobs[:min(len(st.Jobs), maxProblems)] {
 			hb.Workloads[i].Jobs = append(hb.Workloads[i].Jobs, base.Short(job))
 		}
+		if p := st.Project; p != nil {
+			hb.Workloads[i].Project = &workload.Project{Name: base.Short(p.Name), Grew: p.Grew, Done: p.Done}
+			hb.Workloads[i].Project.After = slices.DeleteFunc(slices.Clone(p.After[:min(len(p.After), api.MaxSet)]), func(name string) bool { return !known(name) })
+		}
 		if st.Points != nil {
 			said := *st.Points
 			said.Late, said.Failing = base.Short(said.Late), boundFailures(said.Failing)
@@ -74,7 +78,7 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 // release's, becomes reason.RepairFailed, because views and plans act on some codes.
 func boundProblems(all []reason.Reason) (out []reason.Reason) {
 	for _, p := range all[:min(len(all), maxProblems)] {
-		if p.Code != reason.NetworkOverlaps && p.Code != reason.StartFilesDiffer {
+		if !slices.Contains([]string{reason.NetworkOverlaps, reason.StartFilesDiffer, reason.ServiceDown, reason.ServiceStopped}, p.Code) {
 			p.Code = reason.RepairFailed
 		}
 		out = append(out, reason.Reason{Code: p.Code, Text: base.Short(p.Text), Since: p.Since, Command: base.Short(p.Command)})

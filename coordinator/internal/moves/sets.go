@@ -259,6 +259,9 @@ func (mv *Moves) checkTogether(s *set, to string) (all []workerapi.Finding) {
 			}
 		}
 	}
+	if most := 3; len(how) > most {
+		how = append(how[:most], fmt.Sprintf("and %d more such ties", len(how)-most))
+	}
 	if len(unasked) > 0 {
 		refuse(first.Owner, fmt.Sprintf("move them together: drover migrate %s --to %s --with %s", first.Name, to, strings.Join(others, ",")),
 			"it would leave %s behind: %s", strings.Join(unasked, " and "), strings.Join(how, "; "))

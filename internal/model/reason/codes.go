@@ -18,6 +18,9 @@ const (
 	GroupNotApart     = "group-not-apart"
 	SetApart          = "set-apart"
 	SetUnprotected    = "set-unprotected"
+	ServiceDown       = "service-down"
+	ServiceStopped    = "service-stopped"
+	ServiceNotAdopted = "service-not-adopted"
 	HostInUse         = "host-in-use"
 	ConnectionsPass   = "connections-pass"
 	AddressUnsettled  = "address-unsettled"
@@ -144,6 +147,9 @@ var Codes = []struct{ Code, Meaning string }{
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
 	{SetApart, "Members of a set live on different hosts, so they may not reach each other."},
 	{SetUnprotected, "Only some members of a set are protected, or recovered automatically, so a recovery would bring back a part."},
+	{ServiceDown, "A service of a compose project has failed, does not start, restarts again and again, or is unhealthy."},
+	{ServiceStopped, "A service of a compose project was stopped or removed with docker."},
+	{ServiceNotAdopted, "A compose project has a new container that cannot become a member of its set."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{ConnectionsPass, "Connections of a workload that is elsewhere pass through the host, and would break with it."},
 	{AddressUnsettled, "The network outside still delivers an announced address to the host that its workload has left."},

@@ -39,8 +39,12 @@ func (s Spec) WithJobs(entries []string) Spec {
 }
 
 func (s Spec) checkJobs() error {
+	kinds := []string{".timer", ".socket", ".path"}
+	if manager, _ := s.Container(); manager == Docker { // the unit of a compose project
+		kinds = append(kinds, ".service")
+	}
 	for _, name := range slices.Concat(s.JobNames()) {
-		isUnit := slices.Contains([]string{".timer", ".socket", ".path"}, path.Ext(name)) && len(name) < 256 && name[0] != '.' &&
+		isUnit := slices.Contains(kinds, path.Ext(name)) && len(name) < 256 && name[0] != '.' &&
 			!strings.ContainsFunc(name, func(r rune) bool {
 				return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(`:-_.\@`, r)
 			}) && !strings.Contains(name, "@.")

@@ -199,6 +199,8 @@ type Status struct {
 	Stale []string `json:"stale,omitempty" since:"7"`
 	// Jobs names the jobs that follow the workload.
 	Jobs []string `json:"jobs,omitempty" since:"9"`
+	// Project is set for a container of a compose project.
+	Project *Project `json:"project,omitempty" since:"9"`
 	// Notes are the host's findings about a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }

@@ -24,6 +24,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/container/project"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -47,6 +48,8 @@ type Container struct {
 	Home        string   `json:"home,omitempty"` // the manager's directory for it, on a disk
 	Networks    []string `json:"networks,omitempty"`
 	Definitions []string `json:"definitions,omitempty"` // the files of its compose project
+	// Compose is zero unless the container runs a service of a compose project.
+	Compose project.Service `json:"compose,omitzero"`
 	// Pod is set for a container of a pod, as are Manager, Name and Home.
 	Pod *Pod `json:"pod,omitempty"`
 

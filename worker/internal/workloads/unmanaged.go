@@ -68,7 +68,7 @@ func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error)
 			h.here.Log.Warn("cannot name the containers of a manager", "manager", m.Name, "error", err)
 		}
 	}
-	return host.Services(), nil
+	return h.withProjects(ctx, host.Services()), nil
 }
 
 // Locate returns the status that the running tree of spec would have if it were adopted. It changes nothing.

@@ -71,7 +71,7 @@ func (v Workloads) bySet() (rows Workloads) {
 		case members[0].Name == w.Name:
 			rows = append(rows, Set{name, members}.total())
 			for _, m := range members {
-				m.Name, m.Labels = "  "+m.Name, m.Labels.With(nil, api.SetLabel)
+				m.Name, m.Labels = "  "+m.Name, m.Labels.With(nil, api.SetLabel, api.ProjectLabel)
 				rows = append(rows, m)
 			}
 		}

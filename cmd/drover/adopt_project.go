@@ -1,0 +1,186 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/model/labels"
+	"drover/internal/model/workload"
+)
+
+// namesProject reports whether an adoption has none of the flags that select one tree, or that apply only to one.
+func namesProject(cmd *cobra.Command) bool {
+	return !slices.ContainsFunc([]string{"pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "job"}, cmd.Flags().Changed)
+}
+
+// composeProject is a compose project on one host.
+type composeProject struct {
+	name, host string
+	members    []api.Workload
+	fresh      []api.Service // its running containers that are no workloads
+}
+
+// findProject returns a project, on a host or on the only one that has it.
+func findProject(ctx context.Context, c *cluster, name, host string) (composeProject, error) {
+	q := api.UnmanagedQuery{Project: name}
+	if host != "" {
+		q.Hosts = []string{c.HostName(ctx, host)}
+	}
+	found, err := c.Discover(ctx, q)
+	if err != nil {
+		return composeProject{}, err
+	}
+	workloads, err := c.Workloads(ctx)
+	if err != nil {
+		return composeProject{}, err
+	}
+	var p composeProject
+	var hosts []string
+	for _, u := range found {
+		here := composeProject{name: name, host: u.Host, members: projectMembers(workloads, name, u.Host)}
+		here.fresh = slices.DeleteFunc(u.Services, func(s api.Service) bool {
+			return s.Project != name || !adoptable(s) || slices.ContainsFunc(here.members, func(w api.Workload) bool { return w.Spec.Find == s.Find })
+		})
+		if len(here.members)+len(here.fresh) > 0 {
+			p, hosts = here, append(hosts, u.Host)
+		}
+	}
+	moved := slices.IndexFunc(workloads, func(w api.Workload) bool { return w.Labels[api.ProjectLabel] == name })
+	switch {
+	case len(hosts) > 1:
+		return p, errs.New(errs.Invalid, "a compose project %s runs on several hosts: %s", name, errs.List(hosts)).WithNext("add --host %s, or another of them", hosts[0])
+	case len(hosts) == 1:
+		return p, nil
+	case allKnown(found) != nil:
+		return p, allKnown(found)
+	case moved >= 0:
+		return composeProject{name: name, host: workloads[moved].Owner, members: projectMembers(workloads, name, workloads[moved].Owner)}, nil
+	}
+	return p, errs.New(errs.NotFound, "no compose project %s runs on %s", name, cmp.Or(host, "any host")).
+		WithNext("drover discover lists what runs; select any other tree by exactly one of --pid, --cgroup, --unit and --container")
+}
+
+func projectMembers(all []api.Workload, project, host string) []api.Workload {
+	return slices.DeleteFunc(slices.Clone(all), func(w api.Workload) bool {
+		return w.Owner != host || cmp.Or(w.Status.ProjectName(), w.Labels[api.ProjectLabel]) != project
+	})
+}
+
+// bestForAddress returns the service that other machines most likely reach at an address, and whether it publishes a port
+// there. all is not empty.
+func bestForAddress(all []api.Service, address string) (best api.Service, publishes bool) {
+	const anyPort, webPort, ownPort = 2, 3, 4
+	prefix, _ := netip.ParsePrefix(address) // a cluster network chooses one later
+	rank := func(s api.Service) int {
+		n := min(1, len(s.Ports))
+		for _, at := range s.Published {
+			switch {
+			case at.Addr() == prefix.Addr():
+				n = ownPort
+			case !at.Addr().IsUnspecified():
+			case at.Port() == 80 || at.Port() == 443:
+				n = max(n, webPort)
+			default:
+				n = max(n, anyPort)
+			}
+		}
+		return n
+	}
+	best = slices.MaxFunc(all, func(a, b api.Service) int { return rank(a) - rank(b) })
+	return best, rank(best) >= anyPort
+}
+
+// addressed returns the container that is to get the address of given, or "" if none is.
+func (p composeProject) addressed(given workload.Spec) (string, error) {
+	if given.Address+given.Network == "" || slices.ContainsFunc(p.members, func(w api.Workload) bool {
+		return w.Spec.Network == given.Network && (given.Network != "" || w.Spec.Address == given.Address)
+	}) {
+		return "", nil
+	}
+	if len(p.fresh) > 0 {
+		if best, publishes := bestForAddress(p.fresh, given.Address); publishes || len(p.members) == 0 {
+			return best.Name, nil
+		}
+	}
+	flag := "--address " + given.Address
+	if given.Network != "" {
+		flag = "--network " + given.Network
+	}
+	return "", errs.New(errs.Conflict, "project %s is adopted already, without that address", p.name).
+		WithNext("give it to the member that publishes a port: drover update MEMBER %s", flag)
+}
+
+// adoptProject adopts the running containers of a compose project. Each gets the rest of like too, and one its address.
+func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like api.RunRequest) error {
+	trial := like.Spec.Addressed(workload.Spec{})
+	trial.Name, trial.Kind, trial.Find.Container, trial.FindVolumes = "project", workload.Adopt, "docker:"+name, true
+	if err := trial.Validate(); err != nil {
+		return err
+	}
+	p, err := findProject(ctx, c, name, like.Host)
+	if err != nil {
+		return err
+	}
+	addressed, err := p.addressed(like.Spec)
+	if err != nil {
+		return err
+	}
+	for _, s := range p.fresh {
+		req := like
+		if s.Spec.Address = trial.Address; s.Name != addressed {
+			s.Spec.Address, req.Spec.Network, req.Spec.Link, req.Spec.Publish = "", "", "", nil
+		}
+		a.Say("adopting %s on %s", s.Spec.Name, p.host)
+		if err := a.adoptFound(ctx, c, req, api.Unmanaged{Host: p.host}, s); err != nil {
+			return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", name, err).
+				WithNext("%s; then repeat this command", cmp.Or(errs.NextOf(err), "fix that"))
+		}
+	}
+	set, err := markWhole(ctx, c, name, p.host, like.Labels)
+	if err != nil {
+		return err
+	}
+	members, err := membersOf(ctx, c, set)
+	if err != nil {
+		return err
+	}
+	return a.Show(render.Set{Name: set, Members: members})
+}
+
+// markWhole labels the workloads of a project on a host as adopted as a whole, and returns the name of their set.
+func markWhole(ctx context.Context, c *cluster, project, host string, more labels.Set) (set string, err error) {
+	all, err := c.Workloads(ctx)
+	if err != nil {
+		return "", err
+	}
+	var req api.LabelRequest
+	for _, w := range projectMembers(all, project, host) {
+		set, req.Workloads = cmp.Or(set, w.Labels[api.SetLabel]), append(req.Workloads, w.Name)
+	}
+	req.Set = labels.Set{api.SetLabel: cmp.Or(set, project), api.ProjectLabel: project}.With(more)
+	return req.Set[api.SetLabel], c.Label(ctx, req)
+}
+
+// markProjects calls markWhole for each project of which every container has been adopted.
+func (v adoptions) markProjects(ctx context.Context, c *cluster) (err error) {
+	whole := map[[2]string]bool{}
+	for _, one := range v {
+		if key := [2]string{one.Project, one.Host}; one.Project != "" && !one.Kept {
+			soFar, seen := whole[key]
+			whole[key] = (soFar || !seen) && one.Result == resultAdopted
+		}
+	}
+	for key, is := range whole {
+		if is && err == nil {
+			_, err = markWhole(ctx, c, key[0], key[1], nil)
+		}
+	}
+	return err
+}

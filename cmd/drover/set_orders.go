@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+)
+
+// namedSet returns the set that a user means by NAME or set/NAME. It has no members if a workload is meant, or nothing.
+func (c *cluster) namedSet(ctx context.Context, typed string) render.Set {
+	name, isSet := strings.CutPrefix(typed, "set/")
+	if !isSet {
+		if _, err := c.Workload(ctx, name); err == nil || errs.KindOf(err) != errs.NotFound && errs.KindOf(err) != errs.Invalid {
+			return render.Set{}
+		}
+	}
+	members, _ := membersOf(ctx, c, name) // the command's own call reports a failure
+	return render.Set{Name: name, Members: members}
+}
+
+// meantToRun returns the members without those that compose has no more use for.
+func meantToRun(set render.Set) []api.Workload {
+	return slices.DeleteFunc(slices.Clone(set.Members), func(w api.Workload) bool {
+		return w.Status.End.IsCarried() || w.Status.Project != nil && w.Status.Project.Done
+	})
+}
+
+// stopSet stops the members of a set, each before those that it depends on.
+func (a *app) stopSet(ctx context.Context, c *cluster, set render.Set, signal int, grace time.Duration) error {
+	depth := func(w api.Workload) int {
+		if w.Status.Project == nil {
+			return 0
+		}
+		return len(w.Status.Project.After)
+	}
+	members := meantToRun(set)
+	slices.SortStableFunc(members, func(a, b api.Workload) int { return depth(b) - depth(a) })
+	for _, w := range members {
+		a.Say("stopping %s", w.Name)
+		if _, err := c.Stop(ctx, w.Name, signal, grace); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startSet orders the start of all members at once, and shows the set. Their host keeps to the order of depends_on.
+func (a *app) startSet(ctx context.Context, c *cluster, set render.Set) error {
+	var starts errgroup.Group
+	for _, w := range meantToRun(set) {
+		a.Say("starting %s", w.Name)
+		starts.Go(func() error { _, err := c.StartWorkload(ctx, w.Name); return err })
+	}
+	if err := starts.Wait(); err != nil {
+		return err
+	}
+	return a.showSet(ctx, c, set.Name)
+}
+
+func (a *app) showSet(ctx context.Context, c *cluster, name string) error {
+	v, err := findSet(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	return a.Show(v)
+}
+
+// releaseSet releases all members of a set. It checks each before it releases any.
+func (a *app) releaseSet(ctx context.Context, c *cluster, set render.Set) error {
+	for _, w := range set.Members {
+		if w.Protection != nil {
+			return errs.New(errs.Conflict, "%s is protected, and its restore points would go", w.Name).WithNext("drover unprotect set/%s, then repeat the command", set.Name)
+		}
+		if _, err := c.Calls().HandBack(ctx, w.Name, api.HandBackRequest{DryRun: true}); err != nil {
+			return err
+		}
+	}
+	v := render.Removed{Confirmation: render.Confirmation{Done: "released", Name: set.Name}, Workload: set.Name}
+	for _, w := range set.Members {
+		a.Say("releasing %s", w.Name)
+		stays, err := c.Release(ctx, w.Name)
+		if err != nil {
+			return err
+		}
+		if v.Files = append(v.Files, stays.Files...); stays.Address != "" {
+			v.Address = stays.Address
+		}
+	}
+	return a.Show(v)
+}
