@@ -50,8 +50,7 @@ type EndedContainer struct {
 	ID      string          `json:"id"`
 	Image   string          `json:"image"` // it includes the container's writable layer
 	Restart string          `json:"restart,omitempty"`
-	Joins   string          `json:"joins,omitempty"` // the name of the container whose network it uses
-	Records json.RawMessage `json:"records"`         // the manager's own
+	Records json.RawMessage `json:"records"` // the manager's own
 }
 
 // ImageIDs returns r.Images. r may be nil.

@@ -35,6 +35,8 @@ type Model struct {
 	Images   []string // by their names
 	Mounts   []Mount
 	Contexts []string // the directories from which images are built
+	// Services has each service as compose has printed it.
+	Services map[string]json.RawMessage
 	// Err says why the model may be incomplete.
 	Err error
 }
@@ -135,6 +137,7 @@ func (m *Model) parse(project string, out []byte) error {
 	if err := json.Unmarshal(bytes.ReplaceAll(out, []byte("$$"), []byte("$")), &config); err != nil {
 		return fmt.Errorf("its answer cannot be read: %w", err)
 	}
+	_ = json.Unmarshal(out, &struct{ Services *map[string]json.RawMessage }{&m.Services}) // it has just been read
 	for name, s := range config.Services {
 		if m.Images = append(m.Images, cmp.Or(s.Image, project+"-"+name)); filepath.IsAbs(s.Build.Context) {
 			m.Contexts = append(m.Contexts, filepath.Clean(s.Build.Context))

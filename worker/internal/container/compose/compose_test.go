@@ -15,6 +15,9 @@ func TestTheModelHasImagesMountsAndContexts(t *testing.T) {
 		{"type": "bind", "source": "/srv/$$hop/conf/", "read_only": true}, {"type": "volume", "source": "data"}]}},
 		"secrets": {"a": {"file": "/srv/key"}, "b": {"environment": "B"}}}`))
 	want := Model{Images: []string{"shop-web"}, Contexts: []string{"/srv/$hop/web"}, Mounts: []Mount{{"/srv/$hop/conf", true, false}, {"/srv/key", true, true}}}
+	if want.Services = m.Services; m.Services["web"] == nil {
+		t.Error("it lacks the service's text")
+	}
 	if diff := cmp.Diff(want, m); diff != "" || err != nil || m.parse("shop", []byte("services:")) == nil {
 		t.Error(diff, err)
 	}

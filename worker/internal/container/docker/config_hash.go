@@ -7,12 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/startguard"
@@ -37,32 +34,11 @@ func (i dockerContainer) hashedText(ctx context.Context, c container.Container) 
 	if text, _ := startguard.ReadNote(c.Home, hashedNote); want == "" || configHash(text) == want { // there may be no note
 		return text
 	}
-	text := findHashed(printedService(ctx, i.Config.Labels), i.HostConfig.NetworkMode, want)
+	text := findHashed(projectIn(i.Config.Labels).Model(ctx).Services[i.Config.Labels["com.docker.compose.service"]], i.HostConfig.NetworkMode, want)
 	if text != "" {
 		_ = startguard.WriteNote(c.Home, hashedNote, text) // it only saves time
 	}
 	return text
-}
-
-// printedService returns a container's service as `docker compose config` prints it, or nil.
-func printedService(ctx context.Context, labels map[string]string) json.RawMessage {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	dir, service := labels[projectLabel+".working_dir"], labels["com.docker.compose.service"]
-	args := []string{"compose", "--project-name", labels[projectLabel], "--project-directory", dir}
-	for _, path := range definitionsIn(labels) {
-		args = append(args, "--file", startguard.CurrentPath(path))
-	}
-	for _, path := range filesIn(labels[projectLabel+".environment_file"]) {
-		args = append(args, "--env-file", path)
-	}
-	cmd := exec.CommandContext(ctx, "docker", append(args, "config", "--format", "json", "--", service)...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=/root", "PWD=" + dir}, time.Second
-	var printed struct{ Services object }
-	if out, err := cmd.Output(); err != nil || json.Unmarshal(out, &printed) != nil {
-		return nil
-	}
-	return printed.Services[service]
 }
 
 // findHashed returns the form of a printed service that has a hash, or "". Releases of compose leave out different keys.

@@ -59,8 +59,10 @@ func (d manager) exportProject(ctx context.Context, i dockerContainer, r *contai
 	for name, image := range images {
 		rest.Names[name], rest.Images = image.ID, append(rest.Images, image.ID)
 	}
+	joins := func(l dockerListed) int { return strings.Count(l.HostConfig.NetworkMode, joinPrefix) }
+	slices.SortStableFunc(p.ended, func(a, b dockerListed) int { return joins(a) - joins(b) }) // a network's owner is created first
 	for _, l := range p.ended {
-		switch ended, err := d.exportEnded(ctx, l.ID, p); {
+		switch ended, err := d.exportEnded(ctx, l.ID); {
 		case err == nil:
 			rest.Ended, rest.Images = append(rest.Ended, ended), append(rest.Images, ended.Image)
 		case !container.IsMissing(err): // else it, its image or its network was removed, and it could not start here either
@@ -81,12 +83,15 @@ func isRetired(definitions []string) bool {
 	return slices.ContainsFunc(definitions, func(path string) bool { return startguard.CurrentPath(path) != path })
 }
 
-func (d manager) exportEnded(ctx context.Context, id string, p parts) (e container.EndedContainer, err error) {
+func (d manager) exportEnded(ctx context.Context, id string) (e container.EndedContainer, err error) {
 	all, err := d.describe(ctx, id)
 	if err != nil {
 		return e, err
 	}
 	c, err := d.container(ctx, all.is)
+	if err == nil {
+		err = d.noteNeighbours(ctx, c, &all)
+	}
 	if err != nil {
 		return e, err
 	}
@@ -95,11 +100,6 @@ func (d manager) exportEnded(ctx context.Context, id string, p parts) (e contain
 	e.Restart, failed[1] = startguard.ReadNote(c.Home, startguard.PolicyNote)
 	e.Image, failed[2] = d.imageWithLayer(ctx, all.is)
 	e.ID, e.Restart = id, cmp.Or(all.is.HostConfig.RestartPolicy.String(), e.Restart)
-	for _, l := range p.host {
-		if all.is.HostConfig.NetworkMode == "container:"+l.ID {
-			e.Joins = l.name()
-		}
-	}
 	return e, cmp.Or(failed[:]...)
 }
 

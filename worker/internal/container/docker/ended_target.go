@@ -102,6 +102,12 @@ func (d manager) createEnded(ctx context.Context, e container.EndedContainer, pr
 			return "", err
 		}
 	}
+	if from.NetworkOf != "" {
+		owner, err := d.inspect(ctx, from.NetworkOf)
+		if from.ownerID = owner.ID; err != nil {
+			return "", err
+		}
+	}
 	networking.Lock()
 	defer networking.Unlock()
 	image := "sha256:" + e.Image
@@ -134,16 +140,15 @@ func (d manager) setAside(ctx context.Context, id string) error {
 func (d manager) endedLinksLocked(ctx context.Context, r dockerRecords) (map[string]object, error) {
 	links := map[string]object{}
 	for _, n := range r.Networks {
-		had := r.raw.NetworkSettings.Networks[n.Name]
-		if links[n.Name] = had.only("Aliases", "Links", "DriverOpts", "GwPriority"); r.is.HostConfig.Annotations[plannedNote] == "" {
-			maps.Copy(links[n.Name], had.only("IPAMConfig"))
+		h, err := d.host(ctx)
+		if _, exists := h.network(n.Name); err == nil && !exists && d.makeNetwork(ctx, n, false) != nil { // its subnet is taken
+			err = d.makeElsewhere(ctx, h, n, r.Networks)
 		}
-		if _, err := d.network(ctx, n.Name); container.IsMissing(err) && d.makeNetwork(ctx, n, false) != nil {
-			n.IPAM.Config = nil // its subnet is taken
-			if err := d.makeNetwork(ctx, n, false); err != nil {
-				return nil, err
-			}
+		here, unknown := d.network(ctx, n.Name)
+		if err := cmp.Or(err, unknown); err != nil {
+			return nil, err
 		}
+		links[n.Name] = r.link(here, r.is.static(n.Name))
 	}
 	return links, nil
 }
@@ -156,15 +161,13 @@ func (r dockerRecords) endedOrder(e container.EndedContainer, image string, link
 	config, host := r.order(container.Container{}, image, links), object{}
 	_ = json.Unmarshal(config["HostConfig"], &host) // order has just written it
 	notes := maps.Collect(maps.All(r.is.HostConfig.Annotations))
-	maps.DeleteFunc(notes, func(key, _ string) bool { return key == plannedNote || key == placeholder.Annotation })
+	maps.DeleteFunc(notes, func(key, _ string) bool {
+		return key == plannedNote || key == fixedNote || key == placeholder.Annotation
+	})
 	notes[copyNote], notes[imageNote] = e.ID, r.is.imageName()
 	host.set("Annotations", notes)
 	host.set("Runtime", strings.Replace(r.is.HostConfig.Runtime, placeholder.Runtime, "runc", 1))
-	if host.set("RestartPolicy", parsePolicy(cmp.Or(e.Restart, "no"))); e.Joins != "" {
-		host.set("NetworkMode", "container:"+e.Joins)
-		delete(config, "Hostname")
-		delete(config, "ExposedPorts")
-	}
+	host.set("RestartPolicy", parsePolicy(cmp.Or(e.Restart, "no")))
 	config.set("HostConfig", host)
 	return config
 }

@@ -21,7 +21,6 @@ import (
 type parts struct {
 	compose.Project
 	compose.Model
-	host           []dockerListed // all containers of this host
 	running, ended []dockerListed // the project's, by name
 	mounted        []string       // the small files among the bind mounts
 	binds          []string       // the sources of the bind mounts that move as volumes
@@ -45,11 +44,12 @@ func (d manager) partsOf(ctx context.Context, i dockerContainer) (p parts, err e
 	if p.Project = projectIn(i.Config.Labels); !filepath.IsAbs(p.Dir) {
 		return parts{}, nil
 	}
-	if p.host, err = d.list(ctx); err != nil {
+	all, err := d.list(ctx)
+	if err != nil {
 		return p, err
 	}
-	slices.SortFunc(p.host, func(a, b dockerListed) int { return strings.Compare(a.name(), b.name()) })
-	for _, l := range p.host {
+	slices.SortFunc(all, func(a, b dockerListed) int { return strings.Compare(a.name(), b.name()) })
+	for _, l := range all {
 		switch {
 		case !l.isServiceOf(p.Name) || l.State == "dead" || l.State == "removing":
 		case l.runs():
