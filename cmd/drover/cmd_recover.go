@@ -93,7 +93,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		one := off.only(o)
 		if from.target == "" {
 			a.announceFetch(ctx, c, args[0], o.To)
-		} else if one, err = from.fetchFor(ctx, a, c, args[0], one); err != nil {
+		} else if args[0], one, err = from.fetchSet(ctx, a, c, args[0], one); err != nil {
 			return err
 		}
 		stop := a.followFetch(ctx, c, args[0])
@@ -146,7 +146,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		return off.only(o).Check()
 	}
 	addSelector(cmd, &sel, "workloads")
-	from.add(cmd, "recover one workload, without --dry-run, from a point at this off-site target")
+	from.add(cmd, "recover one workload or set, without --dry-run, from a point at this off-site target")
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "recover all protected workloads of this host")
 	flags.StringVar(&point, "point", "",

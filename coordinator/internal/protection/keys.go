@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
@@ -25,6 +26,8 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 	c := recoverykey.Contents{Workload: a.Workload, Keys: p.Key}
 	pr.node.Read(func(s *record.State) {
 		p.RecoveryKey = s.RecoveryKey
+		c.Labels = maps.Clone(s.Workloads[a.Workload].Labels)
+		maps.DeleteFunc(c.Labels, func(key, _ string) bool { return key != api.SetLabel && key != api.ProjectLabel })
 		c.Protection, err = json.Marshal(s.Workloads[a.Workload].Protection)
 	})
 	if slices.ContainsFunc(a.Order.Hosts(), pr.fleet.Older) {

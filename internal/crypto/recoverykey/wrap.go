@@ -26,6 +26,8 @@ type Contents struct {
 	// Protection holds the workload's settings for restore points, as the coordinators encode them. It is left out if
 	// it is too large.
 	Protection json.RawMessage `json:"protection,omitempty"`
+	// Labels are those that make the workload a member of a set.
+	Labels map[string]string `json:"labels,omitempty"`
 }
 
 type formatted struct {
@@ -64,7 +66,7 @@ func (k Key) Unwrap(workload string, all ...Wrapped) (Contents, error) {
 			continue
 		}
 		if out.Keys == nil {
-			out.Protection = c.Protection
+			out.Protection, out.Labels = c.Protection, c.Labels
 		}
 		out.Keys = out.Keys.With(c.Keys)
 	}

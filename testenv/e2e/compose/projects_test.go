@@ -13,9 +13,11 @@ type project struct {
 	settings string   // the file that has GREETING
 	running  int      // containers
 	isCold   bool
-	start    string // instead of docker compose up -d
-	check    string // must succeed on its owner after each step
-	outside  string // must succeed on the client then
+	// losesCluster says that the recovery has nothing but the bucket and the recovery key.
+	losesCluster bool
+	start        string // instead of docker compose up -d
+	check        string // must succeed on its owner after each step
+	outside      string // must succeed on the client then
 }
 
 func TestAPhotoServerOfCompose(t *testing.T) {
@@ -28,7 +30,7 @@ func TestAPhotoServerOfCompose(t *testing.T) {
 
 func TestAFileServerOfComposeWithAUnit(t *testing.T) {
 	project{
-		name: "files", images: []string{"app", "nginx"}, settings: "env/app.env", running: 3,
+		name: "files", images: []string{"app", "nginx"}, settings: "env/app.env", running: 3, losesCluster: true,
 		start: "DOCKER_BUILDKIT=0 docker compose build; mv files.service /etc/systemd/system; systemctl enable --now files",
 		check: "systemctl is-enabled files; systemctl is-active files; test -s web/Dockerfile; docker compose exec cron test -s /data/keys -a -s /crontabs/root",
 	}.lives(t)
@@ -63,7 +65,7 @@ func TestAMonitoringStackOfCompose(t *testing.T) {
 // lives takes the project through all that its user may do. No step edits or copies a file, except for the update.
 func (p project) lives(t *testing.T) {
 	s := newSite(t, p)
-	alpha, beta, gamma := s.Workers[0], s.Workers[1], s.Workers[2]
+	alpha, beta := s.Alpha, s.Beta
 	s.Do(t, "adopt", p.name, "--address", address+"/24")
 	s.awaitVersion("1 one")
 	fixture.Check(t, s.put())
@@ -90,10 +92,13 @@ func (p project) lives(t *testing.T) {
 	}
 	s.AwaitSilent(t, "alpha")
 	s.AwaitSilent(t, "beta")
-	t.Log(s.Do(t, "recover", p.name, "--off", "alpha", "--point", "0s", "--reason", "a test has switched it off"))
-	s.works("a recovery from the bucket", gamma, "2 two")
+	how := []string{"--point", "0s"}
+	if p.losesCluster {
+		how = []string{"--from", bucket, "--recovery-key", s.foundAnew()}
+	}
+	t.Log(s.Do(t, append([]string{"recover", p.name, "--off", "alpha", "--reason", "a test has switched it off"}, how...)...))
+	s.works("a recovery from the bucket", s.Member(t, "gamma"), "2 two")
 
 	fixture.Check(t, alpha.PowerOn(t.Context()))
-	s.AwaitUp(t, "alpha")
 	s.sh(alpha, `systemctl start docker; docker compose up -d || docker ps --all --quiet | xargs -r docker start || true; test -z "$(docker ps --quiet)"`)
 }

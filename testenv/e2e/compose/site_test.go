@@ -38,12 +38,24 @@ type site struct {
 }
 
 func newSite(t *testing.T, p project) *site {
+	s := &site{project: p, t: t}
+	s.found("", "alpha", "beta", "gamma")
+	fixture.Sh(t, s.Alpha.Host, "cp -r /opt/"+p.name+"* /srv; for name in "+strings.Join(p.images, " ")+"; do sh -e /opt/image.sh $name 1; done")
+	s.sh(s.Alpha, cmp.Or(p.start, "docker compose up -d"))
+	return s
+}
+
+// found makes the site's cluster. Its bucket begins as a copy of a directory, unless that is "".
+func (s *site) found(objects string, workers ...string) {
+	t := s.t
 	s3, err := rootfs.S3Server(t.Context(), t.Output())
 	fixture.Check(t, err)
-	options := cluster.Options{Workers: []string{"alpha", "beta", "gamma"}, With: []string{"docker", "projects"}, Systemd: true}
-	s := &site{Cluster: fixture.New(t, options), project: p, t: t}
+	s.Cluster = fixture.New(t, cluster.Options{Workers: workers, With: []string{"docker", "projects"}, Systemd: true})
 	fixture.Check(t, s.AddClient(t, "10.77.0.99/24").Install(s3, "/usr/local/bin/minio"))
 	hosttest.Run(t, s.Client, "mkdir", "-p", "/srv/s3/backups")
+	if objects != "" {
+		fixture.Check(t, os.CopyFS(s.Client.Path("/srv/s3/backups"), os.DirFS(objects)))
+	}
 	_, err = s.Client.Start(t.Context(), "minio", []string{"/usr/local/bin/minio", "server", "--quiet", "--address", "10.77.0.99:9000", "/srv/s3"},
 		"MINIO_ROOT_USER=drover", "MINIO_ROOT_PASSWORD=only-for-this-test", "MINIO_BROWSER=off", "MINIO_UPDATE=off", "MINIO_CI_CD=on", "HOME=/root")
 	fixture.Check(t, err)
@@ -52,9 +64,17 @@ func newSite(t *testing.T, p project) *site {
 		fixture.Check(t, os.CopyFS(m.Path("/opt"), os.DirFS("testdata")))
 		hosttest.StartDocker(t, "", m.Host)
 	}
-	fixture.Sh(t, s.Alpha.Host, "cp -r /opt/"+p.name+"* /srv; for name in "+strings.Join(p.images, " ")+"; do sh -e /opt/image.sh $name 1; done")
-	s.sh(s.Alpha, cmp.Or(p.start, "docker compose up -d"))
-	return s
+}
+
+// foundAnew replaces the cluster by one of a single host, and returns the file with the old one's recovery key.
+func (s *site) foundAnew() (key string) {
+	text := fixture.Sh(s.t, s.Coordinators[0].Host, "cat $(find /root /etc/drover -name recovery.key)")
+	for _, m := range s.Members() {
+		fixture.Check(s.t, m.Kill(s.t.Context()))
+	}
+	s.found(s.Client.Path("/srv/s3/backups"), "gamma")
+	fixture.Check(s.t, os.WriteFile(s.Coordinators[0].Path("/root/old.key"), []byte(text), 0o600))
+	return "/root/old.key"
 }
 
 // sh runs a script in the project's directory.
@@ -147,7 +167,7 @@ func (s *site) works(step string, on *cluster.Member, version string) {
 	if before, after := s.sh(on, ids), s.sh(on, "docker compose up -d >&2; "+ids); before != after {
 		s.t.Fatalf("up -d has changed the containers\n%s\nto\n%s", before, after)
 	}
-	if s.Alpha.Up() {
+	if on.Name != "gamma" { // else the other hosts are lost
 		fixture.Await(s.t, s.Cluster, "health is ok", (*client.Client).Health, func(h api.Health) bool { return len(h.Checks) == 0 })
 	}
 }

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/crypto/recoverykey"
+	workerapi "drover/worker/api"
+)
+
+// offsiteSet is a set as the points of a lost cluster describe it.
+type offsiteSet struct {
+	members []string
+	instant time.Time // the newest of which all members have a point, or zero
+	labels  map[string]string
+}
+
+// fetchSet is fetchFor for a workload with its set, or for a set. It also returns the name of a member.
+func (f *fromFlags) fetchSet(ctx context.Context, a *app, c *cluster, name string, o api.RecoverOptions) (_ string, _ api.RecoverOptions, err error) {
+	var set offsiteSet
+	if f.key != nil && !o.Alone {
+		if set, err = f.findSet(ctx, c, name, o.Point); err != nil {
+			return name, o, err
+		}
+	}
+	if len(set.members) == 0 {
+		o, err = f.fetchFor(ctx, a, c, name, o)
+		return name, o, err
+	}
+	asked := o
+	if !set.instant.IsZero() {
+		asked.Point = set.instant
+	}
+	for _, member := range set.members {
+		one, err := f.fetchFor(ctx, a, c, member, asked)
+		if err != nil {
+			return name, o, err
+		}
+		if asked.To, o.To = one.To, one.To; member == set.members[0] || one.Point.After(o.Point) {
+			o.Point = one.Point
+		}
+	}
+	return set.members[0], o, c.Label(ctx, api.LabelRequest{Workloads: set.members, Set: set.labels})
+}
+
+// findSet returns the set of the workload with that name, or else the set with that name.
+func (f *fromFlags) findSet(ctx context.Context, c *cluster, name string, at time.Time) (set offsiteSet, err error) {
+	points, err := c.OffsitePoints(ctx, name, f.target)
+	if err == nil && len(points) == 0 {
+		points, err = c.OffsitePoints(ctx, "", f.target)
+	}
+	var opened recoverykey.Contents
+	points = newestFirst(points, at)
+	i := slices.IndexFunc(points, func(p workerapi.OffsitePoint) bool {
+		var locked error
+		opened, locked = f.key.Unwrap(p.Workload, p.Wrapped)
+		return locked == nil && (p.Workload == name || opened.Labels[api.SetLabel] == name)
+	})
+	if err != nil || i < 0 || len(opened.Labels) == 0 {
+		return set, err
+	}
+	set.members, set.labels = append([]string{points[i].Workload}, points[i].With...), opened.Labels
+	var all []workerapi.OffsitePoint
+	for _, member := range set.members {
+		its, err := c.OffsitePoints(ctx, member, f.target)
+		if all = append(all, its...); err != nil {
+			return set, err
+		}
+	}
+	if members, instant := wholeInstant(newestFirst(all, at)); members != nil {
+		set.members, set.instant = members, instant
+	}
+	return set, nil
+}
+
+// newestFirst sorts points, and drops those after a time unless that is zero.
+func newestFirst(points []workerapi.OffsitePoint, at time.Time) []workerapi.OffsitePoint {
+	slices.SortStableFunc(points, func(p, q workerapi.OffsitePoint) int { return q.Time.Compare(p.Time) })
+	return slices.DeleteFunc(points, func(p workerapi.OffsitePoint) bool { return !at.IsZero() && p.Time.After(at) })
+}
+
+// wholeInstant returns the newest instant whose points have all arrived, with its workloads. It returns none if that takes
+// no choice, or if it would mean choosing between two clusters' points.
+func wholeInstant(points []workerapi.OffsitePoint) ([]string, time.Time) {
+	for i, p := range points {
+		lacks := slices.ContainsFunc(p.With, func(name string) bool {
+			return !slices.ContainsFunc(points, func(q workerapi.OffsitePoint) bool { return q.Workload == name && q.Time.Equal(p.Time) })
+		})
+		switch {
+		case p.Workload == points[0].Workload && !p.Branch.Equal(points[0].Branch), i == 0 && !lacks:
+			return nil, time.Time{}
+		case !lacks && len(p.With) > 0:
+			return append([]string{p.Workload}, p.With...), p.Time
+		}
+	}
+	return nil, time.Time{}
+}
