@@ -213,7 +213,7 @@ func (c *Coordinator) Points(ctx context.Context, name string) (api.PointList, e
 
 // Protect configures the restore points of a live workload.
 func (c *Coordinator) Protect(ctx context.Context, name string, p api.Protection) (api.Workload, error) {
-	return asLeader(c, func(l *lead) (api.Workload, error) { return l.protection.Protect(ctx, name, p) })
+	return asLeader(c, func(l *lead) (api.Workload, error) { return l.projects.Protect(ctx, name, p) })
 }
 
 // Unprotect ends a workload's protection.

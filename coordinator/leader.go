@@ -63,7 +63,8 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.networks = networks.New(n, l.fleet)
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
-	l.projects = &projects.Projects{Node: n, Discovery: l.discovery}
+	l.projects = &projects.Projects{Node: n, Fleet: l.fleet, Lifecycle: l.lifecycle, Discovery: l.discovery, Protection: l.protection}
+	l.moves.Projects = l.projects
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
 	l.archive = archive.New(n, l.fleet, l.protection)
 	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching
@@ -77,7 +78,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
 	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
-	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report)
+	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report, l.projects.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
 	return l
 }
@@ -149,7 +150,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
 	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
-		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run,
+		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run, l.preparation.Run, l.projects.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

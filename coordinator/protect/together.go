@@ -20,6 +20,10 @@ func (v View) together(w record.Workload) (with, not []string) {
 		switch why := v.apart(w, v.Workloads[name]); why {
 		case "":
 			with = append(with, name)
+		case "is " + string(record.Exited):
+			if v.Workloads[name].Labels[api.ProjectLabel] == "" { // else the running members carry it
+				not = append(not, name+" "+why)
+			}
 		default:
 			not = append(not, name+" "+why)
 		}

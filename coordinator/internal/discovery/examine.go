@@ -29,7 +29,7 @@ func (d *Discovery) Discover(ctx context.Context, q api.UnmanagedQuery) ([]api.U
 	d.node.Read(func(s *record.State) {
 		name(all, func(name, host string) bool {
 			_, known := s.Workloads[name]
-			return known || slices.ContainsFunc(s.Left, func(f record.LeftFiles) bool { return f.Name == name && f.Host != host })
+			return known || q.Project == "" && slices.ContainsFunc(s.Left, func(f record.LeftFiles) bool { return f.Name == name && f.Host != host })
 		})
 	})
 	if d.nameProjects(all); q.Project != "" {

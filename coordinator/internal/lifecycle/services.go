@@ -55,6 +55,8 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 	}
 	st, err := l.fleet.StatusOn(ctx, w.Owner, name)
 	switch {
+	case w.End.IsCarried():
+		return api.Workload{}, errs.New(errs.Conflict, "%s did not run when its project moved, so only compose can start it", name).WithNext("%s", status.StartCarried(w))
 	case err != nil && errs.KindOf(err) == errs.NotFound:
 		return api.Workload{}, errs.New(errs.NotFound, "start %s: %w", name, err).WithNext("%s", status.ForgetOrRenew(name))
 	case err != nil:
@@ -276,6 +278,9 @@ func (l *Lifecycle) release(ctx context.Context, name string, then func(context.
 	if stays, err = l.removeCopies(ctx, w, workload.Status{}, false); err != nil {
 		return stays, err
 	}
+	if err := l.splitProject(ctx, w); err != nil {
+		return stays, err
+	}
 	leftByRelease(&stays, w)
 	return stays, l.forget(ctx, w, func(ctx context.Context) *errs.Error {
 		if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
@@ -283,6 +288,23 @@ func (l *Lifecycle) release(ctx context.Context, name string, then func(context.
 		}
 		return then(ctx, w, host)
 	})
+}
+
+// splitProject notes that the project of a living member which is about to be released is no longer adopted as a whole.
+// Otherwise that member would join again.
+func (l *Lifecycle) splitProject(ctx context.Context, w record.Workload) error {
+	req := api.LabelRequest{Workloads: []string{w.Name}, Remove: []string{api.ProjectLabel}}
+	if w.Labels[api.ProjectLabel] == "" || w.Ended() {
+		return nil
+	}
+	l.node.Read(func(s *record.State) {
+		for _, m := range s.SetOf(w) {
+			if m.Labels[api.ProjectLabel] == w.Labels[api.ProjectLabel] {
+				req.Workloads = append(req.Workloads, m.Name)
+			}
+		}
+	})
+	return l.node.Record(ctx, record.Label{LabelRequest: req})
 }
 
 // leftByRelease adds a released workload's files, unit and address to stays.

@@ -204,7 +204,7 @@ func (mv *Moves) Doctor(ctx context.Context, name, to string) (api.DoctorReport,
 }
 
 func (mv *Moves) doctor(ctx context.Context, req api.MigrateRequest) (api.DoctorReport, error) {
-	w, err := mv.Movable(req.Workload, req.To)
+	w, err := mv.movableWithProject(ctx, req)
 	if err != nil {
 		return api.DoctorReport{}, err
 	}

@@ -31,7 +31,7 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err := req.Options.Check(); err != nil {
 		return api.Migration{}, err
 	}
-	w, err := mv.Movable(req.Workload, req.To)
+	w, err := mv.movableWithProject(ctx, req)
 	if err == nil && mv.dryRuns.Taken(req.Workload) {
 		err = errDryRun(req.Workload)
 	}
@@ -50,6 +50,9 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	}
 	if err == nil {
 		err = agrees(exam.Inventory)
+	}
+	if err == nil && !isAlone(req) {
+		err = mv.packProjects(ctx, append(exam.OtherMembers(), w.Name))
 	}
 	if err != nil {
 		return api.Migration{}, err

@@ -23,6 +23,9 @@ type Moves struct {
 	fleet   *fleet.Fleet
 	status  *status.Status
 
+	// Projects is set before the first call.
+	Projects Projects
+
 	drivers *drive.Set
 	dryRuns base.Claims // workloads of which a dry run is under way
 	dryIDs  base.Claims // the migration IDs of those dry runs
@@ -31,7 +34,7 @@ type Moves struct {
 
 // New returns the Moves for a new leadership term.
 func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status) *Moves {
-	mv := &Moves{node: n, members: mb, fleet: f, status: v}
+	mv := &Moves{node: n, members: mb, fleet: f, status: v, Projects: noProjects{}}
 	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, driveHosts{f}, n.Self(), n.Log)
 	return mv
 }

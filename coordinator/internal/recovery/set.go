@@ -42,7 +42,7 @@ func (rc *Recovery) downWith(w record.Workload, o api.RecoverOptions) (down []re
 		case other.Owner != w.Owner:
 		case goesOn && !hostDown:
 			return nil
-		case other.Protection == nil:
+		case other.Protection == nil, other.End.IsCarried():
 		case goesOn || other.Life == record.Lost || other.Life == w.Life: // one that had ended before its host stays so
 			down = append(down, other)
 		}

@@ -21,6 +21,10 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 	why := reason.New(reason.WorkloadExited, "%s %s on %s", w.Name, end, w.Owner).
 		WithCommand("%s; drover start %s starts it again from its files", w.Spec.WhereOutputIs(w.Owner), w.Name)
 	switch why.Since = end.At; {
+	case end.IsCarried():
+		return why.WithCommand("%s", StartCarried(w))
+	case st.Project != nil && st.Project.Done:
+		return why.WithCommand("its compose project does not need it to run; drover rm %s forgets it", w.Name)
 	case end.Restarting:
 		if why.Code = reason.WaitsForRestart; end.Failed() {
 			why.Code = reason.WorkloadRestarted
@@ -40,6 +44,11 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 		why.Command += "; drover stop " + w.Name + " leaves it stopped"
 	}
 	return why
+}
+
+// StartCarried is the advice for a member whose compose project carries it.
+func StartCarried(w record.Workload) string {
+	return fmt.Sprintf("`docker compose up -d` in its project's directory on %s starts it; drover rm --force %s forgets it, and its points", w.Owner, w.Name)
 }
 
 // whyExitedUnderOlder is whyExited for when the owner or a coordinator runs a release that does not record why a tree

@@ -141,7 +141,7 @@ END
 	powerOff(t, s.Alpha)
 	s.Do(t, "recover", "db", "--off", "alpha", "--reason", "a test has switched it off")
 	powerOn(t, s.Alpha)
-	soon(t, s.Alpha, "systemctl is-failed up && grep 'no configuration file' /srv/said")
+	soon(t, s.Alpha, "systemctl is-active multi-user.target && [ $(systemctl show -P ConditionResult up) = no ] && ! sh /srv/up && grep 'no configuration file' /srv/said")
 	on(t, s.Alpha, project+"! docker compose up -d --force-recreate; ! pgrep redis; docker rm db; docker run -d --name db --stop-timeout 0 small sleep inf")
 	dockerSays(t, s.Alpha, "{{.State.Status}}", "exited")
 	s.Do(t, "rm", "db", "--host", "alpha")

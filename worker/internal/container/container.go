@@ -61,6 +61,7 @@ type Container struct {
 	Restarting    bool      `json:"-"` // that policy is about to start it
 	StoppedByUser bool      `json:"-"`
 	ExitCode      int       `json:"-"` // of its last tree; 128 and more stand for a signal
+	StartError    string    `json:"-"` // why docker could not start it
 	OutOfMemory   bool      `json:"-"`
 	AutoRemove    bool      `json:"-"` // the manager removes it when it ends
 	Finished      time.Time `json:"-"` // when its last tree ended

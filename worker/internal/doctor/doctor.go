@@ -54,6 +54,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if processes.LacksMainThread(w.Pid) { // /proc shows nothing of such a process
 		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, processes.EndedMainThread.Detail).WithNext("%s", processes.EndedMainThread.Fix)
 	}
+	all = slices.DeleteFunc(slices.Clone(all), func(o workload.Status) bool { // the running members carry such a member's volumes
+		return w.Project != nil && o.ProjectName() == w.Project.Name && o.State == workload.Exited
+	})
 	inv, err := d.inspect(ctx, w, all, facts)
 	if d.Attached != nil && slices.ContainsFunc(inv.Findings, isRefusal) && d.Attached.AwaitJobs(ctx) { // a job may have been in the way
 		inv, err = d.inspect(ctx, w, all, facts)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"drover/worker/internal/container/project"
 	"drover/worker/internal/files/startfiles"
 )
 
@@ -44,7 +45,8 @@ type Candidate struct {
 
 	packaged        bool // it has come with a package
 	requires, wants []string
-	text            string // of the scripts that it runs
+	calls           []project.Call // of compose
+	text            string         // of the scripts that it runs
 }
 
 // clients lists the programs that use a server on their own host by default, by the name of the server's process.

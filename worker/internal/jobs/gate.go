@@ -91,7 +91,9 @@ func Retire(ctx context.Context, j Job) error {
 	}
 	return withUnits(ctx, func(u supervisor.Units) error {
 		d, err := u.Describe(ctx, j.Unit)
-		if d.Active {
+		if j.RunsProject() {
+			err = cmp.Or(err, j.showInactive(ctx, u))
+		} else if d.Active {
 			err = u.SetActive(ctx, j.Unit, false)
 		}
 		if d.Enabled && err == nil {
@@ -110,6 +112,9 @@ func (j *Job) StopUnit(ctx context.Context) error {
 		return nil
 	}
 	return withUnits(ctx, func(u supervisor.Units) error {
+		if j.RunsProject() {
+			return j.showInactive(ctx, u)
+		}
 		before, err := u.Describe(ctx, j.Unit)
 		if err != nil || !before.Active {
 			return err
@@ -138,6 +143,8 @@ func (j Job) StartUnit(ctx context.Context) error {
 			err = u.SetEnabled(ctx, j.Unit, true)
 		}
 		switch {
+		case err == nil && j.RunsProject():
+			return j.showActive(ctx, u, d)
 		case err != nil || d.Active:
 			return err
 		case j.StartsWorkload && path.Ext(j.Unit) == ".socket": // systemd refuses while the service runs, which has the socket

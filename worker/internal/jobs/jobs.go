@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/worker/internal/container/project"
 )
 
 // Job is one unit or cron entry. It is sent between hosts and stored in checkpoints, as JSON.
@@ -23,6 +24,12 @@ type Job struct {
 	Enabled        bool   `json:"enabled,omitempty"`
 	// Last is the time up to which a calendar timer has done its work.
 	Last time.Time `json:"last,omitzero"`
+
+	// Project is the compose project that the job works for. If Unit is the service that starts it, Active says that the
+	// service is active while the project runs, and Foreground that it has a process then.
+	Project    string `json:"project,omitempty"`
+	Active     bool   `json:"active,omitempty"`
+	Foreground bool   `json:"foreground,omitempty"`
 
 	// File is a crontab, or a script in a directory such as /etc/cron.daily. Script is the text of the latter.
 	File      string   `json:"file,omitempty"`
@@ -62,7 +69,7 @@ func (j Job) program() string {
 
 // Outline returns what CheckHost and Name need of the job.
 func (j Job) Outline() Job {
-	return Job{Unit: j.Unit, File: j.File, User: j.User, Command: j.program(), Script: j.Script[:min(len(j.Script), 2)]}
+	return Job{Unit: j.Unit, Project: j.Project, File: j.File, User: j.User, Command: j.program(), Script: j.Script[:min(len(j.Script), 2)]}
 }
 
 // Is reports whether j and o are the same job, whatever their states.
@@ -97,7 +104,7 @@ func Names(all []Job) (names []string) {
 // Validate refuses a job that no Survey could have found.
 func (j Job) Validate() error {
 	text := j.Schedule + j.User + j.Command + strings.Join(j.Variables, "")
-	isUnit := j.File == "" && !strings.Contains(j.Unit, "/") && isTrigger(j.Unit)
+	isUnit := j.File == "" && !strings.Contains(j.Unit, "/") && (isTrigger(j.Unit) || j.RunsProject() && project.IsName(j.Project))
 	isEntry := j.Unit == "" && (j.Script == "" && isCrontab(j.File) && j.Command != "" || j.Script != "" && isCronScript(j.File))
 	if !isUnit && !isEntry || strings.Contains(text, "\n") {
 		return errs.New(errs.Invalid, "%q cannot be a job", j.Unit+j.File)

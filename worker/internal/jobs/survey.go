@@ -45,6 +45,9 @@ func Survey(ctx context.Context, units supervisor.Units, also []string) (all []C
 		text, _ := os.ReadFile(l.job.File)
 		sum := md5.Sum(text) //nolint:gosec // as above
 		c.packaged = shipped()[l.job.File] == hex.EncodeToString(sum[:])
+		if !c.packaged {
+			c.calls = callsOfEntry(l.job)
+		}
 		all = append(all, c.withScripts())
 	}
 	return all, nil
@@ -91,6 +94,7 @@ func describeUnit(ctx context.Context, units supervisor.Units, name string, want
 	}
 	service, err := units.Describe(ctx, d.Starts)
 	c.User, c.requires, c.wants = service.User, slices.Concat(d.Requires, service.Requires), service.Wants
+	c.calls = callsOfUnit(service)
 	c.Program = startfiles.Program{
 		IsJob: true, Commands: service.Commands, Dir: service.Dir, Files: slices.Concat(d.LocalPaths(), service.LocalPaths(), service.VariableFiles),
 	}

@@ -43,13 +43,17 @@ type Definition struct {
 
 	// Of a service:
 	Commands      [][]string
-	Variables     []string // Environment=
-	VariableFiles []string // EnvironmentFile=
+	Stops         [][]string // the commands of its stop
+	Variables     []string   // Environment=
+	VariableFiles []string   // EnvironmentFile=
 	User, Dir     string
 	Dirs          []string // that systemd makes for it
 	Cgroup        string
 	Main          int
 	Busy          bool // it has processes, or is about to
+	// Changing says that a start or stop is queued or under way, and Activating that its start is under way.
+	Changing, Activating bool
+	Began                time.Time // its last start
 
 	// Of a timer:
 	CalendarOnly bool      // it counts from no event, such as a boot
@@ -90,15 +94,22 @@ func (u Units) Describe(ctx context.Context, name string) (d Definition, err err
 	return d, errs.Wrap(err, "ask systemd for %s", name)
 }
 
-func (d *Definition) readService(general, service map[string]any) {
-	for _, setting := range []string{"ExecStart", "ExecStartPre", "ExecStartPost", "ExecCondition", "ExecReload"} {
+// commandsIn returns the command lines of a service's settings.
+func commandsIn(service map[string]any, settings ...string) (all [][]string) {
+	for _, setting := range settings {
 		commands, _ := service[setting].([][]any) // path, arguments, …
 		for _, c := range commands {
 			if words, _ := c[1].([]string); len(words) > 0 {
-				d.Commands = append(d.Commands, words)
+				all = append(all, words)
 			}
 		}
 	}
+	return all
+}
+
+func (d *Definition) readService(general, service map[string]any) {
+	d.Commands = commandsIn(service, "ExecStart", "ExecStartPre", "ExecStartPost", "ExecCondition", "ExecReload")
+	d.Stops = commandsIn(service, "ExecStop", "ExecStopPost")
 	var state unit
 	state.inspectRun(general, service)
 	main, _ := service["MainPID"].(uint32)
@@ -109,6 +120,7 @@ func (d *Definition) readService(general, service map[string]any) {
 	}
 	d.Cgroup, _ = service["ControlGroup"].(string)
 	d.Main, d.Dir, d.Dirs, d.VariableFiles = int(main), strings.TrimLeft(dir, "!-"), dirsOf(service), variableFilesOf(service)
+	d.Changing, d.Activating, d.Began = state.hasJob || state.state == "activating" || state.state == "deactivating", state.state == "activating", state.began
 	d.Busy = state.hasJob || state.runs() || d.Active && !state.remains
 }
 

@@ -32,6 +32,7 @@ func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 	all := h.registry.List()
 	for i, st := range all {
 		all[i].Jobs = h.attached.Jobs(st.Name)
+		h.projects.Describe(st)
 	}
 	return all, nil
 }

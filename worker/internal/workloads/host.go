@@ -24,6 +24,7 @@ import (
 	"drover/worker/internal/workloads/moves"
 	"drover/worker/internal/workloads/orders"
 	"drover/worker/internal/workloads/ownership"
+	"drover/worker/internal/workloads/projects"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/restores"
 	"drover/worker/internal/workloads/services"
@@ -42,6 +43,7 @@ type Host struct {
 	attached   *attached.Controller // nil in a drill
 	keepers    *keepers.Keepers
 	services   *services.Controller
+	projects   *projects.Controller
 	follower   *follow.Follower
 	outputs    *traffic.Outputs
 	repairer   *traffic.Repairer
@@ -101,6 +103,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		execs.Sweep(ctx, mount)
 		h.here.Go(h.services.Guard)
 		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "attached", h.attached.Reconcile) })
+		h.here.Go(func(ctx context.Context) { cfg.Drift.Watch(ctx, "projects", h.projects.Check) })
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.Roots.Expire)
@@ -129,9 +132,12 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h.services = &services.Controller{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Drift: cfg.Drift,
 	}
+	h.projects = &projects.Controller{
+		Here: h.here, Registry: h.registry, Attached: h.attached, Supervise: func(e *registry.Entry) { h.follower.Supervise(e) },
+	}
 	h.follower = &follow.Follower{
 		Here: h.here, Log: cfg.Log, Registry: h.registry, Keepers: h.keepers, Services: h.services, Leased: cfg.Leased,
-		OnExit: cfg.OnExit,
+		OnExit: cfg.OnExit, Projects: h.projects,
 	}
 	h.outputs = &traffic.Outputs{Here: h.here, Registry: h.registry}
 	h.repairer = &traffic.Repairer{

@@ -3,20 +3,43 @@ package workloads
 import (
 	"context"
 	"slices"
-	"strings"
 
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container/project"
+	"drover/worker/internal/jobs"
+	"drover/worker/internal/supervisor"
 )
 
-// withProjects says which of the unmanaged services belong to compose projects.
+// withProjects says which of the unmanaged services belong to compose projects. It adds their containers that are between
+// two restarts, and leaves out the units that only run compose.
 func (h *Host) withProjects(ctx context.Context, services []workerapi.Service) []workerapi.Service {
 	all, _ := project.List(ctx) // a host without dockerd has no projects
-	for i, s := range services {
-		if name, is := strings.CutPrefix(s.Name, "docker:"); is {
-			c := all.Named(name)
-			services[i].Project, services[i].Published = c.Service.Project, c.Published
+	if len(all) == 0 {
+		return services
+	}
+	for _, c := range all {
+		find, isMember := workload.Find{Container: "docker:" + c.Name}, false
+		i := slices.IndexFunc(services, func(s workerapi.Service) bool { return s.Find == find })
+		for _, r := range h.here.Store.Members(c.Service.Project) {
+			if _, name := r.Place.Project(); name == c.Name { // it was created anew, and is not followed yet
+				find, isMember = r.Spec.Find, true
+			}
+		}
+		if i < 0 && c.State == "restarting" && !isMember {
+			i, services = len(services), append(services, workerapi.Service{Name: find.Container, Kind: workerapi.ServiceContainer})
+		}
+		if i >= 0 {
+			services[i].Find, services[i].Project, services[i].Published = find, c.Service.Project, c.Published
 		}
 	}
-	return slices.Clip(services)
+	units, _ := supervisor.OpenUnits(ctx) // without an answer, every unit is listed
+	defer units.Close()
+	starters, _ := jobs.ProjectUnits(ctx, units, nil)
+	for _, j := range starters {
+		if slices.ContainsFunc(all, func(c project.Container) bool { tie, _ := j.ProjectTie(c.Service); return tie == jobs.Clear }) {
+			services = slices.DeleteFunc(services, func(s workerapi.Service) bool { return s.Name == j.Unit })
+		}
+	}
+	return services
 }

@@ -59,6 +59,7 @@ type dockerContainer struct {
 	State        struct {
 		Running, Paused, Restarting, OOMKilled bool
 		Pid, ExitCode                          int
+		Error                                  string
 		FinishedAt                             time.Time
 	}
 	GraphDriver struct{ Data struct{ UpperDir string } }
@@ -143,7 +144,7 @@ func (d manager) container(ctx context.Context, i dockerContainer) (container.Co
 		Home: filepath.Dir(i.HostnamePath), Layer: i.GraphDriver.Data.UpperDir, Networks: i.bridges(), Definitions: definitionsIn(i.Config.Labels),
 		Restart: strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1), Restarts: i.RestartCount, Restarting: i.State.Restarting,
 		Finished: i.State.FinishedAt, ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
-		StopSignal: i.Config.StopSignal, StopTimeout: time.Duration(i.Config.StopTimeout) * time.Second, Compose: project.Of(i.Config.Labels),
+		StopSignal: i.Config.StopSignal, StopTimeout: time.Duration(i.Config.StopTimeout) * time.Second, Compose: project.Of(i.Config.Labels), StartError: i.State.Error,
 	}
 	if c.NetworkOwner = i.networkOwner(); i.HostnamePath == "" || c.NetworkOwner != "" { // it has never been started, or has the owner's
 		info, err := d.info(ctx)

@@ -26,11 +26,12 @@ type examination struct {
 }
 
 // Examine implements container.Mover.
-func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ container.Report, err error) {
+func (d manager) Examine(ctx context.Context, id string, spec workload.Spec) (report container.Report, err error) {
 	is, c, err := d.find(ctx, id)
 	if err != nil {
 		return container.Report{}, err
 	}
+	defer func() { adviseForCompose(c, report.Remarks) }()
 	e := &examination{is: is}
 	if e.Source, err = checks.NewSource(spec, c, c.Name, "docker ps --all"); err != nil {
 		return container.Report{}, err

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"drover/worker/internal/container/dockerapi"
 )
@@ -139,4 +140,10 @@ func (all Containers) Before(s Service) (before Containers) {
 // Await reports whether any container depends on a service with that condition.
 func (all Containers) Await(s Service, condition string) bool {
 	return slices.ContainsFunc(all.Of(s.Project), func(c Container) bool { return c.Service.Needs[s.Name] == condition })
+}
+
+// EndedWithDaemon reports whether a container that has ended at that time was probably stopped by a restart of dockerd.
+func EndedWithDaemon(at time.Time) bool {
+	gap := dockerapi.Began().Sub(at)
+	return gap > 0 && gap < 5*time.Minute
 }

@@ -63,6 +63,9 @@ func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder
 		f.Warn(workerapi.CheckSet, "move both to the same host", "%s", base.Some(all[other]))
 		f.List[len(f.List)-1].With = other
 	}
+	if w.Project != nil {
+		tree.Inv.After = append(tree.Inv.After, w.Project.After...)
+	}
 	return errors.Join(set.noteUnitOrder(ctx, here), set.noteInstalled(ctx))
 }
 

@@ -109,6 +109,12 @@ func (lifecycle) Again(ctx context.Context, h *resources.Host, r *records.Record
 	}
 	c.Keep(was)
 	resources.RenewVolumes(r)
+	if r.Service.Pinned && r.Service.Name != c.ID && c.Compose.Project != "" { // its compose files stay guarded
+		if err := startguard.Pin(c); err != nil {
+			return err
+		}
+		defer func() { r.Service.Pinned = true }()
+	}
 	if before := r.Service; before.Pinned && (before.Unit != "" || before.Name == c.ID) {
 		defer func() { r.Service.Pinned = true }()
 	} else if before.Pinned { // the next restore point pins the new one

@@ -226,9 +226,8 @@ func (c *Controller) completeLocked(ctx context.Context, s *state) error {
 		}
 	}
 	for _, other := range c.all {
-		if c.here.Store.Get(other.name).State == records.Gone { // the same service under an earlier name
-			other.Jobs = slices.DeleteFunc(other.Jobs, func(j jobs.Job) bool { return slices.ContainsFunc(a.Jobs, j.Is) })
-		}
+		isGone := c.here.Store.Get(other.name).State == records.Gone // it may be the same service under an earlier name
+		other.Jobs = slices.DeleteFunc(other.Jobs, func(j jobs.Job) bool { return (isGone || j.Project != "") && slices.ContainsFunc(a.Jobs, j.Is) })
 	}
 	for i := range a.Jobs {
 		a.Jobs[i].Off, a.Jobs[i].Unwritten = true, true

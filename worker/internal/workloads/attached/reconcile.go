@@ -146,7 +146,7 @@ func (c *Controller) switchOnLocked(ctx context.Context, s *state) (err error) {
 			}
 		}
 	}
-	if s.Protected && len(s.Jobs) > 0 || err != nil {
+	if s.Protected && len(s.Jobs) > 0 || err != nil || slices.ContainsFunc(s.Jobs, func(j jobs.Job) bool { return j.Off }) {
 		_, failed := gate.Put(ctx, s.Jobs)
 		return cmp.Or(err, failed)
 	}
@@ -159,8 +159,14 @@ func (c *Controller) switchOnLocked(ctx context.Context, s *state) (err error) {
 
 // startLocked switches one job on, whose gate is open since now.
 func (c *Controller) startLocked(ctx context.Context, s *state, j *jobs.Job, now time.Time) (err error) {
+	if r := c.here.Store.Get(s.name); j.RunsProject() && r.HasEnded() { // it may yet have to create the containers
+		return nil
+	}
 	if j.Unwritten {
 		err = jobs.Gate(s.name).Add(*j)
+	}
+	if err == nil && j.Project != "" { // it may have the gate of another member
+		_, err = jobs.Gate(s.name).Put(ctx, []jobs.Job{*j})
 	}
 	if err == nil && j.Unit != "" {
 		err = j.StartUnit(ctx)

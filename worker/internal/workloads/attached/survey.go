@@ -48,6 +48,9 @@ func (c *Controller) surveyLocked(ctx context.Context, s *state, r records.Recor
 	v.Ports = s.ports
 	attach, leave := r.Spec.JobNames()
 	all, err := jobs.Survey(ctx, units, slices.Concat(v.triggers, attach, jobs.Names(s.Jobs)))
+	if err == nil {
+		all, err = c.surveyProjectLocked(ctx, units, s, r, &v, all)
+	}
 	if err != nil {
 		return v, err
 	}
@@ -108,7 +111,7 @@ func (c *Controller) otherOwnerLocked(s *state, j jobs.Candidate) string {
 
 // refreshLocked is surveyLocked for a workload of this host, whose jobs it brings up to date.
 func (c *Controller) refreshLocked(ctx context.Context, s *state, r records.Record) (survey, error) {
-	if err := c.concludeLocked(ctx, s, r); err != nil {
+	if err := cmp.Or(c.concludeLocked(ctx, s, r), c.inheritLocked(ctx, s, r)); err != nil {
 		return survey{}, err
 	}
 	v, err := c.surveyLocked(ctx, s, r)
@@ -119,6 +122,7 @@ func (c *Controller) refreshLocked(ctx context.Context, s *state, r records.Reco
 	for _, j := range v.follow {
 		if i := slices.IndexFunc(s.Jobs, j.Is); i >= 0 && s.Jobs[i].Off { // systemd does not know its state
 			j.Off, j.Paused, j.Last, j.Enabled = true, s.Jobs[i].Paused, s.Jobs[i].Last, s.Jobs[i].Enabled
+			j.Active = s.Jobs[i].Active
 		}
 		now = append(now, j.Job)
 	}

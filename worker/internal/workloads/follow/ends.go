@@ -40,7 +40,7 @@ func (fo *Follower) NoteEnd(ctx context.Context, r *records.Record, s keeper.Sta
 			event.ShuttingDown = restart.Is(shuttingDown(ctx))
 		case restart.AskEnabled:
 			now, _ := r.Service.Now(ctx) // the next boot asks again
-			event.Enabled = restart.Is(now.Boots)
+			event.Enabled = restart.Is(now.Boots || fo.Projects.Boots(ctx, *r))
 		case restart.ExpirePin:
 			event.PinExpired = restart.Is(r.Service.EndBoot() == nil)
 		case restart.AskManager:

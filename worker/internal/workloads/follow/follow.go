@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/workloads/keepers"
+	"drover/worker/internal/workloads/projects"
 	"drover/worker/internal/workloads/registry"
 	"drover/worker/internal/workloads/services"
 )
@@ -30,6 +31,7 @@ type Follower struct {
 	Registry *registry.Registry
 	Keepers  *keepers.Keepers
 	Services *services.Controller
+	Projects *projects.Controller
 
 	// Leased reports whether this host enforces a failover lease of the workload.
 	Leased func(name string) bool

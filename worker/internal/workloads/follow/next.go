@@ -118,7 +118,7 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) err
 		if err != nil {
 			return err
 		}
-		boots = now.Boots || r.Service.Disarmed && r.Service.Boots
+		boots = fo.Projects.AfterBoot(ctx, &r) || now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
 	r.Apply(fo.Registry.Boot, restart.HostBooted{Now: time.Now().UTC(), Enabled: boots})
 	e.KeepLocked(r)
@@ -128,7 +128,8 @@ func (fo *Follower) HandleBootLocked(ctx context.Context, e *registry.Entry) err
 // pollManager follows the tree that a service's manager has started, or notes whether one is coming.
 func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) {
 	fo, e := w.follower, w.e
-	if !w.signOfStart(r) {
+	runs := fo.Projects.Runs(ctx, r)
+	if !w.signOfStart(r) && !runs {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, services.AskTimeout)
@@ -138,6 +139,7 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 	}
 	w.asked = time.Now()
 	event := restart.ManagerPolled{Now: w.asked, Manager: *managerStatus(w.now), AddressTakenAt: w.addressed, MayBeRecreated: r.Spec.Traits().Recreated}
+	event.Manager.Up = event.Manager.Up || runs // compose has created it anew
 	for {
 		switch r.Apply(fo.Registry.Boot, event) {
 		case restart.TakeAddress:
@@ -157,7 +159,9 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 		case restart.StartService:
 			w.addressed = time.Time{}
 			var failed *restart.StartFailed
-			if err := r.Service.Start(ctx); err != nil {
+			if handled, err := w.start(ctx, r); handled {
+				return err
+			} else if err != nil {
 				failed = &restart.StartFailed{At: time.Now().UTC(), Why: err.Error()}
 			}
 			event.Start = restart.Is(failed)
@@ -168,6 +172,21 @@ func (w *waiter) pollManager(ctx context.Context, r records.Record) (err error) 
 			return nil
 		}
 	}
+}
+
+// start has r's manager start its service. handled says that there is nothing to record: the member of a compose project
+// has to wait, or its new tree is followed already.
+func (w *waiter) start(ctx context.Context, r records.Record) (handled bool, err error) {
+	if r.ProjectName() == "" {
+		return false, r.Service.Start(ctx)
+	}
+	if waits, err := w.follower.Projects.Start(ctx, r); waits || err != nil {
+		return waits, err
+	}
+	if err := w.follower.attachNext(ctx, w.e, r); err == nil || errs.KindOf(err) != errs.NotFound {
+		return true, err
+	}
+	return false, nil
 }
 
 // signOfStart reports whether the service may be starting, so that it is worth asking its manager now.

@@ -124,6 +124,9 @@ func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 		lacks := "its manager has not completed its start"
 		if up {
 			if lacks = ports.Lacks(s.mover.Listening(pid), time.Now()); lacks == "" {
+				lacks = s.mover.Follower.Projects.Lacks(ctx, r)
+			}
+			if lacks == "" {
 				return nil
 			}
 		}

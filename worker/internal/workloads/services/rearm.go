@@ -7,6 +7,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/model/restart"
 	"drover/internal/model/workload"
+	"drover/worker/internal/container/startguard"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/workloads/registry"
 )
@@ -50,6 +52,9 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 		return err
 	}
 	state, err := s.Rearm(ctx)
+	if err == nil && r.HasEnded() { // its container may have been removed
+		err = startguard.Reinstate(drivers.For(r.Spec).Guard.Guarded(r))
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,173 @@
+package projects
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/life"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/model/reason"
+	"drover/internal/model/workload"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+)
+
+// followedWithin is how long a host may take to follow a container that compose has created anew.
+const followedWithin = 30 * time.Second
+
+// Protect protects a workload, once the record knows what compose has just done. Members that turn out to run are included.
+func (p *Projects) Protect(ctx context.Context, name string, asked api.Protection) (api.Workload, error) {
+	_ = p.with(ctx, name, func(pr project) error { // health reports a failure
+		err := p.catchUp(ctx, pr)
+		for _, w := range p.all()[pr.key].living() {
+			isNew := w.Name != name && !slices.ContainsFunc(pr.living(), func(was record.Workload) bool { return was.Name == w.Name })
+			if isNew && !asked.HoldOutput && len(asked.With) < api.MaxWith && !slices.Contains(asked.With, w.Name) {
+				asked.With = append(slices.Clip(asked.With), w.Name)
+			}
+		}
+		return err
+	})
+	return p.Protection.Protect(ctx, name, asked)
+}
+
+// catchUp makes every running container of a project a living member.
+func (p *Projects) catchUp(ctx context.Context, pr project) error {
+	host := pr.host()
+	if host == "" {
+		return nil
+	}
+	found, err := p.Discovery.Discover(ctx, api.UnmanagedQuery{Hosts: []string{host}, Project: pr.name})
+	if err != nil {
+		return err
+	}
+	for _, s := range found[0].Services {
+		if pr = p.all()[pr.key]; s.Spec == nil || s.Kept || pr.host() != host {
+			continue
+		}
+		if failed := p.admit(ctx, pr, *s.Spec); failed != nil {
+			err = errs.New(errs.Refused, "%s on %s cannot join compose project %s: %w", s.Name, host, pr.name, failed).
+				WithNext("%s; or leave it on that host: drover host keep %s %s", cmp.Or(errs.NextOf(failed), "stop it"), host, s.Name)
+		}
+	}
+	if p.problems.Delete(pr.key); err != nil {
+		p.problems.Store(pr.key, reason.New(reason.ServiceNotAdopted, "%s", err).WithCommand("%s", errs.NextOf(err)))
+	}
+	if found[0].Unknown == "" {
+		p.learn(ctx, host, p.all()[pr.key].members)
+	}
+	return err
+}
+
+// learn records which members have ended or run again, without waiting for their host's heartbeat.
+func (p *Projects) learn(ctx context.Context, host string, members []record.Workload) {
+	var names []string
+	for _, w := range members {
+		names = append(names, w.Name)
+	}
+	answered := p.Fleet.Refresh(ctx, host, names...)
+	for _, w := range members {
+		st, _ := p.Fleet.Status(host, w.Name)
+		if change := life.News(w, st, time.Now()); change != nil && answered && w.Owner == host {
+			p.Fleet.Learn(ctx, host, []record.Change{change})
+		}
+	}
+}
+
+// admit makes a running container a living member.
+func (p *Projects) admit(ctx context.Context, pr project, spec workload.Spec) error {
+	host, like := pr.host(), pr.members[0]
+	i := slices.IndexFunc(pr.members, func(w record.Workload) bool { return w.Spec.Find == spec.Find })
+	if i < 0 {
+		spec.Fallback, spec.ResetConnections = like.Spec.Fallback, like.Spec.ResetConnections
+		return p.adopt(ctx, spec, record.WorkloadAdd{Spec: spec, Owner: host, Labels: like.Labels, Group: like.Group})
+	}
+	w := pr.members[i]
+	st, err := p.Fleet.StatusOn(ctx, host, w.Name)
+	switch {
+	case w.Owner != host && !w.End.IsCarried():
+		return errs.New(errs.Conflict, "%s belongs to %s, which may have newer data", w.Name, w.Owner).WithNext("drover show %s", w.Name)
+	case w.End.IsCarried(), err != nil && errs.KindOf(err) == errs.NotFound:
+		return p.adopt(ctx, w.Spec.WithFound(nil), record.WorkloadRaise{Name: w.Name, Epoch: w.Epoch, Owner: host})
+	case err != nil:
+		return err
+	case st.End != nil && !st.Restartable: // compose has replaced a container that drover had stopped
+		_, err = p.Lifecycle.StartAgain(ctx, w.Name)
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, followedWithin)
+	defer cancel()
+	if !wait.Until(ctx, pollEvery, func() bool { state, _ := p.Fleet.StateOn(ctx, host, w.Name); return state == workload.Running }) {
+		return errs.New(errs.Timeout, "its host does not follow it").WithNext("drover show %s", w.Name)
+	}
+	return nil
+}
+
+// adopt records a change that gives a workload to a host, even a cordoned one, and has the host adopt it.
+func (p *Projects) adopt(ctx context.Context, spec workload.Spec, change record.Change) error {
+	release, err := p.Lifecycle.Starting(spec.Name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	free, err := p.Lifecycle.ClaimAddress(spec)
+	if err != nil {
+		return err
+	}
+	defer free()
+	w, err := p.Lifecycle.Give(ctx, spec.Name, change)
+	if err == nil {
+		_, err = p.Lifecycle.Order(ctx, w, "adopt", func(host workerapi.Calls) (workload.Status, error) { return host.Start(ctx, spec, w.Epoch) })
+	}
+	if err == nil {
+		p.unprotected.Store(w.Name, true)
+		p.Node.Log.Info("a container has joined its compose project", "workload", w.Name, "host", w.Owner)
+	}
+	return err
+}
+
+// protect gives the set's protection to a member that has joined, or that did not run when the set was protected. It
+// changes one member at a time.
+func (p *Projects) protect(ctx context.Context, pr project) error {
+	var like record.Workload
+	for _, w := range pr.living() {
+		if w.Protection != nil && (like.Protection == nil || len(w.Protection.With) > len(like.Protection.With)) {
+			like = w
+		}
+	}
+	for _, w := range pr.members {
+		_, isDue := p.unprotected.Load(w.Name)
+		switch {
+		case like.Protection == nil || w.Name == like.Name && len(w.Protection.With) > 0 || slices.Contains(like.Protection.With, w.Name):
+			p.unprotected.Delete(w.Name)
+		case w.Ended() && (w.Protection != nil || like.Protection.Since.After(w.Since)):
+			p.unprotected.Store(w.Name, true)
+		case isDue && !w.Ended() && w.Name != like.Name:
+			_, err := p.Protection.Protect(ctx, w.Name, p.sharedWith(like, w))
+			if err == nil {
+				p.unprotected.Delete(w.Name)
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// sharedWith returns the protection under which w has points of the same instants as like, if it can.
+func (p *Projects) sharedWith(like, w record.Workload) api.Protection {
+	same := *like.Protection
+	same.With = slices.DeleteFunc(append([]string{like.Name}, same.With...), func(name string) bool {
+		other, err := p.Node.Workload(name)
+		return err != nil || other.Ended()
+	})
+	if slices.Sort(same.With); same.HoldOutput || len(same.With) > api.MaxWith {
+		same.With = nil
+	}
+	if same.Probing = (api.Probing{}); w.Protection != nil {
+		same.Probing = w.Protection.Probing
+	}
+	return same
+}

@@ -1,0 +1,107 @@
+// Package projects looks after the compose projects that have workloads on this host. It says which services are down or
+// new (health.go), starts members in order and through compose if they were removed (start.go), and decides what a boot
+// does to them (boot.go).
+package projects
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/internal/model/workload"
+	"drover/worker/internal/container/project"
+	"drover/worker/internal/state/records"
+	"drover/worker/internal/state/resources"
+	"drover/worker/internal/workloads/attached"
+	"drover/worker/internal/workloads/registry"
+	"drover/worker/internal/workloads/services"
+)
+
+// Controller looks after a host's projects. For a workload of no project its methods do nothing, and it may be nil.
+type Controller struct {
+	Here     *resources.Host
+	Registry *registry.Registry
+	Attached *attached.Controller
+	// Supervise is called after a change of a workload's record.
+	Supervise func(*registry.Entry)
+
+	mu       sync.Mutex // guards the next three
+	all      project.Containers
+	listedAt time.Time
+	last     report
+
+	starting sync.Mutex           // guards the next two
+	due      map[string]*dueStart // by workload
+	launches map[string]*launch   // by project
+}
+
+// list returns the containers of all projects, as they were at most maxAge ago.
+func (c *Controller) list(ctx context.Context, maxAge time.Duration) (project.Containers, error) {
+	c.mu.Lock()
+	all, isRecent := c.all, time.Since(c.listedAt) < maxAge
+	c.mu.Unlock()
+	if isRecent {
+		return all, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, services.AskTimeout)
+	defer cancel()
+	all, err := project.List(ctx)
+	if err == nil {
+		c.mu.Lock()
+		c.all, c.listedAt = all, time.Now()
+		c.mu.Unlock()
+	}
+	return all, err
+}
+
+// Runs reports whether a container runs under the name of an ended member's.
+func (c *Controller) Runs(ctx context.Context, r records.Record) bool {
+	_, name := r.Place.Project()
+	if name == "" {
+		return false
+	}
+	all, _ := c.list(ctx, time.Second) // the follower notices a dockerd that is down
+	return all.Named(name).Runs()
+}
+
+// Describe completes the Project of a status. It does not wait for docker.
+func (c *Controller) Describe(st workload.Status) {
+	if st.Project == nil {
+		return
+	}
+	c.mu.Lock()
+	all, last := c.all.Of(st.Project.Name), c.last
+	c.mu.Unlock()
+	workloads := map[string]string{} // by container
+	for _, m := range c.Here.Store.Members(st.Project.Name) {
+		s, name := m.Place.Project()
+		if workloads[name] = m.Spec.Name; all.Named(name).ID == "" {
+			all = append(all, project.Container{Service: s, ID: m.Service.Name, Name: name})
+		}
+	}
+	r := c.Here.Store.Get(st.Name)
+	own, _ := r.Place.Project()
+	for _, other := range all.Before(own) {
+		if name := workloads[other.Name]; name != "" {
+			st.Project.After = append(st.Project.After, name)
+		}
+	}
+	slices.Sort(st.Project.After)
+	st.Project.Grew, st.Project.Done = last.grew[own.Project], last.done[st.Name] && r.HasEnded()
+}
+
+// Lacks says what a member that has just started lacks before those that depend on it may start, or "".
+func (c *Controller) Lacks(ctx context.Context, r records.Record) string {
+	own, name := r.Place.Project()
+	if name == "" {
+		return ""
+	}
+	switch all, err := c.list(ctx, time.Second/4); {
+	case err != nil:
+		return err.Error()
+	case !all.Named(name).IsHealthy() && all.Await(own, project.Healthy):
+		return "it has not passed its health check"
+	}
+	return ""
+}
