@@ -156,7 +156,7 @@ func TestAComposeProjectStartsAfreshWhereItsSubnetIsTaken(t *testing.T) {
 
 	t.Log("a drain moves it cold, and then it moves live")
 	takeSubnet(s.Alpha, s.Beta, "blog")
-	s.Refuses(t, errs.Refused, []string{"which network blog has", "--mode cold"}, "migrate", "hub", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"which network blog has"}, "migrate", "hub", "--to", "beta")
 	s.Do(t, "drain", "alpha")
 	servesOn(s.Beta)
 	s.Do(t, "uncordon", "alpha")

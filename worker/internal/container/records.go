@@ -12,6 +12,9 @@ import (
 
 // Records are the data from which a target's manager creates the container.
 type Records struct {
+	// JoinedBy names the running containers that have joined its network namespace.
+	JoinedBy []string `json:"joined_by,omitempty"`
+
 	Files   map[string][]byte            `json:"files"` // the manager's own
 	Restart string                       `json:"restart,omitempty"`
 	Labels  map[string]map[string]string `json:"labels,omitempty"` // of its named volumes

@@ -90,7 +90,7 @@ func (d manager) exportEnded(ctx context.Context, id string) (e container.EndedC
 	}
 	c, err := d.container(ctx, all.is)
 	if err == nil {
-		err = d.noteNeighbours(ctx, c, &all)
+		_, err = d.noteNeighbours(ctx, c, &all)
 	}
 	if err != nil {
 		return e, err

@@ -33,6 +33,12 @@ func (i dockerContainer) networkOwner() string {
 	return ""
 }
 
+// runsIn reports whether a container runs in the network namespace of owner.
+func (l dockerListed) runsIn(owner dockerContainer) bool {
+	with, joins := strings.CutPrefix(l.HostConfig.NetworkMode, joinPrefix)
+	return joins && l.runs() && (with == owner.name() || strings.HasPrefix(owner.ID, with))
+}
+
 // sharedNetwork ties the container to its network's owner, and to the containers that join its own.
 func (e *examination) sharedNetwork(ctx context.Context) error {
 	name := e.Container.Name
@@ -40,7 +46,7 @@ func (e *examination) sharedNetwork(ctx context.Context) error {
 		e.Report.Mates = append(e.Report.Mates, container.Peer{ID: id, Name: other, Why: "have one network namespace", Needed: true, SharesNetwork: true})
 	}
 	for _, other := range e.others {
-		if with, ok := strings.CutPrefix(other.HostConfig.NetworkMode, joinPrefix); ok && other.runs() && (with == name || strings.HasPrefix(e.is.ID, with)) {
+		if other.runsIn(e.is) {
 			tie(other.ID, other.name())
 		}
 	}

@@ -62,7 +62,7 @@ func (d manager) describe(ctx context.Context, id string) (all dockerRecords, er
 func (d manager) export(ctx context.Context, c container.Container) (r container.Records, policy string, err error) {
 	all, err := d.describe(ctx, c.ID)
 	if err == nil {
-		err = d.noteNeighbours(ctx, c, &all)
+		r.JoinedBy, err = d.noteNeighbours(ctx, c, &all)
 	}
 	if err != nil {
 		return r, "", err

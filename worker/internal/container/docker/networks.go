@@ -210,15 +210,15 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 	return found, nil
 }
 
-// noteNeighbours adds to a container's records what they need of other containers.
-func (d manager) noteNeighbours(ctx context.Context, c container.Container, r *dockerRecords) error {
+// noteNeighbours adds to a container's records what they need of other containers, and returns Records.JoinedBy.
+func (d manager) noteNeighbours(ctx context.Context, c container.Container, r *dockerRecords) (joinedBy []string, err error) {
 	if id := r.is.networkOwner(); id != "" {
 		owner, err := d.inspect(ctx, id)
 		r.NetworkOf, r.Hashed = owner.name(), r.is.hashedText(ctx, c)
 		if container.IsMissing(err) { // Examine refuses that
-			return nil
+			err = nil
 		}
-		return err
+		return nil, err
 	}
 	all, err := d.list(ctx)
 	r.Taken = map[string][]netip.Addr{}
@@ -229,7 +229,12 @@ func (d manager) noteNeighbours(ctx context.Context, c container.Container, r *d
 			r.Taken[n.Name] = append(r.Taken[n.Name], own...)
 		}
 	}
-	return err
+	for _, l := range all {
+		if l.runsIn(r.is) {
+			joinedBy = append(joinedBy, l.name())
+		}
+	}
+	return joinedBy, err
 }
 
 // joinLocked creates the networks of an incoming container, and returns the EndpointsConfig for docker's create call.

@@ -113,6 +113,9 @@ func (s *arrival) takeRecords(ctx context.Context, conn io.ReadWriter, making sy
 		making.Lock()
 		a, err = s.importContainer(ctx, exported)
 		if making.Unlock(); err == nil {
+			err = s.awaitJoiners(ctx, a, exported.JoinedBy)
+		}
+		if err == nil {
 			err = s.importer.handOver(ctx, a)
 		}
 	})
