@@ -111,6 +111,12 @@ func TestContainersThatCannotBeDumpedMoveColdAndAreRecoveredOnTheirFiles(t *test
 		t.Errorf("it lists a deleted file or a path of the host:\n%s", got)
 	}
 
+	t.Log("a worker that dies in the pause leaves nothing frozen")
+	on(t, s.Beta, `freezer=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/$(docker inspect proxy -f '{{.State.Pid}}')/cgroup)/cgroup.freeze
+		worker=$(systemctl show --value -p MainPID drover-worker); [ $worker -gt 1 ]
+		until read frozen < $freezer; [ $frozen = 1 ]; do sleep 0.005; done; kill -9 $worker; systemctl stop drover-worker`)
+	soon(t, s.Beta, "for name in "+all+"; do docker exec $name sh -c : || exit; done")
+
 	powerOff(t, s.Beta)
 	says("term: it was started afresh", "recover", "db", "--off", "beta", "--reason", "a test has switched it off")
 	for name := range strings.FieldsSeq(all) {

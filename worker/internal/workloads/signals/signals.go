@@ -37,6 +37,9 @@ func StopProgram(ctx context.Context, r records.Record, sig unix.Signal, overdue
 			command = children[0]
 		}
 	}
+	if sig == unix.SIGTERM && isPrompt(command) {
+		return hangUp(ctx, r, command, overdue)
+	}
 	if handles(command, sig) {
 		return false, SendToRoot(r, sig)
 	}
