@@ -32,7 +32,6 @@ type Project struct {
 // Model is what compose makes of a project's files, with all profiles.
 type Model struct {
 	Read     []string // the files that compose has read or tried to
-	Services []string
 	Images   []string // by their names
 	Mounts   []Mount
 	Contexts []string // the directories from which images are built
@@ -140,7 +139,6 @@ func (m *Model) parse(project string, out []byte) error {
 	}
 	_ = json.Unmarshal(out, &struct{ Services *map[string]json.RawMessage }{&m.Services}) // it has just been read
 	for name, s := range config.Services {
-		m.Services = append(m.Services, name)
 		if m.Images = append(m.Images, cmp.Or(s.Image, project+"-"+name)); filepath.IsAbs(s.Build.Context) {
 			m.Contexts = append(m.Contexts, filepath.Clean(s.Build.Context))
 		}

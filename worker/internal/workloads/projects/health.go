@@ -170,5 +170,5 @@ func isDropped(ctx context.Context, all project.Containers, s project.Service) b
 		return true
 	}
 	m := compose.Project{Name: s.Project, Dir: s.Dir, Definitions: s.Files, EnvFiles: s.EnvFiles}.Model(ctx)
-	return len(m.Services) > 0 && !slices.Contains(m.Services, s.Name)
+	return len(m.Services) > 0 && m.Services[s.Name] == nil
 }
