@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -46,7 +48,7 @@ func findProject(ctx context.Context, c *cluster, name, host string) (composePro
 	for _, u := range found {
 		here := composeProject{name: name, host: u.Host, members: projectMembers(workloads, name, u.Host)}
 		here.fresh = slices.DeleteFunc(u.Services, func(s api.Service) bool {
-			return s.Project != name || !adoptable(s) || slices.ContainsFunc(here.members, func(w api.Workload) bool { return w.Spec.Find == s.Find })
+			return s.Project != name || s.Spec == nil || slices.ContainsFunc(here.members, func(w api.Workload) bool { return w.Spec.Find == s.Find })
 		})
 		if len(here.members)+len(here.fresh) > 0 {
 			p, hosts = here, append(hosts, u.Host)
@@ -139,8 +141,11 @@ func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like ap
 		}
 		a.Say("adopting %s on %s", s.Spec.Name, p.host)
 		if err := a.adoptFound(ctx, c, req, api.Unmanaged{Host: p.host}, s); err != nil {
-			return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", name, err).
-				WithNext("%s; then repeat this command", cmp.Or(errs.NextOf(err), "fix that"))
+			fix := cmp.Or(errs.NextOf(err), "fix that")
+			if strings.Contains(fix, "--volume") {
+				fix += fmt.Sprintf(", added to `drover adopt %s --container %s --host %s --fallback cold`", s.Spec.Name, s.Name, p.host)
+			}
+			return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", name, err).WithNext("%s; then repeat this command", fix)
 		}
 	}
 	set, err := markWhole(ctx, c, name, p.host, like.Labels)
@@ -172,7 +177,7 @@ func markWhole(ctx context.Context, c *cluster, project, host string, more label
 func (v adoptions) markProjects(ctx context.Context, c *cluster) (err error) {
 	whole := map[[2]string]bool{}
 	for _, one := range v {
-		if key := [2]string{one.Project, one.Host}; one.Project != "" && !one.Kept {
+		if key := [2]string{one.Project, one.Host}; one.Project != "" {
 			soFar, seen := whole[key]
 			whole[key] = (soFar || !seen) && one.Result == resultAdopted
 		}

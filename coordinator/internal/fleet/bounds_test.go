@@ -24,7 +24,11 @@ func TestOneHostCannotDescribeWorkloadsThatNobodyKnows(t *testing.T) {
 func TestAHostReportsFewProblemsAndOnlyItsOwnKinds(t *testing.T) {
 	said := make([]reason.Reason, 100)
 	said[0].Code, said[1].Code, said[2].Code = reason.NetworkOverlaps, reason.HostSilent, reason.StartFilesDiffer
+	said[3].Code, said[4].Code = reason.ServiceDown, reason.ServiceStopped
 	got := boundProblems(said)
+	if !reflect.DeepEqual(got[3:5], said[3:5]) {
+		t.Errorf("a project's problems became %+v", got[3:5])
+	}
 	if len(got) != maxProblems || got[0].Code != reason.NetworkOverlaps || got[1].Code != reason.RepairFailed || got[2].Code != reason.StartFilesDiffer {
 		t.Errorf("got %+v", got)
 	}

@@ -3,7 +3,9 @@ package projects
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -44,22 +46,32 @@ func (p *Projects) catchUp(ctx context.Context, pr project) error {
 	if err != nil {
 		return err
 	}
+	var why reason.Reason
 	for _, s := range found[0].Services {
-		if pr = p.all()[pr.key]; s.Spec == nil || s.Kept || pr.host() != host {
+		if pr = p.all()[pr.key]; s.Spec == nil || pr.host() != host {
 			continue
 		}
 		if failed := p.admit(ctx, pr, *s.Spec); failed != nil {
-			err = errs.New(errs.Refused, "%s on %s cannot join compose project %s: %w", s.Name, host, pr.name, failed).
-				WithNext("%s; or leave it on that host: drover host keep %s %s", cmp.Or(errs.NextOf(failed), "stop it"), host, s.Name)
+			why = cannotJoin(s, host, failed)
 		}
 	}
-	if p.problems.Delete(pr.key); err != nil {
-		p.problems.Store(pr.key, reason.New(reason.ServiceNotAdopted, "%s", err).WithCommand("%s", errs.NextOf(err)))
+	if p.problems.Delete(pr.key); why.Code != "" {
+		p.problems.Store(pr.key, why)
+		err = errs.New(errs.Refused, "%s", why.Text).WithNext("%s", why.Command)
 	}
 	if found[0].Unknown == "" {
 		p.learn(ctx, host, p.all()[pr.key].members)
 	}
 	return err
+}
+
+func cannotJoin(s api.Service, host string, err error) reason.Reason {
+	fix := cmp.Or(errs.NextOf(err), "fix that")
+	if strings.Contains(fix, "--volume") {
+		fix += fmt.Sprintf(", added to `drover adopt %s --container %s --host %s`", s.Spec.Name, s.Name, host)
+	}
+	return reason.New(reason.ServiceNotAdopted, "%s on %s cannot join compose project %s: %v", s.Name, host, s.Project, err).
+		WithCommand("%s; or run `docker stop %s` there", fix, strings.TrimPrefix(s.Name, "docker:"))
 }
 
 // learn records which members have ended or run again, without waiting for their host's heartbeat.
