@@ -211,9 +211,8 @@ func removeHostFiles(ctx context.Context, c container.Container, others []docker
 			continue
 		}
 		used := slices.ContainsFunc(others, func(l dockerListed) bool {
-			p := projectIn(l.Labels)
-			return slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path }) ||
-				p.Dir != "" && (mounts.Below(p.Dir, path) || slices.Contains(p.EnvFiles, path) || slices.Contains(p.Model(ctx).Read, path))
+			dir := projectIn(l.Labels).Dir
+			return dir != "" && mounts.Below(dir, path) || l.reads(ctx, path)
 		})
 		for _, file := range []string{path, path + container.Retired} { // a member of its set that has left earlier may have retired it
 			if content, unread := os.ReadFile(file); !used && unread == nil && fileSum(origin, content) == sum {

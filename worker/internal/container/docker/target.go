@@ -119,7 +119,11 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	if err != nil {
 		return nil, err
 	}
-	found = slices.Concat(found, tags, checks.DiskSpace(store, more))
+	files, err := d.checkProject(ctx, inv)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.Concat(found, tags, files, checks.DiskSpace(store, more))
 	image, err := checks.ImageFits(ctx, d, c, store)
 	return slices.Concat(found, names, networks, image), err
 }

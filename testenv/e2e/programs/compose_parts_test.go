@@ -1,0 +1,51 @@
+package programs
+
+import (
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+)
+
+func TestAComposeProjectSparesWhatItsTargetHas(t *testing.T) {
+	const shop = "mkdir -p /srv/shop; cd /srv/shop; "
+	s := dockerCluster(t, containerdStore)
+	on(t, s.Alpha, shop+`printf 'WORD=alpha\r\n' > 'the $env'; cat > compose.yaml <<'END'
+services:
+  db: {image: small, container_name: db, command: [redis-server], env_file: [the $$env], environment: ["A=${FROM_SHELL:?}"], volumes: ["./data:/data"]}
+  once: {image: small, command: [sh, -c, "echo ran >> /runs; cat /runs"]}
+END
+		FROM_SHELL=1 docker compose up -d 2>&1; docker wait shop-once-1`)
+	s.Do(t, "adopt", "shop")
+
+	t.Log("another project has the same directory, and a newer image of the same name")
+	on(t, s.Beta, shop+`tar -c /etc/issue 2>/dev/null | docker import - small
+		echo '{name: other, services: {x: {image: small, command: [x], network_mode: none}}}' > compose.yaml; docker compose create 2>&1`)
+	s.Refuses(t, errs.Refused, []string{"other-x-1", "/srv/shop/compose.yaml"}, "migrate", "shop", "--to", "beta")
+	const has = "docker image inspect -f '{{.Id}}' small; docker ps --all --quiet; find /srv | sort; cat compose.yaml"
+	before := on(t, s.Beta, shop+"docker compose down >&2; docker create --name theirs small x >&2; "+has)
+	if said := s.Do(t, "doctor", "shop", "--to", "beta"); !strings.Contains(said, "container theirs") {
+		t.Errorf("the doctor does not warn of the image's name:\n%s", said)
+	}
+
+	t.Log("a rollback leaves both hosts as they were")
+	failsProbation(t, s, "db", s.Beta, func() { on(t, s.Beta, "kill -9 $(pgrep -x redis-server)") })
+	soon(t, s.Beta, shop+`[ "$(`+has+`)" = '`+before+`' ]`)
+	soon(t, s.Alpha, shop+"test -e compose.yaml && docker start --attach shop-once-1")
+
+	t.Log("a move sets the target's file aside, and takes a name that nobody uses")
+	on(t, s.Beta, "docker rm theirs")
+	s.Move(t, "db", "beta")
+	dockerHasNothing(t, s.Alpha)
+	soon(t, s.Beta, "grep -r 'name: other' /var/lib/drover/set-aside")
+	if got := on(t, s.Beta, shop+"export FROM_SHELL=1; docker compose create 2>&1 | grep Recreate || docker start --attach shop-once-1"); got != "ran\nran\nran" {
+		t.Errorf("its ended container says %q", got)
+	}
+
+	t.Log("its points have the ended container too")
+	s.Do(t, "protect", "shop", "--every", "1h")
+	on(t, s.Alpha, "docker image prune --all --force")
+	powerOff(t, s.Beta)
+	s.Do(t, "recover", "shop", "--off", "beta", "--reason", "a test has switched it off")
+	soon(t, s.Alpha, shop+`test -e compose.yaml && [ "$(docker start --attach shop-once-1 | wc -l)" = 4 ]`)
+}
