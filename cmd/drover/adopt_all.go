@@ -171,6 +171,11 @@ func (a *app) adoptFound(ctx context.Context, c *cluster, req api.RunRequest, u 
 		}
 	}
 	w, err := c.Run(ctx, req)
+	if errs.KindOf(err) == errs.Conflict && s.Project != "" && req.Spec.Address == "" {
+		if there, _ := c.Workload(ctx, s.Spec.Name); there.Spec.Find == s.Find && there.Owner == u.Host { // it has just joined by itself
+			return nil
+		}
+	}
 	for _, note := range w.Status.Notes {
 		a.Say("note: %s: %s", w.Name, note)
 	}

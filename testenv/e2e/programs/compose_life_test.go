@@ -112,7 +112,7 @@ END
 	s.AwaitProblem(t, reason.ServiceStopped, "alpha")
 	s.Do(t, "start", "blog")
 	hasIt(s.Alpha)
-	s.Refuses(t, errs.Conflict, []string{"unprotect set/blog"}, "release", "blog")
+	s.Refuses(t, errs.Conflict, []string{"is protected"}, "release", "blog")
 	s.Do(t, "unprotect", "set/blog")
 	s.Do(t, "release", "blog")
 	on(t, s.Alpha, `systemctl stop compose@blog; [ -z "$(docker ps -aq)" ]; [ ! -e /etc/systemd/system/compose@blog.service.d ]`)

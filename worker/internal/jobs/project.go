@@ -90,7 +90,8 @@ func (c Candidate) ProjectTie(s project.Service) (tie Tie, why string) {
 
 // likeForeground takes the place of a `docker compose up` in the foreground, for a project that runs already: it lasts
 // while a container runs, and SIGTERM stops them all. The real one would also start services that have ended.
-const likeForeground = `/bin/sh -c 'trap "docker compose -p $$0 stop; exit 0" TERM INT; ` +
+// It sleeps first, because systemd also signals the processes that appear while it sends SIGTERM.
+const likeForeground = `/bin/sh -c 'trap "sleep 0.5 || sleep 0.5; docker compose -p $$0 stop; exit 0" TERM INT; ` +
 	`while ids=$$(docker ps -qf label=com.docker.compose.project=$$0) && [ "$$ids" ]; do docker wait $$ids >/dev/null & wait; done' %s`
 
 // showActive makes a project's unit active, if it was. The project runs already.

@@ -94,6 +94,7 @@ func (c *Controller) Check(ctx context.Context) []reason.Reason {
 	}
 	projects := map[string][]records.Record{}
 	for _, r := range c.Here.Store.Others("") {
+		c.completeOlder(ctx, r)
 		if name := r.ProjectName(); name != "" && r.Stopping != records.Relinquished && r.State != workload.Fenced {
 			projects[name] = append(projects[name], r)
 		}
