@@ -133,7 +133,7 @@ func TestTheMembersOfAProjectFollowCompose(t *testing.T) {
 	blogRuns(t, s, s.Beta)
 	on(t, s.Alpha, "[ $(systemctl is-active blog) = inactive ]")
 	soon(t, s.Beta, "systemctl is-active blog && [ ! -e /run/systemd/system/blog.service.d ]")
-	on(t, s.Beta, `docker exec `+aside+` cat /data/file; systemctl stop blog; [ -z "$(docker ps -q)" ]; `+inBlog+"docker compose down app db 2>&1")
+	on(t, s.Beta, `docker exec `+aside+` cat /data/file; systemctl stop blog; [ -z "$(docker ps -q)" ]; `+inBlog+"docker compose rm -f app db 2>&1")
 	awaitCause(t, s, "blog-app-1", workload.StoppedBy)
 	s.Do(t, "restart", "blog")
 	blogRuns(t, s, s.Beta)
