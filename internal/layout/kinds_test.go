@@ -54,6 +54,7 @@ func TestFewerThanFivePlacesAskWhetherAWorkloadIsAContainer(t *testing.T) {
 	useData := append([]string{
 		"coordinator/internal/protection/pointhosts.go", "worker/internal/doctor/checks.go", "worker/internal/doctor/files/source.go",
 		"worker/internal/doctor/sets/bridges.go", "worker/internal/doctor/sets/sets.go",
+		"coordinator/internal/protection/files_only.go", "worker/internal/snapshot/manifest_places.go",
 	}, knowManagers...)
 	if found := slices.Concat(matching(t, containerTest, knowManagers), matching(t, containerDataTest, useData)); len(found) >= 5 {
 		t.Errorf("ask for the trait that names the reason in one of these: %q", found)
