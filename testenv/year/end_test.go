@@ -71,6 +71,11 @@ func (w *world) end() {
 		if d.kind == container {
 			w.on(owner, w.manager+" rm "+d.name+" || true")
 		}
+		if d.kind == container && w.compose { // a host from which it was recovered has its containers too
+			for _, m := range w.workers {
+				w.on(m, "docker compose --project-name shop down")
+			}
+		}
 	}
 	var left []string
 	if !w.within(*patience/4, func() bool { left = w.leftovers(); return len(left) == 0 }) {

@@ -62,6 +62,7 @@ func (w *world) settle() {
 		return
 	}
 	s.editUnits()
+	s.updateProject()
 	w.bucket.Heal()
 	w.intents.Clear()
 	w.record.settled = time.Now()
@@ -81,7 +82,7 @@ func (s *settling) attempt() *obstacle {
 	}
 	for _, check := range []func() *obstacle{
 		s.allAnswer, s.noneFrozen, s.noneArmed, s.scriptsSucceed, s.nothingLost, s.allAreMembers, s.updatesHold, s.portLeadsRight,
-		s.jobsAndEditsFollow, s.offsiteReads, s.pointsRestore, s.memoryIsKept,
+		s.jobsAndEditsFollow, s.offsiteReads, s.pointsRestore, s.memoryIsKept, s.projectIsWhole,
 	} {
 		if o := check(); o != nil {
 			return o

@@ -99,6 +99,9 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 	switch d.kind {
 	case container:
 		line = "adopt " + d.name + " --container " + w.manager + ":" + d.name
+		if w.compose {
+			line = "adopt shop"
+		}
 	case run:
 		line = "run " + d.name + " --volume /srv/" + d.name + ":/data"
 	}
@@ -126,6 +129,9 @@ func (w *world) create(d definition, host string, old bool) bool {
 		if d.kind == container {
 			address := map[string]string{"podman": " --ip 10.88.5.1"}[w.manager]
 			script = w.manager + " start box || " + w.manager + " run -d --name box --restart always" + address + " -p 7004:7004 -v box:/data ledger " + d.command()
+			if w.compose {
+				script = inProject + composeUp
+			}
 		}
 		if d.address != "" && !w.inNetwork(d) {
 			script = "ip addr replace " + d.address + "/24 dev eth0; " + script

@@ -38,6 +38,8 @@ const (
 // world is a cluster with its workloads, their clients, and an operator at a desk.
 type world struct {
 	manager string // of the container
+	compose bool   // the container is a service of a project
+	version int    // of the project's last update
 	routed  bool   // see inNetwork
 	old     bool   // it has begun under the last release
 
@@ -121,6 +123,9 @@ func open(t *testing.T, old bool) *world {
 	if w.manager = *manager; old {
 		w.manager = "podman"
 	}
+	if w.compose = w.manager == "compose"; w.compose {
+		w.manager = "docker"
+	}
 	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{w.manager}}
 	server := hosttest.Build(t, "./testenv/victims/ledger")
 	var err error
@@ -148,13 +153,16 @@ func open(t *testing.T, old bool) *world {
 			hosttest.StartDocker(t, "", m.Host)
 		}
 	}
-	if inCast("box") {
+	if inCast("box") && !w.compose {
 		hosttest.ImageOf(t, w.machine(defined("box").home).Host, w.manager, "ledger", ledger)
 	}
 	fixture.Check(t, w.strip())
 	w.empty, err = w.bed.Snapshot(w.ctx)
 	fixture.Check(t, err)
 
+	if inCast("box") && w.compose {
+		fixture.Check(t, w.writeProject(defined("box")))
+	}
 	w.copies = &copies{}
 	w.every(100*time.Millisecond, w.watchCopies)
 	w.every(100*time.Millisecond, w.bootWhatIsOff)

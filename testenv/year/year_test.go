@@ -29,7 +29,7 @@ var (
 	replay    = flag.String("script", "", "play the script in this file instead")
 	shrinks   = flag.Int("shrink", 0, "how many parts of a failing script may be played to shrink it")
 	keep      = flag.String("keep", "", "a directory for the trace of each run, and the script and the logs of a failing one")
-	manager   = flag.String("manager", "podman", "who runs the container, unless the cluster begins under the last release: podman or docker")
+	manager   = flag.String("manager", "podman", "who runs the container, unless the cluster begins under the last release: podman, docker or compose")
 	linger    = flag.Duration("linger", 0, "how long a cluster that has broken a rule stays, for testbed exec")
 )
 
