@@ -49,7 +49,7 @@ type service struct {
 
 // isDone reports whether the service is not meant to run.
 func (s service) isDone() bool {
-	wasEnded := s.ended.StoppedByUser || s.ended.Restart == "always" || s.endedWithDaemon
+	wasEnded := s.ended.StoppedByUser || s.ended.Restart == "always" || s.endedWithDaemon || s.record.Stopping != "" || s.record.State == workload.Lost
 	return s.isDropped || s.State == "exited" && s.ended.ExitCode == 0 && s.ended.StartError == "" && (s.isOneShot || !wasEnded)
 }
 

@@ -14,6 +14,9 @@ func TestOnlyAServiceThatShouldRunIsAProblem(t *testing.T) {
 	member.Spec.Name = "db"
 	stopped, exited := member, project.Container{State: "exited"}
 	stopped.Stopping = records.ByOrder
+	if (service{Container: exited, record: stopped}).isDone() {
+		t.Error("a service that drover has stopped counts as a one-shot, and would not be started with its set")
+	}
 	for code, all := range map[string][]service{
 		"": {
 			{Container: project.Container{State: "running", Health: "starting"}},

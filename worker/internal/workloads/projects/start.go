@@ -5,8 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
+	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
 	"drover/worker/internal/container/project"
 	"drover/worker/internal/state/records"
@@ -58,6 +60,9 @@ func (c *Controller) Start(ctx context.Context, r records.Record) (waits bool, e
 	if id != "" {
 		err = managers.For(r.Service.Manager).Runner.Start(ctx, id)
 	}
+	if own, _ := r.Place.Project(); id != "" && container.IsMissing(err) { // `down` removes the network of a stopped container
+		err = errs.New(errs.NotFound, "its container or network was removed: run `docker compose up -d --force-recreate %s` in %s", own.Name, own.Dir)
+	}
 	return waits, err
 }
 
@@ -86,7 +91,7 @@ func (c *Controller) prepareLocked(ctx context.Context, r records.Record) (id st
 		return "", true, nil
 	case due.launch != nil:
 		return "", false, due.launch.err
-	case hasLaunched && l.service == "" && (l.err != nil || is.State == "exited"):
+	case hasLaunched && l.service == "" && (l.err != nil || is.State == "exited" && is.ID != r.Service.Name): // the unit has run it
 		return "", false, l.err
 	case is.ID != "" && (waited >= servicesWithin || !awaitsServices(all, own, members)):
 		return is.ID, false, nil
