@@ -26,6 +26,9 @@ func (s Setup) Images() []string {
 	return append([]string{s.Container.Needs.Image}, s.Container.Records.Rest.ImageIDs()...)
 }
 
+// IsOfProject reports whether the tree is a container of a compose project.
+func (s Setup) IsOfProject() bool { return s.Container != nil && s.Container.Needs.Project != "" }
+
 // Stored is what a Driver reads of a checkpoint or restore point.
 type Stored struct {
 	Setup

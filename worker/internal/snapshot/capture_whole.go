@@ -67,7 +67,7 @@ func (c *capture) askManager(ctx context.Context) error {
 	if c.Configuration != nil {
 		c.whole.setup.Configuration = c.Configuration(ctx)
 	}
-	if c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun))); setup.Container != nil && setup.Container.Needs.Project != "" {
+	if c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun))); setup.IsOfProject() {
 		c.whole.askAgain = time.Now().Add(projectHolds)
 	}
 	return nil
