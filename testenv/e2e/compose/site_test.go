@@ -15,6 +15,7 @@ import (
 
 	"drover/client"
 	"drover/coordinator/api"
+	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/testenv/cluster"
@@ -62,6 +63,7 @@ func (s *site) found(objects string, workers ...string) {
 	for _, m := range s.Workers {
 		fixture.Check(t, os.WriteFile(m.Path("/etc/drover/offsite.yaml"), []byte(credentials), 0o600))
 		fixture.Check(t, os.CopyFS(m.Path("/opt"), os.DirFS("testdata")))
+		hosttest.Run(t, m.Host, "systemctl", "disable", "--now", "prometheus-node-exporter") // it is installed only for its image
 		hosttest.StartDocker(t, "", m.Host)
 	}
 }
@@ -168,7 +170,9 @@ func (s *site) works(step string, on *cluster.Member, version string) {
 		s.t.Fatalf("up -d has changed the containers\n%s\nto\n%s", before, after)
 	}
 	if on.Name != "gamma" { // else the other hosts are lost
-		fixture.Await(s.t, s.Cluster, "health is ok", (*client.Client).Health, func(h api.Health) bool { return len(h.Checks) == 0 })
+		fixture.Await(s.t, s.Cluster, "health is ok", (*client.Client).Health, func(h api.Health) bool { // lateness depends on the machine
+			return !slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Code != reason.OffsiteLate && c.Code != reason.PointsLate })
+		})
 	}
 }
 

@@ -118,7 +118,7 @@ func writeHostFiles(all []container.HostFile) error {
 // project ties the container to the others of its compose project, and lists the files, volumes and images that come along.
 func (e *examination) project(ctx context.Context) error {
 	defer e.keepVolumes()
-	p, err := e.partsOf(ctx, e.is)
+	p, err := e.projects().partsOf(ctx, e.is)
 	if err != nil || p.Name == "" {
 		return err
 	}

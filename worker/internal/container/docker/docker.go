@@ -38,11 +38,11 @@ func New() container.Manager {
 	var m manager
 	return container.Manager{
 		Name: workload.Docker, CgroupMark: "/docker", HasCommand: true,
-		Runner: m, Mover: m, Images: m, Restorer: m, Projects: m, HoldChecks: m.holdChecks,
+		Runner: m, Mover: m, Images: m, Restorer: m, Projects: m.projects(), HoldChecks: m.holdChecks,
 	}
 }
 
-// manager implements all parts of container.Manager.
+// manager implements the parts of container.Manager, except for Projects.
 type manager struct{}
 
 // Annotations of a container that drover has created.
@@ -255,7 +255,7 @@ func (d manager) Rearm(ctx context.Context, id string) (string, error) {
 		return "no", nil
 	}
 	if err == nil {
-		err = cmp.Or(d.placeRest(ctx, c, i.Config.Labels[projectLabel]), startguard.UnblockEnded(c))
+		err = cmp.Or(d.projects().placeRest(ctx, c, i.Config.Labels[projectLabel]), startguard.UnblockEnded(c))
 	}
 	if err == nil {
 		err = errors.Join(d.unblock(c), startguard.RestoreDefinitions(c))

@@ -26,7 +26,7 @@ const layerLabel = "drover.layer"
 func isUnavailable(err error) bool { return err != nil && errs.KindOf(err) == errs.Unavailable }
 
 // Rest implements container.Projects.
-func (d manager) Rest(ctx context.Context, id string) (*container.ProjectRest, error) {
+func (d projects) Rest(ctx context.Context, id string) (*container.ProjectRest, error) {
 	i, err := d.inspect(ctx, id)
 	r := container.Records{Labels: map[string]map[string]string{}}
 	if err == nil {
@@ -36,7 +36,7 @@ func (d manager) Rest(ctx context.Context, id string) (*container.ProjectRest, e
 }
 
 // exportProject adds to a container's records what it carries for its project.
-func (d manager) exportProject(ctx context.Context, i dockerContainer, r *container.Records) error {
+func (d projects) exportProject(ctx context.Context, i dockerContainer, r *container.Records) error {
 	p, err := d.partsOf(ctx, i)
 	if err == nil {
 		r.HostFiles, err = readHostFiles(p.hostFiles())
@@ -83,7 +83,7 @@ func isRetired(definitions []string) bool {
 	return slices.ContainsFunc(definitions, func(path string) bool { return startguard.CurrentPath(path) != path })
 }
 
-func (d manager) exportEnded(ctx context.Context, id string) (e container.EndedContainer, err error) {
+func (d projects) exportEnded(ctx context.Context, id string) (e container.EndedContainer, err error) {
 	all, err := d.describe(ctx, id)
 	if err != nil {
 		return e, err
@@ -104,7 +104,7 @@ func (d manager) exportEnded(ctx context.Context, id string) (e container.EndedC
 }
 
 // imageWithLayer returns the id of an image that has all files of an ended container.
-func (d manager) imageWithLayer(ctx context.Context, i dockerContainer) (string, error) {
+func (d projects) imageWithLayer(ctx context.Context, i dockerContainer) (string, error) {
 	if _, err := d.image(ctx, i.Image); err != nil || i.State.FinishedAt.IsZero() {
 		return bareID(i.Image), err
 	}
@@ -127,7 +127,7 @@ func (d manager) imageWithLayer(ctx context.Context, i dockerContainer) (string,
 }
 
 // committed returns the ids of the images that imageWithLayer has made, by their layerLabel.
-func (manager) committed(ctx context.Context) (map[string]string, error) {
+func (projects) committed(ctx context.Context) (map[string]string, error) {
 	images, err := dockerapi.Get[[]struct {
 		ID     string
 		Labels map[string]string
@@ -140,7 +140,7 @@ func (manager) committed(ctx context.Context) (map[string]string, error) {
 }
 
 // removeCommitted removes the images that were committed for a container. What remains goes with `docker image prune`.
-func (d manager) removeCommitted(ctx context.Context, i dockerContainer) {
+func (d projects) removeCommitted(ctx context.Context, i dockerContainer) {
 	made, _ := d.committed(ctx)
 	for mark, id := range made {
 		if strings.HasPrefix(mark, i.ID) || id == i.Image { // docker keeps one that a container has
@@ -157,7 +157,7 @@ func endedIDs(rest *container.ProjectRest) (ids []string) {
 }
 
 // HandOver implements container.Projects.
-func (d manager) HandOver(ctx context.Context, c container.Container, rest *container.ProjectRest) error {
+func (d projects) HandOver(ctx context.Context, c container.Container, rest *container.ProjectRest) error {
 	if err := errors.Join(startguard.SetEnded(c, endedIDs(rest)), startguard.BlockEnded(c)); err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (d manager) HandOver(ctx context.Context, c container.Container, rest *cont
 }
 
 // removeEnded removes the ended containers that have left with c, and returns their networks.
-func (d manager) removeEnded(ctx context.Context, c container.Container) (networks []string, err error) {
+func (d projects) removeEnded(ctx context.Context, c container.Container) (networks []string, err error) {
 	for _, e := range startguard.Ended(c) {
 		i, err := d.inspect(ctx, e.ID)
 		if container.IsMissing(err) || i.lives() {

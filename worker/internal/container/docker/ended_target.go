@@ -26,7 +26,7 @@ import (
 const restNote = "drover-project-rest"
 
 // expectRest stores what has come with a new container, and keeps its retired compose files from returning before it does.
-func (d manager) expectRest(ctx context.Context, c container.Container, rest *container.ProjectRest) error {
+func (d projects) expectRest(ctx context.Context, c container.Container, rest *container.ProjectRest) error {
 	if isRetired(c.Definitions) {
 		if err := startguard.RetireDefinitions(c); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (d manager) expectRest(ctx context.Context, c container.Container, rest *co
 
 // placeRest names the images and creates the ended containers that have come with c. What docker refuses is only logged:
 // the project runs, and compose can create such a container again.
-func (d manager) placeRest(ctx context.Context, c container.Container, project string) error {
+func (d projects) placeRest(ctx context.Context, c container.Container, project string) error {
 	text, err := startguard.ReadNote(c.Home, restNote)
 	if err != nil || text == "" {
 		return err
@@ -85,7 +85,7 @@ func (d manager) placeRest(ctx context.Context, c container.Container, project s
 
 // createEnded creates an ended container, and returns its id. An older one of the project makes way, and its files are set
 // aside. If that runs, it stays, and the id is "".
-func (d manager) createEnded(ctx context.Context, e container.EndedContainer, project string, names map[string]string) (string, error) {
+func (d projects) createEnded(ctx context.Context, e container.EndedContainer, project string, names map[string]string) (string, error) {
 	from, err := parseRecords(container.Records{Files: map[string][]byte{dockerFile: e.Records}})
 	if err != nil {
 		return "", err
@@ -124,7 +124,7 @@ func (d manager) createEnded(ctx context.Context, e container.EndedContainer, pr
 	return made.ID, err
 }
 
-func (d manager) setAside(ctx context.Context, id string) error {
+func (d projects) setAside(ctx context.Context, id string) error {
 	info, err := d.info(ctx)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (d manager) setAside(ctx context.Context, id string) error {
 }
 
 // endedLinksLocked is joinLocked for an ended container, which has no addresses but those that its user has chosen.
-func (d manager) endedLinksLocked(ctx context.Context, r dockerRecords) (map[string]object, error) {
+func (d projects) endedLinksLocked(ctx context.Context, r dockerRecords) (map[string]object, error) {
 	links := map[string]object{}
 	for _, n := range r.Networks {
 		h, err := d.host(ctx)

@@ -118,7 +118,7 @@ func (d manager) awaitOwner(ctx context.Context, r *dockerRecords, afresh bool) 
 			return nil, errs.New(errs.Refused, "it is in the network of container %s, which does not run here", owner.Name).WithNext("start that one first")
 		default:
 			if _, busy := briefPlaceholders.LoadOrStore(dir, true); !busy {
-				return d.lendNetwork(ctx, owner, dir)
+				return d.provideNetwork(ctx, owner, dir)
 			}
 		}
 		if !wait.Sleep(ctx, othersPoll) {
@@ -135,9 +135,9 @@ func isBrief(dir string) bool {
 	return is
 }
 
-// lendNetwork starts a placeholder in an owner that waits for its first start, until done is called. dir is the owner's
+// provideNetwork starts a placeholder in an owner that waits for its first start, until done is called. dir is the owner's
 // placeholder.Dir, which the caller has put into briefPlaceholders.
-func (d manager) lendNetwork(ctx context.Context, owner container.Container, dir string) (done func() error, err error) {
+func (d manager) provideNetwork(ctx context.Context, owner container.Container, dir string) (done func() error, err error) {
 	end := func() error {
 		defer briefPlaceholders.Delete(dir)
 		var exit struct{}

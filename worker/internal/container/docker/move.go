@@ -83,7 +83,7 @@ func (d manager) export(ctx context.Context, c container.Container) (r container
 	var unread [3]error
 	r.Streams, unread[0] = containerd.RuncStreams(c)
 	r.Restart, unread[1] = startguard.ReadNote(c.Home, startguard.PolicyNote)
-	unread[2] = d.exportProject(ctx, all.is, &r)
+	unread[2] = d.projects().exportProject(ctx, all.is, &r)
 	return r, all.is.HostConfig.RestartPolicy.String(), errors.Join(err, errors.Join(unread[:]...))
 }
 
@@ -144,7 +144,7 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 		err = startguard.WriteNote(c.Home, startguard.PolicyNote, r.Restart)
 	}
 	if err == nil {
-		err = d.expectRest(ctx, c, r.Rest)
+		err = d.projects().expectRest(ctx, c, r.Rest)
 	}
 	if err != nil {
 		return nil, err
@@ -231,7 +231,7 @@ func (d manager) Remove(ctx context.Context, c container.Container, _ criushim.D
 			c.ID = i.ID
 		}
 	}
-	networks, err := d.removeEnded(ctx, c)
+	networks, err := d.projects().removeEnded(ctx, c)
 	if err == nil {
 		err = d.remove(ctx, c.ID)
 	}

@@ -202,7 +202,7 @@ func (d manager) checkNetworks(ctx context.Context, c *workerapi.Container, old 
 			found.Refuse(fixAddresses, "%s%s", workerapi.AddressesTaken, why)
 		case !afresh && h.isBusy(name) && slices.ContainsFunc(addresses, isExposed):
 			found.Note("create the container anew after the move, or move it with --mode cold",
-				"other containers use network %s here, and one may take its address while it is down; `drover start` then gives it another", name)
+				"other containers use network %s here, and one may take its address while it is down; a start by drover then gives it another", name)
 		case !exists:
 			found.Note("", "network %s comes along", name)
 		}

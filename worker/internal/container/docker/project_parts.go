@@ -17,6 +17,11 @@ import (
 	"drover/worker/internal/host/mounts"
 )
 
+// projects implements container.Projects.
+type projects struct{ manager }
+
+func (d manager) projects() projects { return projects{d} }
+
 // parts sorts what a compose project has on this host into start files and volumes. It is zero for no project.
 type parts struct {
 	compose.Project
@@ -40,7 +45,7 @@ func (l dockerListed) isServiceOf(project string) bool {
 }
 
 // partsOf returns the parts of a container's project.
-func (d manager) partsOf(ctx context.Context, i dockerContainer) (p parts, err error) {
+func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err error) {
 	if p.Project = projectIn(i.Config.Labels); !filepath.IsAbs(p.Dir) {
 		return parts{}, nil
 	}
@@ -190,7 +195,7 @@ func (p parts) sources() (files, left []string) {
 }
 
 // Files implements container.Projects.
-func (d manager) Files(ctx context.Context, id string) (f container.ProjectFiles, err error) {
+func (d projects) Files(ctx context.Context, id string) (f container.ProjectFiles, err error) {
 	i, err := d.inspect(ctx, id)
 	if container.IsMissing(err) {
 		return f, nil

@@ -15,7 +15,7 @@ var pluginDirs = []string{"/root/.docker", "/usr/local/lib/docker", "/usr/local/
 
 // checkProject refuses a compose project whose files or bind mounts would replace those of this host's containers, as when
 // two hosts each keep a project in /srv/app.
-func (d manager) checkProject(ctx context.Context, inv workerapi.Inventory) (found container.Findings, err error) {
+func (d projects) checkProject(ctx context.Context, inv workerapi.Inventory) (found container.Findings, err error) {
 	c := inv.Container
 	if c.Project == "" {
 		return nil, nil

@@ -21,7 +21,7 @@ func withLabel(label string) string {
 }
 
 // idleVolumes returns the project's named volumes and bind mounts that no running container has.
-func (d manager) idleVolumes(ctx context.Context, p parts) (named map[string]checks.Volume, binds []string, err error) {
+func (d projects) idleVolumes(ctx context.Context, p parts) (named map[string]checks.Volume, binds []string, err error) {
 	type listed struct {
 		Name string
 		checks.Volume
@@ -61,7 +61,7 @@ func (p parts) volumesIn(all []dockerMount) (dirs []string) {
 func (e *examination) projectVolumes(ctx context.Context, p parts) error {
 	dirs := p.volumesIn(e.is.Mounts)
 	if p.isFirst(e.is.ID) {
-		named, binds, err := e.idleVolumes(ctx, p)
+		named, binds, err := e.projects().idleVolumes(ctx, p)
 		if dirs = append(dirs, binds...); err != nil {
 			return err
 		}

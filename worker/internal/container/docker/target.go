@@ -119,7 +119,7 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	if err != nil {
 		return nil, err
 	}
-	files, err := d.checkProject(ctx, inv)
+	files, err := d.projects().checkProject(ctx, inv)
 	if err != nil {
 		return nil, err
 	}

@@ -82,8 +82,8 @@ func (set *search) shareAddress(here []workload.Status) workload.Spec {
 		return spec
 	}
 	for _, w := range here {
-		isMate := slices.ContainsFunc(set.tree.Container.Mates, func(m container.Peer) bool { return m.ID == container.IDIn(w.Cgroup) })
-		if isMate && w.Spec.Address != "" {
+		isMember := slices.ContainsFunc(set.tree.Container.Mates, func(m container.Peer) bool { return m.ID == container.IDIn(w.Cgroup) })
+		if isMember && w.Spec.Address != "" {
 			spec.Address = w.Spec.Address
 			f.List = slices.DeleteFunc(f.List, func(found workerapi.Finding) bool { return found.Detail == container.PortsStay })
 			break

@@ -34,7 +34,7 @@ func (b *bucket) whyRefused(answer minio.ErrorResponse) (cause, next string) {
 	case redirects:
 		return "the bucket is at another address", "correct the endpoint, or " + b.otherStyle()
 	case answer.StatusCode == http.StatusInsufficientStorage || says("quota", "storagefull", "cap exceeded"):
-		return "the bucket is full or over its quota", "raise its quota, or keep fewer points with drover protect --offsite-keep"
+		return "the bucket is full or over its quota", "raise its quota, or keep fewer points with --offsite-keep"
 	case is("EntityTooLarge") || answer.StatusCode == http.StatusRequestEntityTooLarge:
 		return "the server takes no object of that size", "let the server, and any proxy in front of it, take requests of 32 MiB"
 	case says("http request to an https", "http request was sent to https"):
