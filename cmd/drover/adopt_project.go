@@ -116,7 +116,7 @@ func (p composeProject) addressed(given workload.Spec) (string, error) {
 		flag = "--network " + given.Network
 	}
 	return "", errs.New(errs.Conflict, "project %s is adopted already, without that address", p.name).
-		WithNext("give it to the member that publishes a port: drover update MEMBER %s", flag)
+		WithNext("for the member that publishes a port, %s", workload.Spec{Name: "MEMBER"}.UpdateWith(flag))
 }
 
 // adoptProject adopts the running containers of a compose project. Each gets the rest of like too, and one its address.
@@ -143,7 +143,7 @@ func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like ap
 		if err := a.adoptFound(ctx, c, req, api.Unmanaged{Host: p.host}, s); err != nil {
 			fix := cmp.Or(errs.NextOf(err), "fix that")
 			if strings.Contains(fix, "--volume") {
-				fix += fmt.Sprintf(", added to `drover adopt %s --container %s --host %s --fallback cold`", s.Spec.Name, s.Name, p.host)
+				fix += fmt.Sprintf(", added to `drover adopt %s --container docker:%s --host %s --fallback cold`", s.Spec.Name, strings.TrimPrefix(s.Name, "docker:"), p.host)
 			}
 			return errs.New(errs.KindOf(err), "project %s is not adopted as a whole: %w", name, err).WithNext("%s; then repeat this command", fix)
 		}

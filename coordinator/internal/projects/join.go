@@ -66,12 +66,12 @@ func (p *Projects) catchUp(ctx context.Context, pr project) error {
 }
 
 func cannotJoin(s api.Service, host string, err error) reason.Reason {
-	fix := cmp.Or(errs.NextOf(err), "fix that")
+	fix, container := cmp.Or(errs.NextOf(err), "fix that"), strings.TrimPrefix(s.Name, "docker:")
 	if strings.Contains(fix, "--volume") {
-		fix += fmt.Sprintf(", added to `drover adopt %s --container %s --host %s`", s.Spec.Name, s.Name, host)
+		fix += fmt.Sprintf(", added to `drover adopt %s --container docker:%s --host %s`", s.Spec.Name, container, host)
 	}
 	return reason.New(reason.ServiceNotAdopted, "%s on %s cannot join compose project %s: %v", s.Name, host, s.Project, err).
-		WithCommand("%s; or run `docker stop %s` there", fix, strings.TrimPrefix(s.Name, "docker:"))
+		WithCommand("%s; or run `docker stop %s` there", fix, container)
 }
 
 // learn records which members have ended or run again, without waiting for their host's heartbeat.
