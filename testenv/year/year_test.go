@@ -58,7 +58,11 @@ func TestAYearOfOperations(t *testing.T) {
 	// A seed's script depends on those before it, so a part draws them all.
 	drawn, scripts := script.Pairs{}, map[uint64]script.Script{}
 	for i := range *seeds {
-		scripts[first+i] = script.Draw(first+i, *steps, drawn, among)
+		seed := first + i
+		if *manager == "compose" && *firstSeed == 0 { // an even seed begins under the last release, without a project
+			seed = 2*seed - 1
+		}
+		scripts[seed] = script.Draw(seed, *steps, drawn, among)
 	}
 	for _, seed := range testseed.Part(t, slices.Sorted(maps.Keys(scripts))) {
 		s := scripts[seed]
