@@ -18,7 +18,7 @@ sub ask {
 	die "no database\n";
 }
 sub sql { ask($_[0], qw(psql -qAtX -v ON_ERROR_STOP=1 -U postgres -h), $ENV{DB_HOST}) }
-sub redis { ask($_[0], qw(redis-cli -h), $ENV{DB_HOST}) }
+sub redis { ask($_[0], qw(sh -c), "exec redis-cli -h $ENV{DB_HOST} 2>&1") }
 sub git { system(qw(git -C /data -c user.name=forge -c user.email=forge@example.org -c gc.auto=0), @_) == 0 or die "git fails\n" }
 %stores = (
 	file     => [\&append, sub { slurp "/data/keys" }],
