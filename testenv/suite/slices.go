@@ -84,6 +84,7 @@ var groups = []group{
 	of("newer-docker",
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker"),
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker -time-namespaces")),
+	of("docker-releases", once(programs+"-run 'DockerKnowsIt|KeepsItsAddressesAndPorts' -docker-29 alpha")),
 	of("installs",
 		once("./testenv/install -run 'FitTheirSystem|FromThePackageToAMove' -debian bookworm"),
 		once("./testenv/install -run 'FitTheirSystem|FromThePackageToAMove' -debian trixie"),

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"flag"
 	"os"
 	"strconv"
@@ -12,12 +13,41 @@ import (
 
 	"drover/testenv/cluster"
 	"drover/testenv/internal/fixture"
+	"drover/testenv/rootfs"
 )
 
 var (
 	newerDocker    = flag.Bool("newer-docker", false, "hosts with docker have that of Debian's next release")
+	docker29       = flag.String("docker-29", "", "the worker, alpha or beta, that has docker 29, so that containers move between two releases")
 	timeNamespaces = flag.Bool("time-namespaces", false, "docker's containers get a time namespace, as from docker 29.5 on; needs -newer-docker")
 )
+
+// extrasOfDocker29 returns cluster.Options.WithOn for -docker-29.
+func extrasOfDocker29() map[string][]string {
+	if *docker29 == "" {
+		return nil
+	}
+	return map[string][]string{*docker29: {rootfs.NewerDocker}}
+}
+
+// giveDocker29 replaces one worker's dockerd, and returns settings with which both have the same image store. That worker
+// gets the other's compose and docker-init, as docs/containers.md asks.
+func giveDocker29(t *testing.T, s *fixture.Cluster, settings string) string {
+	t.Helper()
+	dockerd, err := rootfs.Dockerd29(t.Context(), t.Output())
+	fixture.Check(t, err)
+	for i, m := range s.Workers {
+		if m.Name == *docker29 {
+			on(t, m, "! pgrep dockerd")
+			fixture.Check(t, m.Host.Install(dockerd, "/usr/sbin/dockerd"))
+			for _, program := range []string{"/usr/libexec/docker/cli-plugins/docker-compose", "/usr/bin/docker-init"} {
+				fixture.Check(t, m.Host.Install(s.Workers[1-i].Path(program), program))
+			}
+		}
+		t.Log(m.Name, "has", on(t, m, "dockerd --version"))
+	}
+	return cmp.Or(settings, `{"features": {"containerd-snapshotter": false}}`)
+}
 
 // clockAhead is what alpha's containers have on their clocks beyond beta's. Test hosts share one kernel, so without it a
 // tree that took its target's clock would not notice.

@@ -18,7 +18,10 @@ const containerdStore = `{"features": {"containerd-snapshotter": true}}`
 // dockerCluster has docker with those settings on its workers, and the image "small" on alpha.
 func dockerCluster(t *testing.T, settings string, with ...string) *fixture.Cluster {
 	t.Helper()
-	s := newClusterOf(t, cluster.Options{With: append(with, "docker"), Systemd: true})
+	s := newClusterOf(t, cluster.Options{With: append(with, "docker"), WithOn: extrasOfDocker29(), Systemd: true})
+	if *docker29 != "" {
+		settings = giveDocker29(t, s, settings)
+	}
 	if *timeNamespaces {
 		giveTimeNamespaces(t, s)
 	}
