@@ -66,7 +66,7 @@ func findProject(ctx context.Context, c *cluster, name, host string) (composePro
 		return composeProject{name: name, host: workloads[moved].Owner, members: projectMembers(workloads, name, workloads[moved].Owner)}, nil
 	}
 	return p, errs.New(errs.NotFound, "no compose project %s runs on %s", name, cmp.Or(host, "any host")).
-		WithNext("drover discover lists what runs; select any other tree by exactly one of --pid, --cgroup, --unit and --container")
+		WithNext("`docker compose ls` lists the names of a host's projects; select any other tree by exactly one of --pid, --cgroup, --unit and --container")
 }
 
 func projectMembers(all []api.Workload, project, host string) []api.Workload {
@@ -111,18 +111,17 @@ func (p composeProject) addressed(given workload.Spec) (string, error) {
 			return best.Name, nil
 		}
 	}
-	flag := "--address " + given.Address
-	if given.Network != "" {
-		flag = "--network " + given.Network
-	}
 	return "", errs.New(errs.Conflict, "project %s is adopted already, without that address", p.name).
-		WithNext("for the member that publishes a port, %s", workload.Spec{Name: "MEMBER"}.UpdateWith(flag))
+		WithNext("drover release %s leaves it running; then repeat this command", "set/"+cmp.Or(p.members[0].Labels[api.SetLabel], p.name))
 }
 
 // adoptProject adopts the running containers of a compose project. Each gets the rest of like too, and one its address.
 func (a *app) adoptProject(ctx context.Context, c *cluster, name string, like api.RunRequest) error {
+	if name == "" {
+		return errs.New(errs.Invalid, "the project's name is empty")
+	}
 	trial := like.Spec.Addressed(workload.Spec{})
-	trial.Name, trial.Kind, trial.Find.Container, trial.FindVolumes = "project", workload.Adopt, "docker:"+name, true
+	trial.Name, trial.Kind, trial.Find.Container, trial.FindVolumes = "project", workload.Adopt, "docker:project", true
 	if err := trial.Validate(); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ services:
   once: {image: small, command: [sh, -c, "echo ran >> /runs; cat /runs"]}
 END
 		FROM_SHELL=1 docker compose up -d 2>&1; docker wait shop-once-1`)
+	s.Refuses(t, errs.Conflict, []string{"10.77.0.40"}, "adopt", "shop", "--address", "10.77.0.40/24") // the client's
 	s.Do(t, "adopt", "shop")
 
 	t.Log("another project has the same directory, and a newer image of the same name")

@@ -1,10 +1,12 @@
 package checks
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 	"drover/worker/internal/host/mounts"
 )
@@ -46,6 +48,9 @@ func (e *Source) CheckBundle() (found container.Findings, err error) {
 		switch at := m.Mountpoint; {
 		case at == "/" && m.FSType != "overlay":
 			found.Refuse("use the storage driver overlay, without a mount_program", "the container's root is on %s", m.FSType)
+		case strings.HasSuffix(m.Root, "//deleted") && c.Pod == nil:
+			found.Refuse(cmp.Or(c.Manager, workload.Podman)+" restart "+r.Needs.Name+", or move it with --mode cold",
+				"container %s still has the earlier %s, which was replaced or deleted on its host", r.Needs.Name, at)
 		case propagates(c, m.Optional) || strings.HasSuffix(m.Root, "//deleted"):
 			found.Refuse("start it again, with private mounts", "the container's mount at %s propagates, or its source was deleted", at)
 		case !slices.Contains(known, at) && !mounts.Below("/proc", at) && !r.Needs.Masks[at]:

@@ -30,6 +30,10 @@ var (
 
 // Model returns the project's model, which callers must not change. If compose fails, it also has what was known before.
 func (p Project) Model(ctx context.Context) Model {
+	p.Definitions = slices.DeleteFunc(slices.Clone(p.Definitions), func(path string) bool { // an override may have been removed
+		_, exists := changedAt(path)
+		return !exists
+	})
 	if len(p.Definitions) == 0 {
 		return Model{}
 	}

@@ -70,9 +70,7 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 			}
 		}
 	}
-	present := p.Project
-	present.Definitions = slices.DeleteFunc(slices.Clone(p.Definitions), isGone)
-	p.Model = present.Model(ctx)
+	p.Model = p.Project.Model(ctx)
 	p.sortMounts()
 	return p, nil
 }

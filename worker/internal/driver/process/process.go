@@ -216,6 +216,9 @@ func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, root int) error {
 	u.Add(func(ctx context.Context) error { return h.EndKeeper(ctx, r.Spec.Name) })
 	if r.Last == nil { // else the host keeps it for the service
+		if err := checkAddress(ctx, h, r.Spec); err != nil {
+			return err
+		}
 		u.Add(func(ctx context.Context) error { return h.Disconnect(ctx, r.Spec) })
 	}
 	if err := h.Address(r.Spec).Attach(ctx, false); err != nil {
@@ -233,6 +236,17 @@ func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 		return err
 	}
 	r.Runs(root, birth, false)
+	return nil
+}
+
+// checkAddress refuses an address in the hosts' subnet at which another machine answers.
+func checkAddress(ctx context.Context, h *resources.Host, s workload.Spec) error {
+	if s.Address == "" || s.Network != "" {
+		return nil
+	}
+	if who, err := h.Address(s).Holder(ctx); err == nil && who != "" && who != workload.ThisHost {
+		return workload.AddressTaken(s, who)
+	}
 	return nil
 }
 

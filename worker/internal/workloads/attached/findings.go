@@ -169,7 +169,7 @@ func (c *Controller) CheckTarget(ctx context.Context, host string, inv *workerap
 		}
 		coming = append(coming, d.Paths()...)
 		for _, ch := range d.Changes {
-			if !left.Has(ch.From) && h.UndoesEdit(ch) {
+			if isRetired := d.Root.Retires && ch.From.Path != d.Root.Path; !isRetired && !left.Has(ch.From) && h.UndoesEdit(ch) {
 				newer = append(newer, ch.From.Path)
 			}
 		}
