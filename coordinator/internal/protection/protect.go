@@ -151,7 +151,7 @@ func (pr *Protector) sharing(w record.Workload, p api.Protection) (others []reco
 				"%s runs on %s and %s on %s: only on one host can they have restore points of one instant", w.Name, w.Owner,
 				name, other.Owner).WithNext("drover migrate %s --to %s", name, w.Owner)
 		}
-		if err := mayJoin(w, other, p); err != nil {
+		if err := mayJoin(w, other, p, pr.hasEnded); err != nil {
 			return nil, err
 		}
 		pr.protections.again(name)

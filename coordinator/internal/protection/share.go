@@ -11,7 +11,7 @@ import (
 
 // mayJoin refuses to apply w's protection p to other if that would weaken other's current protection. A workload that
 // is already protected together with w passes, because it shares w's settings and changes with them.
-func mayJoin(w, other record.Workload, p api.Protection) error {
+func mayJoin(w, other record.Workload, p api.Protection, hasEnded func(name string) bool) error {
 	if other.Protection == nil || slices.Contains(other.Protection.With, w.Name) {
 		return nil
 	}
@@ -21,7 +21,7 @@ func mayJoin(w, other record.Workload, p api.Protection) error {
 	}
 	lost := weakened(*other.Protection, p)
 	for _, name := range other.Protection.With {
-		if !slices.Contains(p.With, name) {
+		if !slices.Contains(p.With, name) && !hasEnded(name) { // one that has ended cannot be named
 			lost = append(lost, "--with "+name)
 		}
 	}
@@ -30,6 +30,11 @@ func mayJoin(w, other record.Workload, p api.Protection) error {
 	}
 	return errs.New(errs.Conflict, "workloads with points of one instant share their settings, so %s would lose %s", other.Name, lost[0]).
 		WithNext("add %s to the command, or change the protection of %s first", lost[0], other.Name)
+}
+
+func (pr *Protector) hasEnded(name string) bool {
+	w, err := pr.node.Workload(name)
+	return err != nil || w.Ended()
 }
 
 // weakened returns the settings of old that p does not at least match, as flags.

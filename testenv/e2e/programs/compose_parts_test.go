@@ -1,10 +1,13 @@
 package programs
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/reason"
 )
 
 func TestAComposeProjectSparesWhatItsTargetHas(t *testing.T) {
@@ -45,8 +48,21 @@ END
 
 	t.Log("its points have the ended container too")
 	s.Do(t, "protect", "shop", "--every", "1h")
+	on(t, s.Beta, shop+`echo 'services: {early: {image: small, container_name: a, command: [redis-server]}}' > compose.override.yaml
+		FROM_SHELL=1 docker compose up -d early 2>&1`)
+	joins := func(name string) {
+		s.AwaitWorkload(t, "db", name+" is protected with it", func(w api.Workload) bool { return slices.Contains(w.Protection.With, name) })
+		newestPoint(t, s, name)
+	}
+	joins("a")
+
+	t.Log("a service replaces another, and the one that is gone hinders nothing")
+	on(t, s.Beta, shop+`docker kill a; sed -i 's/early/later/; s/name: a/name: b/' compose.override.yaml
+		FROM_SHELL=1 docker compose up -d --remove-orphans later 2>&1`)
+	joins("b")
+	s.AwaitNoProblem(t, reason.WorkloadCrashed, "")
 	on(t, s.Alpha, "docker image prune --all --force")
 	powerOff(t, s.Beta)
 	s.Do(t, "recover", "shop", "--off", "beta", "--reason", "a test has switched it off")
-	soon(t, s.Alpha, shop+`test -e compose.yaml && [ "$(docker start --attach shop-once-1 | wc -l)" = 4 ]`)
+	soon(t, s.Alpha, shop+`test -e compose.yaml -a -e compose.override.yaml && [ "$(docker start --attach shop-once-1 | wc -l)" = 4 ]`)
 }

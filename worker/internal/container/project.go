@@ -9,7 +9,7 @@ import (
 )
 
 // Projects gives access to the parts of a compose project that are no running containers. Every member carries the
-// project's files. The first running container by name carries the rest: the containers that have ended, and the volumes
+// project's files. One running container, the carrier, has the rest: the containers that have ended, and the volumes
 // and images that no running container has.
 type Projects interface {
 	// Files returns the start files of a container's project. They are zero if it has none, or does not exist.
@@ -34,10 +34,12 @@ type ProjectFiles struct {
 	Volumes []string
 }
 
-// ProjectRest is what the first container of a compose project carries for the others.
+// ProjectRest is what the carrier of a compose project has for the others.
 type ProjectRest struct {
-	Running []string         `json:"running,omitempty"` // the names of the running containers; none if some are on other hosts
-	Ended   []EndedContainer `json:"ended,omitempty"`
+	// Running has the names of the running containers that were created with each compose file. It is empty if some are on
+	// other hosts.
+	Running map[string][]string `json:"running,omitempty"`
+	Ended   []EndedContainer    `json:"ended,omitempty"`
 	// Names has the id of the image behind each name that the project uses.
 	Names map[string]string `json:"names,omitempty"`
 	// Images and Volumes are the ids and the paths of those that no running container has.
@@ -61,7 +63,7 @@ func (r *ProjectRest) ImageIDs() []string {
 	return r.Images
 }
 
-// isValid reports whether all ids are safe in a path. r may be nil.
+// isValid reports whether all ids and paths are well-formed. r may be nil.
 func (r *ProjectRest) isValid() bool {
 	if r == nil {
 		return true
@@ -69,6 +71,11 @@ func (r *ProjectRest) isValid() bool {
 	ids := slices.AppendSeq(slices.Clone(r.Images), maps.Values(r.Names))
 	for _, e := range r.Ended {
 		ids = append(ids, e.ID, e.Image)
+	}
+	for path := range r.Running {
+		if !IsHostPath(path) {
+			return false
+		}
 	}
 	return !slices.ContainsFunc(ids, func(id string) bool { return !IsID(id) })
 }

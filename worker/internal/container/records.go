@@ -52,7 +52,7 @@ func (r Records) Check(c Container) error {
 		return errs.New(errs.Invalid, "the container's records have the restart policy %q", r.Restart)
 	}
 	if !r.Rest.isValid() {
-		return errs.New(errs.Invalid, "the container's records have a project with a malformed id")
+		return errs.New(errs.Invalid, "the container's records have a project with a malformed id or path")
 	}
 	for name := range r.Secrets {
 		if !IsSecretName(name) {

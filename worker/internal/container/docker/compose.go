@@ -123,7 +123,7 @@ func (e *examination) project(ctx context.Context) error {
 		return err
 	}
 	name, images := p.Name, []string{e.is.imageName()}
-	if p.isFirst(e.is.ID) {
+	if p.carrier == e.is.ID {
 		images = append(images, p.imageNames()...)
 		e.noteUnknown(p)
 	}

@@ -41,14 +41,14 @@ func (d projects) exportProject(ctx context.Context, i dockerContainer, r *conta
 	if err == nil {
 		r.HostFiles, err = readHostFiles(p.hostFiles())
 	}
-	if err != nil || !p.isFirst(i.ID) {
+	if err != nil || p.carrier != i.ID {
 		return err
 	}
 	named, binds, err := d.idleVolumes(ctx, p)
 	if err != nil {
 		return err
 	}
-	rest := &container.ProjectRest{Volumes: binds, Names: map[string]string{}}
+	rest := &container.ProjectRest{Volumes: binds, Names: map[string]string{}, Running: map[string][]string{}}
 	for name, v := range named {
 		r.Labels[name], rest.Volumes = v.Labels, append(rest.Volumes, v.Mountpoint)
 	}
@@ -71,8 +71,10 @@ func (d projects) exportProject(ctx context.Context, i dockerContainer, r *conta
 	}
 	for _, l := range p.running {
 		rest.Images = slices.DeleteFunc(rest.Images, func(id string) bool { return id == bareID(l.ImageID) })
-		if !isRetired(p.Definitions) {
-			rest.Running = append(rest.Running, l.name())
+		for _, path := range definitionsIn(l.Labels) {
+			if !isRetired(p.Definitions) {
+				rest.Running[path] = append(rest.Running[path], l.name())
+			}
 		}
 	}
 	rest.Images, r.Rest = sortedSet(rest.Images), rest

@@ -69,15 +69,15 @@ func (d projects) placeRest(ctx context.Context, c container.Container, project 
 		return errors.Join(failed...)
 	}
 	isApart := slices.ContainsFunc(here, func(l dockerListed) bool {
-		return l.isServiceOf(project) && l.runs() && !slices.Contains(rest.Running, l.name())
+		return l.isServiceOf(project) && l.runs() && !slices.Contains(slices.Concat(slices.Collect(maps.Values(rest.Running))...), l.name())
 	})
-	if len(rest.Running) > 0 && !isApart {
-		failed = append(failed, startguard.AwaitOnly(c, rest.Running))
+	if !isApart {
+		failed = append(failed, startguard.AwaitOnly(rest.Running))
 	}
 	if err := errors.Join(failed...); err != nil {
 		slog.Warn("a part of a compose project is missing here", "project", project, "error", err, "next", "docker compose up -d")
 	}
-	if err := startguard.SetEnded(c, ids); err != nil {
+	if err := cmp.Or(startguard.SetEnded(c, ids), startguard.WriteNote(c.Home, carrierNote, "")); err != nil {
 		return err
 	}
 	return os.Remove(filepath.Join(c.Home, restNote))

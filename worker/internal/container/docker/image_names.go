@@ -63,11 +63,11 @@ func (p parts) imageNames() []string {
 	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, "sha256:") })
 }
 
-// otherUser returns the name of a container outside a project that has an image, or "".
+// otherUser returns the name of a container that has an image, or "". Those of one project count only while they run.
 func (d manager) otherUser(ctx context.Context, project string, image dockerImage) (string, error) {
 	all, err := d.list(ctx)
 	for _, l := range all {
-		if l.ImageID == image.ID && l.Labels[projectLabel] != project {
+		if l.ImageID == image.ID && (l.Labels[projectLabel] != project || l.runs()) {
 			return l.name(), nil
 		}
 	}

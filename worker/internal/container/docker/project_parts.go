@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"os"
@@ -27,6 +28,7 @@ type parts struct {
 	compose.Project
 	compose.Model
 	running, ended []dockerListed // the project's, by name
+	carrier        string         // see carrierAmong
 	mounted        []string       // the small files among the bind mounts
 	binds          []string       // the sources of the bind mounts that move as volumes
 }
@@ -70,13 +72,29 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 			}
 		}
 	}
-	p.Model = p.Project.Model(ctx)
+	p.Model, p.carrier = p.Project.Model(ctx), carrierAmong(p.running, filepath.Dir(filepath.Dir(i.HostnamePath)))
 	p.sortMounts()
 	return p, nil
 }
 
-// isFirst reports whether a container carries the rest of the project.
-func (p parts) isFirst(id string) bool { return len(p.running) > 0 && p.running[0].ID == id }
+// carrierNote marks the container that has brought the rest of its project to this host.
+const carrierNote = "drover-carrier"
+
+// carrierAmong returns the id of the running container that carries the rest of the project. That must not pass to a new
+// one, which has no restore points yet. So it is the one that has brought it, or else the one that has been protected
+// longest, or else the first. homes is the directory with docker's directories for containers.
+func carrierAmong(running []dockerListed, homes string) string {
+	if len(running) == 0 {
+		return ""
+	}
+	rank := func(l dockerListed) int64 {
+		if container.Exists(filepath.Join(homes, l.ID, carrierNote)) {
+			return 0
+		}
+		return startguard.PinnedAt(l.ID)
+	}
+	return slices.MinFunc(running, func(a, b dockerListed) int { return cmp.Compare(rank(a), rank(b)) }).ID
+}
 
 // sortMounts sets p.mounted and p.binds.
 func (p *parts) sortMounts() {
@@ -210,7 +228,7 @@ func (d projects) Files(ctx context.Context, id string) (f container.ProjectFile
 			f.Definitions = append(f.Definitions, path)
 		}
 	}
-	if p.isFirst(i.ID) {
+	if p.carrier == i.ID {
 		f.Sources, _ = p.sources()
 	}
 	return f, nil

@@ -56,11 +56,11 @@ func (p parts) volumesIn(all []dockerMount) (dirs []string) {
 	return dirs
 }
 
-// projectVolumes adds the container's bind mounts in its project's directory to the report, and for the first container
+// projectVolumes adds the container's bind mounts in its project's directory to the report, and for the carrier
 // the project's idle volumes.
 func (e *examination) projectVolumes(ctx context.Context, p parts) error {
 	dirs := p.volumesIn(e.is.Mounts)
-	if p.isFirst(e.is.ID) {
+	if p.carrier == e.is.ID {
 		named, binds, err := e.projects().idleVolumes(ctx, p)
 		if dirs = append(dirs, binds...); err != nil {
 			return err

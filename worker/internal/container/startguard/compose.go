@@ -46,14 +46,19 @@ func RestoreDefinitions(c container.Container) error {
 		if err := errs.Except(os.Remove(filepath.Join(path+container.AwaySuffix, c.Name)), fs.ErrNotExist); err != nil {
 			return err
 		}
-		if errors.Is(unix.Rmdir(path+container.AwaySuffix), unix.ENOTEMPTY) || container.Exists(path) {
-			continue
-		}
-		if err := errs.Except(os.Rename(path+container.Retired, path), fs.ErrNotExist); err != nil {
+		if err := restoreDefinition(path); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// restoreDefinition gives a retired file its name back, unless a container is still away.
+func restoreDefinition(path string) error {
+	if errors.Is(unix.Rmdir(path+container.AwaySuffix), unix.ENOTEMPTY) || container.Exists(path) {
+		return nil
+	}
+	return errs.Except(os.Rename(path+container.Retired, path), fs.ErrNotExist)
 }
 
 // CurrentPath returns the path of a file, with the suffix container.Retired if the file is retired.

@@ -72,14 +72,21 @@ func UnblockEnded(c container.Container) (err error) {
 	return err
 }
 
-// AwaitOnly makes c's retired compose files wait for no other containers than the named ones. The others have ended or
-// were removed while the project was away.
-func AwaitOnly(c container.Container, names []string) (err error) {
-	for _, path := range c.Definitions {
+// AwaitOnly makes each compose file wait for no other containers than the named ones, and restores it if that leaves none.
+// The others have ended or were removed while the project was away. It also forgets the files beside them that are gone.
+func AwaitOnly(running map[string][]string) (err error) {
+	for path, names := range running {
 		notes, _ := os.ReadDir(path + container.AwaySuffix) // there may be none
 		for _, note := range notes {
 			if !slices.Contains(names, note.Name()) {
 				err = errors.Join(err, os.RemoveAll(filepath.Join(path+container.AwaySuffix, note.Name())))
+			}
+		}
+		err = errors.Join(err, restoreDefinition(path))
+		beside, _ := os.ReadDir(filepath.Dir(path))
+		for _, e := range beside {
+			if file, isAway := strings.CutSuffix(filepath.Join(filepath.Dir(path), e.Name()), container.AwaySuffix); isAway && !container.Exists(CurrentPath(file)) {
+				err = errors.Join(err, os.RemoveAll(file+container.AwaySuffix))
 			}
 		}
 	}

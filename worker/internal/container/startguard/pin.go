@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/durable"
 	"drover/internal/errs"
@@ -67,6 +70,15 @@ func Unpin(id string) (err error) {
 func HasPin(id string) bool {
 	_, err := os.Lstat(pinFile(id))
 	return err == nil
+}
+
+// PinnedAt returns when a container was pinned, in nanoseconds since 1970, or math.MaxInt64 if it is not.
+func PinnedAt(id string) int64 {
+	var st unix.Stat_t
+	if unix.Lstat(pinFile(id), &st) != nil {
+		return math.MaxInt64
+	}
+	return st.Ctim.Nano()
 }
 
 // pinUnitText retires compose files at each boot, because tmpfiles.d cannot rename. It runs before any ordinary service.

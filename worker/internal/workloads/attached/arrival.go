@@ -36,6 +36,11 @@ type arrival struct {
 func (c *Controller) plan(ctx context.Context, spec workload.Spec, b Bundle, isRestore bool) ([]startfiles.Difference, error) {
 	h := c.files(spec.Volumes...)
 	all := h.Compare(b.Files.Roots)
+	if isRestore && slices.ContainsFunc(c.here.Store.Members(b.Project), func(r records.Record) bool { return r.State == workload.Running }) {
+		all = slices.DeleteFunc(all, func(d startfiles.Difference) bool { // the running members have the project's present files
+			return d.Root.Retires || d.Changes[0].From.Exists() || len(b.Jobs) == 0
+		})
+	}
 	if len(all) == 0 {
 		return nil, nil
 	}

@@ -63,6 +63,7 @@ func (s service) problem() reason.Reason {
 	case s.Health == "unhealthy":
 		how, fix = "is unhealthy", fmt.Sprintf("`docker inspect -f '{{json .State.Health}}' %s` there says why", s.Name)
 	case s.Runs(), s.State == "restarting", s.isDone(), s.record.Stopping != "":
+	case member == "" && s.ended.IsBlocked(): // it may run on another host
 	case s.ended.StartError != "" && !strings.Contains(s.ended.StartError, "hostname: is a directory"): // else drover has blocked it
 		how, fix = "has failed to start: "+s.ended.StartError, "fix that"
 	case s.record.End.Failed(): // the workload has that problem already
