@@ -148,7 +148,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{SetApart, "Members of a set live on different hosts, so they may not reach each other."},
 	{SetUnprotected, "Only some members of a set are protected, or recovered automatically, so a recovery would bring back a part."},
 	{ServiceDown, "A service of a compose project has failed, does not start, restarts again and again, or is unhealthy."},
-	{ServiceStopped, "A service of a compose project was stopped or removed with docker."},
+	{ServiceStopped, "A service of a compose project was stopped or removed with docker, or has left the others."},
 	{ServiceNotAdopted, "A compose project has a new container that cannot become a member of its set."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{ConnectionsPass, "Connections of a workload that is elsewhere pass through the host, and would break with it."},

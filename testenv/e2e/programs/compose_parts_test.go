@@ -19,7 +19,9 @@ services:
   once: {image: small, command: [sh, -c, "echo ran >> /runs; cat /runs"]}
 END
 		FROM_SHELL=1 docker compose up -d 2>&1; docker wait shop-once-1`)
-	s.Refuses(t, errs.Conflict, []string{"10.77.0.40"}, "adopt", "shop", "--address", "10.77.0.40/24") // the client's
+	if said := s.Ask(t, "adopt", "shop", "--address", "10.77.0.40/24"); !said.Is(errs.Conflict) {
+		t.Fatalf("with the client's address: %s", said)
+	}
 	s.Do(t, "adopt", "shop")
 
 	t.Log("another project has the same directory, and a newer image of the same name")
@@ -48,18 +50,18 @@ END
 
 	t.Log("its points have the ended container too")
 	s.Do(t, "protect", "shop", "--every", "1h")
-	on(t, s.Beta, shop+`echo 'services: {early: {image: small, container_name: a, command: [redis-server]}}' > compose.override.yaml
+	on(t, s.Beta, shop+`echo 'services: {early: {image: small, container_name: aa, command: [redis-server]}}' > compose.override.yaml
 		FROM_SHELL=1 docker compose up -d early 2>&1`)
 	joins := func(name string) {
 		s.AwaitWorkload(t, "db", name+" is protected with it", func(w api.Workload) bool { return slices.Contains(w.Protection.With, name) })
 		newestPoint(t, s, name)
 	}
-	joins("a")
+	joins("aa")
 
 	t.Log("a service replaces another, and the one that is gone hinders nothing")
-	on(t, s.Beta, shop+`docker kill a; sed -i 's/early/later/; s/name: a/name: b/' compose.override.yaml
+	on(t, s.Beta, shop+`docker kill aa; sed -i 's/early/later/; s/name: aa/name: bb/' compose.override.yaml
 		FROM_SHELL=1 docker compose up -d --remove-orphans later 2>&1`)
-	joins("b")
+	joins("bb")
 	s.AwaitNoProblem(t, reason.WorkloadCrashed, "")
 	on(t, s.Alpha, "docker image prune --all --force")
 	powerOff(t, s.Beta)

@@ -36,8 +36,7 @@ type ProjectFiles struct {
 
 // ProjectRest is what the carrier of a compose project has for the others.
 type ProjectRest struct {
-	// Running has the names of the running containers that were created with each compose file. It is empty if some are on
-	// other hosts.
+	// Running has the names of the running containers that were created with each compose file.
 	Running map[string][]string `json:"running,omitempty"`
 	Ended   []EndedContainer    `json:"ended,omitempty"`
 	// Names has the id of the image behind each name that the project uses.

@@ -72,9 +72,7 @@ func (d projects) exportProject(ctx context.Context, i dockerContainer, r *conta
 	for _, l := range p.running {
 		rest.Images = slices.DeleteFunc(rest.Images, func(id string) bool { return id == bareID(l.ImageID) })
 		for _, path := range definitionsIn(l.Labels) {
-			if !isRetired(p.Definitions) {
-				rest.Running[path] = append(rest.Running[path], l.name())
-			}
+			rest.Running[path] = append(rest.Running[path], l.name())
 		}
 	}
 	rest.Images, r.Rest = sortedSet(rest.Images), rest

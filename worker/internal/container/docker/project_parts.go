@@ -28,7 +28,7 @@ type parts struct {
 	compose.Project
 	compose.Model
 	running, ended []dockerListed // the project's, by name
-	carrier        string         // see carrierAmong
+	carrier        string         // see carrierAmong; "" while the project is apart
 	mounted        []string       // the small files among the bind mounts
 	binds          []string       // the sources of the bind mounts that move as volumes
 }
@@ -72,9 +72,20 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 			}
 		}
 	}
-	p.Model, p.carrier = p.Project.Model(ctx), carrierAmong(p.running, filepath.Dir(filepath.Dir(i.HostnamePath)))
+	if p.Model = p.Project.Model(ctx); !p.isApart() {
+		p.carrier = carrierAmong(p.running, filepath.Dir(filepath.Dir(i.HostnamePath)))
+	}
 	p.sortMounts()
 	return p, nil
+}
+
+// isApart reports whether a container of the project may run on another host. What looks idle here may then be its old data.
+func (p parts) isApart() bool {
+	return slices.ContainsFunc(p.Definitions, func(path string) bool {
+		return slices.ContainsFunc(startguard.Away(path), func(name string) bool {
+			return !slices.ContainsFunc(p.running, func(l dockerListed) bool { return l.name() == name })
+		})
+	})
 }
 
 // carrierNote marks the container that has brought the rest of its project to this host.

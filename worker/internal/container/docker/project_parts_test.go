@@ -47,3 +47,21 @@ func TestAProjectInAHomeDoesNotTakeItsHiddenFiles(t *testing.T) {
 		t.Error("it takes the wrong ones")
 	}
 }
+
+func TestTheRestOfAProjectStaysWithItsCarrierUnlessTheProjectIsApart(t *testing.T) {
+	dir := t.TempDir()
+	file := dir + "/compose.yaml"
+	p := parts{Project: compose.Project{Definitions: []string{file}}, running: []dockerListed{{ID: "app"}, {ID: "db"}}}
+	first := carrierAmong(p.running, dir)
+	for _, path := range []string{dir + "/db/" + carrierNote, file + ".moved", file + ".moved.away/app"} {
+		if err := os.MkdirAll(path, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if noted := carrierAmong(p.running, dir); first != "app" || noted != "db" || p.isApart() {
+		t.Errorf("the carrier is %s, and then %s; apart: %t", first, noted, p.isApart())
+	}
+	if p.running = p.running[1:]; !p.isApart() {
+		t.Error("it is whole without app")
+	}
+}

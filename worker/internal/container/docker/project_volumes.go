@@ -69,6 +69,8 @@ func (e *examination) projectVolumes(ctx context.Context, p parts) error {
 			e.AddVolume(name, named[name])
 		}
 		e.noteEnded(p)
+	} else if p.carrier == "" && len(p.ended) > 0 {
+		e.Note("to take them along, first bring the whole project back here", "a part of the project has left, so its ended containers stay here with their volumes")
 	}
 	for _, dir := range sortedSet(dirs) {
 		if !slices.ContainsFunc(e.Spec.Named(), func(v workload.Volume) bool { return mounts.Below(mounts.Resolve(v.Host), dir) }) {

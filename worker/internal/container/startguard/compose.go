@@ -77,3 +77,15 @@ func IsLocal(path string) bool {
 		unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfs, unix.OVERLAYFS_SUPER_MAGIC, unix.TMPFS_MAGIC,
 	}, at.Type)
 }
+
+// Away returns the names of the containers for which a compose file is retired.
+func Away(path string) (names []string) {
+	if CurrentPath(path) == path {
+		return nil
+	}
+	notes, _ := os.ReadDir(path + container.AwaySuffix) // there may be none
+	for _, note := range notes {
+		names = append(names, note.Name())
+	}
+	return names
+}

@@ -14,6 +14,7 @@ import (
 	"drover/worker/internal/container/compose"
 	"drover/worker/internal/container/managers"
 	"drover/worker/internal/container/project"
+	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/workloads/services"
 )
@@ -111,6 +112,7 @@ func (c *Controller) Check(ctx context.Context) []reason.Reason {
 		for _, s := range servicesOf(ctx, all.Of(name), members) {
 			now.add(s, c.last)
 		}
+		now.addRetired(members, c.last)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,6 +141,24 @@ func (now *report) add(s service, before report) {
 		now.grew[s.Service.Project] = true
 	}
 	now.done[s.record.Spec.Name] = s.isDone()
+}
+
+// addRetired reports a compose file that stays retired although members run here.
+func (now *report) addRetired(members []records.Record, before report) {
+	for _, m := range members {
+		own, _ := m.Place.Project()
+		for _, file := range own.Files {
+			away := startguard.Away(file)
+			if _, seen := now.downSince[file]; seen || len(away) == 0 || !m.Alive() {
+				continue
+			}
+			if now.downSince[file] = cmp.Or(before.downSince[file], now.at); now.at.Sub(now.downSince[file]) >= reportAfter {
+				now.problems = append(now.problems, reason.New(reason.ServiceStopped, "%s is renamed while these are away: %s", file, strings.Join(away, ", ")).
+					WithCommand("bring them to that host; or, if they run nowhere, there: f=%s; rm -r \"$f%s\"; mv \"$f%s\" \"$f\"",
+						workload.ShellWord(file), container.AwaySuffix, container.Retired))
+			}
+		}
+	}
 }
 
 // servicesOf returns the services of one project. It leaves out a container that goes while docker is asked about it.
