@@ -67,4 +67,12 @@ END
 	powerOff(t, s.Beta)
 	s.Do(t, "recover", "shop", "--off", "beta", "--reason", "a test has switched it off")
 	soon(t, s.Alpha, shop+`test -e compose.yaml -a -e compose.override.yaml && [ "$(docker start --attach shop-once-1 | wc -l)" = 4 ]`)
+
+	t.Log("what it has left on the dead host does not block the way back")
+	powerOn(t, s.Beta)
+	on(t, s.Beta, "systemctl start docker")
+	s.AwaitWorkload(t, "db", "beta has a point of it", func(w api.Workload) bool { return w.Newest != nil && w.Newest.Time.After(w.Recovery.Point) })
+	s.Do(t, "migrate", "shop", "--to", "beta")
+	soon(t, s.Beta, shop+`test -e compose.yaml -a -e compose.override.yaml && [ "$(docker start --attach shop-once-1 | wc -l)" = 5 ]`)
+	hasNoProblems(t, s)
 }

@@ -39,7 +39,9 @@ func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 
 // Get calls [registry.Registry.Get].
 func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
-	return h.registry.Get(name)
+	st, err := h.registry.Get(name)
+	h.projects.Describe(st)
+	return st, err
 }
 
 // Brief calls [registry.Registry.Brief].

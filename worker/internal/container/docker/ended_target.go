@@ -68,12 +68,7 @@ func (d projects) placeRest(ctx context.Context, c container.Container, project 
 	if failed = append(failed, err); slices.ContainsFunc(failed, isUnavailable) {
 		return errors.Join(failed...)
 	}
-	isApart := slices.ContainsFunc(here, func(l dockerListed) bool {
-		return l.isServiceOf(project) && l.runs() && !slices.Contains(slices.Concat(slices.Collect(maps.Values(rest.Running))...), l.name())
-	})
-	if !isApart {
-		failed = append(failed, startguard.AwaitOnly(rest.Running))
-	}
+	failed = append(failed, d.forgetAbsent(ctx, rest, slices.DeleteFunc(here, func(l dockerListed) bool { return !l.isServiceOf(project) || slices.Contains(ids, l.ID) })))
 	if err := errors.Join(failed...); err != nil {
 		slog.Warn("a part of a compose project is missing here", "project", project, "error", err, "next", "docker compose up -d")
 	}
@@ -81,6 +76,22 @@ func (d projects) placeRest(ctx context.Context, c container.Container, project 
 		return err
 	}
 	return os.Remove(filepath.Join(c.Home, restNote))
+}
+
+// forgetAbsent clears away what this host has kept for services that a returning project no longer has. here lists its
+// containers, without the ended ones that have just come. It does nothing if one runs that the source has not known.
+func (d projects) forgetAbsent(ctx context.Context, rest container.ProjectRest, here []dockerListed) (err error) {
+	running := slices.Concat(slices.Collect(maps.Values(rest.Running))...)
+	here = slices.DeleteFunc(here, func(l dockerListed) bool { return slices.Contains(running, l.name()) })
+	if slices.ContainsFunc(here, dockerListed.runs) {
+		return nil
+	}
+	for _, l := range here {
+		if c, _ := d.Inspect(ctx, l.ID); c.ID != "" && c.IsBlocked() && isRetired(c.Definitions) { // compose could never start it
+			err = errors.Join(err, d.setAside(ctx, l.ID))
+		}
+	}
+	return errors.Join(err, startguard.AwaitOnly(rest.Running))
 }
 
 // createEnded creates an ended container, and returns its id. An older one of the project makes way, and its files are set

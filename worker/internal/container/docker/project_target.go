@@ -57,3 +57,16 @@ func (l dockerListed) reads(ctx context.Context, path string) bool {
 	return slices.ContainsFunc(l.Mounts, func(m dockerMount) bool { return m.Source == path }) || slices.Contains(p.EnvFiles, path) ||
 		slices.Contains(p.Model(ctx).Read, path)
 }
+
+// isLeftoverOf reports whether the container has stayed here when its project left, as after a recovery.
+func (i dockerContainer) isLeftoverOf(project string) bool {
+	return project != "" && i.Config.Labels[projectLabel] == project && !i.lives() && isRetired(definitionsIn(i.Config.Labels))
+}
+
+// replaceLeftover makes way for a project's container with that name.
+func (d projects) replaceLeftover(ctx context.Context, project, name string) error {
+	if old, err := d.inspect(ctx, name); err == nil && old.name() == name && old.isLeftoverOf(project) { // else docker refuses a second one
+		return d.setAside(ctx, old.ID)
+	}
+	return nil
+}

@@ -138,6 +138,8 @@ func (d manager) checkNames(ctx context.Context, inv workerapi.Inventory, info d
 		return "", nil, err
 	case !other.lives() && (slices.Contains(c.Replaces, other.ID) || len(c.Replaces) > 0 && other.origin() == c.Origin):
 		old = other.ID
+	case other.isLeftoverOf(c.Project):
+		found.Note("", "the project's earlier container %s is replaced, and its files are set aside", c.Name)
 	default:
 		found.Refuse("remove it, or choose another target", "docker has a container %s here already", c.Name)
 	}

@@ -98,7 +98,7 @@ func (c *Controller) Check(ctx context.Context) []reason.Reason {
 	for _, r := range c.Here.Store.Others("") {
 		c.completeOlder(ctx, r)
 		if name := r.ProjectName(); name != "" && r.Stopping != records.Relinquished && r.State != workload.Fenced {
-			projects[name] = append(projects[name], r)
+			projects[name], now.done[r.Spec.Name] = append(projects[name], r), c.last.done[r.Spec.Name] // until docker is asked again
 		}
 	}
 	for name, members := range projects {
