@@ -19,6 +19,9 @@ type Projects interface {
 	// HandOver says that the target of c's move has taken the ended containers in rest, which may be nil. They cannot start
 	// here until Runner.Rearm, and Mover.Remove removes them with c.
 	HandOver(ctx context.Context, c Container, rest *ProjectRest) error
+	// MakeWay removes the container of that name if its project has left it here, and sets its files aside. It follows
+	// Mover.Plan, and precedes the creation of any member, which might join the old one's network.
+	MakeWay(ctx context.Context, name string) error
 	// SaveImages is Images.SaveImage for several images.
 	SaveImages(ctx context.Context, ids []string, to io.Writer) error
 }

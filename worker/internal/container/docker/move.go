@@ -130,9 +130,6 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	if err := dir.Prepare(); err != nil {
 		return nil, err
 	}
-	if err := d.projects().replaceLeftover(ctx, projectIn(from.is.Config.Labels).Name, planned.Name); err != nil {
-		return nil, err
-	}
 	joined, err := d.awaitOwner(ctx, &from, afresh)
 	if err != nil {
 		return nil, errs.Wrap(err, "create container %s", planned.Name)

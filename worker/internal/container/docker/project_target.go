@@ -63,9 +63,9 @@ func (i dockerContainer) isLeftoverOf(project string) bool {
 	return project != "" && i.Config.Labels[projectLabel] == project && !i.lives() && isRetired(definitionsIn(i.Config.Labels))
 }
 
-// replaceLeftover makes way for a project's container with that name.
-func (d projects) replaceLeftover(ctx context.Context, project, name string) error {
-	if old, err := d.inspect(ctx, name); err == nil && old.name() == name && old.isLeftoverOf(project) { // else docker refuses a second one
+// MakeWay implements container.Projects.
+func (d projects) MakeWay(ctx context.Context, name string) error {
+	if old, err := d.inspect(ctx, name); err == nil && old.name() == name && old.isLeftoverOf(old.Config.Labels[projectLabel]) { // else docker refuses a second one
 		return d.setAside(ctx, old.ID)
 	}
 	return nil

@@ -52,3 +52,11 @@ func shareHostFiles(h *resources.Host, c *container.Container, needs *workerapi.
 		}
 	}
 }
+
+// makeWay calls container.Projects.MakeWay for the incoming container.
+func (s *arrival) makeWay(ctx context.Context) error {
+	if projects := managerOf(s.Record.Spec).Projects; projects != nil {
+		return projects.MakeWay(ctx, s.Record.Place.Container.Name)
+	}
+	return nil
+}

@@ -145,6 +145,9 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 			return err
 		}
 	}
+	if err := s.makeWay(ctx); err != nil {
+		return err
+	}
 	place := r.Place
 	defer func() { place = r.Place }()
 	u.Add(func(ctx context.Context) error {

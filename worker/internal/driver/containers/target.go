@@ -71,6 +71,9 @@ func (s *arrival) Receive(ctx context.Context, stage driver.Stage, conn io.ReadW
 
 // takeImages answers sendImages.
 func (s *arrival) takeImages(ctx context.Context, conn io.ReadWriter) error {
+	if err := s.makeWay(ctx); err != nil {
+		return answerSource(conn, false, err)
+	}
 	for id := []byte(s.Record.Place.Container.Image); container.IsID(string(id)); {
 		if err := takeImage(ctx, managerOf(s.Record.Spec).Images, string(id), conn); err != nil {
 			return err
