@@ -103,7 +103,7 @@ func TestUnwrapGathersWhatAnyKeyOfTheFileOpens(t *testing.T) {
 	}
 	a, b := atrest.NewSecret(), atrest.NewSecret()
 	c, err := both.Unwrap("db", wrap(t, lost, Contents{Workload: "db", Keys: atrest.NewSecret()}),
-		wrap(t, now, Contents{Workload: "db", Keys: a, Protection: []byte("1")}), wrap(t, before, Contents{"db", b, []byte("2")}))
+		wrap(t, now, Contents{Workload: "db", Keys: a, Protection: []byte("1")}), wrap(t, before, Contents{Workload: "db", Keys: b, Protection: []byte("2")}))
 	if err != nil || !bytes.Equal(c.Keys, a.With(b)) || string(c.Protection) != "1" {
 		t.Errorf("%d keys and protection %s: %v", c.Keys.Count(), c.Protection, err)
 	}
@@ -111,7 +111,7 @@ func TestUnwrapGathersWhatAnyKeyOfTheFileOpens(t *testing.T) {
 
 func TestTheLargestWrappedKeyIsWithinItsBound(t *testing.T) {
 	huge := []byte(`"` + strings.Repeat("x", MaxWrapped) + `"`)
-	if w := wrap(t, newKey(t), Contents{Workload: "db", Keys: make(atrest.Secret, Protection: atrest.MaxKeys*atrest.SecretSize), huge}); len(w) > MaxWrapped {
+	if w := wrap(t, newKey(t), Contents{Workload: "db", Keys: make(atrest.Secret, atrest.MaxKeys*atrest.SecretSize), Protection: huge}); len(w) > MaxWrapped {
 		t.Errorf("it has %d bytes", len(w))
 	}
 }
