@@ -47,7 +47,8 @@ type (
 	// Status is a host's report on a workload.
 	Status = workload.Status
 	// End says how a workload's tree has ended.
-	End            = workload.End
+	End = workload.End
+	// ComposeProject is a host's report on the project of a container.
 	ComposeProject = workload.Project
 	// EndCause is why it has, such as "crashed".
 	EndCause = workload.Cause

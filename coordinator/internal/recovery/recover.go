@@ -88,7 +88,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 	if err != nil {
 		return out, err
 	}
-	if others := rc.downWith(w, o); len(others) > 0 {
+	if others := rc.downWith(w, point, o); len(others) > 0 {
 		return rc.recoverSet(ctx, member{Workload: w, point: point, vouched: vouched}, others, o)
 	}
 	earlier := point.Earlier

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -29,7 +30,7 @@ type member struct {
 
 // downWith returns the protected members of w's set that have gone down with it. It returns none if their host still runs
 // a member, or is about to: the files there are newer than any point.
-func (rc *Recovery) downWith(w record.Workload, o api.RecoverOptions) (down []record.Workload) {
+func (rc *Recovery) downWith(w record.Workload, point api.Point, o api.RecoverOptions) (down []record.Workload) {
 	if o.Alone {
 		return nil
 	}
@@ -45,6 +46,8 @@ func (rc *Recovery) downWith(w record.Workload, o api.RecoverOptions) (down []re
 		case other.Protection == nil, other.End.IsCarried():
 		case goesOn || other.Life == record.Lost || other.Life == w.Life: // one that had ended before its host stays so
 			down = append(down, other)
+		case other.Labels[api.ProjectLabel] != "" && other.ExitedAt.After(point.Time) && slices.Contains(point.With, other.Name):
+			down = append(down, other) // no other point has its volumes, and compose would start it on empty ones
 		}
 	}
 	return down

@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 )
 
 func TestAComposeProjectSparesWhatItsTargetHas(t *testing.T) {
@@ -64,8 +65,12 @@ END
 	joins("bb")
 	s.AwaitNoProblem(t, reason.WorkloadCrashed, "")
 	on(t, s.Alpha, "docker image prune --all --force")
+	s.AwaitWorkload(t, "db", "both have points of one instant", func(w api.Workload) bool { return w.Newest.Time.Equal(newestPoint(t, s, "bb").Time) })
+	on(t, s.Beta, "docker stop bb") // after its point
+	s.AwaitState(t, "bb", workload.Exited)
 	powerOff(t, s.Beta)
 	s.Do(t, "recover", "shop", "--off", "beta", "--reason", "a test has switched it off")
+	on(t, s.Alpha, "docker exec bb redis-cli ping")
 	soon(t, s.Alpha, shop+`test -e compose.yaml -a -e compose.override.yaml && [ "$(docker start --attach shop-once-1 | wc -l)" = 4 ]`)
 
 	t.Log("what it has left on the dead host does not block the way back")

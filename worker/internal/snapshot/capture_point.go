@@ -131,6 +131,12 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 	if err := errors.Join(image.ExpandCarried(p.Images, p.hasConnections), image.ExpandClones(p.Images)); err != nil {
 		return err
 	}
+	if p.whole.setup.IsOfProject() { // it has to carry any service that has ended before the freeze
+		p.whole.askAgain = time.Time{}
+		if err := p.askManager(ctx); err != nil {
+			return err
+		}
+	}
 	if err := p.complete(ctx, dir, m, out); err != nil {
 		return err
 	}

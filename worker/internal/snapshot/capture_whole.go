@@ -35,8 +35,6 @@ type whole struct {
 const (
 	setupHolds = 30 * time.Second
 	setupShare = 500
-	// projectHolds is for a container of a compose project, which may carry the volumes of another as soon as that ends.
-	projectHolds = 5 * time.Second
 )
 
 // askManager brings the tree's setup up to date. The tree runs meanwhile.
@@ -67,9 +65,7 @@ func (c *capture) askManager(ctx context.Context) error {
 	if c.Configuration != nil {
 		c.whole.setup.Configuration = c.Configuration(ctx)
 	}
-	if c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun))); setup.IsOfProject() {
-		c.whole.askAgain = time.Now().Add(projectHolds)
-	}
+	c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun)))
 	return nil
 }
 

@@ -55,6 +55,7 @@ const (
 type dockerContainer struct {
 	ID, Name, Image, HostnamePath, LogPath, ProcessLabel, AppArmorProfile string
 
+	Created      time.Time
 	RestartCount int
 	State        struct {
 		Running, Paused, Restarting, OOMKilled bool

@@ -95,7 +95,7 @@ func (d projects) forgetAbsent(ctx context.Context, rest container.ProjectRest, 
 }
 
 // createEnded creates an ended container, and returns its id. An older one of the project makes way, and its files are set
-// aside. If that runs, it stays, and the id is "".
+// aside. If that runs or is newer, it stays, and the id is "".
 func (d projects) createEnded(ctx context.Context, e container.EndedContainer, project string, names map[string]string) (string, error) {
 	from, err := parseRecords(container.Records{Files: map[string][]byte{dockerFile: e.Records}})
 	if err != nil {
@@ -108,6 +108,8 @@ func (d projects) createEnded(ctx context.Context, e container.EndedContainer, p
 		return "", err
 	case old.ID == e.ID || old.HostConfig.Annotations[copyNote] == e.ID:
 		return old.ID, nil
+	case old.Created.After(from.is.Created) && old.Created.After(from.is.State.FinishedAt): // it may be a member that is about to start
+		return "", nil
 	default:
 		if err := d.setAside(ctx, old.ID); err != nil {
 			return "", err
