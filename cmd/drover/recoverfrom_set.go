@@ -13,7 +13,7 @@ import (
 // offsiteSet is a set as the points of a lost cluster describe it.
 type offsiteSet struct {
 	members []string
-	instant time.Time // the newest of which all members have a point, or zero
+	missing []string // members without a point
 	labels  map[string]string
 }
 
@@ -30,8 +30,8 @@ func (f *fromFlags) fetchSet(ctx context.Context, a *app, c *cluster, name strin
 		return name, o, err
 	}
 	asked := o
-	if !set.instant.IsZero() {
-		asked.Point = set.instant
+	for _, member := range set.missing {
+		a.Say("warning: %s has no such point of %s, which is a member of the set", f.target, member)
 	}
 	for _, member := range set.members {
 		one, err := f.fetchFor(ctx, a, c, member, asked)
@@ -61,16 +61,16 @@ func (f *fromFlags) findSet(ctx context.Context, c *cluster, name string, at tim
 	if err != nil || i < 0 || len(opened.Labels) == 0 {
 		return set, err
 	}
-	set.members, set.labels = append([]string{points[i].Workload}, points[i].With...), opened.Labels
-	var all []workerapi.OffsitePoint
-	for _, member := range set.members {
-		its, err := c.OffsitePoints(ctx, member, f.target)
-		if all = append(all, its...); err != nil {
+	set.members, set.labels = []string{points[i].Workload}, opened.Labels
+	for _, member := range points[i].With {
+		switch its, err := c.OffsitePoints(ctx, member, f.target); {
+		case err != nil:
 			return set, err
+		case len(newestFirst(its, at)) > 0:
+			set.members = append(set.members, member)
+		default:
+			set.missing = append(set.missing, member)
 		}
-	}
-	if members, instant := wholeInstant(newestFirst(all, at)); members != nil {
-		set.members, set.instant = members, instant
 	}
 	return set, nil
 }
@@ -79,21 +79,4 @@ func (f *fromFlags) findSet(ctx context.Context, c *cluster, name string, at tim
 func newestFirst(points []workerapi.OffsitePoint, at time.Time) []workerapi.OffsitePoint {
 	slices.SortStableFunc(points, func(p, q workerapi.OffsitePoint) int { return q.Time.Compare(p.Time) })
 	return slices.DeleteFunc(points, func(p workerapi.OffsitePoint) bool { return !at.IsZero() && p.Time.After(at) })
-}
-
-// wholeInstant returns the newest instant whose points have all arrived, with its workloads. It returns none if that takes
-// no choice, or if it would mean choosing between two clusters' points.
-func wholeInstant(points []workerapi.OffsitePoint) ([]string, time.Time) {
-	for i, p := range points {
-		lacks := slices.ContainsFunc(p.With, func(name string) bool {
-			return !slices.ContainsFunc(points, func(q workerapi.OffsitePoint) bool { return q.Workload == name && q.Time.Equal(p.Time) })
-		})
-		switch {
-		case p.Workload == points[0].Workload && !p.Branch.Equal(points[0].Branch), i == 0 && !lacks:
-			return nil, time.Time{}
-		case !lacks && len(p.With) > 0:
-			return append([]string{p.Workload}, p.With...), p.Time
-		}
-	}
-	return nil, time.Time{}
 }

@@ -71,12 +71,11 @@ func (rc *Recovery) recoverSet(ctx context.Context, first member, others []recor
 		}
 		all = append(all, m)
 	}
-	all = rc.atOneInstant(ctx, all, o)
 	back, err := rc.restoreSet(ctx, all, o)
 	if err != nil {
 		return out, adviseFilesOnly(err, first.Name, asked)
 	}
-	out.Workload, out.Recovery, out.Without = back[0], *all[0].Recovery, rc.notBackAt(all[0].point, nil)
+	out.Workload, out.Recovery, out.Without = back[0], *all[0].Recovery, rc.notBackAt(first.point, nil)
 	out.Workload.Status.Notes = nil
 	for i, w := range back {
 		for _, note := range append(w.Status.Notes, earlierNote(w.Name, *all[i].Recovery)) {

@@ -79,7 +79,7 @@ func (p project) lives(t *testing.T) {
 	s.move(beta, alpha)
 	s.works("the way back", alpha, "2 two")
 
-	s.Do(t, "protect", p.name, "--every", "20s", "--to", "beta", "--offsite", bucket, "--offsite-every", "1s")
+	s.Do(t, "protect", p.name, "--every", "1h", "--to", "beta", "--offsite", bucket, "--offsite-every", "1s")
 	s.sh(alpha, "systemctl restart docker")
 	s.works("a restart of dockerd", alpha, "2 two")
 

@@ -184,10 +184,23 @@ func (s *site) awaitMembers(what string, holds func(api.Workload) bool) {
 	})
 }
 
+// awaitBucket has points taken, by changes of the protection, until the bucket has all of one instant.
 func (s *site) awaitBucket() {
 	s.t.Helper()
-	now := time.Now()
-	s.awaitMembers("have a new point in the bucket", func(w api.Workload) bool { return w.Offsite != nil && w.Offsite.Newest.After(now) })
+	for days := range 3 {
+		now, instants := time.Now(), map[int64]bool{}
+		s.Do(s.t, "protect", s.name, "--detach", "--offsite-keep", fmt.Sprintf("24x1h,%dx1d", 8+days))
+		s.awaitMembers("have a new point in the bucket", func(w api.Workload) bool {
+			return w.Offsite != nil && w.Newest != nil && w.Offsite.Newest.After(now) && w.Offsite.Newest.Equal(w.Newest.Time)
+		})
+		for _, w := range fixture.Read(s.t, s.Cluster, (*client.Client).Workloads) {
+			instants[w.Newest.Time.UnixNano()] = true
+		}
+		if len(instants) == 1 {
+			return
+		}
+	}
+	s.t.Fatal("the members' points are never of one instant")
 }
 
 func (s *site) reboot(m *cluster.Member) {
