@@ -41,6 +41,10 @@ type Container struct {
 	Project string           `json:"project,omitempty" since:"9"`
 	Images  map[string]Image `json:"images,omitempty" since:"9"`
 
+	// ProjectVolumes says that its found volumes are not just its own named ones, in order. An earlier release could not move
+	// it on.
+	ProjectVolumes bool `json:"project_volumes,omitempty" since:"9,needed"`
+
 	// Gateways are the host's addresses in the container's networks. Resolving lists the networks that provide DNS for
 	// container names.
 	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`

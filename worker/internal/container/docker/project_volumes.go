@@ -102,6 +102,9 @@ func (e *examination) noteEnded(p parts) {
 func (e *examination) keepVolumes() {
 	kept := slices.DeleteFunc(e.Spec.Found(), func(dir string) bool { return !container.Exists(dir) })
 	e.Report.Volumes = slices.Concat(kept, slices.DeleteFunc(e.Report.Volumes, func(dir string) bool { return slices.Contains(kept, dir) }))
+	e.Report.Needs.ProjectVolumes = !slices.IsSorted(e.Report.Volumes) || slices.ContainsFunc(e.Report.Volumes, func(dir string) bool {
+		return !dockerListed{Mounts: e.is.Mounts}.hasVolume(workload.VolumeName(dir))
+	})
 	if n := len(e.Report.Volumes); n > workload.MostFound {
 		e.Refuse("name a directory that has several of them with --volume, or remove unused ones", "it has %d volumes, and at most %d are detected", n, workload.MostFound)
 	}
