@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httputil"
 	"time"
@@ -107,6 +108,7 @@ func (c *Coordinator) forward(caller pki.Principal, name, address string) http.H
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", "drover"
 			p.Out.Header.Set(base.CallerHeader, caller.String())
+			endAtLength(p.Out)
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			if r.Context().Err() != nil {
@@ -115,6 +117,14 @@ func (c *Coordinator) forward(caller pki.Principal, name, address string) http.H
 			rpc.WriteError(w, errs.New(errs.Unavailable, "coordinator %s cannot reach the leader %s at %s: %w", c.cfg.Name, name, address, err).
 				WithNext("try again: another leader is elected within seconds"))
 		},
+	}
+}
+
+// endAtLength keeps a forwarded request from reading beyond its body's length. The server closes the body when the answer
+// begins, and the transport would take the error of a later read for a reason to cut that answer off.
+func endAtLength(out *http.Request) {
+	if out.ContentLength > 0 {
+		out.Body = io.NopCloser(io.LimitReader(out.Body, out.ContentLength))
 	}
 }
 
