@@ -84,6 +84,8 @@ type (
 	Image = workload.Image
 	// Pod describes the pod of a container that drover-kube moves.
 	Pod = workload.Pod
+	// PodCopy is a volume of a pod whose files are copied.
+	PodCopy = workload.PodCopy
 	// Probes are the kubelet's calls to such a container.
 	Probes = workload.Probes
 	// Volume is a directory of a workload's data.

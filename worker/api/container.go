@@ -45,6 +45,11 @@ type Container struct {
 	// it on.
 	ProjectVolumes bool `json:"project_volumes,omitempty" since:"9,needed"`
 
+	// CopyBytes has the size of each volume of workload.Pod.Copies, by its name in the pod.
+	CopyBytes map[string]int64 `json:"copy_bytes,omitempty" since:"9"`
+	// EditedSubPaths lists where a pod's container has an earlier version of a ConfigMap's or a Secret's file mounted.
+	EditedSubPaths []string `json:"edited_subpaths,omitempty" since:"9,needed"`
+
 	// Gateways are the host's addresses in the container's networks. Resolving lists the networks that provide DNS for
 	// container names.
 	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"net/netip"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,9 +33,31 @@ type Pod struct {
 	First bool `json:"first,omitempty"`
 	// Claims name the pod's writable volumes that every node sees.
 	Claims []string `json:"claims,omitempty"`
+	// Copies are the pod's volumes that only one node can mount. The first container copies them.
+	Copies []PodCopy `json:"copies,omitempty" since:"9,needed"`
 	// Relay makes the source pass its TCP connections on to the replacement. Otherwise they are reset.
 	Relay  bool   `json:"relay,omitempty"`
 	Probes Probes `json:"probes,omitzero"`
+}
+
+// podCopiesFormat is the first format that knows Pod.Copies.
+const podCopiesFormat = 9
+
+// PodCopy is a volume whose files are copied into an empty volume of the replacement pod.
+type PodCopy struct {
+	Volume string `json:"volume"` // its name in the pod
+	// From and To are the PersistentVolumes on the source and on the target: their names, or for the type hostPath their
+	// absolute paths. To is empty if the pod is only examined.
+	From string `json:"from"`
+	To   string `json:"to,omitempty"`
+}
+
+// isPersistentVolume reports whether v has the form of PodCopy.From.
+func isPersistentVolume(v string) bool {
+	if filepath.IsAbs(v) {
+		return filepath.Clean(v) != "/"
+	}
+	return v != "." && filepath.IsLocal(v) && !strings.Contains(v, "/")
 }
 
 // Probes are the kubelet's calls to a container, which drover answers while the container cannot.
@@ -92,6 +115,11 @@ func (s Spec) checkPod() error {
 		return errs.New(errs.Invalid, "workload %s: only drover-kube adopts the containers of a pod", s.Name).WithNext("kubectl drover migrate POD")
 	case s.Pod.Next != "" && !podContainer().MatchString(s.Pod.Next+"."+container):
 		return errs.New(errs.Invalid, "workload %s: %q is no UID of a pod", s.Name, s.Pod.Next)
+	}
+	for _, c := range s.Pod.Copies {
+		if c.Volume == "" || !isPersistentVolume(c.From) || c.To+s.Pod.Next != "" && !isPersistentVolume(c.To) {
+			return errs.New(errs.Invalid, "workload %s: volume %q cannot be copied from %q to %q", s.Name, c.Volume, c.From, c.To)
+		}
 	}
 	return nil
 }

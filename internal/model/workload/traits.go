@@ -52,6 +52,9 @@ type Traits struct {
 	StaysStopped bool
 	// Transient says that the workload exists only for one move, and is removed afterwards.
 	Transient bool
+	// DurableAtVerdict says that the workload's volumes are on the target's disks before a move's verdict, and that its
+	// manager can start it on them. If its tree dies there in probation, going back would lose acknowledged writes.
+	DurableAtVerdict bool
 	// Apart says that the tree is a drill's copy of an adopted tree. It has a network and mounts of its own, and no manager.
 	Apart bool
 	// RecordFormat is the oldest format of the cluster's record whose coordinators can handle the workload, or 0 for any.
@@ -76,6 +79,9 @@ func (s Spec) Traits() Traits {
 		t.RecordFormat, t.CarriesNetworks = DockerFormat, true
 	case Kube:
 		t.RecordFormat = DockerFormat
+	}
+	if s.Pod != nil && len(s.Pod.Copies) > 0 {
+		t.RecordFormat, t.DurableAtVerdict = podCopiesFormat, true
 	}
 	if uid, _ := s.PodContainer(); uid != "" {
 		t.SetDirectory = "/pod/" + uid
