@@ -98,7 +98,7 @@ func On(ctx context.Context, c *cluster.Cluster, with Options) (*Lab, error) {
 	for _, m := range c.Workers {
 		addresses, err = append(addresses, Address(m)), errors.Join(err, give(m, "kubelet", "kube-proxy"))
 	}
-	if err := errors.Join(err, give(l.Control, "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")); err != nil {
+	if err := errors.Join(err, give(l.Control, "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "coredns", "helm")); err != nil {
 		return nil, err
 	}
 	if _, err := l.Control.Run(ctx, append([]string{"sh", "-ec", controlScript, "control", Address(l.Control)}, addresses...)...); err != nil {

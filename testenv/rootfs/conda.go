@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,10 +26,12 @@ func S3Server(ctx context.Context, log io.Writer) (string, error) {
 // Kube names the extra that has what a node of Kubernetes needs besides the programs of Kubernetes.
 const Kube = "kube"
 
-// Kubernetes returns a directory with etcd and the programs of Kubernetes. It installs them from conda-forge on first use.
+// Kubernetes returns a directory with the programs of Kubernetes, etcd, coredns and helm. It installs them from conda-forge
+// on first use.
 func Kubernetes(ctx context.Context, log io.Writer) (string, error) {
 	const version = "1.34.3"
-	return fromConda(ctx, log, "kubernetes-"+version, "bin", "kubernetes-server="+version, "kubernetes-node="+version, "kubernetes-client="+version, "etcd")
+	return fromConda(ctx, log, "kubernetes-"+version+"-dns-helm", "bin", "kubernetes-server="+version, "kubernetes-node="+version,
+		"kubernetes-client="+version, "etcd", "coredns=1.8.4", "kubernetes-helm=4.2.0")
 }
 
 // fromConda returns the path that a part of an environment with those packages has in the test bed, under a name.
@@ -54,6 +57,7 @@ func fromConda(ctx context.Context, log io.Writer, name, part string, packages .
 	if err := errors.Join(os.RemoveAll(scratch), os.Mkdir(scratch, 0o755)); err != nil {
 		return "", errs.New(errs.Failed, "make a folder to install %s in: %w", name, err)
 	}
+	fmt.Fprintf(log, "downloading %s from conda-forge, once\n", strings.Join(packages, ", "))
 	prefix := filepath.Join(scratch, "environment")
 	args := append([]string{"create", "-q", "-y", "-p", prefix, "--override-channels", "-c", "conda-forge"}, packages...)
 	if out, err := micromamba(ctx, scratch, args...).CombinedOutput(); errors.Is(err, exec.ErrNotFound) {
