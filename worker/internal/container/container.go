@@ -144,6 +144,8 @@ type Pod struct {
 	Logs    string `json:"logs"` // the directory of this container's
 	// Dirs are the host's paths of the pod's /dev/shm and of its emptyDir volumes.
 	Dirs []string `json:"dirs,omitempty"`
+	// Volumes are this host's side of workload.Pod.Copies, in the same order. They are set in a move.
+	Volumes []PodVolume `json:"volumes,omitempty"`
 }
 
 // Namespace returns the path of one of the pod's namespaces, such as "net", or "" if the sandbox has ended.

@@ -34,6 +34,8 @@ const (
 	HostTmp = Root + 21
 	// FirstOfPod is a pod's /dev/shm. Its emptyDirs follow.
 	FirstOfPod = Root + 100
+	// FirstCopyOfPod is the first of a pod's copied PersistentVolumes.
+	FirstCopyOfPod = Root + 100_000
 )
 
 // Dir is a directory whose files belong to a workload.

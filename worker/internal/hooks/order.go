@@ -17,6 +17,7 @@ const (
 const (
 	SharedMemory Name = "shared-memory" // hostmemory: System V segments, and files in the host's /dev/shm and /tmp
 	Pod          Name = "pod"           // pod: its log, ConfigMap files and relayed connections
+	PodVolumes   Name = "pod-volumes"   // pod: writes its copied volumes to their disks
 	ContainerLog Name = "container-log" // containers: waits until the monitor has written the last output
 	Container    Name = "container"     // containers: published ports; the root and mounts that the manager has made
 	CheckPids    Name = "check-pids"    // driver: restarts the restore if one of the tree's pids is in use
@@ -51,6 +52,7 @@ var restoreOrder = []Name{
 	Network,
 	ExternalConnections,
 	SharedMemory,
+	PodVolumes,
 	Pod,
 	Container,
 	CheckPids, // the hooks below may run twice: see ErrRestart

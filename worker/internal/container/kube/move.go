@@ -52,9 +52,10 @@ func (k manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	if _, err := containerd.RuncStreams(e.Container); err != nil {
 		e.Refuse("run it with runc", "%v", err)
 	}
-	checkBinds(&e)
+	copied, err := examineCopies(ctx, &e)
+	checkBinds(&e, copied)
 	checkPeers(&e)
-	err = errors.Join(e.MeasureLayers(ctx, 0), measurePodDirs(ctx, &e))
+	err = errors.Join(err, e.MeasureLayers(ctx, 0), measurePodDirs(ctx, &e))
 	e.Report.Remarks = e.Findings
 	return e.Report, errs.Wrap(err, "look at container %s", e.Container.Name)
 }
@@ -87,14 +88,15 @@ func measurePodDirs(ctx context.Context, e *checks.Source) error {
 
 // checkBinds adds the container's bind mounts to the report. It refuses none, because drover-kube has checked the pod's
 // volumes.
-// The pod's own mounts and all writable ones count as Carried: their paths are not required on the target.
-func checkBinds(e *checks.Source) {
+// The pod's own mounts, the copied and all writable ones count as Carried: their paths are not required on the target.
+func checkBinds(e *checks.Source, copied []string) {
 	for _, m := range e.Config.Mounts {
 		if !m.IsBind() {
 			continue
 		}
-		own := mounts.Below(e.Container.Pod.Dir, m.Source) || strings.Contains(m.Source, "/sandboxes/")
-		b := container.Bind{Host: m.Source, Inside: e.Container.Resolve(m.Destination), Carried: own || !m.Has("ro", "rro")}
+		inside := e.Container.Resolve(m.Destination)
+		own := slices.Contains(copied, inside) || mounts.Below(e.Container.Pod.Dir, m.Source) || strings.Contains(m.Source, "/sandboxes/")
+		b := container.Bind{Host: m.Source, Inside: inside, Carried: own || !m.Has("ro", "rro")}
 		if e.Report.Binds = append(e.Report.Binds, b); !b.Carried {
 			e.Report.Needs.Paths = append(e.Report.Needs.Paths, m.Source)
 			e.Note("", "%s does not move: the container gets the target's", m.Source)
@@ -163,6 +165,9 @@ func (manager) Plan(_ context.Context, inv workerapi.Inventory) (container.Conta
 	store, _, is := strings.Cut(c.Layer, "/snapshots/")
 	if c.Store = filepath.Dir(store); !is {
 		return c, errs.New(errs.Refused, "the root of container %s is no overlay of containerd's", name).WithNext("use its snapshotter overlayfs")
+	}
+	if c.Pod.Volumes, err = targetVolumes(c, inv); err != nil {
+		return c, err
 	}
 	c.Cgroup, err = cgroup.Of(strconv.Itoa(t.pid))
 	return c, err

@@ -9,6 +9,7 @@ package pod
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"path/filepath"
 
 	"drover/engine"
@@ -77,7 +78,7 @@ func (d inspector) Files(h *resources.Host, r records.Record) files.List {
 	for i, dir := range podDirs(r) {
 		list = append(list, files.Dir{Number: files.FirstOfPod + i, Inside: filepath.Base(dir), Host: dir})
 	}
-	return list
+	return append(list, copiedDirs(r)...)
 }
 
 func podDirs(r records.Record) []string {
@@ -129,7 +130,11 @@ func (a arrival) Options() engine.Options {
 
 // RestoreHooks implements driver.Arrival.
 func (a arrival) RestoreHooks() []hooks.Restore {
-	return append(a.Arrival.RestoreHooks(), restorePod(a.r))
+	all := append(a.Arrival.RestoreHooks(), restorePod(a.r))
+	if len(a.r.Spec.Pod.Copies) > 0 {
+		all = append(all, syncCopies(a.r))
+	}
+	return all
 }
 
 // Sync implements Arrival.
@@ -139,7 +144,10 @@ func (a arrival) Sync(ctx context.Context) (err error) {
 	}
 	err = errors.Join(err, a.Arrival.Sync(ctx))
 	for _, dir := range podDirs(a.r) {
-		err = errors.Join(err, flush(dir))
+		err = errors.Join(err, errs.Except(flush(dir), fs.ErrNotExist)) // the kubelet removes those of a pod that has finished
+	}
+	if a.r.Place.Container.NetNS() == "" { // the pod has ended, and an error would keep the move from ending too
+		return nil
 	}
 	return err
 }

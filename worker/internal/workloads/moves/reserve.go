@@ -256,8 +256,8 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	return nil
 }
 
-// Alive reports whether the accepted tree's root still runs.
-func (s *reservation) Alive() (alive bool, code *int, signal int) {
+// rootState reports whether the accepted tree's root still runs, or else how it has ended.
+func (s *reservation) rootState() (alive bool, code *int, signal int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	r := s.e.Record()
