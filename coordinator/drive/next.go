@@ -171,7 +171,7 @@ func (v *View) digestNote() string {
 // release delivers COMMIT: to the target at once, to the source when the target runs or does not answer.
 func (v *View) release() []Action {
 	m := v.Migration
-	if proof := v.targetDead(); proof.Code != "" {
+	if proof := v.targetDead(); proof.Code != "" && !v.keepsWrites() {
 		return v.goBack(proof)
 	}
 	if v.Target.step() == workerapi.StepReleased {
@@ -207,13 +207,15 @@ func (v *View) tellSource() []Action {
 // dropped.
 func (v *View) probation() []Action {
 	m := v.Migration
-	if proof := v.targetDead(); proof.Code != "" && !m.ProbationOver {
+	proof := v.targetDead()
+	dead := proof.Code != ""
+	if dead && !m.ProbationOver && !v.keepsWrites() {
 		return v.goBack(proof)
 	}
 	acts := v.tellSource()
 	end := m.Entered(migration.Released).Add(probationOf(m))
 	switch {
-	case v.cold() && !m.ProbationOver && m.Proven == nil: // it has passed its probe, and its clients rule a RECLAIM out
+	case (v.cold() || dead) && !m.ProbationOver && m.Proven == nil: // its clients rule a RECLAIM out
 		return append(acts, Action{Do: Record, Change: record.Note{Migration: m.ID, Phase: m.Phase, ProbationOver: true, Answers: v.answers()}})
 	case m.Proven != nil:
 		if !v.Target.Known {
@@ -242,7 +244,7 @@ func (v *View) probation() []Action {
 		}
 		return append(append(acts, v.waitForProof("%s %s; look there whether %s runs: the source stays held", m.Target, says, m.Workload)...),
 			Action{Do: Wake, At: v.Now.Add(time.Second)}, Action{Do: Look, Role: migration.Target})
-	case !m.ProbationOver && !v.Target.Session.Alive && v.Target.Session.ExitCode == nil:
+	case !m.ProbationOver && !v.Target.Session.Alive && v.Target.Session.ExitCode == nil && !v.Stakes.Transient:
 		return append(acts, v.wait(reason.New(reason.WaitsForDecision, "%s has ended on %s, and it is not known how: %s keeps its copy held, which may do the same work again",
 			m.Workload, m.Target, m.Source).WithCommand("decide with drover resolve %s", m.ID))...)
 	case !m.ProbationOver && v.Target.Session.Filling != nil && v.Target.Session.Filling.Unsynced:
@@ -338,6 +340,10 @@ func (v *View) goBack(proof reason.Reason) []Action {
 	if shared := v.changed(proof); len(shared) > 0 {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
 			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
+	}
+	if v.Stakes.Durable && v.Stakes.Relayed && (proof.Code != reason.NeverRan || len(m.With) > 0) {
+		return v.wait(reason.New(reason.WaitsForDecision, "%s; its relayed clients may have written to its volumes there: going back to %s loses that",
+			proof.Text, m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}
 	if m.Reconstructed() && proof.Code != reason.NeverRan && !v.cold() {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; the record of this move was lost, so %s may have served there long after its probation: going back to %s loses all that it has written since the move",

@@ -19,6 +19,7 @@ type View struct {
 	Now       time.Time
 	Ahead     *Turn // the turn to wait for before the freeze, or nil
 	Mates     Mates
+	Stakes    Stakes
 }
 
 // Side is the driver's knowledge of one host's session.
@@ -55,7 +56,7 @@ func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) 
 	m := v.Migration
 	w := s.Workloads[m.Workload]
 	v.Epoch, v.Shared, v.Now = w.Epoch, w.Spec.Shared(), now
-	v.Mates = otherMembersOf(s, m)
+	v.Mates, v.Stakes = otherMembersOf(s, m), stakesOf(w)
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
 		side, host := v.side(role), m.Host(role)
 		_, in := s.Hosts[host]

@@ -109,7 +109,7 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 		return migration.Released
 	case r.Migrations[m.Migration].ProbationOver: // no host can tell, if both have rebooted or the target is off
 		return migration.Released
-	case !hasTarget && frozen && len(m.Spec.Shared()) > 0: // the target may have changed those files: a person decides
+	case !hasTarget && frozen && (len(m.Spec.Shared()) > 0 || m.Spec.Traits().DurableAtVerdict): // the target may have changed its files: a person decides
 		return migration.Committed
 	case !hasTarget && m.heard(migration.Commit):
 		return migration.Reclaimed
