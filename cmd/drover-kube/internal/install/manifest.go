@@ -13,6 +13,12 @@ import (
 //go:embed manifest.yaml
 var manifest string
 
+//go:embed chart/templates/policies.yaml
+var policies string
+
+//go:embed chart/templates/rbac.yaml
+var rbac string
+
 // Options are what differs between installations.
 type Options struct {
 	Coordinators   []string
@@ -40,10 +46,10 @@ func Manifest(w io.Writer, o Options) error {
 		Options
 		Client, Digest string
 		Webhooks       map[string]webhook
-		Guarded        map[string]string
+		Policies, RBAC string
 	}{
 		o, client, fmt.Sprintf("%.8x", sha256.Sum256([]byte(client+o.Key+o.Version))),
 		map[string]webhook{"evictions": {"Ignore", "NotIn"}, "only": {"Fail", "In"}},
-		map[string]string{"moving": "{key: drover.dev/role, operator: In, values: [leaving, arriving]}", "only": "{key: drover.dev/live, operator: In, values: [only]}"},
+		policies, rbac,
 	})
 }
