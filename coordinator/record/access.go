@@ -68,6 +68,9 @@ func (s *State) dropUsedTokens(role, name string) {
 	}
 }
 
+// roleSince has the first format of each role that the first release lacked.
+var roleSince = map[string]int{"mover": 2, "pods": 9}
+
 // OperatorSet adds or updates a user. An empty role removes the user.
 type OperatorSet struct {
 	Operator api.Operator `json:"operator"`
@@ -84,9 +87,9 @@ func (o OperatorSet) apply(s *State, _ meta) error {
 		if !known {
 			return unknown("operator", op.Name).WithNext("drover operator list")
 		}
-	case "viewer", "mover", "operator", "admin":
-		if op.Role == "mover" && s.FormatNow() < 2 {
-			return conflict("a coordinator of an older release does not know the role mover").WithNext("upgrade all coordinators: drover status names the older ones")
+	case "pods", "viewer", "mover", "operator", "admin":
+		if s.FormatNow() < roleSince[op.Role] {
+			return conflict("a coordinator of an older release does not know the role %s", op.Role).WithNext("upgrade all coordinators: drover status names the older ones")
 		}
 		if op.Name == "" || op.Key == "" {
 			return errs.New(errs.Invalid, "an operator needs a name and a key")
@@ -97,7 +100,7 @@ func (o OperatorSet) apply(s *State, _ meta) error {
 			}
 		}
 	default:
-		return errs.New(errs.Invalid, "a person is a viewer, a mover, an operator or an admin, not %q", op.Role)
+		return errs.New(errs.Invalid, "the roles are viewer, mover, operator, admin and pods, not %q", op.Role)
 	}
 	if known && old.Role == "admin" && op.Role != "admin" && s.admins() == 1 {
 		return conflict("%s is the last admin", op.Name).WithNext("make another admin first")

@@ -24,11 +24,15 @@ const (
 	LevelAdmin    = "admin"
 )
 
-// levels lists the valid values of Level for each role. An operator's levels are in order of increasing rights.
+// LevelPods is the level of drover-kube. It ranks below LevelViewer, so no check of a level admits it. A coordinator
+// serves it a few calls about pods apart from all others.
+const LevelPods = "pods"
+
+// levels lists the valid values of Level for each role. An operator's levels are in order of increasing rank.
 var levels = map[string][]string{
 	RoleWorker:      {""},
 	RoleCoordinator: {""},
-	RoleOperator:    {LevelViewer, LevelMover, LevelOperator, LevelAdmin},
+	RoleOperator:    {LevelPods, LevelViewer, LevelMover, LevelOperator, LevelAdmin},
 	RoleJoin:        {RoleWorker, RoleCoordinator},
 	RoleLapsed:      {""},
 	RoleTransfer:    {""},
