@@ -5,6 +5,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/internal/promtext"
 	"drover/views"
 )
 
@@ -13,13 +14,13 @@ type endedMoves struct {
 	seen views.Seen // nil before the first snapshot
 
 	done, rolledBack, overBudget, copied float64
-	pause, duration                      *histogram
+	pause, duration                      *promtext.Histogram
 }
 
 func newEndedMoves() *endedMoves {
 	return &endedMoves{
-		pause:    newHistogram(.025, .05, .075, .1, .15, .2, .3, .5, .75, 1, 2, 5, 10, 30),
-		duration: newHistogram(1, 2.5, 5, 10, 30, 60, 120, 300, 600, 1800, 3600),
+		pause:    promtext.NewHistogram(.025, .05, .075, .1, .15, .2, .3, .5, .75, 1, 2, 5, 10, 30),
+		duration: promtext.NewHistogram(1, 2.5, 5, 10, 30, 60, 120, 300, 600, 1800, 3600),
 	}
 }
 
@@ -41,20 +42,20 @@ func (e *endedMoves) count(moves []api.MoveRow) {
 		}
 		e.done++
 		e.overBudget += truth(m.Downtime.Missed)
-		e.duration.observe(max(0, m.Ended.Sub(m.Began)))
+		e.duration.Observe(max(0, m.Ended.Sub(m.Began)))
 		if m.Downtime.Measured > 0 {
-			e.pause.observe(m.Downtime.Measured)
+			e.pause.Observe(m.Downtime.Measured)
 		}
 	}
 	e.seen.Prune(now)
 }
 
 func (e *endedMoves) write(w *writer) {
-	ended := w.counter("migrations_ended_total", "Migrations that ended, by result.")
+	ended := w.Counter("migrations_ended_total", "Migrations that ended, by result.")
 	ended(e.done, "result", "done")
 	ended(e.rolledBack, "result", "rolled_back")
-	w.counter("migrations_over_budget_total", "Migrations whose blackout was longer than their --downtime.")(e.overBudget)
-	w.counter("migration_copied_bytes_total", "What ended migrations copied, before compression.")(e.copied)
-	w.histogram("migration_blackout_seconds", "How long moved workloads were paused.", e.pause)
-	w.histogram("migration_duration_seconds", "How long moves took, from admission to their end.", e.duration)
+	w.Counter("migrations_over_budget_total", "Migrations whose blackout was longer than their --downtime.")(e.overBudget)
+	w.Counter("migration_copied_bytes_total", "What ended migrations copied, before compression.")(e.copied)
+	w.Histogram("migration_blackout_seconds", "How long moved workloads were paused.", e.pause)
+	w.Histogram("migration_duration_seconds", "How long moves took, from admission to their end.", e.duration)
 }

@@ -55,7 +55,7 @@ func (e *Exporter) Scrape(ctx context.Context) ([]byte, error) {
 	}
 	s, err := e.snapshot(ctx)
 	var w writer
-	w.gauge("up", "Whether a coordinator answered the exporter.")(truth(err == nil))
+	w.Gauge("up", "Whether a coordinator answered the exporter.")(truth(err == nil))
 	if err == nil {
 		writeCluster(&w, s.Cluster)
 		writeHealth(&w, s.Health)

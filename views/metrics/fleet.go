@@ -14,9 +14,9 @@ import (
 )
 
 func writeCluster(w *writer, c api.ClusterStatus) {
-	w.gauge("cluster_info", "The cluster's name.")(1, "name", c.Name)
-	w.gauge("cluster_has_leader", "Whether a coordinator leads.")(truth(c.Leader != ""))
-	w.gauge("cluster_term", "The Raft term, which rises with each election.")(float64(c.Term))
+	w.Gauge("cluster_info", "The cluster's name.")(1, "name", c.Name)
+	w.Gauge("cluster_has_leader", "Whether a coordinator leads.")(truth(c.Leader != ""))
+	w.Gauge("cluster_term", "The Raft term, which rises with each election.")(float64(c.Term))
 	type row = api.CoordinatorState
 	t := table[row]{w, c.Coordinators, func(m row) []string { return []string{"coordinator", m.Name} }}
 	t.gauge("coordinator_up", "Whether the coordinator answers.", func(m row) float64 { return truth(m.Healthy) })
@@ -24,8 +24,8 @@ func writeCluster(w *writer, c api.ClusterStatus) {
 
 // writeHealth writes the problems by their codes. Their sentences change too often to be labels.
 func writeHealth(w *writer, h api.Health) {
-	w.gauge("health_status", "As drover health: 0 ok, 1 warning, 2 error.")(float64(h.Status.Rank()))
-	put := w.gauge("problem", "1 for each problem that drover health lists.")
+	w.Gauge("health_status", "As drover health: 0 ok, 1 warning, 2 error.")(float64(h.Status.Rank()))
+	put := w.Gauge("problem", "1 for each problem that drover health lists.")
 	for _, c := range h.Checks {
 		written := map[api.Problem]bool{} // a subject can have one code several times
 		for _, p := range c.Problems {
@@ -69,7 +69,7 @@ func writeWorkloads(w *writer, o api.Overview) {
 		workload.Exited: 0, workload.Lost: 0, workload.Silent: 0,
 	}
 	maps.Copy(states, o.Totals.Workloads)
-	put := w.gauge("workloads", "Workloads by state.")
+	put := w.Gauge("workloads", "Workloads by state.")
 	for _, s := range slices.Sorted(maps.Keys(states)) {
 		put(float64(states[s]), "state", string(s))
 	}
@@ -93,15 +93,15 @@ func writeWorkloads(w *writer, o api.Overview) {
 func writeEnds(w *writer, workloads []api.WorkloadRow) {
 	type row = api.WorkloadRow
 	t := table[row]{w, workloads, func(r row) []string { return []string{"workload", r.Name} }}
-	put := w.counter("workload_restarts_total", "How often a new tree has followed an ended one.")
+	put := w.Counter("workload_restarts_total", "How often a new tree has followed an ended one.")
 	for _, r := range t.where(func(r row) bool { return r.Restarts > 0 }).rows {
 		put(float64(r.Restarts), t.labels(r)...)
 	}
-	put = w.gauge("workload_ended", "1 for each workload whose tree has ended, with the cause and whether another follows.")
+	put = w.Gauge("workload_ended", "1 for each workload whose tree has ended, with the cause and whether another follows.")
 	for _, r := range t.where(func(r row) bool { return r.End != nil }).rows {
 		put(1, "workload", r.Name, "cause", string(r.End.Cause), "restarting", strconv.FormatBool(r.End.Restarting))
 	}
-	put = w.gauge("workload_last_end_timestamp_seconds", "When the last of its trees ended, with the cause.")
+	put = w.Gauge("workload_last_end_timestamp_seconds", "When the last of its trees ended, with the cause.")
 	for _, r := range workloads {
 		if end := cmp.Or(r.End, r.Last); end != nil {
 			put(timestamp(end.At), "workload", r.Name, "cause", string(end.Cause))
@@ -110,7 +110,7 @@ func writeEnds(w *writer, workloads []api.WorkloadRow) {
 }
 
 func writeMoves(w *writer, o api.Overview) {
-	put, written := w.gauge("migrations_active", "Migrations under way, by phase."), map[migration.Phase]bool{}
+	put, written := w.Gauge("migrations_active", "Migrations under way, by phase."), map[migration.Phase]bool{}
 	for _, step := range migration.Table {
 		if !written[step.From] {
 			written[step.From] = true
@@ -130,7 +130,7 @@ func writePlans(w *writer, plans []api.PlanRow) {
 	type row = api.PlanRow
 	t := table[row]{w, plans, func(p row) []string { return []string{"kind", string(p.Kind), "name", p.Name} }}
 	t = t.where(func(p row) bool { return p.Ended.IsZero() })
-	put := w.gauge("plan_items", "Items of a plan or a maintenance that has not ended, by state.")
+	put := w.Gauge("plan_items", "Items of a plan or a maintenance that has not ended, by state.")
 	for _, p := range t.rows {
 		counts := []int{p.Items - p.Moving - p.Done - p.Failed, p.Moving, p.Done, p.Failed}
 		for i, state := range []string{"waiting", "moving", "done", "failed"} {
