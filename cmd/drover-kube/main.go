@@ -42,7 +42,7 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) int {
 	if filepath.Base(os.Args[0]) == "kubectl-drover" {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl drover"}
 	}
-	root.AddCommand(migrateCommand(), doctorCommand(), manifestCommand(), nodeCommand(), controllerCommand())
+	root.AddCommand(migrateCommand(), doctorCommand(), manifestCommand(), chartCommand(), nodeCommand(), controllerCommand())
 	ran := false
 	root.PersistentPreRun = func(*cobra.Command, []string) { ran = true }
 	root.SetArgs(args)
@@ -104,14 +104,14 @@ func manifestCommand() *cobra.Command {
 			if err := cmp.Or(checkTuning(tuning), unread, err); err != nil {
 				return err
 			}
-			o.Args = []string{fmt.Sprint("--parallel=", tuning.Parallel), "--certificate-life=" + tuning.CertificateLife.String()}
+			o.Parallel, o.CertificateLife = tuning.Parallel, tuning.CertificateLife
 			o.Coordinators, o.Authority, o.Key = cfg.Coordinators, cfg.Authority, string(text)
 			return install.Manifest(cmd.OutOrStdout(), o)
 		},
 	}
 	own, _ := os.Executable() // else the flag is needed
 	f := cmd.Flags()
-	f.StringVar(&key, "key", "", "private SSH key of an operator of drover")
+	f.StringVar(&key, "key", "", "private SSH key that has the role pods in drover")
 	f.StringVar(&config, "config", "", "drover's client configuration (default: that of the drover command)")
 	f.StringVar(&o.Program, "program", own, "where the nodes have drover-kube")
 	f.StringVar(&o.Image, "image", "registry.k8s.io/pause:3.10", "any image that the nodes can pull; nothing of it runs")
@@ -119,6 +119,24 @@ func manifestCommand() *cobra.Command {
 	addTuning(cmd, tuning)
 	f.BoolVar(&o.Uninstall, "uninstall", false, "print what kubectl delete may remove")
 	return cmd
+}
+
+func chartCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "chart FILE", Short: "write the Helm chart", Args: cobra.ExactArgs(1),
+		Long:    "Writes a packaged Helm chart that has the objects of the manifest. It contains no key and no settings of yours.",
+		Example: "  drover-kube chart drover-kube.tgz\n  helm show values drover-kube.tgz",
+		RunE: func(_ *cobra.Command, args []string) error {
+			archive, err := install.Chart(release)
+			if err != nil {
+				return err
+			}
+			if err := os.WriteFile(args[0], archive, 0o644); err != nil {
+				return errs.New(errs.Failed, "write the chart: %w", err).WithNext("name a file that you may write, such as drover-kube.tgz")
+			}
+			return nil
+		},
+	}
 }
 
 func controllerCommand() *cobra.Command {
@@ -172,9 +190,9 @@ func checkTuning(c *controller.Controller) error {
 
 // readKey returns the file of a private key.
 func readKey(file string) ([]byte, error) {
-	const create = "make one with ssh-keygen, and register its public half: drover operator set NAME --key FILE"
+	const create = "make one with ssh-keygen, and register its public half: drover operator set NAME --role pods --key FILE"
 	if file == "" {
-		return nil, errs.New(errs.Invalid, "--key must name the private SSH key of an operator").WithNext(create)
+		return nil, errs.New(errs.Invalid, "--key must name a private SSH key that drover knows").WithNext(create)
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -2,6 +2,7 @@ package install
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
 	"io"
 	"strings"
@@ -15,14 +16,14 @@ func TestTheManifestKeepsTextAsText(t *testing.T) {
 	const odd = "a\"b: {c}\n---\n# d"
 	for _, uninstall := range []bool{false, true} {
 		var text bytes.Buffer
-		if err := Manifest(&text, Options{Key: odd, Authority: odd, Program: odd, Image: odd, Args: []string{odd}, Uninstall: uninstall}); err != nil {
+		if err := Manifest(&text, Options{Key: odd, Authority: odd, Program: odd, Image: odd, Uninstall: uninstall}); err != nil {
 			t.Fatal(err)
 		}
 		kinds, key := map[string]bool{}, ""
 		for all := yaml.NewDecoder(&text); ; {
 			var o struct {
 				Kind string
-				Data struct{ Key string } `yaml:"stringData"`
+				Data struct{ Key string } 
 			}
 			if err := all.Decode(&o); errors.Is(err, io.EOF) {
 				break
@@ -31,7 +32,7 @@ func TestTheManifestKeepsTextAsText(t *testing.T) {
 			}
 			kinds[o.Kind], key = true, key+o.Data.Key
 		}
-		if key != odd || kinds[""] || kinds["RuntimeClass"] == uninstall || !kinds["DaemonSet"] {
+		if !uninstall && key != base64.StdEncoding.EncodeToString([]byte(odd)) || kinds[""] || kinds["RuntimeClass"] == uninstall || !kinds["DaemonSet"] {
 			t.Errorf("it has the key %q, and %v", key, kinds)
 		}
 	}

@@ -1,55 +1,90 @@
-// Package install prepares a Kubernetes cluster for drover: Manifest returns its objects, and Node sets containerd up.
+// Package install prepares a Kubernetes cluster for drover. The Helm chart in the folder chart defines its objects: Chart
+// packs it, and Manifest renders it without Helm. Node sets containerd up.
 package install
 
 import (
 	"crypto/sha256"
-	_ "embed"
+	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"text/template"
+	"time"
 )
-
-//go:embed manifest.yaml
-var manifest string
-
-//go:embed chart/templates/policies.yaml
-var policies string
-
-//go:embed chart/templates/rbac.yaml
-var rbac string
 
 // Options are what differs between installations.
 type Options struct {
 	Coordinators   []string
 	Authority, Key string
 	// Program is where the nodes have drover-kube, and Image is any that they can pull. Nodes selects those that run it.
-	Program, Image string
-	Nodes          map[string]string
-	Args           []string
-	Version        string
-	Uninstall      bool // leave out what must stay
+	Program, Image  string
+	Nodes           map[string]string
+	Parallel        int
+	CertificateLife time.Duration
+	Version         string
+	Uninstall       bool // leave out what must stay, and add what only earlier releases had
+}
+
+type dict = map[string]any
+
+// values returns the options as the chart's values.
+func (o Options) values() dict {
+	return dict{
+		"coordinators": o.Coordinators, "authority": o.Authority, "key": o.Key, "existingSecret": "", "program": o.Program,
+		"image": o.Image, "nodes": o.Nodes, "parallel": o.Parallel, "certificateLife": o.CertificateLife.String(),
+	}
+}
+
+// templates lists the chart's templates in the order in which kubectl is to apply them. The first is never removed.
+var templates = []string{"runtimeclass.yaml", "namespace.yaml", "webhook.yaml", "policies.yaml", "rbac.yaml", "controller.yaml"}
+
+// formerLease is the Lease of release 0.3.0.
+const formerLease = `---
+apiVersion: coordination.k8s.io/v1
+kind: Lease
+metadata: {name: drover-kube, namespace: drover-system}
+`
+
+// helmFuncs are the functions of Helm that the chart may use.
+var helmFuncs = template.FuncMap{
+	"b64enc":    func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) },
+	"sha256sum": func(s string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(s))) },
+	"fail":      func(why string) (string, error) { return "", errors.New(why) },
+	"toJson": func(v any) (string, error) {
+		b, err := json.Marshal(v)
+		return string(b), err
+	},
+	"dict": func(pairs ...any) dict {
+		d := dict{}
+		for i := 1; i < len(pairs); i += 2 {
+			d[fmt.Sprint(pairs[i-1])] = pairs[i]
+		}
+		return d
+	},
 }
 
 // Manifest writes the objects, in YAML.
 func Manifest(w io.Writer, o Options) error {
-	quote := func(v any) (string, error) {
-		b, err := json.Marshal(v)
-		return string(b), err
-	}
-	client, err := quote(map[string]any{"coordinators": o.Coordinators, "authority": o.Authority, "identity": "/etc/drover/key"})
+	all, err := template.New("").Funcs(helmFuncs).Option("missingkey=error").ParseFS(chart, "chart/templates/*.yaml")
 	if err != nil {
 		return err
 	}
-	type webhook struct{ Failure, Operator string }
-	return template.Must(template.New("").Funcs(template.FuncMap{"quote": quote}).Parse(manifest)).Execute(w, struct {
-		Options
-		Client, Digest string
-		Webhooks       map[string]webhook
-		Policies, RBAC string
-	}{
-		o, client, fmt.Sprintf("%.8x", sha256.Sum256([]byte(client+o.Key+o.Version))),
-		map[string]webhook{"evictions": {"Ignore", "NotIn"}, "only": {"Fail", "In"}},
-		policies, rbac,
-	})
+	names := templates
+	if o.Uninstall {
+		names, o.Key = names[1:], "unused"
+	}
+	data := dict{"Values": o.values(), "Chart": dict{"AppVersion": o.Version}, "Release": dict{"Namespace": ""}}
+	for _, name := range names {
+		if _, err := io.WriteString(w, "---\n"); err != nil {
+			return err
+		}
+		if err := all.ExecuteTemplate(w, name, data); err != nil {
+			return err
+		}
+	}
+	if o.Uninstall {
+		_, err = io.WriteString(w, formerLease)
+	}
+	return err
 }
