@@ -23,7 +23,7 @@ func TestTheManifestKeepsTextAsText(t *testing.T) {
 		for all := yaml.NewDecoder(&text); ; {
 			var o struct {
 				Kind string
-				Data struct{ Key string } 
+				Data struct{ Key string }
 			}
 			if err := all.Decode(&o); errors.Is(err, io.EOF) {
 				break

@@ -23,7 +23,7 @@ type Options struct {
 	Parallel        int
 	CertificateLife time.Duration
 	Version         string
-	Uninstall       bool // leave out what must stay, and add what only earlier releases had
+	Uninstall       bool // leave out what must stay
 }
 
 type dict = map[string]any
@@ -38,13 +38,6 @@ func (o Options) values() dict {
 
 // templates lists the chart's templates in the order in which kubectl is to apply them. The first is never removed.
 var templates = []string{"runtimeclass.yaml", "namespace.yaml", "webhook.yaml", "policies.yaml", "rbac.yaml", "controller.yaml"}
-
-// formerLease is the Lease of release 0.3.0.
-const formerLease = `---
-apiVersion: coordination.k8s.io/v1
-kind: Lease
-metadata: {name: drover-kube, namespace: drover-system}
-`
 
 // helmFuncs are the functions of Helm that the chart may use.
 var helmFuncs = template.FuncMap{
@@ -83,8 +76,5 @@ func Manifest(w io.Writer, o Options) error {
 			return err
 		}
 	}
-	if o.Uninstall {
-		_, err = io.WriteString(w, formerLease)
-	}
-	return err
+	return nil
 }
