@@ -34,6 +34,7 @@ var callers = map[string]pki.Principal{
 	"mover":       {Role: pki.RoleOperator, Name: "dan", Level: pki.LevelMover},
 	"operator":    {Role: pki.RoleOperator, Name: "bob", Level: pki.LevelOperator},
 	"admin":       {Role: pki.RoleOperator, Name: "eve", Level: pki.LevelAdmin},
+	"pods":        {Role: pki.RoleOperator, Name: "kube", Level: pki.LevelPods},
 	"worker":      pki.Worker("alpha"),
 	"coordinator": pki.Coordinator("c2"),
 	"lapsed":      {Role: pki.RoleLapsed, Name: "alpha"},

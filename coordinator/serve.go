@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/internal/members"
+	"drover/coordinator/internal/podrole"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/generation"
@@ -43,7 +44,7 @@ func (c *Coordinator) serveAPI(ctx context.Context) error {
 
 // Handler returns the API handler for the caller that link.PeerFrom names. A follower forwards calls to the leader.
 func (c *Coordinator) Handler() http.Handler {
-	own := api.NewHandler(c.API(), authorize)
+	own := c.ownHandler()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		generation.Stamp(w.Header(), c.node.Generation())
 		caller, forwarded, err := callerOf(r)
@@ -82,6 +83,19 @@ func (c *Coordinator) Handler() http.Handler {
 			rpc.WriteError(w, c.node.NoLeader())
 		default:
 			c.forward(caller, leader.Name, leader.Address).ServeHTTP(w, r)
+		}
+	})
+}
+
+// ownHandler returns the handler of the calls that this coordinator answers itself.
+func (c *Coordinator) ownHandler() http.Handler {
+	usual := api.NewHandler(c.API(), authorize)
+	pods := podrole.Handler(api.CallsOf(c.API()), usual) // no need admits the role pods
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p, _ := link.PeerFrom(r.Context()); p.Role == pki.RoleOperator && p.Level == pki.LevelPods {
+			pods.ServeHTTP(w, r)
+		} else {
+			usual.ServeHTTP(w, r)
 		}
 	})
 }

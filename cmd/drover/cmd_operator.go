@@ -26,6 +26,7 @@ var (
   mover     can also move workloads, drain and cordon hosts, and resume stopped trees
   operator  can also start, stop, checkpoint, restore and remove workloads
   admin     can also create tokens, manage operators and remove hosts
+  pods      can move the pods of Kubernetes and nothing else; it is for drover-kube
 
 An operator is root on every host: workloads run as root by default and can mount any directory. If such a host also runs a coordinator, an operator can read the cluster's key and act as an admin. Use mover for people who only move workloads.
 
@@ -34,7 +35,7 @@ A change applies at once and closes the person's open connections. Their client.
 drover operator set alice --role viewer --key "ssh-ed25519 AAAA… alice"`,
 		exits: exits{
 			errs.NotFound: "the key file does not exist",
-			errs.Conflict: "the key belongs to someone else, or no admin would remain",
+			errs.Conflict: "the key belongs to someone else, no admin would remain, or a coordinator is too old for the role",
 		},
 	}
 	pageOperatorRemove = page{
@@ -75,9 +76,9 @@ func (a *app) cmdOperatorSet() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		op.Name = args[0]
 		switch op.Role {
-		case pki.LevelViewer, pki.LevelMover, pki.LevelOperator, pki.LevelAdmin:
+		case pki.LevelViewer, pki.LevelMover, pki.LevelOperator, pki.LevelAdmin, pki.LevelPods:
 		default:
-			return badUse(cmd, "--role %q is none of viewer, mover, operator, admin", op.Role)
+			return badUse(cmd, "--role %q is none of viewer, mover, operator, admin, pods", op.Role)
 		}
 		if op.Key == "" {
 			return badUse(cmd, "--key is missing")
@@ -94,7 +95,7 @@ func (a *app) cmdOperatorSet() *cobra.Command {
 		}
 		return a.Show(render.Operators{op})
 	})
-	cmd.Flags().StringVar(&op.Role, "role", pki.LevelOperator, "viewer, mover, operator or admin")
+	cmd.Flags().StringVar(&op.Role, "role", pki.LevelOperator, "viewer, mover, operator, admin or pods")
 	cmd.Flags().StringVar(&op.Key, "key", "", "public SSH key, or its file; required")
 	return cmd
 }

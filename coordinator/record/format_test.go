@@ -73,4 +73,11 @@ func TestARoleThatOlderCoordinatorsDoNotKnowWaitsForThem(t *testing.T) {
 	if err := b.try(mover); err != nil {
 		t.Error(err)
 	}
+	pods := OperatorSet{api.Operator{Name: "kube", Key: "k2", Role: "pods"}}
+	b.do(Format{To: 8})
+	if err := b.try(pods); errs.KindOf(err) != errs.Conflict {
+		t.Errorf("before all coordinators know the role pods: %v", err)
+	}
+	b.do(Format{To: 9})
+	b.do(pods)
 }

@@ -20,6 +20,7 @@ var knowManagers = append([]string{
 	"worker/internal/container",    // they are the managers
 	"worker/container/released.go", // their released API
 	"cmd/drover-kube",              // it has only pods
+	"coordinator/internal/podrole", // it admits only pods
 }, knowKinds...)
 
 var (

@@ -189,7 +189,7 @@ func (l *Lab) Install(ctx context.Context, flags string) error {
 			return err
 		}
 	}
-	if _, err := l.Shell(ctx, `[ -e kube.key ] || ssh-keygen -q -t ed25519 -N '' -f kube.key; drover operator set kube --key kube.key.pub
+	if _, err := l.Shell(ctx, `[ -e kube.key ] || ssh-keygen -q -t ed25519 -N '' -f kube.key; drover operator set kube --role pods --key kube.key.pub
 		drover-kube manifest --key kube.key `+flags+` | kubectl apply -f -`); err != nil {
 		return err
 	}

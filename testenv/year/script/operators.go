@@ -75,7 +75,7 @@ var operators = []Event{
 	event(Procedure, "cluster rotate-keys", 3, "{points|points|cancelled}"),
 	event(Verb, "cluster unmanaged", 4, "{warn|refuse}"),
 	event(Verb, "operator remove", 4, "alice"),
-	event(Verb, "operator set", 4, "alice --key /root/alice.pub --role {viewer|mover|admin}"),
+	event(Verb, "operator set", 4, "alice --key /root/alice.pub --role {viewer|mover|admin|pods}"),
 	event(Disaster, "take-over", 1, "").also("cluster init"),
 }
 
