@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -24,6 +25,8 @@ import (
 	"drover/cmd/drover-kube/internal/controller"
 	"drover/cmd/drover-kube/internal/install"
 	"drover/cmd/drover-kube/internal/kapi"
+	"drover/cmd/drover-kube/internal/metrics"
+	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
 )
 
@@ -167,12 +170,25 @@ func controllerCommand() *cobra.Command {
 				return err
 			}
 			c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-			return c.Run(cmd.Context())
+			return runWithMetrics(cmd.Context(), &c)
 		},
 	}
 	cmd.Flags().StringVar(&config, "config", "", "drover's client configuration")
 	addTuning(cmd, &c)
 	return cmd
+}
+
+// runWithMetrics runs a controller, and serves its metrics at the port that the chart names.
+func runWithMetrics(ctx context.Context, c *controller.Controller) error {
+	c.Metrics = metrics.New(pods.Reasons)
+	s := &http.Server{Addr: ":8080", Handler: c.Metrics.Handler(), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10}
+	defer s.Close()
+	go func() {
+		if err := errs.Except(s.ListenAndServe(), http.ErrServerClosed); err != nil {
+			c.Log.Warn("cannot serve metrics; pods move all the same", "error", err)
+		}
+	}()
+	return c.Run(ctx)
 }
 
 // addTuning adds the flags that the manifest passes on to the controller.
