@@ -23,7 +23,7 @@ func TestTheRolePodsHasOnlyItsRoutesAndChannelAtEveryCoordinator(t *testing.T) {
 	// The role's other routes refuse too, because the requests below name no pod.
 	answers := map[string]int{
 		"GET /v1/cluster": http.StatusOK, "GET /v1/hosts": http.StatusOK, "GET /v1/workloads": http.StatusOK,
-		"GET /v1/migrations/{id}": http.StatusNotFound, "GET /v1/migrations/{id}/events": http.StatusNotFound,
+		"GET /v1/migrations/{id}": http.StatusNotFound, "GET /v1/migrations/{id}/events": http.StatusOK, // a stream has its error inside
 	}
 	patterns := []string{"GET " + members.SelfPath, "POST " + members.GreetingPath, "POST " + members.KeyPath, "POST " + members.ReplacedPath, "POST " + heartbeats.RelayPath}
 	for _, route := range api.Routes {
