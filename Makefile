@@ -126,7 +126,8 @@ demo: testbed ## a redis moves between three hosts while a client counts, and tw
 	$(GO) build -o bin/demo ./testenv/demo
 	bin/demo $(DEMO)
 
-demo-kube: testbed ## an unchanged kubectl drain moves pods live (needs root and micromamba); DEMO=--keep keeps the cluster
+demo-kube: ## an unchanged kubectl drain moves PostgreSQL live (needs root and micromamba); DEMO=--keep keeps the cluster
+	@echo "building the demo; the first time, Go downloads and compiles its modules"
 	$(GO) build -o bin/demo-kube ./testenv/demo-kube
 	bin/demo-kube $(DEMO)
 

@@ -1,5 +1,6 @@
-// Package kubelab runs Kubernetes on a cluster of test hosts: a control plane beside drover's coordinator, and a kubelet with
-// containerd and kube-proxy beside each worker. Pods are routed plainly. It has no DNS, no CSI driver, and one token for all.
+// Package kubelab runs Kubernetes on a cluster of test hosts: a control plane and CoreDNS beside drover's coordinator, and a
+// kubelet with containerd and kube-proxy beside each worker. Each node has its pods on a bridge, with port mappings, and plain
+// routes to the other nodes' pods. Kubelets and controllers have the identities and rights that they have in a real cluster.
 //
 // Start with New, and then Install.
 package kubelab
@@ -7,14 +8,14 @@ package kubelab
 import (
 	"bytes"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,13 +27,6 @@ import (
 	"drover/testenv/rootfs"
 )
 
-var (
-	//go:embed control.sh
-	controlScript string
-	//go:embed node.sh
-	nodeScript string
-)
-
 // Image is on every node. It has sh, perl, redis and PostgreSQL, whose user is 999.
 const Image = "localhost/lab:1"
 
@@ -42,30 +36,55 @@ type Lab struct {
 	Control *cluster.Member
 	// Daemons are those of the control plane, by their programs.
 	Daemons map[string]*host.Daemon
+
+	with     Options
+	programs string       // the directory of rootfs.Kubernetes
+	distant  bool         // the nodes are in a virtual machine, and this is only their control plane
+	volumes  atomic.Int64 // counts the local volumes
 }
 
-const bin = "/usr/local/bin/"
+const (
+	bin         = "/usr/local/bin/"
+	adminConfig = "/root/.kube/config"
+)
 
 // Options say what a Lab consists of.
 type Options struct {
 	Drover     string // the program's path
 	Controller string // the path of drover-kube; "" builds it from this source
 	Nodes      []string
+	Late       []string  // further workers of drover, which Kubernetes knows only after Lab.Join
 	With       []string  // further extras of the nodes; rootfs.NewerDocker brings containerd 2
 	Log        io.Writer // gets what is built on first use
+
+	// Outside is for a Lab in a virtual machine: what ControlPlane has returned outside it. Such a Lab has cgroups for QoS
+	// classes and enforces limits. Its Image has only sh and perl.
+	Outside []byte
+
+	Progress func(step string) // called before each step of New; may be nil
 }
 
 // Cluster returns the options of the drover cluster below a Lab.
 func (with Options) Cluster() cluster.Options {
-	o := cluster.Options{Drover: with.Drover, Coordinators: []string{"ceres"}, Workers: with.Nodes, Systemd: true, WithOn: map[string][]string{}}
-	for _, name := range with.Nodes {
+	o := cluster.Options{
+		Drover: with.Drover, Coordinators: []string{"ceres"}, Workers: slices.Concat(with.Nodes, with.Late), Systemd: true,
+		WithOn: map[string][]string{}, Progress: with.Progress,
+	}
+	for _, name := range o.Workers {
 		o.WithOn[name] = append([]string{rootfs.Kube}, with.With...)
 	}
 	return o
 }
 
+func (with Options) progress(step string) {
+	if with.Progress != nil {
+		with.Progress(step)
+	}
+}
+
 // New starts both clusters, and returns when the nodes are ready.
 func New(ctx context.Context, bed *host.Bed, with Options) (*Lab, error) {
+	with.progress("get the programs of Kubernetes")
 	if _, err := rootfs.Kubernetes(ctx, with.Log); err != nil { // first, because micromamba may be missing
 		return nil, err
 	}
@@ -78,36 +97,59 @@ func New(ctx context.Context, bed *host.Bed, with Options) (*Lab, error) {
 
 // On is like New, for a drover cluster that was started with Options.Cluster.
 func On(ctx context.Context, c *cluster.Cluster, with Options) (*Lab, error) {
-	programs, missing := rootfs.Kubernetes(ctx, with.Log)
-	own, err := with.Controller, error(nil)
-	if own == "" {
-		own, err = built.Program(ctx, "./cmd/drover-kube")
+	programs, err := rootfs.Kubernetes(ctx, with.Log)
+	if err == nil && with.Controller == "" {
+		with.progress("build drover-kube")
+		with.Controller, err = built.Program(ctx, "./cmd/drover-kube")
 	}
-	if err := errors.Join(missing, err); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	l := &Lab{Cluster: c, Control: c.Coordinators[0], Daemons: map[string]*host.Daemon{}}
-	give := func(m *cluster.Member, names ...string) error {
-		err := m.Install(own, bin+"drover-kube")
-		for _, name := range names {
-			err = errors.Join(err, m.Install(filepath.Join(programs, name), bin+name))
-		}
-		return err
-	}
-	var addresses []string
-	for _, m := range c.Workers {
-		addresses, err = append(addresses, Address(m)), errors.Join(err, give(m, "kubelet", "kube-proxy"))
-	}
-	if err := errors.Join(err, give(l.Control, "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "coredns", "helm")); err != nil {
+	l := &Lab{Cluster: c, Control: c.Coordinators[0], Daemons: map[string]*host.Daemon{}, with: with, programs: programs}
+	with.progress("start the control plane, and give each node containerd and an image")
+	config, err := l.prepareAdmin(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if _, err := l.Control.Run(ctx, append([]string{"sh", "-ec", controlScript, "control", Address(l.Control)}, addresses...)...); err != nil {
+	var all errgroup.Group
+	if with.Outside == nil {
+		all.Go(func() error { return l.startControlPlane(ctx) })
+	}
+	for i := range l.Workers {
+		all.Go(func() error { return l.prepareNode(ctx, i, config) })
+	}
+	if err := all.Wait(); err != nil {
 		return nil, err
 	}
-	if err := l.start(ctx, addresses); err != nil {
+	with.progress("start the kubelets, and wait until the nodes are ready")
+	return l, l.startNodes(ctx, l.Workers[:len(with.Nodes)]...)
+}
+
+// prepareAdmin gives the control host kubectl, drover's plugin and an admin's configuration, which it returns.
+func (l *Lab) prepareAdmin(ctx context.Context) ([]byte, error) {
+	if err := errors.Join(l.Control.Install(l.with.Controller, bin+"drover-kube"), os.Symlink("drover-kube", l.Control.Path(bin+"kubectl-drover"))); err != nil {
 		return nil, err
 	}
-	return l, l.Await(ctx, "kubectl wait --for condition=Ready node/"+strings.Join(with.Nodes, " node/")+"; kubectl get serviceaccount default")
+	if config := l.with.Outside; config != nil {
+		return config, errors.Join(l.give(l.Control, "kubectl"), writeFile(l.Control, adminConfig, config))
+	}
+	var nodes []string
+	for _, m := range l.Workers {
+		nodes = append(nodes, m.Name+"="+Address(m))
+	}
+	return l.prepareControlPlane(ctx, nodes)
+}
+
+// give installs programs of rootfs.Kubernetes on a host.
+func (l *Lab) give(m *cluster.Member, names ...string) (err error) {
+	for _, name := range names {
+		err = errors.Join(err, m.Install(filepath.Join(l.programs, name), bin+name))
+	}
+	return err
+}
+
+func writeFile(m *cluster.Member, path string, content []byte) error {
+	return errors.Join(os.MkdirAll(m.Path(filepath.Dir(path)), 0o755), os.WriteFile(m.Path(path), content, 0o600))
 }
 
 // Address returns that of a host.
@@ -116,49 +158,14 @@ func Address(m *cluster.Member) string {
 	return address
 }
 
-// start starts all daemons. addresses are those of the nodes.
-func (l *Lab) start(ctx context.Context, addresses []string) error {
-	config, err := os.ReadFile(l.Control.Path("/root/.kube/config"))
-	if err := errors.Join(err, l.Start(ctx, "etcd"), l.Start(ctx, "kube-apiserver")); err != nil {
-		return err
+// Apply applies objects in YAML.
+func (l *Lab) Apply(ctx context.Context, objects string) error {
+	cmd := l.Control.Command(ctx, "env", "HOME=/root", "kubectl", "apply", "--server-side", "--validate=false", "-f", "-")
+	cmd.Stdin = strings.NewReader(objects)
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("kubectl apply: %w: %s", err, bytes.TrimSpace(said))
 	}
-	var nodes errgroup.Group
-	for i, m := range l.Workers {
-		nodes.Go(func() error {
-			if err := errors.Join(os.MkdirAll(m.Path("/etc/kube"), 0o755), os.WriteFile(m.Path("/etc/kube/config"), config, 0o600)); err != nil {
-				return err
-			}
-			_, err := m.Run(ctx, append([]string{"sh", "-ec", nodeScript, "node", strconv.Itoa(i + 1)}, addresses...)...)
-			return err
-		})
-	}
-	if err := errors.Join(nodes.Wait(), l.Await(ctx, "kubectl get --raw /readyz")); err != nil {
-		return err
-	}
-	for _, m := range l.Workers {
-		if _, err := m.Run(ctx, "systemctl", "start", "kubelet", "kube-proxy"); err != nil {
-			return err
-		}
-	}
-	return errors.Join(l.Start(ctx, "kube-controller-manager"), l.Start(ctx, "kube-scheduler"))
-}
-
-// Start starts a daemon of the control plane, which must not be running.
-func (l *Lab) Start(ctx context.Context, program string) (err error) {
-	const client = " --kubeconfig /root/.kube/config --leader-elect=false --secure-port 0"
-	own := Address(l.Control)
-	args := map[string]string{
-		"etcd": "--data-dir /run/etcd --unsafe-no-fsync --log-level error --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379" +
-			" --listen-peer-urls http://127.0.0.1:2380",
-		"kube-apiserver": "--etcd-servers http://127.0.0.1:2379 --advertise-address " + own + " --service-cluster-ip-range 10.96.0.0/16 --authorization-mode RBAC" +
-			" --tls-cert-file /etc/kube/tls.crt --tls-private-key-file /etc/kube/tls.key --token-auth-file /etc/kube/tokens.csv --service-account-issuer https://" + own +
-			" --service-account-key-file /etc/kube/tls.key --service-account-signing-key-file /etc/kube/tls.key --kubelet-preferred-address-types InternalIP" +
-			" --enable-aggregator-routing --allow-privileged",
-		"kube-controller-manager": "--service-account-private-key-file /etc/kube/tls.key --root-ca-file /etc/kube/tls.crt" + client,
-		"kube-scheduler":          client,
-	}[program]
-	l.Daemons[program], err = l.Control.Start(ctx, program, append([]string{bin + program}, strings.Fields(args)...))
-	return err
+	return nil
 }
 
 // Shell runs a script on the control plane's host until a command fails, and returns what it says without space around it.
