@@ -248,7 +248,7 @@ func (a *asker) conclude(p *core.Pod) error {
 func (a *asker) callOff(ctx context.Context) error {
 	p, err := kapi.Get[core.Pod](ctx, a.kube, kapi.Path(a.pod))
 	if err == nil && p.UID == a.pod.UID && pods.RoleOf(p) == pods.Leaving {
-		if m := pods.Read[pods.Move](p, pods.MoveNote); m.Next == "" && !m.Evicted && a.kube.Mark(ctx, p, pods.Marks("", map[string]any{pods.MoveNote: nil})) == nil {
+		if m := pods.Read[pods.Move](p, pods.MoveNote); m.Next == "" && !m.Evicted && !pods.IsStopover(p) && a.kube.Mark(ctx, p, pods.Marks("", map[string]any{pods.MoveNote: nil})) == nil {
 			return errs.New(errs.Aborted, "the move of pod %s is called off", p.Name)
 		}
 	}

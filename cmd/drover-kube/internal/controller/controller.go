@@ -2,7 +2,8 @@
 // pods and drover's record, asks package decide, and makes one change.
 //
 // Run starts it all. Every instance serves the webhook (webhook.go, certificate.go), and the one with the lease (lease.go)
-// takes the steps: view.go reads, act.go changes, and doctor.go examines.
+// takes the steps: view.go and record.go read, act.go and create.go change, turns.go queues, and doctor.go examines.
+// volumes.go has a hop's part in moving claims, and claims.go the rest.
 package controller
 
 import (
@@ -11,6 +12,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,6 +23,7 @@ import (
 	"drover/client"
 	"drover/cmd/drover-kube/internal/decide"
 	"drover/cmd/drover-kube/internal/kapi"
+	"drover/cmd/drover-kube/internal/metrics"
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/wait"
 )
@@ -35,6 +38,11 @@ type Controller struct {
 	Listen          string        // of the webhook
 	Parallel        int           // how many pods move at once
 	CertificateLife time.Duration // of the webhook's
+	Metrics         *metrics.Metrics
+
+	turns    turns
+	wake     chan struct{} // makes the next steps begin at once
+	outdated atomic.Bool   // the manifest is of an older release
 
 	mu   sync.Mutex
 	busy map[types.UID]bool   // hops with a step under way
@@ -44,6 +52,7 @@ type Controller struct {
 // Run works until ctx ends.
 func (c *Controller) Run(ctx context.Context) error {
 	c.busy, c.said = map[types.UID]bool{}, map[types.UID]string{}
+	c.wake, c.turns = make(chan struct{}, 1), turns{most: c.Parallel, taken: map[string]turn{}}
 	all, ctx := errgroup.WithContext(ctx)
 	all.Go(func() error { return c.serve(ctx) })
 	all.Go(func() error { c.whileLeading(ctx, c.lead); return nil })
@@ -59,7 +68,11 @@ const (
 func (c *Controller) lead(ctx context.Context) {
 	var steps sync.WaitGroup
 	defer steps.Wait()
-	for swept := (time.Time{}); ctx.Err() == nil; wait.Sleep(ctx, stepEvery) {
+	c.Metrics.Leads(true)
+	defer c.Metrics.Leads(false)
+	defer c.Metrics.Pods(0, 0)
+	steps.Go(func() { c.tendClaims(ctx) })
+	for swept := (time.Time{}); ctx.Err() == nil; c.rest(ctx) {
 		c.mu.Lock()
 		busy := maps.Clone(c.busy) // before the list, which then has what the others' steps have changed
 		c.mu.Unlock()
@@ -70,43 +83,63 @@ func (c *Controller) lead(ctx context.Context) {
 		}
 		if time.Since(swept) > sweepEvery && !busy[""] {
 			swept = time.Now()
-			c.start(ctx, &steps, "", c.sweep)
+			c.start(ctx, &steps, "", func(ctx context.Context) (bool, error) { return false, c.sweep(ctx) })
 		}
 		c.dispatch(ctx, &steps, list.Items, busy)
 		if len(list.Items) == 0 {
-			c.failed(ctx, "watch the pods", c.Kube.AwaitPods(ctx, pods.RoleLabel, list.ResourceVersion, sweepEvery))
+			c.failed(ctx, "watch the pods", c.Kube.Await(ctx, "/api/v1/pods", pods.RoleLabel, list.ResourceVersion, sweepEvery))
 		}
 	}
 }
 
-// dispatch starts a step for each hop that has none under way.
-func (c *Controller) dispatch(ctx context.Context, steps *sync.WaitGroup, marked []core.Pod, busy map[types.UID]bool) {
+// rest waits until the next steps are due.
+func (c *Controller) rest(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stepEvery)
+	defer cancel()
+	_ = wait.On(ctx, c.wake) // either way they are due
+}
+
+// hopsOf pairs the marked pods. The keys are the UIDs of the old pods.
+func hopsOf(marked []core.Pod) map[types.UID]*decide.View {
 	slices.SortFunc(marked, func(a, b core.Pod) int { return b.CreationTimestamp.Compare(a.CreationTimestamp.Time) })
-	hops, moving := map[types.UID]*decide.View{}, 0
-	var order []types.UID
+	hops, anchored := map[types.UID]*decide.View{}, map[string]bool{}
+	for _, p := range marked {
+		if pods.RoleOf(&p) == pods.Anchor && !pods.HasEnded(&p) {
+			anchored[pods.Key(&p)] = true
+		}
+	}
 	for i := range marked {
 		p := &marked[i]
-		key := p.UID
-		if pods.RoleOf(p) == pods.Arriving {
+		key, arrives := p.UID, pods.RoleOf(p) == pods.Arriving
+		if arrives {
 			key = pods.Read[pods.Arrival](p, pods.ArrivalNote).Replaces
 		}
 		if hops[key] == nil {
-			hops[key], order = &decide.View{}, append(order, key)
+			hops[key] = &decide.View{Anchored: anchored[pods.Key(p)]}
 		}
-		if pods.RoleOf(p) != pods.Arriving {
+		if arrives {
+			hops[key].New = p
+		} else {
 			hops[key].Old = p
-		} else if hops[key].New = p; !pods.Read[pods.Arrival](p, pods.ArrivalNote).Done {
-			moving++
 		}
 	}
-	for _, key := range slices.Backward(order) {
-		v := hops[key]
-		if v.New == nil && pods.RoleOf(v.Old) == pods.Leaving {
-			v.Busy = moving >= c.Parallel
-			moving++
+	return hops
+}
+
+// dispatch starts a step for each hop that has none under way.
+func (c *Controller) dispatch(ctx context.Context, steps *sync.WaitGroup, marked []core.Pod, busy map[types.UID]bool) {
+	moves := map[string]bool{} // true for those that need their anchor
+	for _, p := range marked {
+		if role := pods.RoleOf(&p); role == pods.Leaving || role == pods.Arriving {
+			key := pods.Key(&p)
+			moves[key] = moves[key] || pods.NeedsAnchor(&p)
 		}
-		if !busy[key] && (!v.Busy || pods.IsStopover(v.Old)) {
-			c.start(ctx, steps, key, func(ctx context.Context) error { return c.step(ctx, *v) })
+	}
+	moving := c.turns.keepOnly(moves)
+	c.Metrics.Pods(moving, len(moves)-moving)
+	for key, v := range hopsOf(marked) {
+		if needed := v.Old != nil && pods.RoleOf(v.Old) == pods.Anchor && moves[pods.Key(v.Old)]; !busy[key] && !needed {
+			c.start(ctx, steps, key, func(ctx context.Context) (bool, error) { return c.step(ctx, *v) })
 		}
 	}
 	c.mu.Lock()
@@ -116,7 +149,7 @@ func (c *Controller) dispatch(ctx context.Context, steps *sync.WaitGroup, marked
 	})
 }
 
-func (c *Controller) start(ctx context.Context, steps *sync.WaitGroup, key types.UID, step func(context.Context) error) {
+func (c *Controller) start(ctx context.Context, steps *sync.WaitGroup, key types.UID, step func(context.Context) (urgent bool, _ error)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.busy[key] = true
@@ -124,10 +157,13 @@ func (c *Controller) start(ctx context.Context, steps *sync.WaitGroup, key types
 		const stepTimeout = 3 * time.Minute // the doctor reads a tree's files
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		c.failed(ctx, "take a step", step(ctx))
+		urgent, err := step(ctx)
+		c.failed(ctx, "take a step", err)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.busy, key)
+		if delete(c.busy, key); urgent && len(c.wake) == 0 {
+			c.wake <- struct{}{}
+		}
 	})
 }
 
@@ -139,20 +175,25 @@ func (c *Controller) failed(ctx context.Context, what string, err error) {
 	}
 }
 
-// step takes a hop one step further.
-func (c *Controller) step(ctx context.Context, v decide.View) error {
+// step takes a hop one step further. urgent says that clients or an owner wait for the next one.
+func (c *Controller) step(ctx context.Context, v decide.View) (urgent bool, _ error) {
 	switch {
 	case v.Old == nil:
 	case pods.RoleOf(v.Old) == pods.Examined:
-		return c.examine(ctx, v.Old)
-	case pods.RoleOf(v.Old) == pods.Left && v.Old.DeletionTimestamp == nil:
-		return c.Kube.Delete(ctx, v.Old)
+		return false, c.examine(ctx, v.Old)
+	case (pods.RoleOf(v.Old) == pods.Left || pods.RoleOf(v.Old) == pods.Anchor) && v.Old.DeletionTimestamp == nil:
+		return false, c.Kube.Delete(ctx, v.Old)
 	case pods.RoleOf(v.Old) != pods.Leaving && v.New == nil:
-		return nil
+		return false, nil
 	}
 	h, err := c.completeView(ctx, v)
 	if err != nil {
-		return err
+		return false, err
 	}
-	return h.act(ctx, decide.Next(h.View))
+	a := decide.Next(h.View)
+	if a.Kind == decide.Wait && a.Why == "" && h.underWay.ID != "" {
+		c.turns.force(h.pod()) // another instance may have begun it
+		return h.awaitChange(ctx), nil
+	}
+	return slices.Contains([]decide.Kind{decide.Migrate, decide.Withdraw, decide.Open, decide.Arrive, decide.DropOld}, a.Kind), h.act(ctx, a)
 }

@@ -12,26 +12,31 @@ import (
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 )
 
 // examine answers `kubectl drover doctor`, in an annotation.
 func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 	m := pods.Read[pods.Move](p, pods.MoveNote)
-	refusals, _, err := c.checkPod(ctx, p)
-	if err != nil {
-		return err
-	}
 	ns, err := kapi.Find[core.Namespace](ctx, c.Kube, "/api/v1/namespaces/"+p.Namespace)
 	if err != nil {
 		return err
 	}
-	var found []workerapi.Finding
-	for _, why := range refusals {
-		found = append(found, workerapi.Finding{Check: "pod", Verdict: workerapi.NoGo, Detail: why})
+	refusals, copied, err := c.checkPod(ctx, p, ns)
+	if err != nil {
+		return err
 	}
-	if len(found) == 0 {
-		if found, err = c.examineContainers(ctx, p, ns, m.To); err != nil {
+	var found []workerapi.Finding
+	for _, r := range refusals {
+		found = append(found, workerapi.Finding{Check: "pod", Verdict: workerapi.NoGo, Detail: r.Why})
+	}
+	if m.Copies = len(copied) > 0; len(found) == 0 {
+		var copies []workload.PodCopy
+		for _, from := range copied {
+			copies = append(copies, workload.PodCopy{Volume: from.Name, From: from.Source()})
+		}
+		if found, err = c.examineContainers(ctx, p, pods.Specs(p, nil, ns, copies), m.To); err != nil {
 			found = append(found, workerapi.Finding{Check: "drover", Verdict: workerapi.NoGo, Detail: pods.Plain(err.Error())})
 		}
 	}
@@ -47,15 +52,15 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 }
 
 // examineContainers returns the refusals and warnings of drover's doctor for each container of a pod.
-func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *core.Namespace, to string) (found []workerapi.Finding, err error) {
+func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, specs []workload.Spec, to string) (found []workerapi.Finding, err error) {
 	drover, err := c.findCoordinator(ctx)
 	if err != nil {
 		return nil, unasked(err)
 	}
-	if to, err = c.someTarget(ctx, drover, p, to); err != nil {
+	if to, err = c.someTarget(ctx, drover, p, to, len(specs[0].Pod.Copies) > 0); err != nil {
 		return nil, err
 	}
-	for _, spec := range pods.Specs(p, nil, ns) {
+	for _, spec := range specs {
 		report, err := drover.Examine(ctx, api.ExamineRequest{Spec: spec, Host: hostOf(p.Spec.NodeName), Target: hostOf(to)})
 		_, name := spec.PodContainer()
 		if err != nil {
@@ -72,20 +77,20 @@ func (c *Controller) examineContainers(ctx context.Context, p *core.Pod, ns *cor
 }
 
 // someTarget returns a node that is open to a pod: to, unless that is "".
-func (c *Controller) someTarget(ctx context.Context, drover api.Calls, p *core.Pod, to string) (string, error) {
-	unfit, err := c.unfitNodes(ctx, drover)
+func (c *Controller) someTarget(ctx context.Context, drover api.Calls, p *core.Pod, to string, copies bool) (string, error) {
+	nodes, err := c.nodes(ctx)
+	if err != nil {
+		return "", err
+	}
+	unfit, err := unfitNodes(ctx, drover, copies, nodes...)
 	if err != nil {
 		return "", err
 	}
 	if why := unfit[p.Spec.NodeName]; why != "" {
 		return "", errs.New(errs.Refused, "node %s %s", p.Spec.NodeName, why)
 	}
-	nodes, err := kapi.Get[core.NodeList](ctx, c.Kube, "/api/v1/nodes")
-	if err != nil {
-		return "", err
-	}
 	var closed []string
-	for _, n := range nodes.Items {
+	for _, n := range nodes {
 		switch {
 		case n.Name == p.Spec.NodeName || to != "" && n.Name != to:
 		case n.Spec.Unschedulable:
@@ -109,6 +114,17 @@ func forecast(p *core.Pod, ns *core.Namespace, m pods.Move) (found []workerapi.F
 		say("address", "it gets a new IP; its TCP connections go on through "+p.Spec.NodeName+", as long as that is up", "")
 	} else {
 		say("address", "it gets a new IP; its TCP connections with others are reset", "to keep them, give it the label "+pods.ConnectionsLabel+"=keep")
+	}
+	if names := pods.StaleVariables(p); len(names) > 0 {
+		say("address", "its programs keep the old address in "+strings.Join(names, ", ")+"; they cannot bind it again, and it is wrong if they announce it",
+			"let them listen on all addresses, and announce a DNS name")
+		found[len(found)-1].Grade = workerapi.Warning
+	}
+	if name, _ := pods.Starting(p); name != "" {
+		say("start", "a move waits until container "+name+" has passed its startup probe", "")
+	}
+	if m.Copies {
+		say("claims", "its ReadWriteOnce claims are copied into new volumes of their classes, before each of its pauses", "")
 	}
 	if m.KeepsName() {
 		say("name", "it keeps its name, and for that pauses twice, or three times if only one other node can take it", "")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	coordination "k8s.io/api/coordination/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"drover/cmd/drover-kube/internal/kapi"
 	"drover/internal/wait"
@@ -13,6 +14,10 @@ import (
 // The lease only saves work. Two instances may take steps at once, because a step changes a pod only as it has read it.
 // client-go's election is not used, because it needs the whole clientset.
 const leaseTime, renewEvery = 6 * time.Second, 2 * time.Second
+
+// leaseName changes when the steps need other policies, or leave marks that older releases would misread. The manifest
+// grants only its own release's lease.
+const leaseName = Name + "-2"
 
 // whileLeading runs lead whenever this instance has the lease, until ctx ends.
 func (c *Controller) whileLeading(ctx context.Context, lead func(context.Context)) {
@@ -44,9 +49,9 @@ type lease struct {
 
 // renew takes or keeps the lease, and reports whether this instance has it.
 func (l *lease) renew(ctx context.Context, c *Controller) bool {
-	path := "/apis/coordination.k8s.io/v1/namespaces/" + c.Namespace + "/leases/" + Name
+	path := "/apis/coordination.k8s.io/v1/namespaces/" + c.Namespace + "/leases/" + leaseName
 	now, err := kapi.Get[coordination.Lease](ctx, c.Kube, path)
-	if err != nil {
+	if c.outdated.Store(apierrors.IsForbidden(err)); err != nil {
 		c.failed(ctx, "read the lease", err)
 		return false
 	}

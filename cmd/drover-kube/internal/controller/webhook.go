@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -98,23 +97,38 @@ func (c *Controller) answer(ctx context.Context, req *admission.AdmissionRequest
 	if err := c.surroundings(ctx, req, &e); err != nil {
 		return a, err
 	}
-	if a = decide.Evict(e); !a.Begin {
-		return a, nil
+	switch a = decide.Evict(e); {
+	case a.Asked:
+		m := pods.Read[pods.Move](e.Stopover, pods.MoveNote)
+		m.Asked = e.Now
+		err = c.Kube.Mark(ctx, e.Stopover, pods.Marks(pods.Leaving, notes{pods.MoveNote: m}))
+	case a.Begin && c.outdated.Load():
+		a.Why = "drover-kube was upgraded, and moves this pod when its manifest has been applied again"
+	case a.Begin:
+		err = c.Kube.Mark(ctx, e.Pod, pods.Marks(pods.Leaving, notes{pods.MoveNote: pods.NewMove(e.Pod, "", true, e.Now), pods.OutcomeNote: nil}))
 	}
-	return a, c.Kube.Mark(ctx, e.Pod, pods.Marks(pods.Leaving, notes{pods.MoveNote: pods.NewMove(e.Pod, "", true, e.Now), pods.OutcomeNote: nil}))
+	return a, err
 }
 
-// surroundings sets Reserved or Cordoned, where they matter.
+// surroundings sets Stopover, Budget and Cordoned, where they matter.
 func (c *Controller) surroundings(ctx context.Context, req *admission.AdmissionRequest, e *decide.Eviction) error {
-	if e.Pod == nil || pods.RoleOf(e.Pod) == pods.Left {
-		marked, err := kapi.Get[core.PodList](ctx, c.Kube, kapi.In(req.Namespace, "pods"), "labelSelector", pods.RoleLabel+" in (leaving,arriving)")
-		e.Reserved = err == nil && slices.ContainsFunc(marked.Items, func(p core.Pod) bool { return p.Annotations[pods.ReservesNote] == req.Name })
+	marked, err := kapi.Get[core.PodList](ctx, c.Kube, kapi.In(req.Namespace, "pods"), "labelSelector", pods.RoleLabel+" in (leaving,arriving)")
+	if err != nil {
 		return err
 	}
-	if e.Pod.Annotations[pods.OutcomeNote] == "" || e.Pod.Spec.NodeName == "" {
+	if e.Pod == nil || pods.RoleOf(e.Pod) != "" && pods.RoleOf(e.Pod) != pods.Examined {
+		for i, p := range marked.Items {
+			named := p.Annotations[pods.ReservesNote] == req.Name || pods.IsStopover(&p) && p.Name == req.Name
+			if named && (e.Stopover == nil || pods.RoleOf(&p) == pods.Arriving) {
+				e.Stopover = &marked.Items[i]
+			}
+		}
 		return nil
 	}
+	if e.Budget, err = c.budgetInUse(ctx, e.Pod, marked.Items); err != nil || e.Pod.Annotations[pods.OutcomeNote] == "" || e.Pod.Spec.NodeName == "" {
+		return err
+	}
 	node, err := kapi.Find[core.Node](ctx, c.Kube, "/api/v1/nodes/"+e.Pod.Spec.NodeName)
-	e.Cordoned = node != nil && node.Spec.Unschedulable
+	e.Cordoned = node != nil && (node.Spec.Unschedulable || hasTaint(node, drainTaints...))
 	return err
 }

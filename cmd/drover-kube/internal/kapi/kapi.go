@@ -42,8 +42,16 @@ func In(namespace, kind string, name ...string) string {
 	return path
 }
 
-// Path returns a pod's path in the Kubernetes API.
-func Path(p *core.Pod) string { return In(p.Namespace, "pods", p.Name) }
+// Claims is the kind of PersistentVolumeClaims, for In.
+const Claims = "persistentvolumeclaims"
+
+// Path returns the path of a pod or a claim.
+func Path(o meta.Object) string {
+	if _, is := o.(*core.PersistentVolumeClaim); is {
+		return In(o.GetNamespace(), Claims, o.GetName())
+	}
+	return In(o.GetNamespace(), "pods", o.GetName())
+}
 
 func do(ctx context.Context, r *rest.Request, in, out any) error {
 	if in != nil {
@@ -109,24 +117,43 @@ func (c Client) Patch(ctx context.Context, path string, patch Object) error {
 	return do(ctx, c.rest.Patch(types.StrategicMergePatchType).AbsPath(path), patch, nil)
 }
 
-// Mark merges a patch into a pod's metadata, unless the pod has changed since it was read.
-func (c Client) Mark(ctx context.Context, p *core.Pod, metadata Object) error {
-	metadata["resourceVersion"] = p.ResourceVersion
-	return c.Patch(ctx, Path(p), Object{"metadata": metadata})
+// Mark merges a patch into the metadata of a pod or a claim, unless that has changed since it was read.
+func (c Client) Mark(ctx context.Context, o meta.Object, metadata Object) error {
+	metadata["resourceVersion"] = o.GetResourceVersion()
+	return c.Patch(ctx, Path(o), Object{"metadata": metadata})
 }
 
-// Delete deletes a pod with a grace period of one second, so the caller must know that its containers have nothing to
-// finish. It spares another pod of the same name. A missing pod is no error.
+// SetConditions merges conditions into a pod's status, unless the pod has changed since it was read.
+func (c Client) SetConditions(ctx context.Context, p *core.Pod, conditions []Object) error {
+	return c.Patch(ctx, Path(p)+"/status", Object{"metadata": Object{"resourceVersion": p.ResourceVersion}, "status": Object{"conditions": conditions}})
+}
+
+// Delete deletes a pod without waiting for its kubelet, so the caller must know that no program runs in it. It spares
+// another pod of the same name. A missing pod is no error.
 func (c Client) Delete(ctx context.Context, p *core.Pod) error {
-	options := meta.DeleteOptions{GracePeriodSeconds: new(int64(1)), Preconditions: &meta.Preconditions{UID: &p.UID}}
-	return IgnoreMissing(do(ctx, c.rest.Delete().AbsPath(Path(p)).SetHeader("Content-Type", runtime.ContentTypeJSON), options, nil))
+	return c.delete(ctx, p, meta.DeleteOptions{GracePeriodSeconds: new(int64(0)), Preconditions: &meta.Preconditions{UID: &p.UID}})
 }
 
-// AwaitPods returns when a pod that a selector chooses has changed since a list's version, or after a while.
-func (c Client) AwaitPods(ctx context.Context, selector, version string, within time.Duration) error {
+// DeleteClaim deletes a claim, unless it has changed since it was read. A missing one is no error.
+func (c Client) DeleteClaim(ctx context.Context, claim *core.PersistentVolumeClaim) error {
+	return c.delete(ctx, claim, meta.DeleteOptions{Preconditions: &meta.Preconditions{UID: &claim.UID, ResourceVersion: &claim.ResourceVersion}})
+}
+
+func (c Client) delete(ctx context.Context, o meta.Object, options meta.DeleteOptions) error {
+	return IgnoreMissing(do(ctx, c.rest.Delete().AbsPath(Path(o)).SetHeader("Content-Type", runtime.ContentTypeJSON), options, nil))
+}
+
+// Evict asks for a pod's eviction.
+func (c Client) Evict(ctx context.Context, p *core.Pod) error {
+	options := meta.DeleteOptions{Preconditions: &meta.Preconditions{UID: &p.UID}}
+	return c.Create(ctx, Path(p)+"/eviction", Object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": Object{"name": p.Name}, "deleteOptions": options})
+}
+
+// Await returns when an object that a selector chooses has changed since a list's version, or after a while.
+func (c Client) Await(ctx context.Context, path, selector, version string, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	w, err := c.rest.Get().AbsPath("/api/v1/pods").Param("watch", "true").Param("labelSelector", selector).Param("resourceVersion", version).Watch(ctx)
+	w, err := c.rest.Get().AbsPath(path).Param("watch", "true").Param("labelSelector", selector).Param("resourceVersion", version).Watch(ctx)
 	if err != nil {
 		return err
 	}

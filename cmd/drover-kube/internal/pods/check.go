@@ -1,20 +1,15 @@
 package pods
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	core "k8s.io/api/core/v1"
-	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // RuntimeClass is the Kubernetes runtime class of a replacement pod.
 const RuntimeClass = "drover"
-
-// Claims has a pod's PersistentVolumeClaims, by name.
-type Claims map[string]*core.PersistentVolumeClaim
 
 // Running returns the containers of a pod that keep running, its sidecars first.
 func Running(p *core.Pod) []core.Container {
@@ -43,21 +38,40 @@ func NotRunning(p *core.Pod) string {
 	return ""
 }
 
-type reasons []string
+// The reasons for which a pod does not move, as the metrics count them.
+const (
+	ByOwner        = "owner"
+	ByVolume       = "volume"
+	ByPod          = "pod"
+	ByStart        = "starting"
+	ByNoNode       = "no-node"
+	ByReplacement  = "replacement"
+	ByDrover       = "refused"
+	ByRollback     = "rolled-back"
+	ByCoordinators = "coordinators"
+	ByEnd          = "ended"
+)
+
+// Reasons lists the reasons.
+var Reasons = []string{ByOwner, ByVolume, ByPod, ByStart, ByNoNode, ByReplacement, ByDrover, ByRollback, ByCoordinators, ByEnd}
+
+// Refusal is something that keeps a pod from moving live. Reason is one of Reasons.
+type Refusal struct{ Reason, Why string }
+
+type reasons []Refusal
 
 func (no *reasons) add(applies bool, format string, args ...any) {
 	if applies {
-		*no = append(*no, fmt.Sprintf(format, args...))
+		*no = append(*no, Refusal{ByPod, fmt.Sprintf(format, args...)})
 	}
 }
 
-// Refusals returns what keeps a pod from moving live, as far as the API tells.
-func Refusals(p *core.Pod, claims Claims) []string {
+// Refusals returns what keeps a pod from moving live, as far as the pod tells. ns may be nil.
+func Refusals(p *core.Pod, ns *core.Namespace) []Refusal {
 	var no reasons
 	s := p.Spec
-	if owner := meta.GetControllerOf(p); owner != nil {
-		known := strings.HasPrefix(owner.APIVersion, "apps/") && (owner.Kind == "StatefulSet" || owner.Kind == "ReplicaSet" && p.Labels[hashLabel] != "")
-		no.add(!known, "it belongs to a %s, which would not take another pod for it", owner.Kind)
+	if why := ownerRefuses(p, ns); why != "" {
+		no = append(no, Refusal{ByOwner, why})
 	}
 	no.add(isSet(s.ShareProcessNamespace), "its containers share a pid namespace")
 	no.add(s.HostNetwork || s.HostPID || s.HostIPC, "it is in a namespace of its node")
@@ -74,7 +88,9 @@ func Refusals(p *core.Pod, claims Claims) []string {
 		no.running(c)
 	}
 	for _, v := range s.Volumes {
-		no.volume(p, v, claims)
+		if why := volumeRefuses(p, v); why != "" {
+			no = append(no, Refusal{ByVolume, why})
+		}
 	}
 	for _, c := range p.Status.EphemeralContainerStatuses {
 		no.add(c.State.Running != nil, "its debugging container %s runs", c.Name)
@@ -112,25 +128,35 @@ func (no *reasons) running(c core.Container) {
 	}
 }
 
-func (no *reasons) volume(p *core.Pod, v core.Volume, claims Claims) {
+// volumeRefuses returns why a volume cannot go along, or "". Package claims checks the claims.
+func volumeRefuses(p *core.Pod, v core.Volume) string {
 	switch {
-	case v.EmptyDir != nil:
-		no.add(strings.HasPrefix(string(v.EmptyDir.Medium), string(core.StorageMediumHugePages)), "volume %s has huge pages", v.Name)
-	case v.ConfigMap != nil, v.Secret != nil, v.Projected != nil, v.DownwardAPI != nil, v.NFS != nil:
-	case v.HostPath != nil:
-		no.add(isWritten(p, v.Name), "it may write the hostPath volume %s, which stays on its node", v.Name)
-	case v.PersistentVolumeClaim != nil:
-		name := v.PersistentVolumeClaim.ClaimName
-		claim := cmp.Or(claims[name], &core.PersistentVolumeClaim{})
-		many := slices.Contains(claim.Status.AccessModes, core.ReadWriteMany) || slices.Contains(claim.Status.AccessModes, core.ReadOnlyMany) && !isWritten(p, v.Name)
-		no.add(!many, "claim %s is ReadWriteOnce, so the new node could not mount it while there is a way back", name)
-	default:
-		no.add(true, "volume %s is of a kind that belongs to one pod or one node", v.Name)
+	case v.EmptyDir != nil && strings.HasPrefix(string(v.EmptyDir.Medium), string(core.StorageMediumHugePages)):
+		return "volume " + v.Name + " has huge pages"
+	case v.HostPath != nil && IsWritten(p, v.Name):
+		return "it may write the hostPath volume " + v.Name + ", which stays on its node"
+	case v.EmptyDir != nil, v.HostPath != nil, v.PersistentVolumeClaim != nil, v.NFS != nil,
+		v.ConfigMap != nil, v.Secret != nil, v.Projected != nil, v.DownwardAPI != nil:
+		return ""
 	}
+	return "volume " + v.Name + " is of a kind that belongs to one pod or one node"
 }
 
-// isWritten reports whether a container may write a volume.
-func isWritten(p *core.Pod, volume string) bool {
+// StaleVariables returns the variables that have the pod's IP, or its node's. A moved program keeps their values.
+func StaleVariables(p *core.Pod) (names []string) {
+	for _, c := range Running(p) {
+		for _, e := range c.Env {
+			if from := e.ValueFrom; from != nil && from.FieldRef != nil && strings.HasPrefix(from.FieldRef.FieldPath, "status.") {
+				names = append(names, e.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// IsWritten reports whether a container may write a volume.
+func IsWritten(p *core.Pod, volume string) bool {
 	return slices.ContainsFunc(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c core.Container) bool {
 		return slices.ContainsFunc(c.VolumeMounts, func(m core.VolumeMount) bool { return m.Name == volume && !m.ReadOnly })
 	})

@@ -4,7 +4,8 @@
 // that must keep its name needs two hops, because two pods cannot share a name; the pod in between is the stopover.
 //
 // marks.go has the labels and annotations, check.go says whether a pod can move, and replacement.go describes the pod that
-// takes its place and the workloads that its containers are meanwhile.
+// takes its place and the workloads that its containers are meanwhile. placement.go chooses its nodes, owners.go passes it
+// to its owner, readiness.go switches the Services, and anchor.go keeps the first node from looking empty.
 package pods
 
 import (
@@ -25,9 +26,11 @@ const (
 	LiveLabel = "drover.dev/live"
 	// ConnectionsLabel is "keep" to have its connections relayed.
 	ConnectionsLabel = "drover.dev/connections"
+	// OwnerLabel is "accepts" if an owner that drover-kube does not know takes a replacement for its pod.
+	OwnerLabel = "drover.dev/owner"
 )
 
-// Setting returns the value of LiveLabel or ConnectionsLabel for a pod. ns may be nil.
+// Setting returns the value of LiveLabel, ConnectionsLabel or OwnerLabel for a pod. ns may be nil.
 func Setting(label string, p *core.Pod, ns *core.Namespace) string {
 	if value, has := p.Labels[label]; has || ns == nil {
 		return value
@@ -35,10 +38,9 @@ func Setting(label string, p *core.Pod, ns *core.Namespace) string {
 	return ns.Labels[label]
 }
 
-// BadLabel describes an invalid value of LiveLabel or ConnectionsLabel, or returns "". Nothing is done with a pod that
-// has one.
+// BadLabel describes an invalid Setting, or returns "". Nothing is done with a pod that has one.
 func BadLabel(p *core.Pod, ns *core.Namespace) string {
-	for _, known := range [][]string{{LiveLabel, "true", "only", "false"}, {ConnectionsLabel, "keep", "reset"}} {
+	for _, known := range [][]string{{LiveLabel, "true", "only", "false"}, {ConnectionsLabel, "keep", "reset"}, {OwnerLabel, "accepts", "refuses"}} {
 		if value := Setting(known[0], p, ns); value != "" && !slices.Contains(known[1:], value) {
 			return fmt.Sprintf("it or its namespace has the label %s=%s, whose value must be one of %s", known[0], value, strings.Join(known[1:], ", "))
 		}
@@ -58,14 +60,16 @@ const (
 	Leaving  Role = "leaving"  // it has a Move
 	Arriving Role = "arriving" // it has an Arrival
 	Left     Role = "left"     // it has no tree, and is to be deleted
+	Anchor   Role = "anchor"   // see NewAnchor
 )
 
 // RoleOf returns a pod's role, or "" if it has none.
 func RoleOf(p *core.Pod) Role { return Role(p.Labels[RoleLabel]) }
 
-// Annotations, of which all but the first have JSON.
+// Annotations, of which all but the first two have JSON.
 const (
 	ReservesNote = "drover.dev/reserves" // a name that only drover-kube may give to a new pod
+	JoinsNote    = "drover.dev/joins"    // the UID of an owner that may create no pod meanwhile
 	MoveNote     = "drover.dev/move"
 	ArrivalNote  = "drover.dev/arrival"
 	OutcomeNote  = "drover.dev/outcome"
@@ -87,6 +91,7 @@ type Request struct {
 	Owners []meta.OwnerReference `json:"owners,omitempty"`
 	Hash   string                `json:"hash,omitempty"`
 	Pauses Pauses                `json:"pauses_ns,omitempty"`
+	Copies bool                  `json:"copies,omitempty"` // it has claims that are copied
 }
 
 // Pauses has an entry for each finished hop: the longest pause among the pod's containers.
@@ -104,7 +109,8 @@ func (all Pauses) String() string {
 }
 
 // KeepsName reports whether the last replacement has the pod's name. No two pods can, so it stops over under another one.
-func (r Request) KeepsName() bool { return r.Hash == "" }
+// A pod with copied claims needs the stopover anyway, for their names.
+func (r Request) KeepsName() bool { return r.Copies || r.Hash == "" && !r.OfJob() }
 
 // Attempts is how often a hop is tried before the pod is given up.
 const Attempts = 3
@@ -119,6 +125,15 @@ type Move struct {
 	// Back sends a stopover to Request.From, because only the node that it is on can take the pod.
 	Back bool      `json:"back,omitempty"`
 	Next types.UID `json:"next,omitempty"` // this attempt's replacement
+	// Anywhere leaves the names of unfit nodes out of the replacement's rules; see Nodes.Avoid.
+	Anywhere bool `json:"anywhere,omitempty"`
+
+	// Began is when a stopover got the trees. It is Stuck once it has failed to move on for a while.
+	Began time.Time `json:"began,omitzero"`
+	Stuck bool      `json:"stuck,omitempty"`
+	// Asked is the time of the last request to evict a stuck stopover. It is GivenUp if it has failed again since.
+	Asked   time.Time `json:"asked,omitzero"`
+	GivenUp bool      `json:"given_up,omitempty"`
 }
 
 // Arrival is the annotation of a pod that is Arriving.
@@ -129,6 +144,14 @@ type Arrival struct {
 	Ordered bool     `json:"ordered,omitempty"`
 	Failure *Failure `json:"failure,omitempty"`
 	Done    bool     `json:"done,omitempty"`
+	// At is when it became Done, and then when it became Owned.
+	At    time.Time `json:"at,omitzero"`
+	Owned bool      `json:"owned,omitempty"`
+	// ID is the attempt's, which its new claims have too.
+	ID string `json:"id,omitempty"`
+	// Avoids says that its rules name Nodes.Avoid, and Unready that the pod was not ready before its pause.
+	Avoids  bool `json:"avoids,omitempty"`
+	Unready bool `json:"unready,omitempty"`
 }
 
 // Failure says why an attempt was given up.
@@ -136,6 +159,7 @@ type Failure struct {
 	Why     string    `json:"why"`
 	At      time.Time `json:"at"`
 	NoPlace bool      `json:"no_place,omitempty"` // the scheduler has found no node
+	Reason  string    `json:"reason,omitempty"`   // one of Reasons
 }
 
 // Outcome is the annotation of a pod whose move is over.
@@ -162,13 +186,10 @@ func Text(v any) string {
 	return string(b)
 }
 
-// hashLabel tells the ReplicaSets of a Deployment apart.
-const hashLabel = "pod-template-hash"
-
 // NewMove returns the annotation that makes a pod leave.
 func NewMove(p *core.Pod, to string, evicted bool, now time.Time) Move {
 	m := Move{Request: Request{Evicted: evicted, To: to, From: p.Spec.NodeName, Name: p.Name, Owners: p.OwnerReferences}, Since: now}
-	if owner := meta.GetControllerOf(p); owner != nil && owner.Kind == "ReplicaSet" {
+	if m.ownerKind() == replicaSet {
 		m.Hash = p.Labels[hashLabel]
 	}
 	return m
@@ -179,6 +200,8 @@ func Marks(role Role, notes map[string]any) map[string]any {
 	labels, texts := map[string]any{RoleLabel: nil}, map[string]any{}
 	if role != "" {
 		labels[RoleLabel] = role
+	} else {
+		labels[LeavesLabel], texts[ReservesNote], texts[JoinsNote] = nil, nil, nil
 	}
 	for name, v := range notes {
 		if texts[name] = nil; v != nil {
@@ -186,19 +209,6 @@ func Marks(role Role, notes map[string]any) map[string]any {
 		}
 	}
 	return map[string]any{"labels": labels, "annotations": texts}
-}
-
-// Handover returns the patch that notes that a replacement is the only copy. The last one also goes to its owners.
-func Handover(p *core.Pod, a Arrival) map[string]any {
-	a.Done = true
-	patch := Marks(Arriving, map[string]any{ArrivalNote: a})
-	if !IsStopover(p) && len(a.Owners) > 0 {
-		patch["ownerReferences"] = a.Owners
-	}
-	if a.Hash != "" {
-		patch["labels"] = map[string]any{hashLabel: a.Hash}
-	}
-	return patch
 }
 
 // IsStopover reports whether a pod only has the tree until another can get the name that it had.

@@ -1,7 +1,6 @@
 package pods
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -19,35 +18,35 @@ import (
 	"drover/internal/model/workload"
 )
 
-// Replacement returns the pod that is to get the trees of one that is Leaving. unfit are the nodes that cannot take it.
+// Replacement returns the pod that is to get the trees of one that is Leaving.
 //
 // It has the pod's labels, so that Services, network policies and the scheduler treat it alike. But it has neither an owner
-// nor a ReplicaSet's label, and is not ready, until it runs.
-func Replacement(p *core.Pod, m Move, unfit []string) *core.Pod {
+// nor the label by which that selects it, and is not ready, until it runs.
+func Replacement(p *core.Pod, m Move, nodes Nodes) *core.Pod {
 	r := &core.Pod{TypeMeta: meta.TypeMeta{APIVersion: "v1", Kind: "Pod"}, Spec: *p.Spec.DeepCopy()}
 	r.Namespace, r.GenerateName, r.Labels, r.Annotations = p.Namespace, p.GenerateName, maps.Collect(maps.All(p.Labels)), maps.Collect(maps.All(p.Annotations))
 	maps.DeleteFunc(r.Annotations, func(name, _ string) bool { return isAboutOnePod(name) })
-	delete(r.Labels, hashLabel)
+	delete(r.Labels, LeavesLabel)
+	for name := range m.ownersLabels() {
+		delete(r.Labels, name)
+	}
 	all := workload.Replacement{Placeholders: map[string]workload.Probes{}}
 	for _, c := range Running(p) {
 		all.Placeholders[c.Name] = probesOf(c)
 	}
 	r.Labels[RoleLabel], r.Annotations[workload.PodAnnotation] = string(Arriving), Text(all)
-	r.Annotations[ArrivalNote] = Text(Arrival{Request: m.Request, Replaces: p.UID})
-
 	suffix := fmt.Sprintf("%.3x", sha256.Sum256(fmt.Append(nil, p.UID, m.Attempt, m.Since.UnixNano())))[:5]
+	r.Annotations[ArrivalNote] = Text(Arrival{Request: m.Request, Replaces: p.UID, ID: suffix, Avoids: len(nodes.Avoid) > 0 && !m.Anywhere})
 	switch {
 	case !m.KeepsName():
 		r.Name = fmt.Sprintf("%.58s%s", p.GenerateName, suffix)
 	case IsStopover(p) && !m.Back:
 		r.Name = m.Name
 	default:
-		r.Name, r.Annotations[ReservesNote] = strings.TrimRight(fmt.Sprintf("%.230s", m.Name), ".")+"-stopover-"+suffix, m.Name
+		r.Name, r.Annotations[ReservesNote] = StopoverName(m.Name, suffix), m.Name
 	}
 	s := &r.Spec
-	if s.NodeName, s.RuntimeClassName, s.EphemeralContainers = "", new(RuntimeClass), nil; m.Back {
-		s.NodeName = m.From
-	}
+	s.NodeName, s.RuntimeClassName, s.EphemeralContainers = "", new(RuntimeClass), nil
 	if s.Hostname == "" && s.Subdomain == "" && len(validation.IsDNS1123Label(p.Name)) == 0 {
 		s.Hostname = p.Name
 	}
@@ -55,14 +54,19 @@ func Replacement(p *core.Pod, m Move, unfit []string) *core.Pod {
 		s.ReadinessGates = append(s.ReadinessGates, gate)
 	}
 	dropMergedKeys(s)
-	unfit = append(slices.Clone(unfit), p.Spec.NodeName)
-	if m.Attempt >= Attempts { // a stopover takes any node, to get its name back
-		m.To = ""
-	} else if m.From != p.Spec.NodeName {
-		unfit = append(unfit, m.From)
+	if s.ActiveDeadlineSeconds != nil && p.Status.StartTime != nil {
+		*s.ActiveDeadlineSeconds = max(1, *s.ActiveDeadlineSeconds-int64(m.Since.Sub(p.Status.StartTime.Time).Seconds()))
 	}
-	place(r, m, unfit)
+	unplace(r)
+	place(r, p, m, nodes)
 	return r
+}
+
+// StopoverName returns the name that a pod or a claim has in between, in the attempt with an ID.
+func StopoverName(name, id string) string { return derivedName(name, "-stopover-"+id) }
+
+func derivedName(name, suffix string) string {
+	return strings.TrimRight(fmt.Sprintf("%.230s", name), ".") + suffix
 }
 
 // isAboutOnePod reports whether an annotation says what a network or drover-kube has done with a certain pod.
@@ -101,39 +105,6 @@ func dropMergedKeys(s *core.PodSpec) {
 	if a := s.Affinity; a != nil && a.PodAntiAffinity != nil {
 		terms(a.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution, a.PodAntiAffinity.PreferredDuringSchedulingIgnoredDuringExecution)
 	}
-}
-
-// place adds to the node affinity that a pod had before its first move. It must be on none of the others. A stopover rather
-// keeps off the node that the pod is to end on, from which it could not go there.
-func place(p *core.Pod, m Move, others []string) {
-	if p.Spec.Affinity == nil {
-		p.Spec.Affinity = &core.Affinity{}
-	}
-	if _, moved := p.Annotations[affinityNote]; !moved {
-		p.Annotations[affinityNote] = Text(p.Spec.Affinity.NodeAffinity)
-	}
-	own := Read[core.NodeAffinity](p, affinityNote)
-	if p.Spec.Affinity.NodeAffinity = &own; m.Back {
-		return
-	}
-	named := func(op core.NodeSelectorOperator, node string) []core.NodeSelectorRequirement {
-		return []core.NodeSelectorRequirement{{Key: meta.ObjectNameField, Operator: op, Values: []string{node}}}
-	}
-	var must []core.NodeSelectorRequirement
-	if m.To != "" && IsStopover(p) {
-		rather := core.PreferredSchedulingTerm{Weight: 100, Preference: core.NodeSelectorTerm{MatchFields: named(core.NodeSelectorOpNotIn, m.To)}}
-		own.PreferredDuringSchedulingIgnoredDuringExecution = append(own.PreferredDuringSchedulingIgnoredDuringExecution, rather)
-	} else if m.To != "" {
-		must = named(core.NodeSelectorOpIn, m.To)
-	}
-	for _, node := range others {
-		must = append(must, named(core.NodeSelectorOpNotIn, node)...)
-	}
-	required := cmp.Or(own.RequiredDuringSchedulingIgnoredDuringExecution, &core.NodeSelector{NodeSelectorTerms: make([]core.NodeSelectorTerm, 1)})
-	for i, t := range required.NodeSelectorTerms {
-		required.NodeSelectorTerms[i].MatchFields = slices.Concat(t.MatchFields, must)
-	}
-	own.RequiredDuringSchedulingIgnoredDuringExecution = required
 }
 
 // probesOf returns the kubelet's calls to a container, with its postStart hook.
@@ -197,8 +168,8 @@ func Plain(message string) string {
 }
 
 // Specs returns a workload for each container of a pod. next is nil if they are only examined. ns may be nil.
-func Specs(p, next *core.Pod, ns *core.Namespace) (all []workload.Spec) {
-	pod, uid := workload.Pod{Relay: Setting(ConnectionsLabel, p, ns) == "keep"}, p.UID
+func Specs(p, next *core.Pod, ns *core.Namespace, copies []workload.PodCopy) (all []workload.Spec) {
+	pod, uid := workload.Pod{Relay: Setting(ConnectionsLabel, p, ns) == "keep", Copies: copies}, p.UID
 	if next != nil {
 		pod.Next, uid = string(next.UID), next.UID
 		for _, ip := range next.Status.PodIPs {
@@ -208,7 +179,8 @@ func Specs(p, next *core.Pod, ns *core.Namespace) (all []workload.Spec) {
 		}
 	}
 	for _, v := range p.Spec.Volumes {
-		if (v.PersistentVolumeClaim != nil || v.NFS != nil) && isWritten(p, v.Name) {
+		copied := slices.ContainsFunc(copies, func(c workload.PodCopy) bool { return c.Volume == v.Name })
+		if (v.PersistentVolumeClaim != nil || v.NFS != nil) && IsWritten(p, v.Name) && !copied {
 			pod.Claims = append(pod.Claims, "volume "+v.Name)
 		}
 	}

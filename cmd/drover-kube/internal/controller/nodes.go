@@ -1,0 +1,111 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	core "k8s.io/api/core/v1"
+
+	"drover/cmd/drover-kube/internal/decide"
+	"drover/cmd/drover-kube/internal/kapi"
+	"drover/cmd/drover-kube/internal/pods"
+	"drover/coordinator/api"
+)
+
+// hostOf returns the name that a node has in drover's cluster.
+func hostOf(node string) string {
+	first, _, _ := strings.Cut(node, ".")
+	return first
+}
+
+func (c *Controller) nodes(ctx context.Context) ([]core.Node, error) {
+	list, err := kapi.Get[core.NodeList](ctx, c.Kube, "/api/v1/nodes", "resourceVersion", "0")
+	if err != nil {
+		return nil, err
+	}
+	return list.Items, nil
+}
+
+// copiesFormat is the first format whose workers copy claims.
+const copiesFormat = 9
+
+// unfitNodes returns those of the nodes that can neither give nor take a pod now, with the reasons. copies says
+// that the pod has claims to copy.
+func unfitNodes(ctx context.Context, drover api.Calls, copies bool, nodes ...core.Node) (map[string]string, error) {
+	hosts, err := drover.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	byName, unfit := map[string]api.Host{}, map[string]string{}
+	for _, h := range hosts {
+		byName[h.Name] = h
+	}
+	for _, n := range nodes {
+		switch h, joined := byName[hostOf(n.Name)]; {
+		case !joined:
+			unfit[n.Name] = notJoined + hostOf(n.Name)
+		case h.State != "up":
+			unfit[n.Name] = "has a worker that does not answer"
+		case !h.Facts.Pods:
+			unfit[n.Name] = notSetUp
+		case copies && h.Facts.Format < copiesFormat:
+			unfit[n.Name] = "has a release of drover that cannot copy claims"
+		case h.Cordoned:
+			unfit[n.Name] = "is cordoned in drover"
+		}
+	}
+	return unfit, nil
+}
+
+// drainTaints mark a node that the cluster autoscaler or Karpenter drains.
+var drainTaints = []string{"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"}
+
+func hasTaint(n *core.Node, keys ...string) bool {
+	return slices.ContainsFunc(n.Spec.Taints, func(t core.Taint) bool { return slices.Contains(keys, t.Key) })
+}
+
+// place returns decide.View.Place.
+func (h hop) place(ctx context.Context) (p decide.Place, err error) {
+	slow := h.Now.Sub(h.New.CreationTimestamp.Time) > decide.Slow
+	if slow {
+		events, err := kapi.Get[core.EventList](ctx, h.Kube, kapi.In(h.New.Namespace, "events"), "fieldSelector", "involvedObject.uid="+string(h.New.UID))
+		if err != nil {
+			return p, err
+		}
+		slices.SortStableFunc(events.Items, func(a, b core.Event) int { return a.LastTimestamp.Compare(b.LastTimestamp.Time) })
+		for _, e := range events.Items {
+			// The cluster autoscaler and Karpenter say so when they start a node for a pod.
+			if p.Coming = p.Coming || e.Reason == "TriggeredScaleUp" || e.Reason == "Nominated"; e.Source.Component != "drover" {
+				p.Event = e.Message
+			}
+		}
+	}
+	switch {
+	case h.New.Spec.NodeName == "" && slow && !p.Coming:
+		nodes, err := h.nodes(ctx)
+		p.Coming = slices.ContainsFunc(nodes, func(n core.Node) bool {
+			return n.Name == h.Old.Spec.NodeName && hasTaint(&n, drainTaints...) ||
+				h.isYoung(&n) && hasTaint(&n, core.TaintNodeNotReady)
+		})
+		return p, err
+	case h.New.Spec.NodeName != "" && (slow || pods.NotRunning(h.New) == ""):
+		node, err := kapi.Find[core.Node](ctx, h.Kube, "/api/v1/nodes/"+h.New.Spec.NodeName)
+		if node == nil {
+			return decide.Place{Unfit: "is gone"}, err
+		}
+		unfit, err := unfitNodes(ctx, h.drover, pods.Read[pods.Arrival](h.New, pods.ArrivalNote).Copies, *node)
+		p.Unfit, p.Young = unfit[node.Name], h.isYoung(node) && isUnprepared(unfit[node.Name])
+		return p, err
+	}
+	return p, nil
+}
+
+func (h hop) isYoung(n *core.Node) bool {
+	return h.Now.Sub(n.CreationTimestamp.Time) < decide.NodeWithin
+}
+
+// Why a node is unfit that may yet be set up.
+const notJoined, notSetUp = "has not joined drover's cluster as ", "is not set up: run drover-kube node there"
+
+func isUnprepared(unfit string) bool { return strings.HasPrefix(unfit, notJoined) || unfit == notSetUp }

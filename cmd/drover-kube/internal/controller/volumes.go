@@ -1,0 +1,193 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	core "k8s.io/api/core/v1"
+	storage "k8s.io/api/storage/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"drover/cmd/drover-kube/internal/claims"
+	"drover/cmd/drover-kube/internal/decide"
+	"drover/cmd/drover-kube/internal/kapi"
+	"drover/cmd/drover-kube/internal/pods"
+	"drover/internal/errs"
+	"drover/internal/model/workload"
+)
+
+// copiedClaims returns the claims of a pod that only one node can mount, and those that are missing.
+func (c *Controller) copiedClaims(ctx context.Context, p *core.Pod) (all []claims.Mounted, _ error) {
+	for _, v := range p.Spec.Volumes {
+		if v.PersistentVolumeClaim == nil {
+			continue
+		}
+		name := v.PersistentVolumeClaim.ClaimName
+		claim, err := c.findClaim(ctx, p.Namespace, name)
+		m := claims.Mounted{Name: v.Name, Claim: cmp.Or(claim, &claims.Claim{ObjectMeta: meta.ObjectMeta{Name: name}})}
+		if err == nil && claims.IsCopied(p, v.Name, m.Claim) {
+			m.Volume, err = c.volumeOf(ctx, m.Claim.Spec.VolumeName, m.Claim.UID)
+			all = append(all, m)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// checkClaims returns why some of a pod's claims cannot be copied.
+func (c *Controller) checkClaims(ctx context.Context, p *core.Pod, copied []claims.Mounted) (no []pods.Refusal, err error) {
+	if len(copied) == 0 {
+		return nil, nil
+	}
+	var in claims.Cluster
+	if in.Pods, err = c.podsIn(ctx, p.Namespace); err != nil {
+		return nil, err
+	}
+	if in.Nodes, err = c.nodes(ctx); err != nil {
+		return nil, err
+	}
+	for _, m := range copied {
+		in.Class = nil
+		if name := m.Claim.Spec.StorageClassName; name != nil && *name != "" {
+			if in.Class, err = kapi.Find[storage.StorageClass](ctx, c.Kube, "/apis/storage.k8s.io/v1/storageclasses/"+*name); err != nil {
+				return nil, err
+			}
+		}
+		if claims.IsStatic(in.Class) {
+			list, err := kapi.Get[core.PersistentVolumeList](ctx, c.Kube, volumesPath)
+			if err != nil {
+				return nil, err
+			}
+			in.Volumes = list.Items
+		}
+		if why := m.Refusal(p, in); why != "" {
+			no = append(no, pods.Refusal{Reason: pods.ByVolume, Why: why})
+		}
+	}
+	return no, nil
+}
+
+// createClaims creates the new claims of a replacement, and makes it use them. An error of the kind Conflict passes soon.
+func (h hop) createClaims(ctx context.Context, next *core.Pod) error {
+	var all []*claims.Claim
+	for _, m := range h.copied {
+		if state := claims.StateOf(m.Claim); pods.IsStopover(h.Old) != (state == claims.Current) {
+			return errs.New(errs.Conflict, "claim %s has the label %s=%s", m.Claim.Name, claims.Label, state)
+		}
+		all = append(all, m.Replace(next))
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	if err := h.Kube.Try(ctx, kapi.In(next.Namespace, "pods"), next); err != nil { // a refused pod needs no volumes
+		return err
+	}
+	for i, claim := range all {
+		other, err := h.findClaim(ctx, next.Namespace, claim.Name)
+		switch {
+		case err != nil:
+		case other == nil:
+			err = h.Kube.Create(ctx, kapi.In(next.Namespace, kapi.Claims), claim)
+		case claims.StateOf(other) == "":
+			err = cmp.Or(h.retire(ctx, h.copied[i].Claim, other), error(errs.New(errs.Conflict, "the old claim %s is still there", claim.Name)))
+		case claims.NoteOf(other).ID != claims.NoteOf(claim).ID || other.DeletionTimestamp != nil:
+			err = errs.New(errs.Conflict, "claim %s of an earlier attempt is still there", claim.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isNew reports whether a claim was created for the hop's replacement.
+func (h hop) isNew(c *claims.Claim) bool {
+	return claims.StateOf(c) != "" && claims.NoteOf(c).ID == pods.Read[pods.Arrival](h.New, pods.ArrivalNote).ID
+}
+
+func (h hop) eachNewClaim(ctx context.Context, do func(context.Context, *claims.Claim) error) error {
+	all, err := h.copiedClaims(ctx, h.New)
+	for _, m := range all {
+		if err == nil && h.isNew(m.Claim) {
+			err = do(ctx, m.Claim)
+		}
+	}
+	return err
+}
+
+// copies pairs the volumes of the two pods. An error of the kind Refused fails the attempt.
+func (h hop) copies(ctx context.Context) (all []workload.PodCopy, _ error) {
+	old, err := h.copiedClaims(ctx, h.Old)
+	if err != nil {
+		return nil, err
+	}
+	fresh, err := h.copiedClaims(ctx, h.New)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.EqualFunc(old, fresh, func(from, to claims.Mounted) bool {
+		return from.Name == to.Name && from.Volume != nil && to.Volume != nil && h.isNew(to.Claim) && to.Claim.DeletionTimestamp == nil
+	}) {
+		return nil, errs.New(errs.Refused, "one of its claims, or of its replacement's, has been deleted or has lost its volume")
+	}
+	for i, from := range old {
+		if from.Exceeds(fresh[i].Volume) {
+			return nil, errs.New(errs.Refused, "the new volume %s is smaller than that of claim %s", fresh[i].Volume.Name, from.Claim.Name)
+		}
+		all = append(all, workload.PodCopy{Volume: from.Name, From: from.Source(), To: fresh[i].Source()})
+	}
+	return all, nil
+}
+
+// fillClaims marks the new claims as Filling, and fails unless only the old pod can use the old ones from now on. An
+// error of the kind Refused fails the attempt.
+func (h hop) fillClaims(ctx context.Context) error {
+	err := h.eachNewClaim(ctx, func(ctx context.Context, c *claims.Claim) error {
+		n := claims.NoteOf(c)
+		if n.Workload = h.names[0]; claims.StateOf(c) == claims.Empty {
+			if err := h.Kube.Mark(ctx, c, claims.Marks(claims.Filling, n)); err != nil {
+				return err
+			}
+		}
+		other := claims.Claim{ObjectMeta: meta.ObjectMeta{Name: n.Original.Name}, Spec: c.Spec}
+		if err := h.Kube.Try(ctx, kapi.In(c.Namespace, kapi.Claims), other); c.DeletionTimestamp == nil && (err == nil || !strings.Contains(err.Error(), "drover has reserved this")) {
+			h.event(ctx, h.Old, core.EventTypeNormal, "Waiting", "it waits until the policy drover-claims guards claim "+other.Name)
+			return errs.New(errs.Conflict, "the policy drover-claims does not guard claim %s: %v", other.Name, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if copies, err := h.copies(ctx); err != nil || len(copies) == 0 {
+		return err
+	}
+	old, err := h.copiedClaims(ctx, h.Old)
+	if err != nil {
+		return err
+	}
+	all, err := h.podsIn(ctx, h.Old.Namespace)
+	for _, m := range old {
+		if why := m.Contested(h.Old, all); why != "" {
+			return errs.New(errs.Refused, "claim %s cannot be copied: %s", m.Claim.Name, why)
+		}
+	}
+	return err
+}
+
+// volumeFailed gives the attempt up for an error of the kind Refused, and returns any other.
+func (h hop) volumeFailed(ctx context.Context, err error) error {
+	if errs.KindOf(err) != errs.Refused {
+		return err
+	}
+	return h.act(ctx, decide.Failed(h.View, pods.ByVolume, err.Error()))
+}
+
+// discardNewClaims deletes the claims of a replacement that is given up.
+func (h hop) discardNewClaims(ctx context.Context) error {
+	return h.eachNewClaim(ctx, func(ctx context.Context, c *claims.Claim) error { return h.abandon(ctx, c, h.Record) })
+}
