@@ -74,6 +74,9 @@ func (s *arrival) takeImages(ctx context.Context, conn io.ReadWriter) error {
 	if err := s.makeWay(ctx); err != nil {
 		return answerSource(conn, false, err)
 	}
+	if s.Record.Place.HasPlaceholder && s.Record.Place.Container.Image == "" { // the container exists, so its image does
+		return answerSource(conn, false, nil)
+	}
 	for id := []byte(s.Record.Place.Container.Image); container.IsID(string(id)); {
 		if err := takeImage(ctx, managerOf(s.Record.Spec).Images, string(id), conn); err != nil {
 			return err
