@@ -35,9 +35,15 @@ type stage struct {
 
 func newStage(t testing.TB, manifest string, more ...string) *stage {
 	t.Helper()
+	return newStageWith(t, manifest, kubelab.Options{Nodes: more})
+}
+
+// newStageWith takes the nodes besides alpha and beta in its options.
+func newStageWith(t testing.TB, manifest string, o kubelab.Options) *stage {
+	t.Helper()
 	drover, err := built.Program(t.Context(), built.Drover, "halts")
 	fixture.Check(t, err)
-	o := kubelab.Options{Drover: drover, Nodes: append([]string{"alpha", "beta"}, more...), Log: os.Stderr}
+	o.Drover, o.Nodes, o.Log = drover, append([]string{"alpha", "beta"}, o.Nodes...), os.Stderr
 	if *newerContainerd {
 		o.With = []string{rootfs.NewerDocker}
 	}
@@ -60,7 +66,7 @@ func (s *stage) sh(t testing.TB, script string) string {
 
 // tell logs what has happened to the pods.
 func (s *stage) tell(t testing.TB) {
-	said, _ := s.lab.Shell(t.Context(), `kubectl get pods -o wide -L drover.dev/role; kubectl get events --sort-by lastTimestamp --field-selector reason!=MissingClusterDNS |
+	said, _ := s.lab.Shell(t.Context(), `kubectl get pods,pvc -o wide -L drover.dev/role,drover.dev/data; kubectl get events --sort-by lastTimestamp --field-selector reason!=MissingClusterDNS |
 		grep -vE ' (Pulled|Created|Started|Scheduled) ' | tail -25; kubectl -n drover-system logs -l app=drover-kube --tail 50 | grep WARN | tail -5; drover workloads`)
 	t.Log(said)
 }
@@ -95,7 +101,7 @@ func (s *stage) start(t testing.TB, objects string, pods int) {
 		ctx, cancel := fixture.Context(t)
 		defer cancel()
 		_, _ = s.lab.Shell(ctx, `kubectl uncordon -l kubernetes.io/os; kubectl label pods --all drover.dev/role-
-			kubectl delete deployments,statefulsets,jobs,pods,pvc,pv --all --grace-period 1; kubectl delete services -l '!provider'; kubectl delete events --all`)
+			kubectl delete deployments,replicasets,statefulsets,jobs,pods,pdb,quota,pvc,pv --all --grace-period 1 --timeout 30s; kubectl delete services -l '!provider'; kubectl delete events --all`)
 	})
 	s.sh(t, "kubectl cordon -l kubernetes.io/hostname!=alpha; kubectl apply -f - <<'END'\n"+objects+"\nEND")
 	s.settled(t, pods)
@@ -105,6 +111,11 @@ func (s *stage) start(t testing.TB, objects string, pods int) {
 		}
 	}
 	s.sh(t, "kubectl uncordon -l kubernetes.io/os")
+}
+
+func (s *stage) apply(t testing.TB, objects string) {
+	t.Helper()
+	fixture.Check(t, s.lab.Apply(t.Context(), strings.ReplaceAll(objects, "IMAGE", kubelab.Image)))
 }
 
 func (s *stage) pods(t testing.TB, selector string) []core.Pod {

@@ -21,7 +21,7 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-var drains = flag.Int("drains", 1, "how often the node with 20 pods is drained; 6 is there and back three times")
+var drains = flag.Int("drains", 1, "how often the node with 20 pods, or with the database, is drained; 6 is there and back three times")
 
 // writer writes the next number to a server again and again, and connects anew after each failure. A number that was not
 // acknowledged is written again.

@@ -177,33 +177,32 @@ type point struct {
 	moment moment
 }
 
-// chosenPoints returns a part of the points that -points matches, or else the next few of all.
-func chosenPoints(t *testing.T) []point {
+// chosen returns a part of the points that -points matches, or else the next few of all.
+func chosen(t *testing.T, points []point, few int) []point {
 	t.Helper()
 	matches, err := regexp.Compile(*killPoints)
 	if err != nil {
 		t.Fatal("-points:", err)
 	}
-	var points []point
-	for _, v := range victims {
-		for _, m := range moments {
-			if name := strings.ReplaceAll(v.name+"."+m.name, " ", "_"); matches.MatchString(name) {
-				points = append(points, point{name, v, m})
-			}
-		}
-	}
+	points = slices.DeleteFunc(points, func(p point) bool { return !matches.MatchString(p.name) })
 	if len(points) == 0 {
 		t.Fatal("-points chooses none")
 	}
 	if *killPoints == "" {
-		return testseed.Next(t, points, 3)
+		return testseed.Next(t, points, few)
 	}
 	return testseed.Part(t, points)
 }
 
 func TestKillPoints(t *testing.T) {
 	t.Parallel()
-	points := chosenPoints(t)
+	var points []point
+	for _, v := range victims {
+		for _, m := range moments {
+			points = append(points, point{strings.ReplaceAll(v.name+"."+m.name, " ", "_"), v, m})
+		}
+	}
+	points = chosen(t, points, 3)
 	s := newStage(t, "")
 	for _, p := range points {
 		t.Run(p.name, func(t *testing.T) { s.killAt(t, p.victim, p.moment) })

@@ -35,6 +35,10 @@ var podParts = []struct {
 	{"all parts of a pod move", (*stage).allPartsMove},
 	{"the probes of a held pod are answered", (*stage).probesAreAnswered},
 	{"what cannot move is evicted or blocks", (*stage).unfitPods},
+	{"owners see no surplus, and Jobs no failure", (*stage).ownersAreUndisturbed},
+	{"readiness and start-up carry over", (*stage).readinessCarriesOver},
+	{"a budget holds, and pods that talk move", (*stage).budgetHolds},
+	{"a move that waits blocks nothing", (*stage).waitingBlocksNothing},
 	{"a pod whose name is still reserved is evicted", (*stage).reservedName},
 	{"a rollout and a scale-down wait for a move", (*stage).ownersWait},
 	{"removing drover harms no pod", (*stage).removal}, // last, because it leaves no drover
@@ -244,10 +248,11 @@ func (s *stage) unfitPods(t *testing.T) {
 ---
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: disk}, spec: {accessModes: [ReadWriteOnce], storageClassName: "", resources: {requests: {storage: 1Gi}}}}
 `
-	job := "---\n{apiVersion: batch/v1, kind: Job, metadata: {name: job}, spec: {backoffLimit: 0, template: {metadata: {labels: {app: job}}, spec: " + with("restartPolicy: Never") + "}}}\n"
+	owner := s.sh(t, "kubectl get namespace default -o jsonpath={.metadata.uid}")
+	foreign := strings.Replace(bare("foreign", "", redisPod), "labels:", "ownerReferences: [{apiVersion: v1, kind: Namespace, name: default, controller: true, uid: "+owner+"}], labels:", 1)
 	s.sh(t, "kubectl label namespace default drover.dev/live=true")
 	defer s.sh(t, "kubectl label namespace default drover.dev/live-")
-	s.start(t, claim+job+bare("claim", "", with("volumes: [{name: disk, persistentVolumeClaim: {claimName: disk}}]"))+bare("pids", "", with("shareProcessNamespace: true"))+
+	s.start(t, claim+foreign+bare("claim", "", with("volumes: [{name: disk, persistentVolumeClaim: {claimName: disk}}]"))+bare("pids", "", with("shareProcessNamespace: true"))+
 		bare("bound", "", with("nodeSelector: {kubernetes.io/hostname: alpha}"))+bare("out", `drover.dev/live: "false"`, redisPod)+
 		bare("blocks", "drover.dev/live: only", with("shareProcessNamespace: true")), 6)
 	for script, want := range map[string]string{
@@ -263,7 +268,7 @@ func (s *stage) unfitPods(t *testing.T) {
 	s.settled(t, 1)
 	events := s.sh(t, "kubectl get events --field-selector reason=NotMoved")
 	for _, want := range []string{
-		"pod/job.*evicted as usual.*belongs to a Job", "pod/claim.*evicted as usual.*ReadWriteOnce", "pod/pids.*evicted as usual.*pid namespace",
+		"pod/foreign.*evicted as usual.*belongs to a Namespace", "pod/claim.*evicted as usual.*ReadWriteOnce", "pod/pids.*evicted as usual.*pid namespace",
 		"pod/bound.*evicted as usual.*no other node can take it", "pod/blocks +it cannot move live",
 	} {
 		if !regexp.MustCompile(want).MatchString(events) || strings.Contains(events, "pod/out") {
@@ -321,8 +326,7 @@ func (s *stage) removal(t *testing.T) {
 	letGo := held()
 
 	t.Log("while drover-kube is down, only a pod that moves or asks for it is not evicted")
-	const nodes = "kubectl -n drover-system patch daemonset drover-kube --type merge -p '{\"spec\": {\"template\": {\"spec\": {\"nodeSelector\": {\"off\": %s}}}}}'"
-	s.sh(t, strings.Replace(nodes, "%s", `"yes"`, 1)+"; kubectl -n drover-system wait --for delete pods --all")
+	on := s.controllersOff(t)
 	s.sh(t, "kubectl drain alpha --pod-selector app=plain"+drainFlags)
 	for _, app := range []string{"cache", "blocks"} {
 		if said := s.fails(t, "kubectl drain alpha --pod-selector app="+app+drainFlags); !strings.Contains(said, "drover-kube does not answer") {
@@ -330,7 +334,7 @@ func (s *stage) removal(t *testing.T) {
 		}
 	}
 	letGo()
-	s.sh(t, strings.Replace(nodes, "%s", "null", 1))
+	on()
 	if said, err := moved(); err != nil {
 		t.Fatal(said, err)
 	}

@@ -106,14 +106,19 @@ func (m Mounted) hasFreeVolumes(p *core.Pod, in Cluster) bool {
 		if err != nil || v.Spec.ClaimRef != nil || v.Spec.StorageClassName != in.Class.Name || m.Exceeds(&v) || !selector.Matches(labels.Set(v.Labels)) {
 			continue
 		}
+		known := false
 		for _, n := range in.Nodes {
-			switch {
-			case !reaches(&n, &v):
-			case n.Name == p.Spec.NodeName:
+			if !reaches(&n, &v) {
+				continue
+			}
+			if known = true; n.Name == p.Spec.NodeName {
 				own = true
-			case !n.Spec.Unschedulable:
+			} else if !n.Spec.Unschedulable {
 				volumes[v.Name], nodes[n.Name] = true, true
 			}
+		}
+		if !known { // its node may be coming
+			volumes[v.Name] = true
 		}
 	}
 	return len(volumes) > 1 && (len(nodes) > 1 || own)

@@ -22,8 +22,9 @@ func running(name, node string, role pods.Role) *core.Pod {
 	p.Labels[pods.RoleLabel], p.Spec = string(role), core.PodSpec{NodeName: node, Containers: []core.Container{{Name: "main"}}}
 	p.Status = core.PodStatus{
 		Phase: core.PodRunning, PodIPs: []core.PodIP{{IP: "10.0.0.1"}},
-		ContainerStatuses: []core.ContainerStatus{{Name: "main", State: core.ContainerState{Running: &core.ContainerStateRunning{}}}},
+		ContainerStatuses: []core.ContainerStatus{{Name: "main", State: core.ContainerState{Running: &core.ContainerStateRunning{StartedAt: meta.NewTime(now)}}}},
 	}
+	set(p, core.ContainersReady, core.ConditionTrue)
 	return p
 }
 
@@ -51,8 +52,7 @@ func later(d time.Duration) change {
 func alone(v *View, m *pods.Move, _ *pods.Arrival)    { v.New, m.Next = nil, "" }
 func newGone(v *View, _ *pods.Move, _ *pods.Arrival)  { v.New = nil }
 func oldGone(v *View, _ *pods.Move, _ *pods.Arrival)  { v.Old = nil }
-func unfit(v *View, _ *pods.Move, _ *pods.Arrival)    { v.Refusals = []string{"it is unfit"} }
-func busy(v *View, _ *pods.Move, _ *pods.Arrival)     { v.Busy = true }
+func unfit(v *View, _ *pods.Move, _ *pods.Arrival)    { v.Refusals = []pods.Refusal{{Why: "it is unfit"}} }
 func nodeGone(v *View, _ *pods.Move, _ *pods.Arrival) { v.NodeGone = true }
 func unnoted(_ *View, m *pods.Move, _ *pods.Arrival)  { m.Next = "" }
 func lastTry(_ *View, m *pods.Move, _ *pods.Arrival)  { m.Attempt = pods.Attempts - 1 }
@@ -69,8 +69,45 @@ func oldLeft(v *View, _ *pods.Move, _ *pods.Arrival) {
 func oldEnded(v *View, _ *pods.Move, _ *pods.Arrival) { v.Old.Status.Phase = core.PodFailed }
 func starting(v *View, _ *pods.Move, _ *pods.Arrival) { v.New.Status.ContainerStatuses = nil }
 
-func opened(v *View, _ *pods.Move, _ *pods.Arrival) {
-	v.New.Status.Conditions = []core.PodCondition{{Type: pods.Gate, Status: core.ConditionTrue}}
+func set(p *core.Pod, kind core.PodConditionType, status core.ConditionStatus) {
+	p.Status.Conditions = slices.Insert(p.Status.Conditions, 0, core.PodCondition{Type: kind, Status: status})
+}
+
+func opened(v *View, _ *pods.Move, _ *pods.Arrival) { set(v.New, pods.Gate, core.ConditionTrue) }
+func withdrawn(v *View, _ *pods.Move, _ *pods.Arrival) {
+	set(v.Old, "drover.dev/status-held", core.ConditionTrue)
+}
+func newUnready(v *View, _ *pods.Move, _ *pods.Arrival) {
+	set(v.New, core.ContainersReady, core.ConditionFalse)
+}
+func wasUnready(_ *View, _ *pods.Move, a *pods.Arrival)    { a.Unready = true }
+func paused(v *View, _ *pods.Move, _ *pods.Arrival)        { v.Record.Paused = true }
+func anchored(v *View, _ *pods.Move, _ *pods.Arrival)      { v.Anchored = true }
+func coming(v *View, _ *pods.Move, _ *pods.Arrival)        { v.Place.Coming = true }
+func avoids(_ *View, _ *pods.Move, a *pods.Arrival)        { a.Avoids = true }
+func back(_ *View, m *pods.Move, _ *pods.Arrival)          { m.Back = true }
+func namespaceEnds(v *View, _ *pods.Move, _ *pods.Arrival) { v.NamespaceEnds = true }
+func givenUp(_ *View, m *pods.Move, _ *pods.Arrival)       { m.GivenUp, m.Asked = true, now }
+func oldShutsDown(v *View, _ *pods.Move, _ *pods.Arrival) {
+	v.Old.DeletionTimestamp = new(meta.NewTime(now))
+}
+func owned(_ *View, _ *pods.Move, a *pods.Arrival) { a.Owned, a.At = true, now }
+
+func ofJob(v *View, m *pods.Move, a *pods.Arrival) {
+	m.Owners = []meta.OwnerReference{{APIVersion: "batch/v1", Kind: "Job", Controller: new(true)}}
+	a.Owners, v.New.Annotations[pods.JoinsNote] = m.Owners, "job"
+}
+
+func warmsUp(v *View, _ *pods.Move, _ *pods.Arrival) {
+	v.Old.Spec.Containers[0].StartupProbe = &core.Probe{}
+}
+
+func unschedulable(v *View, _ *pods.Move, _ *pods.Arrival) {
+	v.New.Spec.NodeName, v.New.Status.Conditions = "", []core.PodCondition{{Type: core.PodScheduled, Reason: core.PodReasonUnschedulable}}
+}
+
+func noSecret(v *View, _ *pods.Move, _ *pods.Arrival) {
+	v.Place.Event = `MountVolume.SetUp failed for volume "tls" : secret "tls" not found`
 }
 
 func otherImage(v *View, _ *pods.Move, _ *pods.Arrival) {
@@ -92,10 +129,9 @@ func TestEachSituationHasItsStep(t *testing.T) {
 	}{
 		"a marked pod gets a replacement":          {hop(alone), Create},
 		"one that is unfit stays":                  {hop(alone, unfit), Stay},
-		"it waits for its turn":                    {hop(alone, busy), Wait},
-		"and for drover":                           {hop(alone, state(Unknown)), Wait},
+		"it waits for drover":                      {hop(alone, state(Unknown)), Wait},
 		"but not for ever":                         {hop(alone, state(Unknown), later(2*time.Minute)), Stay},
-		"a stopover is not given up":               {hop(oldStopsOver, alone, unfit), Wait},
+		"a stopover is not given up":               {hop(oldStopsOver, alone, unfit), NoteMove},
 		"unless its node is gone":                  {hop(oldStopsOver, alone, nodeGone), DropOld},
 		"the pod learns of its replacement first":  {hop(unnoted), NoteMove},
 		"seats are awaited":                        {hop(starting), Wait},
@@ -105,13 +141,38 @@ func TestEachSituationHasItsStep(t *testing.T) {
 		"and then moved":                           {hop(ordered, adopted), Migrate},
 		"a record that has lost it needs a person": {hop(ordered), AskPerson},
 		"so does a pod that has moved in part":     {hop(state(Split)), AskPerson},
-		"a replacement that runs is opened":        {hop(state(Released)), Open},
-		"and handed over when it is done":          {hop(opened, state(Done)), Handover},
-		"also if it was about to be given up":      {hop(opened, failed, state(Done)), Handover},
-		"then the old pod goes":                    {hop(done), DropOld},
-		"which is awaited":                         {hop(done, oldLeft), Wait},
-		"and ends the move":                        {hop(done, oldGone), Finish},
-		"or begins the next hop":                   {hop(newStopsOver, done, oldGone), Continue},
+		"a pod leaves its Services when it pauses": {hop(state(Moving), paused), Withdraw},
+		"and not before":                           {hop(state(Moving)), Wait},
+		"but before its replacement enters them":   {hop(state(Released)), Withdraw},
+		"it returns to them after a rollback":      {hop(withdrawn, state(RolledBack)), Reinstate},
+		"or if nobody knows":                       {hop(withdrawn, ordered, state(Unknown)), Reinstate},
+		"unless a Job would see it fail":           {hop(ofJob, withdrawn, ordered, state(Unknown)), Wait},
+		"whose pod is held before it moves":        {hop(ofJob, ordered, adopted), Hold},
+		"a replacement that runs is opened":        {hop(withdrawn, state(Released)), Open},
+		"not if the pod was unready":               {hop(withdrawn, wasUnready, state(Released)), Wait},
+		"until the kubelet knows that":             {hop(withdrawn, wasUnready, newUnready, state(Released)), Open},
+		"it arrives when it is done":               {hop(withdrawn, opened, state(Done)), Arrive},
+		"also if it was about to be given up":      {hop(withdrawn, opened, failed, state(Done)), Arrive},
+		"then the old pod goes":                    {hop(ofJob, done), DropOld},
+		"which is awaited":                         {hop(ofJob, done, oldLeft), Wait},
+		"before the owner gets the new one":        {hop(ofJob, done, oldGone), Handover},
+		"and has time to see it":                   {hop(ofJob, opened, done, oldGone, owned), Wait},
+		"before it may create pods":                {hop(ofJob, opened, done, oldGone, owned, later(time.Minute)), Joined},
+		"that ends the move":                       {hop(opened, done, oldGone), Finish},
+		"or begins the next hop":                   {hop(newStopsOver, opened, done, oldGone), Continue},
+		"a pod that warms up is awaited":           {hop(alone, warmsUp), Wait},
+		"for some time":                            {hop(alone, warmsUp, later(time.Hour)), Stay},
+		"so is a replacement's readiness":          {hop(newUnready), Wait},
+		"but not a Secret that is gone":            {hop(starting, noSecret), NoteNew},
+		"a node is awaited briefly":                {hop(unschedulable, later(time.Minute)), NoteNew},
+		"and longer if one is coming":              {hop(unschedulable, coming, later(5*time.Minute)), Wait},
+		"it is asked for without names of nodes":   {hop(noRoom, avoids), NoteMove},
+		"no pod returns without its anchor":        {hop(back), NoteNew},
+		"a namespace that ends gets its pods":      {hop(namespaceEnds, done), LetGo},
+		"a stopover that is given up is evicted":   {hop(oldStopsOver, alone, givenUp), EvictOld},
+		"only while a drain asks":                  {hop(oldStopsOver, alone, givenUp, later(time.Hour)), NoteMove},
+		"and keeps its name until it has ended":    {hop(oldStopsOver, alone, oldShutsDown), Wait},
+		"a Job learns of a stopover's end":         {hop(ofJob, oldStopsOver, alone, oldEnded), Report},
 		"a rollback fails the attempt":             {hop(state(RolledBack)), NoteNew},
 		"whose workloads go first":                 {hop(failed, adopted), Release},
 		"unless their host does not answer":        {hop(failed, adopted, later(time.Minute)), NoteMove},
@@ -130,18 +191,22 @@ func TestEachSituationHasItsStep(t *testing.T) {
 }
 
 func TestAStopoverGoesByItsFirstNodeIfNoOtherTakesThePod(t *testing.T) {
-	if a := Next(hop(oldStopsOver, noRoom)); !a.Move.Back || a.Move.Next != "" {
+	if a := Next(hop(oldStopsOver, anchored, noRoom)); !a.Move.Back || a.Move.Next != "" {
 		t.Errorf("%+v", a)
 	}
+	if a := Next(hop(oldStopsOver, noRoom)); a.Move.Back {
+		t.Errorf("without an anchor: %+v", a)
+	}
 	home := func(v *View, _ *pods.Move, _ *pods.Arrival) { v.Old.Spec.NodeName = "alpha" }
-	if a := Next(hop(oldStopsOver, home, noRoom, lastTry)); a.Kind != NoteMove || a.Move.Back {
+	if a := Next(hop(oldStopsOver, anchored, home, noRoom, lastTry)); a.Kind != NoteMove || a.Move.Back {
 		t.Errorf("from there: %+v", a)
 	}
 }
 
 func TestNoPodIsGivenUpWhileItMayHaveTheTrees(t *testing.T) {
 	all := []change{
-		unfit, busy, nodeGone, lastTry, adopted, ordered, failed, noRoom, oldEnded, otherImage, opened, oldStopsOver, newStopsOver,
+		withdrawn, paused, anchored, back, givenUp, ofJob, wasUnready, warmsUp,
+		unfit, nodeGone, lastTry, adopted, ordered, failed, noRoom, oldEnded, otherImage, opened, oldStopsOver, newStopsOver,
 		later(time.Minute), later(time.Hour),
 	}
 	property.Check(t, func(t *rapid.T) {
@@ -150,11 +215,11 @@ func TestNoPodIsGivenUpWhileItMayHaveTheTrees(t *testing.T) {
 		changes = append(changes, rapid.SampledFrom([]change{state(s), oldGone, newGone}).Draw(t, "gone"))
 		v := hop(changes...)
 		got := Next(v).Kind
-		if slices.Contains([]Kind{DropOld, Handover, Finish, Continue}, got) && s != Done && (s != Split || v.New != nil) {
+		if slices.Contains([]Kind{DropOld, Arrive, Handover, Finish, Continue}, got) && s != Done && (s != Split || v.New != nil) {
 			t.Fatalf("%s in the state %d", got, s)
 		}
 		asked := v.New == nil || pods.Read[pods.Arrival](v.New, pods.ArrivalNote).Ordered
-		if slices.Contains([]Kind{DropNew, Stay, NoteMove, Create, Release}, got) && s != NotBegun && s != RolledBack && (s != Unknown || asked) {
+		if slices.Contains([]Kind{DropNew, EvictOld, Stay, NoteMove, Create, Release}, got) && s != NotBegun && s != RolledBack && (s != Unknown || asked) {
 			t.Fatalf("%s in the state %d", got, s)
 		}
 	})
@@ -169,6 +234,13 @@ func TestEvictions(t *testing.T) {
 		p.Annotations[pods.OutcomeNote] = pods.Text(last)
 		return p
 	}
+	stopover := func(wish string, m pods.Move) *core.Pod {
+		p := pod(wish, pods.Leaving, pods.Outcome{})
+		p.Annotations[pods.MoveNote] = pods.Text(m)
+		return p
+	}
+	last := pods.Move{Stuck: true, GivenUp: true}
+	stuck, hopeless, only := stopover("true", pods.Move{Stuck: true}), stopover("true", last), stopover("only", last)
 	const again, gone = http.StatusTooManyRequests, http.StatusNotFound
 	none, moved, stays := pods.Outcome{}, pods.Outcome{At: now}, pods.Outcome{At: now, Stays: "it is unfit"}
 	live := &core.Namespace{ObjectMeta: meta.ObjectMeta{Labels: map[string]string{pods.LiveLabel: "true"}}}
@@ -185,7 +257,13 @@ func TestEvictions(t *testing.T) {
 		"a dry run moves nothing":            {Eviction{Pod: pod("true", "", none), DryRun: true}, 0, false},
 		"any pod that moves is kept":         {Eviction{Pod: pod("", pods.Leaving, none)}, again, false},
 		"and its replacement":                {Eviction{Pod: pod("", pods.Arriving, none)}, again, false},
-		"and a name between two hops":        {Eviction{Reserved: true}, again, false},
+		"and a name between two hops":        {Eviction{Stopover: stopover("true", pods.Move{})}, again, false},
+		"and an anchor":                      {Eviction{Pod: pod("false", pods.Anchor, none)}, again, false},
+		"a stuck stopover has left the node": {Eviction{Stopover: stuck}, gone, false},
+		"on its own node it is tried again":  {Eviction{Stopover: stuck, Pod: stuck}, again, false},
+		"and then evicted":                   {Eviction{Stopover: hopeless, Pod: hopeless}, 0, false},
+		"unless it may only move":            {Eviction{Stopover: only, Pod: only}, again, false},
+		"a move under its budget is awaited": {Eviction{Pod: pod("", "", none), Budget: "another moves"}, again, false},
 		"the drain's next try finds no pod":  {Eviction{Pod: pod("true", "", moved)}, gone, false},
 		"a drain of its new node moves it":   {Eviction{Pod: pod("true", "", moved), Cordoned: true}, again, true},
 		"as does a request for this one":     {Eviction{Pod: pod("true", "", moved), ByUID: true}, again, true},
