@@ -36,7 +36,8 @@ type search struct {
 func Inspect(ctx context.Context, tree *base.Tree, socks *sockets.Source, finder *peers.Finder, w workload.Status, here []workload.Status) error {
 	set := search{tree, socks}
 	here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool {
-		return o.Pid == 0 || !base.Alive(o.State) || o.State == workload.Fenced
+		otherPod := o.Spec.Traits().SetDirectory != w.Spec.Traits().SetDirectory // a pod moves alone, and is reached from any node
+		return otherPod || o.Pid == 0 || !base.Alive(o.State) || o.State == workload.Fenced
 	})
 	all := ties{}
 	set.unixTies(all, w.Name, here)
