@@ -130,6 +130,8 @@ func (r request) serve(ctx context.Context, pidfd int, tracerDone *chan error) (
 		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.open(r.Locate, unix.O_PATH) })
 	case r.DenyWriteExec != nil:
 		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.denyWriteExec(*r.DenyWriteExec) })
+	case r.Reap:
+		err = inThread(ctx, r.Pid, pidfd, (*thread).reapChildren, &a.Stopped)
 	case r.Filter != nil:
 		fd, err = listen(ctx, r.Pid, pidfd, r.Filter, &a)
 	default:

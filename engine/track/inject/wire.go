@@ -34,6 +34,7 @@ type (
 
 		Enter         *Namespaces `json:"enter,omitempty"`
 		Locate        []byte      `json:"locate,omitempty"` // a path
+		Reap          bool        `json:"reap,omitempty"`
 		DenyWriteExec *int        `json:"deny_write_exec,omitempty"`
 		// TraceRestore comes with a file that has an Ushering, in place of the pidfd.
 		TraceRestore bool `json:"usher,omitempty"`

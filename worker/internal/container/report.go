@@ -21,7 +21,13 @@ type Report struct {
 	// Renumbered says that the container gets another address on a target, so its connections with other workloads
 	// cannot move.
 	Renumbered bool
+	// EndsSessions says that a move kills the processes that were started from outside. Sessions lists them.
+	EndsSessions bool
+	Sessions     []int
 }
+
+// Ends reports whether a move kills that process before the freeze. r may be nil.
+func (r *Report) Ends(pid int) bool { return r != nil && slices.Contains(r.Sessions, pid) }
 
 // Peer is another running container that should stay on the same host as the examined one.
 type Peer struct {

@@ -54,6 +54,9 @@ func surveyContainer(ctx context.Context, w workload.Status, report *container.R
 		in := newInspection(w.Spec.WithFound(report.Volumes))
 		in.tree.Container = report
 		err := in.survey(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Epoch, facts)
+		if report.EndsSessions {
+			in.processes.Orphans = nil
+		}
 		if err != nil || len(in.processes.Orphans) == 0 || time.Since(begun) > within || !wait.Sleep(ctx, pause) {
 			return in, err
 		}

@@ -51,7 +51,7 @@ func (e *Source) CheckBundle() (found container.Findings, err error) {
 		case strings.HasSuffix(m.Root, "//deleted") && c.Pod == nil:
 			found.Refuse(cmp.Or(c.Manager, workload.Podman)+" restart "+r.Needs.Name+", or move it with --mode cold",
 				"container %s still has the earlier %s, which was replaced or deleted on its host", r.Needs.Name, at)
-		case propagates(c, m.Optional) || strings.HasSuffix(m.Root, "//deleted"):
+		case propagates(c, m.Optional) || strings.HasSuffix(m.Root, "//deleted") && !slices.Contains(r.Needs.EditedSubPaths, at):
 			found.Refuse("start it again, with private mounts", "the container's mount at %s propagates, or its source was deleted", at)
 		case !slices.Contains(known, at) && !mounts.Below("/proc", at) && !r.Needs.Masks[at]:
 			found.Refuse("give it a --volume of its own", "the container has a mount at %s that its manager does not know", at)

@@ -2,7 +2,8 @@
 // kubelet nor containerd, so a move goes on while they restart. It reads the OCI bundles, and the kubelet's directory for
 // the pod. The container on the target belongs to a replacement pod, which drover-kube has created.
 //
-// This file finds containers and blocks their starts, move.go moves them, and log.go carries their logs.
+// This file finds containers and blocks their starts, move.go moves them, and log.go carries their logs. copies.go and
+// subpaths.go find what they have mounted, and sessions.go what else runs in them.
 package kube
 
 import (

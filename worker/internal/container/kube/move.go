@@ -43,6 +43,7 @@ func (k manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	if e.Report.Needs.Cgroup, err = cgroup.Of(strconv.Itoa(e.Container.Pid)); err != nil {
 		return container.Report{}, err
 	}
+	e.Report.Needs.EditedSubPaths = EditedSubPaths(c, e.Config)
 	if e.Findings, err = e.CheckBundle(); err != nil {
 		return container.Report{}, err
 	}
@@ -55,6 +56,7 @@ func (k manager) Examine(ctx context.Context, id string, spec workload.Spec) (_ 
 	copied, err := examineCopies(ctx, &e)
 	checkBinds(&e, copied)
 	checkPeers(&e)
+	noteSessions(&e)
 	err = errors.Join(err, e.MeasureLayers(ctx, 0), measurePodDirs(ctx, &e))
 	e.Report.Remarks = e.Findings
 	return e.Report, errs.Wrap(err, "look at container %s", e.Container.Name)
@@ -189,10 +191,11 @@ func (manager) Export(_ context.Context, c container.Container, _ criushim.Dir) 
 		return r, err
 	}
 	r.Files = map[string][]byte{}
-	var failed [3]error
+	var failed [4]error
 	r.Files[addressesFile], failed[0] = json.Marshal(addresses)
 	r.Files[logFile], failed[1] = logSoFar(c)
 	r.Streams, failed[2] = containerd.RuncStreams(c)
+	r.Files[subPathsFile], failed[3] = exportSubPaths(c)
 	return r, errors.Join(failed[:]...)
 }
 
@@ -210,11 +213,12 @@ func (manager) Import(ctx context.Context, planned container.Container, r contai
 	subreaper, _ := proc.Stat(first.Parent)
 	created.Container.Pid, created.Container.Monitor = t.pid, subreaper.Parent
 	var was, is []netip.Prefix
-	var failed [5]error
+	var failed [6]error
 	created.Config, failed[0] = planned.Config()
 	created.Container.Cgroup, failed[1] = cgroup.Of(strconv.Itoa(t.pid))
 	is, failed[2] = network.Addresses(created.NetNS)
 	failed[3], failed[4] = json.Unmarshal(r.Files[addressesFile], &was), AppendLog(planned, r.Files[logFile])
+	failed[5] = importSubPaths(planned, created.Config, r.Files[subPathsFile])
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, errs.New(errs.Failed, "prepare container %s for its tree: %w", planned.Name, err)
 	}

@@ -55,7 +55,7 @@ func (src *Source) FindOtherEnds() {
 	pids, _ := proc.All()
 	self := os.Getpid() // searched last: a concurrent inspection gives the worker short-lived duplicates
 	for _, pid := range append(slices.DeleteFunc(pids, func(pid int) bool { return pid == self }), self) {
-		if src.tree.Members[pid] || len(wanted) == 0 {
+		if src.tree.Members[pid] || src.tree.Container.Ends(pid) || len(wanted) == 0 {
 			continue
 		}
 		for d := range proc.Descriptors(pid) {

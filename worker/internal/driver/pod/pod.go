@@ -2,14 +2,16 @@
 // move, and the containers of a pod move together, as a set. The kubelet creates a replacement pod on the target, with
 // an idle placeholder process in each container, and the restored trees replace those; see package placeholder.
 //
-// This file has what differs from package containers. hooks.go carries what a pod has besides its containers, and
-// connections.go resets or relays its connections.
+// This file has what differs from package containers. hooks.go carries what a pod has besides its containers, copies.go
+// its claims and versions.go its ConfigMaps and Secrets. connections.go resets or relays its connections, and sessions.go
+// ends those of kubectl exec.
 package pod
 
 import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 
 	"drover/engine"
@@ -113,12 +115,13 @@ func (d target) Expect(ctx context.Context, h *resources.Host, r *records.Record
 
 // Arrive implements driver.Target.
 func (d target) Arrive(h *resources.Host, r records.Record) driver.Arrival {
-	return arrival{d.Target.Arrive(h, r), r}
+	return arrival{d.Target.Arrive(h, r), r, h.Log}
 }
 
 type arrival struct {
 	driver.Arrival
-	r records.Record
+	r   records.Record
+	log *slog.Logger
 }
 
 // Options implements Arrival. The tree joins the namespaces of the pod's sandbox.
@@ -141,6 +144,9 @@ func (a arrival) RestoreHooks() []hooks.Restore {
 func (a arrival) Sync(ctx context.Context) (err error) {
 	if a.r.Spec.Relays() {
 		err = network.ClearPodFilter(a.r.Place.Container.NetNS())
+	}
+	if err := dropOutdated(*a.r.Place.Container); err != nil { // no reason to kill the tree
+		a.log.Error("a pod may miss changes of a ConfigMap or a Secret", "workload", a.r.Spec.Name, "error", err)
 	}
 	err = errors.Join(err, a.Arrival.Sync(ctx))
 	for _, dir := range podDirs(a.r) {
