@@ -32,6 +32,7 @@ func main() {
 	d.options = kubelab.Options{Nodes: []string{"alpha", "beta", "gamma"}, Log: d.out, Progress: d.out.step}
 	flag.BoolVar(&d.keep, "keep", false, "keep the cluster until ctrl-C")
 	flag.BoolVar(&d.empty, "empty", false, "only start the cluster, and keep it")
+	flag.BoolVar(&d.options.CSI, "csi", false, "give the database a volume of a CSI plugin")
 	flag.StringVar(&d.name, "name", "kube", "the name of the bed")
 	flag.StringVar(&d.options.Drover, "drover", "", "the path of drover (default: build it)")
 	flag.StringVar(&d.options.Controller, "drover-kube", "", "the path of drover-kube (default: build it)")
@@ -70,7 +71,11 @@ func (d *demo) run() (err error) {
 	if err != nil || d.empty {
 		return err
 	}
-	return show{d.out, l}.run(ctx)
+	class := kubelab.LocalClass
+	if d.options.CSI {
+		class = kubelab.CSIClass
+	}
+	return show{d.out, l}.run(ctx, class)
 }
 
 func (d *demo) start(ctx context.Context, bed *host.Bed) (l *kubelab.Lab, err error) {

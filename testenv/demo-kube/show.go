@@ -28,10 +28,10 @@ const (
 `
 )
 
-func (s show) run(ctx context.Context) error {
-	fmt.Fprintln(s.out, "\n== PostgreSQL on alpha: a StatefulSet with a ReadWriteOnce claim on a local volume")
+func (s show) run(ctx context.Context, class string) error {
+	fmt.Fprintln(s.out, "\n== PostgreSQL on alpha: a StatefulSet with a ReadWriteOnce claim of the class", class)
 	s.out.step("wait until the database is initialised and ready")
-	if _, err := s.lab.Shell(ctx, "kubectl cordon beta gamma; kubectl apply -f - <<'END'\n"+kubelab.Database(kubelab.LocalClass)+
+	if _, err := s.lab.Shell(ctx, "kubectl cordon beta gamma; kubectl apply -f - <<'END'\n"+kubelab.Database(class)+
 		"END\nkubectl rollout status statefulset/db --timeout 5m; kubectl uncordon beta gamma"); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (s show) drain(ctx context.Context) error {
 	fmt.Fprint(s.out, aboutRetries)
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
-	events := s.lab.Control.Command(watching, "env", "HOME=/root", "kubectl", "get", "events", "--watch", "--field-selector", "source=drover",
+	events := s.lab.Control.Command(watching, "kubectl", "get", "events", "--watch", "--field-selector", "source=drover",
 		"-o", `go-template={{printf "   drover: %s: %s\n" .involvedObject.name .message}}`)
 	events.Stdout, events.WaitDelay = s.out, time.Second
 	if err := events.Start(); err != nil {
@@ -88,7 +88,7 @@ func (s show) commands(ctx context.Context, commands ...string) error {
 	for _, command := range commands {
 		fmt.Fprintf(s.out, "\n$ %s\n", command)
 		s.out.waitsFor(command)
-		cmd := s.lab.Control.Command(ctx, "bash", "-ec", "export HOME=/root; "+command)
+		cmd := s.lab.Control.Command(ctx, "bash", "-ec", command)
 		cmd.Stdout, cmd.Stderr = s.out, s.out
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("%s: %w", command, err)

@@ -54,6 +54,7 @@ type Options struct {
 	Controller string // the path of drover-kube; "" builds it from this source
 	Nodes      []string
 	Late       []string  // further workers of drover, which Kubernetes knows only after Lab.Join
+	CSI        bool      // adds CSIClass
 	With       []string  // further extras of the nodes; rootfs.NewerDocker brings containerd 2
 	Log        io.Writer // gets what is built on first use
 
@@ -121,6 +122,12 @@ func On(ctx context.Context, c *cluster.Cluster, with Options) (*Lab, error) {
 	if err := all.Wait(); err != nil {
 		return nil, err
 	}
+	if with.CSI {
+		with.progress("install a CSI plugin")
+		if err := l.prepareCSI(ctx); err != nil {
+			return nil, err
+		}
+	}
 	with.progress("start the kubelets, and wait until the nodes are ready")
 	return l, l.startNodes(ctx, l.Workers[:len(with.Nodes)]...)
 }
@@ -160,7 +167,7 @@ func Address(m *cluster.Member) string {
 
 // Apply applies objects in YAML.
 func (l *Lab) Apply(ctx context.Context, objects string) error {
-	cmd := l.Control.Command(ctx, "env", "HOME=/root", "kubectl", "apply", "--server-side", "--validate=false", "-f", "-")
+	cmd := l.Control.Command(ctx, "kubectl", "apply", "--server-side", "--validate=false", "-f", "-")
 	cmd.Stdin = strings.NewReader(objects)
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("kubectl apply: %w: %s", err, bytes.TrimSpace(said))

@@ -30,7 +30,8 @@ func (l *Lab) prepareNode(ctx context.Context, worker int, config []byte) error 
 
 // startNodes starts the units of prepared nodes, also at later boots, and returns when the nodes can take pods.
 func (l *Lab) startNodes(ctx context.Context, nodes ...*cluster.Member) error {
-	units, names := "kubelet kube-proxy", ""
+	const units = "kubelet kube-proxy"
+	names := ""
 	for _, m := range nodes {
 		if _, err := m.Run(ctx, "sh", "-ec", "systemctl add-wants --quiet --no-reload multi-user.target $0; systemctl start $0", units); err != nil {
 			return err
