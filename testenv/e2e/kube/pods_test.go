@@ -32,6 +32,7 @@ var podParts = []struct {
 }{
 	{"a drain moves them, and their Services follow", (*stage).drainMoves},
 	{"connections are kept", (*stage).connectionsAreKept},
+	{"names and ports follow", (*stage).namesAndPorts},
 	{"all parts of a pod move", (*stage).allPartsMove},
 	{"the probes of a held pod are answered", (*stage).probesAreAnswered},
 	{"what cannot move is evicted or blocks", (*stage).unfitPods},
