@@ -70,6 +70,9 @@ var aloneTests = testList{
 	"testenv/install":  {"TestTheManualLeadsThroughPatchDay"},
 }
 
+// longTests run only as slices of the long tier, because each takes longer than a share of the rotation.
+var longTests = testList{"testenv/vm": {"TestPodsKeepTheirClassesAndLimits"}}
+
 func (l testList) has(t hostTest) bool {
 	names, has := l[t.pkg]
 	return has && (names == nil || slices.Contains(names, t.name))

@@ -110,6 +110,7 @@ var groups = []group{
 	of("test-kernels", slices.Concat(
 		onKernel("TestDebian12sKernel"), onKernel("TestDebian13sKernel"), onKernel("TestDebian13sKernelOnARM64"),
 		[]command{once("./testenv/vm -run TestMovesBetweenKernels"), once("./testenv/vm -run TestTheInjectorOnARM64 -parts all")})...),
+	of("pod-limits", once("./testenv/vm -run TestPodsKeepTheirClassesAndLimits")),
 	of("trackers", split(4, "./testenv/vm -run DrawnProgram -programs 200")),
 	of("old-kernel", command{"go run ./testenv/suite old-kernel", 1, false}),
 }

@@ -58,11 +58,15 @@ func aContainerKeepsItsProfileAndItsLimits(t *testing.T, c *site) {
 func startDocker(t *testing.T, c *fixture.Cluster) {
 	t.Helper()
 	for _, m := range c.Workers {
-		// systemd leaves this out on a test host. The worker starts again because CRIU looks for AppArmor only once.
-		hosttest.Run(t, m.Host, "sh", "-ec", "mount -t securityfs securityfs /sys/kernel/security; rm -f /run/criu.kdat")
-		if err := m.Restart(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		showAppArmor(t, m)
 		hosttest.StartDocker(t, "", m.Host)
 	}
+}
+
+// showAppArmor mounts securityfs, which systemd leaves out on a test host. The worker starts again because CRIU looks for
+// AppArmor only once.
+func showAppArmor(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	hosttest.Run(t, m.Host, "sh", "-ec", "mount -t securityfs securityfs /sys/kernel/security; rm -f /run/criu.kdat")
+	fixture.Check(t, m.Restart(t.Context()))
 }

@@ -66,8 +66,10 @@ type Options struct {
 	With      []string // the extras of its test hosts, which must have all of them (see rootfs.Extras)
 	// Bare says that it will have no test hosts. Otherwise its init calls mmwatch.Anchor for them.
 	Bare bool
+	// Tap, from host.Bed.Tap, becomes its eth0 once it has loaded the module virtio_net. It may be nil.
+	Tap *os.File
 
-	cable *os.File // its end of a Pair's; nil if it has no network
+	cable *os.File // its end of a Pair's; nil if it is of none
 	mac   string
 }
 
@@ -150,6 +152,8 @@ func (m *Machine) start(ctx context.Context, p parts, o Options) error {
 	}
 	if o.cable != nil {
 		qemu.Args, qemu.ExtraFiles = append(qemu.Args, m.pairArgs(o.mac)...), []*os.File{o.cable}
+	} else if o.Tap != nil {
+		qemu.Args, qemu.ExtraFiles = append(qemu.Args, "-netdev", "tap,id=tap,fd=3", "-device", "virtio-net-pci,netdev=tap,romfile="), []*os.File{o.Tap}
 	}
 	var complaint bytes.Buffer
 	qemu.Stderr = &complaint
