@@ -191,6 +191,18 @@ func TestNoDeathHarmsOrReleasesHiddenTasks(t *testing.T) {
 	})
 }
 
+func TestATreeWithHiddenTasksCanBeKilledWithoutCRIU(t *testing.T) {
+	onHost(t, func() {
+		f := startFamily(t)
+		h, pids := f.hide(true), f.pids()
+		must(t, unix.Kill(criuOf(t), unix.SIGKILL))
+		<-h.Lost()
+		must(t, f.e.Kill(t.Context(), f.tree))
+		eventually(t, "the tree is gone", func() bool { return !slices.ContainsFunc(pids, func(pid int) bool { return unix.Kill(pid, 0) == nil }) })
+		must(t, h.Abort(t.Context()))
+	})
+}
+
 func TestNoDeathReleasesClonesOrATreeWithoutThem(t *testing.T) {
 	onHost(t, func() {
 		f := startFamily(t)

@@ -1,6 +1,7 @@
 package inject
 
 import (
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -102,6 +103,7 @@ type holder struct {
 	ended    chan struct{}
 	contexts map[int]image.Context
 	unread   error
+	killed   error // names a thread that reap has found dead
 }
 
 // held is nil unless threads are stopped.
@@ -123,7 +125,7 @@ func serveHidden(r request, file int, a *answer) (fd int, err error) {
 	case r.Hidden == peekHidden:
 		err = held.do(func() (err error) { a.Signals, err = peekOwn(*r.Peek, signalsAtOnce); return err })
 	default:
-		err = held.do(noTraceeEnded)
+		err = held.do(held.reap)
 	}
 	return -1, err
 }
@@ -138,12 +140,7 @@ func startHolder(order int) (err error) {
 	}
 	go func() {
 		defer close(h.ended)
-		_ = asTracer(func() error {
-			for f := range h.work {
-				f()
-			}
-			return nil
-		})
+		_ = asTracer(h.trace)
 	}()
 	if held = h; h.do(h.stop) != nil {
 		h.release()
@@ -151,6 +148,24 @@ func startHolder(order int) (err error) {
 	}
 	h.work <- h.read
 	return nil
+}
+
+// reapEvery is how often the holder looks for threads that were killed.
+const reapEvery = 100 * time.Millisecond
+
+// trace does the holder's work until that channel is closed.
+func (h *holder) trace() error {
+	for {
+		select {
+		case f, isOpen := <-h.work:
+			if !isOpen {
+				return nil
+			}
+			f()
+		case <-time.After(reapEvery):
+			_ = h.reap() // CheckHidden reports it
+		}
+	}
 }
 
 func (h *holder) do(f func() error) error {
@@ -241,14 +256,16 @@ func peekOwn(p peek, most uint32) ([]byte, error) {
 	return into[:n*siginfoSize], nil
 }
 
-// noTraceeEnded fails if a thread that the calling one traces has been killed.
-func noTraceeEnded() error {
-	var ws unix.WaitStatus
-	tid, err := unix.Wait4(-1, &ws, unix.WALL|unix.WNOHANG|unix.WNOTHREAD, nil)
-	if tid > 0 {
-		return fmt.Errorf("thread %d has ended: %w", tid, unix.ESRCH)
+// reap waits for the threads that were killed, and fails if there has ever been one. Such a thread stays a zombie until its
+// tracer has done so, and keeps its process and its pid namespace from ending.
+func (h *holder) reap() error {
+	for {
+		tid, err := unix.Wait4(-1, nil, unix.WALL|unix.WNOHANG|unix.WNOTHREAD, nil)
+		if tid <= 0 {
+			return cmp.Or(h.killed, err)
+		}
+		h.killed = fmt.Errorf("thread %d has ended: %w", tid, unix.ESRCH)
 	}
-	return err
 }
 
 // release ends the tracing thread, which detaches from all threads at once. h may be nil.
