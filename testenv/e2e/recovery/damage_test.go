@@ -34,7 +34,7 @@ type mishaps struct {
 }
 
 const (
-	needed      = "/etc/web.conf"
+	needed      = "/var/lib/words" // one in /etc would be a start file
 	pointsOfWeb = "/var/lib/drover/points/web"
 )
 
