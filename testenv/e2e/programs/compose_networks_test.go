@@ -199,8 +199,13 @@ func TestAContainerOfDockerJoinsANetworkThatIsInUse(t *testing.T) {
 		docker run -d --network edge --ip 172.18.0.9 small sleep inf`)
 	finds(t, doctorAccepts(t, s, "db", "alpha"), "WARNING container", "may take its address")
 	s.Move(t, "db", "alpha")
+	// dockerd hears of the container's end late, as on a busy host, and frees its address only then.
+	on(t, s.Alpha, "pid=$(systemctl show -P MainPID containerd); kill -STOP $pid; (sleep 1; kill -CONT $pid) >/dev/null 2>&1 &")
 	s.Do(t, "stop", "db")
-	on(t, s.Alpha, "docker run -d --network edge small sleep inf")
+	const address = "{{.NetworkSettings.Networks.edge.IPAddress}}"
+	if got := on(t, s.Alpha, "docker inspect -f '"+address+"' $(docker run -d --network edge small sleep inf)"); got != "172.18.0.2" {
+		t.Fatalf("a new container has got %s, and not the address of the stopped one", got)
+	}
 	s.Do(t, "start", "db")
-	dockerSays(t, s.Alpha, "{{.NetworkSettings.Networks.edge.IPAddress}}", "172.18.0.3")
+	dockerSays(t, s.Alpha, address, "172.18.0.3")
 }

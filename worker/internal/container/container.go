@@ -59,6 +59,7 @@ type Container struct {
 	Restart       string    `json:"-"` // its policy: "always", "on-failure" or "no"
 	Restarts      int       `json:"-"` // by that policy, since somebody last started it
 	Restarting    bool      `json:"-"` // that policy is about to start it
+	Ending        bool      `json:"-"` // its tree has ended, and docker has not noticed that yet
 	StoppedByUser bool      `json:"-"`
 	ExitCode      int       `json:"-"` // of its last tree; 128 and more stand for a signal
 	StartError    string    `json:"-"` // why docker could not start it

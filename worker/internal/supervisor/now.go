@@ -26,6 +26,8 @@ type Now struct {
 	// Coming says that a start is under way or scheduled. Settling says that the manager has not decided about a
 	// restart yet.
 	Coming, Settling bool
+	// Ending says that a container's tree has ended, and its manager has not freed its addresses and ports yet.
+	Ending bool
 	// Ordered says that the service's last main process was ended on request, as by `systemctl stop`. Automatic says
 	// that the restart policy started the present main process.
 	Ordered, Automatic bool
@@ -105,7 +107,7 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 	}
 	now := Now{
 		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: c.Restart == "always",
-		Automatic: c.Restarts > 0, Coming: c.Restarting, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
+		Automatic: c.Restarts > 0, Coming: c.Restarting, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin, Ending: c.Ending,
 	}
 	const bySignal = 128
 	switch {

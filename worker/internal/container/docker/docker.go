@@ -161,6 +161,7 @@ func (d manager) container(ctx context.Context, i dockerContainer) (container.Co
 		var stored struct{ HasBeenManuallyStopped bool } // the API does not tell
 		b, _ := os.ReadFile(filepath.Join(c.Home, "config.v2.json"))
 		c.StoppedByUser = json.Unmarshal(b, &stored) == nil && stored.HasBeenManuallyStopped
+		c.Ending = i.State.Running && !i.State.Restarting
 		return c, nil
 	}
 	first, _ := proc.Stat(i.State.Pid) // the callers notice a process that has just ended

@@ -36,11 +36,15 @@ type Controller struct {
 // AskTimeout bounds a question to a service manager.
 const AskTimeout = 5 * time.Second
 
+// noticedWithin is how long docker may take to notice an exit. It never notices one that the container's shim has missed.
+const noticedWithin = 3 * time.Second
+
 // StatusAfterExit returns what the manager says of r's service, once the manager has noticed the exit of r's tree.
 func StatusAfterExit(ctx context.Context, r records.Record) (supervisor.Now, error) {
-	for {
+	for begun := time.Now(); ; {
 		now, err := r.Service.Now(ctx)
-		if err != nil || now.Main != r.Pid || !wait.Sleep(ctx, 10*time.Millisecond) { // there is no event to wait for
+		lags := now.Main == r.Pid || now.Ending && time.Since(begun) < noticedWithin
+		if err != nil || !lags || !wait.Sleep(ctx, 10*time.Millisecond) { // there is no event to wait for
 			return now, cmp.Or(err, ctx.Err())
 		}
 	}
