@@ -4,8 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
+	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 )
 
@@ -160,4 +162,56 @@ END
 	for _, m := range s.Workers {
 		soon(t, m, "! find /etc/systemd/system /etc/tmpfiles.d | grep 'drover-[0-9a-f]\\{64\\}'")
 	}
+}
+
+func TestComposeStartsNoServiceThatIsElsewhere(t *testing.T) {
+	const pair = "cd /srv/pair; "
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, "mkdir /srv/pair; "+pair+`cat > compose.yaml <<'END'
+x-server: &server {image: small, network_mode: none, command: [redis-server]}
+services:
+  aa: {<<: *server, container_name: aa}
+  bb: {<<: *server, container_name: bb}
+  once: {<<: *server, container_name: once, command: [sleep, "0"]}
+END
+		docker compose up -d 2>&1; docker wait once`)
+	lacks := func(m *cluster.Member, name string) {
+		t.Helper()
+		soon(t, m, pair+`[ "$(ls compose.yaml.moved.away)" = `+name+" ]")
+		on(t, m, pair+`docker compose up -d 2>&1 || true; [ -z "$(docker ps --quiet --filter name=`+name+`)" ]`)
+	}
+	isWhole := func(m *cluster.Member) {
+		t.Helper()
+		soon(t, m, pair+`[ "$(ls)" = compose.yaml ] && docker container inspect aa bb once`)
+	}
+
+	t.Log("the other service is no workload")
+	s.Do(t, "adopt", "aa", "--container", "docker:aa", "--host", "alpha")
+	s.Move(t, "aa", "beta")
+	lacks(s.Beta, "bb")
+	s.Move(t, "aa", "alpha")
+	isWhole(s.Alpha)
+	dockerHasNothing(t, s.Beta)
+
+	t.Log("they move one by one, to a host that has a copy of the file")
+	s.Do(t, "adopt", "pair")
+	on(t, s.Beta, "mkdir -p /srv/pair; "+pair+"cat > compose.yaml <<'END'\n"+on(t, s.Alpha, pair+"cat compose.yaml")+"\nEND")
+	s.Do(t, "migrate", "aa", "--to", "beta", "--alone", "--mode", "cold")
+	lacks(s.Beta, "bb")
+	s.Do(t, "migrate", "bb", "--to", "beta", "--alone")
+	isWhole(s.Beta)
+
+	t.Log("a failover to a fresh host leaves out a member that was stopped after the point")
+	on(t, s.Alpha, "rm -r /srv/pair")
+	s.Do(t, "protect", "pair", "--every", "1h", "--auto", "--lease", "20s")
+	for _, name := range []string{"aa", "bb"} {
+		s.AwaitWorkload(t, name, name+" can fail over", func(w api.Workload) bool { return w.Newest != nil && w.Lease != nil && w.Lease.Confirmed })
+	}
+	on(t, s.Beta, "docker stop bb")
+	s.AwaitState(t, "bb", workload.Exited)
+	powerOff(t, s.Beta)
+	s.AwaitWorkload(t, "aa", "aa runs on alpha", func(w api.Workload) bool { return w.Owner == "alpha" && w.Status.State == workload.Running })
+	lacks(s.Alpha, "bb")
+	s.Do(t, "recover", "bb", "--off", "beta", "--reason", "a test has switched it off")
+	isWhole(s.Alpha)
 }

@@ -24,7 +24,7 @@ const (
 	// Retired is added to the name of a compose or Quadlet file on a host that its container has left, so that nobody starts
 	// a second copy from the file.
 	Retired = ".moved"
-	// AwaySuffix names a directory beside a retired compose file. It has an empty file for each container that is away.
+	// AwaySuffix names a directory beside a retired compose file. It has a file for each container that is away.
 	AwaySuffix = Retired + ".away"
 )
 

@@ -42,6 +42,8 @@ type ProjectRest struct {
 	// Running has the names of the running containers that were created with each compose file.
 	Running map[string][]string `json:"running,omitempty"`
 	Ended   []EndedContainer    `json:"ended,omitempty"`
+	// IsPartial says that the project has further containers on other hosts.
+	IsPartial bool `json:"partial,omitempty"`
 	// Names has the id of the image behind each name that the project uses.
 	Names map[string]string `json:"names,omitempty"`
 	// Images and Volumes are the ids and the paths of those that no running container has.

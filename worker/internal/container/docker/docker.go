@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -257,10 +256,7 @@ func (d manager) Rearm(ctx context.Context, id string) (string, error) {
 		return "no", nil
 	}
 	if err == nil {
-		err = cmp.Or(d.projects().placeRest(ctx, c, i.Config.Labels[projectLabel]), startguard.UnblockEnded(c))
-	}
-	if err == nil {
-		err = errors.Join(d.unblock(c), startguard.RestoreDefinitions(c))
+		err = d.projects().settle(ctx, c, i.Config.Labels[projectLabel])
 	}
 	if err != nil {
 		return "", err

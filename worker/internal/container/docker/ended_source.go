@@ -48,7 +48,7 @@ func (d projects) exportProject(ctx context.Context, i dockerContainer, r *conta
 	if err != nil {
 		return err
 	}
-	rest := &container.ProjectRest{Volumes: binds, Names: map[string]string{}, Running: map[string][]string{}}
+	rest := &container.ProjectRest{Volumes: binds, Names: map[string]string{}, Running: map[string][]string{}, IsPartial: p.isPartial()}
 	for name, v := range named {
 		r.Labels[name], rest.Volumes = v.Labels, append(rest.Volumes, v.Mountpoint)
 	}

@@ -79,11 +79,11 @@ func (d projects) placeRest(ctx context.Context, c container.Container, project 
 }
 
 // forgetAbsent clears away what this host has kept for services that a returning project no longer has. here lists its
-// containers, without the ended ones that have just come. It does nothing if one runs that the source has not known.
+// containers, without the ended ones that have just come. It does nothing if the source has had only a part of the project.
 func (d projects) forgetAbsent(ctx context.Context, rest container.ProjectRest, here []dockerListed) (err error) {
 	running := slices.Concat(slices.Collect(maps.Values(rest.Running))...)
 	here = slices.DeleteFunc(here, func(l dockerListed) bool { return slices.Contains(running, l.name()) })
-	if slices.ContainsFunc(here, dockerListed.runs) {
+	if rest.IsPartial || slices.ContainsFunc(here, dockerListed.runs) {
 		return nil
 	}
 	for _, l := range here {

@@ -27,13 +27,13 @@ import (
 
 // Export implements container.Mover.
 func (d manager) Export(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
-	r, policy, err := d.export(ctx, c)
+	r, policy, err := d.export(ctx, c, false)
 	return r, cmp.Or(err, startguard.StillDisarmed(policy))
 }
 
 // Save implements container.Restorer.
 func (d manager) Save(ctx context.Context, c container.Container, _ criushim.Dir) (container.Records, error) {
-	r, policy, err := d.export(ctx, c)
+	r, policy, err := d.export(ctx, c, true)
 	if r.Restart = cmp.Or(policy, r.Restart); err == nil && startguard.HasPin(c.ID) {
 		err = startguard.SetEnded(c, endedIDs(r.Rest))
 	}
@@ -59,10 +59,13 @@ func (d manager) describe(ctx context.Context, id string) (all dockerRecords, er
 }
 
 // export returns a running container's records, and its restart policy unless it is disarmed.
-func (d manager) export(ctx context.Context, c container.Container) (r container.Records, policy string, err error) {
+func (d manager) export(ctx context.Context, c container.Container, isPoint bool) (r container.Records, policy string, err error) {
 	all, err := d.describe(ctx, c.ID)
 	if err == nil {
 		r.JoinedBy, err = d.noteNeighbours(ctx, c, &all)
+	}
+	if err == nil {
+		all.Others, err = d.projects().othersOf(ctx, c, isPoint)
 	}
 	if err != nil {
 		return r, "", err
@@ -144,7 +147,7 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 		err = startguard.WriteNote(c.Home, startguard.PolicyNote, r.Restart)
 	}
 	if err == nil {
-		err = d.projects().expectRest(ctx, c, r.Rest)
+		err = cmp.Or(d.projects().expectRest(ctx, c, r.Rest), from.Others.expect(c))
 	}
 	if err != nil {
 		return nil, err

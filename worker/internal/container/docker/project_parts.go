@@ -79,12 +79,19 @@ func (d projects) partsOf(ctx context.Context, i dockerContainer) (p parts, err 
 	return p, nil
 }
 
-// isApart reports whether a container of the project may run on another host. What looks idle here may then be its old data.
+// isApart reports whether a container of the project has left this host. What looks idle here may then be its old data.
 func (p parts) isApart() bool {
 	return slices.ContainsFunc(p.Definitions, func(path string) bool {
 		return slices.ContainsFunc(startguard.Away(path), func(name string) bool {
-			return !slices.ContainsFunc(p.running, func(l dockerListed) bool { return l.name() == name })
+			return startguard.HasLeft(path, name) && !slices.ContainsFunc(p.running, func(l dockerListed) bool { return l.name() == name })
 		})
+	})
+}
+
+// isPartial reports whether a container of the project has not come to this host with the others.
+func (p parts) isPartial() bool {
+	return slices.ContainsFunc(p.Definitions, func(path string) bool {
+		return slices.ContainsFunc(startguard.Away(path), func(name string) bool { return !startguard.HasLeft(path, name) })
 	})
 }
 

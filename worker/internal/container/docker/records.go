@@ -31,6 +31,8 @@ type dockerRecords struct {
 	NetworkOf string `json:"network_of,omitempty"`
 	Hashed    string `json:"hashed,omitempty"`
 	ownerID   string
+	// Others is nil unless the container is a service of a compose project.
+	Others *projectOthers `json:"project_others,omitempty"`
 
 	// Container is decoded twice: is has the fields that drover reads, and raw keeps all options, also unknown ones.
 	is  dockerContainer

@@ -19,7 +19,21 @@ import (
 // directory beside each names the containers that are away, and the file returns with the last of them.
 
 // RetireDefinitions retires the container's compose files.
-func RetireDefinitions(c container.Container) (err error) {
+func RetireDefinitions(c container.Container) error { return retire(c, "") }
+
+// AwaitAbsent retires a compose file until a container comes that has not arrived with the others of its project.
+func AwaitAbsent(path, name string) error {
+	return retire(container.Container{Name: name, Definitions: []string{path}}, "It has not come to this host with its project.\n")
+}
+
+// HasLeft reports whether a container that is Away from a compose file has been on this host, and may have old data here.
+func HasLeft(path, name string) bool {
+	text, _ := ReadNote(path+container.AwaySuffix, name) // in doubt it has
+	return text == ""
+}
+
+// retire retires c's compose files. text is the content of its notes, unless it has them already.
+func retire(c container.Container, text string) (err error) {
 	for _, path := range c.Definitions {
 		away, note := path+container.AwaySuffix, filepath.Join(path+container.AwaySuffix, c.Name)
 		inUse := IsLocal(path)
@@ -29,7 +43,7 @@ func RetireDefinitions(c container.Container) (err error) {
 		if inUse { // somebody may have renamed it back
 			err = errors.Join(err, os.RemoveAll(away))
 		}
-		err = errors.Join(err, os.MkdirAll(away, 0o755), os.WriteFile(note, nil, 0o644), durable.Sync(away),
+		err = errors.Join(err, os.MkdirAll(away, 0o755), os.WriteFile(note, []byte(text), 0o644), durable.Sync(away),
 			errs.Except(os.Rename(path, path+container.Retired), fs.ErrNotExist), durable.Sync(filepath.Dir(path)))
 	}
 	return errs.WrapAs(errs.Failed, err, "keep compose from creating container %s anew", c.Name)
