@@ -237,6 +237,10 @@ func (a *asker) conclude(p *core.Pod) error {
 	if p.UID == a.pod.UID {
 		return errs.New(errs.Refused, "pod %s stays on %s: %s", p.Name, p.Spec.NodeName, cmp.Or(outcome.Stays, "its move was called off"))
 	}
+	if outcome.Name != a.pod.Name {
+		return errs.New(errs.Failed, "the move of pod %s has ended in %s: %s", a.pod.Name, p.Name, cmp.Or(outcome.Stays, "that has lost its role")).
+			WithNext("see `kubectl -n %s events`", a.pod.Namespace)
+	}
 	if a.to != "" && a.to != p.Spec.NodeName {
 		return errs.New(errs.Refused, "%s has not taken pod %s, which has moved to %s", a.to, p.Name, p.Spec.NodeName).WithNext("see `kubectl -n %s events`", a.pod.Namespace)
 	}

@@ -105,8 +105,10 @@ var groups = []group{
 	of("chaos-kube",
 		split(6, kube+"-run 'TestKillPoints$' -points ."),
 		once(kube+"-run TwentyPods -drains 6"),
-		split(2, kube+"-run 'TestPods$' -all"),
-		split(2, kube+"-run 'TestPods$' -all -newer-containerd")),
+		split(4, kube+"-run NoKillPointOfAMoveWithAClaim -points ."),
+		once(kube+"-run IsDrainedUnderLoad -drains 10"),
+		split(3, kube+"-run 'TestPods$' -all"),
+		split(3, kube+"-run 'TestPods$' -all -newer-containerd")),
 	of("test-kernels", slices.Concat(
 		onKernel("TestDebian12sKernel"), onKernel("TestDebian13sKernel"), onKernel("TestDebian13sKernelOnARM64"),
 		[]command{once("./testenv/vm -run TestMovesBetweenKernels"), once("./testenv/vm -run TestTheInjectorOnARM64 -parts all")})...),

@@ -22,7 +22,7 @@ var topics = []topic{
 	newTopic(`cold`, `cold`),
 	newTopic(`docker|compose`, `docker|compose`),
 	newTopic(`podman|container|/oci/`, `container|podman|quadlet`),
-	newTopic(`kube|/pod`, `e2e/kube/`),
+	newTopic(`kube|/pod|driver/containers/`, `e2e/kube/`),
 	newTopic(`/unit|systemd|supervis|restart|workloads/`, `service|unit|restart|^testenv/year/`),
 	newTopic(`network|netstate|routes|fence|nft|conntrack|rawnl|socktab`, `network|connection|address|firewall`),
 	newTopic(`snapshot|points|protection|recover|lease|backup`, `e2e/recovery/|point|protected|recovered`),

@@ -194,6 +194,7 @@ func (s *stage) allPartsMove(t *testing.T) {
 	const look = `cat /data/init /tmp/f /dev/shm/f /run/f /data/part/f /part/f /run/count /proc/sys/kernel/hostname /proc/sysvipc/shm | perl -pe "s/^ +(\d+) +\d+ .*/\$1/"
 		psql -h /run -Atc "select pid from pg_stat_activity where query = \$\$select 1;\$\$ order by 1"`
 	want := in("client", look)
+	s.sh(t, "kubectl drover doctor "+s.pod(t, "pg").Name)
 	for _, to := range []string{"beta", "alpha"} {
 		t.Log(s.sh(t, "kubectl drover migrate "+s.pod(t, "pg").Name+" 2>/dev/null"))
 		s.settled(t, 1)

@@ -84,7 +84,7 @@ func (m Mounted) lacksVolumes(p *core.Pod, in Cluster) string {
 		return "it has no storage class that could give it another volume"
 	}
 	for name, value := range class.Parameters {
-		choosesPath := strings.EqualFold(name, "pathPattern") || strings.EqualFold(name, "subDir")
+		choosesPath := strings.HasSuffix(strings.ToLower(name), "pathpattern") || strings.EqualFold(name, "subDir")
 		if choosesPath && !strings.Contains(value, "PVName") && !strings.Contains(value, "pv.metadata.name") {
 			return fmt.Sprintf("class %s may give two volumes one directory, by its parameter %s", class.Name, name)
 		}

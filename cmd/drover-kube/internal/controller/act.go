@@ -75,7 +75,7 @@ func (h hop) conclude(ctx context.Context, a decide.Action) error {
 	case decide.DropOld:
 		return h.dropOld(ctx)
 	case decide.DropNew:
-		if err := h.discardNewClaims(ctx); err != nil {
+		if err := h.discardNewClaims(ctx, a.Why); err != nil {
 			return err
 		}
 		return h.drop(ctx, h.New)
@@ -182,8 +182,8 @@ func (h hop) checkGuard(ctx context.Context, a pods.Arrival) error {
 	other := h.New.DeepCopy()
 	other.ObjectMeta = meta.ObjectMeta{Name: h.New.Annotations[pods.ReservesNote], GenerateName: "drover-", Labels: other.Labels}
 	delete(other.Labels, pods.RoleLabel)
-	if a.Joins() {
-		other.OwnerReferences = a.Owners
+	if other.Spec.EphemeralContainers = nil; a.Joins() { // that mark is the later one
+		other.Name, other.OwnerReferences = "", a.Owners
 	} else if other.Name == "" {
 		return nil
 	}

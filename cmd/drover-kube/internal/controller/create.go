@@ -45,6 +45,9 @@ func (h hop) create(ctx context.Context, m pods.Move) error {
 	case nodes.Own && h.Old.Labels[pods.LeavesLabel] != string(h.Old.UID):
 		return h.Kube.Mark(ctx, h.Old, kapi.Object{"labels": kapi.Object{pods.LeavesLabel: h.Old.UID}})
 	}
+	if why := h.wastesVolumes(ctx, m); why != "" {
+		return h.act(ctx, decide.Refused(h.View, pods.ByDrover, why))
+	}
 	next := pods.Replacement(h.Old, m, nodes)
 	if err = h.createClaims(ctx, next); err == nil {
 		err = h.Kube.Create(ctx, kapi.In(h.Old.Namespace, "pods"), next)

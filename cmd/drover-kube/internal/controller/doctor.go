@@ -32,11 +32,7 @@ func (c *Controller) examine(ctx context.Context, p *core.Pod) error {
 		found = append(found, workerapi.Finding{Check: "pod", Verdict: workerapi.NoGo, Detail: r.Why})
 	}
 	if m.Copies = len(copied) > 0; len(found) == 0 {
-		var copies []workload.PodCopy
-		for _, from := range copied {
-			copies = append(copies, workload.PodCopy{Volume: from.Name, From: from.Source()})
-		}
-		if found, err = c.examineContainers(ctx, p, pods.Specs(p, nil, ns, copies), m.To); err != nil {
+		if found, err = c.examineContainers(ctx, p, pods.Specs(p, nil, ns, sources(copied)), m.To); err != nil {
 			found = append(found, workerapi.Finding{Check: "drover", Verdict: workerapi.NoGo, Detail: pods.Plain(err.Error())})
 		}
 	}

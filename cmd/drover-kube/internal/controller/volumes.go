@@ -16,6 +16,7 @@ import (
 	"drover/cmd/drover-kube/internal/pods"
 	"drover/internal/errs"
 	"drover/internal/model/workload"
+	workerapi "drover/worker/api"
 )
 
 // copiedClaims returns the claims of a pod that only one node can mount, and those that are missing.
@@ -69,6 +70,29 @@ func (c *Controller) checkClaims(ctx context.Context, p *core.Pod, copied []clai
 		}
 	}
 	return no, nil
+}
+
+// sources describes the copied claims of a pod that is only examined.
+func sources(copied []claims.Mounted) (all []workload.PodCopy) {
+	for _, from := range copied {
+		all = append(all, workload.PodCopy{Volume: from.Name, From: from.Source()})
+	}
+	return all
+}
+
+// wastesVolumes returns what drover's doctor has against the processes of a pod with copied claims, or "". The migration
+// would find that too, but only after the attempt has used volumes up.
+func (h hop) wastesVolumes(ctx context.Context, m pods.Move) string {
+	if !m.Copies || pods.IsStopover(h.Old) && m.Attempt == 0 {
+		return ""
+	}
+	found, _ := h.examineContainers(ctx, h.Old, pods.Specs(h.Old, nil, h.ns, sources(h.copied)), "") // then the migration decides
+	for _, f := range found {
+		if f.Verdict == workerapi.NoGo && f.Host == hostOf(h.Old.Spec.NodeName) {
+			return f.Detail
+		}
+	}
+	return ""
 }
 
 // createClaims creates the new claims of a replacement, and makes it use them. An error of the kind Conflict passes soon.
@@ -187,7 +211,15 @@ func (h hop) volumeFailed(ctx context.Context, err error) error {
 	return h.act(ctx, decide.Failed(h.View, pods.ByVolume, err.Error()))
 }
 
-// discardNewClaims deletes the claims of a replacement that is given up.
-func (h hop) discardNewClaims(ctx context.Context) error {
-	return h.eachNewClaim(ctx, func(ctx context.Context, c *claims.Claim) error { return h.abandon(ctx, c, h.Record) })
+// discardNewClaims deletes the claims of a replacement that is given up because of why. A volume in which the worker has
+// found somebody's files is retained.
+func (h hop) discardNewClaims(ctx context.Context, why string) error {
+	return h.eachNewClaim(ctx, func(ctx context.Context, c *claims.Claim) error {
+		if strings.Contains(why, "is not empty") {
+			if err := h.retain(ctx, c); err != nil {
+				return err
+			}
+		}
+		return h.abandon(ctx, c, h.Record)
+	})
 }
