@@ -35,15 +35,14 @@ type stage struct {
 
 func newStage(t testing.TB, manifest string, more ...string) *stage {
 	t.Helper()
-	return newStageWith(t, manifest, kubelab.Options{Nodes: more})
+	return newStageWith(t, manifest, kubelab.Options{Nodes: append([]string{"alpha", "beta"}, more...)})
 }
 
-// newStageWith takes the nodes besides alpha and beta in its options.
 func newStageWith(t testing.TB, manifest string, o kubelab.Options) *stage {
 	t.Helper()
 	drover, err := built.Program(t.Context(), built.Drover, "halts")
 	fixture.Check(t, err)
-	o.Drover, o.Nodes, o.Log = drover, append([]string{"alpha", "beta"}, o.Nodes...), os.Stderr
+	o.Drover, o.Log = drover, os.Stderr
 	if *newerContainerd {
 		o.With = []string{rootfs.NewerDocker}
 	}
