@@ -138,6 +138,11 @@ func (l *Lab) prepareAdmin(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	if config := l.with.Outside; config != nil {
+		for i, m := range l.Workers { // drover's coordinator answers pods
+			if _, err := l.Control.Run(ctx, "ip", "route", "replace", fmt.Sprintf("10.244.%d.0/24", i+1), "via", Address(m)); err != nil {
+				return nil, err
+			}
+		}
 		return config, errors.Join(l.give(l.Control, "kubectl"), writeFile(l.Control, adminConfig, config))
 	}
 	var nodes []string
