@@ -148,8 +148,12 @@ func movePods(t *testing.T, l *kubelab.Lab) {
 	if t.Failed() {
 		return
 	}
-	t.Log("a moved pod that outgrows its limit is killed, and Kubernetes knows why")
 	p := limitedPods[0]
+	name, _ := p.check(t, l, beta)
+	if said := sh(t, "kubectl drover doctor "+name); strings.Contains(said, "kubepods") {
+		t.Errorf("the doctor warns of limits that the kubelet sets:\n%s", said)
+	}
+	t.Log("a moved pod that outgrows its limit is killed, and Kubernetes knows why")
 	hosttest.Run(t, beta.Host, "sh", "-ec", p.inGroup()+"kill -USR2 $pid")
-	sh(t, "kubectl wait pods -l app="+p.name+" --field-selector spec.nodeName=beta --timeout 2m --for jsonpath='{.status.containerStatuses[0].lastState.terminated.reason}'=OOMKilled")
+	sh(t, "kubectl wait pod "+name+" --timeout 2m --for jsonpath='{.status.containerStatuses[0].lastState.terminated.reason}'=OOMKilled")
 }

@@ -28,7 +28,9 @@ func InspectSettings(tree *base.Tree, w workload.Status) error {
 	if err != nil {
 		return err
 	}
-	s.Left = append(s.Left, settings.Around(cgroup.Group(w.Cgroup), w.Pid)...)
+	if !tree.Spec.Traits().Transient { // the target's kubelet sets the limits of the pod and of its QoS class
+		s.Left = append(s.Left, settings.Around(cgroup.Group(w.Cgroup), w.Pid)...)
+	}
 	f := &tree.Findings
 	tree.Inv.Settings = checkSourceSettings(f, s)
 	if lost := settings.Uncarried(cgroup.Group(w.Cgroup)); len(lost) > 0 {
@@ -98,7 +100,11 @@ func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasU
 		checkLimits(f, inv, dst.resources)
 	}
 	if s.Outgrows > 0 {
-		f.Refuse(settingsCheck, "raise memory.max of its cgroup by that much, on "+inv.Host+" (MemoryMax= of a unit, on both hosts)",
+		fix := "raise memory.max of its cgroup by that much, on " + inv.Host + " (MemoryMax= of a unit, on both hosts)"
+		if inv.Spec.Traits().Transient { // the replacement gets its limit from the pod's spec
+			fix = "raise the container's memory limit by that much, in the pod's spec"
+		}
+		f.Refuse(settingsCheck, fix,
 			"the rebuilt tree would take %d MiB more and be above its memory.max=%s: what its processes share since a fork "+
 				"becomes each one's own, and nothing stays swapped out", (s.Outgrows+base.Mebibyte-1)/base.Mebibyte, s.Limits["memory.max"])
 	}
