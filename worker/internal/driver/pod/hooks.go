@@ -43,10 +43,11 @@ func dumpPod(r records.Record) hooks.Dump {
 	var cfg container.Config
 	return hooks.Dump{
 		Name: hooks.Pod,
-		Before: func(ctx context.Context, _ *engine.DumpRequest) (err error) {
+		Before: func(ctx context.Context, req *engine.DumpRequest) (err error) {
 			if cfg, err = c.Config(); err != nil || r.Role != migration.Source {
 				return err
 			}
+			freezeBetweenProbes(r, req)
 			return endSessions(ctx, r)
 		},
 		WhileFrozen: func(engine.DumpRequest) (err error) {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
@@ -32,6 +33,24 @@ func endSessions(ctx context.Context, r records.Record) (err error) {
 		}
 	}
 	return errs.WrapAs(errs.Failed, err, "end its exec sessions")
+}
+
+// freezeBetweenProbes makes the freeze wait for the end of a probe that runs just then. On a busy node probes take so long
+// that most freezes would meet one, and fail.
+func freezeBetweenProbes(r records.Record, req *engine.DumpRequest) {
+	ready := req.BeforeFreeze
+	if ready == nil || len(r.Spec.Pod.Probes.Commands) == 0 {
+		return
+	}
+	req.BeforeFreeze = func(ctx context.Context) error {
+		if err := ready(ctx); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(ctx, kube.ProbeTime)
+		defer cancel()
+		wait.Until(ctx, 5*time.Millisecond, func() bool { return len(kube.Sessions(r.Pid, r.Place.Cgroup)) == 0 })
+		return nil
+	}
 }
 
 // stopped is a stopped process with its descendants. It is nil for one that has gone.
