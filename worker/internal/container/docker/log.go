@@ -75,17 +75,18 @@ func copyFile(from, to string) error {
 // jsonLog remembers how much of the source's log, as received in the staging directory, was copied to the new
 // container.
 type jsonLog struct {
-	staged string
+	staged, log string
 	// head is the first line of the newest file that had one, which finds that file after a rotation. size is how much of
 	// it was copied.
 	head []byte
 	size int64
+	age  int // of that file's copy
 }
 
 // beginLog copies the log that is staged in a directory to a container that has not been started. log is that container's
 // newest file, or "" if it has none.
 func beginLog(staged, log string) (*jsonLog, error) {
-	l := &jsonLog{staged: staged}
+	l := &jsonLog{staged: staged, log: log}
 	if log == "" {
 		return l, nil
 	}
@@ -110,6 +111,7 @@ func beginLog(staged, log string) (*jsonLog, error) {
 		}
 		if head != nil {
 			l.head, l.size = head, size
+			l.age, _ = logAge(file)
 		}
 	}
 	return l, nil
@@ -154,13 +156,41 @@ func eachLineFrom(file string, at int64, f func([]byte) error) error {
 	return err
 }
 
+// firstLine returns nil if a file has no whole line, or cannot be read.
+func firstLine(file string) (first []byte) {
+	_ = eachLine(file, func(line []byte) error { first = line; return io.EOF })
+	return first
+}
+
+// correctOlder makes the container's files before l.head equal to the staged ones in older. If the source has rotated its
+// log during a round, beginLog has missed a file or got one twice, and dockerd reads nothing beyond a missing number.
+func (l *jsonLog) correctOlder(older []string) (err error) {
+	wanted := map[string]bool{}
+	for i, file := range older {
+		to := l.log + "." + strconv.Itoa(l.age+len(older)-i)
+		if filepath.Ext(file) == ".gz" {
+			to += ".gz"
+		}
+		if wanted[to] = true; !container.Exists(to) || !bytes.Equal(firstLine(file), firstLine(to)) {
+			err = cmp.Or(err, copyFile(file, to))
+		}
+	}
+	for _, file := range logFiles(filepath.Dir(l.log)) {
+		if age, _ := logAge(file); age > l.age && !wanted[file] {
+			err = cmp.Or(err, os.Remove(file))
+		}
+	}
+	return err
+}
+
 // replay writes the lines that have been staged since beginLog.
 func (l *jsonLog) replay(stdout, stderr io.Writer) error {
 	files, at := logFiles(l.staged), int64(0)
 	for i, file := range slices.Backward(files) {
-		same := false
-		_ = eachLine(file, func(line []byte) error { same = bytes.Equal(line, l.head); return io.EOF }) // it fails again below
-		if same {
+		if l.head != nil && bytes.Equal(firstLine(file), l.head) {
+			if err := l.correctOlder(files[:i]); err != nil {
+				return err
+			}
 			files, at = files[i:], l.size
 			break
 		}
