@@ -71,7 +71,10 @@ var aloneTests = testList{
 }
 
 // longTests run only as slices of the long tier, because each takes longer than a share of the rotation.
-var longTests = testList{"testenv/vm": {"TestPodsKeepTheirClassesAndLimits"}}
+var longTests = testList{
+	"testenv/vm":       {"TestPodsKeepTheirClassesAndLimits"},
+	"testenv/e2e/kube": {"TestADatabaseOnCSIVolumesIsDrainedUnderLoad"}, // it builds csi-provisioner
+}
 
 func (l testList) has(t hostTest) bool {
 	names, has := l[t.pkg]
