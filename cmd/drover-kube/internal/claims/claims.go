@@ -60,6 +60,8 @@ type Original struct {
 	Labels      map[string]string     `json:"labels,omitempty"`
 	Annotations map[string]string     `json:"annotations,omitempty"`
 	Owners      []meta.OwnerReference `json:"owners,omitempty"`
+	// Managers say who has set which field. Without them a server-side apply, such as Helm's, conflicts with drover-kube.
+	Managers []meta.ManagedFieldsEntry `json:"managers,omitempty"`
 	// Volume and Bytes are the name and the size of its volume. Policy is what that had before it was retained.
 	Volume string                             `json:"volume"`
 	Bytes  int64                              `json:"bytes"`
@@ -104,7 +106,7 @@ func (m Mounted) original() Original {
 	}
 	o := Original{
 		Name: c.Name, UID: c.UID, Labels: c.Labels, Annotations: maps.Clone(c.Annotations), Volume: m.Volume.Name, Policy: m.Volume.Spec.PersistentVolumeReclaimPolicy,
-		Bytes: m.Volume.Spec.Capacity.Storage().Value(),
+		Bytes: m.Volume.Spec.Capacity.Storage().Value(), Managers: c.ManagedFields,
 		// A pod that moves is deleted, and would take the claim along.
 		Owners: slices.DeleteFunc(slices.Clone(c.OwnerReferences), func(o meta.OwnerReference) bool { return o.Kind == "Pod" }),
 	}
@@ -149,8 +151,12 @@ func Marks(state State, n Note) map[string]any {
 // Unmarks returns the patch that makes a claim an ordinary one.
 func Unmarks(c *Claim) map[string]any {
 	patch := map[string]any{"labels": map[string]any{Label: nil}, "annotations": map[string]any{noteName: nil, pods.ReservesNote: nil}}
-	if owners := NoteOf(c).Original.Owners; len(owners) > 0 {
-		patch["ownerReferences"] = owners
+	o := NoteOf(c).Original
+	if len(o.Owners) > 0 && meta.GetControllerOf(c) == nil { // a StatefulSet that is scaled down has given it to its pod
+		patch["ownerReferences"] = o.Owners
+	}
+	if len(o.Managers) > 0 {
+		patch["managedFields"] = o.Managers
 	}
 	return patch
 }

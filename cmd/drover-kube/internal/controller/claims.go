@@ -7,6 +7,7 @@ import (
 	"time"
 
 	core "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
 	"drover/cmd/drover-kube/internal/claims"
@@ -76,7 +77,7 @@ func (c *Controller) tendClaims(ctx context.Context) {
 			}
 		}
 		for name, marked := range families {
-			if err := c.tend(ctx, name, marked); errs.KindOf(err) != errs.Conflict {
+			if err := c.tend(ctx, name, marked); errs.KindOf(err) != errs.Conflict && !apierrors.IsInvalid(err) && !apierrors.IsForbidden(err) {
 				c.failed(ctx, "look after claim "+name.String(), err)
 			} else if !warned[marked[0].UID] {
 				warned[marked[0].UID] = true
