@@ -79,7 +79,7 @@ var breakages = []breakage{
 	{"a tree that ended with an exit code has done its work", []edit{{proof, "t.Session.ExitCode != nil && *t.Session.ExitCode != 0", "false"}}, ""},
 	{"RECLAIM after probation", []edit{
 		{steps, "if ev == migration.EvReclaim && m.ProbationOver {", "if false {"},
-		{next, "proof.Code != \"\" && !m.ProbationOver", "proof.Code != \"\""}}, ""},
+		{next, "if dead && !m.ProbationOver &&", "if dead &&"}}, ""},
 	{"a restarted worker thaws a frozen tree that its keeper has lost", []edit{{takeup, "Program{Freeze, Fence, TellFailed}", "Program{Unfence, Thaw, TellFailed}"}}, ""},
 	{"a restarted worker gives back a tree that is held", []edit{{takeup,
 		"return s.takenUp(\"\", Program{TellFrozen})", "return s.takenUp(WhileCopying, join(resumeTree, Program{TellFailed}))"}}, ""},
