@@ -244,7 +244,7 @@ func (v *View) probation() []Action {
 		}
 		return append(append(acts, v.waitForProof("%s %s; look there whether %s runs: the source stays held", m.Target, says, m.Workload)...),
 			Action{Do: Wake, At: v.Now.Add(time.Second)}, Action{Do: Look, Role: migration.Target})
-	case !m.ProbationOver && !v.Target.Session.Alive && v.Target.Session.ExitCode == nil && !v.Stakes.Transient:
+	case !m.ProbationOver && !v.Target.Session.Alive && v.Target.Session.ExitCode == nil && !v.stakes.Transient:
 		return append(acts, v.wait(reason.New(reason.WaitsForDecision, "%s has ended on %s, and it is not known how: %s keeps its copy held, which may do the same work again",
 			m.Workload, m.Target, m.Source).WithCommand("decide with drover resolve %s", m.ID))...)
 	case !m.ProbationOver && v.Target.Session.Filling != nil && v.Target.Session.Filling.Unsynced:
@@ -341,7 +341,7 @@ func (v *View) goBack(proof reason.Reason) []Action {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
 			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}
-	if v.Stakes.Durable && v.Stakes.Relayed && (proof.Code != reason.NeverRan || len(m.With) > 0) {
+	if v.stakes.Durable && v.stakes.Relayed && (proof.Code != reason.NeverRan || len(m.With) > 0) {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; its relayed clients may have written to its volumes there: going back to %s loses that",
 			proof.Text, m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}

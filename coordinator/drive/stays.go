@@ -6,8 +6,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Stakes say when a tree that has ended in probation stays on the target, where its manager deals with the end.
-type Stakes struct {
+// stakes say when a tree that has ended in probation stays on the target, where its manager deals with the end.
+type stakes struct {
 	// Durable is the trait DurableAtVerdict: a RECLAIM would lose what the tree has acknowledged.
 	Durable bool
 	// Relayed says that clients reach the tree as soon as it runs. Others wait until the record says RELEASED.
@@ -16,12 +16,12 @@ type Stakes struct {
 	Transient bool
 }
 
-func stakesOf(w record.Workload) Stakes {
+func stakesOf(w record.Workload) stakes {
 	t := w.Spec.Traits()
-	return Stakes{Durable: t.DurableAtVerdict, Relayed: w.Spec.Relays(), Transient: t.Transient}
+	return stakes{Durable: t.DurableAtVerdict, Relayed: w.Spec.Relays(), Transient: t.Transient}
 }
 
 // keepsWrites reports whether the workload stays on the target even if its tree is dead there.
 func (v *View) keepsWrites() bool {
-	return v.Stakes.Durable && (v.Migration.Phase == migration.Released || v.Target.step() == workerapi.StepReleased)
+	return v.stakes.Durable && (v.Migration.Phase == migration.Released || v.Target.step() == workerapi.StepReleased)
 }

@@ -16,10 +16,10 @@ func TestAPodThatMayHaveAcknowledgedWritesIsNotReclaimed(t *testing.T) {
 	killed := Side{Known: true, Session: workerapi.SessionState{Step: workerapi.StepReleased, ExitSignal: 9}}
 	neverRan := Side{Known: true, Session: workerapi.SessionState{Step: workerapi.StepFailed, NeverRan: true}}
 	vanished := Side{Known: true, Asked: t0.Add(time.Minute), Session: workerapi.SessionState{Step: workerapi.StepReleased}}
-	durable, relayed := Stakes{Durable: true}, Stakes{Durable: true, Relayed: true}
+	durable, relayed := stakes{Durable: true}, stakes{Durable: true, Relayed: true}
 	for name, c := range map[string]struct {
 		phase  migration.Phase
-		stakes Stakes
+		stakes stakes
 		target Side
 		want   string
 	}{
@@ -29,12 +29,12 @@ func TestAPodThatMayHaveAcknowledgedWritesIsNotReclaimed(t *testing.T) {
 		"rebooted before any client":    {migration.Committed, durable, rebooted, "goes back"},
 		"rebooted with relayed clients": {migration.Committed, relayed, rebooted, "waits"},
 		"relayed, but it never ran":     {migration.Committed, relayed, neverRan, "goes back"},
-		"killed without a claim":        {migration.Released, Stakes{Transient: true}, killed, "goes back"},
-		"a pod's unknown end":           {migration.Released, Stakes{Transient: true}, vanished, "stays"},
-		"another's unknown end":         {migration.Released, Stakes{}, vanished, "waits"},
+		"killed without a claim":        {migration.Released, stakes{Transient: true}, killed, "goes back"},
+		"a pod's unknown end":           {migration.Released, stakes{Transient: true}, vanished, "stays"},
+		"another's unknown end":         {migration.Released, stakes{}, vanished, "waits"},
 	} {
 		v, got := view(c.phase), ""
-		v.Stakes, v.Target, v.Source.Known, v.Now = c.stakes, c.target, true, t0.Add(time.Minute)
+		v.stakes, v.Target, v.Source.Known, v.Now = c.stakes, c.target, true, t0.Add(time.Minute)
 		for _, a := range Next(v) {
 			step, _ := a.Change.(record.Step)
 			switch note, _ := a.Change.(record.Note); {

@@ -19,7 +19,7 @@ type View struct {
 	Now       time.Time
 	Ahead     *Turn // the turn to wait for before the freeze, or nil
 	Mates     Mates
-	Stakes    Stakes
+	stakes    stakes
 }
 
 // Side is the driver's knowledge of one host's session.
@@ -56,7 +56,7 @@ func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) 
 	m := v.Migration
 	w := s.Workloads[m.Workload]
 	v.Epoch, v.Shared, v.Now = w.Epoch, w.Spec.Shared(), now
-	v.Mates, v.Stakes = otherMembersOf(s, m), stakesOf(w)
+	v.Mates, v.stakes = otherMembersOf(s, m), stakesOf(w)
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
 		side, host := v.side(role), m.Host(role)
 		_, in := s.Hosts[host]
