@@ -78,7 +78,7 @@ func (s show) drain(ctx context.Context) error {
 	if err := s.commands(ctx, "kubectl drain alpha --ignore-daemonsets --timeout 10m"); err != nil {
 		return err
 	}
-	s.out.step("alpha is empty; wait until the pod has its name back")
+	s.out.step("alpha is empty; check that the move is over")
 	return s.lab.Await(ctx, `kubectl wait --for delete pods -l drover.dev/role --timeout 5s
 		[ "$(kubectl get pods -o name -l '!drover.dev/role')" = pod/db-0 ]; kubectl wait --for condition=Ready pod/db-0`)
 }
