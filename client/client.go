@@ -1,7 +1,7 @@
 // Package client lets a Go program use a drover cluster. It reads the operator's configuration, finds a coordinator
 // that knows the leader, and watches across elections. The command line and the views are built on it.
 //
-// Start with Dial. The calls are those of api.Calls; docs/client.md shows a program in another module.
+// Start with Dial. The calls are those of api.Calls; docs/reference.md shows a program in another module.
 package client
 
 import (

@@ -59,7 +59,7 @@ verify_points_every: 24h
 verify_points_share: 10
 
 # File with the endpoints and keys of the buckets that drover protect --offsite names. Only root may read it. See
-# docs/offsite.md.
+# docs/restore-points.md.
 offsite_credentials: /etc/drover/offsite.yaml
 
 # CPU limit for copying running trees, in percent of all CPUs. It counts the worker's CPU time for all outgoing moves

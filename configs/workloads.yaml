@@ -1,4 +1,4 @@
-# Definitions of workloads, for drover apply. docs/definitions.md lists every key.
+# Definitions of workloads, for drover apply. docs/services.md lists every key.
 
 groups:
   - name: front

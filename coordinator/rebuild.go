@@ -67,7 +67,7 @@ type rebuild struct {
 	stale bool
 }
 
-// Rebuild makes a stopped coordinator the only one of a cluster that has lost its majority (docs/sites.md), or whose only
+// Rebuild makes a stopped coordinator the only one of a cluster that has lost its majority (docs/recovery.md), or whose only
 // coordinator has an old copy of its directory. It checks everything, fences the other coordinators, asks the hosts what
 // they have done, and only then writes the record. If it fails on the way it can be repeated.
 func Rebuild(ctx context.Context, cfg Config, o RebuildOptions) (report RebuildReport, err error) {

@@ -20,13 +20,13 @@ var pageAdopt = page{
 
 Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
---all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach. See docs/discovery.md.
+--all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach. See docs/services.md.
 
-NAME alone adopts the compose project of that name, on whichever host runs it. Its containers become the set NAME, with --fallback cold, and those that start later join by themselves. --address goes to one that publishes a port. See docs/compose.md.
+NAME alone adopts the compose project of that name, on whichever host runs it. Its containers become the set NAME, with --fallback cold, and those that start later join by themselves. --address goes to one that publishes a port. See docs/containers.md.
 
 Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by supervisord, runit or s6, which would start a second copy after a move.
 
-A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name; drover prepare installs it there. Its timers, cron entries, settings and scripts follow it; see docs/jobs.md. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/services.md.
+A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name; drover prepare installs it there. Its timers, cron entries, settings and scripts follow it; see docs/systemd.md. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/systemd.md.
 
 A container of root's docker or podman moves with its image, writable layer and named volumes, and keeps its name. Under docker it gets a new ID. See docs/containers.md.
 

@@ -21,7 +21,7 @@ var pageApply = page{
 	short: "create and update workloads from a file, or run a plan of migrations",
 	long: `Reads a YAML file, or standard input for "-". It holds either definitions of workloads or a plan of migrations. Unknown keys and invalid values are reported with their line before anything is changed. Write durations as 300ms or 5m, and sizes as 100MB.
 
-Definitions use the flags of drover run, adopt and protect as keys. drover show --yaml writes them, and docs/definitions.md lists the keys.
+Definitions use the flags of drover run, adopt and protect as keys. drover show --yaml writes them, and docs/services.md lists the keys.
 
     groups:
       - {name: front, apart: host, moving: 1}

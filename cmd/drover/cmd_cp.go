@@ -25,7 +25,7 @@ var pageCp = page{
 
 If DESTINATION is a directory, SOURCE is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR. A file is replaced whole or not at all. A local DESTINATION that is a symbolic link is followed only if it ends with a slash.
 
-In the workload, files are read and written as the tree's user, or as --user. A workload that is moving is refused. See docs/exec.md.`,
+In the workload, files are read and written as the tree's user, or as --user. A workload that is moving is refused. See docs/services.md.`,
 	example: `drover cp nginx.conf web:/etc/nginx/
 drover cp db:/var/log/postgresql ./logs
 drover cp --user root site/. web:/srv/www

@@ -25,7 +25,7 @@ The doctor looks at each service without adopting or pausing it. MOVES says how 
   no       no host would take it
   unknown  the doctor could not look, or has not finished
 
-NAME is the workload that drover adopt --all would make of it, and WITH has those that must stay on one host with it. The doctor's objections and warnings follow the table. See docs/discovery.md.`,
+NAME is the workload that drover adopt --all would make of it, and WITH has those that must stay on one host with it. The doctor's objections and warnings follow the table. See docs/services.md.`,
 	example: `drover discover
 drover discover alpha --own`,
 	exits: exits{

@@ -24,7 +24,7 @@ var pageExec = page{
 
 drover exits with COMMAND's exit code: 128 plus the signal's number if one ended it, 126 if it cannot be executed, and 127 if it is not found. The codes below apply if drover itself prints an error. --json changes only those errors.
 
-COMMAND and all that it has started end when it exits, when drover is interrupted or loses its connection, and when the workload ends or begins to move. See docs/exec.md.`,
+COMMAND and all that it has started end when it exits, when drover is interrupted or loses its connection, and when the workload ends or begins to move. See docs/services.md.`,
 	example: `drover exec web -- nginx -t
 drover exec -t web -- top
 drover exec -i --user postgres db -- psql -h 127.0.0.1 shop < dump.sql`,

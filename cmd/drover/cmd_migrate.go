@@ -22,9 +22,9 @@ The command shows progress, and then the measured pause. --verbose adds tables o
 
 ctrl-C offers to abort and waits for the rollback; without a terminal it aborts at once. A second ctrl-C exits, and the cluster finishes on its own.
 
-Workloads that talk over loopback or share an address have to stay on one host. --with moves them as a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains and recoveries keep them together. The doctor refuses a move that would part such workloads, unless you give --alone. WORKLOAD may be the name of a set, and a set can move cold. See docs/sets.md.
+Workloads that talk over loopback or share an address have to stay on one host. --with moves them as a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains and recoveries keep them together. The doctor refuses a move that would part such workloads, unless you give --alone. WORKLOAD may be the name of a set, and a set can move cold. See docs/moves.md.
 
---mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --mode auto does so if the doctor refuses a live move. See docs/cold-moves.md.
+--mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --mode auto does so if the doctor refuses a live move. See docs/moves.md.
 
 --policy sets defaults for other flags:
 

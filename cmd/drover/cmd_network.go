@@ -35,7 +35,7 @@ Without --announce, only workloads and the workers' hosts reach the range. Other
 
 With --announce, clients use the addresses themselves. table puts a workload's address into a routing table of its host, for BIRD or FRR to export. hook runs the announce_hook of the host's worker, which tells a provider.
 
-Repeating the command changes nothing. See docs/routed-networks.md.`,
+Repeating the command changes nothing. See docs/network.md.`,
 		example: `drover network add inner 172.16.128.0/20
 drover network add dc 192.0.2.0/24 --announce table`,
 		exits: exits{errs.Conflict: "the name or a part of the range is in use", errs.Refused: "a host's link is too narrow for --mtu"},

@@ -19,7 +19,7 @@ var (
 
 Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.
 
---all is the way out of drover. It releases every adopted workload, and lists the files that moves have set aside. It also ends their protection, which deletes their restore points, and has each host add its services' addresses at boot. A workload that cannot be released stays as it is, and so does its set. See docs/leaving.md.`,
+--all is the way out of drover. It releases every adopted workload, and lists the files that moves have set aside. It also ends their protection, which deletes their restore points, and has each host add its services' addresses at boot. A workload that cannot be released stays as it is, and so does its set. See docs/operations.md.`,
 		example: `drover release db
 drover release --all --dry-run
 drover release --all`,

@@ -29,7 +29,7 @@ io_uring is disabled (ENOSYS), because a process that uses it cannot move. Progr
 
 Output goes to files on the host; see drover logs. The tree survives a restart of the worker, and its exit status is recorded. A command that ends within 0.1 s is shown as exited; that is no failure of drover run.
 
-The tree sees the file systems of its current host, or only --rootfs if given. Its /tmp is private, in memory, and moves with it. Data that it writes belongs in volumes; mark a volume :shared if all hosts already see the same files. See docs/volumes.md.
+The tree sees the file systems of its current host, or only --rootfs if given. Its /tmp is private, in memory, and moves with it. Data that it writes belongs in volumes; mark a volume :shared if all hosts already see the same files. See docs/files.md.
 
 Programs, libraries and --rootfs are copied to a target where they differ. An OCI image as --rootfs supplies defaults for the command, user, environment and working directory. See docs/files.md.
 

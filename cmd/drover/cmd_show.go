@@ -25,7 +25,7 @@ var pageShow = page{
   migration  phases, rounds, blackout and the doctor's findings
   plan       the state of each move
 
-Anything that is waiting, refused or unhealthy comes with a reason and a next step. See docs/reasons.md.
+Anything that is waiting, refused or unhealthy comes with a reason and a next step. See docs/troubleshooting.md.
 
 --yaml prints a workload's definition for drover apply, without the values of its environment.
 

@@ -29,12 +29,14 @@ import (
 // TestDocuments holds that what the documents take from the code is what the code says. `go generate ./cmd/drover` rewrites it.
 func TestDocuments(t *testing.T) {
 	for file, parts := range map[string]map[string]string{
-		"cli.md":                {"verbs": verbsDoc(), "exit-codes": exitsDoc()},
-		"internals/protocol.md": {"diagram": diagramDoc(), "table": tableDoc(), "programs": programsDoc()},
-		"workloads.md":          {"final-states": finalStatesDoc()},
-		"security.md":           {"routes": routesDoc()},
-		"reasons.md":            {"codes": codesDoc()},
-		"configuration.md":      {"worker": sampleDoc(t, "worker"), "coordinator": sampleDoc(t, "coordinator"), "client": sampleDoc(t, "client")},
+		"architecture.md":    {"diagram": diagramDoc(), "table": tableDoc(), "programs": programsDoc()},
+		"services.md":        {"final-states": finalStatesDoc()},
+		"security.md":        {"routes": routesDoc()},
+		"troubleshooting.md": {"codes": codesDoc()},
+		"reference.md": {
+			"verbs": verbsDoc(), "exit-codes": exitsDoc(),
+			"worker": sampleDoc(t, "worker"), "coordinator": sampleDoc(t, "coordinator"), "client": sampleDoc(t, "client"),
+		},
 	} {
 		t.Run(file, func(t *testing.T) { holds(t, filepath.Join("..", "..", "docs", file), parts) })
 	}

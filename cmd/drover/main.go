@@ -4,7 +4,7 @@
 // tree, and the operator's commands, which call a coordinator over SSH. Commands make no decisions about a migration;
 // the coordinators do.
 //
-// Each command has a file cmd_*.go. app.go holds the shared state, and help.go generates `drover help` and docs/cli.md.
+// Each command has a file cmd_*.go. app.go holds the shared state, and help.go generates `drover help` and docs/reference.md.
 // The package client reaches the cluster, and internal/render formats the output.
 package main
 

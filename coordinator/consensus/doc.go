@@ -10,5 +10,5 @@
 // start copies the values into a new file.
 //
 // The library has faults that lose entries or stop replication. transport.go, incoming.go, lead.go and guardedlog.go
-// guard against them, and docs/internals/protocol.md lists them.
+// guard against them, and docs/architecture.md lists them.
 package consensus

@@ -2,7 +2,7 @@
 //
 // A Bed is a set of hosts on one Ethernet segment. A Host has its own mount, pid, uts, ipc, network and cgroup
 // namespaces, a writable layer over the shared root file system, and a cgroup v2 subtree. Its pid 1 is a minimal reaper
-// or systemd (Options.Systemd). docs/internals/hosts.md lists how it differs from a real Debian host. A Link is a
+// or systemd (Options.Systemd). docs/testing.md lists how it differs from a real Debian host. A Link is a
 // host's network connection, which can be slowed, cut and healed.
 //
 // The hosts die with the process that created the bed, however it exits. The next NewBed or Sweep removes the remaining

@@ -109,14 +109,14 @@ var elsewhere = map[string]string{
 	"drover dev &":                                                               "testenv/e2e/programs, dev_test.go", "export DROVER_CONFIG=/var/tmp/drover-dev/client.yaml": "testenv/e2e/programs, dev_test.go",
 }
 
-// examples returns those of docs/cli.md.
+// examples returns those of docs/reference.md.
 func examples(t *testing.T) (all []string) {
 	t.Helper()
 	root, err := rootfs.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(root, "docs", "cli.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "reference.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func examples(t *testing.T) (all []string) {
 	return all
 }
 
-// TestTheExamplesRunAsPrinted runs the examples of docs/cli.md, and so of the help, one after the other.
+// TestTheExamplesRunAsPrinted runs the examples of docs/reference.md, and so of the help, one after the other.
 func TestTheExamplesRunAsPrinted(t *testing.T) {
 	c := fixture.New(t, cluster.Options{Coordinators: []string{"c1", "c2", "c3"}, Workers: []string{"alpha", "beta", "gamma"}, With: []string{"jq"}})
 	f, err := os.Open("testdata/examples.txt")
@@ -148,7 +148,7 @@ func TestTheExamplesRunAsPrinted(t *testing.T) {
 		case where == "#" || script == "":
 		case where == "" || where == "~" || where[0] <= '9':
 			if !slices.Contains(printed, script) {
-				t.Errorf("docs/cli.md does not have %s", script)
+				t.Errorf("docs/reference.md does not have %s", script)
 			}
 			tried[script] = true
 			if code, allowed := strings.CutSuffix(where, "?"); allowed {
@@ -174,7 +174,7 @@ func TestTheExamplesRunAsPrinted(t *testing.T) {
 	}
 	for line := range elsewhere {
 		if !slices.Contains(printed, line) {
-			t.Errorf("docs/cli.md does not have %s", line)
+			t.Errorf("docs/reference.md does not have %s", line)
 		}
 	}
 }

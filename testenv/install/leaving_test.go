@@ -11,7 +11,7 @@ import (
 	"drover/testenv/patchday"
 )
 
-// TestTheManualLeadsOutOfDrover follows docs/leaving.md, with a site that has moved and is protected.
+// TestTheManualLeadsOutOfDrover follows docs/operations.md, with a site that has moved and is protected.
 func TestTheManualLeadsOutOfDrover(t *testing.T) {
 	hosts := bareHostsWith(t, []string{"docker"}, "alpha", "beta", "gamma")
 	alpha, beta, gamma := hosts["alpha"], hosts["beta"], hosts["gamma"]
@@ -35,7 +35,7 @@ drover protect nap-beta --every 1m --to gamma; drover protect nap-gamma --every 
 	p.fails(beta, "apt-get remove -y drover", "postgresql-17-main would not start at boot", "nap-beta would not", "address 10.0.0.50/24", "drover release --all")
 
 	// What runs on a host that is down stays, and holds up nothing else.
-	steps := hosttest.Commands(t, "leaving.md", "Handing everything back")
+	steps := hosttest.Commands(t, "operations.md", "Handing everything back")
 	dryRun, release, _ := strings.Cut(steps[0], "\n")
 	const pids = "systemctl show -P MainPID nginx shop redis-server postgresql@17-main; docker inspect -f '{{.State.Pid}}' nap-beta"
 	before := shell(t, beta, pids)

@@ -410,7 +410,7 @@ func (w *world) protection() {
 	wl.Protection = &api.Protection{Every: []time.Duration{time.Second, 5 * time.Second}[w.draw(2)], Copies: 1 + w.draw(2)}
 	w.state.Workloads[name] = wl
 	w.protected, w.lines = true, []line{{parent: -1}}
-	for _, h := range w.hosts { // docs/services.md: the old host does not start a protected service
+	for _, h := range w.hosts { // docs/systemd.md: the old host does not start a protected service
 		h.armed, h.masked = false, true
 	}
 	w.hosts[0].place.tree.service = false

@@ -67,7 +67,7 @@ func (w *world) wait(d time.Duration) {
 	}
 }
 
-// burn takes a host for good, with its disk. It may not have a part in a migration: docs/internals/protocol.md says
+// burn takes a host for good, with its disk. It may not have a part in a migration: docs/architecture.md says
 // what becomes of those.
 func (in *injector) burn(h *host) {
 	w := in.w

@@ -35,7 +35,7 @@ func (w *world) operatorRestores() {
 		}
 	}
 	if wl.Life != record.Started { // else the record refuses
-		for _, other := range w.hosts { // docs/services.md: who restores an adopted workload elsewhere masks its service first
+		for _, other := range w.hosts { // docs/systemd.md: who restores an adopted workload elsewhere masks its service first
 			other.armed, other.masked = false, true
 		}
 	}

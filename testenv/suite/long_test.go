@@ -99,13 +99,13 @@ func TestAnInterruptedSliceEndsWithItsChildrenAndStaysDue(t *testing.T) {
 // A slice may not run for weeks, so a renamed test or flag has to be noticed here.
 func TestEachSliceNamesTestsAndFlagsThatExistAndIsInTheManual(t *testing.T) {
 	packages, _, _ := project(t)
-	manual, err := os.ReadFile("docs/internals/testing.md")
+	manual, err := os.ReadFile("docs/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, g := range groups {
 		if !strings.Contains(string(manual), "`"+g.name+"`") {
-			t.Errorf("docs/internals/testing.md does not describe %s", g.name)
+			t.Errorf("docs/testing.md does not describe %s", g.name)
 		}
 		for _, c := range g.commands {
 			if args, is := strings.CutPrefix(c.line, goTest); is {

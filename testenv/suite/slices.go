@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// group is a name in the long tier, with its commands. docs/internals/testing.md says what each group shows.
+// group is a name in the long tier, with its commands. docs/testing.md says what each group shows.
 type group struct {
 	name     string
 	commands []command

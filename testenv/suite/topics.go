@@ -35,7 +35,7 @@ var topics = []topic{
 	newTopic(`doctor|/reason/|/health/|/status/`, `doctor|e2e/reasons/|cannot`),
 	newTopic(`compat|/record/|release|/api/`, `upgrade|release`),
 	newTopic(`^views/|/web/|metrics`, `e2e/watching/`),
-	newTopic(`^packaging/|^configs/|^docs/(operations|recovery|cli)\.md`, `^testenv/install/`),
+	newTopic(`^packaging/|^configs/|^docs/(operations|recovery|reference)\.md`, `^testenv/install/`),
 }
 
 // concerns reports whether a change of the file is a reason to run the test.

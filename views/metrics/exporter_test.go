@@ -71,14 +71,14 @@ func TestLabelsAreEscapedAndSeriesUnique(t *testing.T) {
 }
 
 func TestTheManualNamesEveryMetricAndAlert(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/watching.md")
+	manual, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	text, _ := New(viewstest.Only(viewstest.New(4, "")).Snapshot, slog.Default()).Scrape(t.Context())
 	for _, name := range regexp.MustCompile(`(?:TYPE drover_|alert: )(\w+)`).FindAllStringSubmatch(string(text)+Rules, -1) {
 		if !strings.Contains(string(manual), "`"+name[1]+"`") {
-			t.Errorf("docs/watching.md lacks %s", name[1])
+			t.Errorf("docs/operations.md lacks %s", name[1])
 		}
 	}
 }

@@ -77,7 +77,7 @@ func findSubject(s *record.State, text string) (api.Subject, error) {
 			WithNext("use one of %s", strings.Join(kinds, ", "))
 	}
 	return api.Subject{}, errs.New(errs.NotFound, "nothing is called %.100q", text).
-		WithNext("drover top lists the names, and docs/reasons.md the codes")
+		WithNext("drover top lists the names, and docs/troubleshooting.md the codes")
 }
 
 // explainer builds an explanation. It has a method for each kind, which adds a subject's causes and returns its state.

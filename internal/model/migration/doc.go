@@ -2,6 +2,6 @@
 // transition table.
 //
 // Start with Table, which the coordinator's state machine, the simulator and the diagram in
-// docs/internals/protocol.md all use.
+// docs/architecture.md all use.
 // The package does no I/O, reads no clock and starts no goroutine.
 package migration

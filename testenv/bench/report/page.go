@@ -100,7 +100,7 @@ func links(b *strings.Builder, all []Link) {
 		if l.Delay > 0 {
 			delay = millisText(float64(l.Delay))
 		}
-		by := "a relay (docs/internals/testing.md)"
+		by := "a relay (docs/testing.md)"
 		switch {
 		case !l.Shaped:
 			by = "nothing: a plain veth"

@@ -36,7 +36,7 @@ var (
 	midStart    = []boundary{{role: dst, op: rules.Start, within: 100 * time.Millisecond}}
 )
 
-// coldMatrix is matrix for cold moves. Outcomes follow docs/cold-moves.md#failures.
+// coldMatrix is matrix for cold moves. Outcomes follow docs/moves.md#failures.
 var coldMatrix = []row{
 	{theLeader, "", killed, join(coldRunning[1:], coldStopped[:1], coldHeld, coldTrial[:1], coldServes[2:4], coldLeaves[:2]), there},
 	{theLeader, "", killed, coldUndoSrc[:1], here},

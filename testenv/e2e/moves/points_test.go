@@ -97,7 +97,7 @@ const (
 	withHost ending = "lost with its host"
 	// rescued: all of it had been sent, and the target holds it, or will not in time.
 	rescued ending = "target, or lost with its host"
-	// documented: a CRIU that is killed in the middle of a dump, not at its hold, may take the tree along (docs/internals/protocol.md).
+	// documented: a CRIU that is killed in the middle of a dump, not at its hold, may take the tree along (docs/architecture.md).
 	documented ending = "either, or ended by a killed dump"
 )
 
@@ -168,7 +168,7 @@ type row struct {
 	ends ending
 }
 
-// matrix lists who is struck by what and where, and the outcome. Outcomes follow docs/internals/protocol.md#failures.
+// matrix lists who is struck by what and where, and the outcome. Outcomes follow docs/architecture.md#failures.
 // A row says either where a race or a deadline, not the protocol, decides.
 var matrix = []row{
 	{theLeader, "", killed, join(copies[1:], freezing[:1], sourceHold[:1], staged[1:2], targetHold[2:], decidedDst, decidedSrc[:1], ran[1:], confirmSrc[:2], confirmDst[:1]), there},

@@ -39,7 +39,7 @@ func (h hop) String() string {
 }
 
 // strikes are what a hop may meet. Hosts do not die in it: the other trees that they carry would die with them. Nor is a source's CRIU killed:
-// in the middle of a dump that may end a tree (docs/internals/protocol.md).
+// in the middle of a dump that may end a tree (docs/architecture.md).
 var strikes = []hop{
 	{}, // nothing
 	{who: theWorker, role: src, what: killed}, {who: theWorker, role: dst, what: killed}, {who: theWorker, role: src, what: stopped}, {who: theWorker, role: dst, what: stopped},

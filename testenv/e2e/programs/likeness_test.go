@@ -28,7 +28,7 @@ var (
 	stateSeed  = flag.Uint64("state-seed", 0, "the seed of the first drawn one; 0 follows from "+testseed.SeedEnv)
 )
 
-// reset lists the differences that a move may make, each with words of its row in docs/state.md.
+// reset lists the differences that a move may make, each with words of its row in docs/moves.md.
 var reset = []struct {
 	difference *regexp.Regexp
 	row        string
@@ -44,13 +44,13 @@ var reset = []struct {
 }
 
 func TestWhatMayDifferIsInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/state.md")
+	page, err := os.ReadFile("../../../docs/moves.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range reset {
 		if !regexp.MustCompile(`(?m)^\|[^|]*` + regexp.QuoteMeta(r.row) + `[^|]*\| reset \|`).Match(page) {
-			t.Errorf("docs/state.md does not say that %q is reset", r.row)
+			t.Errorf("docs/moves.md does not say that %q is reset", r.row)
 		}
 	}
 }

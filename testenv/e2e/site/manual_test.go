@@ -57,7 +57,7 @@ func TestTheManualLeadsASiteToABareHost(t *testing.T) {
 	t.Log("the old host goes for good, drover is left, and the new host reboots")
 	fixture.Check(t, s.Old.Kill(t.Context()))
 	s.AwaitSilent(t, "old")
-	s.typeIn(t, hosttest.Commands(t, "leaving.md", "Handing everything back")[0])
+	s.typeIn(t, hosttest.Commands(t, "operations.md", "Handing everything back")[0])
 	s.reboot(t, s.New)
 	want := answer{Version: 2, Greeting: "two", Orders: orders, Cached: orders, Certificate: "shop-new"}
 	if got := s.awaitAnswer(t, ""); got != want {

@@ -32,7 +32,7 @@ func TestABareHostIsPreparedForASite(t *testing.T) {
 
 	fixture.Sh(t, s.New.Host, "mkdir /opt/shop; echo mine >/opt/shop/README")
 	fixture.Sh(t, s.Old.Host, "echo theirs >/opt/shop/README")
-	s.typeIn(t, hosttest.Commands(t, "prepare.md", "A new host")[0])
+	s.typeIn(t, hosttest.Commands(t, "systemd.md", "A new host")[0])
 	s.startsNothing(t)
 	const alike = "id postgres; id redis; id shop; locale -a; stat -c '%a %U %G' /etc/default/shop /etc/ssl/private; systemctl cat shop"
 	if got, want := fixture.Sh(t, s.New.Host, alike), fixture.Sh(t, s.Old.Host, alike); got != want {

@@ -18,7 +18,7 @@ var pythonModuleNames = []string{
 	"test_poll", "test_select", "test_os", "test_time", "test_epoll", "test_mmap", "test_sqlite3", "test_tempfile",
 }
 
-// knownFailures lists the tests that notice what docs/state.md says of a move, with the words of that failure. The
+// knownFailures lists the tests that notice what docs/moves.md says of a move, with the words of that failure. The
 // summary counts them, but they do not fail the run.
 var knownFailures = []struct{ test, words, cause string }{
 	{`TestEPoll\.test_control_and_wait$`, `self\.assertFalse\(events\)`, "edges of epoll are reported once more"},

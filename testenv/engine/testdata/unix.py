@@ -48,7 +48,7 @@ for n in range(120):
 kept = [one for one in kept if one[0].fileno() >= 0]
 for s, _, _ in kept:
     s.setblocking(chance.random() < 0.5)
-    s.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)  # a dump would reset it too, as docs/state.md says
+    s.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)  # a dump would reset it too, as docs/moves.md says
 child = os.fork()
 for s, owner, _ in kept:  # 0 is the child, 1 the parent, and 2 both
     if owner == (not child):

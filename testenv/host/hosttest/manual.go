@@ -11,7 +11,7 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// Commands returns the commands that a page of docs/ has below a heading of the second level: each block of them, without
+// Commands returns the commands that a page of docs/ has between a heading and the next: each block of them, without
 // its indentation.
 func Commands(t testing.TB, page, heading string) (blocks []string) {
 	t.Helper()
@@ -23,8 +23,8 @@ func Commands(t testing.TB, page, heading string) (blocks []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	_, section, _ := strings.Cut(string(text), "## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
 	for paragraph := range strings.SplitSeq(strings.Trim(section, "\n"), "\n\n") {
 		if strings.HasPrefix(paragraph, "    ") {
 			blocks = append(blocks, strings.ReplaceAll(paragraph[4:], "\n    ", "\n"))

@@ -1,5 +1,5 @@
 // Package definition describes workloads and groups in a YAML file, and makes a cluster match such a file. The format is
-// in docs/definitions.md.
+// in docs/services.md.
 //
 // Start with Read and Plan. Write is the reverse of Read.
 package definition

@@ -1,5 +1,5 @@
 // Package kernel finds what this host's kernel lacks, for the host's facts. It decides nothing: the code that uses a
-// feature has its own fallback or refusal. docs/kernels.md has the whole table. Start with Lacks.
+// feature has its own fallback or refusal. docs/operations.md has the whole table. Start with Lacks.
 package kernel
 
 import (

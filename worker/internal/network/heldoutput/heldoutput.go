@@ -1,4 +1,4 @@
-// Package heldoutput delays the packets of a network namespace until a restore point covers them (docs/failover.md#held-output).
+// Package heldoutput delays the packets of a network namespace until a restore point covers them (docs/restore-points.md#held-output).
 //
 // nftables rules send the packets to netfilter queues, which a Buffer reads. The rules outlive the process: with no
 // reader, nothing leaves the namespace until the next Open or Remove.

@@ -1,5 +1,5 @@
 // Package queue keeps the packets for an address in a shared segment during a move's blackout, and passes them on
-// (docs/internals/protocol.md#queued-packets).
+// (docs/architecture.md#queued-packets).
 //
 // Rules ahead of the fence send the packets to a netfilter queue. A Queue copies each one and has the kernel drop it, so
 // no packet ever goes on from there. The copies enter a network again as frames on the address's link, ahead of any fence

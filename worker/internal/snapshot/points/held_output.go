@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// HeldOutput is the output of a tree whose packets wait for its points (docs/failover.md#held-output).
+// HeldOutput is the output of a tree whose packets wait for its points (docs/restore-points.md#held-output).
 type HeldOutput struct {
 	Release func()          // sends the packets that the point covers
 	Waiting <-chan struct{} // has a token when later packets wait

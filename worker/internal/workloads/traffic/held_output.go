@@ -20,7 +20,7 @@ type Outputs struct {
 	held registry.Table[heldOutput]
 }
 
-// heldOutput is the state of a workload whose packets wait for restore points (docs/failover.md#held-output).
+// heldOutput is the state of a workload whose packets wait for restore points (docs/restore-points.md#held-output).
 type heldOutput struct {
 	mu       sync.Mutex
 	wanted   bool               // by the last order
