@@ -22,12 +22,12 @@ type Client struct {
 // Migrate holds the defaults of `drover migrate` and `drover drain`. Flags override them.
 type Migrate struct {
 	Policy      string        `yaml:"policy" words:"gentle,fast,must-move" help:"gentle, fast or must-move; sets the defaults of other keys"`
-	Downtime    time.Duration `yaml:"downtime" help:"blackout budget; the tree is frozen once the prediction fits it"`
+	Downtime    time.Duration `yaml:"downtime" help:"the pause to aim for; the service is frozen once the prediction fits it"`
 	MaxRounds   int           `yaml:"max_rounds" help:"maximum number of rounds (default: set by the policy)"`
 	Probation   time.Duration `yaml:"probation" help:"how long the source is held after the release"`
 	Deadline    time.Duration `yaml:"deadline" help:"roll back if no verdict comes within this time"`
 	Bandwidth   Size          `yaml:"bandwidth" help:"bytes per second on the wire (default: set by the policy)"`
-	Fill        string        `yaml:"fill" words:",held,running" help:"fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)"`
+	Fill        string        `yaml:"fill" words:",held,running" help:"fill in memory before the service runs (held) or while it runs (running) (default: chosen by size)"`
 	Compression string        `yaml:"compression" words:",none,s2,zstd" help:"none, s2 or zstd (default: adapt to the link and the CPUs)"`
 	Tracker     string        `yaml:"tracker" words:",wp,softdirty,hash" help:"wp, softdirty or hash (default: the best available)"`
 }

@@ -17,21 +17,21 @@ type Worker struct {
 	Name            string        `yaml:"name" help:"name in the cluster (default: the host name)"`
 	Listen          string        `yaml:"listen" help:"address to listen on"`
 	Advertise       string        `yaml:"advertise" port:"7202" help:"host:port where other members reach this worker (default: the host name and the listen port)"`
-	StateDir        string        `yaml:"state_dir" help:"persistent directory for the journal, workload records, output and identity"`
+	StateDir        string        `yaml:"state_dir" help:"persistent directory for the journal, service records, output and identity"`
 	RunDir          string        `yaml:"run_dir" help:"directory for sockets and in-memory images; cleared at reboot"`
 	Coordinators    []string      `yaml:"coordinators" port:"7201" help:"host:port of each coordinator"`
 	CRIU            string        `yaml:"criu" help:"path of criu (default: search PATH)"`
-	MemoryLimit     Size          `yaml:"memory_limit" help:"total memory for incoming trees (default: all free memory)"`
-	StoreMemory     Size          `yaml:"store_memory" help:"total memory for the received pages of incoming trees (default: all free memory)"`
-	KeepStore       time.Duration `yaml:"keep_store" help:"how long to cache the memory of a workload that moved away or failed to move here; 0 disables the cache"`
+	MemoryLimit     Size          `yaml:"memory_limit" help:"total memory for incoming services (default: all free memory)"`
+	StoreMemory     Size          `yaml:"store_memory" help:"total memory for the received pages of incoming services (default: all free memory)"`
+	KeepStore       time.Duration `yaml:"keep_store" help:"how long to cache the memory of a service that moved away or failed to move here; 0 disables the cache"`
 	StoreSpill      string        `yaml:"store_spill" help:"disk directory for received pages that do not fit in memory, encrypted (default: refuse the move)"`
-	OutputLimit     Size          `yaml:"output_limit" help:"output to keep per workload and stream; 0 keeps everything"`
+	OutputLimit     Size          `yaml:"output_limit" help:"output to keep per service and stream; 0 keeps everything"`
 	PointsLimit     Size          `yaml:"points_limit" help:"disk space in state_dir for other hosts' restore points (default: leave 5 % of the disk free)"`
 	VerifyEvery     time.Duration `yaml:"verify_points_every" help:"period within which each stored restore point is read and checked"`
 	VerifyShare     int           `yaml:"verify_points_share" help:"share of the time in which that may keep the disk busy, in percent"`
 	Offsite         string        `yaml:"offsite_credentials" help:"file with the endpoints and keys of the buckets of drover protect --offsite"`
-	CopyCPU         int           `yaml:"copy_cpu" help:"CPU limit for copying running trees, in percent of all CPUs (default: no limit)"`
-	CopyNice        int           `yaml:"copy_nice" help:"nice value of the worker while it copies running trees, 0 to 19; not applied to cut-overs"`
+	CopyCPU         int           `yaml:"copy_cpu" help:"CPU limit for copying running services, in percent of all CPUs (default: no limit)"`
+	CopyNice        int           `yaml:"copy_nice" help:"nice value of the worker while it copies running services, 0 to 19; not applied to cut-overs"`
 	Connections     string        `yaml:"move_connections" words:",drover,criu" help:"who moves quiet TCP connections: drover, which is faster, or criu"`
 	Tasks           string        `yaml:"move_tasks" words:",drover,criu" help:"who moves plain threads and forks: drover, which is faster, or criu"`
 	Commands        string        `yaml:"maintenance_commands" words:"run,refuse" help:"run or refuse the root commands of drover maintain"`
@@ -42,7 +42,7 @@ type Worker struct {
 	DivertTable     int           `yaml:"divert_table" help:"routing table for that traffic"`
 	AnnounceTable   int           `yaml:"announce_table" help:"routing table for the addresses of networks with --announce table"`
 	AnnounceHook    string        `yaml:"announce_hook" help:"program that claims the addresses of networks with --announce hook; empty: none"`
-	AnnounceReplies string        `yaml:"announce_replies" words:"both,direct" help:"how a moved workload answers until the network has followed its address: both ways, or direct"`
+	AnnounceReplies string        `yaml:"announce_replies" words:"both,direct" help:"how a moved service answers until the network has followed its address: both ways, or direct"`
 	Log             Log           `yaml:"log"`
 }
 

@@ -122,7 +122,7 @@ func (s *Store) toMemory(at int, pages []byte) error {
 	}
 	if _, err := s.file.WriteAt(pages, int64(at)); err != nil {
 		return errs.New(errs.Failed, "keep %d pages in the store: %w", len(pages)/PageSize, err).
-			WithNext("free memory on this host: the store takes as much as the tree")
+			WithNext("free memory on this host: the store takes as much as the service")
 	}
 	if s.swaps { // only pages that are mapped are locked
 		_ = unix.Madvise(s.pages[at:at+len(pages)], unix.MADV_POPULATE_READ)

@@ -38,7 +38,7 @@ func (p Probing) Check() error {
 		}
 		if n := len(probe.String()); n > MaxProbe {
 			return errs.New(errs.Invalid, "a probe of %d bytes is too long: at most %d", n, MaxProbe).
-				WithNext("put the command into a file of the workload's")
+				WithNext("put the command into a file of the service's")
 		}
 	}
 	return nil
@@ -69,7 +69,7 @@ func (r DrillRequest) Check() error {
 		}
 	}
 	if of != 1 {
-		return errs.New(errs.Invalid, "a drill needs exactly one of: workloads, a host, or a site's groups")
+		return errs.New(errs.Invalid, "a drill needs exactly one of: services, a host, or a site's groups")
 	}
 	if len(r.Groups) > 0 && !r.Probing.Same(Probing{}) {
 		return errs.New(errs.Invalid, "the groups of a site have probes and limits of their own")
@@ -78,15 +78,15 @@ func (r DrillRequest) Check() error {
 		return err
 	}
 	if len(r.Workloads) > MaxDrilled {
-		return errs.New(errs.Invalid, "%d workloads are too many for one drill: at most %d", len(r.Workloads),
+		return errs.New(errs.Invalid, "%d services are too many for one drill: at most %d", len(r.Workloads),
 			MaxDrilled)
 	}
 	for i, name := range r.Workloads {
-		if err := workload.ValidName("workload", name); err != nil {
+		if err := workload.ValidName("service", name); err != nil {
 			return err
 		}
 		if slices.Contains(r.Workloads[:i], name) {
-			return errs.New(errs.Invalid, "workload %s is named twice", name)
+			return errs.New(errs.Invalid, "service %s is named twice", name)
 		}
 	}
 	return r.Probing.Check()

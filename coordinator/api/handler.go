@@ -37,9 +37,9 @@ func row(pattern string, need Need) call.Row[Calls] {
 	return r
 }
 
-func validName(name string) error { return workload.ValidName("workload, host or plan", name) }
+func validName(name string) error { return workload.ValidName("service, host or plan", name) }
 
-func validWorkload(name string) error { return workload.ValidName("workload", name) }
+func validWorkload(name string) error { return workload.ValidName("service", name) }
 
 func validMigration(id string) error { return migration.ID(id).Valid() }
 

@@ -17,7 +17,7 @@ type LabelRequest struct {
 func (r LabelRequest) Check() error {
 	switch {
 	case len(r.Hosts)+len(r.Workloads) == 0:
-		return errs.New(errs.Invalid, "no host or workload is named")
+		return errs.New(errs.Invalid, "no host or service is named")
 	case len(r.Set)+len(r.Remove) == 0:
 		return errs.New(errs.Invalid, "no label is set or removed")
 	}

@@ -80,14 +80,14 @@ func (p Protection) Check() error {
 	}
 	if p.HoldOutput && len(p.With) > 0 {
 		return errs.New(errs.Invalid, "--hold-output cannot be combined with --with").
-			WithNext("hold the output of each workload: then none hears from another what can be lost")
+			WithNext("hold the output of each service: then none hears from another what can be lost")
 	}
 	if len(p.With) > MaxWith {
-		return errs.New(errs.Invalid, "at most %d workloads can have restore points of one instant, not %d", MaxWith+1,
+		return errs.New(errs.Invalid, "at most %d services can have restore points of one instant, not %d", MaxWith+1,
 			len(p.With)+1)
 	}
 	for i, name := range p.With {
-		if err := workload.ValidName("workload", name); err != nil {
+		if err := workload.ValidName("service", name); err != nil {
 			return err
 		}
 		if slices.Contains(p.With[:i], name) {
@@ -164,7 +164,7 @@ func (o RecoverOptions) Check() error {
 	}
 	switch {
 	case o.FilesOnly && o.Final == migration.Stopped:
-		return errs.New(errs.Invalid, "--files-only starts the workload afresh: it cannot be left stopped").WithNext("leave --final-state out")
+		return errs.New(errs.Invalid, "--files-only starts the service afresh: it cannot be left stopped").WithNext("leave --final-state out")
 	case o.Off != "" && o.Reason == "":
 		return errs.New(errs.Invalid, "how do you know that %s is off? The reason stays in the record", o.Off).
 			WithNext("--reason TEXT")

@@ -101,19 +101,19 @@ func (p Pulse) After(before Heartbeat) (Heartbeat, error) {
 	p.setGauges(&hb.Facts)
 	for _, u := range p.Usage {
 		if u[0] < 0 || u[0] >= int64(len(hb.Workloads)) {
-			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", u[0])
+			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no service %d", u[0])
 		}
 		setUsage(&hb.Workloads[u[0]], u)
 	}
 	for i, points := range p.Points {
 		if i < 0 || i >= len(hb.Workloads) {
-			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", i)
+			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no service %d", i)
 		}
 		hb.Workloads[i].Points = points
 	}
 	for i, cpu := range p.CPU {
 		if i < 0 || i >= len(hb.Workloads) {
-			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", i)
+			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no service %d", i)
 		}
 		hb.Workloads[i].CPU = cpu
 	}

@@ -69,7 +69,7 @@ func ServicesOf(c Coordinator) Services {
 	if s, ok := c.(Services); ok {
 		return s
 	}
-	return refusing(errs.New(errs.Unavailable, "this coordinator cannot start, change or release workloads"))
+	return refusing(errs.New(errs.Unavailable, "this coordinator cannot start, change or release services"))
 }
 
 // Disasters is the part of Calls for surviving the loss of all coordinators.
@@ -133,7 +133,7 @@ func DiscovererOf(c Coordinator) Discoverer {
 	if d, ok := c.(Discoverer); ok {
 		return d
 	}
-	return refusing(errs.New(errs.Unavailable, "this coordinator knows only the workloads of its hosts"))
+	return refusing(errs.New(errs.Unavailable, "this coordinator knows only the services of its hosts"))
 }
 
 // Networker is the part of Calls for cluster networks.

@@ -24,9 +24,9 @@ func (r *SetRequest) Checked() (SetRequest, error) {
 	case r == nil:
 		return SetRequest{}, nil
 	case r.Alone && len(r.With) > 0:
-		return *r, errs.New(errs.Invalid, "a workload cannot move both alone and with others").WithNext("give either --with or --alone")
+		return *r, errs.New(errs.Invalid, "a service cannot move both alone and with others").WithNext("give either --with or --alone")
 	case len(r.With) >= MaxSet:
-		return *r, errs.New(errs.Invalid, "at most %d workloads can move together, not %d", MaxSet, len(r.With)+1)
+		return *r, errs.New(errs.Invalid, "at most %d services can move together, not %d", MaxSet, len(r.With)+1)
 	}
 	return *r, nil
 }

@@ -60,7 +60,7 @@ func CheckSite(groups []Group) error {
 		case named[g.Name]:
 			return errs.New(errs.Invalid, "two groups are called %s", g.Name)
 		case len(g.Workloads) == 0:
-			return bad("it has no workloads")
+			return bad("it has no services")
 		case g.Within < 0 || g.Within > MaxGroupWithin:
 			return bad("it can work within 1s to %s, not within %s", MaxGroupWithin, g.Within)
 		case g.OnFailure != "" && g.OnFailure != GroupStop && g.OnFailure != GroupContinue:
@@ -68,7 +68,7 @@ func CheckSite(groups []Group) error {
 		}
 		named[g.Name] = true
 		for _, m := range g.Workloads {
-			if err := workload.ValidName("workload", m.Workload); err != nil {
+			if err := workload.ValidName("service", m.Workload); err != nil {
 				return bad("%w", err)
 			}
 			if in, is := groupOf[m.Workload]; is {
@@ -82,7 +82,7 @@ func CheckSite(groups []Group) error {
 		}
 	}
 	if count > MaxDrilled {
-		return errs.New(errs.Invalid, "%d workloads are too many for one site: at most %d", count, MaxDrilled)
+		return errs.New(errs.Invalid, "%d services are too many for one site: at most %d", count, MaxDrilled)
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func (v *View) forward() []Action {
 // grant allows a source that has asked to freeze to do so, once it is its turn.
 func (v *View) grant() Action {
 	if v.Ahead != nil {
-		why := reason.New(reason.WaitsForTurn, "migration %s cuts over first: one tree at a time stands still on a host", v.Ahead.Migration)
+		why := reason.New(reason.WaitsForTurn, "migration %s cuts over first: one service at a time stands still on a host", v.Ahead.Migration)
 		why.Until = v.Ahead.Until
 		return Action{Do: Wake, At: why.Until, Why: why}
 	}
@@ -240,7 +240,7 @@ func (v *View) probation() []Action {
 		// that.
 		says := "knows nothing of this migration"
 		if !v.Target.Absent {
-			says = "does not say that the tree lives there: " + v.Target.Session.Error
+			says = "does not say that the service lives there: " + v.Target.Session.Error
 		}
 		return append(append(acts, v.waitForProof("%s %s; look there whether %s runs: the source stays held", m.Target, says, m.Workload)...),
 			Action{Do: Wake, At: v.Now.Add(time.Second)}, Action{Do: Look, Role: migration.Target})

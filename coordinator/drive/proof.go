@@ -124,15 +124,15 @@ func (v *View) targetDead() reason.Reason {
 		return reason.New(reason.HostRebooted, "host %s has rebooted", host)
 	case !t.Known || t.Absent:
 	case t.Session.NeverRan:
-		return reason.New(reason.NeverRan, "the tree never ran on %s: %s", host, t.Session.Error)
+		return reason.New(reason.NeverRan, "the service never ran on %s: %s", host, t.Session.Error)
 	case (t.step() == workerapi.StepReleased || t.step() == workerapi.StepFailed) && !t.Session.Alive && t.Session.ExitSignal != 0:
-		why := reason.New(reason.KilledOnTarget, "the tree was ended on %s by signal %d", host, t.Session.ExitSignal)
+		why := reason.New(reason.KilledOnTarget, "the service was ended on %s by signal %d", host, t.Session.ExitSignal)
 		if t.Session.Error != "" {
 			why.Text += ": " + t.Session.Error
 		}
 		return why
 	case (t.step() == workerapi.StepReleased || t.step() == workerapi.StepFailed) && !t.Session.Alive && t.Session.ExitCode != nil && *t.Session.ExitCode != 0:
-		return reason.New(reason.FailedOnTarget, "the tree ended on %s with exit code %d", host, *t.Session.ExitCode)
+		return reason.New(reason.FailedOnTarget, "the service ended on %s with exit code %d", host, *t.Session.ExitCode)
 	}
 	return reason.Reason{}
 }

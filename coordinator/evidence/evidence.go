@@ -185,7 +185,7 @@ func (c *inquiry) source() {
 	case passed != nil && passed.Index < commit.Index:
 		c.wrong("probation was over at index %d, before COMMIT at index %d", passed.Index, commit.Index)
 	case passed != nil:
-		c.shows("%s could be told to end its tree only after index %d, at %s", c.m.Source, passed.Index, at(passed.Time))
+		c.shows("%s could be told to end its copy only after index %d, at %s", c.m.Source, passed.Index, at(passed.Time))
 	}
 	if !c.EndedBy.IsZero() {
 		c.shows("%s had ended its part by %s", c.m.Source, at(c.EndedBy))

@@ -68,7 +68,7 @@ func (a *assessment) because(format string, args ...any) {
 
 func (a *assessment) may(d api.Decision, host, first, then string) {
 	if len(a.m.With) > 0 && d == api.TargetIsDead && a.m.Verdict() == migration.Commit && !a.m.ProbationOver {
-		then += ". The other workloads of its set go back too, if " + a.m.Source + " answers; look at their shared files as well"
+		then += ". The other services of its set go back too, if " + a.m.Source + " answers; look at their shared files as well"
 	}
 	a.Choices = append(a.Choices, api.Choice{Decision: d, Host: host, First: first, Then: then})
 }
@@ -81,7 +81,7 @@ func (a *assessment) speaks(w Word, boot string) bool {
 	case w.Early:
 		a.because("host %s does not answer since %s, which is too short to say that it stays so: ask again in a few seconds", w.Host, at(w.Silent))
 	case boot != "" && w.Boot != "" && boot != w.Boot:
-		a.because("host %s has booted since admission (boot id %s, then %s): that proves every tree of then dead, without anybody's word", w.Host, boot, w.Boot)
+		a.because("host %s has booted since admission (boot id %s, then %s): that proves every copy of then dead, without anybody's word", w.Host, boot, w.Boot)
 	case w.answers() && w.Error != "":
 		a.because("host %s answers, though not as it should: %s; mend its worker, which then says itself what runs there", w.Host, w.Error)
 	case w.answers():
@@ -116,17 +116,17 @@ func (a *assessment) undetermined() {
 	switch {
 	case a.target.Absent && a.target.answers() && a.target.Lives:
 		a.because("host %s knows nothing of this migration, and says that %s lives there: only that it does may be decided", m.Target, m.Workload)
-		a.alive(fmt.Sprintf("look on %s that it is this tree, and that it serves", m.Target))
+		a.alive(fmt.Sprintf("look on %s that it is this copy, and that it serves", m.Target))
 		return
 	case a.target.Absent && a.target.answers():
-		a.because("host %s answers, and knows nothing of this migration: its state directory was lost or is another one, and a tree may run there that its worker does not know", m.Target)
+		a.because("host %s answers, and knows nothing of this migration: its state directory was lost or is another one, and a copy may run there that its worker does not know", m.Target)
 		first = fmt.Sprintf("look on %s for processes of %s, and end them all", m.Target, m.Workload)
 	case a.speaks(a.target, boot):
 		return
 	default:
-		a.because("host %s does not answer since %s, and COMMIT gave %s to it: the tree %s there and may run now. %s still holds %s", m.Target, at(a.target.Silent), m.Workload, ran, m.Source, holds)
+		a.because("host %s does not answer since %s, and COMMIT gave %s to it: the service %s there and may run now. %s still holds %s", m.Target, at(a.target.Silent), m.Workload, ran, m.Source, holds)
 	}
-	then := fmt.Sprintf("RECLAIM: %s owns %s again, at epoch %d, and %s. What the tree has done on %s since is lost. If it still runs there, there are two",
+	then := fmt.Sprintf("RECLAIM: %s owns %s again, at epoch %d, and %s. What the service has done on %s since is lost. If it still runs there, there are two",
 		m.Source, m.Workload, m.Epoch+2, resumes, m.Target)
 	if shared := a.spec.Shared(); len(shared) > 0 && !m.Options.IsCold() {
 		then += fmt.Sprintf(". Its shared files in %s may be newer than its memory, which damages a database", strings.Join(shared, " and "))
@@ -136,7 +136,7 @@ func (a *assessment) undetermined() {
 }
 
 func (a *assessment) alive(first string) {
-	a.may(api.TargetIsAlive, a.m.Target, first, fmt.Sprintf("%s ends its held tree, and %s's is the only one. If it does not live, it is lost", a.m.Source, a.m.Target))
+	a.may(api.TargetIsAlive, a.m.Target, first, fmt.Sprintf("%s ends its held copy, and %s's is the only one. If it does not live, it is lost", a.m.Source, a.m.Target))
 }
 
 // unfit assesses a migration after COMMIT whose tree is proven dead on the target. The source's copy may not match what
@@ -183,25 +183,25 @@ func (a *assessment) unproven() {
 func (a *assessment) giveUp() {
 	m := a.m
 	if carried := a.spec.Carried(); len(carried) > 0 && !a.target.Files {
-		a.because("the files in %s came to %s with the tree, and are not known to be whole there: those of %s may be the last, so its copy cannot be given up", strings.Join(carried, " and "), m.Target, m.Source)
+		a.because("the files in %s came to %s with the service, and are not known to be whole there: those of %s may be the last, so its copy cannot be given up", strings.Join(carried, " and "), m.Target, m.Source)
 		return
 	}
 	a.may(api.SourceIsDead, m.Source, "nothing: it makes nobody run", fmt.Sprintf(
-		"%s ends its held tree, and %s has exited, on %s. The files stay as they are: start the workload again there, and its program recovers from them as after any crash", m.Source, m.Workload, m.Target))
+		"%s ends its held copy, and %s has exited, on %s. The files stay as they are: start the service again there, and its program recovers from them as after any crash", m.Source, m.Workload, m.Target))
 }
 
 // ending assesses a migration after probation: the source must end its tree, and then the target must drop its images.
 func (a *assessment) ending() {
 	m := a.m
 	if !m.Fenced(migration.Source) && a.source.Step != workerapi.StepDone && !a.source.Absent && !a.speaks(a.source, "") {
-		a.because("host %s does not answer since %s: it has not said that its tree has ended. It is held there without a say, and can never run again but by a person's doing", m.Source, at(a.source.Silent))
+		a.because("host %s does not answer since %s: it has not said that its copy has ended. It is held there without a say, and can never run again but by a person's doing", m.Source, at(a.source.Silent))
 		a.may(api.SourceIsDead, m.Source, "nothing: it makes nobody run. See that the host will not be back soon",
-			fmt.Sprintf("the migration ends, and %s can be moved again. Should %s come back, it ends its held tree then", m.Workload, m.Source))
+			fmt.Sprintf("the migration ends, and %s can be moved again. Should %s come back, it ends its held copy then", m.Workload, m.Source))
 	}
 	if !m.Fenced(migration.Target) && a.target.Step != workerapi.StepDone && !a.target.Absent && !a.speaks(a.target, "") {
-		a.because("host %s does not answer since %s. Its tree was alive through probation, and %s was or may have been ended since: it cannot be brought back", m.Target, at(a.target.Silent), m.Source)
+		a.because("host %s does not answer since %s. Its copy was alive through probation, and %s was or may have been ended since: it cannot be brought back", m.Target, at(a.target.Silent), m.Source)
 		a.may(api.TargetIsDead, m.Target, "nothing: it makes nobody run",
-			fmt.Sprintf("the migration ends, and %s stays %s's: it is as lost as any workload of a host that has died", m.Workload, m.Target))
+			fmt.Sprintf("the migration ends, and %s stays %s's: it is as lost as any service of a host that has died", m.Workload, m.Target))
 	}
 }
 
@@ -209,9 +209,9 @@ func (a *assessment) ending() {
 func (a *assessment) undoing() {
 	m := a.m
 	if !m.Fenced(migration.Source) && a.source.Step != workerapi.StepUndone && !a.source.Absent && !a.speaks(a.source, "") {
-		a.because("host %s does not answer since %s, and %s is its own: the tree runs there, is held, or is lost with it", m.Source, at(a.source.Silent), m.Workload)
+		a.because("host %s does not answer since %s, and %s is its own: the service runs there, is held, or is lost with it", m.Source, at(a.source.Silent), m.Workload)
 		a.may(api.SourceIsDead, m.Source, "nothing: it makes nobody run. See that the host will not be back soon", fmt.Sprintf(
-			"the migration ends, and %s stays %s's: as lost as any workload of a host that has died. Should %s come back after all, its tree goes on there", m.Workload, m.Source, m.Source))
+			"the migration ends, and %s stays %s's: as lost as any service of a host that has died. Should %s come back after all, its copy goes on there", m.Workload, m.Source, m.Source))
 	}
 	if !m.Fenced(migration.Target) && a.target.Step != workerapi.StepUndone && !a.target.Absent && !a.speaks(a.target, "") {
 		a.because("host %s does not answer since %s: what is left of the copy there was not yet removed", m.Target, at(a.target.Silent))
@@ -221,9 +221,9 @@ func (a *assessment) undoing() {
 			if len(m.With) > 0 {
 				first = fmt.Sprintf("see that %s is off, or that nothing of %s runs there: it goes back with its set, and may be alive", m.Target, m.Workload)
 			}
-			then = m.Source + " lets its tree go on"
+			then = m.Source + " lets its copy go on"
 		}
-		a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf("%s. Should %s come back, it removes what it has of the tree then", then, m.Target))
+		a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf("%s. Should %s come back, it removes what it has of the service then", then, m.Target))
 	}
 }
 

@@ -67,12 +67,12 @@ func (c *inquiry) complete(commit api.Transition) {
 	source, _ := answer(commit, migration.Source)
 	switch {
 	case source.Digest == "":
-		c.shows("before it %s had said (heard %s) that the tree was complete there and held, no instruction run: digest %s, which it had checked against what %s sent",
+		c.shows("before it %s had said (heard %s) that the service was complete there and held, no instruction run: digest %s, which it had checked against what %s sent",
 			c.m.Target, at(target.Heard), target.Digest, c.m.Source)
 	case source.Digest != target.Digest:
 		c.wrong("COMMIT at index %d: %s had digest %s, %s had sent %s", commit.Index, c.m.Target, target.Digest, c.m.Source, source.Digest)
 	default:
-		c.shows("before it %s had said (heard %s) that the tree was complete there and held, no instruction run: digest %s, as %s had sent it",
+		c.shows("before it %s had said (heard %s) that the service was complete there and held, no instruction run: digest %s, as %s had sent it",
 			c.m.Target, at(target.Heard), target.Digest, c.m.Source)
 	}
 }
@@ -80,13 +80,13 @@ func (c *inquiry) complete(commit api.Transition) {
 func (c *inquiry) ran(released api.Transition) {
 	switch {
 	case c.Released.IsZero():
-		c.lacks("when the tree's first instruction ran on %s: its worker was restarted, or is older; it ran before index %d, at %s", c.m.Target, released.Index, at(released.Time))
+		c.lacks("when the service's first instruction ran on %s: its worker was restarted, or is older; it ran before index %d, at %s", c.m.Target, released.Index, at(released.Time))
 	case c.m.Options.IsCold():
 		c.shows("the program was started on %s, and clients could reach it by %s (its clock), %s after its stop began on %s", c.m.Target, at(c.Released), c.m.Blackout.Round(time.Millisecond), c.m.Source)
 	case c.m.Blackout > 0:
-		c.shows("the tree's first instruction on %s ran by %s (its clock), %s after the last on %s", c.m.Target, at(c.Released), c.m.Blackout.Round(100*time.Microsecond), c.m.Source)
+		c.shows("the service's first instruction on %s ran by %s (its clock), %s after the last on %s", c.m.Target, at(c.Released), c.m.Blackout.Round(100*time.Microsecond), c.m.Source)
 	default:
-		c.shows("the tree's first instruction on %s ran by %s (its clock)", c.m.Target, at(c.Released))
+		c.shows("the service's first instruction on %s ran by %s (its clock)", c.m.Target, at(c.Released))
 	}
 }
 
@@ -97,9 +97,9 @@ func (c *inquiry) lived(passed api.Transition) {
 	case !ok:
 		c.lacks("what %s had said when probation was over", c.m.Target)
 	case a.Alive:
-		c.shows("the tree lived on %s at the end of probation (heard %s)", c.m.Target, at(a.Heard))
+		c.shows("the service lived on %s at the end of probation (heard %s)", c.m.Target, at(a.Heard))
 	default: // it has done its work, or somebody has decided that the source is not to go on
-		c.shows("the tree had ended on %s before the end of probation (heard %s)", c.m.Target, at(a.Heard))
+		c.shows("the service had ended on %s before the end of probation (heard %s)", c.m.Target, at(a.Heard))
 	}
 }
 

@@ -121,7 +121,7 @@ func (d *decider) awaitHealth(i int) (awaited string) {
 	case now.Boot == "" || !now.Heard.After(h.Since):
 		return "its worker is yet to say that it is healthy"
 	case now.Unfit != "":
-		return "its worker can move no tree: " + now.Unfit
+		return "its worker can move no service: " + now.Unfit
 	}
 	h.Took = min(max(d.Now.Sub(h.Ordered), time.Nanosecond), d.m.Spec.Timeout)
 	d.cordon(i, record.ForNothing)

@@ -267,7 +267,7 @@ func (d *decider) followReturn() {
 		case stop:
 			d.move(i, api.StepBack)
 		default:
-			d.fail(i, reason.ReturnFailed, "%s is back, but not all workloads are: %s", h.Name, d.planTrouble())
+			d.fail(i, reason.ReturnFailed, "%s is back, but not all services are: %s", h.Name, d.planTrouble())
 		}
 	}
 }

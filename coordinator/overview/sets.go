@@ -36,7 +36,7 @@ func SetsApart(s *record.State) (all []api.Problem) {
 		all = append(all, api.Problem{
 			Subject: api.Subject{Kind: api.KindWorkload, Name: name}, Severity: api.HealthWarning,
 			Reason: reason.New(reason.SetApart, "%s is on %s, and %s of its set %s on %s", name, away, slices.Min(members[home]), set, home).
-				WithCommand("drover migrate %s --to %s; if it needs none of them: drover label workload %[1]s %[3]s-", name, home, api.SetLabel),
+				WithCommand("drover migrate %s --to %s; if it needs none of them: drover label service %[1]s %[3]s-", name, home, api.SetLabel),
 		})
 	}
 	return all

@@ -196,7 +196,7 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 	case !known && d.isDrain():
 		d.setItem(i, item, skipped, reason.New(reason.NoSuchWorkload, "it has been removed"))
 	case !known:
-		d.setItem(i, item, failed, reason.New(reason.NoSuchWorkload, "there is no workload of that name"))
+		d.setItem(i, item, failed, reason.New(reason.NoSuchWorkload, "there is no service of that name"))
 	case d.isDrain() && !d.drained[w.Owner]:
 		item.To = w.Owner
 		d.setItem(i, item, moved, reason.Reason{Text: "it left by another's hand"})
@@ -208,7 +208,7 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 		d.setItem(i, item, waiting, d.awaitMigration(w))
 	case d.leader(w, nil) != "":
 		d.awaited[AnyMove] = true
-		d.waitAndKeepOpen(i, reason.New(reason.WaitsForSet, "it moves with another workload of its set"))
+		d.waitAndKeepOpen(i, reason.New(reason.WaitsForSet, "it moves with another service of its set"))
 	case w.Status.End.Restarts():
 		d.setItem(i, item, waiting, restarting(w))
 	default:

@@ -119,7 +119,7 @@ func gone(w *api.Workload) reason.Reason {
 	case workload.Silent:
 		return withWorkloadCause(w, reason.New(reason.HostSilent, "host %s does not answer: whether it lives there is not known", w.Owner))
 	case workload.Fenced:
-		return reason.New(reason.WorkloadFenced, "it is fenced: its tree lives elsewhere")
+		return reason.New(reason.WorkloadFenced, "it is fenced: it runs elsewhere")
 	}
 	return reason.Reason{}
 }
@@ -135,7 +135,7 @@ func restarting(w *api.Workload) reason.Reason {
 // noHost says why none of the hosts can take a workload.
 func noHost(whyNot string) reason.Reason {
 	return reason.New(reason.NoHostFits, "no host can take it: %s", whyNot).
-		WithCommand("uncordon or fix one of them (drover doctor WORKLOAD --to HOST says how), or let another host join")
+		WithCommand("uncordon or fix one of them (drover doctor SERVICE --to HOST says how), or let another host join")
 }
 
 // undone says why a migration was rolled back.

@@ -99,7 +99,7 @@ func Validate(s api.PlanSpec) error {
 	}
 	seen := map[string]bool{}
 	for i, m := range s.Migrations {
-		if err := workload.ValidName("workload", m.Workload); err != nil {
+		if err := workload.ValidName("service", m.Workload); err != nil {
 			bad("migrations[%d]: %w", i, err)
 		} else if seen[m.Workload] {
 			bad("migrations[%d]: %s is moved twice", i, m.Workload)

@@ -179,7 +179,7 @@ func (v View) refusal(w record.Workload, h Host) (why Refusal, refused bool) {
 	}
 	if kept, has := foreign(h, w); has && !v.discarded(h.Name, kept) {
 		return Refusal{
-			Why: "has restore points of another workload of that name", Mend: "see what they are: drover explain host/" + h.Name, Stores: true,
+			Why: "has restore points of another service of that name", Mend: "see what they are: drover explain host/" + h.Name, Stores: true,
 		}, true
 	}
 	return why, false

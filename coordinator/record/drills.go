@@ -33,7 +33,7 @@ func (p DrillPut) apply(s *State, c meta) error {
 	case d.ID == "":
 		return errs.New(errs.Invalid, "the drill has no ID")
 	case len(d.Results) > api.MaxDrilled:
-		return errs.New(errs.Invalid, "a drill of %d workloads is too large: at most %d", len(d.Results),
+		return errs.New(errs.Invalid, "a drill of %d services is too large: at most %d", len(d.Results),
 			api.MaxDrilled)
 	}
 	d.Began, d.By = c.time, c.by

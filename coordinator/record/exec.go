@@ -33,12 +33,12 @@ func (c WorkloadCopy) apply(s *State, _ meta) error { return s.enterable(c.Name)
 func (s *State) enterable(name string) error {
 	switch w, ok := s.Workloads[name]; {
 	case !ok:
-		return unknown("workload", name)
+		return unknown("service", name)
 	case w.Migration != "":
-		return conflict("cannot enter workload %s: migration %s is moving it", name, w.Migration).
+		return conflict("cannot enter service %s: migration %s is moving it", name, w.Migration).
 			WithNext("repeat it after the move: drover watch %s", w.Migration)
 	case w.Before != nil:
-		return conflict("cannot enter workload %s: it is being started", name).WithNext("try again in a moment")
+		return conflict("cannot enter service %s: it is being started", name).WithNext("try again in a moment")
 	}
 	return nil
 }

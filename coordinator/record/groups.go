@@ -55,9 +55,9 @@ func (g GroupSet) check(s *State) error {
 	for _, name := range slices.Concat(g.Add, g.Remove) {
 		switch w, ok := s.Workloads[name]; {
 		case !ok:
-			return unknown("workload", name)
+			return unknown("service", name)
 		case w.Group != "" && w.Group != g.Name:
-			return conflict("%s is in group %s, and a workload is in one group at most", name, w.Group).
+			return conflict("%s is in group %s, and a service is in one group at most", name, w.Group).
 				WithNext("drover group set %s --remove %s", w.Group, name)
 		}
 	}

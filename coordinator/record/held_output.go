@@ -53,7 +53,7 @@ func (o OutputHold) apply(s *State, c meta) error {
 	w, ok := s.Workloads[o.Name]
 	switch {
 	case !ok:
-		return unknown("workload", o.Name)
+		return unknown("service", o.Name)
 	case len(o.Hosts) == 0:
 		return errs.New(errs.Invalid, "no host is to keep the restore points of %s", o.Name)
 	case !w.holdsOutputAt(o.Epoch):

@@ -253,7 +253,7 @@ func (r HostRemove) apply(s *State, c meta) error {
 		}
 	}
 	if owned > 0 {
-		return conflict("host %s still has %d workloads, %s among them", r.Name, owned, first).WithNext("drover drain %s", r.Name)
+		return conflict("host %s still has %d services, %s among them", r.Name, owned, first).WithNext("drover drain %s", r.Name)
 	}
 	s.dropHost(r.Name)
 	s.dropUsedTokens("worker", r.Name)

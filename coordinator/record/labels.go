@@ -48,11 +48,11 @@ func (l Label) apply(s *State, _ meta) error {
 	for _, name := range l.Workloads {
 		w, ok := s.Workloads[name]
 		if !ok {
-			return unknown("workload", name)
+			return unknown("service", name)
 		}
 		w.Labels = w.Labels.With(l.Set, l.Remove...)
 		if err := w.Labels.Check(); err != nil {
-			return errs.New(errs.Invalid, "workload %s: %w", name, err)
+			return errs.New(errs.Invalid, "service %s: %w", name, err)
 		}
 		workloads = append(workloads, w)
 	}

@@ -182,7 +182,7 @@ func (s *State) InUse(host string) string {
 	var why []string
 	for _, name := range s.Owned(host) {
 		if w := s.Workloads[name]; w.Active() && !w.Stays() {
-			why = append(why, "workload "+name+" is there")
+			why = append(why, "service "+name+" is there")
 		}
 	}
 	for id, m := range s.Migrations {

@@ -55,7 +55,7 @@ func (a Admit) check(s *State) error {
 	target, known := s.Hosts[a.Target]
 	switch {
 	case !ok:
-		return unknown("workload", a.Workload)
+		return unknown("service", a.Workload)
 	case !known:
 		return unknown("host", a.Target)
 	case a.Source == a.Target:
@@ -67,7 +67,7 @@ func (a Admit) check(s *State) error {
 	case w.Epoch != a.Epoch:
 		return conflict("%s is at epoch %d, not %d", a.Workload, w.Epoch, a.Epoch)
 	case w.Life != Started:
-		return conflict("%s is %s: only a workload that lives can be moved", a.Workload, w.Life)
+		return conflict("%s is %s: only a service that lives can be moved", a.Workload, w.Life)
 	case target.Cordoned:
 		return conflict("host %s is cordoned", a.Target).WithNext("drover uncordon %s", a.Target)
 	}

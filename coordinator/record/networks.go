@@ -48,7 +48,7 @@ func (a NetworkAdd) apply(s *State, c meta) error {
 		prefix, err := netip.ParsePrefix(w.Spec.Address)
 		return err == nil && a.Range.Contains(prefix.Addr()) && w.Spec.Network != a.Name
 	}); name != "" {
-		return conflict("%s contains the address of workload %s", a.Range, name).WithNext("choose a range that no workload uses")
+		return conflict("%s contains the address of service %s", a.Range, name).WithNext("choose a range that no service uses")
 	}
 	if s.Routing.Line == 0 {
 		s.Routing.Line = uint64(c.time.UnixMicro())
@@ -96,7 +96,7 @@ func (r NetworkRemove) apply(s *State, _ meta) error {
 		return err
 	}
 	if name := s.firstWorkload(func(w Workload) bool { return w.Spec.Network == r.Name }); name != "" {
-		return conflict("workload %s has its address in network %s", name, r.Name).WithNext("remove its workloads first; drover workloads shows their addresses")
+		return conflict("service %s has its address in network %s", name, r.Name).WithNext("remove its services first; drover workloads shows their addresses")
 	}
 	s.Routing.Networks = slices.DeleteFunc(slices.Clone(s.Routing.Networks), func(n routes.Network) bool { return n.Name == r.Name })
 	s.rerouted(reroute{})
@@ -134,7 +134,7 @@ func (s *State) MayRoute(spec workload.Spec) error {
 			WithNext("leave out the address, and the cluster chooses one")
 	}
 	if name := s.firstWorkload(func(w Workload) bool { return w.Name != spec.Name && w.Spec.Address == spec.Address }); name != "" {
-		return workload.AddressTaken(spec, "workload "+name)
+		return workload.AddressTaken(spec, "service "+name)
 	}
 	return s.mayPublish(spec)
 }
@@ -150,7 +150,7 @@ func (s *State) mayPublish(spec workload.Spec) error {
 			return conflict("port %d cannot be published: the cluster uses it", p.Host).WithNext("%s", advice)
 		}
 		if name := s.firstWorkload(func(w Workload) bool { return w.Name != spec.Name && slices.ContainsFunc(w.Spec.Publish, p.Clashes) }); name != "" {
-			return conflict("port %d is published by workload %s already", p.Host, name).WithNext("%s", advice)
+			return conflict("port %d is published by service %s already", p.Host, name).WithNext("%s", advice)
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func (p WorkloadProtect) subject() string { return p.Name }
 func (p WorkloadProtect) apply(s *State, c meta) error {
 	w, ok := s.Workloads[p.Name]
 	if !ok {
-		return unknown("workload", p.Name)
+		return unknown("service", p.Name)
 	}
 	if p.Protection == nil {
 		s.unshare(w.Name)
@@ -66,7 +66,7 @@ func (k PointsKey) apply(s *State, _ meta) error {
 	w, ok := s.Workloads[k.Name]
 	switch {
 	case !ok:
-		return unknown("workload", k.Name)
+		return unknown("service", k.Name)
 	case len(k.Key) != atrest.SecretSize:
 		return errs.New(errs.Invalid, "a key of %d bytes", len(k.Key))
 	case w.PointsKey != nil:

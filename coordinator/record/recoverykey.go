@@ -54,7 +54,7 @@ func (r PointsKeysRotate) apply(s *State, _ meta) error {
 			return errs.New(errs.Invalid, "a key of %d bytes", len(key))
 		case w.PointsKey.Count() >= atrest.MaxKeys:
 			return errs.New(errs.Refused, "the restore points of %s have had %d keys, which is the limit", name, atrest.MaxKeys).
-				WithNext("name the other workloads")
+				WithNext("name the other services")
 		case w.PointsKey != nil:
 			w.PointsKey = key.With(w.PointsKey)
 			all = append(all, w)

@@ -30,11 +30,11 @@ func (t WorkloadTakeOver) subject() string {
 
 func (t WorkloadTakeOver) apply(s *State, _ meta) error {
 	w := t.Workload
-	if err := workload.ValidName("workload", w.Name); err != nil {
+	if err := workload.ValidName("service", w.Name); err != nil {
 		return err
 	}
 	if was, ok := s.Workloads[w.Name]; ok {
-		return conflict("a workload called %s exists already, on %s", w.Name, was.Owner)
+		return conflict("a service called %s exists already, on %s", w.Name, was.Owner)
 	}
 	if _, ok := s.Hosts[w.Owner]; !ok && !w.Ended() && t.Migration == nil {
 		return unknown("host", w.Owner)
@@ -58,7 +58,7 @@ func (k PointsKeysLearn) subject() string { return k.Name }
 func (k PointsKeysLearn) apply(s *State, _ meta) error {
 	w, ok := s.Workloads[k.Name]
 	if !ok {
-		return unknown("workload", k.Name)
+		return unknown("service", k.Name)
 	}
 	w.PointsKey = w.PointsKey.With(k.Keys)
 	if err := w.PointsKey.Check(); err != nil {
@@ -92,7 +92,7 @@ func (s *State) Reconstruct(name string, surveys map[string]workerapi.Survey, of
 		}
 		w.End = st.End
 	case last == "" && epoch == 0:
-		return WorkloadTakeOver{}, errs.New(errs.NotFound, "no host has a tree or a readable restore point of %s", name).
+		return WorkloadTakeOver{}, errs.New(errs.NotFound, "no host has a copy or a readable restore point of %s", name).
 			WithNext("drover unknown lists what they have")
 	default:
 		if _, answers := surveys[last]; !answers && last != "" && !slices.Contains(off, last) {
@@ -122,7 +122,7 @@ func (s *State) Reconstruct(name string, surveys map[string]workerapi.Survey, of
 func (r *rebuilder) onlyTree(host string, st workload.Status) error {
 	for _, other := range slices.Sorted(maps.Keys(r.trees[st.Name])) {
 		if twin := r.trees[st.Name][other]; other != host && twin.Epoch == st.Epoch && lives[twin.State] == Started {
-			return errs.New(errs.Conflict, "%s and %s both have a tree of %s at %s", host, other, st.Name, st.Epoch).
+			return errs.New(errs.Conflict, "%s and %s both have a copy of %s at %s", host, other, st.Name, st.Epoch).
 				WithNext("switch off the host with the wrong one, and name it with --off")
 		}
 	}

@@ -16,7 +16,7 @@ func (s *State) share(name string, set api.Protection, c meta) error {
 		w, ok := s.Workloads[other]
 		switch {
 		case !ok:
-			return unknown("workload", other)
+			return unknown("service", other)
 		case other == name:
 			return errs.New(errs.Invalid, "%s cannot be protected together with itself", name)
 		case w.Ended():

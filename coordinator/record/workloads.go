@@ -24,7 +24,7 @@ func (WorkloadAdd) kind() Type        { return TypeWorkloadAdd }
 func (a WorkloadAdd) subject() string { return a.Spec.Name }
 
 func (a WorkloadAdd) apply(s *State, c meta) error {
-	if err := workload.ValidName("workload", a.Spec.Name); err != nil {
+	if err := workload.ValidName("service", a.Spec.Name); err != nil {
 		return err
 	}
 	was, again := s.Workloads[a.Spec.Name]
@@ -64,7 +64,7 @@ func (w Workload) Taken() error {
 	if w.Life == Lost && w.Migration == "" {
 		return nil
 	}
-	taken := conflict("a workload called %s exists already, on %s", w.Name, w.Owner)
+	taken := conflict("a service called %s exists already, on %s", w.Name, w.Owner)
 	if w.Ended() {
 		return taken.WithNext("drover start %s starts it again, and drover update --help says how to change it; or choose another name", w.Name)
 	}
@@ -236,7 +236,7 @@ func (s *State) returns() bool { return s.FormatNow() >= 2 }
 func (s *State) at(name string, epoch migration.Epoch) (Workload, error) {
 	w, ok := s.Workloads[name]
 	if !ok {
-		return w, unknown("workload", name)
+		return w, unknown("service", name)
 	}
 	if w.Epoch != epoch {
 		return w, conflict("%s is at epoch %d, not %d", name, w.Epoch, epoch)

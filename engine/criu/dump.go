@@ -168,13 +168,13 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 // these problems, or would not name them.
 func mayDump(t engine.Tree) error {
 	if _, err := os.Stat(fmt.Sprintf("/proc/%d", t.Pid)); err != nil || t.Pid <= 0 {
-		return errs.New(errs.NotFound, "dump pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show WORKLOAD` for how it ended")
+		return errs.New(errs.NotFound, "dump pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show SERVICE` for how it ended")
 	}
 	if left, leased := freezer.Left(t.Cgroup); leased && left < leastLease {
 		return leaseEnds(t)
 	}
 	if t.Cgroup != "" && freezer.Frozen(t.Cgroup) {
-		return errs.New(errs.Conflict, "dump pid %d: its cgroup is frozen: %w", t.Pid, engine.ErrBusy).WithNext("a migration or checkpoint holds it; see `drover show WORKLOAD`")
+		return errs.New(errs.Conflict, "dump pid %d: its cgroup is frozen: %w", t.Pid, engine.ErrBusy).WithNext("a migration or checkpoint holds it; see `drover show SERVICE`")
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (d *dump) giveUp(cause error) error {
 	d.s.kill()
 	if err := d.release(); err != nil {
 		d.engine.log.Error("a dump that failed could not be undone", "pid", d.tree.Pid, "error", err)
-		return errs.New(errs.KindOf(cause), "%w; undoing it failed too: %s", cause, err.Error()).WithNext("look at the tree: it may be frozen, or its connections may be blocked")
+		return errs.New(errs.KindOf(cause), "%w; undoing it failed too: %s", cause, err.Error()).WithNext("look at the service: it may be frozen, or its connections may be blocked")
 	}
 	return cause
 }

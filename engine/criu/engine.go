@@ -111,7 +111,7 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	_ = s.leave(undoTime) // else it is killed, and its child goes on
 	if s.kill(); s.cutShort {
 		return none, errs.New(errs.KindOf(err), "%w; its child had not ended %s later and was killed", err, finishTime).
-			WithNext("check the tree: one of its processes may have died")
+			WithNext("check the service: one of its processes may have died")
 	}
 	return none, err
 }
@@ -221,15 +221,15 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 		f.Missing = append(f.Missing, fmt.Sprintf("%s: %s is newer than 4.%d", engine.MissingTested, f.Version, newestTried))
 	}
 	if !killsCgroups(f.Kernel) && f.Unfit == "" {
-		f.Unfit = fmt.Sprintf("Linux %s is too old: drover moves trees from and to hosts with Linux 5.14 or later", f.Kernel)
-		f.Missing = append(f.Missing, "cgroup.kill, which Linux has since 5.14: trees cannot be moved or checkpointed")
+		f.Unfit = fmt.Sprintf("Linux %s is too old: drover moves services from and to hosts with Linux 5.14 or later", f.Kernel)
+		f.Missing = append(f.Missing, "cgroup.kill, which Linux has since 5.14: services cannot be moved or checkpointed")
 	}
 	if size := pageBytes(); size != image.PageSize {
 		f.Unfit = fmt.Sprintf("Linux %s has pages of %d KiB here: drover needs pages of 4 KiB", f.Kernel, size>>10)
-		f.Missing = append(f.Missing, "pages of 4 KiB: trees cannot be moved or checkpointed")
+		f.Missing = append(f.Missing, "pages of 4 KiB: services cannot be moved or checkpointed")
 	}
 	if err := s.lazyPages(ctx); err != nil {
-		f.Missing = append(f.Missing, fmt.Sprintf("lazy pages (%v): the memory goes through CRIU's images, and the blackout grows with it", err))
+		f.Missing = append(f.Missing, fmt.Sprintf("lazy pages (%v): the memory goes through CRIU's images, and the pause grows with it", err))
 	} else {
 		f.LazyPages = true
 	}

@@ -25,7 +25,7 @@ const maxLog = 1 << 20
 func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errs.New(errs.Timeout, "%s: CRIU did not finish: %w", what, err).
-			WithNext("check that the disk it uses responds, and try again; the tree was not changed")
+			WithNext("check that the disk it uses responds, and try again; the service was not changed")
 	}
 	if errors.Is(err, context.Canceled) {
 		return errs.New(errs.Aborted, "%s: cancelled: %w", what, err)
@@ -63,7 +63,7 @@ func quoted(errors string) string {
 
 // unexplained is the advice for a failure that is not in the catalogue. It names no log: the images' is deleted with
 // them, and only the caller can keep a copy.
-const unexplained = "look at the tree with `drover doctor WORKLOAD --to HOST`; if that finds nothing, search for these words at https://github.com/checkpoint-restore/criu/issues"
+const unexplained = "look at the service with `drover doctor SERVICE --to HOST`; if that finds nothing, search for these words at https://github.com/checkpoint-restore/criu/issues"
 
 // full reports whether a directory's file system has no space left.
 func full(dir *os.File) bool {

@@ -50,7 +50,7 @@ func (r *restore) release(ctx context.Context) (*rpc.CriuResp, error) {
 		case (len(r.registers) > 0 || r.cloner != nil) && r.engine.resumer != nil: // CRIU lets the tree go whatever the answer is
 			killed := r.killTree()
 			thawed = func() error {
-				return errors.Join(errors.New("the tree's threads cannot be given their registers"), killed)
+				return errors.Join(errors.New("the service's threads cannot be given their registers"), killed)
 			}
 		}
 		return true, false

@@ -32,7 +32,7 @@ func connectLogSockets(logSockets []engine.Outlet) (sockets map[string]*os.File,
 		s, err := connectLogSocket(o)
 		if err != nil {
 			closeFiles(sockets)
-			return nil, errs.New(errs.Unavailable, "connect the tree to %s of this host: %w", o.Path, err).WithNext("see whether its service runs")
+			return nil, errs.New(errs.Unavailable, "connect the service to %s of this host: %w", o.Path, err).WithNext("see whether its service runs")
 		}
 		sockets[fmt.Sprintf("socket:[%d]", o.Inode)] = s
 	}

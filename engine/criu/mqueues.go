@@ -183,7 +183,7 @@ func (m *messageQueues) alone() error {
 	pids = slices.DeleteFunc(pids, func(pid int) bool { return slices.Contains(tree, pid) || proc.Namespace(pid, "ipc") != ns })
 	for d := range fdtable.NotConnections(pids...) {
 		if mqueue.IsQueue(d) && m.own.Has(d.Path()) {
-			return errs.New(errs.Conflict, "process %d is not of the tree, and has %s open: %w", d.Pid, d.Target(), engine.ErrMoment).
+			return errs.New(errs.Conflict, "process %d is not of the service, and has %s open: %w", d.Pid, d.Target(), engine.ErrMoment).
 				WithNext("try again when that process has ended")
 		}
 	}

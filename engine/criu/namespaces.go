@@ -55,7 +55,7 @@ func (n *namespaces) Close() error { return errors.Join(n.uts.Close(), n.ipc.Clo
 func (n *namespaces) enter() error {
 	for _, ns := range []*os.File{n.uts, n.ipc} {
 		if err := osfile.Control(ns, func(fd int) error { return unix.Setns(fd, 0) }); err != nil {
-			return fmt.Errorf("enter the tree's UTS and IPC namespaces: %w", err)
+			return fmt.Errorf("enter the service's UTS and IPC namespaces: %w", err)
 		}
 	}
 	return nil

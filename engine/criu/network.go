@@ -53,7 +53,7 @@ func inherited(files map[string]*os.File) *os.File {
 func enter(ns *os.File) func() error {
 	return func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the tree's network namespace: %w", err)
+			return fmt.Errorf("enter the service's network namespace: %w", err)
 		}
 		return nil
 	}
@@ -89,7 +89,7 @@ func lockNetwork(netns string) error {
 		}
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("lock the tree's network: %w", err)
+		return fmt.Errorf("lock the service's network: %w", err)
 	}
 	return nil
 }

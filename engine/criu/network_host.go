@@ -39,7 +39,7 @@ func (d *dump) locksConnections(o engine.Options) bool {
 // lockConnections drops the segments of a frozen tree's TCP connections, except CRIU's own.
 func lockConnections(root int, name string) error {
 	if name == "" {
-		return errors.New("lock the tree's connections: CRIU's log does not name this dump")
+		return errors.New("lock the service's connections: CRIU's log does not name this dump")
 	}
 	var all []socktab.TCP
 	listed := inBackground(func() (err error) {
@@ -52,7 +52,7 @@ func lockConnections(root int, name string) error {
 		err = addConnectionLock(name, all)
 	}
 	if err != nil {
-		return fmt.Errorf("lock the tree's connections: %w", err)
+		return fmt.Errorf("lock the service's connections: %w", err)
 	}
 	return nil
 }

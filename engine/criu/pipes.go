@@ -35,7 +35,7 @@ func mayLeave(t engine.Tree, o engine.Options, hidden bool) error {
 	unlimited := mayExceedLimits()
 	limit, why := descriptors(unlimited), "its limit is %d"
 	if locksConnections(o) && netnsOf(t.Pid) == "" && limit > fdSetSize {
-		limit, why = fdSetSize, "it cannot lock the connections of a tree in the host's network namespace with more than %d"
+		limit, why = fdSetSize, "it cannot lock the connections of a service in the host's network namespace with more than %d"
 	}
 	if need := pipeDescriptors(pages, pipeCapacity(unlimited)); need > limit {
 		return errs.New(errs.Refused, "dump pid %d: for a lazy dump, CRIU needs about %d descriptors, and "+why+": %w", t.Pid, need, limit, engine.ErrNotLazy).

@@ -144,5 +144,5 @@ func (r *restore) mayHandOver() error {
 	if len(r.registers) == 0 || r.engine.resumer == nil || r.freeze.Injector() != nil {
 		return nil
 	}
-	return errs.New(errs.Failed, "restore: the injector has not started, and the tree's threads need it for their registers")
+	return errs.New(errs.Failed, "restore: the injector has not started, and the service's threads need it for their registers")
 }

@@ -33,7 +33,7 @@ func release(t engine.Tree, lock string, thaw func() error) error {
 	}
 	if t.Cgroup != "" {
 		if err := thaw(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = append(failed, fmt.Errorf("the tree stays frozen: %w", err))
+			failed = append(failed, fmt.Errorf("the service stays frozen: %w", err))
 		}
 	}
 	err := errors.Join(failed...)
@@ -168,7 +168,7 @@ func removeLocks(netns, lock string) error {
 // Kill implements engine.Engine.
 func (e *Engine) Kill(ctx context.Context, t engine.Tree) error {
 	if t.Cgroup == "" {
-		return errs.New(errs.Invalid, "kill pid %d: a tree is killed by its cgroup, and none was given", t.Pid)
+		return errs.New(errs.Invalid, "kill pid %d: a service is killed by its cgroup, and none was given", t.Pid)
 	}
 	err := kill(ctx, t.Cgroup)
 	return errs.WrapAs(errs.Failed, err, "kill pid %d", t.Pid)
@@ -177,7 +177,7 @@ func (e *Engine) Kill(ctx context.Context, t engine.Tree) error {
 // Continue implements engine.Engine.
 func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int) error {
 	if len(proc.Tree(t.Pid, t.Cgroup)) == 0 {
-		return errs.New(errs.NotFound, "continue pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show WORKLOAD` for how it ended")
+		return errs.New(errs.NotFound, "continue pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show SERVICE` for how it ended")
 	}
 	if err := release(t, t.Lock, onlyThaw(t)); err != nil {
 		return err

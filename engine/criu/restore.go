@@ -110,7 +110,7 @@ func (e *Engine) noteKernel(ctx context.Context) {
 // mayRestore checks the request before anything is created, and thaws its cgroup.
 func mayRestore(req engine.RestoreRequest) error {
 	if req.Cgroup == "" {
-		return errs.New(errs.Invalid, "a restore needs a cgroup of its own, so that a half-restored tree can be swept")
+		return errs.New(errs.Invalid, "a restore needs a cgroup of its own, so that a half-restored copy can be swept")
 	}
 	if there := proc.InCgroup(req.Cgroup); len(there) > 0 && req.Inherit[engine.Launcher] == nil {
 		return errs.New(errs.Conflict, "restore into %s: pid %d is in it: %w", req.Cgroup, there[0], engine.ErrConflict).WithNext("give the restore an empty cgroup")
@@ -441,10 +441,10 @@ func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 	} else if said := errorLines(readTail(osfile.Path(r.s.images, restoreLog))); said != "" {
 		r.engine.log.Error("CRIU has not released the tree", "pid", r.pid, "said", said)
 	}
-	err = errs.New(errs.Failed, "release pid %d: %s, and the tree was killed: %w", r.pid, why, engine.ErrLost)
+	err = errs.New(errs.Failed, "release pid %d: %s, and the service was killed: %w", r.pid, why, engine.ErrLost)
 	if swept := r.sweep(context.WithoutCancel(ctx)); swept != nil {
-		err = errs.New(errs.Failed, "release pid %d: %s, and the tree could not be killed: %w: %w", r.pid, why, engine.ErrLost, swept).
-			WithNext("kill what is in %s before the tree may run elsewhere", r.cgroup)
+		err = errs.New(errs.Failed, "release pid %d: %s, and the service could not be killed: %w: %w", r.pid, why, engine.ErrLost, swept).
+			WithNext("kill what is in %s before the service may run elsewhere", r.cgroup)
 	}
 	return engine.Stats{}, err
 }

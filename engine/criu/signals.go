@@ -49,7 +49,7 @@ func (d *dump) noSignalInterferes() error {
 			d.engine.churning.Store(d.tree, true) // so that no process runs while another is stopped
 			what = "was sent SIGSTOP or SIGCONT"
 		}
-		return errs.New(errs.Failed, "dump pid %d: its thread %d %s when the tree was stopped: %w", d.tree.Pid, t.tid, what, engine.ErrMoment).
+		return errs.New(errs.Failed, "dump pid %d: its thread %d %s when the service was stopped: %w", d.tree.Pid, t.tid, what, engine.ErrMoment).
 			WithNext("try again")
 	})
 }

@@ -49,7 +49,7 @@ func (d *dump) newHiddenTasks(req engine.DumpRequest) *hiddenTasks {
 	if !req.Options.CarryTasks || d.whyNoHiding(d.countTasks()) != "" {
 		return nil
 	}
-	return &hiddenTasks{reason: "the tree could not be held for reading them"} // until hideTasks has
+	return &hiddenTasks{reason: "the service could not be held for reading them"} // until hideTasks has
 }
 
 func (d *dump) countTasks() int {
@@ -68,7 +68,7 @@ func (d *dump) whyNoHiding(tasks int) string {
 	case d.hidden == nil || d.engine.resumer == nil:
 		return "drover cannot answer CRIU's calls in this dump"
 	case d.hidden.late != nil: // the interceptor comes after CRIU has listed the tasks
-		return "the tree has seccomp filters"
+		return "the service has seccomp filters"
 	case failed && time.Since(at.(time.Time)) < retryHidingAfter:
 		return "a recent dump by drover has failed; see the keeper's log"
 	}
@@ -182,7 +182,7 @@ func (h *hiddenTasks) awaitStop(cgroup string) (err error) {
 		err = errors.Join(h.stopped(), h.listings.Load().remove())
 	}
 	if err == nil && h.reliesOnFreeze() && !freezer.Frozen(cgroup) {
-		err = errors.New("the tree has run since they were chosen")
+		err = errors.New("the service has run since they were chosen")
 	}
 	return err
 }

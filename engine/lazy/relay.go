@@ -157,7 +157,7 @@ func (r *Relay) closeUffds() {
 // processes forever, and the restore would never reach its hold.
 func (r *Relay) onFillerGone() {
 	r.mu.Lock()
-	r.lost = errors.New("the filler exited before the tree's memory was filled")
+	r.lost = errors.New("the filler exited before the service's memory was filled")
 	released, criu := r.released, r.criu
 	r.mu.Unlock()
 	for released && r.kill() != nil {
@@ -199,9 +199,9 @@ func (r *Relay) Release() error {
 	case r.lost != nil:
 		return fmt.Errorf("%w: %w", r.lost, engine.ErrLost)
 	case r.closed:
-		return errors.New("the tree's memory was not filled")
+		return errors.New("the service's memory was not filled")
 	case !r.vouched:
-		return errors.New("nobody vouches for the tree's memory yet")
+		return errors.New("nobody vouches for the service's memory yet")
 	}
 	r.released = true
 	return nil

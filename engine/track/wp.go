@@ -84,7 +84,7 @@ func (m *wpMethod) inherited(pid int) (all []inject.Uffd) {
 // descriptor cannot be closed while the process is frozen.
 func (m *wpMethod) checkUnwatched(pid int) error {
 	if len(m.inherited(pid)) > 0 {
-		return errs.New(errs.Conflict, "pid %d was forked while its parent was being watched and has inherited a userfaultfd", pid).WithNext("let the tree run on; the next round closes it")
+		return errs.New(errs.Conflict, "pid %d was forked while its parent was being watched and has inherited a userfaultfd", pid).WithNext("let the service run on; the next round closes it")
 	}
 	return nil
 }

@@ -114,7 +114,7 @@ func (w foreignWorkloads) PointsOf(ctx context.Context, name string, tracking wo
 }
 
 func (foreignWorkloads) Locate(context.Context, workload.Spec) (workload.Status, error) {
-	return workload.Status{}, errs.New(errs.Unavailable, "this worker knows only its workloads")
+	return workload.Status{}, errs.New(errs.Unavailable, "this worker knows only its services")
 }
 
 func (foreignWorkloads) BetweenPoints(context.Context, string) (func(), error) { return func() {}, nil }
@@ -143,5 +143,5 @@ func (d foreignDoctor) CheckTarget(ctx context.Context, inv workerapi.Inventory)
 }
 
 func (foreignDoctor) WithTrees(func(context.Context) ([]workload.Status, error)) (agent.Doctor, error) {
-	return nil, errs.New(errs.Unavailable, "this worker's doctor looks only at workloads")
+	return nil, errs.New(errs.Unavailable, "this worker's doctor looks only at services")
 }

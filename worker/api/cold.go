@@ -29,7 +29,7 @@ func (o MoveOptions) checkMode() error {
 	case !slices.Contains([]migration.Mode{"", migration.Live, migration.Cold, migration.Auto}, o.Mode):
 		return errs.New(errs.Invalid, "--mode %v makes no sense", o.Mode).WithNext("choose live, cold or auto")
 	case o.IsCold() && o.LeavesStopped():
-		return errs.New(errs.Invalid, "a cold move cannot leave a tree stopped").WithNext("leave the final states out, or use --mode live")
+		return errs.New(errs.Invalid, "a cold move cannot leave a service stopped").WithNext("leave the final states out, or use --mode live")
 	}
 	return nil
 }

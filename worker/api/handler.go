@@ -42,6 +42,6 @@ func row(pattern string) call.Row[Calls] {
 	return r
 }
 
-func validWorkload(name string) error { return workload.ValidName("workload", name) }
+func validWorkload(name string) error { return workload.ValidName("service", name) }
 
 func validMigration(id string) error { return migration.ID(id).Valid() }

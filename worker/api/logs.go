@@ -27,7 +27,7 @@ func copyLogs(r call.Row[Calls]) func(context.Context, *http.Client, string, Log
 // connection is the only way to show that the output is incomplete.
 func serveLogs(rw http.ResponseWriter, r *http.Request, w Worker) {
 	name := r.PathValue("name")
-	if err := workload.ValidName("workload", name); err != nil {
+	if err := workload.ValidName("service", name); err != nil {
 		rpc.WriteError(rw, err)
 		return
 	}

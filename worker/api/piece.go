@@ -49,7 +49,7 @@ func (r *PieceReader) Write(b []byte) (int, error) {
 	for len(all) >= pieceHeader {
 		n := binary.BigEndian.Uint32(all[9:])
 		if int(all[0]) >= len(pieceStreams) || n > maxPiece {
-			return 0, errs.New(errs.Failed, "received a malformed piece of a workload's output")
+			return 0, errs.New(errs.Failed, "received a malformed piece of a service's output")
 		}
 		end := pieceHeader + int(n)
 		if len(all) < end {

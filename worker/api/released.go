@@ -72,7 +72,7 @@ func ServicesOf(w Worker) Services {
 	if s, ok := w.(Services); ok {
 		return s
 	}
-	return refusing(errs.New(errs.Unavailable, "this worker cannot start, change or release workloads"))
+	return refusing(errs.New(errs.Unavailable, "this worker cannot start, change or release services"))
 }
 
 // Execer is the part of Calls for running a command, or copying files, in a workload.
@@ -85,7 +85,7 @@ func ExecerOf(v any) Execer {
 	if e, ok := v.(Execer); ok {
 		return e
 	}
-	return refusing(errs.New(errs.Unavailable, "commands cannot be run in workloads from here"))
+	return refusing(errs.New(errs.Unavailable, "commands cannot be run in services from here"))
 }
 
 // Disasters is the part of Calls for surviving the loss of all coordinators.
@@ -100,7 +100,7 @@ func DisastersOf(w Worker) Disasters {
 	if d, ok := w.(Disasters); ok {
 		return d
 	}
-	return refusing(errs.New(errs.Unavailable, "this worker cannot store backups or hand workloads over"))
+	return refusing(errs.New(errs.Unavailable, "this worker cannot store backups or hand services over"))
 }
 
 // Archive is the part of Calls for off-site restore points, and for the files in any point.
@@ -145,7 +145,7 @@ func DiscovererOf(w Worker) Discoverer {
 	if d, ok := w.(Discoverer); ok {
 		return d
 	}
-	return refusing(errs.New(errs.Unavailable, "this worker knows only its workloads"))
+	return refusing(errs.New(errs.Unavailable, "this worker knows only its services"))
 }
 
 // Router is the part of Calls for transit traffic in cluster networks.
@@ -179,7 +179,7 @@ func RangeCheckerOf(w Worker) RangeChecker {
 func HandleExec(mux *http.ServeMux, pattern string, e Execer) {
 	rpc.HandleUpgrade(mux, pattern, func(r *http.Request, req ExecRequest) (io.ReadWriteCloser, error) {
 		name := r.PathValue("name")
-		if err := workload.ValidName("workload", name); err != nil {
+		if err := workload.ValidName("service", name); err != nil {
 			return nil, err
 		}
 		if err := req.Validate(); err != nil {

@@ -64,7 +64,7 @@ func (j *Journal) load() (Contents, error) {
 	got, err := Parse(raw)
 	if err != nil {
 		return Contents{}, errs.New(errs.Failed, "journal %s: %w", j.path, err).
-			WithNext("what this host held is no longer known: look with `drover show WORKLOAD` at what each workload's record says, move the file away, start the worker again")
+			WithNext("what this host held is no longer known: look with `drover show SERVICE` at what each service's record says, move the file away, start the worker again")
 	}
 	if got.Torn > 0 {
 		if err := j.file.Truncate(int64(len(raw) - got.Torn)); err != nil {

@@ -207,7 +207,7 @@ func (a *Archive) FetchPoint(ctx context.Context, name string, req api.FetchRequ
 		return err
 	}
 	if has, err := a.node.Workload(name); err == nil && has.PointsKey.With(w.PointsKey).Count() == has.PointsKey.Count()+w.PointsKey.Count() {
-		return errs.New(errs.Conflict, "this cluster has another workload called %s than the one at %s", name, target).
+		return errs.New(errs.Conflict, "this cluster has another service called %s than the one at %s", name, target).
 			WithNext("recover it in a cluster that has none of that name; for its files, see drover help points cp")
 	}
 	p, err := a.Find(ctx, w, target, req.Point, req.To)

@@ -84,7 +84,7 @@ func (n *Node) Host(name string) (h record.Host, err error) {
 
 // Workload returns a workload's record, or errs.NotFound.
 func (n *Node) Workload(name string) (w record.Workload, err error) {
-	n.Read(func(s *record.State) { w, err = Find(s.Workloads, "workload", name, "drover workloads") })
+	n.Read(func(s *record.State) { w, err = Find(s.Workloads, "service", name, "drover workloads") })
 	return w, err
 }
 

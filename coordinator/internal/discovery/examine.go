@@ -53,7 +53,7 @@ func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
 		case s.Spec != nil:
 			specs, byName[s.Spec.Name] = append(specs, *s.Spec), s
 		case s.Kind == workerapi.ServiceTree:
-			give(s, api.WayNone, u.Host, "it is the tree of a workload that this cluster does not know", "drover unknown")
+			give(s, api.WayNone, u.Host, "it is a service that this cluster does not know", "drover unknown")
 		case !s.Own:
 			give(s, api.WayNone, u.Host, "drover moves only the containers of root's docker and podman", "")
 		}

@@ -134,10 +134,10 @@ func (ds *Drills) ToDrill(req api.DrillRequest) (all []record.Workload, err erro
 	}
 	switch {
 	case len(all) == 0:
-		return nil, errs.New(errs.NotFound, "no workload of host %s is protected", req.Host).
-			WithNext("drover protect WORKLOAD")
+		return nil, errs.New(errs.NotFound, "no service of host %s is protected", req.Host).
+			WithNext("drover protect SERVICE")
 	case len(all) > api.MaxDrilled:
-		return nil, errs.New(errs.Invalid, "host %s has %d protected workloads: a drill is of at most %d", req.Host,
+		return nil, errs.New(errs.Invalid, "host %s has %d protected services: a drill is of at most %d", req.Host,
 			len(all), api.MaxDrilled).
 			WithNext("name some of them")
 	case ds.protection.View(time.Now()).Early():
@@ -152,7 +152,7 @@ func (ds *Drills) ToDrill(req api.DrillRequest) (all []record.Workload, err erro
 func noDrill(w record.Workload) string {
 	for _, v := range w.Spec.Volumes {
 		if v.Shared {
-			return "volume " + v.Host + " is shared, and a drill would write to the files that the workload uses"
+			return "volume " + v.Host + " is shared, and a drill would write to the files that the service uses"
 		}
 	}
 	return ""

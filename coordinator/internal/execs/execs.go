@@ -33,7 +33,7 @@ func Open(ctx context.Context, n *base.Node, f *fleet.Fleet, name string, req wo
 	stream, err := owner.Exec(ctx, name, req)
 	if errors.Is(err, rpc.ErrUnknownCall) {
 		return nil, errs.New(errs.Refused, "%s is on %s, which runs an older release of drover and cannot enter it", name, w.Owner).
-			WithNext("upgrade drover on %s: its workloads run on meanwhile", w.Owner)
+			WithNext("upgrade drover on %s: its services run on meanwhile", w.Owner)
 	}
 	return stream, err
 }

@@ -15,7 +15,7 @@ func (f *Fleet) AwakeForArchive(host string) (workerapi.Calls, error) {
 	}
 	if said := f.Report(host); !said.At.IsZero() && said.Facts.Format < 5 {
 		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which knows no off-site points and reads no files of points", host).
-			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
+			WithNext("upgrade drover on %s: its services run on meanwhile", host)
 	}
 	return w, nil
 }

@@ -29,7 +29,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		return hb, errs.New(errs.Invalid, "host %s reports %d bytes about itself, more than %d", hb.Facts.Name, len(text), maxFacts)
 	}
 	for _, kept := range hb.Facts.Points {
-		if err := workload.ValidName("workload", kept.Workload); err != nil {
+		if err := workload.ValidName("service", kept.Workload); err != nil {
 			return hb, err
 		}
 	}
@@ -37,7 +37,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 	hb.Facts.Problems = boundProblems(hb.Facts.Problems)
 	hb.Workloads = slices.Clone(hb.Workloads)
 	for i, st := range hb.Workloads {
-		if err := workload.ValidName("workload", st.Name); err != nil {
+		if err := workload.ValidName("service", st.Name); err != nil {
 			return hb, err
 		}
 		if len(st.State) > maxState || len(st.Migration) > base.MaxAddress {

@@ -29,7 +29,7 @@ func (t Trace) String() string {
 	if t.State == "" {
 		return "host " + t.Host + " keeps restore points of " + t.Workload
 	}
-	return "host " + t.Host + " has a tree of " + t.Workload + " (" + string(t.State) + ")"
+	return "host " + t.Host + " has a copy of " + t.Workload + " (" + string(t.State) + ")"
 }
 
 // Traces returns what hosts have reported of a workload, by host.
@@ -95,7 +95,7 @@ func (f *Fleet) AwakeForDisasters(host string) (workerapi.Calls, error) {
 	}
 	if f.Older(host) {
 		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
-			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
+			WithNext("upgrade drover on %s: its services run on meanwhile", host)
 	}
 	return w, nil
 }

@@ -121,7 +121,7 @@ func (f *Fleet) AwakeForServices(host string) (workerapi.Calls, error) {
 	}
 	if said := f.Report(host); !said.At.IsZero() && said.Facts.Format < 4 {
 		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
-			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
+			WithNext("upgrade drover on %s: its services run on meanwhile", host)
 	}
 	return w, nil
 }

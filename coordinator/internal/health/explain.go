@@ -252,7 +252,7 @@ func (e *explainer) group(ctx context.Context, name string) (string, error) {
 		members = len(all[i].Members)
 		e.add(api.KindGroup, name, all[i].Reasons...)
 	}
-	return fmt.Sprintf("%d of the workloads", members), err
+	return fmt.Sprintf("%d of the services", members), err
 }
 
 func (e *explainer) coordinator(ctx context.Context, name string) (string, error) {

@@ -21,7 +21,7 @@ func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error)
 	}
 	release, free := l.starts.Take(addressClaim(address.Addr()))
 	if !free {
-		return nil, errs.New(errs.Conflict, "address %s is just being given to another workload", address.Addr()).WithNext("choose an address that is free")
+		return nil, errs.New(errs.Conflict, "address %s is just being given to another service", address.Addr()).WithNext("choose an address that is free")
 	}
 	if err := l.mayHave(spec, address.Addr()); err != nil {
 		release()
@@ -37,7 +37,7 @@ func (l *Lifecycle) mayHave(spec workload.Spec, addr netip.Addr) (err error) {
 		}
 		for _, w := range s.Workloads {
 			if p, wrong := netip.ParsePrefix(w.Spec.Address); wrong == nil && p.Addr() == addr && w.Name != spec.Name && (!w.Ended() || w.End != nil && w.End.Armed) {
-				err = workload.AddressTaken(spec, "workload "+w.Name)
+				err = workload.AddressTaken(spec, "service "+w.Name)
 			}
 		}
 	})
@@ -53,7 +53,7 @@ func (l *Lifecycle) mayPublish(spec workload.Spec, host string) error {
 			WithNext("upgrade the coordinators that drover status names")
 	case !said.At.IsZero() && said.Facts.Format < workload.AdoptedPortsFormat:
 		return errs.New(errs.Unavailable, "host %s runs an older release, in which an adopted service cannot publish ports", host).
-			WithNext("upgrade that host: its workloads run on meanwhile")
+			WithNext("upgrade that host: its services run on meanwhile")
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (l *Lifecycle) giveAddress(spec *workload.Spec) (release func(), err error)
 	}
 	if !chosen.IsValid() {
 		return nil, errs.New(errs.Refused, "network %s has no free address in %s", n.Name, n.Range).
-			WithNext("a workload keeps its address until it is removed; drover workloads lists them")
+			WithNext("a service keeps its address until it is removed; drover workloads lists them")
 	}
 	if err := l.mayHave(spec.At(chosen), chosen); err != nil {
 		release()

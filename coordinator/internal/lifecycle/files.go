@@ -22,7 +22,7 @@ func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string,
 		return req.Host, nil
 	}
 	if err == nil && l.fleet.NewestPoint(w) != nil {
-		return "", errs.New(errs.Refused, "%s is lost and has restore points, which those of a new tree would replace", name).
+		return "", errs.New(errs.Refused, "%s is lost and has restore points, which those of a new start would replace", name).
 			WithNext("drover recover %s brings it back; drover start %[1]s starts it from its files on %s; --fresh gives both up", name, w.Owner)
 	}
 	if err == nil && w.FilesUnsure && len(req.Spec.Carried()) > 0 {

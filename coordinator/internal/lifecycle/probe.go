@@ -37,7 +37,7 @@ func (l *Lifecycle) Probe(ctx context.Context, name string, p api.Probing) (repo
 	if errors.Is(err, rpc.ErrUnknownCall) {
 		return report, errs.New(errs.Refused,
 			"%s is on %s, which runs an older release of drover and cannot ask whether it works", name, w.Owner).
-			WithNext("upgrade drover on %s: its workloads run on meanwhile", w.Owner)
+			WithNext("upgrade drover on %s: its services run on meanwhile", w.Owner)
 	}
 	return report, err
 }

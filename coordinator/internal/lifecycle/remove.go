@@ -240,7 +240,7 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 		}
 	}
 	if errs.KindOf(err) == errs.NotFound && w.Owner == "" {
-		return stays, errs.New(errs.NotFound, "%w", err).WithNext("to let it start the unit of a removed workload: drover rearm UNIT --host %s", o.Host)
+		return stays, errs.New(errs.NotFound, "%w", err).WithNext("to let it start the unit of a removed service: drover rearm UNIT --host %s", o.Host)
 	}
 	if err != nil {
 		return stays, err
@@ -254,7 +254,7 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 	case left.State != workload.Fenced:
 		return stays, errs.New(errs.Conflict, "%s is %s on %s", name, left.State, o.Host).WithNext("drover rm %s --host %s --force, if it is a leftover", name, o.Host)
 	case !lives:
-		return stays, errs.New(errs.Conflict, "the copy of %s on %s may be the last that there is: the workload is not known to live elsewhere", name, o.Host).
+		return stays, errs.New(errs.Conflict, "the copy of %s on %s may be the last that there is: the service is not known to live elsewhere", name, o.Host).
 			WithNext("drover rm %s --host %s --force, if it is not wanted", name, o.Host)
 	}
 	return stays, l.removeCopy(ctx, w, o.Host, left, !o.Force && mayBeLast(w, left, owners), &stays)

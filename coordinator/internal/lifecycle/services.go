@@ -62,7 +62,7 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 	case err != nil:
 		return api.Workload{}, err
 	case st.State == workload.Stopped, st.State == workload.Fenced:
-		return api.Workload{}, errs.New(errs.Conflict, "%s has a %s tree on %s", name, st.State, w.Owner).WithNext("drover continue %s lets it go on", name)
+		return api.Workload{}, errs.New(errs.Conflict, "%s has a %s copy on %s", name, st.State, w.Owner).WithNext("drover continue %s lets it go on", name)
 	case !fleet.Ended(st.State):
 		return l.Current(ctx, name)
 	case !w.Ended(): // record the exit now, without waiting for a heartbeat
@@ -337,7 +337,7 @@ func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmR
 		return out, err
 	}
 	if w, err := l.node.Workload(out.Workload); err == nil && w.Spec.Traits().Restarts {
-		taken := errs.New(errs.Conflict, "%s is workload %s, which belongs to %s: a start on %s would be a second one, on older data", out.Unit, w.Name, w.Owner, name)
+		taken := errs.New(errs.Conflict, "%s is service %s, which belongs to %s: a start on %s would be a second one, on older data", out.Unit, w.Name, w.Owner, name)
 		if w.Life == record.Lost {
 			return out, taken.WithNext("drover show %s says how it comes back with its data; to give those up, run drover rm %[1]s, and repeat this command", w.Name)
 		}

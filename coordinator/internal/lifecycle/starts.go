@@ -152,7 +152,7 @@ func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target strin
 			return err
 		case err != nil, state == workload.Fenced && host != target:
 		case state == workload.Fenced:
-			return errs.New(errs.Conflict, "%s left a stopped tree on %s when it moved away", w.Name, host).
+			return errs.New(errs.Conflict, "%s left a stopped copy on %s when it moved away", w.Name, host).
 				WithNext("drover rm %s --host %s, or drover continue %s --host %s --force", w.Name, host, w.Name, host)
 		default:
 			return errs.New(errs.Conflict, "%s is %s on %s", w.Name, state, host).WithNext("drover show %s", w.Name)

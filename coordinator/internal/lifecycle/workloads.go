@@ -66,7 +66,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	defer placed()
 	if req.Host == "" {
 		if !req.Spec.Traits().Sandboxed {
-			return api.Workload{}, errs.New(errs.Invalid, "workload %s is adopted: say on which host it is", req.Spec.Name).WithNext("--host HOST")
+			return api.Workload{}, errs.New(errs.Invalid, "service %s is adopted: say on which host it is", req.Spec.Name).WithNext("--host HOST")
 		}
 		if req.Host, err = l.place(req); err != nil {
 			return api.Workload{}, err

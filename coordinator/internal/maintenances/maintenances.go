@@ -142,7 +142,7 @@ func (ms *Maintenances) drainable(s *record.State, forecast api.Maintenance) err
 		living = living || slices.ContainsFunc(s.Owned(h.Name), func(name string) bool { return s.Workloads[name].Active() })
 	}
 	if oneWave && living {
-		return errs.New(errs.Refused, "all hosts would be in one wave, and their workloads have nowhere to go").
+		return errs.New(errs.Refused, "all hosts would be in one wave, and their services have nowhere to go").
 			WithNext("give a smaller --by, or add a host")
 	}
 	return nil

@@ -103,7 +103,7 @@ func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (
 	}
 	for _, name := range ms.fleet.Fenced(host) {
 		if w := s.Workloads[name]; w.Life == record.Lost || w.Life == record.Starting {
-			all = append(all, reason.New(reason.HostInUse, "the fenced tree of %s on %s may be its newest, and would end", name, host).
+			all = append(all, reason.New(reason.HostInUse, "the fenced copy of %s on %s may be its newest, and would end", name, host).
 				WithCommand("drover show %s says how to continue or to recover it", name))
 		}
 	}

@@ -26,7 +26,7 @@ func (s *set) forClients(m member) []workerapi.Finding {
 			all[i].Grade, all[i].Mend = "", ""
 		case s.keeps:
 			all[i].Verdict, all[i].Grade, all[i].Mend = workerapi.NoGo, "", cmp.Or(f.Mend, useOtherHosts)
-			all[i].Mend += "; if they find it elsewhere, give --leave-clients, or run `drover label workload " + m.Name + " " + api.LeaveClientsLabel + "=yes`"
+			all[i].Mend += "; if they find it elsewhere, give --leave-clients, or run `drover label service " + m.Name + " " + api.LeaveClientsLabel + "=yes`"
 		}
 	}
 	return all

@@ -92,11 +92,11 @@ func (mv *Moves) tooOldForCold(hosts ...workerapi.HostFacts) (all []workerapi.Fi
 		all = append(all, workerapi.Finding{Check: workerapi.CheckCold, Host: host, Verdict: workerapi.NoGo, Detail: detail, Mend: fix})
 	}
 	if mv.node.Format() < coldFormat {
-		refuse(mv.node.Name, "some coordinators run an older release, which cannot move a workload cold", "upgrade all coordinators; drover status shows which are older")
+		refuse(mv.node.Name, "some coordinators run an older release, which cannot move a service cold", "upgrade all coordinators; drover status shows which are older")
 	}
 	for _, h := range hosts {
 		if h.Format < coldFormat {
-			refuse(h.Name, "this host's older release of drover cannot move a workload cold", "upgrade it first")
+			refuse(h.Name, "this host's older release of drover cannot move a service cold", "upgrade it first")
 		}
 	}
 	return all

@@ -287,7 +287,7 @@ func networkNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []worke
 	}
 	return []workerapi.Finding{{
 		Check: "network", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
-		Detail: "this host's older release of drover does not keep the tree's " + strings.Join(inv.NetworkSettings, ", nor its "),
+		Detail: "this host's older release of drover does not keep the service's " + strings.Join(inv.NetworkSettings, ", nor its "),
 		Mend:   "upgrade it first",
 	}}
 }
@@ -302,7 +302,7 @@ func settingsNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []work
 	}
 	return []workerapi.Finding{{
 		Check: "settings", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
-		Detail: "this host's older release of drover keeps neither the tree's limits, its processors nor its I/O priority",
+		Detail: "this host's older release of drover keeps neither the service's limits, its processors nor its I/O priority",
 		Mend:   "upgrade it, or set them again after the move",
 	}}
 }

@@ -70,7 +70,7 @@ func (mv *Moves) Movable(name, to string) (record.Workload, error) {
 	case w.Migration != "":
 		return w, errs.New(errs.Conflict, "%s is being migrated already, by %s", name, w.Migration).WithNext("drover watch %s", w.Migration)
 	case w.Life != record.Started:
-		return w, errs.New(errs.Conflict, "%s is %s on %s: only a workload that lives can be moved", name, w.Life, w.Owner).WithNext("drover show %s", name)
+		return w, errs.New(errs.Conflict, "%s is %s on %s: only a service that lives can be moved", name, w.Life, w.Owner).WithNext("drover show %s", name)
 	case to == w.Owner:
 		return w, errs.New(errs.Invalid, "%s is on %s already", name, to).WithNext("choose another host, or \"anywhere\"")
 	case to == Anywhere:

@@ -120,7 +120,7 @@ func (mv *Moves) enlist(s *set, names []string, asked bool) error {
 		case mv.dryRuns.Taken(name):
 			return errDryRun(name)
 		case len(s.members) == api.MaxSet:
-			return errs.New(errs.Refused, "%s is tied to more than %d workloads, and no more can move together", first.Name, api.MaxSet-1).
+			return errs.New(errs.Refused, "%s is tied to more than %d services, and no more can move together", first.Name, api.MaxSet-1).
 				WithNext("give some of them an address of their own, and let the others use that")
 		}
 		s.members = append(s.members, member{Workload: w, asked: asked})

@@ -33,7 +33,7 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 		workloads += s.Owned[host]
 	}
 	if workloads > record.MaxPlanItems {
-		return report, errs.New(errs.Invalid, "these hosts have %d workloads, and a plan moves %d at most", workloads, record.MaxPlanItems).
+		return report, errs.New(errs.Invalid, "these hosts have %d services, and a plan moves %d at most", workloads, record.MaxPlanItems).
 			WithNext("drain fewer hosts at a time")
 	}
 	left := ps.others.Left(ctx, hosts)

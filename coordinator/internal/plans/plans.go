@@ -104,7 +104,7 @@ func (ps *Plans) WatchPlan(ctx context.Context, name string, f func(api.Plan) er
 func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 	if spec.Drill != nil { // a drill requires a different role
 		return api.Plan{}, errs.New(errs.Invalid, "plan %s drills, and moves nothing", spec.Name).
-			WithNext("drover drill WORKLOAD --name NAME --cron SCHEDULE makes such a plan")
+			WithNext("drover drill SERVICE --name NAME --cron SCHEDULE makes such a plan")
 	}
 	if spec.Drain == "" {
 		return ps.put(ctx, spec)
@@ -152,7 +152,7 @@ func (ps *Plans) knows(p api.Plan) (err error) {
 		}
 		for i, item := range p.Spec.Migrations {
 			if _, ok := s.Workloads[item.Workload]; !ok {
-				err = errs.New(errs.NotFound, "plan %s, move %d: no workload is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover workloads")
+				err = errs.New(errs.NotFound, "plan %s, move %d: no service is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover workloads")
 				return
 			}
 			if _, ok := s.Hosts[item.To]; !ok && item.To != plan.Anywhere {

@@ -53,7 +53,7 @@ func (c podCalls) Workload(ctx context.Context, name string) (api.Workload, erro
 			return w, err
 		}
 	}
-	return api.Workload{}, forbidden("use " + cmp.Or(name, "all workloads") + ": it is limited to the containers of pods")
+	return api.Workload{}, forbidden("use " + cmp.Or(name, "all services") + ": it is limited to the containers of pods")
 }
 
 func (c podCalls) Examine(ctx context.Context, req api.ExamineRequest) (api.DoctorReport, error) {

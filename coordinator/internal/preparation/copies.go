@@ -145,10 +145,10 @@ func (p *Preparer) eachReason(host string, f func(workload string, why reason.Re
 
 func (c ownCopy) describe(host string, w record.Workload) reason.Reason {
 	unit := workload.ShellWord(c.Unit)
-	why := reason.New(reason.OwnCopy, "host %s would start its own %s at boot, beside workload %s on %s", host, c.Unit, w.Name, w.Owner).
+	why := reason.New(reason.OwnCopy, "host %s would start its own %s at boot, beside service %s on %s", host, c.Unit, w.Name, w.Owner).
 		WithCommand("drover prepare %s %s; if that copy is wanted: drover host keep %s %s", host, w.Name, host, unit)
 	if c.Runs {
-		why = reason.New(reason.OwnCopy, "host %s runs its own %s, also after a boot, beside workload %s on %s", host, c.Unit, w.Name, w.Owner).
+		why = reason.New(reason.OwnCopy, "host %s runs its own %s, also after a boot, beside service %s on %s", host, c.Unit, w.Name, w.Owner).
 			WithCommand("run `systemctl stop %s` there, then: %s", unit, why.Command)
 	}
 	why.Since, why.Text = c.since, base.Short(why.Text)

@@ -133,7 +133,7 @@ func (j *job) askOwners(ctx context.Context, chosen []record.Workload) error {
 
 func orOlder(err error, host string) error {
 	if errors.Is(err, rpc.ErrUnknownCall) {
-		return errs.New(errs.Unavailable, "host %s runs an older release of drover", host).WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
+		return errs.New(errs.Unavailable, "host %s runs an older release of drover", host).WithNext("upgrade drover on %s: its services run on meanwhile", host)
 	}
 	return err
 }

@@ -143,7 +143,7 @@ func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time
 	}
 	if st.Damage != "" {
 		all = append(all, reason.New(reason.OffsiteDamaged, "an off-site point of %s is damaged: %s", w.Name, st.Damage).
-			WithCommand("the next copy repairs what the workload still has; this reads all of them: drover points verify %s --offsite; "+
+			WithCommand("the next copy repairs what the service still has; this reads all of them: drover points verify %s --offsite; "+
 				"the rest stays until --offsite-keep ends it or its object is deleted, and this silences the warning: drover mute offsite-damaged 24h", w.Name))
 	}
 	return all

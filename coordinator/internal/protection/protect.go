@@ -71,7 +71,7 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		return api.Workload{}, errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, w.Life).
 			WithNext("drover show %s", name)
 	case w.Spec.Traits().Transient:
-		return api.Workload{}, errs.New(errs.Refused, "%s is a container of a pod, and a workload only while that moves", name).WithNext("see docs/kubernetes.md")
+		return api.Workload{}, errs.New(errs.Refused, "%s is a container of a pod, and a service only while that moves", name).WithNext("see docs/kubernetes.md")
 	}
 	pr.protections.again(name) // the cause of an earlier refusal may have been fixed
 	if w.Protection != nil && w.Protection.Same(p) {

@@ -28,7 +28,7 @@ func mayJoin(w, other record.Workload, p api.Protection, hasEnded func(name stri
 	if len(lost) == 0 {
 		return nil
 	}
-	return errs.New(errs.Conflict, "workloads with points of one instant share their settings, so %s would lose %s", other.Name, lost[0]).
+	return errs.New(errs.Conflict, "services with points of one instant share their settings, so %s would lose %s", other.Name, lost[0]).
 		WithNext("add %s to the command, or change the protection of %s first", lost[0], other.Name)
 }
 

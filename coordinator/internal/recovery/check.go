@@ -19,7 +19,7 @@ func (rc *Recovery) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]a
 		return nil, err
 	}
 	if len(req.Workloads) > api.MaxDrilled {
-		return nil, errs.New(errs.Invalid, "%d workloads are too many to be looked at together: at most %d",
+		return nil, errs.New(errs.Invalid, "%d services are too many to be looked at together: at most %d",
 			len(req.Workloads), api.MaxDrilled)
 	}
 	var workloads []record.Workload

@@ -28,7 +28,7 @@ func (rc *Recovery) bringBack(
 		}
 		st, err := services.StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
 		if errors.Is(err, rpc.ErrUnknownCall) {
-			err = errs.New(errs.Refused, "its release cannot start a workload on the files of a point").
+			err = errs.New(errs.Refused, "its release cannot start a service on the files of a point").
 				WithNext("upgrade drover on %s, or choose another host with --to", w.Owner)
 		}
 		return st, err

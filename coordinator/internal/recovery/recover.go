@@ -368,6 +368,6 @@ func earlierNote(name string, r api.Recovery) string {
 		return ""
 	}
 	at := r.Earlier.UTC().Format(time.RFC3339Nano)
-	return "this point is of a tree that was started afresh; the last point of the tree before it, from " + at +
+	return "this point is from after a fresh start; the last point before that start, from " + at +
 		", may have data that it lacks; to go back there: drover stop " + name + ", then drover recover " + name + " --point " + at
 }

@@ -20,7 +20,7 @@ func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason)
 	}
 	why = append(why, evicted(h.Name, v.fleet.Report(h.Name).Facts.Points, now)...)
 	if h.Cordoned {
-		cordoned := reason.New(reason.HostCordoned, "host %s is cordoned: it gets no new workloads", h.Name).WithCommand("drover uncordon %s", h.Name)
+		cordoned := reason.New(reason.HostCordoned, "host %s is cordoned: it gets no new services", h.Name).WithCommand("drover uncordon %s", h.Name)
 		cordoned.Since = h.CordonAt
 		why = append(why, cordoned)
 	}
@@ -74,7 +74,7 @@ func withoutHost(w record.Workload, lost reason.Reason) reason.Reason {
 
 // takenForDead returns the reason for a tree that was stopped because its host was wrongly declared off.
 func takenForDead(w record.Workload) reason.Reason {
-	return reason.New(reason.WorkloadFenced, "host %s was taken for dead, and has stopped its tree of %s since", w.Owner, w.Name).
+	return reason.New(reason.WorkloadFenced, "host %s was taken for dead, and has stopped its copy of %s since", w.Owner, w.Name).
 		WithCommand("drover continue %s lets it go on", w.Name)
 }
 
@@ -124,7 +124,7 @@ func (v *Status) FleetReasons(now time.Time) (all []reason.Reason) {
 			}
 		}
 		if gone := s.Lost(); len(gone) > 0 {
-			all = append(all, reason.New(reason.WorkloadLost, "%d of the workloads went down with their hosts, %s among them", len(gone), gone[0]).
+			all = append(all, reason.New(reason.WorkloadLost, "%d of the services went down with their hosts, %s among them", len(gone), gone[0]).
 				WithCommand("drover show %s says what can be done", gone[0]))
 		}
 	})

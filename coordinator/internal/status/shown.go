@@ -29,7 +29,7 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 				out.Reasons[i] = v.whyHostSilent(s, h.Name)
 			case reason.HostCordoned:
 				out.Reasons[i] = s.WhyCordoned(h)
-				out.Reasons[i].Text += ": it gets no new workloads"
+				out.Reasons[i].Text += ": it gets no new services"
 			}
 		})
 	}
@@ -38,7 +38,7 @@ func (v *Status) HostShown(h record.Host, now time.Time) api.Host {
 	}
 	if err := out.Facts.Engine.Fit(); err != nil {
 		out.Reasons = append(out.Reasons, reason.Reason{
-			Code: reason.HostUnfit, Text: fmt.Sprintf("host %s can move no workload: %v", h.Name, err),
+			Code: reason.HostUnfit, Text: fmt.Sprintf("host %s can move no service: %v", h.Name, err),
 			Since: out.Facts.Started, Command: errs.NextOf(err),
 		})
 	} else if criu := out.Facts.Engine; criu.Untested() {
@@ -74,7 +74,7 @@ func (v *Status) whyHostSilent(s *record.State, host string) reason.Reason {
 	}
 	why := v.fleet.WhySilent(host)
 	if there > 0 {
-		why.Text += fmt.Sprintf("; workloads there: %d", there)
+		why.Text += fmt.Sprintf("; services there: %d", there)
 	}
 	if leased > 0 {
 		why.Text += fmt.Sprintf(", with automatic failover: %d", leased)

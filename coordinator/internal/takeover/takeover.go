@@ -219,7 +219,7 @@ func (t *Takeover) pointSpec(ctx context.Context, name string, found map[string]
 	}
 	switch {
 	case first == nil:
-		return workload.Spec{}, errs.New(errs.NotFound, "no host has a tree or a restore point of %s", name).WithNext("drover unknown")
+		return workload.Spec{}, errs.New(errs.NotFound, "no host has a copy or a restore point of %s", name).WithNext("drover unknown")
 	case len(req.Keys) == 0 && errs.KindOf(first) == errs.Refused:
 		return workload.Spec{}, errs.New(errs.Refused, "only restore points are left of %s, and their key is missing", name).
 			WithNext("add --recovery-key FILE; points that were taken without a recovery key need their cluster's record")

@@ -57,7 +57,7 @@ func (t *Takeover) Report(st *api.ClusterStatus) {
 		})
 	})
 	if len(unknown) > 0 {
-		st.Reasons = append(st.Reasons, reason.New(reason.TreesUnknown, "hosts have trees of %s, which this cluster does not know", base.Listed(unknown)).
+		st.Reasons = append(st.Reasons, reason.New(reason.TreesUnknown, "hosts have copies of %s, which this cluster does not know", base.Listed(unknown)).
 			WithCommand("drover unknown"))
 	}
 	if behind != nil {

@@ -186,7 +186,7 @@ func unparkClones(all []*sleeper, stop bool) error {
 		}
 	}
 	if left > 0 || root == nil {
-		return fmt.Errorf("%d of the tree's tasks have ended while it was held", max(left, 1))
+		return fmt.Errorf("%d of the service's tasks have ended while it was held", max(left, 1))
 	}
 	for _, pid := range clones.forks {
 		if stop {

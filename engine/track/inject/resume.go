@@ -93,7 +93,7 @@ func exitIfKilled(pids []int) (stop func()) {
 	go func() {
 		for wait.Sleep(ctx, every) {
 			if !slices.ContainsFunc(pids, alive) && ctx.Err() == nil {
-				fmt.Fprintln(os.Stderr, "the tree was killed during its handover")
+				fmt.Fprintln(os.Stderr, "the service was killed during its handover")
 				os.Exit(1) //nolint:forbidigo // nothing else ends the blocked thread
 			}
 		}

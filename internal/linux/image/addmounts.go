@@ -18,7 +18,7 @@ type AddedMount struct{ At, Key string }
 func AddMounts(dir, like string, added []AddedMount) error {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))
 	if err != nil || len(all) != 1 {
-		return bad(mountImages, "mounts can be added to one mount namespace, and the tree has %d", len(all))
+		return bad(mountImages, "mounts can be added to one mount namespace, and the service has %d", len(all))
 	}
 	list, err := readMounts(dir, filepath.Base(all[0]))
 	if err != nil {

@@ -196,7 +196,7 @@ func usedMounts(dir string) (used map[uint64]bool, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("find the mounts that the tree uses: %w", err)
+		return nil, fmt.Errorf("find the mounts that the service uses: %w", err)
 	}
 	return used, nil
 }

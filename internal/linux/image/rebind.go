@@ -39,7 +39,7 @@ func ExternalFile(mount, inode uint64) string { return fmt.Sprintf("file[%x:%x]"
 func Rebind(dir string, r Rebinding) error {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))
 	if err != nil || len(all) != 1 {
-		return bad(mountImages, "files can be replaced in one mount namespace, and the tree has %d", len(all))
+		return bad(mountImages, "files can be replaced in one mount namespace, and the service has %d", len(all))
 	}
 	list, err := readMounts(dir, filepath.Base(all[0]))
 	if err != nil {

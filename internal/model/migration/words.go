@@ -56,9 +56,9 @@ func (s FinalState) Resolve(op Operation) (FinalState, error) {
 		}
 	}
 	if op == OpPreDump {
-		return "", errs.New(errs.Invalid, "final state %q makes no sense for a pre-dump: it is a look at a tree that goes on running", s)
+		return "", errs.New(errs.Invalid, "final state %q makes no sense for a pre-dump: it is a look at a service that goes on running", s)
 	}
-	return "", errs.New(errs.Invalid, "a %s cannot leave a tree %q", op, s).WithNext("choose one of %v", allowed)
+	return "", errs.New(errs.Invalid, "a %s cannot leave a service %q", op, s).WithNext("choose one of %v", allowed)
 }
 
 // Verdict is the one replicated record that decides a migration. The empty verdict means that none has been given.

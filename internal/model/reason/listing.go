@@ -2,6 +2,7 @@ package reason
 
 // listings has the command that lists each kind of thing.
 var listings = map[string]string{
+	"service":     "drover workloads",
 	"workload":    "drover workloads",
 	"host":        "drover hosts",
 	"migration":   "drover migrations",

@@ -44,13 +44,13 @@ func (s Spec) checkContainer() error {
 	switch manager, name := s.Container(); {
 	case !s.IsContainer():
 	case !containerName().MatchString(name):
-		return errs.New(errs.Invalid, "workload %s: %q names no container", s.Name, s.Find.Container).
+		return errs.New(errs.Invalid, "service %s: %q names no container", s.Name, s.Find.Container).
 			WithNext("write docker:NAME or podman:NAME; an ID will do for the name")
 	case manager != Podman && manager != Docker && manager != Kube:
-		return errs.New(errs.Invalid, "workload %s: drover cannot move containers of %q", s.Name, manager).
+		return errs.New(errs.Invalid, "service %s: drover cannot move containers of %q", s.Name, manager).
 			WithNext("run it with docker or podman, and write docker:NAME or podman:NAME")
 	case !s.FindVolumes:
-		return errs.New(errs.Invalid, "workload %s: a container's named volumes always move with it", s.Name).
+		return errs.New(errs.Invalid, "service %s: a container's named volumes always move with it", s.Name).
 			WithNext("leave out --no-find-volumes")
 	}
 	return nil
@@ -93,6 +93,6 @@ func (s Spec) MayStayStopped() error {
 	if s.Traits().StaysStopped {
 		return nil
 	}
-	return errs.New(errs.Refused, "workload %s is a container, which cannot be left stopped", s.Name).
+	return errs.New(errs.Refused, "service %s is a container, which cannot be left stopped", s.Name).
 		WithNext("choose another final state; or start its image with `drover run NAME --rootfs PATH`, if you need that")
 }

@@ -26,7 +26,7 @@ func (s Spec) MayStartAnew() error {
 	if t := s.Traits(); t.Sandboxed || t.Supervised {
 		return nil
 	}
-	return errs.New(errs.Invalid, "workload %s is adopted by its %s, so drover cannot start it", s.Name, s.Find.Text()).
+	return errs.New(errs.Invalid, "service %s is adopted by its %s, so drover cannot start it", s.Name, s.Find.Text()).
 		WithNext("adopt it with --unit or --container, or start it with `drover run NAME -- COMMAND`")
 }
 
@@ -37,5 +37,5 @@ func (s Spec) checkFallback() error {
 	case MoveCold, Stay:
 		return s.MayStartAnew()
 	}
-	return errs.New(errs.Invalid, "workload %s: %.40q is no fallback", s.Name, s.Fallback).WithNext("write cold or stay")
+	return errs.New(errs.Invalid, "service %s: %.40q is no fallback", s.Name, s.Fallback).WithNext("write cold or stay")
 }

@@ -83,7 +83,7 @@ func (s Spec) CheckFound() error {
 			continue
 		}
 		if n++; n > MostFound || !s.FindVolumes || !v.Found || v.Shared || v.Host != v.Inside || !s.mayBeFound(v.Host) {
-			return errs.New(errs.Invalid, "workload %s: %q cannot be a volume that drover has found", s.Name, v.Host).
+			return errs.New(errs.Invalid, "service %s: %q cannot be a volume that drover has found", s.Name, v.Host).
 				WithNext("name it with --volume")
 		}
 	}

@@ -52,7 +52,7 @@ func (s Spec) checkJobs() error {
 		isCron := (file == "/etc/crontab" || strings.HasPrefix(path.Dir(file), "/etc/cron.") || path.Dir(file) == "/var/spool/cron/crontabs") &&
 			path.Clean(file) == file && (!hasText || strings.TrimSpace(text) != "") && !strings.ContainsFunc(name, unicode.IsControl)
 		if !isUnit && !isCron {
-			return errs.New(errs.Invalid, "workload %s: %.80q names no job", s.Name, name).
+			return errs.New(errs.Invalid, "service %s: %.80q names no job", s.Name, name).
 				WithNext("name a timer, socket or path unit, such as backup.timer, or a file of cron, such as /etc/cron.d/backup; only :stay may follow")
 		}
 	}

@@ -21,12 +21,12 @@ const (
 
 func (s Spec) checkLimits() error {
 	wrong := func(format string, args ...any) error {
-		return errs.New(errs.Invalid, "workload %s: "+format, append([]any{s.Name}, args...)...).
+		return errs.New(errs.Invalid, "service %s: "+format, append([]any{s.Name}, args...)...).
 			WithNext("write it as in --limit memory=2GiB,cpu=1.5")
 	}
 	switch l := s.Limits; {
 	case l != Limits{} && s.Kind != Run:
-		return errs.New(errs.Invalid, "workload %s is adopted: it has the limits of its cgroup", s.Name)
+		return errs.New(errs.Invalid, "service %s is adopted: it has the limits of its cgroup", s.Name)
 	case l.Memory != 0 && l.Memory < leastMemory:
 		return wrong("a memory limit of %d bytes is less than %d MiB", l.Memory, leastMemory>>20)
 	case l.CPU != 0 && !(l.CPU >= leastCPU && l.CPU <= mostCPU):

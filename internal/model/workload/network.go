@@ -102,7 +102,7 @@ func (s Spec) Addressed(have Spec) Spec {
 
 func (s Spec) checkNetwork() error {
 	invalid := func(format string, args ...any) *errs.Error {
-		return errs.New(errs.Invalid, "workload %s: %s", s.Name, fmt.Sprintf(format, args...))
+		return errs.New(errs.Invalid, "service %s: %s", s.Name, fmt.Sprintf(format, args...))
 	}
 	prefix, err := netip.ParsePrefix(s.Address)
 	switch {

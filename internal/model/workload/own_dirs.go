@@ -41,11 +41,11 @@ func (s Spec) checkOwnDirs() error {
 		switch {
 		case o.whose == "":
 		case o.whose != Own && o.whose != Hosts:
-			return errs.New(errs.Invalid, "workload %s: --%s %q is neither %s nor %s", s.Name, o.name, o.whose, Hosts, Own)
+			return errs.New(errs.Invalid, "service %s: --%s %q is neither %s nor %s", s.Name, o.name, o.whose, Hosts, Own)
 		case s.Kind != Run:
-			return errs.New(errs.Invalid, "workload %s is adopted: it has its host's /%s", s.Name, o.name)
+			return errs.New(errs.Invalid, "service %s is adopted: it has its host's /%s", s.Name, o.name)
 		case o.whose == Hosts && s.Rootfs != "":
-			return errs.New(errs.Invalid, "workload %s: --%s host does not go with --rootfs %s, which the host's /%s is not in", s.Name, o.name, s.Rootfs, o.name).
+			return errs.New(errs.Invalid, "service %s: --%s host does not go with --rootfs %s, which the host's /%s is not in", s.Name, o.name, s.Rootfs, o.name).
 				WithNext("leave out --%s, or give it the host's directory with --volume /%s:/%s:shared", o.name, o.name, o.name)
 		}
 	}

@@ -112,13 +112,13 @@ func (s Spec) checkPod() error {
 	case manager != Kube && s.Pod == nil:
 		return nil
 	case uid == "" || s.Pod == nil || s.Address != "" || s.Network != "" || len(s.Volumes) > 0:
-		return errs.New(errs.Invalid, "workload %s: only drover-kube adopts the containers of a pod", s.Name).WithNext("kubectl drover migrate POD")
+		return errs.New(errs.Invalid, "service %s: only drover-kube adopts the containers of a pod", s.Name).WithNext("kubectl drover migrate POD")
 	case s.Pod.Next != "" && !podContainer().MatchString(s.Pod.Next+"."+container):
-		return errs.New(errs.Invalid, "workload %s: %q is no UID of a pod", s.Name, s.Pod.Next)
+		return errs.New(errs.Invalid, "service %s: %q is no UID of a pod", s.Name, s.Pod.Next)
 	}
 	for _, c := range s.Pod.Copies {
 		if c.Volume == "" || !isPersistentVolume(c.From) || c.To+s.Pod.Next != "" && !isPersistentVolume(c.To) {
-			return errs.New(errs.Invalid, "workload %s: volume %q cannot be copied from %q to %q", s.Name, c.Volume, c.From, c.To)
+			return errs.New(errs.Invalid, "service %s: volume %q cannot be copied from %q to %q", s.Name, c.Volume, c.From, c.To)
 		}
 	}
 	return nil

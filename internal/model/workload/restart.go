@@ -66,9 +66,9 @@ func (s Spec) checkRestart() error {
 	switch {
 	case s.Restart == "":
 	case !s.Traits().Sandboxed:
-		return errs.New(errs.Invalid, "workload %s is adopted: its service manager decides about restarts", s.Name)
+		return errs.New(errs.Invalid, "service %s is adopted: its service manager decides about restarts", s.Name)
 	case s.Restart != OnFailure && s.Restart != Always:
-		return errs.New(errs.Invalid, "workload %s: %.40q is no restart policy", s.Name, s.Restart).WithNext("write on-failure or always")
+		return errs.New(errs.Invalid, "service %s: %.40q is no restart policy", s.Name, s.Restart).WithNext("write on-failure or always")
 	}
 	return nil
 }

@@ -17,6 +17,6 @@ func (s Spec) checkSize() error {
 	if err != nil || len(text) <= MaxSpec {
 		return err
 	}
-	return errs.New(errs.Invalid, "workload %s: its command, environment and other settings take %d KiB, and the limit is %d KiB",
+	return errs.New(errs.Invalid, "service %s: its command, environment and other settings take %d KiB, and the limit is %d KiB",
 		s.Name, (len(text)+1023)>>10, MaxSpec>>10).WithNext("put large values into a file in a volume")
 }

@@ -31,7 +31,7 @@ func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 		if sandboxed {
 			way = "run it under another name"
 		}
-		return s, false, errs.New(errs.Conflict, "workload %s cannot get another %s", s.Name, fixed.what).WithNext("%s", way)
+		return s, false, errs.New(errs.Conflict, "service %s cannot get another %s", s.Name, fixed.what).WithNext("%s", way)
 	}
 	if next.Resolved = s.Resolved; next.User == s.Unresolved().User {
 		next.User, next.UserName = s.User, s.UserName

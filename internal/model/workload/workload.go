@@ -251,7 +251,7 @@ func (s Spec) Validate() error { return cmp.Or(s.ValidateStored(), s.checkSize()
 
 // ValidateStored is Validate for the spec of a workload that exists. An earlier release may have accepted any size.
 func (s Spec) ValidateStored() error {
-	if err := ValidName("workload", s.Name); err != nil {
+	if err := ValidName("service", s.Name); err != nil {
 		return err
 	}
 	if err := s.checkPod(); err != nil {
@@ -260,29 +260,29 @@ func (s Spec) ValidateStored() error {
 	switch s.Kind {
 	case Run:
 		if len(s.Command) == 0 && s.Rootfs == "" || len(s.Command) > 0 && s.Command[0] == "" { // an image may have one
-			return errs.New(errs.Invalid, "workload %s has no command", s.Name).WithNext("put it after --, as in `drover run %s -- redis-server`", s.Name)
+			return errs.New(errs.Invalid, "service %s has no command", s.Name).WithNext("put it after --, as in `drover run %s -- redis-server`", s.Name)
 		}
 		if s.Find != (Find{}) {
-			return errs.New(errs.Invalid, "workload %s cannot be both started and adopted", s.Name)
+			return errs.New(errs.Invalid, "service %s cannot be both started and adopted", s.Name)
 		}
 	case Adopt:
 		if err := cmp.Or(s.Find.validate(s.Name), s.checkContainer()); err != nil {
 			return err
 		}
 		if len(s.Command) > 0 || s.Rootfs != "" || s.Init {
-			return errs.New(errs.Invalid, "workload %s is adopted: it has its command, root and first process already", s.Name)
+			return errs.New(errs.Invalid, "service %s is adopted: it has its command, root and first process already", s.Name)
 		}
 		for _, v := range s.Volumes {
 			if v.Host != v.Inside {
-				return errs.New(errs.Invalid, "workload %s is adopted: it sees %s where its host has it, not at %s", s.Name, v.Host, v.Inside)
+				return errs.New(errs.Invalid, "service %s is adopted: it sees %s where its host has it, not at %s", s.Name, v.Host, v.Inside)
 			}
 		}
 	default:
-		return errs.New(errs.Invalid, "workload %s has unknown kind %q", s.Name, s.Kind)
+		return errs.New(errs.Invalid, "service %s has unknown kind %q", s.Name, s.Kind)
 	}
 	for what, p := range map[string]string{"--rootfs": s.Rootfs, "--dir": s.Dir} {
 		if p != "" && (!path.IsAbs(p) || path.Clean(p) != p) {
-			return errs.New(errs.Invalid, "workload %s: %s %q is not a clean absolute path", s.Name, what, p)
+			return errs.New(errs.Invalid, "service %s: %s %q is not a clean absolute path", s.Name, what, p)
 		}
 	}
 	if err := s.checkNetwork(); err != nil {
@@ -290,18 +290,18 @@ func (s Spec) ValidateStored() error {
 	}
 	if s.Address != "" {
 		if _, err := netip.ParsePrefix(s.Address); err != nil {
-			return errs.New(errs.Invalid, "workload %s: address %q is not of the form 10.0.0.50/24", s.Name, s.Address)
+			return errs.New(errs.Invalid, "service %s: address %q is not of the form 10.0.0.50/24", s.Name, s.Address)
 		}
 	}
 	if s.Gateway != "" {
 		if _, err := netip.ParseAddr(s.Gateway); err != nil {
-			return errs.New(errs.Invalid, "workload %s: gateway %q is not an IP address", s.Name, s.Gateway)
+			return errs.New(errs.Invalid, "service %s: gateway %q is not an IP address", s.Name, s.Gateway)
 		}
 	}
 	for _, v := range s.Volumes {
 		for _, p := range []string{v.Host, v.Inside} {
 			if !path.IsAbs(p) || path.Clean(p) != p || p == "/" {
-				return errs.New(errs.Invalid, "workload %s: volume path %q is not a clean absolute path below /", s.Name, p)
+				return errs.New(errs.Invalid, "service %s: volume path %q is not a clean absolute path below /", s.Name, p)
 			}
 		}
 	}
@@ -316,7 +316,7 @@ func (s Spec) ValidateStored() error {
 	}
 	for _, e := range s.Env {
 		if k, _, ok := strings.Cut(e, "="); !ok || k == "" {
-			return errs.New(errs.Invalid, "workload %s: environment %q is not of the form KEY=value", s.Name, e)
+			return errs.New(errs.Invalid, "service %s: environment %q is not of the form KEY=value", s.Name, e)
 		}
 	}
 	return nil
@@ -331,9 +331,9 @@ func (f Find) validate(name string) error {
 	}
 	switch {
 	case n != 1:
-		return errs.New(errs.Invalid, "workload %s: say which tree to adopt by exactly one of --pid, --cgroup, --unit and --container", name)
+		return errs.New(errs.Invalid, "service %s: say what to adopt by exactly one of --pid, --cgroup, --unit and --container", name)
 	case f.Pid < 0:
-		return errs.New(errs.Invalid, "workload %s: pid %d is negative", name, f.Pid)
+		return errs.New(errs.Invalid, "service %s: pid %d is negative", name, f.Pid)
 	}
 	return nil
 }

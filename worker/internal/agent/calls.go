@@ -33,7 +33,7 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 // Checkpoint implements workerapi.Worker.
 func (a *Agent) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	if err := a.engine.await(ctx); err != nil {
-		return workerapi.CheckpointReport{}, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
+		return workerapi.CheckpointReport{}, errs.New(errs.KindOf(err), "checkpoint service %s: %w", name, err)
 	}
 	return a.workloadCalls.Checkpoint(ctx, name, dir, final)
 }

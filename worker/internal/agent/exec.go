@@ -16,7 +16,7 @@ func (a *Agent) endExecs(ctx context.Context, req workerapi.OpenRequest) (lift f
 		return func() {}, nil
 	}
 	return a.workloads.Execs().Block(ctx, req.Spec.Name, errs.New(errs.Conflict,
-		"workload %s is moving to %s, which ends the commands and copies in it", req.Spec.Name, req.Target.Host).
+		"service %s is moving to %s, which ends the commands and copies in it", req.Spec.Name, req.Target.Host).
 		WithNext("repeat it after the move: drover watch %s", req.Migration))
 }
 

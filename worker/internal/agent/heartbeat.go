@@ -22,7 +22,7 @@ func (a *Agent) beat(ctx context.Context) {
 		case ctx.Err() != nil:
 		case refused && !removed:
 			a.log.Error("the cluster does not take this host for a member: it was removed, or another machine has its name. What runs here may run elsewhere too",
-				"error", err, "next", "switch this machine off, or end its trees, then let it join again: drover join --token TOKEN, with a token of drover token new")
+				"error", err, "next", "switch this machine off, or end its services, then let it join again: drover join --token TOKEN, with a token of drover token new")
 		case err != nil && !unheard:
 			a.log.Warn("heartbeat failed; retrying", "error", err)
 		case err == nil && unheard:

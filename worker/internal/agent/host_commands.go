@@ -37,10 +37,10 @@ func (a *Agent) objectToCommand() error {
 			continue
 		}
 		if w.State != workload.Exited && w.State != workload.Lost && w.State != workload.Fenced {
-			return errs.New(errs.Conflict, "workload %s is %s there", w.Name, w.State)
+			return errs.New(errs.Conflict, "service %s is %s there", w.Name, w.State)
 		}
 		if w.State == workload.Exited && w.End.Restarts() {
-			return errs.New(errs.Conflict, "workload %s is being started again there", w.Name)
+			return errs.New(errs.Conflict, "service %s is being started again there", w.Name)
 		}
 	}
 	return a.takesCommands()

@@ -18,7 +18,7 @@ func (service) KeepAddress(_ context.Context, spec workload.Spec) (string, error
 	}
 	address, err := netip.ParsePrefix(spec.Address)
 	if err != nil || spec.Network != "" {
-		return "", errs.New(errs.Invalid, "workload %s has no address in a subnet of this host", spec.Name)
+		return "", errs.New(errs.Invalid, "service %s has no address in a subnet of this host", spec.Name)
 	}
 	if !supervisor.Booted() {
 		return "", errs.New(errs.Refused, "the host does not run systemd")

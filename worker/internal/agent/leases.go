@@ -55,7 +55,7 @@ func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
 		}
 		from, _, _ := net.SplitHostPort(conn.LocalAddr().String())
 		if conn.Close(); from == f.Address.String() {
-			return f, errs.New(errs.Refused, "the worker reaches the coordinators from %s, the workload's address", from)
+			return f, errs.New(errs.Refused, "the worker reaches the coordinators from %s, the service's address", from)
 		}
 	}
 	return f, nil

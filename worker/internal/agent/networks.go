@@ -29,7 +29,7 @@ func (s service) Passing(_ context.Context, q workerapi.PassingQuery) ([]routes.
 }
 
 func (s service) Reset(_ context.Context, name string, connections []routes.Connection) error {
-	if err := workload.ValidName("workload", name); err != nil {
+	if err := workload.ValidName("service", name); err != nil {
 		return err
 	}
 	return s.router.Reset(name, connections)

@@ -18,7 +18,7 @@ func (s service) Needs(ctx context.Context, name string) (workerapi.Needs, error
 	}
 	i := slices.IndexFunc(here, func(w workload.Status) bool { return w.Name == name })
 	if i < 0 {
-		return workerapi.Needs{}, errs.New(errs.NotFound, "there is no workload %s on %s", name, s.cfg.Name)
+		return workerapi.Needs{}, errs.New(errs.NotFound, "there is no service %s on %s", name, s.cfg.Name)
 	}
 	inv := workerapi.Inventory{Host: s.cfg.Name, Spec: here[i].Spec}
 	if here[i].Pid != 0 && (!inv.Spec.Traits().OwnRoot || len(here[i].Jobs) > 0) {

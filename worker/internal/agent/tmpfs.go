@@ -47,7 +47,7 @@ func mountImages(dir string, limit int64) (release func() error, err error) {
 		return asItIs, nil
 	case err != nil:
 		return nil, errs.New(errs.Refused, "%s is on a disk and no tmpfs can be mounted there: %w", dir, err).
-			WithNext("choose a run_dir on a tmpfs: a tree's memory must not reach a disk")
+			WithNext("choose a run_dir on a tmpfs: a service's memory must not reach a disk")
 	}
 	return func() error { return unmountImages(dir) }, nil
 }

@@ -15,9 +15,9 @@ import (
 
 var (
 	// ErrAgain means that another member has begun the next attempt.
-	ErrAgain = errors.New("another workload of its set has to begin again")
+	ErrAgain = errors.New("another service of its set has to begin again")
 	// ErrLeft means that another member will not come.
-	ErrLeft = errors.New("another workload of its set has failed")
+	ErrLeft = errors.New("another service of its set has failed")
 )
 
 // Point is a place in an attempt at which all members wait for each other.

@@ -77,40 +77,40 @@ func (d Doctor) checkSource(ctx context.Context, in *inspection, w workload.Stat
 	descriptors.CheckTailCommands(tree)
 	tree.Inv.ARM64Registers = calls.LosesRegisters
 	if err := in.files.Digest(ctx, d.Digests); err != nil {
-		return errs.Wrap(err, "read the files of workload %s", w.Name)
+		return errs.Wrap(err, "read the files of service %s", w.Name)
 	}
 	if err := files.MeasureRoot(ctx, tree, w); err != nil {
-		return errs.Wrap(err, "look at the root of workload %s", w.Name)
+		return errs.Wrap(err, "look at the root of service %s", w.Name)
 	}
 	if err := d.inspectAttached(ctx, tree, w); err != nil {
 		return err
 	}
 	if err := services.InspectManager(ctx, tree, w, slices.Concat(in.anonymous.Undumpable, in.sockets.Undumpable)); err != nil {
-		return errs.Wrap(err, "look for the service manager of workload %s", w.Name)
+		return errs.Wrap(err, "look for the manager of service %s", w.Name)
 	}
 	if err := memory.FindKernelFeatures(ctx, tree); err != nil { // it needs what the manager says
-		return errs.Wrap(err, "look at the memory of workload %s", w.Name)
+		return errs.Wrap(err, "look at the memory of service %s", w.Name)
 	}
 	if err := services.InspectConfiguration(ctx, tree); err != nil {
-		return errs.Wrap(err, "look at the configuration of workload %s", w.Name)
+		return errs.Wrap(err, "look at the configuration of service %s", w.Name)
 	}
 	if err := processes.InspectSettings(tree, w); err != nil {
-		return errs.Wrap(err, "look at the settings of workload %s", w.Name)
+		return errs.Wrap(err, "look at the settings of service %s", w.Name)
 	}
 	if err := network.Inspect(tree, w, in.devices.Tuns); err != nil {
-		return errs.Wrap(err, "look at the network of workload %s", w.Name)
+		return errs.Wrap(err, "look at the network of service %s", w.Name)
 	}
 	if err := sets.Inspect(ctx, tree, in.sockets, cmp.Or(d.Peers, &peers.Finder{}), w, here); err != nil {
-		return errs.Wrap(err, "look for the workloads that %s talks to", w.Name)
+		return errs.Wrap(err, "look for the services that %s talks to", w.Name)
 	}
 	processes.RecordAccounts(tree)
 	if tree.Container != nil {
 		in.asOnHost()
 	}
 	if err := in.ipc.CheckSharers(w); err != nil {
-		return errs.Wrap(err, "look who shares the memory of workload %s", w.Name)
+		return errs.Wrap(err, "look who shares the memory of service %s", w.Name)
 	}
-	return errs.Wrap(volumes.Inspect(ctx, tree, w, here), "look at the volumes of workload %s", w.Name)
+	return errs.Wrap(volumes.Inspect(ctx, tree, w, here), "look at the volumes of service %s", w.Name)
 }
 
 // checkTarget runs all checks on a target. The checks that it calls directly query the host themselves. If the

@@ -45,14 +45,14 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	}
 	i := slices.IndexFunc(all, func(w workload.Status) bool { return w.Name == name })
 	if i < 0 {
-		return workerapi.Inventory{}, errs.New(errs.NotFound, "there is no workload %s on %s", name, facts.Name).WithNext("list them with `drover workloads`")
+		return workerapi.Inventory{}, errs.New(errs.NotFound, "there is no service %s on %s", name, facts.Name).WithNext("list them with `drover workloads`")
 	}
 	w := all[i]
 	if w.Pid == 0 || !base.Alive(w.State) {
-		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s is %s: it has no tree to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
+		return workerapi.Inventory{}, errs.New(errs.Conflict, "service %s on %s is %s: it has no processes to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
 	}
 	if processes.LacksMainThread(w.Pid) { // /proc shows nothing of such a process
-		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, processes.EndedMainThread.Detail).WithNext("%s", processes.EndedMainThread.Fix)
+		return workerapi.Inventory{}, errs.New(errs.Refused, "service %s %s", name, processes.EndedMainThread.Detail).WithNext("%s", processes.EndedMainThread.Fix)
 	}
 	all = slices.DeleteFunc(slices.Clone(all), func(o workload.Status) bool { // the running members carry such a member's volumes
 		return w.Project != nil && o.ProjectName() == w.Project.Name && o.State == workload.Exited
@@ -62,7 +62,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		inv, err = d.inspect(ctx, w, all, facts)
 	}
 	if isEnding(w.Pid) { // errors and findings then say only that parts of it were gone
-		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s has ended while it was looked at", name, facts.Name).WithNext("drover show %s says how it ended", name)
+		return workerapi.Inventory{}, errs.New(errs.Conflict, "service %s on %s has ended while it was looked at", name, facts.Name).WithNext("drover show %s says how it ended", name)
 	}
 	return inv, err
 }
@@ -105,13 +105,13 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	var carried []string
 	if d.Attached != nil {
 		if attached, carried, err = d.Attached.CheckTarget(ctx, facts.Name, &inv); err != nil {
-			return nil, errs.Wrap(err, "compare the start files of workload %s on %s", inv.Workload, facts.Name)
+			return nil, errs.Wrap(err, "compare the start files of service %s on %s", inv.Workload, facts.Name)
 		}
 	}
 	dst, err := inspectTarget(ctx, inv, facts, all, d.Digests)
 	dst.services.Carried = carried
 	if err != nil {
-		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
+		return nil, errs.Wrap(err, "look whether %s can take service %s", facts.Name, inv.Workload)
 	}
 	found, err := d.checkTarget(ctx, inv, dst)
 	return append(found, attached...), err

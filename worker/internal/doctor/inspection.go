@@ -75,7 +75,7 @@ func inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
 		if found, err = volumes.FindForMove(ctx, in.tree, w, here); err != nil {
-			return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
+			return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
 		}
 	}
 	if len(found.Taken) > 0 {
@@ -96,7 +96,7 @@ func (in *inspection) survey(ctx context.Context, t engine.Tree, epoch migration
 	in.tree.Inv = workerapi.Inventory{
 		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: machine.ReadCPU(), Format: compat.Format,
 	}
-	return errs.Wrap(in.gather(ctx, t), "look at workload %s (pid %d)", spec.Name, t.Pid)
+	return errs.Wrap(in.gather(ctx, t), "look at service %s (pid %d)", spec.Name, t.Pid)
 }
 
 // gather lets each topic collect its facts. The steps after the walk work on what the walk has recorded.

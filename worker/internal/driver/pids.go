@@ -40,7 +40,7 @@ func checkPids(r *records.Record) hooks.Restore {
 				return nil
 			}
 			r.Place.PidCounter = pidns.Counter(wanted)
-			return fmt.Errorf("a pid of the tree has just been taken: %w", hooks.ErrRestart)
+			return fmt.Errorf("a pid of the service has just been taken: %w", hooks.ErrRestart)
 		},
 	}
 }

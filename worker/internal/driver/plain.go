@@ -32,7 +32,7 @@ func (PlainLifecycle) CheckAgain(context.Context, *resources.Host, *records.Reco
 
 // Locate implements Lifecycle.
 func (PlainLifecycle) Locate(_ context.Context, _ *resources.Host, s workload.Spec) (engine.Tree, error) {
-	return engine.Tree{}, errs.New(errs.Invalid, "workload %s is not adopted, so there is no tree before it starts", s.Name)
+	return engine.Tree{}, errs.New(errs.Invalid, "service %s is not adopted, so there are no processes before it starts", s.Name)
 }
 
 // Remove implements Lifecycle.

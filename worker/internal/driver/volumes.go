@@ -31,11 +31,11 @@ func HasVolumes(pid int, all []volumes.Volume) error {
 	}
 	mounted, err := mounts.Of(strconv.Itoa(pid))
 	if err != nil {
-		return errs.New(errs.Failed, "look at the mounts of the tree that was rebuilt: %w", err)
+		return errs.New(errs.Failed, "look at the mounts of the service that was rebuilt: %w", err)
 	}
 	root, err := unix.Open("/proc/"+strconv.Itoa(pid)+"/root", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return errs.New(errs.Failed, "look at the root of the tree that was rebuilt: %w", err)
+		return errs.New(errs.Failed, "look at the root of the service that was rebuilt: %w", err)
 	}
 	defer unix.Close(root)
 	for _, v := range all {
@@ -54,7 +54,7 @@ func HasVolumes(pid int, all []volumes.Volume) error {
 		}
 		dir, err := open(root, v.Inside)
 		if err != nil {
-			return errs.New(errs.Failed, "look at volume %s of the tree that was rebuilt: %w", v.Inside, err)
+			return errs.New(errs.Failed, "look at volume %s of the service that was rebuilt: %w", v.Inside, err)
 		}
 		err = is(dir)
 		unix.Close(dir)

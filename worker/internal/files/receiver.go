@@ -28,7 +28,7 @@ type Receiver struct {
 func (r *Receiver) InMemory() int64 { return r.inMemory.Load() }
 
 func (r *Receiver) notCarried(number int) error {
-	return errs.New(errs.Invalid, "workload %s has no volume %d that is carried", r.Workload, number)
+	return errs.New(errs.Invalid, "service %s has no volume %d that is carried", r.Workload, number)
 }
 
 // Update applies one pass of a sender.
@@ -42,7 +42,7 @@ func (r *Receiver) Update(ctx context.Context, in io.Reader) error {
 	err := mirror.Apply(ctx, in, func(c mirror.Copy) (mirror.Volume, error) {
 		if d, listed := r.List.Find(c.Number); listed {
 			if (d.About == mirror.Part) != (c.About == mirror.Part) {
-				return mirror.Volume{}, errs.New(errs.Conflict, "%s was a file and is a directory now, or the reverse", d.Host).WithNext("restart the workload")
+				return mirror.Volume{}, errs.New(errs.Conflict, "%s was a file and is a directory now, or the reverse", d.Host).WithNext("restart the service")
 			}
 			return d.OpenCopy()
 		}
@@ -58,7 +58,7 @@ func (r *Receiver) Update(ctx context.Context, in io.Reader) error {
 		err = r.settle(mounts)
 	}
 	if err != nil && !errors.Is(err, context.Canceled) {
-		return errs.New(errs.KindOf(err), "update the files of workload %s: %w", r.Workload, err)
+		return errs.New(errs.KindOf(err), "update the files of service %s: %w", r.Workload, err)
 	}
 	return err
 }

@@ -40,11 +40,11 @@ func (r *Receiver) Receive(ctx context.Context, f CarriedFile, data io.Reader) e
 	}
 	root, err := d.openRoot()
 	if err != nil {
-		return errs.Wrap(err, "open volume %d of workload %s", f.Volume, r.Workload)
+		return errs.Wrap(err, "open volume %d of service %s", f.Volume, r.Workload)
 	}
 	defer root.Close()
 	err = receive(root, f, data)
-	return errs.WrapAs(errs.Failed, err, "write carried file %s of workload %s", f.Path, r.Workload)
+	return errs.WrapAs(errs.Failed, err, "write carried file %s of service %s", f.Path, r.Workload)
 }
 
 func receive(root *os.Root, f CarriedFile, data io.Reader) error {

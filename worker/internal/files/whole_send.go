@@ -59,7 +59,7 @@ func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids fun
 			err = c.volume(ctx, d.Number, root)
 		}
 		if err != nil {
-			return errs.Wrap(err, "carry the files of workload %s in %s", name, d.Host)
+			return errs.Wrap(err, "carry the files of service %s in %s", name, d.Host)
 		}
 	}
 	return nil

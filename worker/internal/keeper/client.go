@@ -87,7 +87,7 @@ func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, e
 	osfile.CloseAll(files)
 	if err == nil && g.Version != version {
 		err = errs.New(errs.Unavailable, "the keeper of %s speaks version %d, this worker %d", g.Workload, g.Version, version).
-			WithNext("run the worker it was started by to move or stop the tree")
+			WithNext("run the worker it was started by to move or stop the service")
 	}
 	if err != nil {
 		conn.Close()
@@ -112,8 +112,8 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 	}
 	defer conn.Close()
 	if body, err = compat.At(body, format); err != nil {
-		return errs.New(errs.Unavailable, "ask the tree's keeper to %s: %w", op, err).
-			WithNext("give it a new keeper: move the workload to another host, or restart it with `drover restart WORKLOAD`")
+		return errs.New(errs.Unavailable, "ask the service's keeper to %s: %w", op, err).
+			WithNext("give it a new keeper: move the service to another host, or restart it with `drover restart SERVICE`")
 	}
 	b, err := json.Marshal(body)
 	if err != nil {

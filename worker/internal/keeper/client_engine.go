@@ -70,7 +70,7 @@ func (c *Client) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 // Kill implements engine.Engine. It bypasses the keeper, so it also works if that is stopped or has exited.
 func (c *Client) Kill(ctx context.Context, t engine.Tree) error {
 	if t.Cgroup == "" {
-		return errs.New(errs.Invalid, "kill pid %d: a tree is killed by its cgroup, and none was given", t.Pid)
+		return errs.New(errs.Invalid, "kill pid %d: a service is killed by its cgroup, and none was given", t.Pid)
 	}
 	return cgroup.Group(t.Cgroup).Kill(ctx)
 }

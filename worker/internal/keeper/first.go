@@ -23,10 +23,10 @@ func writeInit() (bool, error) {
 		return false, nil
 	}
 	if err := os.WriteFile(initFile, program, 0o755); err != nil { //nolint:gosec // the command's user executes it
-		return false, errs.New(errs.Failed, "write the program of the tree's first process: %w", err)
+		return false, errs.New(errs.Failed, "write the program of the service's first process: %w", err)
 	}
 	if err := pid1.ListenForLog("/dev/log"); err != nil {
-		return false, errs.New(errs.Failed, "make the tree's /dev/log: %w", err)
+		return false, errs.New(errs.Failed, "make the service's /dev/log: %w", err)
 	}
 	return true, nil
 }
@@ -38,14 +38,14 @@ func startUnderInit(path string, argv, env []string) error {
 		return notExecuted(path, err)
 	}
 	if _, err := unix.FcntlInt(pid1.LogFD, unix.F_SETFD, 0); err != nil {
-		return errs.New(errs.Failed, "pass /dev/log to the tree's first process: %w", err)
+		return errs.New(errs.Failed, "pass /dev/log to the service's first process: %w", err)
 	}
 	mask := pid1.Mask()
 	if err := unix.PthreadSigmask(unix.SIG_SETMASK, &mask, nil); err != nil {
-		return errs.New(errs.Failed, "block the signals of the tree's first process: %w", err)
+		return errs.New(errs.Failed, "block the signals of the service's first process: %w", err)
 	}
 	err = syscall.Exec(initFile, []string{"drover-init", strconv.Itoa(pid)}, nil)
-	return errs.New(errs.Failed, "start the tree's first process: %w", err)
+	return errs.New(errs.Failed, "start the service's first process: %w", err)
 }
 
 // commandKilled reports whether pid, an unreaped zombie, is an init whose command died of a signal.

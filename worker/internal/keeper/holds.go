@@ -54,7 +54,7 @@ func (k *keeper) awaitIdle(cl *call) error {
 }
 
 func (k *keeper) busy() error {
-	return errs.New(errs.Conflict, "CRIU is still at work on workload %s: %w", k.config.Workload, engine.ErrBusy)
+	return errs.New(errs.Conflict, "CRIU is still at work on service %s: %w", k.config.Workload, engine.ErrBusy)
 }
 
 // mayHold fails if a hold is active.
@@ -73,7 +73,7 @@ func (k *keeper) mayHoldLocked() error {
 	case <-k.ended:
 		return nil
 	default:
-		return errs.New(errs.Conflict, "workload %s is held already by a %s: %w", k.config.Workload, k.kind, engine.ErrBusy)
+		return errs.New(errs.Conflict, "service %s is held already by a %s: %w", k.config.Workload, k.kind, engine.ErrBusy)
 	}
 }
 

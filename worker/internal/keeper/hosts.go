@@ -31,7 +31,7 @@ func nameHost(s workload.Spec) error {
 	if err == nil {
 		err = unix.Mount(hostsFile, at, "", unix.MS_BIND, "")
 	}
-	return errs.WrapAs(errs.Failed, err, "give the tree an %s of its own", at)
+	return errs.WrapAs(errs.Failed, err, "give the service an %s of its own", at)
 }
 
 // withHost adds the workload's name to a hosts file, with its own address or else 127.0.1.1, as Debian does for hosts

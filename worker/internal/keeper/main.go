@@ -81,7 +81,7 @@ func open(dir Dir) (*keeper, *net.UnixListener, error) {
 		return nil, nil, err
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, nil, errs.New(errs.Conflict, "workload %s has a keeper already", c.Workload)
+		return nil, nil, errs.New(errs.Conflict, "service %s has a keeper already", c.Workload)
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, nil, fmt.Errorf("become a subreaper: %w", err)

@@ -80,7 +80,7 @@ func (k *keeper) start(r request, files []*os.File) (any, error) {
 		netns = files[0]
 	}
 	if s, _ := k.tree.State(); s.Pid != 0 && !s.Exited {
-		return nil, errs.New(errs.Conflict, "workload %s runs already, as process %d", k.config.Workload, s.Pid)
+		return nil, errs.New(errs.Conflict, "service %s runs already, as process %d", k.config.Workload, s.Pid)
 	}
 	pid, err := launch(k.dir, k.config.Cgroup, b.Launch, netns)
 	if err != nil {

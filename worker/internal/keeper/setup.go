@@ -56,7 +56,7 @@ func becomeCommand() error {
 	}
 	if p.NetNS {
 		if err := unix.Setns(netFD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the workload's network namespace: %w", err)
+			return fmt.Errorf("enter the service's network namespace: %w", err)
 		}
 		unix.Close(netFD)
 	}
@@ -121,7 +121,7 @@ func tmpHint(path string) string {
 	if !strings.HasPrefix(path, "/tmp/") {
 		return ""
 	}
-	return "; a workload has its own /tmp unless it is run with --tmp host"
+	return "; a service has its own /tmp unless it is run with --tmp host"
 }
 
 func enterDir(dir string) error {
@@ -190,7 +190,7 @@ func ownOOMScore(file string) error {
 		err = os.WriteFile(file, []byte("0"), 0) // the file exists, so no mode is needed
 	}
 	if err != nil {
-		return fmt.Errorf("reset the tree's OOM score: %w", err)
+		return fmt.Errorf("reset the service's OOM score: %w", err)
 	}
 	return nil
 }

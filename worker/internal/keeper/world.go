@@ -118,7 +118,7 @@ func mountOwn(dirs []string) error {
 			return fmt.Errorf("make %s in the root: %w", dir, err)
 		}
 		if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, mode); err != nil {
-			return fmt.Errorf("mount the tree's own %s: %w", dir, err)
+			return fmt.Errorf("mount the service's own %s: %w", dir, err)
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 		return err
 	})
 	if err != nil {
-		return nil, errs.Wrap(err, "mute workloads on link %s", name)
+		return nil, errs.Wrap(err, "mute services on link %s", name)
 	}
 	return blocked, nil
 }

@@ -201,7 +201,7 @@ func setAddress(name string, address netip.Prefix) error {
 		}
 		if len(have) > 0 {
 			return errs.New(errs.Conflict, "%s already has address %s, not %s", name, have[0], address).
-				WithNext("remove the workload that has this namespace first")
+				WithNext("remove the service that has this namespace first")
 		}
 		return addAddress(h, link, &netlink.Addr{IPNet: ipNet(address), Flags: unix.IFA_F_NODAD})
 	})

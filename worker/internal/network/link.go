@@ -116,7 +116,7 @@ func HostAddress() (own netip.Prefix, err error) {
 
 func hostLink(name string, address netip.Prefix) (found netlink.Link, err error) {
 	if !address.IsValid() {
-		return nil, errs.New(errs.Invalid, "a workload's own network needs an address of the form 10.0.0.50/24")
+		return nil, errs.New(errs.Invalid, "a service's own network needs an address of the form 10.0.0.50/24")
 	}
 	if name != "" {
 		err := withLink(name, func(_ *netlink.Handle, l netlink.Link) error { found = l; return nil })

@@ -28,12 +28,12 @@ func Copy(ctx context.Context, name, dir string, opts workerapi.LogOptions, exit
 	}
 	changes, err := watchDir(dir)
 	if err != nil {
-		return errs.New(errs.NotFound, "workload %s has no output here: %w", name, err).WithNext("an adopted tree writes where it did before: try journalctl -u, docker logs or podman logs on its host")
+		return errs.New(errs.NotFound, "service %s has no output here: %w", name, err).WithNext("an adopted service writes where it did before: try journalctl -u, docker logs or podman logs on its host")
 	}
 	defer changes.Close()
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return errs.New(errs.NotFound, "open the output of workload %s: %w", name, err)
+		return errs.New(errs.NotFound, "open the output of service %s: %w", name, err)
 	}
 	defer root.Close()
 	var tails []*tail

@@ -11,7 +11,7 @@ import (
 // Make creates the stdout and stderr files in dir. The command's user owns them, so that it can reopen /dev/stdout.
 func Make(dir string, s workload.Spec) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return errs.New(errs.Failed, "make the output directory of workload %s: %w", s.Name, err)
+		return errs.New(errs.Failed, "make the output directory of service %s: %w", s.Name, err)
 	}
 	uid, gid, err := keeper.IDs(s.User)
 	if err != nil {
@@ -22,13 +22,13 @@ func Make(dir string, s workload.Spec) error {
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return errs.New(errs.Failed, "open the output directory of workload %s: %w", s.Name, err)
+		return errs.New(errs.Failed, "open the output directory of service %s: %w", s.Name, err)
 	}
 	defer root.Close()
 	for _, name := range []string{"stdout", "stderr"} {
 		f, err := openOutput(root, name, os.O_CREATE|os.O_WRONLY)
 		if err != nil {
-			return errs.New(errs.KindOf(err), "make the output files of workload %s: %w", s.Name, err).WithNext("look at it, and move it away")
+			return errs.New(errs.KindOf(err), "make the output files of service %s: %w", s.Name, err).WithNext("look at it, and move it away")
 		}
 		err = f.Chown(uid, gid)
 		f.Close()

@@ -122,7 +122,7 @@ func (n *numbering) check(a workerapi.Account, owner string) (m workerapi.Missin
 	for _, other := range n.wanted {
 		if (other.Name == a.Name) != (other.ID == a.ID) {
 			m.Detail += fmt.Sprintf(", but %s is %d on %s", other.Name, other.ID, n.from[other.Name])
-			m.ByHand, m.Blocks = "no host can agree with both: renumber one of them there, or name only the workloads of one", true
+			m.ByHand, m.Blocks = "no host can agree with both: renumber one of them there, or name only the services of one", true
 			return m, true
 		}
 	}

@@ -130,7 +130,7 @@ func (p *plan) addFiles(n workerapi.Needs, volumes []string) {
 		case f.Bytes > mostBytes:
 			m.ByHand = fmt.Sprintf("it has more than %d GiB: copy it yourself, or make its data a volume", mostBytes>>30)
 		case slices.ContainsFunc(volumes, func(v string) bool { return below(f.Path, v) || below(v, f.Path) }):
-			m.ByHand = "a workload of this host has a volume there: move that away, or copy what is missing yourself"
+			m.ByHand = "a service of this host has a volume there: move that away, or copy what is missing yourself"
 		}
 		p.add(n, m)
 	}
@@ -159,7 +159,7 @@ func checkNames(needs []workerapi.Needs) error {
 		bad := slices.Concat(slices.DeleteFunc(accounts, account.MatchString), slices.DeleteFunc(packages, debian.MatchString),
 			slices.DeleteFunc(append([]string{n.Unit}, n.Daemons...), unit.MatchString), slices.DeleteFunc(slices.Clone(n.Locales), locale.MatchString))
 		if len(bad) > 0 {
-			return errs.New(errs.Invalid, "workload %s needs %.80q, which is no valid name", n.Workload, bad[0]).WithNext("name only the other workloads")
+			return errs.New(errs.Invalid, "service %s needs %.80q, which is no valid name", n.Workload, bad[0]).WithNext("name only the other services")
 		}
 	}
 	return nil

@@ -57,7 +57,7 @@ func (p *plan) addUnits(ctx context.Context, host string, here []workload.Status
 		m := workerapi.Missing{Kind: workerapi.MissingDisabling, Name: n.Unit, Detail: "started at boot by " + strings.Join(u.WantedBy, ", ")}
 		switch other := managed[u.Name]; {
 		case other != "" && other != n.Workload:
-			p.notes = append(p.notes, fmt.Sprintf("%s is left out: on %s, %s is the workload %s", n.Workload, host, n.Unit, other))
+			p.notes = append(p.notes, fmt.Sprintf("%s is left out: on %s, %s is the service %s", n.Workload, host, n.Unit, other))
 			continue
 		case other != "": // it is just arriving or leaving
 		case u.Runs:

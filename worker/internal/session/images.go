@@ -35,7 +35,7 @@ func removeImages(dir string) error {
 		wait.For(tryAgain)
 	}
 	if err != nil {
-		return errs.New(errs.Failed, "remove images: %w", err).WithNext("remove %s and %s by hand: they hold the tree's memory", dir, away)
+		return errs.New(errs.Failed, "remove images: %w", err).WithNext("remove %s and %s by hand: they hold the service's memory", dir, away)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (m *memorySender) sendRest(ctx context.Context, path string) error {
 	}
 	memory, err := m.process.Memory()
 	if err != nil {
-		return errs.Wrap(err, "open the tree's memory")
+		return errs.Wrap(err, "open the service's memory")
 	}
 	defer memory.Close()
 	begun := time.Now()

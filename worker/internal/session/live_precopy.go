@@ -188,9 +188,9 @@ func (c *precopy) overBudget(state cutover.State, expected cutover.Prediction) s
 	}
 	tried := "further rounds did not shorten it"
 	if guess <= c.s.floorOfOthers() {
-		tried = "another workload of its set needs longer anyway"
+		tried = "another service of its set needs longer anyway"
 	} else if state.Throttle > 0 {
-		tried = fmt.Sprintf("throttling the tree's CPU by %d %% did not help enough", state.Throttle)
+		tried = fmt.Sprintf("throttling the service's CPU by %d %% did not help enough", state.Throttle)
 	}
 	return fmt.Sprintf("over the budget: %s expected, %s asked for%s; %s", guess.Round(time.Millisecond), c.limits.Downtime, c.culprit(expected), tried)
 }

@@ -95,7 +95,7 @@ func (p *probation) recordExit(code *int, signal int) {
 	if p.fill.pending && signal == int(unix.SIGKILL) {
 		_, unfilled = p.t.reservation.Filler().Filling()
 	}
-	p.t.event("the tree's root has ended", func(st *rules.Session) {
+	p.t.event("the service's main process has ended", func(st *rules.Session) {
 		if st.Passed(code, signal); unfilled != nil && errs.KindOf(unfilled) == errs.Failed {
 			st.Error = unfilled.Error()
 		}

@@ -77,7 +77,7 @@ func (c *caching) read(ctx context.Context, dir string, sourceTree tree.SourceTr
 	}
 	memory, err := sourceTree.Process().Memory()
 	if err != nil {
-		return nil, errs.Wrap(err, "open the tree's memory")
+		return nil, errs.Wrap(err, "open the service's memory")
 	}
 	defer memory.Close()
 	k, err := transfer.NewKeeping(uint32(min(all, transfer.MostKept)), transfer.Room{More: func(slots uint32) error { return c.entry.Grow(int64(slots) * image.PageSize) }})

@@ -183,7 +183,7 @@ func (l *liveTarget) watchHold(ctx context.Context) {
 // letRun lets the tree run, or leaves it stopped as asked.
 func (l *liveTarget) letRun(ctx context.Context) error {
 	if _, err := l.restore.hold.Commit(ctx); err != nil {
-		return errs.Wrap(err, "release the tree")
+		return errs.Wrap(err, "release the service")
 	}
 	l.t.decided()
 	l.set.awaitPublishers(ctx)

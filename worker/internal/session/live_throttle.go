@@ -43,7 +43,7 @@ func (t *throttler) set(percent int) error {
 	if err := t.throttle.Set(percent); err != nil {
 		return errs.Wrap(err, "throttle %s", t.s.req.Spec.Name)
 	}
-	t.s.publish(fmt.Sprintf("taking %d %% of its time away: throttling the tree's CPU using %s", percent, t.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
+	t.s.publish(fmt.Sprintf("taking %d %% of its time away: throttling the service's CPU using %s", percent, t.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
 	return nil
 }
 

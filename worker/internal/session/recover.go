@@ -220,7 +220,7 @@ func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
 	if p.Throttled != nil { // the tree was not dumped yet, so at most the throttle has frozen it
 		if err := s.tree.Process().Unthrottle(p.Throttled.Before); err != nil {
-			return errs.Wrap(err, "remove the tree's throttle")
+			return errs.Wrap(err, "remove the service's throttle")
 		}
 		p.Throttled = nil
 	}

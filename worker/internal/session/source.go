@@ -86,7 +86,7 @@ func (s *source) dumpDir() string { return filepath.Join(s.dir, "dump") }
 // acquire takes the tree from its host, together with the directories that the doctor has discovered.
 func (s *source) acquire(ctx context.Context) (err error) {
 	if s.tree, err = s.strategy.acquire(ctx); err != nil {
-		return errs.Wrap(err, "acquire the tree for the migration")
+		return errs.Wrap(err, "acquire the service for the migration")
 	}
 	return s.tree.Files().AddFound(ctx, s.req.Spec.Found())
 }
@@ -234,9 +234,9 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 
 // doing describes ops in error messages.
 var doing = map[rules.Op]string{
-	rules.AnswerNo: "resume the tree", rules.Unfence: "unfence the tree's address", rules.Thaw: "thaw the tree", rules.Return: "return the tree",
-	rules.EndTree: "end the tree's hold", rules.Kill: "kill the tree", rules.Freeze: "keep the tree frozen", rules.Fence: "keep the tree's address fenced",
-	rules.Leave: "leave the tree",
+	rules.AnswerNo: "resume the service", rules.Unfence: "unfence the service's address", rules.Thaw: "thaw the service", rules.Return: "return the service",
+	rules.EndTree: "end the service's hold", rules.Kill: "kill the service", rules.Freeze: "keep the service frozen", rules.Fence: "keep the service's address fenced",
+	rules.Leave: "leave the service",
 }
 
 // allowFreeze implements CutOver.

@@ -96,7 +96,7 @@ func (s *source) watchSending(ctx context.Context) {
 			beats = now.AckedBytes + 1
 		}
 		if still.Look(beats, time.Now()) >= within {
-			s.pause.cancel(errs.New(errs.Timeout, "%s has taken nothing of the frozen tree for %s", s.req.Target.Host, within).WithNext("check the network between the two hosts"))
+			s.pause.cancel(errs.New(errs.Timeout, "%s has taken nothing of the frozen service for %s", s.req.Target.Host, within).WithNext("check the network between the two hosts"))
 			return
 		}
 	}

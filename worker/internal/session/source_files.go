@@ -143,7 +143,7 @@ func (f *fileSender) sameTmpfs() error {
 	}
 	changed, err := f.tmpfs(m)
 	if err == nil && changed {
-		err = errs.New(errs.Failed, "the tree has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment).
+		err = errs.New(errs.Failed, "the service has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment).
 			WithNext("try again")
 	}
 	return err

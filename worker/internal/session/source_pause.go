@@ -8,7 +8,7 @@ import (
 )
 
 // errLate cancels a cut-over that has exceeded its strict deadline.
-var errLate = errors.New("the tree has been frozen for too long")
+var errLate = errors.New("the service has been frozen for too long")
 
 // pauseTimer times the cut-over, during which the workload is paused. It enforces the deadline of a strict move, and
 // remembers the slowest part for the error message.

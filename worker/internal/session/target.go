@@ -83,7 +83,7 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 		return t.write(op, rules.Held{Pid: t.pid, Digest: t.snapshot().Digest})
 	case rules.Accept:
 		if err := t.reservation.Accept(ctx, t.pid, rules.Brings(migration.Commit, t.req.Epoch), t.final == migration.Stopped); err != nil {
-			return errs.Wrap(err, "accept the tree")
+			return errs.Wrap(err, "accept the service")
 		}
 	case rules.Kill:
 		return t.reservation.Process().Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
@@ -105,7 +105,7 @@ func (t *target) reserve(ctx context.Context) (err error) {
 	}
 	if t.reservation, err = t.makeReservation(ctx); err != nil {
 		t.host.memory.Release(t.req.Migration)
-		return errs.New(errs.KindOf(err), "make a reservation for the tree: %w", err)
+		return errs.New(errs.KindOf(err), "make a reservation for the service: %w", err)
 	}
 	return nil
 }
@@ -145,9 +145,9 @@ func (t *target) deny() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.history.state.Broken {
-		return errs.New(errs.KindOf(t.failed), "the tree cannot be released: %w", t.failed)
+		return errs.New(errs.KindOf(t.failed), "the service cannot be released: %w", t.failed)
 	}
-	return errs.New(errs.Failed, "the tree is not held here any more: %w", engine.ErrLost)
+	return errs.New(errs.Failed, "the service is not held here any more: %w", engine.ErrLost)
 }
 
 // discard kills whatever is left of the copy, and removes the reservation. refusal is the error of an earlier attempt to

@@ -31,16 +31,16 @@ func (f *fileSender) supply(ctx context.Context) error {
 	}
 	for _, path := range w.Programs {
 		if !slices.ContainsFunc(f.s.req.Inventory.Files, func(file workerapi.File) bool { return (file.Program || file.Lent) && file.Path == path }) {
-			return errs.New(errs.Forbidden, "%s asks for %q, which is not one of the tree's programs", f.s.req.Target.Host, path)
+			return errs.New(errs.Forbidden, "%s asks for %q, which is not one of the service's programs", f.s.req.Target.Host, path)
 		}
 	}
 	switch {
 	case w.Root && f.s.req.Inventory.Root == nil:
 		return errs.New(errs.Forbidden, "%s asks for a root file system that is not part of the move", f.s.req.Target.Host)
 	case w.Root:
-		f.s.publish("sending the tree's root file system too", func(*workerapi.SessionState) {})
+		f.s.publish("sending the service's root file system too", func(*workerapi.SessionState) {})
 	case len(w.Programs) > 0:
-		f.s.publish(fmt.Sprintf("sending %d of the tree's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
+		f.s.publish(fmt.Sprintf("sending %d of the service's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
 	}
 	return supplier.Supply(ctx, w)
 }

@@ -198,7 +198,7 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 		frozen(time.Now()) // it may wait for the other writers of the files
 		last.Since = time.Now()
 		if changed, err := c.meetMounts(); changed || err != nil {
-			return errors.Join(err, errs.New(errs.Failed, "the tree has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment))
+			return errors.Join(err, errs.New(errs.Failed, "the service has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment))
 		}
 		err := c.tracked.changed(ctx, c.held)
 		if err == nil {

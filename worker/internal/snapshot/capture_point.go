@@ -174,7 +174,7 @@ func (p *Points) keepsNames(r records.Record, m Manifest) error {
 	for _, path := range named {
 		if !slices.ContainsFunc(copied, func(dir string) bool { return mounts.Below(dir, path) }) {
 			return errs.New(errs.Refused, "it has a file open in %s whose name is gone, and which is in no volume: no other host has it", filepath.Dir(path)).
-				WithNext("give the workload a volume there")
+				WithNext("give the service a volume there")
 		}
 	}
 	return nil

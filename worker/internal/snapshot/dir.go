@@ -62,7 +62,7 @@ func NewDir(path string) (*Dir, error) {
 		d.made = true
 	}
 	if err != nil {
-		return nil, errs.New(errs.Refused, "checkpoint directory: %w", err).WithNext("choose one that does not exist: it holds all that the tree has in memory, and root restores what is in it")
+		return nil, errs.New(errs.Refused, "checkpoint directory: %w", err).WithNext("choose one that does not exist: it holds all that the service has in memory, and root restores what is in it")
 	}
 	entries, err := d.entries()
 	switch {

@@ -30,8 +30,8 @@ func CheckOutsideVolumes(h *resources.Host, dir string, r records.Record) error 
 	}
 	for _, path := range own {
 		if leadsTo(table, mounts.Resolve(path), mounts.Resolve(dir)) {
-			return errs.New(errs.Refused, "checkpoint directory %s lies in %s, whose files belong to the workload and to the checkpoint", dir, path).
-				WithNext("choose a directory outside the workload's volumes")
+			return errs.New(errs.Refused, "checkpoint directory %s lies in %s, whose files belong to the service and to the checkpoint", dir, path).
+				WithNext("choose a directory outside the service's volumes")
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ func FillerOf(h *resources.Host, name string) Filler { return Filler{h, name} }
 func (s Filler) Possible(ctx context.Context) error {
 	f, err := s.h.Keeper(s.name).Probe(ctx)
 	if err == nil && !f.LazyPages {
-		err = errs.New(errs.Unavailable, "CRIU or the kernel of this host cannot restore a tree without its memory: %s", strings.Join(f.Missing, "; "))
+		err = errs.New(errs.Unavailable, "CRIU or the kernel of this host cannot restore a service without its memory: %s", strings.Join(f.Missing, "; "))
 	}
 	return err
 }

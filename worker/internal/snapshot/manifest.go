@@ -414,7 +414,7 @@ func (m Manifest) RestorableBy(f engine.Features) error {
 // IsOf fails unless it describes the named workload. what names the snapshot.
 func (m Manifest) IsOf(name, what string) error {
 	if m.Spec.Name != name {
-		return errs.New(errs.Invalid, "%s is of workload %s, not %s", what, m.Spec.Name, name)
+		return errs.New(errs.Invalid, "%s is of service %s, not %s", what, m.Spec.Name, name)
 	}
 	return nil
 }

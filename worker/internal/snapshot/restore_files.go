@@ -100,7 +100,7 @@ func (x Restoration) planFiles(ctx context.Context, r records.Record) (planned [
 				continue
 			}
 			if other := resources.UserOutside(x.Host, r.Spec.Name, v.Host, x.Set.Names()); other != "" {
-				return nil, errs.New(errs.Conflict, "volume %s is also workload %s's on this host, which would lose its files", v.Host, other).
+				return nil, errs.New(errs.Conflict, "volume %s is also service %s's on this host, which would lose its files", v.Host, other).
 					WithNext("restore it on another host, or remove the other one with `drover rm %s`; if they are a set, stop all members and recover that", other)
 			}
 			if err := x.Host.MayReplace(ctx, v); err != nil {

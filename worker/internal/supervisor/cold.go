@@ -101,7 +101,7 @@ func (s Service) MayStopAndStart(ctx context.Context) error {
 			case !u.known || u.masked || strings.HasPrefix(u.file, "/run/systemd/transient/"):
 				return refuse("is transient, masked or without a file, and could not be started again", "give it a file in "+units)
 			case !u.active && (u.state != "deactivating" || u.main == 0): // a program may announce a stop, and then refuse it
-				return refuse("does not run the tree, and could not stop it", "see `systemctl status "+s.Name+"`")
+				return refuse("does not run the service, and could not stop it", "see `systemctl status "+s.Name+"`")
 			}
 			return s.StopsAlone(ctx)
 		})

@@ -118,7 +118,7 @@ func (s Service) OpenSeat(pid int) (*os.File, error) {
 	if err == nil {
 		unix.Close(fd)
 	}
-	return nil, errs.New(errs.Failed, "%s has been stopped while it was kept ready for the tree", s).WithNext("try again")
+	return nil, errs.New(errs.Failed, "%s has been stopped while it was kept ready for the service", s).WithNext("try again")
 }
 
 // Unseat removes the placeholder process and its drop-in. It also stops the unit, unless a restored tree has become the

@@ -147,7 +147,7 @@ func (q quadlet) checkSource(monitor int) (all []container.Finding) {
 	add(len(q.others) > 0, false, "see that the target has them, for its next start", "requires services that stay here: ", q.others...)
 	add(len(q.triggers) > 0, false, "disable them here, and enable them on the target", "is started by units that stay here: ", q.triggers...)
 	add(len(q.started) > 0, false, "mask them here, if they must not run", "starts others here when it has left (OnSuccess=): ", q.started...)
-	add(true, false, "", "is not started here from the first round on, until the workload is back")
+	add(true, false, "", "is not started here from the first round on, until the service is back")
 	return all
 }
 

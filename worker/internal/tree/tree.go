@@ -56,8 +56,8 @@ type Part struct {
 
 // These errors come from a Host that lacks a feature, such as a model or an adapter for a released interface.
 var (
-	ErrNotCold         = errs.New(errs.Refused, "this worker cannot move workloads cold")
-	ErrNoCommonVolumes = errs.New(errs.Refused, "this host cannot move a volume that workloads have in common")
+	ErrNotCold         = errs.New(errs.Refused, "this worker cannot move services cold")
+	ErrNoCommonVolumes = errs.New(errs.Refused, "this host cannot move a volume that services have in common")
 )
 
 // FileFeatures says what one side of a move can do besides copying whole files. A session does not call the methods of a

@@ -43,11 +43,11 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	id := "drill-" + hex.EncodeToString(random[:])
 	own, err := h.openDrill(ctx, id)
 	if err != nil {
-		return report, errs.New(errs.KindOf(err), "begin a drill of workload %s: %w", name, err)
+		return report, errs.New(errs.KindOf(err), "begin a drill of service %s: %w", name, err)
 	}
 	defer func() {
 		if left := h.endDrill(context.WithoutCancel(ctx), own, id); left != nil {
-			err = errors.Join(err, errs.New(errs.KindOf(left), "remove what a drill of workload %s has made: %w", name, left).
+			err = errors.Join(err, errs.New(errs.KindOf(left), "remove what a drill of service %s has made: %w", name, left).
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
@@ -102,7 +102,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 // isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
 func (h *Host) isolateSpec(m *snapshot.Manifest, id string) error {
 	if shared := m.Spec.Shared(); len(shared) > 0 {
-		return errs.New(errs.Refused, "volume %s of workload %s is shared: a drill would write to the files that the workload uses", shared[0], m.Spec.Name)
+		return errs.New(errs.Refused, "volume %s of service %s is shared: a drill would write to the files that the service uses", shared[0], m.Spec.Name)
 	}
 	m.Isolate(filepath.Join(h.drillState(id), "volumes"))
 	m.Spec.Name = id

@@ -30,7 +30,7 @@ func (h *Host) Exec(ctx context.Context, name string, req workerapi.ExecRequest)
 		return nil, err
 	}
 	if r.State != workload.Running {
-		return nil, errs.New(errs.Conflict, "cannot enter workload %s: it is %s", name, r.State).WithNext("see `drover show %s`", name)
+		return nil, errs.New(errs.Conflict, "cannot enter service %s: it is %s", name, r.State).WithNext("see `drover show %s`", name)
 	}
 	env, err := drivers.For(r.Spec).Inspector.Environment(r)
 	if err != nil {

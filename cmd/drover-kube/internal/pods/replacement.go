@@ -156,7 +156,7 @@ func Names(p *core.Pod, next string) (names []string) {
 }
 
 // named matches a workload name from Names, and captures the name of its container.
-var named = regexp.MustCompile(`(?:workload )?pod-[0-9a-f-]{13}-\d+-([a-z0-9-]+)`)
+var named = regexp.MustCompile(`(?:workload |service )?pod-[0-9a-f-]{13}-\d+-([a-z0-9-]+)`)
 
 // Plain returns one of drover's messages with containers in place of their workloads. Its commands stay as they are.
 func Plain(message string) string {

@@ -30,7 +30,7 @@ func (f File) contradictions() (problems []string) {
 		}
 		for _, what := range claims {
 			if first, taken := lines[what]; taken {
-				problems = append(problems, fmt.Sprintf("line %d: the workload in line %d has %s too", w.Line, first, what))
+				problems = append(problems, fmt.Sprintf("line %d: the service in line %d has %s too", w.Line, first, what))
 			}
 			lines[what] = w.Line
 		}
@@ -59,7 +59,7 @@ func (f File) unsharedProtections() (problems []string) {
 		mine.shared.With, mine.shared.Probing = nil, api.Probing{} // each has its own probes
 		for _, name := range members {
 			if other, ok := said[name]; ok && (other.members != mine.members || !other.shared.Same(mine.shared)) {
-				problems = append(problems, fmt.Sprintf("line %d: %s and %s protect %s in different ways; workloads that are protected together "+
+				problems = append(problems, fmt.Sprintf("line %d: %s and %s protect %s in different ways; services that are protected together "+
 					"need the same settings, and each names all others in with", w.Line, other.by, mine.by, name))
 				break
 			}

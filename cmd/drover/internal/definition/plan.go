@@ -267,7 +267,7 @@ func (p *planner) checkTogether(w Workload) (ended []string) {
 		case isNew:
 			hosts[host] = true
 		case !exists:
-			p.refuse(w, errs.New(errs.NotFound, "no workload is called %q", name).WithNext("drover workloads"))
+			p.refuse(w, errs.New(errs.NotFound, "no service is called %q", name).WithNext("drover workloads"))
 		case Ended(there):
 			ended = append(ended, name)
 		default:

@@ -94,7 +94,7 @@ func (g Group) change() api.GroupChange {
 func (r *reader) workloads(n *yaml.Node) {
 	items := r.list(n)
 	if len(items) > MaxWorkloads {
-		r.fail(n, "%d workloads are too many for one file: at most %d", len(items), MaxWorkloads)
+		r.fail(n, "%d services are too many for one file: at most %d", len(items), MaxWorkloads)
 		return
 	}
 	for _, item := range items {
@@ -110,7 +110,7 @@ func (r *reader) workload(at *yaml.Node) Workload {
 	s := &w.Spec
 	var volumes []*yaml.Node
 	var env environment
-	given := r.fields(at, "a workload", readers{
+	given := r.fields(at, "a service", readers{
 		"name":              func(n *yaml.Node) { s.Name = r.word(n) },
 		"host":              func(n *yaml.Node) { w.Host = r.word(n) },
 		"command":           func(n *yaml.Node) { s.Command = r.command(n) },
@@ -161,7 +161,7 @@ func (r *reader) workload(at *yaml.Node) Workload {
 	switch {
 	case len(r.problems) > before: // more would only follow from those
 	case s.Name == "":
-		r.fail(at, "a workload has no name")
+		r.fail(at, "a service has no name")
 	case !adopted && len(s.Command) == 0 && s.Rootfs == "":
 		r.fail(at, "%.100s needs a command, or a unit, container or cgroup to adopt", s.Name)
 	default:

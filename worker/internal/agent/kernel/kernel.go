@@ -30,16 +30,16 @@ type feature struct {
 var features = []feature{
 	{workerapi.FeatureCacheEvents, 6, 6, cachewatch.HasEvents, "the pause reads each changed file in full"},
 	{workerapi.FeatureCtimeEvents, 6, 13, cachewatch.HasStamps, "the pause lists all names in a volume"},
-	{"PAGEMAP_SCAN", 6, 7, pagemap.HasScan, "the pause grows with the address space that a tree reserves"},
+	{"PAGEMAP_SCAN", 6, 7, pagemap.HasScan, "the pause grows with the address space that a service reserves"},
 	{"BPF iterators over one process", 6, 1, nil, "the pause grows with a server's connections"},
 	{"tcx", 6, 6, network.HasTCX, "leases and muting use a tc filter, so the link may have no ingress qdisc"},
 	{"eventfd flags", 6, 5, readsSemaphores, "an eventfd with EFD_SEMAPHORE becomes a counter when it moves"},
-	{"tmpfs noswap", 6, 4, hasNoswap, "a workload's images can reach swap"},
+	{"tmpfs noswap", 6, 4, hasNoswap, "a service's images can reach swap"},
 	{"PR_SET_MDWE", 6, 3, nil, "a service that got MemoryDenyWriteExecute= that way cannot move here live"},
-	{"MAP_DROPPABLE", 6, 11, nil, "a tree that has such memory (glibc 2.41) cannot move here live"},
-	{"guard pages", 6, 13, nil, "a tree that has them (glibc 2.42) cannot move here live"},
-	{"Landlock's signal scope", 6, 12, scopesSignals, "a drill of an adopted tree can signal this host's processes"},
-	{"exit status by pidfd", 6, 15, nil, "only its manager knows how an adopted tree has ended"},
+	{"MAP_DROPPABLE", 6, 11, nil, "a service that has such memory (glibc 2.41) cannot move here live"},
+	{"guard pages", 6, 13, nil, "a service that has them (glibc 2.42) cannot move here live"},
+	{"Landlock's signal scope", 6, 12, scopesSignals, "a drill of an adopted service can signal this host's processes"},
+	{"exit status by pidfd", 6, 15, nil, "only its manager knows how an adopted service has ended"},
 }
 
 // Lacks returns what the kernel lacks. e has what the engine has found. The first call probes, which takes tens of

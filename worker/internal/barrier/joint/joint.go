@@ -66,7 +66,7 @@ func Run(ctx context.Context, names []string, restore func(ctx context.Context, 
 	var ids []migration.ID
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
-			return errs.New(errs.Invalid, "workload %s is named twice", name)
+			return errs.New(errs.Invalid, "service %s is named twice", name)
 		}
 		ids = append(ids, migration.ID(name))
 	}

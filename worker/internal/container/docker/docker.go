@@ -274,7 +274,7 @@ func (d manager) Rearm(ctx context.Context, id string) (string, error) {
 func (d manager) Start(ctx context.Context, id string) error {
 	err := d.startProgram(ctx, id)
 	if container.IsMissing(err) { // the message becomes the cause of an end, which has no place for advice
-		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or remove the workload", err)
+		return errs.New(errs.NotFound, "%w; if it was removed, create it anew under its name, or remove the service", err)
 	}
 	return err
 }

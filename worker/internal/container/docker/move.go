@@ -158,12 +158,12 @@ func (d manager) startPlaceholder(ctx context.Context, planned container.Contain
 	}
 	conn, req, err := criushim.Dir(dir).Await(ctx, func() error { return d.startNow(ctx, id) })
 	if err != nil {
-		return nil, errs.Wrap(err, "prepare container %s for its tree", planned.Name)
+		return nil, errs.Wrap(err, "prepare container %s for its processes", planned.Name)
 	}
 	defer conn.Close()
 	i, c, err := d.find(ctx, id)
 	if pid, _ := dir.Pid(); err == nil && (c.Pid == 0 || c.Pid != pid) {
-		err = errs.New(errs.Failed, "container %s has ended before its tree has come", c.Name)
+		err = errs.New(errs.Failed, "container %s has ended before its processes have come", c.Name)
 	}
 	if err != nil {
 		return nil, err

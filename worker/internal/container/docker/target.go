@@ -105,7 +105,7 @@ func (d manager) CheckTarget(ctx context.Context, inv workerapi.Inventory) ([]co
 	found := slices.Concat(info.unfit(), checks.HostProvides(info.needed(*c, inv.Cold)), checks.SameSetup(workload.Docker, info.setup(), inv), checkHostFiles(c))
 	afresh := inv.Cold || c.Setup == nil
 	if !inject.Supported && !afresh {
-		found.Refuse("move it with --mode cold", "on this architecture a tree cannot be restored into a container of docker")
+		found.Refuse("move it with --mode cold", "on this architecture a service cannot be restored into a container of docker")
 	}
 	old, names, err := d.checkNames(ctx, inv, info)
 	if err != nil {

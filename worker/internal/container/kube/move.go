@@ -179,7 +179,7 @@ func (manager) Plan(_ context.Context, inv workerapi.Inventory) (container.Conta
 func waitingPlaceholder(uid, name string) (task, error) {
 	found := tasks(func(t task) bool { return t.Says("sandbox-uid") == uid && t.Says("container-name") == name })
 	if len(found) == 0 || found[0].pid == 0 || !found[0].Dir().HasPlaceholder(found[0].id) || !found[0].Dir().Waits() {
-		return task{}, errs.New(errs.Refused, "no container %s of a replacement pod waits for its tree here", name).WithNext("move it with kubectl drover migrate POD")
+		return task{}, errs.New(errs.Refused, "no container %s of a replacement pod waits for its processes here", name).WithNext("move it with kubectl drover migrate POD")
 	}
 	return found[0], nil
 }
@@ -220,7 +220,7 @@ func (manager) Import(ctx context.Context, planned container.Container, r contai
 	failed[3], failed[4] = json.Unmarshal(r.Files[addressesFile], &was), AppendLog(planned, r.Files[logFile])
 	failed[5] = importSubPaths(planned, created.Config, r.Files[subPathsFile])
 	if err := errors.Join(failed[:]...); err != nil {
-		return nil, errs.New(errs.Failed, "prepare container %s for its tree: %w", planned.Name, err)
+		return nil, errs.New(errs.Failed, "prepare container %s for its processes: %w", planned.Name, err)
 	}
 	for _, old := range was {
 		i := slices.IndexFunc(is, func(p netip.Prefix) bool { return p.Addr().Is4() == old.Addr().Is4() })
@@ -231,7 +231,7 @@ func (manager) Import(ctx context.Context, planned container.Container, r contai
 	}
 	conn, req, err := t.Dir().Connect(ctx)
 	if err != nil {
-		return nil, errs.Wrap(err, "prepare container %s for its tree", planned.Name)
+		return nil, errs.Wrap(err, "prepare container %s for its processes", planned.Name)
 	}
 	defer conn.Close()
 	created.Root = created.Config.Root.Path

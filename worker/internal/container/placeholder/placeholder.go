@@ -136,7 +136,7 @@ func (d Dir) subreaperLives() bool {
 // Await waits until the subreaper has ended, if there is one.
 func (d Dir) Await(ctx context.Context) error {
 	if !wait.Until(ctx, 5*time.Millisecond, func() bool { return !d.subreaperLives() }) {
-		return errs.New(errs.Timeout, "the process that waits for the container's tree has not ended").WithNext("see who has %s open", d.file(lockFile))
+		return errs.New(errs.Timeout, "the process that waits for the container's program has not ended").WithNext("see who has %s open", d.file(lockFile))
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (d Dir) Settle(ctx context.Context) error {
 	if err == nil {
 		err = d.tellRunc(p)
 	}
-	return errs.WrapAs(errs.Failed, err, "give runc the container's tree")
+	return errs.WrapAs(errs.Failed, err, "give runc the container's program")
 }
 
 func (d Dir) runs() bool { return unix.Access(d.file(runsFile), unix.F_OK) == nil }

@@ -134,7 +134,7 @@ func answerPod(c call) (done bool, err error) {
 func (d Dir) create(b Bundle, id string) error {
 	var all workload.Replacement
 	if d == "" || json.Unmarshal([]byte(b.Annotations[workload.PodAnnotation]), &all) != nil || len(all.Placeholders) == 0 {
-		return errors.New("this pod has drover's runtime class, but no tree has come for it on this node: delete it")
+		return errors.New("this pod has drover's runtime class, but no processes have come for it on this node: delete it")
 	}
 	if err := os.MkdirAll(filepath.Dir(string(d)), 0o700); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (d Dir) servePod(ctx context.Context, c call, r role) error {
 	if err = tellReady(err); err == nil {
 		waiting, cancel := criushim.WhileAlive(ctx, map[string]int{"shim": r.Shim, "seat": p.Pid})
 		defer cancel()
-		err = errs.WrapAs(errs.Aborted, wait.On(waiting, called), "wait for a tree")
+		err = errs.WrapAs(errs.Aborted, wait.On(waiting, called), "wait for the processes")
 	}
 	if err == nil && !r.Skip {
 		if conn, err = criushim.Dir(d).Call(criushim.Request{Runtime: p.Subreaper}); err == nil {

@@ -148,7 +148,7 @@ func (d Dir) startSubreaper(c call) error {
 	}
 	var said string
 	if err := json.NewDecoder(ready).Decode(&said); err != nil {
-		return errors.New("the process that waits for the container's tree has died")
+		return errors.New("the process that waits for the container's program has died")
 	} else if said != "" {
 		return errors.New(said)
 	}

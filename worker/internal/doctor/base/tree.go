@@ -161,7 +161,7 @@ func (tree *Tree) NeedsInjection(o Owner) {
 // CheckInjection refuses a tree with state that needs injected system calls, where those are not supported.
 func (tree *Tree) CheckInjection(f *Findings) {
 	if len(tree.unrestorable) > 0 {
-		f.Refuse("descriptors", "stop the workload and start it on the other host",
+		f.Refuse("descriptors", "stop the service and start it on the other host",
 			"process %s would lose %s, which drover restores only on x86-64 and arm64", tree.unrestorable[0], tree.unrestorable[0].What)
 	}
 }

@@ -23,7 +23,7 @@ var (
 	OuterPidfd = &base.Blocker{
 		Check:  "descriptors",
 		Detail: "has a pidfd of a process that stays behind: ",
-		Fix:    "close it before the move, or adopt the tree's common parent",
+		Fix:    "close it before the move, or adopt the processes' common parent",
 	}
 	PacketPipe = &base.Blocker{
 		Check:  "pipes",

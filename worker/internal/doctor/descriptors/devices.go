@@ -146,7 +146,7 @@ func TakenTerminals(inv workerapi.Inventory) (taken []string) {
 // CheckTakenTerminals refuses a target on which CRIU could not give the tree's terminals their numbers.
 func CheckTakenTerminals(f *base.Findings, taken []string) {
 	if len(taken) > 0 {
-		f.Refuse("terminal", "log out there, or start the tree with `drover run NAME -- COMMAND`, which gives it terminals of its own",
-			"the tree's terminals are taken here: %s", base.Some(taken))
+		f.Refuse("terminal", "log out there, or start the service with `drover run NAME -- COMMAND`, which gives it terminals of its own",
+			"the service's terminals are taken here: %s", base.Some(taken))
 	}
 }

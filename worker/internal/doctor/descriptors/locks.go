@@ -118,7 +118,7 @@ func (src *Locks) FindLeases() {
 // holds them.
 func (src *Locks) CheckUnmovable(f *base.Findings) {
 	if len(src.shared) > 0 {
-		f.Refuse("shared locks", "put the file on a volume that moves with the tree, or stop the workload and start it on the other host",
+		f.Refuse("shared locks", "put the file on a volume that moves with the service, or stop the service and start it on the other host",
 			"process %s has locked %s, which other hosts see too: the target cannot take that lock while the source is held",
 			src.shared[0], src.shared[0].What)
 	}

@@ -97,7 +97,7 @@ func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comp
 	case kind(want.Mode) != unix.S_IFREG:
 		return comparison{}
 	case have.Mode == unix.S_IFREG && have.Size == 0 && want.Size > 0:
-		return comparison{differs: "is an empty file here, as drover makes one for a program that has come with another workload"}
+		return comparison{differs: "is an empty file here, as drover makes one for a program that has come with another service"}
 	case want.Mode != have.Mode:
 		return comparison{differs: fmt.Sprintf("has mode %04o here, %04o on the source", have.Mode&0o7777, want.Mode&0o7777)}
 	case want.BuildID != have.BuildID && want.BuildID != "":
@@ -111,7 +111,7 @@ func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comp
 	case want.Append && !want.Grows && volume.Shared && base.IsDistributed(want.Origin) && base.IsDistributed(have.Origin):
 		return comparison{uncompared: "inode numbers do not tell whether the shared volume's files are the same on both hosts"}
 	case want.Append && !want.Grows:
-		return comparison{differs: "is written by the tree, which would go on with this host's own file"}
+		return comparison{differs: "is written by the service, which would go on with this host's own file"}
 	}
 	return compareContent(inv, want, have)
 }
@@ -159,7 +159,7 @@ func carryWritten(inv workerapi.Inventory, file string) string {
 		}
 	}
 	if !discover.IsSystem(dir) {
-		return "put its directory on a volume, which moves with the tree: " + spec.AgainWith([]string{dir})
+		return "put its directory on a volume, which moves with the service: " + spec.AgainWith([]string{dir})
 	}
 	if !discover.IsHosts(file) && volumes.MayReplace(file) == nil {
 		return "if no other program uses it, put the file on a volume of its own: " + spec.AgainWith([]string{volumes.Head(file)})

@@ -84,7 +84,7 @@ func (src *Source) CheckDeleted(f *base.Findings, o *engine.Options) {
 	f.Flag("files", "--link-remap", "%s was opened under a name that is gone and has another", src.unlinked[0].path)
 	for _, inPoints := range []bool{false, true} {
 		if i := slices.IndexFunc(src.unlinked, func(u deletedFile) bool { return !u.carried && u.inPoints == inPoints }); i >= 0 {
-			f.Refuse("files", "put its directory on a volume, which moves with the tree", "%s is in use under a name that is gone, and is on no volume: the target cannot get it", src.unlinked[i].path)
+			f.Refuse("files", "put its directory on a volume, which moves with the service", "%s is in use under a name that is gone, and is on no volume: the target cannot get it", src.unlinked[i].path)
 			f.List[len(f.List)-1].InPoints = inPoints
 		}
 	}

@@ -120,7 +120,7 @@ func (dst *Target) CheckMounts(f *base.Findings, inv workerapi.Inventory) {
 	for _, path := range inv.Mounts {
 		switch {
 		case dst.lacks(inv, path):
-			f.Refuse("mounts", "mount here what "+inv.Host+" has at "+path, "%s is a file system of its own on %s, which the workload uses; it is not mounted here", path, inv.Host)
+			f.Refuse("mounts", "mount here what "+inv.Host+" has at "+path, "%s is a file system of its own on %s, which the service uses; it is not mounted here", path, inv.Host)
 		case !dst.Mounts[path].Fits:
 			f.Refuse("mounts", "mount the same directories as on "+inv.Host, "%s lies in a file system that is mounted here and not on %s", path, inv.Host)
 		}

@@ -155,7 +155,7 @@ func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	if inv.Format < 6 {
 		return ", or upgrade drover on " + inv.Host + ", so that programs come along"
 	}
-	return ", or start the workload with `drover run NAME -- COMMAND`: programs do not come along with a tree that has made mounts of its own"
+	return ", or start the service with `drover run NAME -- COMMAND`: programs do not come along with a service that has made mounts of its own"
 }
 
 // Wants returns the programs or the root that this host needs from a tree's source, or nil. It decides as CheckFiles

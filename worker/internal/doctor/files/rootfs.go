@@ -59,9 +59,9 @@ func (dst *Target) CheckRoot(f *base.Findings, inv workerapi.Inventory) {
 	switch {
 	case inv.Root == nil:
 	case !dst.getsRoot:
-		f.Warn("root", "move this host's directory away, and the tree's root comes along",
+		f.Warn("root", "move this host's directory away, and the service's root comes along",
 			"it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
 	case dst.hasSpaceFor(f, "its root", inv.Root.Bytes):
-		f.OK("root", "%s comes along with what the tree has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/base.Mebibyte)
+		f.OK("root", "%s comes along with what the service has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/base.Mebibyte)
 	}
 }

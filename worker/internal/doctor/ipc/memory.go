@@ -164,9 +164,9 @@ func CheckTarget(f *base.Findings, inv workerapi.Inventory, runDir string) {
 		var st unix.Stat_t
 		isUser := func(p workerapi.Process) bool { return p.UID == int(st.Uid) }
 		if _, err := os.Lstat(file.Path); err == nil && !left.Has(file.Path) && (!counters || shmfiles.InUse(file.Path)) {
-			f.Refuse("shm", shmfiles.Aside(file.Path), "the tree has %s, and so has this host", file.Path)
+			f.Refuse("shm", shmfiles.Aside(file.Path), "the service has %s, and so has this host", file.Path)
 		} else if counters && unix.Lstat(dir, &st) == nil && (st.Mode&unix.S_IFMT != unix.S_IFDIR || !slices.ContainsFunc(inv.Processes, isUser)) {
-			f.Refuse("shm", shmfiles.Aside(dir), "%s is not a directory of the tree's user here", dir)
+			f.Refuse("shm", shmfiles.Aside(dir), "%s is not a directory of the service's user here", dir)
 		}
 		if !counters {
 			need += file.Bytes

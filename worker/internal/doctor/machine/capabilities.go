@@ -26,26 +26,26 @@ type need struct {
 // needs is the minimal set for moving ordinary trees. configs/systemd/drover-worker-least.conf has the same set.
 var needs = []need{
 	{"CHOWN", "files that it carries keep their owners"},
-	{"DAC_OVERRIDE", "it opens the files of trees of other users"},
+	{"DAC_OVERRIDE", "it opens the files of services of other users"},
 	{"DAC_READ_SEARCH", "CRIU finds the files that inotify watches"},
 	{"FOWNER", "files of other users keep their modes and times"},
 	{"FSETID", "files that it carries keep their set-group-id bits"},
-	{"KILL", "it signals trees of other users, and CRIU ends their source"},
-	{"SETGID", "a tree's processes get their groups"},
-	{"SETUID", "a tree's processes get their users"},
-	{"SETPCAP", "a tree's processes get no more capabilities than they had"},
+	{"KILL", "it signals services of other users, and CRIU ends their source"},
+	{"SETGID", "a service's processes get their groups"},
+	{"SETUID", "a service's processes get their users"},
+	{"SETPCAP", "a service's processes get no more capabilities than they had"},
 	{"NET_BIND_SERVICE", "CRIU listens again at ports below 1024"},
 	{"NET_ADMIN", "addresses, fences and the repair of TCP connections"},
 	{"NET_RAW", "it announces addresses on the network"},
 	{"IPC_LOCK", "CRIU locks memory that was locked; keys of spilled stores are not swapped"},
 	{"IPC_OWNER", "CRIU reads the System V queues and semaphores of other users"},
-	{"SYS_CHROOT", "CRIU enters a tree's root"},
-	{"SYS_PTRACE", "CRIU looks into a tree's processes"},
+	{"SYS_CHROOT", "CRIU enters a service's root"},
+	{"SYS_PTRACE", "CRIU looks into a service's processes"},
 	{"SYS_ADMIN", "namespaces, mounts, pids and clones of what CRIU restores"},
-	{"SYS_NICE", "a tree's processes get their priorities"},
+	{"SYS_NICE", "a service's processes get their priorities"},
 	{"SYS_RESOURCE", "CRIU reads and sets the limits of processes of other users"},
-	{"SYS_TIME", "a tree's clocks go on where they were, in a time namespace"},
-	{"MKNOD", "a tree that is started gets its /dev"},
+	{"SYS_TIME", "a service's clocks go on where they were, in a time namespace"},
+	{"MKNOD", "a service that is started gets its /dev"},
 }
 
 // spared are capabilities that root's own trees can move without, and that a container may not grant. Lacking them
@@ -136,5 +136,5 @@ func (dst *Target) CheckCapabilities(f *base.Findings, inv workerapi.Inventory) 
 			return
 		}
 	}
-	f.OK("capabilities", "the worker has every capability that the tree holds or may gain")
+	f.OK("capabilities", "the worker has every capability that the service holds or may gain")
 }

@@ -82,10 +82,10 @@ func (dst *Target) CheckCPU(f *base.Findings, inv workerapi.Inventory) {
 	switch {
 	case len(matter) > 0:
 		f.Refuse("cpu", "choose a target whose processor has them, or start the program with them masked (GLIBC_TUNABLES=glibc.cpu.hwcaps=…)",
-			"this processor (%s) lacks %s, which the tree may be using", dst.CPU.Model, strings.Join(matter, " "))
+			"this processor (%s) lacks %s, which the service may be using", dst.CPU.Model, strings.Join(matter, " "))
 	case dst.CPU.VectorBytes != 0 && dst.CPU.VectorBytes < inv.CPU.VectorBytes:
 		f.Refuse("cpu", "choose a target with the source's kind of processor, or move it with --mode cold",
-			"this processor (%s) has SVE registers of %d bits, and the tree may be using %d", dst.CPU.Model, 8*dst.CPU.VectorBytes, 8*inv.CPU.VectorBytes)
+			"this processor (%s) has SVE registers of %d bits, and the service may be using %d", dst.CPU.Model, 8*dst.CPU.VectorBytes, 8*inv.CPU.VectorBytes)
 	case len(not) > 0:
 		f.OK("cpu", "this processor lacks only what a running program does not notice: %s", strings.Join(not, " "))
 	default:

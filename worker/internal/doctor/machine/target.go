@@ -37,8 +37,8 @@ func (dst *Target) CheckName(f *base.Findings, inv workerapi.Inventory) {
 	case inv.Host == dst.Facts.Name:
 		f.Refuse("name", "choose another target", "%s is on this host already", inv.Workload)
 	case known && base.Alive(state):
-		f.Refuse("name", "drover rm "+inv.Workload+" --host "+dst.Facts.Name+", if it is a leftover", "a workload of that name is %s here", state)
+		f.Refuse("name", "drover rm "+inv.Workload+" --host "+dst.Facts.Name+", if it is a leftover", "a service of that name is %s here", state)
 	default:
-		f.OK("name", "no workload of that name lives here")
+		f.OK("name", "no service of that name lives here")
 	}
 }

@@ -15,12 +15,12 @@ var neededSince = []struct {
 	what         string
 	kind         string // only a tree that has this kind of memory needs it (Inventory.Needs); "": every tree
 }{
-	{5, 2, "cgroup v2's freezer, which holds a tree", ""},
+	{5, 2, "cgroup v2's freezer, which holds a service", ""},
 	{5, 13, "restartable sequences that can be restored, which every program with glibc 2.35 or later uses", ""},
-	{6, 3, "memfds that are sealed against execution (MFD_NOEXEC_SEAL), which the tree has", workerapi.ExecSealed},
-	{6, 3, "PR_SET_MDWE, by which the tree has MemoryDenyWriteExecute=", workerapi.WriteExecDenied},
-	{6, 11, "memory that may be dropped (MAP_DROPPABLE), which the tree has: glibc 2.41 and later keep random numbers there", workerapi.Droppable},
-	{6, 13, "guard pages without a mapping of their own (MADV_GUARD_INSTALL), which the tree has: glibc 2.42 and later put them below the stacks of threads",
+	{6, 3, "memfds that are sealed against execution (MFD_NOEXEC_SEAL), which the service has", workerapi.ExecSealed},
+	{6, 3, "PR_SET_MDWE, by which the service has MemoryDenyWriteExecute=", workerapi.WriteExecDenied},
+	{6, 11, "memory that may be dropped (MAP_DROPPABLE), which the service has: glibc 2.41 and later keep random numbers there", workerapi.Droppable},
+	{6, 13, "guard pages without a mapping of their own (MADV_GUARD_INSTALL), which the service has: glibc 2.42 and later put them below the stacks of threads",
 		workerapi.Guarded},
 }
 
@@ -67,14 +67,14 @@ func checkCRIU(f *base.Findings, from string, source, target engine.Features) {
 	case target.Version == "":
 		f.Refuse("criu", "install CRIU "+source.Version, "there is no working CRIU here")
 	case engine.Older(target.Version, source.Version):
-		f.Refuse("criu", "install CRIU "+source.Version+" or later on "+f.Host+"; its workloads and its worker can keep running",
+		f.Refuse("criu", "install CRIU "+source.Version+" or later on "+f.Host+"; its services and its worker can keep running",
 			"CRIU %s here, %s on %s: CRIU cannot restore the images of a newer version", target.Version, source.Version, from)
 	case target.Untested():
 		untested(f.Host, target)
 	case source.Untested():
 		untested(from, source)
 	case source.Version != target.Version:
-		f.OK("criu", "CRIU %s here restores the images of %s; the tree can move back once %s is upgraded too", target.Version, source.Version, from)
+		f.OK("criu", "CRIU %s here restores the images of %s; the service can move back once %s is upgraded too", target.Version, source.Version, from)
 	default:
 		f.OK("criu", "CRIU %s on both", target.Version)
 	}

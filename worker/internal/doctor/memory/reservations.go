@@ -72,7 +72,7 @@ func checkWalkedReservations(f *base.Findings, all []reservation, granted int64)
 		f.Refuse("memory", fix, "process %s reserves %d GiB: before Linux 6.7 CRIU would need %d GiB to dump it", largest.Owner, largest.bytes>>30, need>>30)
 		f.OnlyLive()
 	case walk >= 250*time.Millisecond:
-		f.Warn("memory", fix, "process %s reserves %d GiB: before Linux 6.7 the tree's address space adds about %s to each pause",
+		f.Warn("memory", fix, "process %s reserves %d GiB: before Linux 6.7 the service's address space adds about %s to each pause",
 			largest.Owner, largest.bytes>>30, walk.Round(100*time.Millisecond))
 		f.OnlyLive()
 	}
@@ -89,6 +89,6 @@ func checkLargestReservation(f *base.Findings, all []reservation, granted int64)
 	}
 	if need := largest.bytes / int64(os.Getpagesize()) * 16; filtered && need > granted {
 		f.Refuse("memory", "start it without the filter (SystemCallFilter= and the like), or have it reserve less (MariaDB: innodb_buffer_pool_size_max)",
-			"process %s reserves %d GiB and the tree has a seccomp filter: CRIU would need %d GiB to dump it", largest.Owner, largest.bytes>>30, need>>30)
+			"process %s reserves %d GiB and the service has a seccomp filter: CRIU would need %d GiB to dump it", largest.Owner, largest.bytes>>30, need>>30)
 	}
 }

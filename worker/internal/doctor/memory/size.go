@@ -28,7 +28,7 @@ func CheckFree(f *base.Findings, inv workerapi.Inventory, facts workerapi.HostFa
 	}
 	switch {
 	case lean && facts.Room().FitsLean(inv.Memory()):
-		f.OK("memory", "%d MiB free, %d MiB needed: the store is given back while the tree is filled in, which rules out --fill held",
+		f.OK("memory", "%d MiB free, %d MiB needed: the store is given back while the service is filled in, which rules out --fill held",
 			facts.MemoryFree/base.Mebibyte, need/base.Mebibyte)
 	case !ok && facts.Stores != nil:
 		f.Refuse("memory", "free some, raise the target's store_memory, allow or free room for store_spill, or choose another target",

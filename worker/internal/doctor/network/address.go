@@ -120,17 +120,17 @@ func (dst *Target) Check(f *base.Findings, inv workerapi.Inventory) {
 	for _, l := range inv.Listeners {
 		if i := slices.IndexFunc(dst.Ports, func(have workerapi.Listener) bool { return Clash(l, have) }); i >= 0 {
 			clear = false
-			f.Refuse("ports", "end what listens there, or give the workload an address of its own", "%s port %d is taken here, on %s", l.Proto, l.Port, dst.Ports[i].Address)
+			f.Refuse("ports", "end what listens there, or give the service an address of its own", "%s port %d is taken here, on %s", l.Proto, l.Port, dst.Ports[i].Address)
 		}
 		if addr, ok := addressNeeded(l); ok && !dst.Addrs[addr] && addr != address.Addr() && !slices.Contains(inv.SetAddresses, addr.String()) {
 			if clear = false; l.Connected {
 				f.Resettable("ports", inv, "have it use an address that moves with it", "a connected UDP socket of it has the address %s, which this host does not have", addr)
 				continue
 			}
-			f.Refuse("ports", "let it listen on all addresses, or give the workload this one with --address", "it listens on %s, which this host does not have", addr)
+			f.Refuse("ports", "let it listen on all addresses, or give the service this one with --address", "it listens on %s, which this host does not have", addr)
 		}
 	}
 	if clear {
-		f.OK("ports", "the %d ports of the tree are free here", len(inv.Listeners))
+		f.OK("ports", "the %d ports of the service are free here", len(inv.Listeners))
 	}
 }

@@ -91,6 +91,6 @@ func CheckNamespace(f *base.Findings, inv workerapi.Inventory) {
 	if err != nil {
 		f.Refuse(networkCheck, "load the kernel module that it needs, or choose a target with the kernel of "+inv.Host, "%v", err)
 	} else {
-		f.OK(networkCheck, "this kernel takes what the tree has set in its network")
+		f.OK(networkCheck, "this kernel takes what the service has set in its network")
 	}
 }

@@ -83,11 +83,11 @@ func (dst *Target) CheckAccounts(f *base.Findings, inv workerapi.Inventory, hasU
 		if hasUnit && len(inv.Spec.Volumes) > 0 && d.renumbered {
 			f.Refuse("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, inv.Unit)
 		} else {
-			f.Warn("users", d.advice(f, inv), "%s: the tree and its files keep the number", d.detail)
+			f.Warn("users", d.advice(f, inv), "%s: the service and its files keep the number", d.detail)
 		}
 	}
 	for _, d := range dst.accounts.groups.differences("group", inv.Host, inv.Accounts.Groups) {
-		f.Warn("users", d.advice(f, inv), "%s: the tree and its files keep the number", d.detail)
+		f.Warn("users", d.advice(f, inv), "%s: the service and its files keep the number", d.detail)
 	}
 }
 
@@ -157,6 +157,6 @@ func (dst *Target) CheckUsers(f *base.Findings, inv workerapi.Inventory) {
 		}
 	}
 	if len(unknown) > 0 {
-		f.OK("users", "no user here has uid %s; the tree runs with it all the same", base.Some(unknown))
+		f.OK("users", "no user here has uid %s; the service runs with it all the same", base.Some(unknown))
 	}
 }

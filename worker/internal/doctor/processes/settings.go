@@ -34,7 +34,7 @@ func InspectSettings(tree *base.Tree, w workload.Status) error {
 	f := &tree.Findings
 	tree.Inv.Settings = checkSourceSettings(f, s)
 	if lost := settings.Uncarried(cgroup.Group(w.Cgroup)); len(lost) > 0 {
-		f.Warn(settingsCheck, "set cpuset.mems or cpu.uclamp.* of its cgroup instead", "a rebuilt tree does not have its %s", base.Some(lost))
+		f.Warn(settingsCheck, "set cpuset.mems or cpu.uclamp.* of its cgroup instead", "a rebuilt copy does not have its %s", base.Some(lost))
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func checkSourceSettings(f *base.Findings, s *settings.Settings) workerapi.Setti
 	}
 	if len(s.Left) > 0 {
 		f.Warn(settingsCheck, "set them on the target, if they are wanted there",
-			"limits on devices, and of other cgroups than the tree's own, stay on this host: %s", base.Some(s.Left))
+			"limits on devices, and of other cgroups than the service's own, stay on this host: %s", base.Some(s.Left))
 	}
 	return asked
 }
@@ -105,7 +105,7 @@ func (dst *Target) CheckSettings(f *base.Findings, inv workerapi.Inventory, hasU
 			fix = "raise the container's memory limit by that much, in the pod's spec"
 		}
 		f.Refuse(settingsCheck, fix,
-			"the rebuilt tree would take %d MiB more and be above its memory.max=%s: what its processes share since a fork "+
+			"the rebuilt copy would take %d MiB more and be above its memory.max=%s: what its processes share since a fork "+
 				"becomes each one's own, and nothing stays swapped out", (s.Outgrows+base.Mebibyte-1)/base.Mebibyte, s.Limits["memory.max"])
 	}
 	have := dst.resources.processors

@@ -126,12 +126,12 @@ func (src *Source) Check(f *base.Findings) {
 		f.Refuse("processes", "choose a user process", "it is a kernel thread")
 	}
 	if src.tree.Inv.Truncated {
-		f.Refuse("processes", "move its parts as workloads of their own", "the tree has more processes, files or ports than can be looked at (%d, %d, %d)",
+		f.Refuse("processes", "move its parts as services of their own", "the service has more processes, files or ports than can be looked at (%d, %d, %d)",
 			base.MaxProcesses, base.MaxFiles, base.MaxListeners)
 	}
 	src.CheckOrphans(f)
 	for _, n := range src.nested {
-		f.Refuse("namespaces", "run it without "+n.What+" namespaces of its own", "process %s lives in a %s namespace below the tree's own", n, n.What)
+		f.Refuse("namespaces", "run it without "+n.What+" namespaces of its own", "process %s lives in a %s namespace below the service's own", n, n.What)
 		break
 	}
 	if len(src.SharedCode) > 0 {
@@ -143,7 +143,7 @@ func (src *Source) Check(f *base.Findings) {
 func (src *Source) CheckOrphans(f *base.Findings) {
 	if len(src.Orphans) > 0 {
 		f.Refuse("processes", "start it in its own pid namespace with `drover run NAME -- COMMAND`, or adopt a root that is the parent of all",
-			"not below the tree's root, and would stay behind: %s", base.Who(src.Orphans))
+			"not below the service's main process, and would stay behind: %s", base.Who(src.Orphans))
 	}
 }
 
@@ -155,7 +155,7 @@ func (src *Source) CheckSession(f *base.Findings, o *engine.Options) {
 		f.Refuse("session", "start it with `drover run NAME -- COMMAND` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", base.Who(src.leadOutside))
 	case src.foreignLead && !src.tree.Inv.OwnPidNS:
 		o.ShellJob = true
-		f.Flag("terminal", "--shell-job", "the leader of its session is not in the tree")
+		f.Flag("terminal", "--shell-job", "the leader of its session is not in the service")
 	}
 }
 

@@ -45,7 +45,7 @@ func (dst *Target) inspectPids(inv workerapi.Inventory) error {
 // CheckPids checks that the restored processes and threads can keep their pids.
 func (dst *Target) CheckPids(f *base.Findings, inv workerapi.Inventory) {
 	if inv.OwnPidNS {
-		f.OK("pids", "the tree has its own pid namespace")
+		f.OK("pids", "the service has its own pid namespace")
 		return
 	}
 	var taken []string
@@ -53,17 +53,17 @@ func (dst *Target) CheckPids(f *base.Findings, inv workerapi.Inventory) {
 		taken = append(taken, strconv.Itoa(pid)+" ("+by+")")
 	}
 	slices.Sort(taken)
-	fix := "end those processes, choose another target, or start the tree with `drover run NAME -- COMMAND`, which gives it its own pids"
+	fix := "end those processes, choose another target, or start the service with `drover run NAME -- COMMAND`, which gives it its own pids"
 	if inv.Unit != "" {
 		fix = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(dst.freePidsFrom) +
 			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host
 	}
 	switch {
 	case len(taken) > 0 && dst.givesPids:
-		f.OK("pids", "the tree gets a pid namespace, because these are taken here: %s", base.Some(taken))
+		f.OK("pids", "the service gets a pid namespace, because these are taken here: %s", base.Some(taken))
 	case len(taken) > 0:
 		f.Refuse("pids", fix, "taken here: %s", base.Some(taken))
 	default:
-		f.OK("pids", "none of the tree's pids is taken here")
+		f.OK("pids", "none of the service's pids is taken here")
 	}
 }

@@ -39,13 +39,13 @@ func CheckHostServices(f *base.Findings, inv workerapi.Inventory, here func(exte
 	for _, name := range inv.HostServices {
 		switch s, known := external.Named(name); {
 		case !known:
-			f.Refuse("host services", "upgrade drover here", "the tree uses its host's %s, which this release does not know", name)
+			f.Refuse("host services", "upgrade drover here", "the service uses its host's %s, which this release does not know", name)
 		case here(s):
-			f.OK("host services", "the tree connects anew to this host's %s", name)
+			f.OK("host services", "the service connects anew to this host's %s", name)
 		case s.Optional:
-			f.Warn("host services", "start it here: systemctl start "+s.Unit, "the tree uses its host's %s, and will do without it here", name)
+			f.Warn("host services", "start it here: systemctl start "+s.Unit, "the service uses its host's %s, and will do without it here", name)
 		default:
-			f.Refuse("host services", "start it here: systemctl start "+s.Unit, "the tree uses its host's %s, which does not run here", name)
+			f.Refuse("host services", "start it here: systemctl start "+s.Unit, "the service uses its host's %s, which does not run here", name)
 		}
 	}
 }

@@ -41,10 +41,10 @@ func checkManager(f *base.Findings, w supervisor.Watch, refused error) {
 	case refused != nil:
 		f.Refuse(check, errs.NextOf(refused), "%s", refused)
 	case w.Parent != "":
-		f.Refuse(check, "adopt that process in its place, so that both move; or end it first, if it does not look after the tree",
-			"process %d (%s) has started the tree, still runs, and may start it again when it has moved", w.ParentPid, w.Parent)
+		f.Refuse(check, "adopt that process in its place, so that both move; or end it first, if it does not look after the service",
+			"process %d (%s) has started the service, still runs, and may start it again when it has moved", w.ParentPid, w.Parent)
 	case w.Service.Name != "":
-		f.OK(check, "%s: from the first round on neither its Restart=, a boot nor `systemctl start` starts it here, until the workload is back", w.Service)
+		f.OK(check, "%s: from the first round on neither its Restart=, a boot nor `systemctl start` starts it here, until the service is back", w.Service)
 	}
 	if len(w.Triggers) > 0 {
 		f.Warn(check, "after the move, stop and disable them on this host (systemctl disable --now), and enable them on the other one, if they are wanted there",
@@ -54,7 +54,7 @@ func checkManager(f *base.Findings, w supervisor.Watch, refused error) {
 		f.Warn(check, "move them first, or replace their BindsTo= by Wants=", "systemd stops %s here when %s has left (BindsTo=)", strings.Join(w.Bound, ", "), w.Service)
 	}
 	if len(w.Starts) > 0 {
-		f.Warn(check, "mask them on this host, if they must not run", "%s starts %s here when the tree has left (OnSuccess=)", w.Service, strings.Join(w.Starts, ", "))
+		f.Warn(check, "mask them on this host, if they must not run", "%s starts %s here when the service has left (OnSuccess=)", w.Service, strings.Join(w.Starts, ", "))
 	}
 }
 
@@ -64,18 +64,18 @@ func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	switch {
 	case inv.Unit == "":
 	case o.Cgroup == "" && inv.Options.Seated:
-		f.Refuse(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could make the tree's sandbox", inv.Unit)
+		f.Refuse(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could make the service's sandbox", inv.Unit)
 		f.List[len(f.List)-1].InPoints = true
 	case o.Cgroup == "":
-		f.Warn(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host)+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the tree runs without it", inv.Unit)
+		f.Warn(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host)+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the service runs without it", inv.Unit)
 	case o.Runs:
-		f.Refuse(check, "systemctl stop "+inv.Unit, "%s runs here already: the tree would be a second one", inv.Unit)
+		f.Refuse(check, "systemctl stop "+inv.Unit, "%s runs here already: this would be a second copy", inv.Unit)
 	case o.Off && inv.Boots:
-		f.OK(check, "systemd takes the tree over as %s, which is then enabled here, as it is on %s", inv.Unit, inv.Host)
+		f.OK(check, "systemd takes the service over as %s, which is then enabled here, as it is on %s", inv.Unit, inv.Host)
 	case o.Off && inv.Format < 4:
-		f.Warn(check, "systemctl enable "+inv.Unit+", after the move", "systemd takes the tree over as %s, and would not start it when this host boots", inv.Unit)
+		f.Warn(check, "systemctl enable "+inv.Unit+", after the move", "systemd takes the service over as %s, and would not start it when this host boots", inv.Unit)
 	default:
-		f.OK(check, "systemd takes the tree over as %s", inv.Unit)
+		f.OK(check, "systemd takes the service over as %s", inv.Unit)
 	}
 }
 
@@ -96,7 +96,7 @@ func CheckHardening(f *base.Findings, inv workerapi.Inventory, o supervisor.Offe
 		for i, lines := range [][]string{lacks, more} {
 			if lines = slices.DeleteFunc(slices.Clone(lines), supervisor.IsKeptByTree); len(lines) > 0 && !differs {
 				differs = true
-				f.Refuse("hardening", fix, "%s has %s only on %s, so the tree would be confined in another way", inv.Unit, base.Some(lines), []string{inv.Host, f.Host}[i])
+				f.Refuse("hardening", fix, "%s has %s only on %s, so the service would be confined in another way", inv.Unit, base.Some(lines), []string{inv.Host, f.Host}[i])
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func CheckHardening(f *base.Findings, inv workerapi.Inventory, o supervisor.Offe
 	case len(lacks) > 0:
 		f.Warn("hardening", fix, "%s lacks %s here, so it will be less confined after its next start", inv.Unit, base.Some(lacks))
 	case inv.Options.Seated:
-		f.OK("hardening", "systemd makes the same sandbox here, and the tree is restored into it")
+		f.OK("hardening", "systemd makes the same sandbox here, and the service is restored into it")
 	}
 }
 

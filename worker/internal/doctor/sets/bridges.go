@@ -49,7 +49,7 @@ func (set *search) networkTies(all ties, name string, here []workload.Status) {
 				set.tieNetwork(m, other)
 			}
 		case m.Needed:
-			f.Refuse(base.ContainerCheck, "adopt that one too, so that both move together", "it and container %s, which is no workload, %s", m.Name, m.Why)
+			f.Refuse(base.ContainerCheck, "adopt that one too, so that both move together", "it and container %s, which is no service, %s", m.Name, m.Why)
 		}
 	}
 	untied := map[string][]string{} // by network

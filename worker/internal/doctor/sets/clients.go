@@ -49,7 +49,7 @@ func (set *search) checkClientsLeft(found []peers.Tie, here []peers.Workload, ne
 	})
 	f := &set.tree.Findings
 	if len(local) > 0 {
-		f.Warn(workerapi.CheckClients, "if workloads use it, move them along: migrate has --with, and a drain takes a set", "programs that stay on this host lose its loopback port %s", withClients(local, visits))
+		f.Warn(workerapi.CheckClients, "if services use it, move them along: migrate has --with, and a drain takes a set", "programs that stay on this host lose its loopback port %s", withClients(local, visits))
 	}
 	switch {
 	case len(ofHost) == 0:

@@ -48,9 +48,9 @@ func (dst *Target) CheckLogSockets(f *base.Findings, inv workerapi.Inventory) {
 	}
 	switch {
 	case len(missing) > 0:
-		f.Refuse("journal", "start the log service here: systemctl start systemd-journald", "the tree logs to %s, and nothing listens there on this host", strings.Join(missing, ", "))
+		f.Refuse("journal", "start the log service here: systemctl start systemd-journald", "the service logs to %s, and nothing listens there on this host", strings.Join(missing, ", "))
 	case len(inv.Options.Outlets) > 0:
-		f.OK("journal", "from its first instruction here on, the tree logs to this host's journal")
+		f.OK("journal", "from its first instruction here on, the service logs to this host's journal")
 	}
 }
 

@@ -112,6 +112,6 @@ func (src *Source) IgnorePipesTo(pid int) {
 // CheckPipes refuses a tree with a pipe whose other end stays on this host.
 func (src *Source) CheckPipes(f *base.Findings) {
 	if len(src.cutPipes) > 0 {
-		f.Refuse("pipes", "start it with its output in files, or adopt the tree's common parent", "the other end of a pipe of %s stays behind, with %s", base.Who(src.cutPipes[:1]), src.cutPipes[0].What)
+		f.Refuse("pipes", "start it with its output in files, or adopt the processes' common parent", "the other end of a pipe of %s stays behind, with %s", base.Who(src.cutPipes[:1]), src.cutPipes[0].What)
 	}
 }

@@ -31,8 +31,8 @@ func InspectTarget(inv workerapi.Inventory, here []workload.Status) Target {
 // CheckPaths refuses a target on which another program listens at one of the tree's socket paths.
 func (dst *Target) CheckPaths(f *base.Findings) {
 	for _, s := range dst.TakenPaths {
-		f.Refuse("sockets", "end that program, or start the workload with a directory of its own there: `drover run NAME --run own -- COMMAND`, or a volume",
-			"another program here listens at %s, as the workload does", s)
+		f.Refuse("sockets", "end that program, or start the service with a directory of its own there: `drover run NAME --run own -- COMMAND`, or a volume",
+			"another program here listens at %s, as the service does", s)
 	}
 }
 

@@ -80,7 +80,7 @@ func keepAdvice(inv workerapi.Inventory, bound []Connection) string {
 		return "put it into a cluster network with --network, and those with other machines go on through this host; " +
 			"or give it an --address, and let its peers use that; or close the connections"
 	}
-	return "give the workload an address of its own with --address or --network, and let its peers use that; or close the connections"
+	return "give the service an address of its own with --address or --network, and let its peers use that; or close the connections"
 }
 
 // dropServicePorts removes from Connections those with the host's well-known daemons, to which the tree reconnects
@@ -162,7 +162,7 @@ func checkForwarded(f *base.Findings, inv workerapi.Inventory, all []Connection,
 			bound = append(bound, c.Owner)
 		}
 	}
-	checkStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at the workload's --address")
+	checkStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at the service's --address")
 }
 
 // TCPRefusals returns the refusals that some of the tree's connections cause if it moves without other workloads.

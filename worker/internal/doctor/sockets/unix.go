@@ -100,12 +100,12 @@ func (c UnixConnections) Refusals(inv workerapi.Inventory) []workerapi.Finding {
 // CheckPeers refuses the connections that no program could make again.
 func (c UnixConnections) CheckPeers(f *base.Findings) {
 	if len(c.Peers) > 0 {
-		f.Refuse("sockets", "close the connection (a log or a bus, mostly) before the move, or adopt the tree's common parent",
+		f.Refuse("sockets", "close the connection (a log or a bus, mostly) before the move, or adopt the processes' common parent",
 			"the other end of a unix socket of %s stays behind, with %s", base.Who(c.Peers[:1]), c.Peers[0].What)
 	}
 }
 
 // CheckResettable refuses the connections that --reset-connections would close.
 func (c UnixConnections) CheckResettable(f *base.Findings, inv workerapi.Inventory) {
-	checkStaying(f, inv, "sockets", c.Resettable, "close them before the move, or adopt the tree's common parent")
+	checkStaying(f, inv, "sockets", c.Resettable, "close them before the move, or adopt the processes' common parent")
 }

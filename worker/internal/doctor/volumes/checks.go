@@ -23,7 +23,7 @@ func checkSourceVolumes(f *base.Findings, all []volumeFacts) {
 			}
 		}
 		if len(writers) > 0 {
-			f.Warn("volumes", "stop it before the move, or run it as part of the workload",
+			f.Warn("volumes", "stop it before the move, or run it as part of the service",
 				"volume %s is also written by %s, which stays here: the first file is %s", v.dir, base.Who(writers), writers[0].What)
 		}
 	}
@@ -42,7 +42,7 @@ func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeF
 			continue
 		}
 		if there, ok := inv.Carried[v.dir]; ok && base.SameFile(&there, v.origin, false) {
-			f.Refuse("volumes", "start the workload with this volume marked :shared: then nothing is carried",
+			f.Refuse("volumes", "start the service with this volume marked :shared: then nothing is carried",
 				"%s is the very same directory on both hosts, from %s: it cannot be carried into itself", v.dir, there.Source)
 			continue
 		}
@@ -58,7 +58,7 @@ func checkTargetVolumes(f *base.Findings, inv workerapi.Inventory, all []volumeF
 		}
 	}
 	if len(occupied) > 0 {
-		f.OK("volumes", "%s: they are set aside while the workload is here, and come back when it leaves", strings.Join(occupied, "; "))
+		f.OK("volumes", "%s: they are set aside while the service is here, and come back when it leaves", strings.Join(occupied, "; "))
 	}
 }
 
@@ -73,12 +73,12 @@ func checkReach(f *base.Findings, v volumeFacts) {
 // checkOverlaps refuses a volume whose directory overlaps another workload's volume, or has a foreign mount below it.
 func checkOverlaps(f *base.Findings, v volumeFacts) {
 	if len(v.others) > 0 {
-		f.Refuse("volumes", "give each workload a directory of its own, or mark the volume :shared if every host sees the same files; remove a workload that has ended",
-			"the directory of volume %s also has a volume of workload %s", v.dir, base.Some(v.others))
+		f.Refuse("volumes", "give each service a directory of its own, or mark the volume :shared if every host sees the same files; remove a service that has ended",
+			"the directory of volume %s also has a volume of service %s", v.dir, base.Some(v.others))
 	}
 	if len(v.mounts) > 0 {
 		f.Refuse("volumes", "mount it elsewhere, or unmount it",
-			"below volume %s another file system is mounted, which the workload does not see: %s", v.dir, base.Some(v.mounts))
+			"below volume %s another file system is mounted, which the service does not see: %s", v.dir, base.Some(v.mounts))
 	}
 }
 

@@ -86,12 +86,12 @@ func checkCommonVolumes(tree *base.Tree, all []volumeFacts, here []workload.Stat
 			// The warning puts both workloads into one set. With lifts the refusal if both do move.
 			f := &base.Findings{Host: tree.Inv.Host}
 			f.Warn(workerapi.CheckSet, "move both to the same host", "%s and %s have a volume in common", min(tree.Spec.Name, w.Name), max(tree.Spec.Name, w.Name))
-			f.Refuse("volumes", "move it together with "+w.Name+", by --with", "the directory of volume %s also has a volume of workload %s", v.dir, w.Name)
+			f.Refuse("volumes", "move it together with "+w.Name+", by --with", "the directory of volume %s also has a volume of service %s", v.dir, w.Name)
 			for i := range f.List {
 				f.List[i].With = w.Name
 			}
 			if fifo := commonFIFO(tree.Pids(), w); fifo != "" {
-				f.Refuse("pipes", "close it in one of them before the move", "workload %s has the FIFO %s open too, whose data would arrive twice", w.Name, fifo)
+				f.Refuse("pipes", "close it in one of them before the move", "service %s has the FIFO %s open too, whose data would arrive twice", w.Name, fifo)
 			}
 			for _, finding := range f.List {
 				if !slices.Contains(tree.Findings.List, finding) {

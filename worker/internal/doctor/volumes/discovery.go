@@ -75,7 +75,7 @@ func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []
 		found, err = findVolumes(ctx, tree, w, here, tolerance{readers: true, members: true})
 	}
 	if err != nil {
-		return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
+		return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
 	}
 	if found.Splits {
 		d := found.Doubts[0]
@@ -195,7 +195,7 @@ func obstacles(
 		case len(users[i]) > 0:
 			why[i] = "it is also used by " + base.Who(ownersOf(users[i]))
 		case len(others) > 0:
-			why[i] = "it has a volume of workload " + base.Some(others)
+			why[i] = "it has a volume of service " + base.Some(others)
 		case len(below) > 0:
 			why[i] = below[0].Mountpoint + " is mounted in it"
 		}
@@ -208,9 +208,9 @@ func obstacles(
 func checkKept(f *base.Findings, kept []string, users [][]use) {
 	for i, dir := range kept {
 		if writers := slices.DeleteFunc(users[i], func(u use) bool { return !u.writes }); len(writers) > 0 {
-			f.Refuse("volumes", "stop it before the move", "%s leaves with the workload, and is also used by %s", dir, base.Who(ownersOf(writers)))
+			f.Refuse("volumes", "stop it before the move", "%s leaves with the service, and is also used by %s", dir, base.Who(ownersOf(writers)))
 		} else {
-			f.OK("volumes", "%s moves along: it came here with the workload", dir)
+			f.OK("volumes", "%s moves along: it came here with the service", dir)
 		}
 	}
 }
@@ -222,7 +222,7 @@ func checkFound(f *base.Findings, inv workerapi.Inventory, r discover.Result) {
 		f.OK("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/base.Mebibyte, d.Why)
 	}
 	for _, d := range r.Left {
-		f.Warn("volumes", "see that the target has what the workload needs of it, or "+inv.Spec.AgainWith([]string{d.Path}),
+		f.Warn("volumes", "see that the target has what the service needs of it, or "+inv.Spec.AgainWith([]string{d.Path}),
 			"%s"+staysHere+"%s", d.Path, d.Why)
 	}
 	say := f.Warn
@@ -251,7 +251,7 @@ func nameVolumes(s workload.Spec, dirs []string) string {
 		return dirs[i] + " belongs to the host and cannot move: have the program keep its files in a directory of its own, such as " +
 			discover.OwnDir(dirs[i], s.Name) + onlyNamed
 	}
-	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
+	return "if all of that is the service's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
 }
 
 // checkFoundHere refuses a target on which a discovered volume cannot replace the existing directory.
@@ -260,13 +260,13 @@ func checkFoundHere(f *base.Findings, inv workerapi.Inventory, all []foundFacts)
 		quiet := slices.DeleteFunc(v.users, func(u use) bool { return u.What != v.dir }) // checkTargetVolumes names the others
 		switch {
 		case len(quiet) > 0:
-			f.Refuse("volumes", "stop it, or choose another target", "%s comes with the workload, and is used here by %s", v.dir, base.Who(ownersOf(quiet)))
+			f.Refuse("volumes", "stop it, or choose another target", "%s comes with the service, and is used here by %s", v.dir, base.Who(ownersOf(quiet)))
 		case v.remote:
 			f.Refuse("volumes", "choose another target, or "+inv.Spec.AgainWith([]string{v.dir}),
-				"%s comes with the workload, and is on a file system here that other hosts may use", v.dir)
+				"%s comes with the service, and is on a file system here that other hosts may use", v.dir)
 		case inv.Spec.Traits().Sandboxed && !mounts.Below(v.mount, cmp.Or(base.MountOf(inv, v.dir), "/")):
 			// The tree is rebuilt with the source's mounts, and would open the files beneath this one.
-			f.Refuse("volumes", inv.Spec.AgainWith([]string{v.dir}), "%s comes with the workload, and %s is a file system of its own here, but not on %s",
+			f.Refuse("volumes", inv.Spec.AgainWith([]string{v.dir}), "%s comes with the service, and %s is a file system of its own here, but not on %s",
 				v.dir, v.mount, inv.Host)
 		}
 	}

@@ -49,7 +49,7 @@ func Inspect(ctx context.Context, tree *base.Tree, w workload.Status, here []wor
 	checkSourceVolumes(f, all)
 	checkSingleFiles(tree, f)
 	if len(all) > 0 && len(unsearched) > 0 {
-		f.OK("volumes", "not checked whether these workloads write to its volumes, because they have too many descriptors: %s", base.Some(unsearched))
+		f.OK("volumes", "not checked whether these services write to its volumes, because they have too many descriptors: %s", base.Some(unsearched))
 	}
 	for _, v := range all {
 		if v.origin != nil {
@@ -82,7 +82,7 @@ func checkSingleFiles(tree *base.Tree, f *base.Findings) {
 		case tree.Spec.Traits().Sandboxed && !v.Found:
 			ours, err1 := os.Stat(v.Host)
 			if its, err2 := os.Stat(proc.Path(root, "root") + v.Inside); err1 != nil || err2 != nil || !os.SameFile(ours, its) {
-				f.Refuse("volumes", "drover restart "+tree.Spec.Name, "%s was replaced on this host, and the workload still has the earlier file at %s", v.Host, v.Inside)
+				f.Refuse("volumes", "drover restart "+tree.Spec.Name, "%s was replaced on this host, and the service still has the earlier file at %s", v.Host, v.Inside)
 				f.OnlyLive()
 			}
 		}

@@ -92,10 +92,10 @@ func Vacant(ctx context.Context, dir string) error {
 	}
 	switch v := dst.found[0]; {
 	case len(v.users) > 0:
-		return errs.New(errs.Conflict, "%s comes with the workload, and is used here by %s", dir, base.Who(ownersOf(v.users))).
+		return errs.New(errs.Conflict, "%s comes with the service, and is used here by %s", dir, base.Who(ownersOf(v.users))).
 			WithNext("stop it, or choose another host")
 	case v.remote:
-		return errs.New(errs.Conflict, "%s comes with the workload, and is on a file system here that other hosts may use", dir).
+		return errs.New(errs.Conflict, "%s comes with the service, and is on a file system here that other hosts may use", dir).
 			WithNext("choose another host")
 	}
 	return nil

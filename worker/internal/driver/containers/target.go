@@ -132,7 +132,7 @@ func (s *arrival) takeRecords(ctx context.Context, conn io.ReadWriter, making sy
 func (s *arrival) importContainer(ctx context.Context, exported container.Records) (*container.Arrival, error) {
 	r := s.Host.Store.Get(s.Record.Spec.Name)
 	if r.Migration != s.Record.Migration || r.State != records.Reserved {
-		return nil, errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.Record.Migration, s.Record.Spec.Name)
+		return nil, errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.Record.Migration, s.Record.Spec.Name)
 	}
 	return s.create(ctx, &r, exported)
 }

@@ -106,7 +106,7 @@ func (l Left) Displaces(segments []engine.Segment) (string, error) {
 	here = slices.DeleteFunc(here, func(s sysv.Segment) bool { return slices.ContainsFunc(l.Segments, s.Is) })
 	for _, s := range segments {
 		if other, taken := sysv.InTheWay(here, s.ID, s.Key); taken {
-			return fmt.Sprintf("this host's System V segment %d is in the way of the tree's %d, so the tree gets an IPC namespace of its own until it is restarted: "+
+			return fmt.Sprintf("this host's System V segment %d is in the way of the service's %d, so the service gets an IPC namespace of its own until it is restarted: "+
 				"other programs do not see its segments, and a PostgreSQL that is started by hand does not notice leftover backends", other.ID, s.ID), nil
 		}
 	}

@@ -111,7 +111,7 @@ func sweep(h *resources.Host, name string, killed int) error {
 		}
 	}
 	if err = errors.Join(err, shmfiles.Remove(l.Files)); err != nil {
-		return errs.New(errs.Failed, "remove the shared memory of workload %s: %w", name, err)
+		return errs.New(errs.Failed, "remove the shared memory of service %s: %w", name, err)
 	}
 	for _, dir := range l.Dirs {
 		_ = unix.Rmdir(dir) // one with something in it stays

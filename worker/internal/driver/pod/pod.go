@@ -96,7 +96,7 @@ func (d guard) BlockStarts(r records.Record) error {
 		return err
 	}
 	s := placeholder.ProbeResponder{Pid: r.Pid, Cgroup: r.Place.Cgroup, While: kube.BlockNote(*r.Place.Container), Probes: r.Spec.Pod.Probes}
-	return errs.WrapAs(errs.Failed, s.Start(), "have the probes of workload %s answered", r.Spec.Name)
+	return errs.WrapAs(errs.Failed, s.Start(), "have the probes of service %s answered", r.Spec.Name)
 }
 
 // DumpHooks implements driver.Source.

@@ -106,7 +106,7 @@ func Locate(h *resources.Host, f workload.Find) (t engine.Tree, err error) {
 	}
 	if t.Cgroup, err = ownGroup(h, ps.Tree(t.Pid)); err == nil && t.Cgroup == "" {
 		err = errs.New(errs.Refused, "process %d %w, and gets its own only when it is adopted", t.Pid, ErrSharedGroup).
-			WithNext("adopt it and ask the doctor; drover release WORKLOAD undoes that, and leaves it running")
+			WithNext("adopt it and ask the doctor; drover release SERVICE undoes that, and leaves it running")
 	}
 	return t, err
 }
@@ -151,7 +151,7 @@ func (target) ExpectService(ctx context.Context, h *resources.Host, r *records.R
 	case err != nil:
 		return err
 	case offer.Runs:
-		return errs.New(errs.Conflict, "%s runs on this host already: the tree would be a second one", s).WithNext("stop it with `systemctl stop %s`", s.Name)
+		return errs.New(errs.Conflict, "%s runs on this host already: this would be a second copy", s).WithNext("stop it with `systemctl stop %s`", s.Name)
 	case offer.Cgroup == "":
 		return nil // keep r as it is
 	}
@@ -288,7 +288,7 @@ func topmost(h *resources.Host, path string, ps resources.Processes) (int, error
 	case 1:
 		return tops[0], nil
 	}
-	return 0, errs.New(errs.Refused, "cgroup %s holds %d trees, with the roots %v", path, len(tops), tops).WithNext("adopt one of them with --pid")
+	return 0, errs.New(errs.Refused, "cgroup %s holds %d separate programs, with the main processes %v", path, len(tops), tops).WithNext("adopt one of them with --pid")
 }
 
 // findAnother is the advice for a user who named a process that cannot be adopted.
@@ -318,7 +318,7 @@ func MayAdopt(h *resources.Host, root int, ps resources.Processes) error {
 		}
 		for _, pid := range append(tree, ps.Ancestors(root)...) {
 			if pid == other.Pid {
-				return errs.New(errs.Conflict, "process %d belongs to workload %s already", root, other.Spec.Name).WithNext("see `drover show %s`", other.Spec.Name)
+				return errs.New(errs.Conflict, "process %d belongs to service %s already", root, other.Spec.Name).WithNext("see `drover show %s`", other.Spec.Name)
 			}
 		}
 	}
@@ -398,7 +398,7 @@ func gather(root int, group cgroup.Group) error {
 			return nil
 		}
 	}
-	return errs.New(errs.Refused, "the tree of process %d forks faster than its processes can be moved into a cgroup", root)
+	return errs.New(errs.Refused, "the program of process %d forks faster than its processes can be moved into a cgroup", root)
 }
 
 // limitsLeft names the limits that an adopted tree loses when it leaves a cgroup which it has shared with others.

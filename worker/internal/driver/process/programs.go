@@ -23,7 +23,7 @@ func expectPrograms(ctx context.Context, h *resources.Host, r *records.Record, i
 	if r.Place.Wanted, err = h.Wants(ctx, inv); err != nil || r.Place.Wanted == nil {
 		return err
 	}
-	return programs.MayRunIn(h.Store.Dir(), "a program of the tree")
+	return programs.MayRunIn(h.Store.Dir(), "a program of the service")
 }
 
 // restorePrograms returns the hook that points the images at the programs which have come with the tree. r is a pointer

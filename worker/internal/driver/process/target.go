@@ -29,7 +29,7 @@ func (inspector) Files(h *resources.Host, r records.Record) files.List {
 // Prepare implements driver.Target.
 func (d target) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
 	if r.Options.Seated && r.Service.Name == "" {
-		return nil, errs.New(errs.Refused, "the tree has a sandbox, and this host lacks the unit that makes it").WithNext("install the service here")
+		return nil, errs.New(errs.Refused, "the service has a sandbox, and this host lacks the unit that makes it").WithNext("install the service here")
 	}
 	if r.Place.Wanted != nil {
 		if err := os.MkdirAll(h.Store.Output(r.Spec.Name), 0o700); err != nil {

@@ -58,5 +58,5 @@ func findsProgram(s workload.Spec, root string) error {
 			return nil
 		}
 	}
-	return errs.New(errs.NotFound, "its command %s is not on this host", name).WithNext("install it, or move the workload to a host that has it")
+	return errs.New(errs.NotFound, "its command %s is not on this host", name).WithNext("install it, or move the service to a host that has it")
 }

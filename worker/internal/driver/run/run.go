@@ -192,7 +192,7 @@ func (source) External(ctx context.Context, h *resources.Host, r records.Record)
 	}
 	mounted, err := hostmounts.Of(r.Spec, r.Pid)
 	if err != nil && !resources.GonePid(r.Pid) {
-		return nil, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", r.Spec.Name, err)
+		return nil, errs.New(errs.KindOf(err), "look at what service %s has mounted: %w", r.Spec.Name, err)
 	}
 	external = append(external, hostmounts.External(mounted)...)
 	var ns unix.Stat_t // a tree that is gone has none, and is not dumped either

@@ -173,7 +173,7 @@ func (c *Carrier) open(f image.ReadFile) (u used, err error) {
 }
 
 func replaced(file string) error {
-	return errs.New(errs.Conflict, "%s was replaced just when the tree was saved", file).WithNext("try again")
+	return errs.New(errs.Conflict, "%s was replaced just when the service was saved", file).WithNext("try again")
 }
 
 // send describes a file, and writes it to out unless the receiver already has an identical copy. now holds the copies

@@ -77,7 +77,7 @@ func (s Staging) Find(paths []string) (all []File, err error) {
 	for _, file := range paths {
 		f, ok := At(s.at(file))
 		if !isSharedMemory(file) || !ok || !slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(file, p) && s.isOurs(p) }) {
-			return nil, errs.New(errs.Failed, "the tree's %q has not come with it", file)
+			return nil, errs.New(errs.Failed, "the service's %q has not come with it", file)
 		}
 		f.Path, ids[f.ID] = file, true
 		all = append(all, f)
@@ -98,7 +98,7 @@ func (s Staging) Find(paths []string) (all []File, err error) {
 func (s Staging) Put(f File) error {
 	dir, err := s.openDir(f)
 	if err != nil {
-		return errs.Wrap(err, "give the tree its %s", f.Path)
+		return errs.Wrap(err, "give the service its %s", f.Path)
 	}
 	defer dir.Close()
 	name := path.Base(f.Path)
@@ -109,9 +109,9 @@ func (s Staging) Put(f File) error {
 	}
 	err = unix.Linkat(unix.AT_FDCWD, s.at(f.Path), int(dir.Fd()), name, 0)
 	if errors.Is(err, unix.EEXIST) {
-		return errs.New(errs.Conflict, "the tree has %s, and so has this host", f.Path).WithNext("%s", Aside(f.Path))
+		return errs.New(errs.Conflict, "the service has %s, and so has this host", f.Path).WithNext("%s", Aside(f.Path))
 	}
-	return errs.WrapAs(errs.Failed, err, "give the tree its %s", f.Path)
+	return errs.WrapAs(errs.Failed, err, "give the service its %s", f.Path)
 }
 
 // Aside returns the advice for a file of this host that has the same name as a file of an incoming tree.

@@ -81,7 +81,7 @@ func (h Host) obstacle(d Difference) string {
 	case IsUnitFile(d.Root.Path) && string(d.Changes[0].From.Content) == os.DevNull:
 		return "the unit is masked here"
 	case Within(h.Volumes, d.Root.Path):
-		return "it is in a volume of another workload here"
+		return "it is in a volume of another service here"
 	case slices.ContainsFunc(d.Changes, func(c Change) bool { return c.From.Mode != 0 && c.From.Mode.IsDir() != c.To.Mode.IsDir() }):
 		return "one host has a directory there, and the other a file"
 	}

@@ -56,7 +56,7 @@ func (p Place) Open(n int, k Kind, fresh bool) (dir *os.File, err error) {
 	})
 	if err != nil {
 		dir.Close()
-		return nil, errs.New(errs.KindOf(err), "make a tmpfs for the tree (%s): %w", k.Options, err)
+		return nil, errs.New(errs.KindOf(err), "make a tmpfs for the service (%s): %w", k.Options, err)
 	}
 	return dir, nil
 }
@@ -70,7 +70,7 @@ func (p Place) Limit(n int, k Kind) error {
 	err := mounts.Inside(p.Pid, func() error {
 		return unix.Mount("", Path(p.Dir, n), "", unix.MS_REMOUNT|unix.MS_NOSUID, size)
 	})
-	return errs.WrapAs(errs.Failed, err, "give a tmpfs of the tree its size (%s)", size)
+	return errs.WrapAs(errs.Failed, err, "give a tmpfs of the service its size (%s)", size)
 }
 
 // UsedIn returns the bytes used by the tmpfs at dir.

@@ -23,5 +23,5 @@ func MayReplace(path string) error {
 		return nil
 	}
 	return errs.New(errs.Refused, "%s belongs to each host, and must not be replaced by another's", hostsOwn[i]).
-		WithNext("name only the workload's own files and directories as volumes, or mark this one :shared to use each host's")
+		WithNext("name only the service's own files and directories as volumes, or mark this one :shared to use each host's")
 }

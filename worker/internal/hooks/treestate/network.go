@@ -125,7 +125,7 @@ func restoreNetwork(h *resources.Host, spec workload.Spec) hooks.Restore {
 				return err
 			}
 			if target == nil {
-				return errs.New(errs.Invalid, "the images are of a tree with a network of its own, and it has none here")
+				return errs.New(errs.Invalid, "the images are of a service with a network of its own, and it has none here")
 			}
 			missed, err := target.Configure(found.Namespace)
 			warnOfMissed(h, spec.Name, missed)

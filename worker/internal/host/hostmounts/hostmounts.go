@@ -89,7 +89,7 @@ func (h Held) Close() {
 func (h Held) ReadOnly() error {
 	for i, dir := range h.dirs {
 		if err := unix.MountSetattr(dir, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
-			return errs.New(errs.Failed, "make %s read-only for a tree: %w", h.paths[i], err)
+			return errs.New(errs.Failed, "make %s read-only for a service: %w", h.paths[i], err)
 		}
 	}
 	return nil
@@ -108,7 +108,7 @@ func (h Held) Mount(seen mounts.Table) error {
 			unix.Close(at)
 		}
 		if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTDIR) && !errors.Is(err, unix.ELOOP) {
-			return errs.New(errs.Failed, "mount the host's %s for the tree: %w", path, err)
+			return errs.New(errs.Failed, "mount the host's %s for the service: %w", path, err)
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ func (c *Checker) Check(ctx context.Context, all []Address) (problems []reason.R
 		}
 		if err != nil {
 			c.again = true
-			return []reason.Reason{drift.Unrepaired("the workloads' addresses", err)}
+			return []reason.Reason{drift.Unrepaired("the services' addresses", err)}
 		}
 	}
 	var mu sync.Mutex

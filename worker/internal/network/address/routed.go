@@ -30,10 +30,10 @@ const answerWithin = 300 * time.Millisecond
 
 func (a inNetwork) Holder(ctx context.Context) (string, error) {
 	if other := a.host.Router.Other(a.workload, a.addr); other != "" {
-		return "workload " + other, nil
+		return "service " + other, nil
 	}
 	if host := a.host.Router.Answers(ctx, a.addr, answerWithin); host != "" {
-		return "its tree on " + host, nil
+		return "its copy on " + host, nil
 	}
 	return "", errs.New(errs.Refused, "nothing answers at %s through the tunnel, which may be cut: %w", a.addr, ErrUnknown)
 }
@@ -46,7 +46,7 @@ func (a inNetwork) makeLink(ctx context.Context, fenced bool) error {
 		return err
 	}
 	if other := a.other(); other != "" {
-		return errs.New(errs.Conflict, "workload %s has left address %s on this host", other, a.addr).WithNext("drover unknown lists such trees")
+		return errs.New(errs.Conflict, "service %s has left address %s on this host", other, a.addr).WithNext("drover unknown lists such copies")
 	}
 	if fenced && a.path == "" {
 		if err := network.Fence(ctx, "", a.addr); err != nil {
@@ -180,7 +180,7 @@ func Free(ctx context.Context, a Address, s workload.Spec) error {
 			other = in.host.Router.Other(s.Name, in.addr)
 		}
 		if other != "" {
-			return workload.AddressTaken(s, "workload "+other)
+			return workload.AddressTaken(s, "service "+other)
 		}
 		return nil
 	}

@@ -47,7 +47,7 @@ func (b Barrier) Raise() error {
 		_, err := b.fill(c, c.AddTable(b.table()))
 		return err
 	})
-	return errs.WrapAs(errs.Failed, err, "keep the clients of workload %s out", b.Workload)
+	return errs.WrapAs(errs.Failed, err, "keep the clients of service %s out", b.Workload)
 }
 
 // Lift removes the barrier, if it is up.
@@ -56,7 +56,7 @@ func (b Barrier) Lift() error {
 	if err != nil && errs.KindOf(err) == errs.NotFound { // it has gone with its namespace
 		return nil
 	}
-	return errs.WrapAs(errs.Failed, err, "remove the barrier of workload %s", b.Workload)
+	return errs.WrapAs(errs.Failed, err, "remove the barrier of service %s", b.Workload)
 }
 
 // fill adds the rules to a table, and returns their chains. They come before NAT, which forwards a container's ports.

@@ -120,7 +120,7 @@ func (r *raised) raise() (err error) {
 			return r.fill(c, tables[0])
 		})
 		if err != nil {
-			return errs.New(errs.Failed, "keep the clients of workload %s out: %w", r.Workload, err)
+			return errs.New(errs.Failed, "keep the clients of service %s out: %w", r.Workload, err)
 		}
 	}
 	if err = r.Raise(); err == nil {

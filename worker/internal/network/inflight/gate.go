@@ -66,7 +66,7 @@ func shut(t Tree, lifetime time.Duration) (*Gate, error) {
 		return err
 	})
 	if err != nil {
-		return nil, errs.New(errs.Failed, "hold back new connections to workload %s: %w", t.Name, err)
+		return nil, errs.New(errs.Failed, "hold back new connections to service %s: %w", t.Name, err)
 	}
 	if t.NetNS == "" && g.filter == nil {
 		return nil, nil //nolint:nilnil // a nil Gate does nothing
@@ -148,7 +148,7 @@ func (g *Gate) sockets() (all []socket, err error) {
 		all = append(all, onHost...)
 	}
 	if err != nil {
-		return nil, errs.New(errs.Failed, "list the connections of workload %s: %w", g.tree.Name, err)
+		return nil, errs.New(errs.Failed, "list the connections of service %s: %w", g.tree.Name, err)
 	}
 	return slices.DeleteFunc(all, func(s socket) bool {
 		return s.silent() || g.tree.NetNS == "" && !slices.ContainsFunc(g.listeners, s.isOf)

@@ -16,7 +16,7 @@ import (
 // this process dies. Those with CRIU's mark pass.
 func Lock(workload string, listeners []netip.AddrPort) (io.Closer, error) {
 	lock, err := ownedTable("drover-set-"+workload, func(c *nftables.Conn, t *nftables.Table) error { return addLock(c, t, listeners) })
-	return lock, errs.WrapAs(errs.Failed, err, "lock the loopback connections of workload %s", workload)
+	return lock, errs.WrapAs(errs.Failed, err, "lock the loopback connections of service %s", workload)
 }
 
 func addLock(c *nftables.Conn, t *nftables.Table, listeners []netip.AddrPort) error {

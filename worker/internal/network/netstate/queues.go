@@ -68,7 +68,7 @@ func (s *State) readQueues(nsPath string, pids []int) error {
 	}
 	for _, l := range s.Links {
 		if l.isTun() && !l.persists() && !slices.Contains(s.Attached(), l.Name) {
-			s.stuck("link %s (a process outside the tree has it open)", l.Name)
+			s.stuck("link %s (a process outside the service has it open)", l.Name)
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ func (from *Source) Read(own netip.Addr, pids []int) (*State, error) {
 		err = s.readQueues(nsPath, pids)
 	}
 	if err != nil {
-		return nil, errs.Wrap(err, "read the settings of the workload's network")
+		return nil, errs.Wrap(err, "read the settings of the service's network")
 	}
 	s.Sysctls.dropLinkMTUs(s.Links)
 	return s, nil
@@ -104,11 +104,11 @@ func (s *State) Refusal() error {
 	if len(s.Stuck) == 0 {
 		return nil
 	}
-	return errs.New(errs.Refused, "the workload's network has what cannot be carried: %s", strings.Join(s.Stuck, ", ")).WithNext(Unstick)
+	return errs.New(errs.Refused, "the service's network has what cannot be carried: %s", strings.Join(s.Stuck, ", ")).WithNext(Unstick)
 }
 
 // Unstick is the advice to the user when the namespace has something that cannot be copied.
-const Unstick = "let the workload remove it first, and set it up again afterwards"
+const Unstick = "let the service remove it first, and set it up again afterwards"
 
 // Target is a namespace that is to get a State. It is fenced or locked.
 type Target struct {
@@ -149,7 +149,7 @@ func (t *Target) Configure(s *State) (missed []string, err error) {
 		return setRouting(route, s, t.moved)
 	})
 	if err != nil {
-		return nil, errs.New(errs.Failed, "set up the workload's network as it was: %w", err)
+		return nil, errs.New(errs.Failed, "set up the service's network as it was: %w", err)
 	}
 	return missed, nil
 }
@@ -171,5 +171,5 @@ func (t *Target) Protect(nsPath string, s *State) error {
 		}
 		return conntrack.Import(filter, s.Flows)
 	})
-	return errs.WrapAs(errs.Failed, err, "set up the workload's firewall as it was")
+	return errs.WrapAs(errs.Failed, err, "set up the service's firewall as it was")
 }

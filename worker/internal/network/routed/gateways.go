@@ -195,4 +195,4 @@ func (r *Router) keepOpen(set *nftables.Set, addr netip.Addr, have map[string][]
 	})
 }
 
-var errNotReleased = errors.New("its workload does not run here")
+var errNotReleased = errors.New("its service does not run here")

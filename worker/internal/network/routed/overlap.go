@@ -42,7 +42,7 @@ func overlaps(host *network.State, networks []routes.Network) (all []reason.Reas
 	for _, n := range networks {
 		if use := useOf(host, n); use != "" {
 			all = append(all, reason.New(reason.NetworkOverlaps, "%s overlaps %s, the range of network %s, so packets go astray", use, n.Range, n.Name).
-				WithCommand("change or remove that on the host; or put the workloads into another network, and then: drover network rm %s", n.Name))
+				WithCommand("change or remove that on the host; or put the services into another network, and then: drover network rm %s", n.Name))
 		}
 	}
 	return all
@@ -88,13 +88,13 @@ func (c comparison) doubles() (all []reason.Reason) {
 	for _, name := range slices.Sorted(maps.Keys(c.view.Routes)) {
 		route := c.view.Routes[name]
 		if first := holders[route.Address]; first != name && route.Owner == c.cfg.Host {
-			all = append(all, drift.Unrepaired("the route to "+name, errs.New(errs.Conflict, "workload %s has its address %s too", first, route.Address).
+			all = append(all, drift.Unrepaired("the route to "+name, errs.New(errs.Conflict, "service %s has its address %s too", first, route.Address).
 				WithNext("give one of them a free address: drover update %s --address ADDRESS", name)))
 		}
 		for _, p := range route.Publish {
 			at := hostPort{p.Host, p.UDP, route.Address.Is4()}
 			if publishers[at] = cmp.Or(publishers[at], name); publishers[at] != name && route.Owner == c.cfg.Host {
-				all = append(all, drift.Unrepaired("a published port of "+name, errs.New(errs.Conflict, "workload %s publishes port %d too", publishers[at], p.Host).
+				all = append(all, drift.Unrepaired("a published port of "+name, errs.New(errs.Conflict, "service %s publishes port %d too", publishers[at], p.Host).
 					WithNext("close it for one of them: drover update %s --unpublish %s", name, workload.Port{Host: p.Host, Inside: p.Host, UDP: p.UDP})))
 			}
 		}

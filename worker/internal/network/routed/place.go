@@ -187,7 +187,7 @@ func (r *Router) release(workload string, addr netip.Addr, open func() error, an
 			return cmp.Or(open(), h.NeighSet(p.neighbour()))
 		}
 		if err := r.leadHereLocked(h, p); err != nil {
-			r.noteLocked(errs.Wrap(err, "route %s to workload %s", addr, workload))
+			r.noteLocked(errs.Wrap(err, "route %s to service %s", addr, workload))
 		}
 		if err := cmp.Or(open(), h.NeighSet(p.neighbour())); err != nil {
 			return err

@@ -73,7 +73,7 @@ func (p *prober) tryTunnel(ctx context.Context, n routes.Network, host string, m
 	case err != nil || passes:
 		return errs.Wrap(err, "send a packet through the tunnel")
 	case ping(ctx, "", own, peer, n.MTU, pingFor/2):
-		return errs.New(errs.Refused, "a firewall on %s drops the packets that it forwards between a workload and the tunnel", p.host).
+		return errs.New(errs.Refused, "a firewall on %s drops the packets that it forwards between a service and the tunnel", p.host).
 			WithNext("let it forward from and to the links %s*, such as with: %s", linkPrefix, hostFirewall().forward)
 	case ping(ctx, "", own, peer, smallPacket, pingFor/2):
 		return errs.New(errs.Refused, "small packets pass the tunnel between %s and %s, but those of %d bytes do not: the MTU on the way is below %d",

@@ -175,5 +175,5 @@ func (r *Router) writeNamesLocked() error {
 	for _, name := range slices.Sorted(maps.Keys(r.view.Routes)) {
 		text = fmt.Appendf(text, "%s %s\n", r.view.Routes[name].Address, name)
 	}
-	return errs.Wrap(durable.Replace(file, text), "list the workloads' names")
+	return errs.Wrap(durable.Replace(file, text), "list the services' names")
 }

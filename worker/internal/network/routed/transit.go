@@ -128,5 +128,5 @@ func (r *Router) Reset(workload string, connections []routes.Connection) error {
 	if errs.KindOf(err) == errs.NotFound { // its connections have ended with it
 		return nil
 	}
-	return errs.WrapAs(errs.Failed, err, "reset connections of workload %s", workload)
+	return errs.WrapAs(errs.Failed, err, "reset connections of service %s", workload)
 }

@@ -51,7 +51,7 @@ func ReadMulticast(pids []int) (all Multicast, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, errs.New(errs.Failed, "read the multicast groups of the tree's sockets: %w", err)
+		return nil, errs.New(errs.Failed, "read the multicast groups of the service's sockets: %w", err)
 	}
 	return all, nil
 }

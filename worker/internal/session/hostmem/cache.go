@@ -149,7 +149,7 @@ func (a *Account) Forget(workloads ...string) {
 	defer a.mu.Unlock()
 	for _, name := range workloads {
 		if e := a.cache[name]; e != nil {
-			a.dropLocked(e, "the workload was removed or runs here")
+			a.dropLocked(e, "the service was removed or runs here")
 		}
 	}
 }

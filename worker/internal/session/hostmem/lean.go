@@ -34,7 +34,7 @@ func (a *Account) Widen(id migration.ID, bytes int64) error {
 	defer a.mu.Unlock()
 	r, ok := a.reserved[id]
 	if r.tree += bytes; !ok || r.unused() > a.availableLocked(all, id).Memory {
-		return errs.New(errs.Refused, "the tree's memory goes through CRIU's images, so it exists twice, and %s has only %d MiB free",
+		return errs.New(errs.Refused, "the service's memory goes through CRIU's images, so it exists twice, and %s has only %d MiB free",
 			a.cfg.Host, all.Memory>>20).WithNext("choose another host or free memory on %s", a.cfg.Host)
 	}
 	a.reserved[id] = r

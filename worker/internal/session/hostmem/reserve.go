@@ -31,14 +31,14 @@ func (a *Account) Reserve(id migration.ID, name string, m workload.Memory) error
 	need := workload.MemoryNeed(m)
 	switch {
 	case room.Memory < workload.TreeNeed(m) || a.cfg.Stores.Spill == "" && room.Memory < need:
-		return errs.New(errs.Refused, "%s has %d MiB of memory free and %d MiB of it reserved: the tree needs %d MiB, in its store and as itself",
+		return errs.New(errs.Refused, "%s has %d MiB of memory free and %d MiB of it reserved: the service needs %d MiB, in its store and as itself",
 			a.cfg.Host, all.Memory>>20, (all.Memory-room.Memory)>>20, need>>20).WithNext("choose another host or free memory on %s", a.cfg.Host)
 	case a.cfg.Stores.Spill == "":
-		return errs.New(errs.Refused, "stores may take %d MiB of the memory of %s, and %d MiB are left: this tree's store needs %d MiB",
+		return errs.New(errs.Refused, "stores may take %d MiB of the memory of %s, and %d MiB are left: this service's store needs %d MiB",
 			all.Store>>20, a.cfg.Host, max(room.Store, 0)>>20, workload.StoreNeed(m)>>20).
 			WithNext("wait for other moves to %s, raise its store_memory, or let stores spill to a disk (store_spill)", a.cfg.Host)
 	}
-	return errs.New(errs.Refused, "%d MiB of the tree's store have room in the memory of %s, and %d MiB on the disk of %s: it needs %d MiB",
+	return errs.New(errs.Refused, "%d MiB of the service's store have room in the memory of %s, and %d MiB on the disk of %s: it needs %d MiB",
 		store>>20, a.cfg.Host, room.Spill>>20, a.cfg.Stores.Spill, workload.StoreNeed(m)>>20).
 		WithNext("choose another host, wait for other moves to it, or free room on its disk")
 }
@@ -67,7 +67,7 @@ func (a *Account) grow(id migration.ID, store int64) error {
 	room := a.availableLocked(all, id)
 	left := room.Memory - had.tree
 	if store > left || a.cfg.Stores.Memory > 0 && store > room.Store {
-		return errs.New(errs.Refused, "the tree changes so much that its store needs more than %d MiB; %s has %d MiB of memory left, and %d MiB for stores",
+		return errs.New(errs.Refused, "the service changes so much that its store needs more than %d MiB; %s has %d MiB of memory left, and %d MiB for stores",
 			had.store>>20, a.cfg.Host, max(left, 0)>>20, max(room.Store, 0)>>20).
 			WithNext("choose another host, free memory on %s, or let stores spill to a disk (store_spill)", a.cfg.Host)
 	}

@@ -113,7 +113,7 @@ func (p *Party) await(ctx context.Context, own time.Time, limit time.Duration) t
 		return s.last
 	}
 	if ctx.Err() == nil {
-		p.b.fail(errs.New(errs.Failed, "not all trees stood still within %s", limit))
+		p.b.fail(errs.New(errs.Failed, "not all services stood still within %s", limit))
 	}
 	return own
 }

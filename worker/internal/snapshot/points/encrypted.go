@@ -41,10 +41,10 @@ func KeyFor(dir string, secret atrest.Secret) (*atrest.Key, error) {
 		return nil, err
 	case key == nil:
 		return nil, errs.New(errs.Refused, "it is encrypted, and no key came with the order to restore it").
-			WithNext("upgrade all coordinators; they have the key as long as they know the workload")
+			WithNext("upgrade all coordinators; they have the key as long as they know the service")
 	case key.For(id) == nil:
-		return nil, errs.New(errs.Refused, "it is encrypted by another key than the workload's").
-			WithNext("choose a point of this workload: drover points; a workload that was removed has taken its key along")
+		return nil, errs.New(errs.Refused, "it is encrypted by another key than the service's").
+			WithNext("choose a point of this service: drover points; a service that was removed has taken its key along")
 	}
 	return key.For(id), nil
 }

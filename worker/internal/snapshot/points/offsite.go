@@ -34,7 +34,7 @@ func offsitePoint(name string, s repository.Snapshot) workerapi.OffsitePoint {
 	case err != nil:
 		l.Damage = err.Error()
 	case l.Workload != name:
-		l = label{Point: workerapi.Point{Damage: "it is a point of another workload"}}
+		l = label{Point: workerapi.Point{Damage: "it is a point of another service"}}
 	case s.Unreadable:
 		l.Damage = "the store lists an object that it needs, and does not hand it out; it may have archived it"
 	case s.Suspect:
@@ -98,7 +98,7 @@ func (s *Store) workloadsAt(ctx context.Context, target string) ([]string, error
 	all, err := store.List(ctx, "")
 	names := map[string]bool{}
 	for _, o := range all {
-		if name, rest, _ := strings.Cut(o.Name, "/"); repository.IsSnapshot(rest) && workload.ValidName("workload", name) == nil {
+		if name, rest, _ := strings.Cut(o.Name, "/"); repository.IsSnapshot(rest) && workload.ValidName("service", name) == nil {
 			names[name] = true
 		}
 	}
@@ -123,7 +123,7 @@ func (s *Store) findOffsite(ctx context.Context, name string, of workerapi.Point
 	case i < 0:
 		return nil, none, nil, errs.New(errs.NotFound, "%s no longer has the point %s", of.Target, of.Dir).WithNext("repeat the command")
 	case ring.For(all[i].Key) == nil:
-		return nil, none, nil, errs.New(errs.Refused, "the point %s is encrypted by another key than the workload's", of.Dir).
+		return nil, none, nil, errs.New(errs.Refused, "the point %s is encrypted by another key than the service's", of.Dir).
 			WithNext("give the recovery key of the cluster that wrote it: --recovery-key FILE")
 	case offsitePoint(name, all[i]).Time.IsZero():
 		return nil, none, nil, workerapi.Damaged(offsitePoint(name, all[i]).Damage)

@@ -51,9 +51,9 @@ func (s *Store) Full() bool { return s.excess() > 0 }
 
 // checkQuota refuses a workload's first point if there is no room. size is 0 while it is unknown.
 func (s *Store) checkQuota(size int64) error {
-	const next = "protect the workload on another host, or "
+	const next = "protect the service on another host, or "
 	if has := s.taken(); s.Limit > 0 && has+2*size > s.Limit {
-		return errs.New(errs.Refused, "this host gives restore points %s, and %s are taken: a further workload's have no room", megabytes(s.Limit), megabytes(has)).
+		return errs.New(errs.Refused, "this host gives restore points %s, and %s are taken: a further service's have no room", megabytes(s.Limit), megabytes(has)).
 			WithNext(next + "raise points_limit in the worker's configuration")
 	}
 	if over := s.excess(); over > 0 {

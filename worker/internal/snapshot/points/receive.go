@@ -34,7 +34,7 @@ func (s *Store) Receive(ctx context.Context, sent pki.Transfer, conn net.Conn) e
 
 // check refuses an offer that the certificate does not allow.
 func (o offer) check(sent pki.Transfer) error {
-	if err := workload.ValidName("workload", o.Workload); err != nil {
+	if err := workload.ValidName("service", o.Workload); err != nil {
 		return err
 	}
 	direction := pki.Points
@@ -261,7 +261,7 @@ func (k *kept) spare(key *atrest.Key) (*side, error) {
 	}
 	to := k.copy()
 	if !to.use.TryLock() {
-		return nil, errs.New(errs.Conflict, "the workload is just being restored from a point")
+		return nil, errs.New(errs.Conflict, "the service is just being restored from a point")
 	}
 	if err := errors.Join(k.setAside(to), k.last.preserve(to)); err != nil {
 		to.use.Unlock()

@@ -118,7 +118,7 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 		return nil, errs.New(errs.Failed, "list the restore points: %w", err)
 	}
 	for _, n := range names {
-		if n.IsDir() && workload.ValidName("workload", n.Name()) == nil {
+		if n.IsDir() && workload.ValidName("service", n.Name()) == nil {
 			k := s.of(n.Name())
 			k.load()
 			_ = unix.Rmdir(k.dir) // it is empty if a crash has cut the first point short, and nobody would drop it

@@ -14,7 +14,7 @@ import (
 // all have theirs, so the newest valid points always share an instant.
 
 var (
-	errMoved       = errors.New("the workload is being moved")
+	errMoved       = errors.New("the service is being moved")
 	errUnprotected = errors.New("no more points of it are taken")
 	// errAlone says that the workloads that should share the instant of a point do not.
 	errAlone = errors.New("the point is not of one instant with the others'")

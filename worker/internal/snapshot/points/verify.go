@@ -41,7 +41,7 @@ func (s *Store) Verify(ctx context.Context, name string, secret atrest.Secret) (
 		r := reading{s: s, k: k, name: point, share: 1, shared: begun}
 		failed := r.run(ctx)
 		if errors.Is(failed, errNoKey) {
-			failed = errs.New(errs.Refused, "the workload's key does not open it")
+			failed = errs.New(errs.Refused, "the service's key does not open it")
 		}
 		if repaired = append(repaired, r.repaired...); ctx.Err() != nil {
 			return repaired, ctx.Err()

@@ -243,8 +243,8 @@ type body struct {
 
 func (r *Repository) openBody(ctx context.Context, k *key, s Snapshot) (body, error) {
 	if s.Key != k.id {
-		return body{}, errs.New(errs.Refused, "it is encrypted by another key than the workload's").
-			WithNext("choose a point of this workload: drover points; a workload that was removed has taken its key along")
+		return body{}, errs.New(errs.Refused, "it is encrypted by another key than the service's").
+			WithNext("choose a point of this service: drover points; a service that was removed has taken its key along")
 	}
 	head, sealed, err := r.sealedBody(ctx, s)
 	if err != nil {

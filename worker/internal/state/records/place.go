@@ -74,7 +74,7 @@ func (p Place) Mounted() []volumes.Volume {
 func (r *Record) AddFound(dirs []string) error {
 	kept := r.Spec.Found()
 	if len(dirs) < len(kept) || !slices.Equal(dirs[:len(kept)], kept) {
-		return errs.New(errs.Conflict, "workload %s has the directories %v, and is to move with %v", r.Spec.Name, kept, dirs).WithNext("try again")
+		return errs.New(errs.Conflict, "service %s has the directories %v, and is to move with %v", r.Spec.Name, kept, dirs).WithNext("try again")
 	}
 	spec := r.Spec.WithFound(dirs)
 	if err := spec.CheckFound(); err != nil {

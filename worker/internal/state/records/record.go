@@ -105,10 +105,10 @@ func (r Record) AllAwayNotes() []string {
 func (r Record) MayChange(what string) error {
 	switch r.State {
 	case workload.Migrating, workload.HeldState:
-		return errs.New(errs.Conflict, "cannot %s workload %s: migration %s is moving it", what, r.Spec.Name, r.Migration).
+		return errs.New(errs.Conflict, "cannot %s service %s: migration %s is moving it", what, r.Spec.Name, r.Migration).
 			WithNext("wait for it, or abort it with `drover abort %s`", r.Migration)
 	case workload.Starting:
-		return errs.New(errs.Conflict, "cannot %s workload %s: it is still starting", what, r.Spec.Name)
+		return errs.New(errs.Conflict, "cannot %s service %s: it is still starting", what, r.Spec.Name)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (r Record) MayChange(what string) error {
 // NotOlder refuses a request whose epoch is out of date.
 func (r Record) NotOlder(epoch migration.Epoch) error {
 	if epoch < r.Epoch {
-		return errs.New(errs.Conflict, "workload %s is at epoch %d here: a request of epoch %d is out of date", r.Spec.Name, r.Epoch, epoch)
+		return errs.New(errs.Conflict, "service %s is at epoch %d here: a request of epoch %d is out of date", r.Spec.Name, r.Epoch, epoch)
 	}
 	return nil
 }

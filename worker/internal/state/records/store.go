@@ -154,10 +154,10 @@ func (s *Store) save(r Record) error {
 	}
 	if _, err := os.Lstat(s.file(r.Spec.Name)); err != nil { // first save: sync the new directory, or a power cut could lose it
 		if err := cmp.Or(os.MkdirAll(s.Home(r.Spec.Name), 0o700), durable.Sync(filepath.Join(s.dir, "workloads"))); err != nil {
-			return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
+			return errs.New(errs.Failed, "make the directory of service %s: %w", r.Spec.Name, err)
 		}
 	}
-	return errs.WrapAs(errs.Failed, durable.Replace(s.file(r.Spec.Name), b), "write the record of workload %s", r.Spec.Name)
+	return errs.WrapAs(errs.Failed, durable.Replace(s.file(r.Spec.Name), b), "write the record of service %s", r.Spec.Name)
 }
 
 func (s *Store) load() ([]Record, error) {
@@ -179,11 +179,11 @@ func (s *Store) load() ([]Record, error) {
 			err = json.Unmarshal(b, &r)
 		}
 		if err == nil && r.Spec.Name != e.Name() {
-			err = errs.New(errs.Failed, "it is of workload %q", r.Spec.Name)
+			err = errs.New(errs.Failed, "it is of service %q", r.Spec.Name)
 		}
 		if err != nil {
 			return nil, errs.New(errs.Failed, "read the record %s: %w", s.file(e.Name()), err).
-				WithNext("see whether its tree runs, end it, and move the file away")
+				WithNext("see whether its copy runs, end it, and move the file away")
 		}
 		all = append(all, r)
 	}

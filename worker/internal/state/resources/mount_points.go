@@ -43,7 +43,7 @@ func (h *Host) makeMountPoints(s workload.Spec, p *records.Place) error {
 		for _, dir := range ancestry(v.Inside) {
 			made, err := makeIn(root, dir, v.File && dir == v.Inside)
 			if err != nil {
-				return errs.New(errs.Failed, "make the mount point %s in the root of workload %s: %w", v.Inside, s.Name, err)
+				return errs.New(errs.Failed, "make the mount point %s in the root of service %s: %w", v.Inside, s.Name, err)
 			}
 			if (made || h.madePoint(s, dir)) && !slices.Contains(p.Points, dir) {
 				p.Points = append(p.Points, dir)

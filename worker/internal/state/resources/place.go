@@ -42,7 +42,7 @@ func (h *Host) Plan(s workload.Spec, incoming bool, before records.Place) (recor
 	}
 	if root := Rootfs(s); root != "" && p.Root == "" {
 		if info, err := os.Stat(root); err != nil || !info.IsDir() {
-			return p, errs.New(errs.NotFound, "root file system %s of workload %s is not a directory on this host", root, s.Name).
+			return p, errs.New(errs.NotFound, "root file system %s of service %s is not a directory on this host", root, s.Name).
 				WithNext("put it there, or choose another --rootfs")
 		}
 	}
@@ -57,8 +57,8 @@ func MayUse(p records.Place) error {
 	if p.HasPlaceholder || !cgroup.Group(p.Cgroup).Populated() {
 		return nil
 	}
-	return errs.New(errs.Conflict, "cgroup %s has processes that are not of a workload of this worker", p.Cgroup).
-		WithNext("see whose they are: cat %s/cgroup.procs; another worker on this machine may have a workload of that name", p.Cgroup)
+	return errs.New(errs.Conflict, "cgroup %s has processes that are not of a service of this worker", p.Cgroup).
+		WithNext("see whose they are: cat %s/cgroup.procs; another worker on this machine may have a service of that name", p.Cgroup)
 }
 
 // Make creates a tree's host resources: it makes the volumes in p, calls own for the driver's additions, attaches the
@@ -122,7 +122,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 		h.RemoveMade(s.Name, p)
 	}
 	if all != nil {
-		return errs.New(errs.KindOf(all), "remove what is left of workload %s: %w", s.Name, all)
+		return errs.New(errs.KindOf(all), "remove what is left of service %s: %w", s.Name, all)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (h *Host) Claim(r *records.Record) error {
 // ClearOutput removes the output of an earlier tree of that name.
 func (h *Host) ClearOutput(name string) error {
 	if err := errors.Join(h.Asides.remove(h.Store.Output(name)), os.RemoveAll(h.Store.Output(name)), h.Asides.Prune()); err != nil {
-		return errs.New(errs.Failed, "clear the output of workload %s: %w", name, err)
+		return errs.New(errs.Failed, "clear the output of service %s: %w", name, err)
 	}
 	return nil
 }

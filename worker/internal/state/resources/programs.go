@@ -47,7 +47,7 @@ func (h *Host) RefreshPrograms(ctx context.Context, r records.Record) ([]string,
 	}
 	external, err := programs.Refresh(ctx, ProgramTree(r), output)
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "look at the programs of workload %s: %w", r.Spec.Name, err)
+		return nil, errs.New(errs.KindOf(err), "look at the programs of service %s: %w", r.Spec.Name, err)
 	}
 	return external, nil
 }

@@ -100,7 +100,7 @@ func (h *Host) RetireRoot(r records.Record) error {
 		return nil
 	}
 	if err := h.Roots.put(r.Place.Root, h.Roots.pathByName(r.Spec.Name)); err != nil {
-		return errs.New(errs.Failed, "keep the root of workload %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
+		return errs.New(errs.Failed, "keep the root of service %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (h *Host) SetRootAside(r records.Record) error {
 		err = h.ReceiveVolume(r.Spec.Name, &records.Place{}, &v, func() error { return nil })
 	}
 	if err != nil {
-		return errs.New(errs.Failed, "keep the root of workload %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
+		return errs.New(errs.Failed, "keep the root of service %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
 	}
 	return nil
 }
@@ -136,12 +136,12 @@ func makeRoot(s workload.Spec) error {
 	}
 	root, err := os.OpenRoot(s.Rootfs)
 	if err != nil {
-		return errs.New(errs.Failed, "open the root of workload %s: %w", s.Name, err)
+		return errs.New(errs.Failed, "open the root of service %s: %w", s.Name, err)
 	}
 	defer root.Close()
 	for _, dir := range []string{"proc", "dev"} {
 		if err := root.MkdirAll(dir, 0o755); err != nil {
-			return errs.New(errs.Failed, "make /%s in the root of workload %s: %w", dir, s.Name, err)
+			return errs.New(errs.Failed, "make /%s in the root of service %s: %w", dir, s.Name, err)
 		}
 	}
 	if err := root.MkdirAll("etc", 0o755); err == nil { // a tree can do without the file

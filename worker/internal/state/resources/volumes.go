@@ -70,16 +70,16 @@ func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 	info, err := os.Lstat(v.Host)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return errs.New(errs.Failed, "volume %s of workload %s: %w", v.Host, s.Name, err)
+		return errs.New(errs.Failed, "volume %s of service %s: %w", v.Host, s.Name, err)
 	case err != nil && v.Shared:
-		return errs.New(errs.NotFound, "shared volume %s of workload %s is not on this host", v.Host, s.Name).WithNext("mount it here as on the other hosts")
+		return errs.New(errs.NotFound, "shared volume %s of service %s is not on this host", v.Host, s.Name).WithNext("mount it here as on the other hosts")
 	case err != nil:
 	case incoming && !v.Shared:
 		if !v.File && !info.IsDir() {
-			return errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host", v.Host, s.Name).WithNext("move it away")
+			return errs.New(errs.Refused, "volume %s of service %s is not a directory on this host", v.Host, s.Name).WithNext("move it away")
 		}
 	case !info.IsDir() && !info.Mode().IsRegular():
-		return errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host, nor a regular file", v.Host, s.Name).
+		return errs.New(errs.Refused, "volume %s of service %s is not a directory on this host, nor a regular file", v.Host, s.Name).
 			WithNext("for a symbolic link, name what it leads to, or the directory that it is in")
 	case v.File != !info.IsDir():
 		*v = volumes.Volume{Volume: v.Volume, File: !info.IsDir()}
@@ -89,7 +89,7 @@ func inspectVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
 	}
 	for _, other := range s.Volumes {
 		if other != v.Volume && !other.Shared && (mounts.Below(mounts.Resolve(other.Host), mounts.Resolve(v.Host)) || volumes.InFamily(other.Host, v.Host)) {
-			return errs.New(errs.Invalid, "workload %s: the file %s moves with volume %s already", s.Name, v.Host, other.Host).WithNext("name only one of the two")
+			return errs.New(errs.Invalid, "service %s: the file %s moves with volume %s already", s.Name, v.Host, other.Host).WithNext("name only one of the two")
 		}
 	}
 	return nil
@@ -123,7 +123,7 @@ func (h *Host) ReceiveVolumes(r *records.Record, save func() error) error {
 }
 
 func errVolumeTaken(dir, other string) error {
-	return errs.New(errs.Conflict, "volume %s is also workload %s's on this host", dir, other).
+	return errs.New(errs.Conflict, "volume %s is also service %s's on this host", dir, other).
 		WithNext("move one of the two elsewhere, or mark the volume :shared if every host sees the same files")
 }
 
@@ -161,13 +161,13 @@ func makeVolumes(p *records.Place, s workload.Spec) error {
 		}
 		if v.File {
 			if err := v.MakeFile(); err != nil {
-				return errs.New(errs.Failed, "make volume %s of workload %s: %w", v.Host, s.Name, err)
+				return errs.New(errs.Failed, "make volume %s of service %s: %w", v.Host, s.Name, err)
 			}
 			continue
 		}
 		made := len(p.Made)
 		if err := mkdirs(p, v.At(), 0o755); err != nil {
-			return errs.New(errs.Failed, "make volume %s of workload %s: %w", v.At(), s.Name, err)
+			return errs.New(errs.Failed, "make volume %s of service %s: %w", v.At(), s.Name, err)
 		}
 		if len(p.Made) == made {
 			continue
@@ -177,7 +177,7 @@ func makeVolumes(p *records.Place, s workload.Spec) error {
 			err = volumes.Give(v.At(), uid, gid)
 		}
 		if err != nil {
-			return errs.New(errs.Failed, "give volume %s to the user of workload %s: %w", v.At(), s.Name, err)
+			return errs.New(errs.Failed, "give volume %s to the user of service %s: %w", v.At(), s.Name, err)
 		}
 	}
 	return nil
@@ -217,7 +217,7 @@ func leaveVolume(p records.Place, v volumes.Volume) error {
 func (h *Host) SharedWith(s workload.Spec) (notes []string) {
 	for _, v := range s.Volumes {
 		if other := h.UserOf(s.Name, v.Host); other != "" && !v.Shared {
-			notes = append(notes, "volume "+v.Host+" is also workload "+other+"'s: they can move only together, unless it is :shared")
+			notes = append(notes, "volume "+v.Host+" is also service "+other+"'s: they can move only together, unless it is :shared")
 		}
 	}
 	return notes
@@ -253,7 +253,7 @@ func (h *Host) userBesides(name, path string, skip func(records.Record) bool) st
 func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error) {
 	for _, v := range s.Volumes {
 		if !files.Exists(v.Host) && !slices.ContainsFunc(before.Volumes, func(b volumes.Volume) bool { return b.File && b.Host == v.Host }) {
-			return nil, errs.New(errs.NotFound, "there is no directory or file %s on this host, which is to be a volume of workload %s", v.Host, s.Name)
+			return nil, errs.New(errs.NotFound, "there is no directory or file %s on this host, which is to be a volume of service %s", v.Host, s.Name)
 		}
 	}
 	return planVolumes(s, false, before)

@@ -34,7 +34,7 @@ func Enter() int {
 	}
 	switch {
 	case err != nil:
-		return report(0, errs.New(errs.KindOf(err), "enter workload %s: %w", p.Workload, err))
+		return report(0, errs.New(errs.KindOf(err), "enter service %s: %w", p.Workload, err))
 	case p.Copy != nil:
 		return report(0, p.copy())
 	}
@@ -148,10 +148,10 @@ func (p plan) execute() (int, error) {
 		err = syscall.Exec(name, p.Command, p.Env)
 	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return notFound, errs.New(errs.NotFound, "workload %s has no program %.100q, or not its interpreter", p.Workload, p.Command[0]).
-			WithNext("it is looked up in the workload's root, with PATH=%s; give each argument as a word of its own", search)
+		return notFound, errs.New(errs.NotFound, "service %s has no program %.100q, or not its interpreter", p.Workload, p.Command[0]).
+			WithNext("it is looked up in the service's root, with PATH=%s; give each argument as a word of its own", search)
 	}
-	return cannotExecute, errs.New(errs.Refused, "cannot execute %.100q in workload %s: %w", p.Command[0], p.Workload, err)
+	return cannotExecute, errs.New(errs.Refused, "cannot execute %.100q in service %s: %w", p.Command[0], p.Workload, err)
 }
 
 // copy packs or unpacks files.
@@ -168,12 +168,12 @@ func (p plan) copy() (err error) {
 	if err == nil {
 		return nil
 	}
-	failed := errs.New(errs.KindOf(err), "workload %s: %w", p.Workload, err)
+	failed := errs.New(errs.KindOf(err), "service %s: %w", p.Workload, err)
 	switch {
 	case errors.Is(err, fs.ErrPermission) && p.UID != 0:
 		return failed.WithNext("the copy runs as user %d there; --user root has more rights", p.UID)
 	case errors.Is(err, fs.ErrNotExist):
-		return failed.WithNext("paths and symbolic links begin at the workload's own root; drover exec %s -- ls / shows that", p.Workload)
+		return failed.WithNext("paths and symbolic links begin at the service's own root; drover exec %s -- ls / shows that", p.Workload)
 	}
 	return failed
 }

@@ -61,7 +61,7 @@ func newPlan(ctx context.Context, t Tree, req workerapi.ExecRequest) (plan, erro
 		// A multithreaded program cannot enter the tree's user namespace, and outside the namespace the tree's
 		// capabilities would apply to the whole host.
 		if p.Bounding, p.Ambient = 0, 0; req.User != "" {
-			return p, errs.New(errs.Refused, "workload %s has a user namespace, so commands run only as its own user", t.Name).WithNext("leave out --user")
+			return p, errs.New(errs.Refused, "service %s has a user namespace, so commands run only as its own user", t.Name).WithNext("leave out --user")
 		}
 	}
 	inherited, named := environOf(t.Pid), []string(nil)

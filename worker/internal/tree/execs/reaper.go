@@ -78,7 +78,7 @@ func reap() (int, error) {
 	}
 	child, err := p.fork()
 	if err != nil {
-		return 0, errs.New(errs.Failed, "start a process in workload %s: %w", p.Workload, err)
+		return 0, errs.New(errs.Failed, "start a process in service %s: %w", p.Workload, err)
 	}
 	r := reaper{plan: p, why: make(chan error, 1), hangUp: make(chan struct{}, 1)}
 	go r.obey()
@@ -115,7 +115,7 @@ func (p plan) fork() (pid int, err error) {
 }
 
 func (p plan) lapsed() error {
-	return errs.New(errs.Conflict, "the lease of workload %s has ended, so nothing may run in it on this host", p.Workload).
+	return errs.New(errs.Conflict, "the lease of service %s has ended, so nothing may run in it on this host", p.Workload).
 		WithNext("drover explain %s", p.Workload)
 }
 

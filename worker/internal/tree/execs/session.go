@@ -78,7 +78,7 @@ func prepare(ctx context.Context, t Tree, req workerapi.ExecRequest) (_ *session
 	}
 	p.Groups = s.groups
 	if err = s.openFiles(p, req.Terminal); err != nil {
-		return nil, errs.New(errs.Failed, "enter workload %s: %w", t.Name, err)
+		return nil, errs.New(errs.Failed, "enter service %s: %w", t.Name, err)
 	}
 	return s, nil
 }
@@ -94,7 +94,7 @@ func describe(req workerapi.ExecRequest) string {
 }
 
 func treeEnded(name string) error {
-	return errs.New(errs.Conflict, "the tree of workload %s has ended", name).WithNext("see `drover show %s`", name)
+	return errs.New(errs.Conflict, "service %s has ended", name).WithNext("see `drover show %s`", name)
 }
 
 func (s *session) openTree() error {

@@ -71,7 +71,7 @@ func (s *Set) admit(one *session) error {
 		}
 	}
 	if err := one.start(); err != nil {
-		return errs.New(errs.KindOf(err), "enter workload %s: %w", one.tree.Name, err)
+		return errs.New(errs.KindOf(err), "enter service %s: %w", one.tree.Name, err)
 	}
 	s.open = append(s.open, one)
 	return nil
@@ -121,7 +121,7 @@ func endAll(ctx context.Context, all []*session, why error) error {
 		select {
 		case <-one.over:
 		case <-ctx.Done():
-			return errs.New(errs.Timeout, "%s, which %s has started in workload %s, does not end", one.What, one.By, one.tree.Name).
+			return errs.New(errs.Timeout, "%s, which %s has started in service %s, does not end", one.What, one.By, one.tree.Name).
 				WithNext("see what holds its processes: cat %s/cgroup.procs", one.groups.command())
 		}
 	}

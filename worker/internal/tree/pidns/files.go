@@ -191,7 +191,7 @@ func (t Tree) Settle(n *Namespace) (err error) {
 	if n == nil && len(t.Before) == 0 {
 		return nil
 	}
-	defer func() { err = errs.Wrap(err, "correct the tree's pid files") }()
+	defer func() { err = errs.Wrap(err, "correct the service's pid files") }()
 	root, err := unix.Open("/", unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

@@ -74,7 +74,7 @@ const rootFD, usersFD, programFD, notesFD = 3, 4, 5, 6
 
 // Start makes a namespace. The caller closes it.
 func Start(p Plan) (_ *Namespace, err error) {
-	defer func() { err = errs.Wrap(err, "make a pid namespace for the tree") }()
+	defer func() { err = errs.Wrap(err, "make a pid namespace for the service") }()
 	var given []*os.File
 	defer func() { osfile.CloseAll(given) }()
 	for i, path := range []string{"/", proc.Path(cmp.Or(p.Placeholder, os.Getpid()), "ns/user"), cmp.Or(p.Binary, "/proc/self/exe"), p.Cgroup} {

@@ -66,8 +66,8 @@ func (t Tree) Ask(ctx context.Context, req workerapi.ProbeRequest, began time.Ti
 			}
 			if now := t.Status(); dead(now.State) {
 				all = append(all, r)
-				return all, errs.New(errs.Failed, "the tree has %s (code %s, signal %d) before %s had passed", now.State, codeOf(now), now.Signal, p).
-					WithNext("see whether it needs something that this host lacks: drover doctor WORKLOAD --to HOST")
+				return all, errs.New(errs.Failed, "the service has %s (code %s, signal %d) before %s had passed", now.State, codeOf(now), now.Signal, p).
+					WithNext("see whether it needs something that this host lacks: drover doctor SERVICE --to HOST")
 			}
 			wait.Sleep(ctx, askEvery)
 		}

@@ -42,7 +42,7 @@ func (l Limits) raisedBy(bytes int64) (raised Limits, note string) {
 	}
 	raised = maps.Clone(l)
 	raised["memory.max"] = strconv.FormatInt(limit+bytes, 10)
-	return raised, fmt.Sprintf("memory.max=%d was raised to %d: the rebuilt tree takes that much more", limit, limit+bytes)
+	return raised, fmt.Sprintf("memory.max=%d was raised to %d: the rebuilt copy takes that much more", limit, limit+bytes)
 }
 
 // figure returns the number that follows a key in a text with one key a line, 0 if there is none.

@@ -155,7 +155,7 @@ func dropInheritedScore(pids []int) error {
 			continue
 		}
 		if err := write(procDir(pid), oomFile, "0"); err != nil && !ended(err) {
-			return errs.New(errs.Failed, "reset the tree's OOM score: %w", err)
+			return errs.New(errs.Failed, "reset the service's OOM score: %w", err)
 		}
 	}
 	return nil

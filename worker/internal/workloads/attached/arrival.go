@@ -58,11 +58,11 @@ func (c *Controller) plan(ctx context.Context, spec workload.Spec, b Bundle, isR
 		switch {
 		case d.Obstacle != "":
 		case !spec.FindVolumes:
-			all[i].Obstacle = "the workload has --no-find-volumes"
+			all[i].Obstacle = "the service has --no-find-volumes"
 		case startfiles.IsUnitFile(d.Root.Path) && (!supervisor.Booted() || b.Unit != "" && unit.File == "" && !isRestore):
 			all[i].Obstacle = "the service is not installed here"
 		case isRestore && slices.ContainsFunc(d.Changes, func(ch startfiles.Change) bool { return ch.From.Modified.After(b.Read) && h.UndoesEdit(ch) }):
-			all[i].Obstacle = "it was changed here after the workload was saved"
+			all[i].Obstacle = "it was changed here after the service was saved"
 		default:
 			users, err := others()
 			if err != nil {

@@ -112,7 +112,7 @@ func (c *Controller) Load() error {
 			continue
 		}
 		if err = cmp.Or(err, json.Unmarshal(s.saved, s)); err != nil {
-			return errs.New(errs.Failed, "read %s: %w", c.fileOf(s), err).WithNext("move the file away, and check the jobs of workload %s by hand", s.name)
+			return errs.New(errs.Failed, "read %s: %w", c.fileOf(s), err).WithNext("move the file away, and check the jobs of service %s by hand", s.name)
 		}
 		c.all[s.name] = s
 		c.shown.Store(s.name, jobs.Names(s.Jobs))
@@ -154,7 +154,7 @@ func (c *Controller) saveLocked(s *state) error {
 	if err == nil {
 		s.saved = text
 	}
-	return errs.WrapAs(errs.Failed, err, "save the start files and jobs of workload %s", s.name)
+	return errs.WrapAs(errs.Failed, err, "save the start files and jobs of service %s", s.name)
 }
 
 // Jobs returns the names of the jobs that followed a workload when this host last searched for them.

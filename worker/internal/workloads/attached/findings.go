@@ -54,7 +54,7 @@ func (f *findings) addJobs(v survey, atAdoption bool) {
 		case atAdoption && j.owner+j.rival != "":
 			continue
 		case j.owner != "":
-			f.add(jobsCheck, "", "job %s follows %s, and may need this workload too: %s", j.Name(), j.owner, j.why)
+			f.add(jobsCheck, "", "job %s follows %s, and may need this service too: %s", j.Name(), j.owner, j.why)
 			continue
 		case !j.CanFollow():
 			fix = "only a scheduled line or shell script in UTF-8 can follow: if it is to, make it one, or a timer"

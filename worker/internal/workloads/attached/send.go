@@ -75,7 +75,7 @@ func (c *Controller) receive(ctx context.Context, name string, id migration.ID, 
 	return c.change(name, func(s *state) error {
 		r := c.here.Store.Get(name)
 		if r.State != records.Reserved || r.Migration != id {
-			return errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", id, name)
+			return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", id, name)
 		}
 		if err := c.concludeLocked(ctx, s, r); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (c *Controller) PauseJobs(ctx context.Context, name string, id migration.ID
 			return c.switchOffLocked(ctx, s, false)
 		})
 		if err != nil {
-			return errs.Wrap(err, "switch off the jobs of workload %s", name)
+			return errs.Wrap(err, "switch off the jobs of service %s", name)
 		}
 		if paused {
 			return awaitJobs(ctx, all, jobsEndWithin, waits)

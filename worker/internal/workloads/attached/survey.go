@@ -116,7 +116,7 @@ func (c *Controller) refreshLocked(ctx context.Context, s *state, r records.Reco
 	}
 	v, err := c.surveyLocked(ctx, s, r)
 	if err != nil || s.Arrival != nil {
-		return v, errs.Wrap(err, "search for the start files and jobs of workload %s", s.name)
+		return v, errs.Wrap(err, "search for the start files and jobs of service %s", s.name)
 	}
 	var now []jobs.Job
 	for _, j := range v.follow {
@@ -152,7 +152,7 @@ func (c *Controller) bundle(s *state, v survey) Bundle {
 	for i, root := range b.Files.Roots {
 		if !v.spec.FindVolumes {
 			b.Files.Roots[i] = root.Outline()
-			b.Files.Roots[i].Stays = "the workload has --no-find-volumes"
+			b.Files.Roots[i].Stays = "the service has --no-find-volumes"
 		}
 	}
 	// This host's version of what is not settled must not replace the right one elsewhere.

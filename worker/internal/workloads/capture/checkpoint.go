@@ -37,11 +37,11 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 		return report, err
 	}
 	if r.State != workload.Running && r.State != workload.Stopped {
-		return report, errs.New(errs.Conflict, "workload %s is %s: there is no tree to checkpoint", name, r.State).
+		return report, errs.New(errs.Conflict, "service %s is %s: there are no processes to checkpoint", name, r.State).
 			WithNext("see `drover show %s`", name)
 	}
 	if err := ca.Fit(); err != nil {
-		return report, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
+		return report, errs.New(errs.KindOf(err), "checkpoint service %s: %w", name, err)
 	}
 	if err := r.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
 		return report, err
@@ -76,7 +76,7 @@ func (ca *Capturer) Checkpoint(ctx context.Context, name, dir string, final migr
 			ca.Follower.Supervise(e)
 		}
 	}
-	return report, errs.Wrap(err, "checkpoint workload %s", name)
+	return report, errs.Wrap(err, "checkpoint service %s", name)
 }
 
 // checkpoint fills dir, applies the final state (the tree runs on, stays stopped or is killed) and closes dir. If it
@@ -181,7 +181,7 @@ func (ca *Capturer) DumpCheckpoint(
 // called. It pauses them if the tree is to go on, and otherwise ends them.
 func (ca *Capturer) quietExecs(ctx context.Context, name string, final migration.FinalState) (done func(), err error) {
 	if final != migration.Running {
-		return ca.Execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves workload %s %s", name, final))
+		return ca.Execs.Block(ctx, name, errs.New(errs.Conflict, "the command was ended: a checkpoint leaves service %s %s", name, final))
 	}
 	if err := ca.Execs.Disconnect(ctx, name); err != nil {
 		return nil, err

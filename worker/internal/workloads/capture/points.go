@@ -48,9 +48,9 @@ func (ca *Capturer) PointsOf(ctx context.Context, name string, tracking Tracking
 	switch r.State {
 	case workload.Running:
 	case workload.Stopped:
-		return nil, errs.New(errs.Conflict, "workload %s is stopped: points are taken when it runs", name)
+		return nil, errs.New(errs.Conflict, "service %s is stopped: points are taken when it runs", name)
 	default:
-		return nil, errs.New(errs.Conflict, "workload %s is %s: %w", name, r.State, points.ErrOver)
+		return nil, errs.New(errs.Conflict, "service %s is %s: %w", name, r.State, points.ErrOver)
 	}
 	if err := ca.Fit(); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (ca *Capturer) newPoints(ctx context.Context, e *registry.Entry, r records.
 		tracker, err = tracking(ctx, "", src, ca.roundsDir(e.Name))
 	}
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "track the memory of workload %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "track the memory of service %s: %w", e.Name, err)
 	}
 	return snapshot.NewPoints(s, tracker, thawed)
 }
@@ -197,10 +197,10 @@ func (t *Taker) same(ctx context.Context) (records.Record, error) {
 		err = r.MayChange("take a point of")
 	}
 	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
-		err = errs.New(errs.Conflict, "workload %s is %s, or has another tree by now", r.Spec.Name, r.State)
+		err = errs.New(errs.Conflict, "service %s is %s, or has been restarted meanwhile", r.Spec.Name, r.State)
 	}
 	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output is released only by points, even in a shutdown
-		err = errs.New(errs.Conflict, "workload %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
+		err = errs.New(errs.Conflict, "service %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
 	}
 	if err == nil {
 		err = r.AddFound(t.Record.Spec.Found())
@@ -218,7 +218,7 @@ func isStopping(ctx context.Context, r records.Record) bool {
 }
 
 // errFrozen says why a restore point is not taken.
-var errFrozen = errs.New(errs.Conflict, "the tree is frozen: its lease has ended")
+var errFrozen = errs.New(errs.Conflict, "the service is frozen: its lease has ended")
 
 // whileThawed returns a context that ends with errFrozen once the tree is frozen because its failover lease has run
 // out. A memory tracker would otherwise wait for each frozen thread in turn. Meanwhile the hosts that store the

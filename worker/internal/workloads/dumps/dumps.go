@@ -47,7 +47,7 @@ func (du *Dumper) Options(ctx context.Context, r records.Record) (engine.Options
 	if du.Inspect != nil && !resources.GonePid(r.Pid) {
 		inspected, _, err := du.Inspect(ctx, r.Spec, r.Tree())
 		if err != nil {
-			return opts, errs.New(errs.KindOf(err), "inspect workload %s: %w", r.Spec.Name, err)
+			return opts, errs.New(errs.KindOf(err), "inspect service %s: %w", r.Spec.Name, err)
 		}
 		opts = treestate.WithSafe(inspected)
 	}

@@ -32,7 +32,7 @@ func (du *Dumper) Undo(ctx context.Context, e *registry.Entry, then func(undone 
 		then(undone)
 		return nil
 	}
-	err = errs.New(errs.KindOf(err), "the tree may stand still; this is tried again: %w", err)
+	err = errs.New(errs.KindOf(err), "the service may stand still; this is tried again: %w", err)
 	e.SetTrouble(err.Error())
 	du.Log.Error("a checkpoint could not be undone", "workload", e.Name, "error", err)
 	du.Registry.Go(func() {
@@ -92,7 +92,7 @@ func (du *Dumper) undoOnceLocked(ctx context.Context, e *registry.Entry) (undone
 		err = du.RecordFinalState(ctx, e, r, m.Final, m.KeepStopped)
 	}
 	if err != nil {
-		return false, errs.New(errs.KindOf(err), "let workload %s go on, whose last checkpoint has failed: %w", e.Name, err)
+		return false, errs.New(errs.KindOf(err), "let service %s go on, whose last checkpoint has failed: %w", e.Name, err)
 	}
 	du.Log.Warn("a checkpoint was interrupted", "workload", e.Name, "goes on", !applied)
 	return !applied, k.Forget(ctx)

@@ -54,7 +54,7 @@ func (fo *Follower) Forget(ctx context.Context, e *registry.Entry, r records.Rec
 		}
 	}
 	if err := fo.Destroy(ctx, r, fate); err != nil {
-		return errs.New(errs.KindOf(err), "forget workload %s: %w", e.Name, err)
+		return errs.New(errs.KindOf(err), "forget service %s: %w", e.Name, err)
 	}
 	r.Service.Departs()
 	err := fo.Here.Store.Put(r.Left(r.Epoch))

@@ -129,7 +129,7 @@ func (fo *Follower) TakeAddress(ctx context.Context, s workload.Spec) error {
 	a := fo.Here.Address(s)
 	for _, other := range fo.Here.Store.Others(s.Name) {
 		if other.Alive() && fo.Here.Address(other.Spec).Addr() == a.Addr() {
-			return workload.AddressTaken(s, "workload "+other.Spec.Name)
+			return workload.AddressTaken(s, "service "+other.Spec.Name)
 		}
 	}
 	if who, err := a.Holder(ctx); err == nil && who != "" && who != workload.ThisHost {

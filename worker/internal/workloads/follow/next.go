@@ -94,7 +94,7 @@ func (w *waiter) poll(ctx context.Context) (again bool) {
 	})
 	was := w.fails
 	if w.fails = ""; err != nil && ctx.Err() == nil {
-		if w.fails = "its next tree cannot be followed: " + err.Error(); w.fails != was {
+		if w.fails = "it cannot be followed through its restart: " + err.Error(); w.fails != was {
 			fo.Log.Error("cannot follow a workload's next tree; retrying", "workload", e.Name, "error", err)
 		}
 	}

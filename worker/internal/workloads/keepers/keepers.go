@@ -112,5 +112,5 @@ func (ks *Keepers) UpgradeLocked(ctx context.Context, e *registry.Entry) error {
 	if unknown != nil || gone != nil || err != nil || os.SameFile(theirs, ours) {
 		return nil //nolint:nilerr // see above
 	}
-	return errs.Wrap(ks.change(ctx, e, r), "give workload %s a keeper of this release", e.Name)
+	return errs.Wrap(ks.change(ctx, e, r), "give service %s a keeper of this release", e.Name)
 }

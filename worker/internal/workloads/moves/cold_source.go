@@ -43,14 +43,14 @@ func (mv *Mover) MayMoveCold(ctx context.Context, w workload.Status) error {
 		return nil
 	}
 	if r.State == workload.Stopped {
-		return errs.New(errs.Refused, "workload %s is stopped by a signal, and cannot shut down", w.Name).WithNext("drover continue %s", w.Name)
+		return errs.New(errs.Refused, "service %s is stopped by a signal, and cannot shut down", w.Name).WithNext("drover continue %s", w.Name)
 	}
 	next := r.Next(mv.Registry.Boot)
 	switch {
 	case r.Service.Name != "":
 		return r.Service.MayStopAndStart(ctx)
 	case !r.Spec.Traits().Sandboxed:
-		return errs.New(errs.Refused, "no service manager of this host knows how to start workload %s", w.Name).WithNext("move it live")
+		return errs.New(errs.Refused, "no manager on this host knows how to start service %s", w.Name).WithNext("move it live")
 	}
 	return errs.Wrap(drivers.For(r.Spec).Lifecycle.CheckAgain(ctx, mv.Here, &next), "it could not start again here after a rollback")
 }
@@ -96,7 +96,7 @@ func (src *sourceTree) withStaying(dirs []string) []string {
 func (src *sourceTree) change(ctx context.Context, f func(*records.Record) error) (r records.Record, err error) {
 	err = src.e.WithLock(ctx, func() error {
 		if r = src.e.Record(); r.Migration != src.id || r.Role != migration.Source || r.Cold == nil {
-			return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)
+			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
 		}
 		if err := f(&r); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (src *sourceTree) Stop(ctx context.Context, grace time.Duration) error {
 		switch {
 		case !r.Cold.Stops.IsZero():
 		case !signals.RootLives(*r): // its restart policy decides, not this move
-			return errs.New(errs.Conflict, "its tree has ended meanwhile").WithNext("drover show %s", src.e.Name)
+			return errs.New(errs.Conflict, "it has ended meanwhile").WithNext("drover show %s", src.e.Name)
 		default:
 			r.ChangeCold(func(c *records.Cold) { c.Stops, c.Grace = time.Now().UTC(), grace })
 		}
@@ -153,7 +153,7 @@ func (src *sourceTree) Resume(ctx context.Context, epoch migration.Epoch) error 
 	unclean, err := src.shutDown(ctx, r)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return errs.Wrap(err, "workload %s is still shutting down", src.e.Name)
+		return errs.Wrap(err, "service %s is still shutting down", src.e.Name)
 	case err != nil && signals.RootLives(r):
 		// Return saves it
 		src.mover.Here.Store.Change(src.e.Name, func(r *records.Record) { r.StopPending = r.StopPending || r.Migration == src.id })

@@ -134,7 +134,7 @@ func (s *reservation) probe(ctx context.Context, limit time.Duration) error {
 			return noStart(errs.New(errs.Timeout, "%s after %s", lacks, limit).WithNext("if it needs longer, raise --freeze-deadline"))
 		}
 		if !wait.Sleep(ctx, pause) {
-			return errs.New(errs.Conflict, "workload %s is still starting: %s", s.e.Name, lacks)
+			return errs.New(errs.Conflict, "service %s is still starting: %s", s.e.Name, lacks)
 		}
 	}
 }

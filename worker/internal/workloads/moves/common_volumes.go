@@ -14,7 +14,7 @@ func (src *sourceTree) ShareVolumes(ctx context.Context, c *volumes.Common) erro
 	return src.e.WithLock(ctx, func() error {
 		r := src.e.Record()
 		if r.Migration != src.id || r.Role != migration.Source {
-			return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)
+			return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
 		}
 		r.Place.CommonVolumes = c
 		if err := resources.CheckCommonVolumes(r.Place); err != nil {

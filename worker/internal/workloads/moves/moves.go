@@ -60,14 +60,14 @@ var _ tree.Host = (*Mover)(nil)
 func (mv *Mover) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
 	found := mv.moved(id)
 	if found == nil || found.Record().Boot != mv.Registry.Boot {
-		return nil, nil, errs.New(errs.NotFound, "migration %s has no tree on this host", id)
+		return nil, nil, errs.New(errs.NotFound, "migration %s has no copy on this host", id)
 	}
 	src, s, err := mv.partOf(ctx, found, found.Record())
 	if err == nil {
 		found.SetTrouble("")
 		return src, s, nil
 	}
-	why := errs.New(errs.KindOf(err), "find out what the keeper of workload %s holds: %w", found.Name, err)
+	why := errs.New(errs.KindOf(err), "find out what the keeper of service %s holds: %w", found.Name, err)
 	if why.Next == "" {
 		why = why.WithNext("see whether its process, `drover keeper run %s`, is stopped (SIGCONT lets it run) or starved", mv.Here.KeeperDir(found.Name))
 	}
@@ -176,7 +176,7 @@ func (mv *Mover) retireFiles(ctx context.Context, r records.Record) {
 	}
 	if err := drivers.For(r.Spec).Guard.Retire(ctx, r); err != nil {
 		mv.Log.Error("the files of a unit or a compose project stay, although its container has left", "workload", r.Spec.Name,
-			"unit", r.Service.Unit, "error", err, "next", "remove them before `drover rm WORKLOAD`, or a boot starts it here")
+			"unit", r.Service.Unit, "error", err, "next", "remove them before `drover rm SERVICE`, or a boot starts it here")
 	}
 }
 

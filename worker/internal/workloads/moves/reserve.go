@@ -67,16 +67,16 @@ func (mv *Mover) Reserve(
 		return nil, err
 	}
 	if err := mv.Fit(); err != nil && !inv.Cold {
-		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", e.Name, err)
 	}
 	switch {
 	case old.State == records.Reserved:
-		return nil, errs.New(errs.Conflict, "workload %s is just moving to this host, with migration %s", e.Name, old.Migration)
+		return nil, errs.New(errs.Conflict, "service %s is just moving to this host, with migration %s", e.Name, old.Migration)
 	case old.State == workload.Fenced:
-		return nil, errs.New(errs.Conflict, "workload %s left a stopped tree on this host when it moved away", e.Name).
+		return nil, errs.New(errs.Conflict, "service %s left a stopped copy on this host when it moved away", e.Name).
 			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", e.Name)
 	case old.Alive():
-		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.Name, old.State).
+		return nil, errs.New(errs.Conflict, "service %s has a copy on this host, %s", e.Name, old.State).
 			WithNext("remove it with `drover rm --force %s`", e.Name)
 	case old.State != records.Gone:
 		// even after a rollback it must not start on these old files
@@ -91,7 +91,7 @@ func (mv *Mover) Reserve(
 	}
 	s, err := mv.reserve(ctx, e, old, inv, epoch, id, c)
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "make place for service %s: %w", e.Name, err)
 	}
 	return s, nil
 }
@@ -173,7 +173,7 @@ func (mv *Mover) reservationOf(ctx context.Context, e *registry.Entry, r records
 	}
 	var err error
 	if s.hold, err = s.client.HoldOf(ctx, true); err != nil {
-		return nil, errs.New(errs.KindOf(err), "ask the keeper of workload %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", e.Name, err)
 	}
 	return s, nil
 }
@@ -214,7 +214,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	defer unlock()
 	r := s.e.Record()
 	if r.Migration != s.id || r.Role != migration.Target {
-		return errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.id, s.e.Name)
+		return errs.New(errs.Conflict, "migration %s has no place for service %s here any more", s.id, s.e.Name)
 	}
 	if err := r.NotOlder(epoch); err != nil {
 		return err
@@ -229,7 +229,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 			return err
 		}
 		if st.Pid != pid {
-			return errs.New(errs.Conflict, "the keeper of workload %s has process %d, not %d", s.e.Name, st.Pid, pid)
+			return errs.New(errs.Conflict, "the keeper of service %s has process %d, not %d", s.e.Name, st.Pid, pid)
 		}
 		r.Epoch, r.Started = epoch, time.Now().UTC()
 		r.Runs(pid, st.Birth, stopped)

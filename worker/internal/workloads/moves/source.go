@@ -71,10 +71,10 @@ func (mv *Mover) acquire(
 		return nil, err
 	}
 	if r.State != workload.Running && r.State != workload.Stopped {
-		return nil, errs.New(errs.Conflict, "workload %s is %s: there is no tree to move", name, r.State).WithNext("see `drover show %s`", name)
+		return nil, errs.New(errs.Conflict, "service %s is %s: there are no processes to move", name, r.State).WithNext("see `drover show %s`", name)
 	}
 	if err := mv.mayAcquire(ctx, r, cold); err != nil {
-		return nil, errs.New(errs.KindOf(err), "move workload %s: %w", name, err)
+		return nil, errs.New(errs.KindOf(err), "move service %s: %w", name, err)
 	}
 	if err := mv.Outputs.ReleaseLocked(e); err != nil { // no points are taken during a migration
 		return nil, err
@@ -111,7 +111,7 @@ func (mv *Mover) sourceOf(ctx context.Context, e *registry.Entry, r records.Reco
 	}
 	var err error
 	if src.hold, err = src.client.HoldOf(ctx, false); err != nil {
-		return nil, errs.New(errs.KindOf(err), "ask the keeper of workload %s: %w", e.Name, err)
+		return nil, errs.New(errs.KindOf(err), "ask the keeper of service %s: %w", e.Name, err)
 	}
 	if src.opts, err = mv.Dumper.Options(ctx, r); err != nil {
 		return nil, err
@@ -290,7 +290,7 @@ func (src *sourceTree) settle(ctx context.Context, f func(*records.Record) error
 		return nil
 	}
 	if err := f(&r); err != nil {
-		return errs.New(errs.KindOf(err), "%s workload %s: %w", what, src.e.Name, err)
+		return errs.New(errs.KindOf(err), "%s service %s: %w", what, src.e.Name, err)
 	}
 	r.Migration, r.Role, r.Before = "", "", ""
 	r.Added, r.Cold, r.Service.Cold = 0, nil, false
@@ -316,7 +316,7 @@ func (src *sourceTree) Disarm(ctx context.Context) error {
 	defer unlock()
 	r := src.e.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
-		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)
+		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
 	}
 	if err := src.mover.Services.DisarmLocked(ctx, &r, false); err != nil {
 		return err

@@ -90,7 +90,7 @@ func (src *sourceTree) Mirror(ctx context.Context, pass mirror.PassOptions, out 
 	if err == nil {
 		found, err = src.outgoing().sender.Pass(ctx, list, src.writers, pass, out)
 	}
-	return found, errs.Wrap(err, "carry the files of workload %s", src.e.Name)
+	return found, errs.Wrap(err, "carry the files of service %s", src.e.Name)
 }
 
 // Tmpfs implements tree.SourceFiles.
@@ -100,7 +100,7 @@ func (src *sourceTree) Tmpfs() (changed bool, err error) {
 	}
 	here, err := src.driver.Inspector.Tmpfs(src.rec, src.opts)
 	if err != nil {
-		return false, errs.New(errs.KindOf(err), "inspect what workload %s has mounted: %w", src.e.Name, err)
+		return false, errs.New(errs.KindOf(err), "inspect what service %s has mounted: %w", src.e.Name, err)
 	}
 	return src.outgoing().sender.Meet(here), nil
 }
@@ -118,7 +118,7 @@ func (src *sourceTree) Ask(ctx context.Context, reserve func(need int64) int64, 
 func (src *sourceTree) Carry(ctx context.Context, f func(files.CarriedFile, io.Reader) error) error {
 	list, err := src.list()
 	if err != nil {
-		return errs.New(errs.KindOf(err), "carry the files of workload %s: %w", src.e.Name, err)
+		return errs.New(errs.KindOf(err), "carry the files of service %s: %w", src.e.Name, err)
 	}
 	return src.outgoing().whole.Pass(ctx, src.e.Name, list, src.writers, f)
 }
@@ -127,7 +127,7 @@ func (src *sourceTree) Carry(ctx context.Context, f func(files.CarriedFile, io.R
 func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	switch t := src.rec.Spec.Traits(); {
 	case t.FromImage, w.Root && !t.Sandboxed:
-		return errs.New(errs.Invalid, "workload %s is adopted: that cannot come along with it", src.e.Name)
+		return errs.New(errs.Invalid, "service %s is adopted: that cannot come along with it", src.e.Name)
 	case !t.OwnOutput:
 		if err := os.MkdirAll(src.mover.Here.Store.Output(src.e.Name), 0o700); err != nil {
 			return err
@@ -144,7 +144,7 @@ func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 	}
 	if err != nil {
 		prepared.Close()
-		return errs.New(errs.KindOf(err), "take the programs of workload %s along: %w", src.e.Name, err)
+		return errs.New(errs.KindOf(err), "take the programs of service %s along: %w", src.e.Name, err)
 	}
 	o := src.outgoing()
 	src.mover.mu.Lock()
@@ -168,7 +168,7 @@ func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 	defer unlock()
 	r := src.e.Record()
 	if r.Migration != src.id || r.Role != migration.Source {
-		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", src.id, src.e.Name)
+		return errs.New(errs.Conflict, "migration %s has no copy of service %s any more", src.id, src.e.Name)
 	}
 	if err := r.AddFound(dirs); err != nil {
 		return err

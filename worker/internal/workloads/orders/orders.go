@@ -35,7 +35,7 @@ func mayOwn(r records.Record, epoch migration.Epoch, what string) error {
 		return err
 	}
 	if !r.Listed() || r.State == workload.Fenced {
-		return errs.New(errs.Conflict, "cannot %s workload %s: it is %s on this host", what, r.Spec.Name, r.State).
+		return errs.New(errs.Conflict, "cannot %s service %s: it is %s on this host", what, r.Spec.Name, r.State).
 			WithNext("drover show %s", r.Spec.Name)
 	}
 	return r.MayChange(what)

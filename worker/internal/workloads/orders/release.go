@@ -22,7 +22,7 @@ func (ex *Executor) Release(ctx context.Context, name string, epoch migration.Ep
 			return err
 		}
 		if r.State == workload.Stopped {
-			return errs.New(errs.Conflict, "workload %s is stopped, and nobody would continue it", name).WithNext("drover continue %s", name)
+			return errs.New(errs.Conflict, "service %s is stopped, and nobody would continue it", name).WithNext("drover continue %s", name)
 		}
 		if r, err = ex.Dumper.PrepareLocked(ctx, e); err != nil {
 			return err

@@ -56,11 +56,11 @@ func mayStartAgain(r records.Record, epoch migration.Epoch) error {
 	}
 	switch {
 	case r.State == workload.Fenced:
-		return errs.New(errs.Conflict, "workload %s has a fenced tree on this host", name).WithNext("drover continue %s lets that go on", name)
+		return errs.New(errs.Conflict, "service %s has a fenced copy on this host", name).WithNext("drover continue %s lets that go on", name)
 	case !r.Listed():
-		return errs.New(errs.NotFound, "workload %s is not on this host", name)
+		return errs.New(errs.NotFound, "service %s is not on this host", name)
 	case !r.Alive() && r.Service.Name == "" && !r.Spec.Traits().Sandboxed:
-		return errs.New(errs.Refused, "workload %s was adopted, and no service manager of this host knows how to start it", name).
+		return errs.New(errs.Refused, "service %s was adopted, and no service manager of this host knows how to start it", name).
 			WithNext("start its program by hand; then drover release %s, and adopt it again", name)
 	}
 	return r.MayChange("start")
@@ -79,7 +79,7 @@ func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duratio
 	} else {
 		err = e.WithLock(ctx, func() error {
 			if was = e.Record(); was.State == workload.Running && (was.Service.Name == "" || was.Service.Disarmed) {
-				return errs.New(errs.Refused, "no service manager of this host has the tree of workload %s, or knows how to start it", name).
+				return errs.New(errs.Refused, "no manager on this host runs service %s, or knows how to start it", name).
 					WithNext("drover show %s says how it was adopted", name)
 			}
 			if err := mayRestart(was); err != nil {
@@ -113,7 +113,7 @@ func mayRestart(r records.Record) error {
 	if err := r.MayChange("restart"); err != nil || r.State == workload.Running {
 		return err
 	}
-	return errs.New(errs.Conflict, "cannot restart workload %s: it is %s", r.Spec.Name, r.State).WithNext("drover show %s", r.Spec.Name)
+	return errs.New(errs.Conflict, "cannot restart service %s: it is %s", r.Spec.Name, r.State).WithNext("drover show %s", r.Spec.Name)
 }
 
 // FinishRestart ends the tree of the record was, whose restart an earlier worker has begun.

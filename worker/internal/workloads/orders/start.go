@@ -59,7 +59,7 @@ func (ex *Executor) start(ctx context.Context, spec workload.Spec, epoch migrati
 		return err
 	}
 	if err := ex.Follower.ReplaceTreeLocked(ctx, e, old, records.Record{Spec: spec, Epoch: epoch, State: workload.Starting, Boot: ex.Registry.Boot}, begin); err != nil {
-		return workload.Status{}, errs.New(errs.KindOf(err), "start workload %s: %w", spec.Name, err)
+		return workload.Status{}, errs.New(errs.KindOf(err), "start service %s: %w", spec.Name, err)
 	}
 	ex.Follower.Supervise(e)
 	ex.Log.Info("workload started", "workload", spec.Name, "epoch", epoch, "pid", e.Record().Pid)
@@ -88,12 +88,12 @@ func startable(r records.Record, spec workload.Spec, epoch migration.Epoch) (sam
 	case known && epoch == r.Epoch && reflect.DeepEqual(r.Spec.Unresolved(), spec):
 		return true, nil
 	case r.State == records.Reserved:
-		return false, errs.New(errs.Conflict, "workload %s is just moving to this host, with migration %s", spec.Name, r.Migration)
+		return false, errs.New(errs.Conflict, "service %s is just moving to this host, with migration %s", spec.Name, r.Migration)
 	case r.Alive():
-		return false, errs.New(errs.Conflict, "workload %s is on this host already, %s", spec.Name, r.State).
+		return false, errs.New(errs.Conflict, "service %s is on this host already, %s", spec.Name, r.State).
 			WithNext("choose another name, or stop it with `drover stop %s`", spec.Name)
 	case known && epoch == r.Epoch:
-		return false, errs.New(errs.Conflict, "workload %s has %s on this host and is still listed", spec.Name, r.State).
+		return false, errs.New(errs.Conflict, "service %s has %s on this host and is still listed", spec.Name, r.State).
 			WithNext("remove it with `drover rm %s`", spec.Name)
 	}
 	return false, nil

@@ -68,7 +68,7 @@ func (ex *Executor) end(
 		}
 	}
 	if !follow.ClosedWithin(ctx, exit, resources.EndTime) {
-		return errs.New(errs.Timeout, "workload %s has not ended after SIGKILL", e.Name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
+		return errs.New(errs.Timeout, "service %s has not ended after SIGKILL", e.Name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (ex *Executor) end(
 func sameTree(was records.Record) func(*records.Record) error {
 	return func(r *records.Record) error {
 		if !r.Alive() || r.Pid != was.Pid || r.Birth != was.Birth {
-			return errs.New(errs.Conflict, "that tree of workload %s has ended", r.Spec.Name)
+			return errs.New(errs.Conflict, "that run of service %s has ended", r.Spec.Name)
 		}
 		return nil
 	}
@@ -172,7 +172,7 @@ func (ex *Executor) Remove(ctx context.Context, name string, force bool) error {
 		return err
 	}
 	if r.Alive() {
-		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).
+		return errs.New(errs.Conflict, "service %s is %s", name, r.State).
 			WithNext("stop it with `drover stop %s`, or remove it with --force", name)
 	}
 	r.Service.MarkReturn()
@@ -220,7 +220,7 @@ func (ex *Executor) Continue(ctx context.Context, name string, epoch migration.E
 		}
 	}
 	if err := ex.Here.Keeper(name).Continue(ctx, r.Tree(), r.KeepStopped); err != nil {
-		return e.Status(), errs.New(errs.KindOf(err), "continue workload %s: %w", name, err)
+		return e.Status(), errs.New(errs.KindOf(err), "continue service %s: %w", name, err)
 	}
 	if err := ex.Here.Address(r.Spec).Publish(ctx); err != nil {
 		return e.Status(), err
@@ -248,9 +248,9 @@ func mayContinue(r records.Record, epoch migration.Epoch) error {
 	}
 	switch {
 	case !r.Alive():
-		return errs.New(errs.Conflict, "workload %s has %s: there is nothing to continue", name, r.State).WithNext("see `drover show %s`", name)
+		return errs.New(errs.Conflict, "service %s has %s: there is nothing to continue", name, r.State).WithNext("see `drover show %s`", name)
 	case r.State == workload.Fenced && epoch == r.Epoch:
-		return errs.New(errs.Refused, "workload %s has moved to another host: continuing it here would make two of it", name).
+		return errs.New(errs.Refused, "service %s has moved to another host: continuing it here would make two of it", name).
 			WithNext("drover help continue says how it can be given back to this host")
 	}
 	return nil

@@ -57,7 +57,7 @@ func (fe *Fencer) killAbandoned(ctx context.Context, e *registry.Entry, epoch mi
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-limit:
-			return errs.New(errs.Timeout, "the copy of workload %s was killed, but migration %s has not ended here yet",
+			return errs.New(errs.Timeout, "the copy of service %s was killed, but migration %s has not ended here yet",
 				e.Name, r.Migration).WithNext("repeat the command")
 		}
 	}

@@ -30,7 +30,7 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 		return err
 	}
 	if exit != nil && !follow.ClosedWithin(ctx, exit, resources.EndTime) {
-		return errs.New(errs.Timeout, "the copy of workload %s has not ended after SIGKILL", name)
+		return errs.New(errs.Timeout, "the copy of service %s has not ended after SIGKILL", name)
 	}
 	unlock, err := e.Lock(ctx)
 	if err != nil {
@@ -42,7 +42,7 @@ func (fe *Fencer) RemoveCopy(ctx context.Context, name string, epoch migration.E
 		return err
 	}
 	if r.Alive() {
-		return errs.New(errs.Conflict, "workload %s is %s on this host again", name, r.State)
+		return errs.New(errs.Conflict, "service %s is %s on this host again", name, r.State)
 	}
 	if err := drivers.For(r.Spec).Guard.Relinquish(r); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (fe *Fencer) killCopy(ctx context.Context, e *registry.Entry, epoch migrati
 func isCopy(r records.Record, epoch migration.Epoch) error {
 	name := r.Spec.Name
 	if !r.Listed() { // changed since the call of Registry.Listed
-		return errs.New(errs.NotFound, "workload %s is not on this host", name)
+		return errs.New(errs.NotFound, "service %s is not on this host", name)
 	}
 	if err := r.MayChange("remove the copy of"); err != nil {
 		return err
@@ -81,7 +81,7 @@ func isCopy(r records.Record, epoch migration.Epoch) error {
 		return err
 	}
 	if r.Alive() && r.State != workload.Fenced && r.Epoch == epoch {
-		return errs.New(errs.Conflict, "workload %s is %s here and no copy", name, r.State).
+		return errs.New(errs.Conflict, "service %s is %s here and no copy", name, r.State).
 			WithNext("drover stop %s, then drover rm %s", name, name)
 	}
 	return nil

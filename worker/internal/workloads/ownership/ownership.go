@@ -34,7 +34,7 @@ type Fencer struct {
 }
 
 // errSuperseded is the reason for ending the commands of a tree that is fenced.
-var errSuperseded = errs.New(errs.Conflict, "the command was ended: its workload lives on another host by now")
+var errSuperseded = errs.New(errs.Conflict, "the command was ended: its service lives on another host by now")
 
 // Superseded fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
 // freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
@@ -96,7 +96,7 @@ func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 	switch {
 	case r.HasEnded():
 	case r.State == workload.Running, r.State == workload.Stopped:
-		return errs.New(errs.Conflict, "workload %s runs there again: a restored copy would be a second one", name).
+		return errs.New(errs.Conflict, "service %s runs there again: a restored copy would be a second one", name).
 			WithNext("keep it; or stop it with `drover stop %s`, and repeat the command", name)
 	default:
 		return nil
@@ -113,7 +113,7 @@ func (fe *Fencer) Relinquish(ctx context.Context, name string) error {
 // an order in progress. If the order was carried out, that stands and the status has its epoch. Otherwise it will be
 // rejected as outdated.
 func (fe *Fencer) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
-	if err := workload.ValidName("workload", name); err != nil {
+	if err := workload.ValidName("service", name); err != nil {
 		return workload.Status{}, err
 	}
 	e := fe.Registry.Entry(name)

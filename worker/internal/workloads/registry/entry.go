@@ -40,7 +40,7 @@ func (e *Entry) Lock(ctx context.Context) (unlock func(), err error) {
 	case e.lock <- struct{}{}:
 		return func() { <-e.lock }, nil
 	case <-ctx.Done():
-		return nil, errs.New(errs.KindOf(ctx.Err()), "workload %s is busy: %w", e.Name, ctx.Err())
+		return nil, errs.New(errs.KindOf(ctx.Err()), "service %s is busy: %w", e.Name, ctx.Err())
 	}
 }
 

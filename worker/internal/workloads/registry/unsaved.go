@@ -46,7 +46,7 @@ func (e *Entry) CheckStaysDownLocked() error {
 	if onDisk, _ := e.reg.here.Store.Unsaved(e.Name); err == nil || !onDisk.MayStart(e.reg.Boot) {
 		return nil
 	}
-	return errs.New(errs.Failed, "workload %s has ended, but may start again until its host has saved that: %w", e.Name, err).
+	return errs.New(errs.Failed, "service %s has ended, but may start again until its host has saved that: %w", e.Name, err).
 		WithNext("make room in %s on that host, and repeat the command", e.reg.here.Store.Dir())
 }
 

@@ -46,7 +46,7 @@ func mayStartAfresh(r records.Record) error {
 	if r.Spec.Traits().Sandboxed || r.Service.Name != "" {
 		return nil
 	}
-	return errs.New(errs.Refused, "workload %s was adopted, and no service manager of this host knows how to start it", r.Spec.Name).
+	return errs.New(errs.Refused, "service %s was adopted, and no service manager of this host knows how to start it", r.Spec.Name).
 		WithNext("install its unit here; or copy its files out of the point, and start it by hand: drover points ls %s", r.Spec.Name)
 }
 

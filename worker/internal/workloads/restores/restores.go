@@ -59,7 +59,7 @@ func (rs *Restorer) RestoreAs(
 	if err != nil {
 		return workload.Status{}, err
 	}
-	if err := workload.ValidName("workload", name); err != nil {
+	if err := workload.ValidName("service", name); err != nil {
 		return workload.Status{}, err
 	}
 	e := rs.Registry.Entry(name)
@@ -73,7 +73,7 @@ func (rs *Restorer) RestoreAs(
 		return workload.Status{}, err
 	}
 	if old.Alive() || old.State == records.Reserved {
-		return e.Status(), errs.New(errs.Conflict, "workload %s is on this host, %s", name, old.State).
+		return e.Status(), errs.New(errs.Conflict, "service %s is on this host, %s", name, old.State).
 			WithNext("stop it with `drover stop %s`", name)
 	}
 	images, m, err := snapshot.Open(ctx, dir, key)
@@ -110,7 +110,7 @@ func (rs *Restorer) RestoreAs(
 	var installed resources.Undo
 	defer installed.Run(ctx, rs.Log)
 	if err := drivers.For(r.Spec).Storer.Install(ctx, rs.Here, &r, &installed, images.Stored(m)); err != nil {
-		return workload.Status{}, errs.Wrap(err, "restore workload %s from %s", name, dir)
+		return workload.Status{}, errs.Wrap(err, "restore service %s from %s", name, dir)
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if c := m.Setup.Container; c != nil {
@@ -160,7 +160,7 @@ func (rs *Restorer) RestoreAs(
 	e.Filling.Store(m.Point && !m.FilesOnly)
 	if err := rs.Follower.ReplaceTreeLocked(ctx, e, old, r, begin); err != nil {
 		e.Filling.Store(false)
-		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
+		return workload.Status{}, errs.New(errs.KindOf(err), "restore service %s from %s: %w", name, dir, errors.Join(err, rs.Follower.PutBack(e, old, disarmed)))
 	}
 	installed.Keep()
 	joint.From(ctx).End(nil)

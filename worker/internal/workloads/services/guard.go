@@ -79,7 +79,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 	for _, r := range all {
 		for _, note := range awayNotes(r) {
 			if err := startguard.StillRetired(note); err != nil {
-				problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", err))
+				problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting", err))
 			}
 		}
 		if want := restraintOf(r, g.services.Registry.Boot); !want.Disarmed && !want.Pinned || g.passToSuccessor(ctx, r, all) {
@@ -89,7 +89,7 @@ func (g *guard) check(ctx context.Context) (problems []reason.Reason) {
 		w := cmp.Or(g.of[r.Spec.Name], &guarded{})
 		g.of[r.Spec.Name] = w
 		if g.checkOne(ctx, w, r); w.problem != nil && time.Since(w.since) >= reportAfter {
-			problems = append(problems, drift.Unrepaired("what keeps workload "+r.Spec.Name+" from starting", w.problem))
+			problems = append(problems, drift.Unrepaired("what keeps service "+r.Spec.Name+" from starting", w.problem))
 		}
 	}
 	if len(g.of) > 0 && supervisor.Booted() {

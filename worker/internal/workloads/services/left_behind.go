@@ -30,7 +30,7 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 		switch {
 		case r.Service.Name != s.Name && r.Service.Unit != s.Name:
 		case r.State != records.Gone:
-			return out, errs.New(errs.Conflict, "%s belongs to workload %s on this host", s.Name, r.Spec.Name).
+			return out, errs.New(errs.Conflict, "%s belongs to service %s on this host", s.Name, r.Spec.Name).
 				WithNext("drover show %s", r.Spec.Name)
 		default:
 			out.Workload, s.Data, left = r.Spec.Name, r.Service.Data, append(left, sc.Registry.Entry(r.Spec.Name))
@@ -43,7 +43,7 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 	}
 	if err != nil || out.Since.IsZero() {
 		if offer, unknown := s.Offer(ctx); err == nil && unknown == nil && offer.Cgroup == "" && len(left) == 0 {
-			return out, errs.New(errs.NotFound, "this host has no unit %s", s.Name).WithNext("name the unit, not the workload")
+			return out, errs.New(errs.NotFound, "this host has no unit %s", s.Name).WithNext("name the unit, not the service")
 		}
 		out.Rearmed = err == nil
 		return out, err
@@ -59,7 +59,7 @@ func (sc *Controller) RearmLeftBehind(ctx context.Context, req workerapi.RearmRe
 		defer unlock()
 		r := e.Record()
 		if r.State != records.Gone {
-			return out, errs.New(errs.Conflict, "workload %s is just coming back to this host", e.Name)
+			return out, errs.New(errs.Conflict, "service %s is just coming back to this host", e.Name)
 		}
 		r.Service = records.Service{}
 		if err := sc.Here.Store.Put(r); err != nil {

@@ -32,7 +32,7 @@ func (sc *Controller) RearmLocked(ctx context.Context, e *registry.Entry) error 
 	}
 	if r.Alive() {
 		if sc.Here.Keeper(e.Name).Dumped() { // it may be paused, and a watchdog would kill it
-			return errs.New(errs.Conflict, "something is left of the last checkpoint of workload %s", e.Name)
+			return errs.New(errs.Conflict, "something is left of the last checkpoint of service %s", e.Name)
 		}
 		owns, err := sc.handToManager(ctx, e, &r)
 		if err != nil {

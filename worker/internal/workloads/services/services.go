@@ -63,6 +63,6 @@ func CheckNotRunning(ctx context.Context, r records.Record) error {
 	if r.HasEnded() {
 		stop = "drover stop " + r.Spec.Name
 	}
-	return errs.New(errs.Conflict, "%s runs on this host, or is being started: a restored copy of workload %s would be a second one", r.Service, r.Spec.Name).
+	return errs.New(errs.Conflict, "%s runs on this host, or is being started: a restored copy of service %s would be a second one", r.Service, r.Spec.Name).
 		WithNext("stop it with `%s`, and repeat the command", stop)
 }

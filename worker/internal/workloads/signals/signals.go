@@ -110,7 +110,7 @@ func SendToRoot(r records.Record, sig unix.Signal) error {
 		return nil
 	}
 	if err := errs.Except(unix.PidfdSendSignal(fd, sig, nil, 0), unix.ESRCH); err != nil {
-		return errs.New(errs.Forbidden, "signal the root of workload %s, pid %d: %w", r.Spec.Name, r.Pid, err).
+		return errs.New(errs.Forbidden, "signal the root of service %s, pid %d: %w", r.Spec.Name, r.Pid, err).
 			WithNext("give the worker CAP_KILL")
 	}
 	return nil

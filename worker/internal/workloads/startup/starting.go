@@ -81,7 +81,7 @@ func (rc *Reconciler) undoRestore(ctx context.Context, e *registry.Entry, r reco
 		r.Spec.Address = "" // released by the reboot, and possibly reused
 	}
 	if err := errors.Join(rc.Follower.Destroy(ctx, r, resources.KeepFiles), snapshot.TakeFilesBack(rc.Here, r)); err != nil {
-		return errs.New(errs.KindOf(err), "undo the restore of workload %s: %w", e.Name, err)
+		return errs.New(errs.KindOf(err), "undo the restore of service %s: %w", e.Name, err)
 	}
 	rc.Log.Warn("a restore was interrupted: the workload's files are as before", "workload", e.Name)
 	return rc.Here.Store.Put(r.Restoring.Before)
