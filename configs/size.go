@@ -53,19 +53,15 @@ func ParseSize(s string) (Size, error) {
 	return Size(n * bytes), nil
 }
 
-// String returns the shortest exact form.
+// String returns the size in the largest unit that keeps it exact.
 func (s Size) String() string {
-	for i := 3; i >= 0 && s > 0; i-- {
-		if unit := Size(units[i].bytes); s%unit == 0 {
-			return strconv.FormatInt(int64(s/unit), 10) + units[i].name
+	largest, name := Size(1), ""
+	for _, u := range units {
+		if unit := Size(u.bytes); s > 0 && s%unit == 0 && unit > largest {
+			largest, name = unit, u.name
 		}
 	}
-	for i := len(units) - 1; i > 3 && s > 0; i-- {
-		if unit := Size(units[i].bytes); s%unit == 0 {
-			return strconv.FormatInt(int64(s/unit), 10) + units[i].name
-		}
-	}
-	return strconv.FormatInt(int64(s), 10)
+	return strconv.FormatInt(int64(s/largest), 10) + name
 }
 
 // Set implements pflag.Value.

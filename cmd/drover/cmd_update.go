@@ -202,7 +202,7 @@ func (e *specEdit) volumesOf(have workload.Spec) ([]workload.Volume, error) {
 			return nil, errs.New(errs.Conflict, "drover has found %s, and no other host has its files: it stays a volume of %s", dir, have.Name)
 		}
 		all = slices.DeleteFunc(all, func(v workload.Volume) bool {
-			return slices.Contains([]string{v.Host, v.Inside, v.Host + ":" + v.Inside}, strings.TrimSuffix(dir, ":shared"))
+			return slices.Contains([]string{v.Host, v.Inside, v.Host + ":" + v.Inside}, definition.VolumePaths(dir))
 		})
 	}
 	added, err := parseVolumes(e.volumes, have.Traits().Sandboxed)

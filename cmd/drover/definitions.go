@@ -21,7 +21,7 @@ func (a *app) readDefinitions(file string, text []byte) (definition.File, error)
 	if err != nil {
 		return definition.File{}, errs.New(errs.Failed, "find the directory of %s: %w", file, err)
 	}
-	return definition.Read(file, text, definition.Secrets{Lookup: os.LookupEnv, File: func(path string) ([]string, error) {
+	f, err := definition.Read(file, text, definition.Secrets{Lookup: os.LookupEnv, File: func(path string) ([]string, error) {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(dir, path)
 		}
@@ -31,6 +31,10 @@ func (a *app) readDefinitions(file string, text []byte) (definition.File, error)
 		}
 		return vars, err
 	}})
+	for _, warning := range f.Warnings {
+		a.Say("warning: %s, %s", file, warning)
+	}
+	return f, err
 }
 
 // applyDefinitions takes the steps one after the other, so that no two workloads restart at once. It goes on after a

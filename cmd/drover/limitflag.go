@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/model/workload"
@@ -25,7 +26,7 @@ func (l *limitsFlag) Set(text string) error {
 		case "memory":
 			err = setLimit((*configs.Size)(&l.Memory), key, value, "2GiB", configs.ParseSize)
 		case "cpu":
-			err = setLimit(&l.CPU, key, value, "1.5", func(s string) (float64, error) { return strconv.ParseFloat(s, 64) })
+			err = setLimit(&l.CPU, key, value, "1.5", definition.ParseCPU)
 		case "pids":
 			err = setLimit(&l.Pids, key, value, "500", strconv.Atoi)
 		case "cpu-weight":

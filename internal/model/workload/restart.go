@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"strings"
 	"time"
 
 	"drover/internal/errs"
@@ -14,13 +15,18 @@ const (
 	Always    Restart = "always"     // also after it has finished
 )
 
-// ParseRestart reads a policy as users write it.
+// ParseRestart reads a policy as users write it, also for docker and Kubernetes.
 func ParseRestart(text string) (Restart, error) {
-	switch r := Restart(text); r {
-	case "no", "":
+	switch Restart(strings.ToLower(text)) {
+	case "no", "never", "":
 		return "", nil
-	case OnFailure, Always:
-		return r, nil
+	case OnFailure, "onfailure":
+		return OnFailure, nil
+	case Always, "unless-stopped": // no policy restarts what drover stop has ended
+		return Always, nil
+	}
+	if strings.HasPrefix(text, "on-failure:") {
+		return "", errs.New(errs.Invalid, "%.40q: drover restarts without a limit, at growing intervals", text).WithNext("write on-failure")
 	}
 	return "", errs.New(errs.Invalid, "%.40q is no restart policy", text).WithNext("write no, on-failure or always")
 }

@@ -102,6 +102,8 @@ type Volume struct {
 	Shared bool   `json:"shared,omitempty"` // true: every host sees the same files (NFS, …), nothing is carried; false: carried with the tree
 	// Found marks a discovered directory. It is not mounted; the tree sees it at the host's path.
 	Found bool `json:"found,omitempty" since:"3,needed"`
+	// ReadOnly keeps the tree from writing through its mount. Its host can still change the files.
+	ReadOnly bool `json:"read_only,omitempty" since:"9,needed"`
 }
 
 // Shared returns the directories of the volumes whose files every host sees. Of a pod it returns their names.
@@ -273,6 +275,9 @@ func (s Spec) ValidateStored() error {
 			return errs.New(errs.Invalid, "service %s is adopted: it has its command, root and first process already", s.Name)
 		}
 		for _, v := range s.Volumes {
+			if v.ReadOnly {
+				return errs.New(errs.Invalid, "service %s is adopted: drover does not mount %s, and so cannot make it read-only", s.Name, v.Host)
+			}
 			if v.Host != v.Inside {
 				return errs.New(errs.Invalid, "service %s is adopted: it sees %s where its host has it, not at %s", s.Name, v.Host, v.Inside)
 			}

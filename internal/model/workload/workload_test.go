@@ -17,8 +17,8 @@ func TestValidateNamesTheProblem(t *testing.T) {
 	}{
 		{"a plain run", run, ""},
 		{"an adopted pid", Spec{Name: "db", Kind: Adopt, Find: Find{Pid: 42}}, ""},
-		{"a name with a slash", with(func(s *Spec) { s.Name = "../x" }), "cannot name a workload"},
-		{"a name with capitals", with(func(s *Spec) { s.Name = "Redis" }), "cannot name a workload"},
+		{"a name with a slash", with(func(s *Spec) { s.Name = "../x" }), "cannot name a service"},
+		{"a name with capitals", with(func(s *Spec) { s.Name = "Redis" }), "cannot name a service"},
 		{"no command", with(func(s *Spec) { s.Command = nil }), "no command"},
 		{"no kind", with(func(s *Spec) { s.Kind = "" }), "unknown kind"},
 		{"an address without a prefix", with(func(s *Spec) { s.Address = "10.0.0.5" }), "10.0.0.50/24"},

@@ -65,3 +65,24 @@ func definitionsAreApplied(t *testing.T, s *fixture.Cluster) {
 		s.Do(t, "rm", "--force", name)
 	}
 }
+
+func aReadOnlyVolumeStaysSo(t *testing.T, s *fixture.Cluster) {
+	on(t, s.Alpha, "mkdir /srv/pages /srv/uploads; echo a >/srv/pages/index; echo b >/srv/pages.conf")
+	s.Do(t, "run", "pages", "--host", "alpha", "--volume", "/srv/pages:/pages:ro", "--volume", "/srv/uploads:/pages/uploads:rw",
+		"--volume", "/srv/pages.conf:/pages.conf:ro", "--", "sh", "-c", "exec sleep 1000 </pages/index")
+	const readOnly = "grep a /pages/index && grep b /pages.conf && touch /pages/uploads/new && ! touch /pages/new && ! touch /pages.conf"
+	for _, command := range []string{
+		"show pages", "migrate pages --to beta --probation 100ms", "restart pages", "migrate pages --to alpha --mode cold --probation 100ms",
+		"protect pages --every 1h", "drill pages",
+	} {
+		s.Do(t, strings.Fields(command)...)
+		s.Do(t, "exec", "pages", "--", "sh", "-c", readOnly)
+		on(t, s.Member(t, s.Workload(t, "pages").Owner), "touch /srv/pages/index")
+	}
+	s.Do(t, "stop", "pages")
+	s.Do(t, "recover", "pages")
+	s.Do(t, "exec", "pages", "--", "sh", "-c", readOnly)
+	s.Do(t, "update", "pages", "--volume", "/srv/pages:/pages")
+	s.Do(t, "exec", "pages", "--", "touch", "/pages/new")
+	s.Do(t, "rm", "--force", "pages")
+}

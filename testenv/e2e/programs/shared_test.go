@@ -28,6 +28,7 @@ func TestObstaclesAreNamedAndHarmNothing(t *testing.T) {
 func TestWorkloadsAreDefinedAndEntered(t *testing.T) {
 	inTurn(t, newCluster(t), []subtest{
 		{"definitions are applied and written back", definitionsAreApplied},
+		{"a read-only volume stays so", aReadOnlyVolumeStaysSo},
 		{"an open exec disturbs neither points nor moves", openExecDisturbsNothing},
 	})
 }

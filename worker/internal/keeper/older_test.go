@@ -71,7 +71,7 @@ func TestAnOlderKeeperMakesNoDumpThatLeavesConnectionsAlone(t *testing.T) {
 	defer images.Close()
 	c, asked := olderKeeper(t)
 	_, err = c.Dump(t.Context(), engine.DumpRequest{Images: images, Options: engine.Options{ClosedTCP: true}})
-	if errs.KindOf(err) != errs.Unavailable || !strings.Contains(errs.NextOf(err), "move the workload") {
+	if errs.KindOf(err) != errs.Unavailable || !strings.Contains(errs.NextOf(err), "move the service") {
 		t.Errorf("got %v (next: %s)", err, errs.NextOf(err))
 	}
 	if got := <-asked; got != "" {

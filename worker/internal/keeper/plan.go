@@ -24,8 +24,9 @@ type Launch struct {
 
 // Mount is a host directory and where the tree sees it.
 type Mount struct {
-	Host   string `json:"host"`
-	Inside string `json:"inside"`
+	Host     string `json:"host"`
+	Inside   string `json:"inside"`
+	ReadOnly bool   `json:"read_only,omitempty" since:"9,needed"`
 }
 
 // plan is what the setup stage gets from the keeper: a Launch with everything resolved.

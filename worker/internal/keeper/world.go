@@ -51,6 +51,13 @@ func buildMounts(p plan) error {
 		if err := unix.MoveMount(handles[i], "", unix.AT_FDCWD, m.Inside, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
 			return fmt.Errorf("mount volume %s at %s: %w", m.Host, m.Inside, err)
 		}
+	}
+	for i, m := range mounts { // last, because a volume may hold the mount point of another
+		if m.ReadOnly {
+			if err := unix.MountSetattr(handles[i], "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
+				return fmt.Errorf("make volume %s read-only: %w", m.Inside, err)
+			}
+		}
 		unix.Close(handles[i])
 	}
 	return nil

@@ -18,6 +18,7 @@ const (
 
 // File is what a file defines, in its order.
 type File struct {
+	Warnings  []string // about values that may not mean what their writer thinks
 	Groups    []Group
 	Workloads []Workload
 }

@@ -43,7 +43,8 @@ func (r *reader) environment(e environment) (all []string) {
 	return LastOfEach(all)
 }
 
-// variables reads a mapping, or a list of KEY=value. A key without a value is taken from the caller's environment.
+// variables reads a mapping, or a list of KEY=value. A key without a value is taken from the caller's environment. An
+// item may also have the keys name and value, as in Kubernetes, where no value is an empty one.
 func (r *reader) variables(n *yaml.Node) (all []string) {
 	add := func(at *yaml.Node, key, value string, set bool) {
 		if key == "" || strings.ContainsAny(key, "= \t\n\x00") {
@@ -67,10 +68,30 @@ func (r *reader) variables(n *yaml.Node) (all []string) {
 		return all
 	}
 	for _, item := range r.list(n) {
+		if r.resolve(item).Kind == yaml.MappingNode && hasName(r.resolve(item)) {
+			var key, value string
+			r.fields(item, "a variable", readers{
+				"name":  func(n *yaml.Node) { key = r.word(n) },
+				"value": func(n *yaml.Node) { value = r.text(n) },
+			})
+			add(item, key, value, true)
+			continue
+		}
 		key, value, set := strings.Cut(r.text(item), "=")
 		add(item, key, value, set)
 	}
 	return all
+}
+
+// hasName tells Kubernetes' form from KEY=value with a colon in it, which YAML also reads as a mapping, and whose key
+// must not be quoted in a message.
+func hasName(item *yaml.Node) bool {
+	for i := 0; i < len(item.Content); i += 2 {
+		if item.Content[i].Value == "name" {
+			return true
+		}
+	}
+	return false
 }
 
 // LastOfEach keeps the last setting of each variable, in order of first appearance.

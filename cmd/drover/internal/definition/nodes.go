@@ -78,15 +78,15 @@ func (r *nodes) word(n *yaml.Node) string { return strings.TrimSpace(r.text(n)) 
 // keyword returns a word in lower case.
 func (r *nodes) keyword(n *yaml.Node) string { return strings.ToLower(r.word(n)) }
 
+var booleans = map[string]bool{"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false}
+
 func (r *nodes) flag(n *yaml.Node) bool {
-	switch text := r.keyword(n); text {
-	case "true", "yes", "on":
-		return true
-	case "false", "no", "off":
-	default:
+	text := r.keyword(n)
+	value, ok := booleans[text]
+	if !ok {
 		r.fail(n, "%.40q is neither true nor false", text)
 	}
-	return false
+	return value
 }
 
 // count returns a decimal number above 0.
@@ -169,18 +169,26 @@ func (r *nodes) pairs(n *yaml.Node, what string, depth int) (all []pair) {
 type readers map[string]func(*yaml.Node)
 
 // fields reads a mapping with fixed keys, and returns them. It ignores keys that begin with x-, which can hold anchors.
+// A key whose value is null is not read, and is returned with a nil node.
 func (r *nodes) fields(n *yaml.Node, what string, known readers) map[string]*yaml.Node {
 	given := map[string]*yaml.Node{}
 	for _, p := range r.pairs(n, what, 0) {
 		key := strings.ReplaceAll(p.key, "-", "_") // as the flags are spelled
+		if known[otherKeys[key]] != nil {
+			key = otherKeys[key]
+		}
 		switch read := known[key]; {
 		case strings.HasPrefix(p.key, "x-"):
+		case read == nil && foreignKeys[key] != "":
+			r.fail(p.at, "%s has no key %q (%s)", what, p.key, foreignKeys[key])
 		case read == nil:
 			r.fail(p.at, "%s has no key %.100q%s", what, p.key, closest(key, known))
 		case given[key] != nil:
 			r.fail(p.at, "key %s is already defined at line %d", key, given[key].Line)
 		case blank(p.value):
 			r.fail(p.at, "%s has no value", key)
+		case p.value.ShortTag() == "!!null":
+			given[key] = nil
 		default:
 			given[key] = p.at
 			read(p.value)

@@ -2,8 +2,10 @@ package definition
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +22,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-var definitionKey = regexp.MustCompile(`(?m)^(workloads|groups) *:`)
+var definitionKey = regexp.MustCompile(`(?m)^(workloads|services|groups|api[vV]ersion) *:`)
 
 // Is reports whether a text is meant as definitions, and not as a plan of migrations.
 func Is(text []byte) bool {
@@ -38,7 +40,7 @@ func Is(text []byte) bool {
 
 // Read reads and validates definitions. Its error lists every problem that needs no cluster to be seen.
 func Read(name string, text []byte, secrets Secrets) (File, error) {
-	r := reader{secrets: secrets, envFiles: map[string][]string{}}
+	r := reader{secrets: secrets, envFiles: map[string][]string{}, warned: map[string]bool{}}
 	doc, err := yamldoc.Parse(text)
 	if err != nil {
 		r.problems = []string{configs.WhyNotYAML(text, err)}
@@ -64,6 +66,15 @@ type reader struct {
 	file     File
 	secrets  Secrets
 	envFiles map[string][]string // those read so far, by path
+	warned   map[string]bool
+}
+
+// warn notes a warning at the first line that has it. It ignores "".
+func (r *reader) warn(n *yaml.Node, text string) {
+	if text != "" && !r.warned[text] {
+		r.warned[text] = true
+		r.file.Warnings = append(r.file.Warnings, fmt.Sprintf("line %d: %s", n.Line, text))
+	}
 }
 
 func (r *reader) groups(n *yaml.Node) {
@@ -91,26 +102,43 @@ func (g Group) change() api.GroupChange {
 	return api.GroupChange{Name: g.Name, Apart: &g.Apart, Moving: &g.Moving}
 }
 
+// workloads reads a list of definitions, or a mapping from names to definitions, as compose has.
 func (r *reader) workloads(n *yaml.Node) {
-	items := r.list(n)
+	var items []pair
+	if n = r.resolve(n); n.Kind == yaml.MappingNode {
+		items = r.pairs(n, "services", 0)
+	}
+	isName := func(p pair) bool { return p.key == "name" && r.resolve(p.value).Kind == yaml.ScalarNode }
+	if n.Kind != yaml.MappingNode || slices.ContainsFunc(items, isName) { // a list of one needs no brackets
+		items = nil
+		for _, item := range r.list(n) {
+			items = append(items, pair{value: item})
+		}
+	}
 	if len(items) > MaxWorkloads {
 		r.fail(n, "%d services are too many for one file: at most %d", len(items), MaxWorkloads)
 		return
 	}
 	for _, item := range items {
-		r.file.Workloads = append(r.file.Workloads, r.workload(item))
+		r.file.Workloads = append(r.file.Workloads, r.workload(item.key, item.value))
 	}
 }
 
 // sandboxKeys are the keys that make no sense for an adopted tree.
-var sandboxKeys = []string{"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "tmp", "run", "init", "io_uring"}
+var sandboxKeys = []string{
+	"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "tmp", "run", "init", "io_uring",
+	"resources", "memory", "mem_limit", "MemoryMax", "cpu", "pids", "cpu_weight",
+}
 
-func (r *reader) workload(at *yaml.Node) Workload {
+// workload reads a definition. name is its key in a mapping, or "".
+func (r *reader) workload(name string, at *yaml.Node) Workload {
 	w, before := Workload{Line: at.Line}, len(r.problems)
 	s := &w.Spec
 	var volumes []*yaml.Node
 	var env environment
-	given := r.fields(at, "a service", readers{
+	limits := r.limitReaders(&s.Limits)
+	readLimits := func(n *yaml.Node) { r.fields(n, "limits", limits) }
+	known := readers{
 		"name":              func(n *yaml.Node) { s.Name = r.word(n) },
 		"host":              func(n *yaml.Node) { w.Host = r.word(n) },
 		"command":           func(n *yaml.Node) { s.Command = r.command(n) },
@@ -125,7 +153,8 @@ func (r *reader) workload(at *yaml.Node) Workload {
 		"env_file":          func(n *yaml.Node) { env.files = r.list(n) },
 		"env_keep":          func(n *yaml.Node) { w.KeepEnv = r.words(n) },
 		"restart":           func(n *yaml.Node) { s.Restart = r.restart(n) },
-		"limits":            func(n *yaml.Node) { s.Limits = r.limits(n) },
+		"limits":            readLimits,
+		"resources":         func(n *yaml.Node) { r.fields(n, "resources", readers{"limits": readLimits}) },
 		"address":           func(n *yaml.Node) { s.Address = r.word(n) },
 		"network":           func(n *yaml.Node) { s.Network = r.word(n) },
 		"publish":           func(n *yaml.Node) { s.Publish = r.ports(n) },
@@ -143,7 +172,15 @@ func (r *reader) workload(at *yaml.Node) Workload {
 		"labels":            func(n *yaml.Node) { w.Labels = r.labels(n) },
 		"group":             func(n *yaml.Node) { w.Group = new(r.word(n)) },
 		"protect":           func(n *yaml.Node) { w.Protection = r.protection(n) },
-	})
+	}
+	maps.Copy(known, limits)
+	given := r.fields(at, "a service", known)
+	if s.Name = cmp.Or(s.Name, name); name != "" && s.Name != name {
+		r.fail(at, "a service has two names, %.100s and %.100s", name, s.Name)
+	}
+	if key, written := given["group"]; written && key == nil {
+		w.Group = new("")
+	}
 	*s = s.Addressed(workload.Spec{})
 	adopted := s.Find != (workload.Find{})
 	fillDefaults(s, defaults(adopted, s.Rootfs), given)
@@ -234,29 +271,21 @@ func (r *reader) ports(n *yaml.Node) (all []workload.Port) {
 	return all
 }
 
-func (r *reader) limits(n *yaml.Node) (l workload.Limits) {
-	r.fields(n, "limits", readers{
-		"memory": func(n *yaml.Node) {
-			size, err := configs.ParseSize(r.text(n))
-			r.check(n, err)
-			l.Memory = int64(size)
-		},
-		"cpu": func(n *yaml.Node) {
-			var err error
-			if l.CPU, err = strconv.ParseFloat(r.word(n), 64); err != nil {
-				r.fail(n, "%.40q is not a number of processors, such as 1.5", r.word(n))
-			}
-		},
-		"pids":       func(n *yaml.Node) { l.Pids = r.count(n) },
-		"cpu_weight": func(n *yaml.Node) { l.CPUWeight = r.count(n) },
-	})
-	return l
-}
-
+// labels reads a mapping, or a list of KEY=VALUE.
 func (r *reader) labels(n *yaml.Node) labels.Set {
 	set := labels.Set{}
-	for _, p := range r.pairs(n, "labels", 0) {
-		set[p.key] = r.word(p.value)
+	if n = r.resolve(n); n.Kind == yaml.MappingNode {
+		for _, p := range r.pairs(n, "labels", 0) {
+			set[p.key] = r.word(p.value)
+		}
+	} else {
+		for _, item := range r.list(n) {
+			key, value, _ := strings.Cut(r.word(item), "=")
+			if _, twice := set[key]; twice {
+				r.fail(item, "label %.100q is given twice", key)
+			}
+			set[key] = value
+		}
 	}
 	r.check(n, set.Check())
 	return set
@@ -264,6 +293,12 @@ func (r *reader) labels(n *yaml.Node) labels.Set {
 
 func (r *reader) protection(at *yaml.Node) *api.Protection {
 	p, auto, length, before := api.Protection{Every: time.Minute, Copies: 1}, false, lease.Default, len(r.problems)
+	if on, ok := booleans[strings.ToLower(r.resolve(at).Value)]; on {
+		return &p
+	} else if ok {
+		r.warn(at, "protect: false ends no protection that exists; drover unprotect does")
+		return nil
+	}
 	offsite := workerapi.DefaultOffsite()
 	given := r.fields(at, "protect", readers{
 		"every":         func(n *yaml.Node) { p.Every = r.duration(n) },

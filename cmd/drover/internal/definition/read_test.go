@@ -68,7 +68,7 @@ func TestMistakesAreNamedBrieflyAndWithoutSecrets(t *testing.T) {
 	}
 	const two = "workloads:\n- {name: a, command: x, %s}\n- {name: b, command: x, %s}"
 	for text, want := range map[string]string{
-		one("command: x, volume: /a:/b"):                `line 2: a workload has no key "volume", but volumes`,
+		one("command: x, volume: /a:/b"):                `line 2: a service has no key "volume", but volumes`,
 		one("command: x, command: y"):                   "already defined",
 		one("command: x, env_file: a.env, env-file: b"): "already defined",
 		one("command: x, user: "):                       "user has no value",
@@ -90,7 +90,7 @@ func TestMistakesAreNamedBrieflyAndWithoutSecrets(t *testing.T) {
 		one("command: x, protect: {every: 60}"):         "no unit",
 		one("command: x, protect: {lease: 5s}"):         "needs auto",
 		one("command: x, protect: {with: w}"):           "with itself",
-		one("command: x") + "- {name: w, command: y}":   "line 3: the workload in line 2 has the name w too",
+		one("command: x") + "- {name: w, command: y}":   "line 3: the service in line 2 has the name w too",
 		one("command: x") + "---\n" + one("command: y"): "more than one document",
 		one("command: x") + "migrations: []":            `no key "migrations"`,
 		"groups: [{name: g}, {name: g}]":                "defined twice",
@@ -103,7 +103,7 @@ func TestMistakesAreNamedBrieflyAndWithoutSecrets(t *testing.T) {
 		fmt.Sprintf(two, "protect: {with: b}", "protect: {with: a, every: 1h}"): "different ways",
 		"workloads: [" + strings.Repeat("{}, ", MaxWorkloads+1) + "]":           "at most 10000",
 		"workloads: [" + strings.Repeat("{nome: a}, ", MaxWorkloads) + "]":      "and 9990 more",
-		"workloads: [{name: " + strings.Repeat("n", 100_000) + ", command: x}]": "cannot name a workload",
+		"workloads: [{name: " + strings.Repeat("n", 100_000) + ", command: x}]": "cannot name a service",
 	} {
 		_, err := read(text)
 		if err == nil {
@@ -153,7 +153,7 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 			Kind: workload.Run, Env: []string{"A=b=c", "B=", "C= #"}, Dir: "/a b", User: "7:7", UserName: "lp", Rootfs: "/srv/image:v1", Tmp: workload.Own,
 			Address: "fd00::5/64", Gateway: "fd00::1", Link: "eth1", Limits: workload.Limits{Memory: 1<<30 + 1, CPU: 0.01, Pids: 99, CPUWeight: 7},
 			FindVolumes: true, Resolved: &workload.Resolved{Groups: []int{7}},
-			Volumes: []workload.Volume{{Host: "/nas", Inside: "/n", Shared: true}, {Host: "/srv/x", Inside: "/srv/x", Found: true}},
+			Volumes: []workload.Volume{{Host: "/nas", Inside: "/n", Shared: true, ReadOnly: true}, {Host: "/srv/x", Inside: "/srv/x", Found: true}},
 		},
 		{Kind: workload.Run, Command: []string{"of-the-first-release"}},
 		{Kind: workload.Adopt, Find: workload.Find{Unit: `a\x2db@1.service`}, Volumes: []workload.Volume{{Host: "/a:b", Inside: "/a:b"}}},

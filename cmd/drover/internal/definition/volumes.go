@@ -2,32 +2,47 @@ package definition
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 
 	"drover/internal/errs"
 	"drover/internal/model/workload"
 )
 
-// ParseVolume reads a volume as --volume takes it: HOST:INSIDE[:shared] for a sandboxed workload, and otherwise
-// DIRECTORY[:shared].
+var volumeOptions = regexp.MustCompile(`:(ro|rw|shared)([:,](ro|rw|shared))*$`)
+
+// ParseVolume reads a volume as --volume takes it: HOST:INSIDE for a sandboxed workload, and otherwise DIRECTORY. The
+// options ro, rw and shared may follow a colon.
 func ParseVolume(text string, sandboxed bool) (workload.Volume, error) {
-	if !sandboxed {
-		dir, shared := strings.CutSuffix(text, ":shared")
-		return workload.Volume{Host: Directory(dir), Inside: Directory(dir), Shared: shared}, nil
+	options := volumeOptions.FindString(text)
+	host := VolumePaths(text)
+	inside, hasBoth := host, true
+	if sandboxed {
+		host, inside, hasBoth = strings.Cut(host, ":")
 	}
-	parts := strings.Split(text, ":")
-	shared := len(parts) == 3 && parts[2] == "shared"
-	if len(parts) != 2 && !shared {
-		return workload.Volume{}, errs.New(errs.Invalid, "volume %q is not of the form HOST:INSIDE or HOST:INSIDE:shared", text)
+	v := workload.Volume{Host: Directory(host), Inside: Directory(inside), Shared: strings.Contains(options, "shared"), ReadOnly: strings.Contains(options, "ro")}
+	switch {
+	case !hasBoth, sandboxed && strings.Contains(inside, ":"):
+		return v, errs.New(errs.Invalid, "volume %q is not of the form HOST:INSIDE or HOST:INSIDE:OPTIONS; the options are ro, rw and shared", text)
+	case v.ReadOnly && strings.Contains(options, "rw"):
+		return v, errs.New(errs.Invalid, "volume %q is both ro and rw", text)
+	case sandboxed && host != "" && !strings.ContainsAny(host, "/.~"):
+		return v, errs.New(errs.Invalid, "volume %q: drover has no named volumes; give a directory by its absolute path", text)
 	}
-	return workload.Volume{Host: Directory(parts[0]), Inside: Directory(parts[1]), Shared: shared}, nil
+	return v, nil
 }
+
+// VolumePaths returns a volume's text without its options.
+func VolumePaths(text string) string { return volumeOptions.ReplaceAllString(text, "") }
 
 // VolumeText returns a volume as ParseVolume reads it.
 func VolumeText(v workload.Volume, sandboxed bool) string {
 	text := v.Host
 	if sandboxed {
 		text += ":" + v.Inside
+	}
+	if v.ReadOnly {
+		text += ":ro"
 	}
 	if v.Shared {
 		text += ":shared"

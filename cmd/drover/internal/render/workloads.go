@@ -144,6 +144,9 @@ func (v Workload) WriteText(w io.Writer) {
 		} else if vol.Found {
 			how = "found and carried"
 		}
+		if vol.ReadOnly {
+			how += ", read-only"
+		}
 		Fact(w, "volume", fmt.Sprintf("%s at %s, %s", vol.Host, vol.Inside, how))
 	}
 	if s.Pid != 0 {

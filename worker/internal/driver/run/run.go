@@ -149,7 +149,7 @@ func start(ctx context.Context, h *resources.Host, r *records.Record) error {
 		defer ns.Close()
 	}
 	for _, v := range r.Place.Mounted() {
-		launch.Volumes = append(launch.Volumes, keeper.Mount{Host: v.At(), Inside: v.Inside})
+		launch.Volumes = append(launch.Volumes, keeper.Mount{Host: v.At(), Inside: v.Inside, ReadOnly: v.ReadOnly})
 	}
 	if launch.Mounts, err = h.Sees(r.Spec); err != nil {
 		return err

@@ -1,0 +1,45 @@
+package definition
+
+import (
+	"go.yaml.in/yaml/v3"
+
+	"drover/configs"
+	"drover/internal/model/workload"
+)
+
+// limitReaders returns the readers of a service's limits. They stand below limits, below resources and limits as in
+// Kubernetes, or beside the service's other keys as in compose and systemd.
+func (r *reader) limitReaders(l *workload.Limits) readers {
+	lines := map[string]int{}
+	once := func(key string, read func(*yaml.Node)) func(*yaml.Node) {
+		return func(n *yaml.Node) {
+			if first, twice := lines[key]; twice {
+				r.fail(n, "the limit %s is already defined at line %d", key, first)
+			}
+			if lines[key] = n.Line; r.keyword(n) != "infinity" {
+				read(n)
+			}
+		}
+	}
+	memory := func(n *yaml.Node, text string) {
+		size, err := configs.ParseSize(text)
+		r.check(n, err)
+		l.Memory = int64(size)
+	}
+	binary := once("memory", func(n *yaml.Node) { memory(n, binarySize(r.word(n))) })
+	return readers{
+		"memory": once("memory", func(n *yaml.Node) {
+			memory(n, r.word(n))
+			r.warn(n, decimalWarning(r.word(n)))
+		}),
+		"mem_limit": binary,
+		"MemoryMax": binary,
+		"cpu": once("cpu", func(n *yaml.Node) {
+			var err error
+			l.CPU, err = ParseCPU(r.word(n))
+			r.check(n, err)
+		}),
+		"pids":       once("pids", func(n *yaml.Node) { l.Pids = r.count(n) }),
+		"cpu_weight": once("cpu_weight", func(n *yaml.Node) { l.CPUWeight = r.count(n) }),
+	}
+}
