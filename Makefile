@@ -131,9 +131,9 @@ demo-kube: ## an unchanged kubectl drain moves PostgreSQL live (needs root and m
 	$(GO) build -o bin/demo-kube ./testenv/demo-kube
 	bin/demo-kube $(DEMO)
 
-lab: ## a cluster on test hosts to try things on, until ctrl-C (needs root and Debian); LAB='--coordinators 1' chooses what
+lab: ## three hosts and a web shop to try things on, until ctrl-C (needs root and Debian); LAB='--coordinators 3' chooses another cluster
 	$(GO) build -o bin/testbed ./testenv/testbed
-	bin/testbed cluster lab $(LAB)
+	bin/testbed cluster lab $(or $(LAB),--site --coordinators 1)
 
 lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source once; and that everything compiles for arm64 too
 	GOGC=400 $< run ./...

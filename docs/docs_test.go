@@ -14,9 +14,11 @@ import (
 )
 
 const (
-	index     = "docs/README.md"
-	maxLine   = 120
-	pathWords = 5000 // half an hour of technical reading
+	index       = "docs/README.md"
+	maxLine     = 120
+	maxPages    = 22
+	maxWords    = 60_000 // outside the generated parts
+	maxCommands = 25
 )
 
 var (
@@ -26,6 +28,9 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	link        = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
 	citation    = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
+	generated   = regexp.MustCompile(`(?s)<!-- generated.*?<!-- end.*?-->`)
+	word        = regexp.MustCompile(`\S*[\pL\pN]\S*`)
+	command     = regexp.MustCompile("(?m)(?:^    |`|ssh \\w+ )drover\\s((?:(?:host|cluster|maintenance|plan|token) )?[a-z-]+)")
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
@@ -106,7 +111,7 @@ func TestPagesCitedInCodeExist(t *testing.T) {
 
 // Markdown cannot wrap table rows, and commands must stay as they are typed.
 func TestProseIsWrapped(t *testing.T) {
-	for _, page := range glob(t, "*.md", "docs/*.md", "docs/internals/*.md") {
+	for _, page := range glob(t, "*.md", "docs/*.md") {
 		for line := range strings.SplitSeq(fenced.ReplaceAllString(read(t, page), ""), "\n") {
 			prose := !strings.HasPrefix(line, "|") && !strings.HasPrefix(line, "    ")
 			if prose && utf8.RuneCountInString(line) > maxLine {
@@ -116,15 +121,36 @@ func TestProseIsWrapped(t *testing.T) {
 	}
 }
 
-func TestTheReadingPathIsShort(t *testing.T) {
-	_, parts, _ := strings.Cut(read(t, index), "\n## Half an hour of reading\n")
-	parts, _, _ = strings.Cut(parts, "\n## ")
-	words := 0
-	for _, page := range links(index, parts) {
-		words += len(strings.Fields(strings.ReplaceAll(read(t, page), "|", " ")))
+func TestTheManualIsShortAndItsIndexComplete(t *testing.T) {
+	pages, listed, words := glob(t, "docs/*.md", "docs/*/*.md"), links(index, read(t, index)), 0
+	for _, page := range pages {
+		words += len(word.FindAllString(generated.ReplaceAllString(read(t, page), ""), -1))
+		if page != index && !slices.Contains(listed, page) {
+			t.Errorf("%s does not list %s", index, page)
+		}
 	}
-	if words == 0 || words > pathWords {
-		t.Errorf("the reading path has %d words, want 1 to %d: move detail to a reference page", words, pathWords)
+	if t.Logf("%d pages, %d words", len(pages), words); len(pages) > maxPages || words > maxWords {
+		t.Errorf("want at most %d pages and %d words: look for what is said twice, or belongs in a package's comment", maxPages, maxWords)
+	}
+}
+
+func TestTheFirstPagesNeedNoLinkAndFewCommands(t *testing.T) {
+	_, list, _ := strings.Cut(read(t, index), "\n## First pages\n")
+	list, _, _ = strings.Cut(list, "\n## ")
+	pages, text := links(index, list), read(t, "README.md")
+	for _, page := range pages {
+		if text += read(t, page); len(links(page, read(t, page))) > 0 {
+			t.Errorf("%s has links, and should be complete in itself", page)
+		}
+	}
+	var named []string
+	for _, m := range command.FindAllStringSubmatch(text, -1) {
+		named = append(named, m[1])
+	}
+	slices.Sort(named)
+	named = slices.Compact(named)
+	if t.Logf("%d commands: %q", len(named), named); len(pages) != 3 || len(named) == 0 || len(named) > maxCommands {
+		t.Errorf("%d first pages; want 3, and at most %d commands in them and the README", len(pages), maxCommands)
 	}
 }
 

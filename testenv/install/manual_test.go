@@ -26,7 +26,7 @@ func TestTheManualLeadsFromThePackageToAMove(t *testing.T) {
 	for _, block := range manual(t, "Creating a cluster") {
 		shell(t, alpha, block)
 	}
-	run, rest, _ := strings.Cut(manual(t, "Moving")[0], "\n")
+	run, rest, _ := strings.Cut(manual(t, "A first move")[0], "\n")
 	shell(t, alpha, run)
 	hosttest.Eventually(t, "redis answers", func() bool {
 		_, err := try(t, gamma, "redis-cli -h 10.0.0.50 set owner alice")

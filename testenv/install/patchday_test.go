@@ -26,7 +26,7 @@ type patching struct {
 	clients *patchday.Clients
 }
 
-// TestTheManualLeadsThroughPatchDay follows docs/operations.md word for word, from a new cluster to patched hosts. The
+// TestTheManualLeadsThroughPatchDay follows docs/patch-hosts.md word for word, from a new cluster to patched hosts. The
 // second maintenance meets what the first has left: a newer CRIU, and trees that carry their old libraries.
 func TestTheManualLeadsThroughPatchDay(t *testing.T) {
 	hosts := bareHostsWith(t, []string{"podman"}, "alpha", "beta", "gamma", "desk")
@@ -42,7 +42,7 @@ func TestTheManualLeadsThroughPatchDay(t *testing.T) {
 	starting, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
 	defer cancel()
 	p.must(p.Install(starting))
-	steps := manual(t, "Patching a fleet")
+	steps := hosttest.Commands(t, "patch-hosts.md", "Patching a fleet")
 	if n := strings.Count(strings.Join(steps, "\n"), "drover "); n > 4 {
 		t.Errorf("the manual needs %d commands", n)
 	}

@@ -1,5 +1,5 @@
 // Package patchday puts ordinary services on test hosts with systemd, and checks their answers while the hosts are
-// patched. The test of docs/operations.md and the demo use it.
+// patched. The test of docs/patch-hosts.md, the lab and the demo use it.
 //
 // Install knows nothing of drover. Visit starts the clients once the services have their addresses.
 package patchday
@@ -85,6 +85,19 @@ func (f Fleet) Install(ctx context.Context) error {
 		}
 	}
 	return run(ctx, f.Ring, "systemctl -q enable --now ring")
+}
+
+// InstallSite starts only the site, at a second address of its host. The other hosts get nothing of it.
+func (f Fleet) InstallSite(ctx context.Context, address string) error {
+	if err := os.WriteFile(f.Site.Path("/srv/shop.py"), shop, 0o644); err != nil {
+		return err
+	}
+	const restarts = `
+rm ring.service
+printf '[Service]\nRestart=on-failure\n' >>shop.service # it ends when a recovery has closed its connections
+systemctl daemon-reload
+`
+	return run(ctx, f.Site, units+restarts+startSite+"\nip address add "+address+" dev eth0")
 }
 
 // Offer lets every host's apt find the packages of a patch day, an index of rootfs.Patched.

@@ -35,7 +35,8 @@ var topics = []topic{
 	newTopic(`doctor|/reason/|/health/|/status/`, `doctor|e2e/reasons/|cannot`),
 	newTopic(`compat|/record/|release|/api/`, `upgrade|release`),
 	newTopic(`^views/|/web/|metrics`, `e2e/watching/`),
-	newTopic(`^packaging/|^configs/|^docs/(operations|recovery|reference)\.md`, `^testenv/install/`),
+	newTopic(`^packaging/|^configs/|^docs/(operations|patch-hosts|recovery|reference)\.md`, `^testenv/install/`),
+	newTopic(`^README\.md`, `README`),
 }
 
 // concerns reports whether a change of the file is a reason to run the test.

@@ -33,6 +33,7 @@ type lab struct {
 	with         extras
 	systemd      bool
 	routed       bool
+	site         bool
 }
 
 // parseLab reads and checks the arguments of `testbed cluster`; what it prints about them goes to help.
@@ -48,6 +49,7 @@ func parseLab(args []string, help io.Writer) (lab, error) {
 	with := withFlag(flags, "python")
 	flags.BoolVar(&l.systemd, "systemd", false, "run systemd on the workers' hosts, and the workers as its units")
 	flags.BoolVar(&l.routed, "routed", false, "put each worker into a subnet of its own, behind a router that filters source addresses")
+	flags.BoolVar(&l.site, "site", false, "as --systemd, with a web shop on the first worker's host, updates for apt, and hosts that boot again when they shut down")
 	flags.StringVar(&l.drover, "drover", "", "drover program to run (default: built from the source tree)")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
@@ -59,6 +61,7 @@ func parseLab(args []string, help io.Writer) (lab, error) {
 		return l, errs.New(errs.Invalid, "cluster needs one name, not %q", flags.Args()).WithNext("testbed cluster try")
 	}
 	l.name, l.with = flags.Arg(0), parseExtras(*with)
+	l.systemd = l.systemd || l.site
 	return l, l.check()
 }
 
@@ -71,6 +74,9 @@ func (l lab) check() error {
 	}
 	if n := len(l.workers); n == 0 || n > mostWorkers {
 		return errs.New(errs.Invalid, "--workers names %d hosts", n).WithNext("name 1 to %d, as in --workers alpha,beta", mostWorkers)
+	}
+	if l.site && l.routed {
+		return errs.New(errs.Invalid, "the address of --site needs a common subnet, which --routed takes away").WithNext("give one of them")
 	}
 	hosts, taken := slices.Concat(l.coordinatorHosts(), l.workers), map[string]bool{}
 	for _, name := range hosts {
@@ -149,9 +155,15 @@ func (l lab) run(ctx context.Context) (err error) {
 	}
 	var outlets []outlet
 	for _, m := range slices.Concat(c.Coordinators, c.Workers) {
-		outlets = append(outlets, outlet{m.Host, m.PowerOn})
+		outlets = append(outlets, outlet{host: m.Host, boot: m.PowerOn, reboots: l.site})
 	}
-	return keepOpen(ctx, bed, outlets, howTo(c, l.name))
+	if !l.site {
+		return keepOpen(ctx, bed, outlets, howTo(c, l.name))
+	}
+	if err := installSite(ctx, c); err != nil {
+		return err
+	}
+	return keepOpen(ctx, bed, outlets, howToSite(c, l.name))
 }
 
 // say tells what is being done, for those who wait for it.
@@ -172,7 +184,7 @@ func howTo(c *cluster.Cluster, name string) string {
 		add, address = fmt.Sprintf("\n  %s %s drover network add inner 172.16.128.0/20", exec, first), "--network inner --publish 6379"
 	}
 	fmt.Fprintf(&b, `
-  %[1]s %[2]s drover hosts%[5]s
+  %[1]s %[2]s drover list hosts%[5]s
   %[1]s %[2]s drover run redis --host %[3]s %[6]s -- redis-server --protected-mode no
   %[1]s %[3]s bash
   %[1]s %[3]s ip link set eth0 down     # cuts it off; "up" brings it back

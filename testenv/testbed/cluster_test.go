@@ -27,6 +27,7 @@ func TestBadArgumentsOfALabAreRefusedWithWhatToDo(t *testing.T) {
 		"try again":                    "one name",
 		"Try":                          `"Try"`,
 		"try-":                         `"try-"`,
+		"try --site --routed":          "--routed",
 		"try --size 3":                 "--size",
 		"try --coordinators two":       "two",
 		"try --coordinators 0":         "--coordinators 0",

@@ -94,7 +94,7 @@ func up(ctx context.Context, args []string) (err error) {
 		if err != nil {
 			return err
 		}
-		outlets = append(outlets, outlet{h, h.Boot})
+		outlets = append(outlets, outlet{host: h, boot: h.Boot})
 		fmt.Fprintf(&ready, "%s %s is up: testbed exec %s %s bash\n", name, address, b.name, name)
 	}
 	return keepOpen(ctx, bed, outlets, ready.String()+"the bed stays open until this ends (ctrl-C)\n")

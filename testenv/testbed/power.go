@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/testenv/host"
 )
 
@@ -37,6 +38,9 @@ type powerReply struct{ Kind, Error, Next string }
 type outlet struct {
 	host *host.Host
 	boot func(context.Context) error // boots the host and starts what belongs on it
+
+	reboots bool // the host boots again when it has shut itself down
+	isOff   bool // somebody has cut its power, or its last boot has failed
 }
 
 // power switches hosts of another process's bed, and returns when they are off or have booted.
@@ -77,11 +81,25 @@ func keepOpen(ctx context.Context, bed *host.Bed, outlets []outlet, ready string
 	}
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
+	var switching sync.Mutex
+	var firmware sync.WaitGroup
+	defer firmware.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	firmware.Go(func() {
+		for wait.Sleep(ctx, 200*time.Millisecond) {
+			switching.Lock()
+			reboot(ctx, outlets)
+			switching.Unlock()
+		}
+	})
 	fmt.Print(ready)
 	for {
 		conn, err := l.Accept()
 		if err == nil {
+			switching.Lock()
 			servePower(ctx, conn, outlets)
+			switching.Unlock()
 			continue
 		}
 		select {
@@ -90,6 +108,19 @@ func keepOpen(ctx context.Context, bed *host.Bed, outlets []outlet, ready string
 		default:
 			return errs.New(errs.Failed, "accept requests for bed %s: %w", bed.ID, err)
 		}
+	}
+}
+
+// reboot boots the hosts that have shut themselves down.
+func reboot(ctx context.Context, outlets []outlet) {
+	request := powerRequest{On: true}
+	for _, o := range outlets {
+		if o.reboots && !o.isOff && !o.host.Up() {
+			request.Hosts = append(request.Hosts, o.host.Name)
+		}
+	}
+	if err := switchAll(ctx, outlets, request); err != nil && ctx.Err() == nil {
+		say("a host stays off: " + err.Error())
 	}
 }
 
@@ -129,7 +160,10 @@ func switchAll(ctx context.Context, outlets []outlet, request powerRequest) erro
 	var all sync.WaitGroup
 	for i, o := range outlets {
 		if slices.Contains(request.Hosts, o.host.Name) {
-			all.Go(func() { failed[i] = o.set(ctx, request.On) })
+			all.Go(func() {
+				failed[i] = o.set(ctx, request.On)
+				outlets[i].isOff = !request.On || failed[i] != nil
+			})
 		}
 	}
 	all.Wait()

@@ -2,8 +2,6 @@ package programs
 
 import (
 	"context"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -13,7 +11,7 @@ import (
 	"drover/testenv/internal/fixture"
 )
 
-// TestDevStartsWithoutAComplaint runs the throwaway cluster on a host of its own, twice, and uses it as the README does.
+// TestDevStartsWithoutAComplaint runs the throwaway cluster on a host of its own, twice, and uses it as the manual does.
 func TestDevStartsWithoutAComplaint(t *testing.T) {
 	bed := hosttest.Bed(t)
 	h := hosttest.Host(t, bed, "solo")
@@ -41,18 +39,11 @@ func TestDevStartsWithoutAComplaint(t *testing.T) {
 	}
 }
 
-func TestTheREADMEsFirstCommandsWorkWhenPastedWhole(t *testing.T) {
-	readme, err := os.ReadFile("../../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := regexp.MustCompile(`(?m)^    drover dev &.*\n(    .*\n)+`).Find(readme)
-	if block == nil {
-		t.Fatal("the README does not start drover dev")
-	}
+func TestTheManualsCommandsForOneMachineWorkWhenPastedWhole(t *testing.T) {
+	block := hosttest.Commands(t, "operations.md", "On one machine")[0]
 	h := hosttest.Host(t, hosttest.Bed(t), "reader")
 	fixture.Check(t, h.Install(program(t, "drover"), drover))
-	hosttest.Run(t, h, "sh", "-ec", "trap 'kill $!; wait' EXIT\n"+string(block)+"drover rm --force counter")
+	hosttest.Run(t, h, "sh", "-ec", "trap 'kill $!; wait' EXIT\n"+block+"\ndrover rm --force counter")
 }
 
 // TestDevDoesNotServeAClusterOfSomebodyElses: who makes its directory before it does would be an administrator, and run commands as root.

@@ -28,7 +28,7 @@ func TestTheManualLeadsASiteToABareHost(t *testing.T) {
 	s := newSite(t)
 	fixture.Sh(t, s.Old.Host, jobsScript)
 	firstRun, stop := time.Now().Truncate(time.Minute).Add(time.Minute), s.load(t)
-	manual := hosttest.Commands(t, "operations.md", "Moving a site to a new host")[0]
+	manual := hosttest.Commands(t, "replace-a-host.md", "Moving the services")[0]
 	said := ""
 	for command := range strings.Lines(manual) {
 		said += s.typeIn(t, strings.ReplaceAll(command, "10.0.0.50", address))
