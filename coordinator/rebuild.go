@@ -216,7 +216,7 @@ func (r *rebuild) checkCoordinators(ctx context.Context, old *consensus.Offline)
 		case silent:
 		case st.Leader != "" && st.Leader != r.self, r.isMajority(append(running, m), votes):
 			return nil, errs.New(errs.Refused, "the majority is not lost: coordinator %s answers", m.Name).
-				WithNext("start this coordinator again; drover cluster remove NAME takes out a dead one")
+				WithNext("start this coordinator again; drover rm coordinator/NAME takes out a dead one")
 		case newerLog(st, consensus.Position{Term: old.Term, Index: old.Index}):
 			return nil, errs.New(errs.Refused, "coordinator %s has a newer record", m.Name).
 				WithNext("start this coordinator again, and rebuild on %s", m.Name)

@@ -52,7 +52,7 @@ func TestAHostThatIsOffIsRemovedAndItsWorkloadsCanBeBroughtBack(t *testing.T) {
 			wantKind(t, "of one that answers", err, errs.Refused)
 			c.burns(alpha)
 			_, err = c.any().RemoveHost(t.Context(), "alpha", api.RemoveHostOptions{})
-			if wantKind(t, "without a word", err, errs.Conflict); !strings.Contains(errs.NextOf(err), "drover host rm alpha --off") {
+			if wantKind(t, "without a word", err, errs.Conflict); !strings.Contains(errs.NextOf(err), "drover rm host/alpha --off") {
 				t.Errorf("it does not say how: %v, %q", err, errs.NextOf(err))
 			}
 			if r := must(c.off("alpha"))(t); !slices.Equal(r.Lost, []string{"redis"}) {

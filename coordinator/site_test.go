@@ -72,7 +72,7 @@ func TestWhatMakesNoSenseInASite(t *testing.T) {
 		"db is in group data already":    {one, group("web", "", nil, "db")},
 		"on_failure is \"back\"":         {group("data", "back", nil, "db")},
 		"not within 48h":                 {{Name: "data", Workloads: one.Workloads, Within: 48 * time.Hour}},
-		"cannot name a workload":         {group("data", "", nil, "D B")},
+		"cannot name a service":         {group("data", "", nil, "D B")},
 		"cannot name a group":            {group("", "", nil, "db")},
 		"db: \"redis\" has neither a po": {group("data", "", []workerapi.Probe{port("redis")}, "db")},
 	} {

@@ -149,7 +149,7 @@ func FindMaintenance(all []Maintenance, name string) (Maintenance, error) {
 			return m, nil
 		}
 	}
-	return Maintenance{}, errs.New(errs.NotFound, "no maintenance is called %.100q", name).WithNext("drover maintenance list")
+	return Maintenance{}, errs.New(errs.NotFound, "no maintenance is called %.100q", name).WithNext("drover list maintenances")
 }
 
 // HostStep is a host's stage in a maintenance.

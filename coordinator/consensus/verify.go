@@ -49,7 +49,7 @@ func verify(dir string, snapshots *snapshots) error {
 // damaged returns an error that names the unreadable file and explains how the node gets its record back.
 func damaged(dir, file string, err error) error {
 	return errs.New(errs.Failed, "the record is damaged and was not loaded: %s: %w", file, err).
-		WithNext("take this coordinator out (drover cluster remove NAME, by way of another one), remove %s with all that lies beside it, and join again with a new token: the others have the record", dir)
+		WithNext("take this coordinator out (drover rm coordinator/NAME, by way of another one), remove %s with all that lies beside it, and join again with a new token: the others have the record", dir)
 }
 
 // verifyStore verifies the file's checksums and the log's bounds. It returns the bounds, or 0 and 0 for an empty log.

@@ -224,7 +224,7 @@ func TestNext(t *testing.T) {
 		{"the target has forgotten the migration", view(migration.Released, after(3*time.Second), source(frozen, told(migration.Commit)), target(released), targetIs(absent), targetIs(seen(3*time.Second))),
 			"note b knows nothing of this migration; look there whether w runs: the source stays held; look target"},
 		{"the target's worker is back, and its tree is not", view(migration.Released, after(3*time.Second), source(frozen, told(migration.Commit)), target(failed)),
-			"note b does not say that the tree lives there: ; look there whether w runs: the source stays held; look target"},
+			"note b does not say that the service lives there: ; look there whether w runs: the source stays held; look target"},
 		{"the target's memory is not all in place", view(migration.Released, after(3*time.Second), source(frozen, told(migration.Commit)), target(released, filling)),
 			"note b is still filling in the memory of w: the source stays held until it has"},
 		{"its files are not on the disk", view(migration.Released, after(3*time.Second), source(frozen, told(migration.Commit)), target(released, unsynced)),

@@ -60,11 +60,11 @@ func TestAMoveThatSucceededIsWhollyKnown(t *testing.T) {
 	for _, want := range []string{
 		"one verdict: COMMIT at index 104, term 2, epoch 5: beta owns w",
 		"alpha held w from 2026-01-01 12:00:03.000 UTC (its clock) and said so last at 2026-01-01 12:00:07.000",
-		"alpha could be told to end its tree only after index 107",
+		"alpha could be told to end its copy only after index 107",
 		"alpha had ended its part by 2026-01-01 12:00:08.000",
 		"complete there and held, no instruction run: digest d, as alpha had sent it",
 		"first instruction on beta ran by 2026-01-01 12:00:05.000 UTC (its clock), 213ms after the last on alpha",
-		"the tree lived on beta at the end of probation",
+		"the service lived on beta at the end of probation",
 	} {
 		if !has(e.Holds, want) {
 			t.Errorf("%q is not shown by %q", want, e.Holds)
@@ -87,7 +87,7 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 		"a digest":                    {func(m *record.Migration) { m.Transitions[5].Answers[1].Digest = "" }, "the digest of what beta had received"},
 		"the first instruction": {func(m *record.Migration) {
 			m.Transitions[6].Answers[1].ReleasedAt, m.Passed.Answers[1].ReleasedAt = time.Time{}, time.Time{}
-		}, "when the tree's first instruction ran on beta"},
+		}, "when the service's first instruction ran on beta"},
 		"who said what in the end":   {func(m *record.Migration) { m.Transitions[7].Answers = nil }, "what alpha had said when it ended"},
 		"a host that was removed":    {func(m *record.Migration) { m.Transitions[7].Answers[0].Removed = true }, "alpha: the host was removed"},
 		"a session that is gone":     {func(m *record.Migration) { m.Transitions[7].Answers[0].Absent = true }, "knew nothing of this migration any more"},

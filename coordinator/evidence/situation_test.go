@@ -60,7 +60,7 @@ func TestWhatMayBeDecidedFollowsFromThePhaseAndTheHostsWords(t *testing.T) {
 		"a target that has just gone silent":     {waiting(migration.Committed), staged, with(silent(migration.Target), func(w *Word) { w.Early = true }), nil, "too short"},
 		"a target that has booted":               {waiting(migration.Committed), staged, with(silent(migration.Target), func(w *Word) { w.Boot = "boot-c" }), nil, "has booted since admission"},
 		"a target that was removed":              {waiting(migration.Committed), staged, with(silent(migration.Target), func(w *Word) { w.Removed = true }), nil, "no longer in the cluster"},
-		"a target that has lost its state":       {waiting(migration.Released), staged, absent(migration.Target), []api.Decision{dead, alive}, "a tree may run there"},
+		"a target that has lost its state":       {waiting(migration.Released), staged, absent(migration.Target), []api.Decision{dead, alive}, "a copy may run there"},
 		"one that has, and where the tree lives": {waiting(migration.Released), staged, with(absent(migration.Target), func(w *Word) { w.Lives = true }), []api.Decision{alive}, "lives there"},
 		"a target whose tree has ended on files that the source sees": {waiting(migration.Released, func(m *record.Migration) { m.NoteCode, m.Note = reason.WaitsForDecision, "it ran on shared files" }),
 			staged, with(released, func(w *Word) { w.Alive, w.ExitSignal = false, 9 }), []api.Decision{dead, noSource}, "shared files"},

@@ -25,7 +25,7 @@ func Steer(m api.Maintenance, how api.Steering, now time.Time) (*record.Maintena
 		return nil, nil
 	case m.State == api.PlanDone, m.State == api.PlanCancelled, m.State == api.PlanFailed && to == api.PlanPaused:
 		return nil, errs.New(errs.Conflict, "maintenance %s is %s", m.Spec.Name, m.State).
-			WithNext("drover maintenance show %s", m.Spec.Name)
+			WithNext("drover show maintenance/%s", m.Spec.Name)
 	}
 	d := newDecider(m, Facts{Now: now})
 	if d.setState(to); to == api.PlanRunning {

@@ -152,7 +152,7 @@ func (d *decider) planGoesOn(stop bool) bool {
 		progress = fmt.Sprintf(": %d of %d moved", moved, len(d.Plan.Items))
 	}
 	d.wait(reason.New(reason.WaitsForPlan, "plan %s is %s%s", d.m.Plan, d.Plan.State, progress).
-		WithCommand("drover plan show %s", d.m.Plan))
+		WithCommand("drover show plan/%s", d.m.Plan))
 	return true
 }
 

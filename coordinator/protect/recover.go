@@ -90,7 +90,7 @@ func ChoosePoint(
 	if len(fit) == 0 {
 		return api.Point{}, errs.New(errs.NotFound, "%s has no restore point that is as old: the oldest is from %s",
 			w.Name, oldest.Time.UTC().Format(time.RFC3339)).
-			WithNext("drover points %s", w.Name)
+			WithNext("drover list points %s", w.Name)
 	}
 	if slices.ContainsFunc(fit, w.Output.Covers) { // no client has seen what a newer point has beyond these
 		fit = slices.DeleteFunc(fit, func(p api.Point) bool { return !w.Output.Covers(p) })

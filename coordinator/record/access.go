@@ -85,7 +85,7 @@ func (o OperatorSet) apply(s *State, _ meta) error {
 	switch op.Role {
 	case "":
 		if !known {
-			return unknown("operator", op.Name).WithNext("drover operator list")
+			return unknown("operator", op.Name).WithNext("drover list operators")
 		}
 	case "pods", "viewer", "mover", "operator", "admin":
 		if s.FormatNow() < roleSince[op.Role] {

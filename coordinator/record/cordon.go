@@ -26,7 +26,7 @@ func (s *State) WhyCordoned(h Host) reason.Reason {
 			return why.WithCommand("drover explain maintenance/%s", m.Spec.Name)
 		case m.Ended.IsZero() && (step.Out() || step == api.StepDraining || step == api.StepWaiting && own):
 			why.Text += " for maintenance " + m.Spec.Name
-			return why.WithCommand("wait until it is back: drover maintenance watch %s", m.Spec.Name)
+			return why.WithCommand("wait until it is back: drover watch %s", m.Spec.Name)
 		}
 	}
 	return why

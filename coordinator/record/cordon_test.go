@@ -17,7 +17,7 @@ func TestTheHintAboutACordonFitsWhoSetIt(t *testing.T) {
 		want  string
 	}{
 		{ForNothing, api.PlanRunning, api.StepWaiting, "drover uncordon alpha"},
-		{ForNothing, api.PlanRunning, api.StepRebooting, "wait until it is back: drover maintenance watch m"},
+		{ForNothing, api.PlanRunning, api.StepRebooting, "wait until it is back: drover watch m"},
 		{ForDrain, api.PlanRunning, api.StepWaiting, "wait until it is back"},
 		{ForDrain, api.PlanRunning, api.StepDraining, "wait until it is back"},
 		{ForCommand, api.PlanFailed, api.StepFailed, "drover explain maintenance/m"},

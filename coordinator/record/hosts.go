@@ -141,7 +141,7 @@ func (j HostJoin) apply(s *State, c meta) error {
 	}
 	h, ok := s.Hosts[j.Name]
 	if ok && !again && h.Key != j.Key { // the same key is the same host, whose certificates have expired
-		return conflict("a host called %s is a member already, at %s", h.Name, h.Address).WithNext("choose another name, or drover host rm %s", h.Name)
+		return conflict("a host called %s is a member already, at %s", h.Name, h.Address).WithNext("choose another name, or drover rm host/%s", h.Name)
 	}
 	s.Tokens[used.Hash] = used
 	h.Name, h.Address, h.Joined, h.Key = j.Name, j.Address, c.time, j.Key

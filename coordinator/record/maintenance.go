@@ -68,10 +68,10 @@ func (p MaintenancePut) Outcome(s *State) (all []api.Maintenance, err error) {
 		switch {
 		case name == p.Spec.Name:
 			return nil, conflict("a maintenance called %s exists, and is %s", name, other.State).
-				WithNext("drover maintenance show %s, or choose another name", name)
+				WithNext("drover show maintenance/%s, or choose another name", name)
 		case shared >= 0 && other.Ended.IsZero():
 			return nil, conflict("host %s is in maintenance %s, which has not ended", other.Spec.Hosts[shared], name).
-				WithNext("drover maintenance watch %s follows it, drover maintenance cancel %s ends it", name, name)
+				WithNext("drover watch %s follows it, drover maintenance cancel %s ends it", name, name)
 		case shared >= 0 && other.State == api.PlanFailed:
 			other.State, other.Version = api.PlanCancelled, other.Version+1
 		}
@@ -234,7 +234,7 @@ func (s *State) sparesHostsOut(change Change) error {
 	}
 	if name := s.HostsOut()[host]; name != "" {
 		return conflict("host %s runs the command of maintenance %s, and may go down at any moment", host, name).
-			WithNext("wait until it is back: drover maintenance watch %s", name)
+			WithNext("wait until it is back: drover watch %s", name)
 	}
 	return nil
 }

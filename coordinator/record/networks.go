@@ -32,7 +32,7 @@ func (a NetworkAdd) apply(s *State, c meta) error {
 	}
 	for _, n := range s.Routing.Networks {
 		if n.Name == a.Name {
-			return conflict("network %s exists already, with another range, announcement or MTU", n.Name).WithNext("drover networks shows them; choose another name")
+			return conflict("network %s exists already, with another range, announcement or MTU", n.Name).WithNext("drover list networks shows them; choose another name")
 		}
 		if n.Range.Overlaps(a.Range) {
 			return conflict("%s overlaps %s, the range of network %s", a.Range, n.Range, n.Name).WithNext("choose another range")
@@ -96,7 +96,7 @@ func (r NetworkRemove) apply(s *State, _ meta) error {
 		return err
 	}
 	if name := s.firstWorkload(func(w Workload) bool { return w.Spec.Network == r.Name }); name != "" {
-		return conflict("service %s has its address in network %s", name, r.Name).WithNext("remove its services first; drover workloads shows their addresses")
+		return conflict("service %s has its address in network %s", name, r.Name).WithNext("remove its services first; drover list shows their addresses")
 	}
 	s.Routing.Networks = slices.DeleteFunc(slices.Clone(s.Routing.Networks), func(n routes.Network) bool { return n.Name == r.Name })
 	s.rerouted(reroute{})
@@ -109,7 +109,7 @@ func (s *State) Network(name string) (routes.Network, error) {
 		return s.Routing.Networks[i], nil
 	}
 	return routes.Network{}, errs.New(errs.NotFound, "no network is called %q", name).
-		WithNext("drover networks lists them, and drover network add --help says how to make one")
+		WithNext("drover list networks lists them, and drover network add --help says how to make one")
 }
 
 // MayRoute refuses a spec whose address or published ports its workload cannot have. A workload keeps both until it is

@@ -22,7 +22,7 @@ func (p PlanPut) apply(s *State, c meta) error {
 		return errs.New(errs.Invalid, "the plan has no name")
 	}
 	if old, ok := s.Plans[name]; ok && !PlanEnded(old.State) {
-		return conflict("a plan called %s exists and is %s", name, old.State).WithNext("drover plan watch %s follows it, drover plan cancel %s ends it", name, name)
+		return conflict("a plan called %s exists and is %s", name, old.State).WithNext("drover watch %s follows it, drover plan cancel %s ends it", name, name)
 	}
 	plan := p.Plan
 	plan.Created, plan.By = c.time, c.by

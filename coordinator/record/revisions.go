@@ -46,7 +46,7 @@ func (s *State) Unroutable() error {
 		}
 		if other := holders[w.Spec.Address]; other != "" {
 			return errs.New(errs.Conflict, "%s and %s both have the address %s", other, name, addr).
-				WithNext("remove the one that is no longer in use; drover workloads shows which runs")
+				WithNext("remove the one that is no longer in use; drover list shows which runs")
 		}
 		holders[w.Spec.Address] = name
 		for _, p := range w.Spec.Publish {

@@ -171,7 +171,7 @@ func olderStruct(v reflect.Value, format int) (reflect.Value, error) {
 		}
 		if needed && !v.Field(i).IsZero() {
 			return v, errs.New(errs.Unavailable, "%s is not known to %w", nameOf(f), ErrOlder).
-				WithNext("upgrade all coordinators and hosts; drover status and drover hosts show which are older")
+				WithNext("upgrade all coordinators and hosts; drover status and drover list hosts show which are older")
 		}
 		out.Field(i).SetZero()
 	}

@@ -8,14 +8,14 @@ import (
 )
 
 func TestErrorKeepsItsCauseWithoutPrintingItTwice(t *testing.T) {
-	err := fmt.Errorf("start migration: %w", New(NotFound, "open image: %w", fs.ErrNotExist).WithNext("run `drover workloads`"))
+	err := fmt.Errorf("start migration: %w", New(NotFound, "open image: %w", fs.ErrNotExist).WithNext("run `drover list`"))
 	if got, want := err.Error(), "start migration: open image: file does not exist"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error("the cause is lost")
 	}
-	if KindOf(err) != NotFound || NextOf(err) != "run `drover workloads`" {
+	if KindOf(err) != NotFound || NextOf(err) != "run `drover list`" {
 		t.Errorf("kind %v, next %q", KindOf(err), NextOf(err))
 	}
 }

@@ -58,7 +58,7 @@ var dumpFailures = []failureCase{
 	{name: "shared code and nobody who injects", misfit: "shared code", is: engine.ErrUnsupported, says: "opcache.jit_buffer_size=0"},
 	{name: "a terminal", misfit: "nothing", start: onTerminal, is: engine.ErrUnsupported, says: "terminal"},
 	{name: "somebody else's session", misfit: "nothing", start: func(_ *testing.T, c *exec.Cmd) { c.SysProcAttr.Setsid = false }, is: engine.ErrUnsupported, says: "session"},
-	{name: "half of a socket pair", misfit: "nothing", start: onSocketPair, is: engine.ErrUnsupported, says: "outside the tree"},
+	{name: "half of a socket pair", misfit: "nothing", start: onSocketPair, is: engine.ErrUnsupported, says: "outside the service"},
 	{name: "a tracer", misfit: "nothing", spoil: trace, is: engine.ErrUnsupported, says: "debugger"},
 	{name: "no room for the images", misfit: "nothing", spoil: noRoom, is: engine.ErrConflict, says: "space"},
 }

@@ -141,7 +141,7 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 		}
 	}
 	if err == nil {
-		err = errs.New(errs.Unavailable, "no host answers that could reach %s", target).WithNext("drover hosts")
+		err = errs.New(errs.Unavailable, "no host answers that could reach %s", target).WithNext("drover list hosts")
 	}
 	return nil, "", err
 }
@@ -193,10 +193,10 @@ func (a *Archive) Find(ctx context.Context, w record.Workload, target string, at
 		}
 	}
 	if listed == 0 {
-		return api.Point{}, errs.New(errs.NotFound, "%s has no restore point of %s", target, w.Name).WithNext("drover points --from %s", target)
+		return api.Point{}, errs.New(errs.NotFound, "%s has no restore point of %s", target, w.Name).WithNext("drover list points --from %s", target)
 	}
 	return api.Point{}, errs.New(errs.NotFound, "%s has no restore point of %s that is as old, can be read and has its key", target, w.Name).
-		WithNext("drover points %s --from %s", w.Name, target)
+		WithNext("drover list points %s --from %s", w.Name, target)
 }
 
 // FetchPoint implements api.Calls.
@@ -265,7 +265,7 @@ func (a *Archive) damaged(ctx context.Context, w record.Workload, p api.Point, w
 	if older, none := a.Find(ctx, w, p.Offsite, p.Time.Truncate(time.Second).Add(-1), p.Host); none == nil {
 		return err.WithNext("to try the one before it, add --point %s", older.Time.UTC().Format(time.RFC3339))
 	}
-	return err.WithNext("there is no older one: drover points %s --from %s", w.Name, p.Offsite)
+	return err.WithNext("there is no older one: drover list points %s --from %s", w.Name, p.Offsite)
 }
 
 // Fetching returns the progress of a workload's fetch, or nil.

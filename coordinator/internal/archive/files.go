@@ -68,14 +68,14 @@ func (a *Archive) choose(ctx context.Context, w record.Workload, target string, 
 		}
 	}
 	if len(fit) == 0 && len(list.Unheard) > 0 {
-		return api.Point{}, errs.New(errs.Unavailable, "the restore points of %s are on %s, which does not answer", w.Name, base.Listed(list.Unheard)).WithNext("drover hosts")
+		return api.Point{}, errs.New(errs.Unavailable, "the restore points of %s are on %s, which does not answer", w.Name, base.Listed(list.Unheard)).WithNext("drover list hosts")
 	}
 	if len(fit) == 0 {
 		which := ""
 		if !c.Point.IsZero() {
 			which = " that is as old"
 		}
-		return api.Point{}, errs.New(errs.NotFound, "%s has no intact restore point%s", w.Name, which).WithNext("drover points %s", w.Name)
+		return api.Point{}, errs.New(errs.NotFound, "%s has no intact restore point%s", w.Name, which).WithNext("drover list points %s", w.Name)
 	}
 	best := slices.MaxFunc(fit, func(p, q api.Point) int {
 		return cmp.Or(p.Compare(q.Point), cmp.Compare(a.fleet.Report(p.Host).Facts.Format, a.fleet.Report(q.Host).Facts.Format))

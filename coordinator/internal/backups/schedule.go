@@ -71,7 +71,7 @@ func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backu
 	if len(s.To) == 0 {
 		if s.To = b.choose(now); len(s.To) == 0 {
 			return api.Backups{}, errs.New(errs.Refused, "no host can store backups: none answers, or all are cordoned or of an older release").
-				WithNext("drover hosts")
+				WithNext("drover list hosts")
 		}
 	}
 	if err := b.node.Record(ctx, record.BackupsSet{Schedule: &s}); err != nil {

@@ -78,19 +78,19 @@ func (n *Node) Hosts() (all []record.Host) {
 
 // Host returns a host's record, or errs.NotFound.
 func (n *Node) Host(name string) (h record.Host, err error) {
-	n.Read(func(s *record.State) { h, err = Find(s.Hosts, "host", name, "drover hosts") })
+	n.Read(func(s *record.State) { h, err = Find(s.Hosts, "host", name, "drover list hosts") })
 	return h, err
 }
 
 // Workload returns a workload's record, or errs.NotFound.
 func (n *Node) Workload(name string) (w record.Workload, err error) {
-	n.Read(func(s *record.State) { w, err = Find(s.Workloads, "service", name, "drover workloads") })
+	n.Read(func(s *record.State) { w, err = Find(s.Workloads, "service", name, "drover list") })
 	return w, err
 }
 
 // Migration returns a migration's record, or errs.NotFound.
 func (n *Node) Migration(id migration.ID) (m record.Migration, err error) {
-	n.Read(func(s *record.State) { m, err = Find(s.Migrations, "migration", id, "drover migrations") })
+	n.Read(func(s *record.State) { m, err = Find(s.Migrations, "migration", id, "drover list moves") })
 	return m, err
 }
 

@@ -123,7 +123,7 @@ func (f *Fleet) IsOff(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	alive := errs.New(errs.Refused, "host %s answers: it is not off", name).WithNext("drover drain %s, then drover host rm %s", name, name)
+	alive := errs.New(errs.Refused, "host %s answers: it is not off", name).WithNext("drover drain %s, then drover rm host/%s", name, name)
 	if f.doubled(name) {
 		why := twoMachines(name)
 		return errs.New(errs.Refused, "%s", why.Text).WithNext("%s", why.Command)

@@ -277,7 +277,7 @@ const SeeWorker = "see that its worker runs: systemctl status drover-worker"
 
 // WayOut returns the advice for a silent host that may never return.
 func WayOut(host string) string {
-	return SeeWorker + "; if the machine is off for good: drover host rm " + host + " --off"
+	return SeeWorker + "; if the machine is off for good: drover rm host/" + host + " --off"
 }
 
 // WhySilent says since when a host has not been heard of. A new leader has heard of none before it began to lead.

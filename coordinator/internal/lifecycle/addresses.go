@@ -90,7 +90,7 @@ func (l *Lifecycle) giveAddress(spec *workload.Spec) (release func(), err error)
 	}
 	if !chosen.IsValid() {
 		return nil, errs.New(errs.Refused, "network %s has no free address in %s", n.Name, n.Range).
-			WithNext("a service keeps its address until it is removed; drover workloads lists them")
+			WithNext("a service keeps its address until it is removed; drover list lists them")
 	}
 	if err := l.mayHave(spec.At(chosen), chosen); err != nil {
 		release()

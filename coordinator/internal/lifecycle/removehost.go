@@ -23,7 +23,7 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 	last := l.lastPointsOn(name)
 	if len(last) > 0 && !o.Off {
 		return out, errs.New(errs.Conflict, "host %s has the last restore points of %s, which is lost or may be", name, base.Listed(last)).
-			WithNext("drover recover %s; drover points %[1]s shows where they are", last[0])
+			WithNext("drover recover %s; drover list points %[1]s shows where they are", last[0])
 	}
 	err := l.node.Record(ctx, record.HostRemove{Name: name, Off: o.Off})
 	switch {

@@ -254,7 +254,7 @@ func (l *Lifecycle) releasable(name string) (record.Workload, workerapi.Calls, e
 		}
 		err := errs.New(errs.Conflict, "host %s still has a copy of %s, %s", left.Host, name, left.State)
 		if l.fleet.Silent(left.Host, time.Now()) {
-			return w, nil, err.WithNext("start that host; if it is gone for good: drover host rm %s --off", left.Host)
+			return w, nil, err.WithNext("start that host; if it is gone for good: drover rm host/%s --off", left.Host)
 		}
 		return w, nil, err.WithNext("drover rm %s --host %s", name, left.Host)
 	}

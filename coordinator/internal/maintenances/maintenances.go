@@ -251,5 +251,5 @@ func orphaned(r base.RecordReader, m api.Maintenance) reason.Reason {
 		return reason.Reason{}
 	}
 	return reason.New(reason.PlanPaused, "it is paused: %v", err).
-		WithCommand("read its command with drover maintenance show %s; then drover maintenance resume %[1]s", m.Spec.Name)
+		WithCommand("read its command with drover show maintenance/%s; then drover maintenance resume %[1]s", m.Spec.Name)
 }

@@ -88,7 +88,7 @@ func (mb *Members) Authority() (*pki.Authority, error) {
 		return a, nil
 	}
 	return nil, errs.New(errs.Failed, "coordinator %s does not hold the cluster's key", mb.node.Name).
-		WithNext("take it out and join it again: drover cluster remove %s", mb.node.Name)
+		WithNext("take it out and join it again: drover rm coordinator/%s", mb.node.Name)
 }
 
 // Holder returns the authority with that public key, or nil if this coordinator lacks it; "" selects the first.
@@ -218,7 +218,7 @@ func (mb *Members) distribute(ctx context.Context) (record.Change, error) {
 		cancel()
 		if err != nil {
 			return nil, errs.New(errs.Conflict, "coordinator %s did not take the new key: %w", m.Name, err).
-				WithNext("see that it runs, or take it out: drover cluster remove %s", m.Name)
+				WithNext("see that it runs, or take it out: drover rm coordinator/%s", m.Name)
 		}
 	}
 	return change, mb.keys.take(next)

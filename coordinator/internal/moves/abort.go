@@ -20,7 +20,7 @@ func tooLateToAbort(m record.Migration, owner string) error {
 	}
 	err = errs.New(errs.Conflict, "migration %s can no longer be aborted: it has ended, and has moved %s to %s", m.ID, m.Workload, m.Target)
 	if owner != m.Target {
-		return err.WithNext("it is no longer there: drover workloads")
+		return err.WithNext("it is no longer there: drover list")
 	}
 	return err.WithNext("to move it back: drover migrate %s --to %s", m.Workload, m.Source)
 }

@@ -132,7 +132,7 @@ func (ps *Plans) mayReturn(hosts []string) (err error) {
 	out := ps.node.HostsOut()
 	for _, host := range hosts {
 		if by := out[host]; by != "" {
-			return errs.New(errs.Conflict, "maintenance %s is at work on %s", by, host).WithNext("drover maintenance show %s", by)
+			return errs.New(errs.Conflict, "maintenance %s is at work on %s", by, host).WithNext("drover show maintenance/%s", by)
 		}
 		if _, err := ps.fleet.Awake(host); err != nil {
 			return err

@@ -59,7 +59,7 @@ func (ps *Plans) Plans(context.Context) ([]api.Plan, error) {
 // Plan returns the named plan.
 func (ps *Plans) Plan(_ context.Context, name string) (p api.Plan, err error) {
 	ps.node.Read(func(s *record.State) {
-		p, err = base.Find(s.Plans, "plan", name, "drover plans")
+		p, err = base.Find(s.Plans, "plan", name, "drover list plans")
 		p.Warnings = s.PlanWarnings(p)
 	})
 	return ps.PlanNow(p), err
@@ -146,17 +146,17 @@ func (ps *Plans) knows(p api.Plan) (err error) {
 	ps.node.Read(func(s *record.State) {
 		for _, host := range slices.Concat(p.Spec.DrainAlso, p.Spec.DrainTo) {
 			if _, ok := s.Hosts[host]; !ok {
-				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).WithNext("drover hosts")
+				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).WithNext("drover list hosts")
 				return
 			}
 		}
 		for i, item := range p.Spec.Migrations {
 			if _, ok := s.Workloads[item.Workload]; !ok {
-				err = errs.New(errs.NotFound, "plan %s, move %d: no service is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover workloads")
+				err = errs.New(errs.NotFound, "plan %s, move %d: no service is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover list")
 				return
 			}
 			if _, ok := s.Hosts[item.To]; !ok && item.To != plan.Anywhere {
-				err = errs.New(errs.NotFound, "plan %s, move %d: no host is called %q", p.Spec.Name, i+1, item.To).WithNext("drover hosts")
+				err = errs.New(errs.NotFound, "plan %s, move %d: no host is called %q", p.Spec.Name, i+1, item.To).WithNext("drover list hosts")
 				return
 			}
 		}

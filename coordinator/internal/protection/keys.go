@@ -52,7 +52,7 @@ func (pr *Protector) RotateKeys(ctx context.Context, names []string) ([]string, 
 	}
 	keys := map[string]atrest.Secret{}
 	for _, name := range names {
-		w, err := base.Find(now.Workloads, "service", name, "drover workloads")
+		w, err := base.Find(now.Workloads, "service", name, "drover list")
 		if err != nil {
 			return nil, err
 		}

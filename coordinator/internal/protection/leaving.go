@@ -109,7 +109,7 @@ func (pr *Protector) HostReasons(h record.Host) (all []reason.Reason) {
 	}
 	if len(s.leaving) > 0 {
 		why := reason.New(reason.WaitsForPoints, "restore points of %s are yet to go from %s to other hosts%s", base.Listed(s.leaving), h.Name, because).
-			WithCommand("drover points %s shows where they are", s.leaving[0])
+			WithCommand("drover list points %s shows where they are", s.leaving[0])
 		why.Since = h.CordonAt
 		all = append(all, why)
 	}

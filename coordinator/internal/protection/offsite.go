@@ -132,12 +132,12 @@ func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time
 	case w.Ended():
 	case st.Error != "":
 		all = append(all, reason.New(reason.OffsiteFailing, "%s; %s", age, st.Error).
-			WithCommand("%s", cmp.Or(st.Next, "it is tried again by itself; drover points "+w.Name+" shows what is there")))
+			WithCommand("%s", cmp.Or(st.Next, "it is tried again by itself; drover list points "+w.Name+" shows what is there")))
 	case now.Sub(since) > 2*every+protect.PointSlack:
 		if st.Sending.Total > 0 {
 			age += fmt.Sprintf("; the next is %d %% there", 100*st.Sending.Done/st.Sending.Total)
 		}
-		late := reason.New(reason.OffsiteLate, "%s", age).WithCommand("drover points %s shows what is there; if copies take too long, give its protection a longer interval for them", w.Name)
+		late := reason.New(reason.OffsiteLate, "%s", age).WithCommand("drover list points %s shows what is there; if copies take too long, give its protection a longer interval for them", w.Name)
 		late.Since = since.Add(every)
 		all = append(all, late)
 	}

@@ -41,7 +41,7 @@ func (pr *Protector) PointReasons(
 		text += "; " + w.Owner + ": " + st.Points.Late
 	}
 	late := reason.New(reason.PointsLate, "%s", text).
-		WithCommand("drover points %s shows who keeps them; if they take too long: drover protect %[1]s --every TIME", w.Name)
+		WithCommand("drover list points %s shows who keeps them; if they take too long: drover protect %[1]s --every TIME", w.Name)
 	for _, host := range pr.protections.sentTo(w.Name) {
 		if pr.fleet.Silent(host, now) {
 			late = late.WithCommand("%s stores them and is silent: drover explain host/%[1]s", host)

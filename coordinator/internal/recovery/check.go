@@ -79,7 +79,7 @@ func (rc *Recovery) forecast(
 	asked := placement.Question{Workload: w.Name, Memory: need + taken[host.Name]}
 	if not, ok := placement.Fit(host, asked); !ok {
 		return errs.New(errs.Refused, "there is no room for it on %s", not).
-			WithNext("free some memory there, or choose another host that keeps its points: drover points %s", w.Name)
+			WithNext("free some memory there, or choose another host that keeps its points: drover list points %s", w.Name)
 	}
 	taken[host.Name] += need
 	return nil

@@ -152,7 +152,7 @@ func leftToOwner(w record.Workload, o Outage) reason.Reason {
 			WithCommand("bring %s back; if it is gone for good, drover uncordon %[1]s lets the failover go ahead", w.Owner)
 	}
 	return reason.New(reason.WaitsForRestart, "maintenance %s is at work on %s: %s is not failed over, and goes on there with its own files",
-		o.Maintenance, w.Owner, w.Name).WithCommand("drover maintenance show %s", o.Maintenance)
+		o.Maintenance, w.Owner, w.Name).WithCommand("drover show maintenance/%s", o.Maintenance)
 }
 
 // noteAttempt notes what came of an attempt to recover a workload.
@@ -181,7 +181,7 @@ func (rc *Recovery) noteAttempt(ctx context.Context, w casualty, err error) {
 	}
 	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
 	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
-		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover points "+w.Name)))
+		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover list points "+w.Name)))
 }
 
 // withoutPoint handles a workload that is not to be restored from a point now. After a failed recovery it prefers the old

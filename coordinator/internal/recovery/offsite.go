@@ -58,7 +58,7 @@ func onlyOffsite(w record.Workload, far api.Point, o api.RecoverOptions, hosts a
 	}
 	if i := slices.IndexFunc(hosts.Points, func(p api.Point) bool { return p.Compare(far.Point) > 0 }); i >= 0 {
 		return errs.New(errs.Failed, "the newest restore point of %s, on %s, cannot be used, and the off-site one is from %s", w.Name, hosts.Points[i].Host, at).
-			WithNext("drover points %s says why; to accept the older point, without what came after it: %s", w.Name, accept)
+			WithNext("drover list points %s says why; to accept the older point, without what came after it: %s", w.Name, accept)
 	}
 	silent := slices.DeleteFunc(hosts.Unheard, func(host string) bool {
 		on := w.Points.On(host)

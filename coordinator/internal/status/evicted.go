@@ -22,6 +22,6 @@ func evicted(host string, all []workerapi.KeptPoints, now time.Time) []reason.Re
 	}
 	return []reason.Reason{
 		reason.New(reason.PointsEvicted, "host %s lacks room, and has removed %d of the older restore points of %s before their time", host, count, base.Listed(names)).
-			WithCommand("free some room on %s, or raise its points_limit; drover points %s shows what is left", host, names[0]),
+			WithCommand("free some room on %s, or raise its points_limit; drover list points %s shows what is left", host, names[0]),
 	}
 }

@@ -103,7 +103,7 @@ func ageNotes(w record.Workload, found map[string]workerapi.Remains) []string {
 	}
 	note := fmt.Sprintf("its newest restore point on a host is from %s", found[hosts[0]].Points[0].Newest.UTC().Format(time.RFC3339))
 	if w.Protection != nil && w.Protection.Offsite != nil {
-		note += fmt.Sprintf("; there may be a newer one off-site: drover points %s --from %s", w.Name, workload.ShellWord(w.Protection.Offsite.Target))
+		note += fmt.Sprintf("; there may be a newer one off-site: drover list points %s --from %s", w.Name, workload.ShellWord(w.Protection.Offsite.Target))
 	}
 	return []string{note}
 }

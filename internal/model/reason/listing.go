@@ -2,14 +2,14 @@ package reason
 
 // listings has the command that lists each kind of thing.
 var listings = map[string]string{
-	"service":     "drover workloads",
-	"workload":    "drover workloads",
-	"host":        "drover hosts",
-	"migration":   "drover migrations",
-	"plan":        "drover plans",
-	"group":       "drover groups",
-	"maintenance": "drover maintenance list",
-	"operator":    "drover operator list",
+	"service":     "drover list",
+	"workload":    "drover list",
+	"host":        "drover list hosts",
+	"migration":   "drover list moves",
+	"plan":        "drover list plans",
+	"group":       "drover list groups",
+	"maintenance": "drover list maintenances",
+	"operator":    "drover list operators",
 	"coordinator": "drover status",
 }
 

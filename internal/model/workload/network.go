@@ -107,7 +107,7 @@ func (s Spec) checkNetwork() error {
 	prefix, err := netip.ParsePrefix(s.Address)
 	switch {
 	case s.Network == "" && len(s.Publish) > 0:
-		return invalid("--publish needs --network").WithNext("drover networks lists them")
+		return invalid("--publish needs --network").WithNext("drover list networks lists them")
 	case s.Network == "":
 		return nil
 	case s.Gateway != "" || s.Link != "" && s.Link != Nowhere:

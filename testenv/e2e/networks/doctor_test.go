@@ -90,9 +90,9 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 				"network add other 10.88.4.0/24":                    "10.88.0.0/16",
 				"network add inner 10.88.0.0/16 --announce table":   "network inner",
 				"network add other 10.77.0.0/16":                    "link eth0 of host alpha",
-				"run x --network inner --address 10.88.0.1 -- true": "workload web",
+				"run x --network inner --address 10.88.0.1 -- true": "service web",
 				"run x --address 10.88.0.9/16 -- true":              "add --network inner",
-				"run x --network inner --publish 7000 -- true":      "workload web",
+				"run x --network inner --publish 7000 -- true":      "service web",
 				"run x --network inner --publish 7202 -- true":      "the cluster uses it",
 			},
 			errs.Refused: {"network add other 10.89.0.0/16 --mtu 9000": "1450"},
@@ -103,7 +103,7 @@ func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
 		}
 		file := "workloads:\r\n- {name: first, command: sleep 9}\r\n- {name: second, command: sleep 9, network: inner, publish: [7000]}\r\n"
 		fixture.Check(t, os.WriteFile(s.Coordinators[0].Path("/tmp/workloads.yaml"), []byte(file), 0o600))
-		s.refused(errs.Conflict, "apply /tmp/workloads.yaml", "line 3: port 7000 is published by workload web", "nothing was changed")
+		s.refused(errs.Conflict, "apply /tmp/workloads.yaml", "line 3: port 7000 is published by service web", "nothing was changed")
 		s.drover("network add inner 10.88.0.0/16")
 		s.drover("network add vpc 10.99.0.0/31 --announce hook")
 		s.refused(errs.Refused, "run x --network vpc --host alpha -- true", "set announce_hook")

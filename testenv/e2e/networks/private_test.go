@@ -177,7 +177,7 @@ func TestRoutesComeBack(t *testing.T) {
 	})
 	t.Run("and go with the last network", func(t *testing.T) {
 		s := s.with(t)
-		s.refused(errs.Conflict, "network rm inner", "workload db has its address in network inner")
+		s.refused(errs.Conflict, "network rm inner", "service db has its address in network inner")
 		s.drover("rm --force web")
 		s.drover("rm --force db")
 		s.drover("network add six fd00:88::/64")

@@ -32,7 +32,7 @@ func TestClientsFindARecoveredWorkloadInAnotherSubnet(t *testing.T) {
 	fixture.Sh(t, p.Router, forward+"ip saddr "+addressOf(alpha.Host)+" meta l4proto tcp drop")
 	p.AwaitWorkload(t, "web", "web has failed over", func(w api.Workload) bool { return w.Owner == "beta" && w.Status.State == workload.Running })
 	p.goOn(held)
-	p.refused(errs.Refused, "recover db --off alpha --reason fire", "host alpha is not off", "its tree on alpha")
+	p.refused(errs.Refused, "recover db --off alpha --reason fire", "host alpha is not off", "its copy on alpha")
 
 	fixture.Check(t, alpha.Kill(t.Context()))
 	p.drover("recover db --off alpha --reason fire")

@@ -263,7 +263,7 @@ func moveDockerKinds(t *testing.T, settings string) {
 	on(t, s.Beta, "docker network create --subnet 10.89.0.0/16 wide; docker run -d --name db -p 6379:6379 -v data:/data small sleep inf")
 	s.Do(t, adopt...)
 	s.Refuses(t, errs.Refused, []string{
-		"container too, which is no workload", "a container db here already", "volume data belongs to", "which network wide has", "port 6379 is taken",
+		"container too, which is no service", "a container db here already", "volume data belongs to", "which network wide has", "port 6379 is taken",
 	}, "migrate", "db", "--to", "beta")
 	on(t, s.Alpha, "docker rm --force too")
 	on(t, s.Beta, "docker rm --force db")

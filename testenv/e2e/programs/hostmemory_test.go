@@ -119,7 +119,7 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 		on(t, s.Alpha, "systemctl stop nosy")
 	}
 	on(t, s.Beta, "echo mine > /dev/shm/ring")
-	s.Refuses(t, errs.Refused, []string{"the tree has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"the service has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
 	on(t, s.Beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
 
 	finds(t, doctorAccepts(t, s, "sharer", "beta"), "WARNING shm alpha", "/dev/shm/theirs")

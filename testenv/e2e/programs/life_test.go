@@ -185,7 +185,7 @@ func staleFileKeepsIt(t *testing.T, s *fixture.Cluster) {
 	s.Do(t, "run", "ledger", "--host", "alpha", "--no-find-volumes", "--", "counter", "-processes", "1", "-status", "/var/lib/ledger/state", "-say", "0")
 	size := func() string { return hosttest.Run(t, s.Alpha.Host, "stat", "-c", "%s", "/var/lib/ledger/state") }
 	hosttest.Eventually(t, "it writes", func() bool { return strings.TrimSpace(size()) == "513" })
-	s.Refuses(t, errs.Refused, []string{"/var/lib/ledger/state is written by the tree"}, "migrate", "ledger", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"/var/lib/ledger/state is written by the service"}, "migrate", "ledger", "--to", "beta")
 	if w := s.Workload(t, "ledger"); w.Owner != "alpha" || w.Status.State != workload.Running {
 		t.Errorf("after the refusal it is %+v", w)
 	}

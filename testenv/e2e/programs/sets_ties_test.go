@@ -167,7 +167,7 @@ func unixAndVolumesMove(t *testing.T, s *fixture.Cluster) {
 	fill()
 
 	s.Refuses(t, errs.Refused, []string{"talk over a unix socket", "have a volume in common"}, "migrate", "server", "--to", "beta")
-	s.Refuses(t, errs.Refused, []string{"also has a volume of workload server"}, "migrate", "client", "--to", "beta", "--alone", "--reset-connections")
+	s.Refuses(t, errs.Refused, []string{"also has a volume of service server"}, "migrate", "client", "--to", "beta", "--alone", "--reset-connections")
 	server.does(`os.mkfifo("/both/fifo"), keep("fifo", open("/both/fifo", "rb+", 0))`)
 	client.does(`keep("fifo", open("/both/fifo", "rb+", 0))`)
 	s.Refuses(t, errs.Refused, []string{"the FIFO /both/fifo"}, "migrate", "server", "--to", "beta", "--with", "client")

@@ -67,7 +67,7 @@ func (r *zooRun) adopt(t *testing.T) {
 	var a fixture.Answer
 	hosttest.Eventually(t, "what its start has left in the background has ended", func() bool {
 		a = r.s.Ask(t, "adopt", r.name, "--unit", r.unit, "--host", "alpha", "--address", r.address+"/24")
-		return !strings.Contains(a.Complaint, "trees, with the roots")
+		return !strings.Contains(a.Complaint, "separate programs")
 	})
 	if a.Code != 0 {
 		t.Fatal(a.Complaint)

@@ -143,8 +143,8 @@ func maintenances(s *scene) {
 	s.do("maintenance cancel later")
 
 	s.do("maintain beta --name patch --no-reboot --detach --do", "until test -e /root/go; do sleep 0.2; done; exit 3")
-	s.explains("a host is being maintained", "beta", reason.HostCordoned, "maintenance patch", "drover maintenance watch patch")
-	s.fails(errs.Conflict, "run web --host beta -- true", "drover maintenance watch patch, or choose another host")
+	s.explains("a host is being maintained", "beta", reason.HostCordoned, "maintenance patch", "drover watch patch")
+	s.fails(errs.Conflict, "run web --host beta -- true", "drover watch patch, or choose another host")
 	hosttest.Run(s.t, s.Beta.Host, "touch", "/root/go")
 	s.explains("a command fails", "patch", reason.CommandFailed, "exited with 3", "drover maintenance resume patch --again")
 	s.shows("health", "warning: command-failed")

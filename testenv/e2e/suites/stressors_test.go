@@ -56,7 +56,7 @@ var stressorLines = []string{
 
 // stressorRefusals lists the stressors that have a state which cannot move, with the doctor's words for it.
 var stressorRefusals = map[string][]string{
-	"clone":    {"lives in a user namespace below the tree's own"},
+	"clone":    {"lives in a user namespace below the service's own"},
 	"pipe":     {"has a pipe in packet mode"},
 	"sem-sysv": {"SEM_UNDO"},
 	"sock":     {"has mapped a TCP socket"},

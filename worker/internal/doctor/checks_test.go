@@ -171,7 +171,7 @@ func TestWhatIsDifferentButDoesNotMatterIsGo(t *testing.T) {
 		check string
 		says  string
 	}{
-		{"a namesake that has exited", nil, func(p *target) { p.machine.Workloads = []workload.Status{{Name: "redis", State: workload.Exited}} }, "name", "no workload of that name"},
+		{"a namesake that has exited", nil, func(p *target) { p.machine.Workloads = []workload.Status{{Name: "redis", State: workload.Exited}} }, "name", "no service of that name"},
 		{"a host that withholds CAP_SYS_RESOURCE", nil, func(p *target) { p.machine.Caps &^= machine.CapabilitySet("SYS_RESOURCE") }, "capabilities", "has every capability"},
 		{"a disk that is a directory here", func(i *workerapi.Inventory) { i.Mounts = []string{"/usr"} },
 			func(p *target) { p.files.Mounts = map[string]files.Mount{"/usr": {Here: true, Fits: true}} }, "files", "here and equal"},

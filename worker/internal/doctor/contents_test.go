@@ -49,8 +49,8 @@ func TestAFileOfTheSameSizeIsNotTakenForTheSame(t *testing.T) {
 		{"read, and not equal", "reader", "data", other, "has the same size here, but other content"},
 		{"appended to, and equal", "log", "log", equal, ""},
 		{"appended to, and not equal", "log", "log", other, "has the same size here, but other content"},
-		{"written through a mapping", "mapped", "mapped", equal, "is written by the tree"},
-		{"open to be overwritten", "ledger", "ledger", equal, "is written by the tree"},
+		{"written through a mapping", "mapped", "mapped", equal, "is written by the service"},
+		{"open to be overwritten", "ledger", "ledger", equal, "is written by the service"},
 		{"open to be overwritten, and empty", "lock", "pidfile", equal, ""},
 	} {
 		tree, dir := victim(t, c.what)

@@ -45,7 +45,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	}
 	i := slices.IndexFunc(all, func(w workload.Status) bool { return w.Name == name })
 	if i < 0 {
-		return workerapi.Inventory{}, errs.New(errs.NotFound, "there is no service %s on %s", name, facts.Name).WithNext("list them with `drover workloads`")
+		return workerapi.Inventory{}, errs.New(errs.NotFound, "there is no service %s on %s", name, facts.Name).WithNext("list them with `drover list`")
 	}
 	w := all[i]
 	if w.Pid == 0 || !base.Alive(w.State) {

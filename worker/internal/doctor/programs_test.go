@@ -19,7 +19,7 @@ func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
 	}{
 		{workload.Run, 1 << 30, "files", workerapi.Go, "come along (1, 1 MiB): /opt/app"},
 		{workload.Run, 1 << 20, "disk", workerapi.NoGo, "state directory"},
-		{workload.Adopt, 1 << 30, "files", workerapi.NoGo, "or start the workload with `drover run NAME"},
+		{workload.Adopt, 1 << 30, "files", workerapi.NoGo, "or start the service with `drover run NAME"},
 	} {
 		program := workerapi.File{Path: "/opt/app", Mode: 0o100755, Size: 9, Program: c.kind == workload.Run}
 		f := &base.Findings{}

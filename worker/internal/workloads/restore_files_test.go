@@ -90,7 +90,7 @@ func TestARestoreThatIsRefusedChangesNoFile(t *testing.T) {
 		"a file more":    {"touch /root/bad/files/volume-0/more", "true", "refused", "have been changed"},
 		"a copy missing": {"rm -r /root/bad/files/output", "true", "refused", "cannot be read"},
 		"a link":         {"cd /root/bad/files; mv volume-0 /root/elsewhere; ln -s /root/elsewhere volume-0", "rm -r /root/elsewhere", "refused", "cannot be read"},
-		"an image bad":   {"echo later > /srv/sums/later; cd /root/bad; printf x > pstree.img; python3 -c '" + reseal + "'", "rm /srv/sums/later", "", "restore workload sums"},
+		"an image bad":   {"echo later > /srv/sums/later; cd /root/bad; printf x > pstree.img; python3 -c '" + reseal + "'", "rm /srv/sums/later", "", "restore service sums"},
 	} {
 		alpha.sh("cp -a /root/sums /root/bad")
 		alpha.sh(c.prepare)
@@ -109,7 +109,7 @@ func TestARestoreThatIsRefusedChangesNoFile(t *testing.T) {
 	other.Volumes = []workload.Volume{{Host: "/srv/sums/sub", Inside: "/data"}}
 	alpha.do(step{Do: "start", Spec: other, Epoch: 1})
 	was := alpha.sh(list)
-	if o := alpha.try(step{Do: "restore", Name: "sums", Dir: "/root/sums", Epoch: 1}); o.Kind != "conflict" || !strings.Contains(o.Error, "workload other's") {
+	if o := alpha.try(step{Do: "restore", Name: "sums", Dir: "/root/sums", Epoch: 1}); o.Kind != "conflict" || !strings.Contains(o.Error, "service other's") {
 		t.Errorf("another workload's files would have gone: %+v", o)
 	}
 	if is := alpha.sh(list); is != was {

@@ -63,7 +63,7 @@ func TestADirectoryOfTwoWorkloadsIsNotMovedAway(t *testing.T) {
 	two.Volumes = []workload.Volume{{Host: "/srv/one/deep", Inside: "/data"}}
 	alpha.do(step{Do: "start", Spec: one, Epoch: 1})
 	alpha.waitCount("one")
-	if notes := alpha.do(step{Do: "start", Spec: two, Epoch: 1}).Status.Notes; len(notes) != 1 || !strings.Contains(notes[0], "workload one") {
+	if notes := alpha.do(step{Do: "start", Spec: two, Epoch: 1}).Status.Notes; len(notes) != 1 || !strings.Contains(notes[0], "service one") {
 		t.Errorf("a volume in another one's was taken with the notes %q", notes)
 	}
 	alpha.sh("echo two > /srv/one/deep/file")

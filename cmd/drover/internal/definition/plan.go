@@ -116,7 +116,7 @@ func (p *planner) host(w Workload, text string) string {
 		p.hosts[text] = p.hosts[p.spell(text)]
 	}
 	if p.hosts[text] == "" {
-		p.refuse(w, errs.New(errs.NotFound, "no host is called %.100q", text).WithNext("drover hosts"))
+		p.refuse(w, errs.New(errs.NotFound, "no host is called %.100q", text).WithNext("drover list hosts"))
 	}
 	return p.hosts[text]
 }
@@ -267,7 +267,7 @@ func (p *planner) checkTogether(w Workload) (ended []string) {
 		case isNew:
 			hosts[host] = true
 		case !exists:
-			p.refuse(w, errs.New(errs.NotFound, "no service is called %q", name).WithNext("drover workloads"))
+			p.refuse(w, errs.New(errs.NotFound, "no service is called %q", name).WithNext("drover list"))
 		case Ended(there):
 			ended = append(ended, name)
 		default:

@@ -41,7 +41,7 @@ func (m *Member) Divide(ctx context.Context, dirs []string, instant time.Time, f
 		case from.member == m.name:
 		case from.instant.Before(instant):
 			return errs.New(errs.Conflict, "its volume %s lies in an older one of %s: %w", c.dir, from.member, ErrOtherInstant).
-				WithNext("drover points %s; name a point that both have with --point", m.name)
+				WithNext("drover list points %s; name a point that both have with --point", m.name)
 		case from.instant.After(instant) && !filesOnly:
 			return workerapi.Unrestorable(errs.New(errs.Conflict, "%s has newer files in their volume %s: %w", from.member, c.dir, ErrOtherInstant))
 		default:

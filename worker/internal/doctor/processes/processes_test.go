@@ -43,7 +43,7 @@ func TestEverySettingThatIsLostIsAFinding(t *testing.T) {
 		"GO warning: a process has the OOM score -5":         thread(settings.Thread{OOM: -5}),
 		"NO-GO: thread 7 runs under SCHED_DEADLINE":          thread(settings.Thread{Schedule: settings.Schedule{Policy: unix.SCHED_DEADLINE}}),
 		"GO warning: limits on devices":                      {Left: []string{"io.max=8:0 wbps=1"}},
-		"NO-GO: the rebuilt tree would take 3 MiB":           {Outgrows: 3 << 20},
+		"NO-GO: the rebuilt copy would take 3 MiB":           {Outgrows: 3 << 20},
 	} {
 		var f base.Findings
 		inv := workerapi.Inventory{Settings: checkSourceSettings(&f, &s)}

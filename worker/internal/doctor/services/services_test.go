@@ -100,7 +100,7 @@ func TestTheTargetsServiceManagerIsAskedForTheService(t *testing.T) {
 		grade   string
 		says    string
 	}{
-		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service"}, workerapi.Go, "", "takes the tree over as redis.service"},
+		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service"}, workerapi.Go, "", "takes the service over as redis.service"},
 		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service", Off: true}, workerapi.Go, workerapi.Warning, "systemctl enable redis.service"},
 		{"redis.service", supervisor.Offer{}, workerapi.Go, workerapi.Warning, "install the service here"},
 		{"redis.service", supervisor.Offer{Cgroup: "/system.slice/redis.service", Runs: true}, workerapi.NoGo, "", "systemctl stop redis.service"},

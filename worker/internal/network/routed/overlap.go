@@ -42,7 +42,7 @@ func overlaps(host *network.State, networks []routes.Network) (all []reason.Reas
 	for _, n := range networks {
 		if use := useOf(host, n); use != "" {
 			all = append(all, reason.New(reason.NetworkOverlaps, "%s overlaps %s, the range of network %s, so packets go astray", use, n.Range, n.Name).
-				WithCommand("change or remove that on the host; or put the services into another network, and then: drover network rm %s", n.Name))
+				WithCommand("change or remove that on the host; or put the services into another network, and then: drover rm network/%s", n.Name))
 		}
 	}
 	return all

@@ -27,7 +27,7 @@ func (r *Router) Probe(ctx context.Context, addr netip.Addr, host string) (route
 	r.mu.Unlock()
 	switch {
 	case !member:
-		return n, errs.New(errs.Refused, "%s has no tunnel to %s yet", r.cfg.Host, host).WithNext("drover networks shows the state of the hosts")
+		return n, errs.New(errs.Refused, "%s has no tunnel to %s yet", r.cfg.Host, host).WithNext("drover list networks shows the state of the hosts")
 	case m.Tunnel.Addr().Is4() != end.at.Addr().Is4():
 		return n, errs.New(errs.Refused, "the tunnel cannot join %s and %s, because one is IPv4 and one IPv6", end.at.Addr(), m.Tunnel.Addr()).
 			WithNext("set tunnel_address in the configuration of one of the workers")

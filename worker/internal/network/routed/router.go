@@ -290,7 +290,7 @@ func (r *Router) Network(ctx context.Context, addr netip.Addr) (routes.Network, 
 			return n, nil
 		case time.Now().After(end) || !wait.Sleep(ctx, 20*time.Millisecond):
 			why := cmp.Or(r.report.Load().Problem, "no leader has told it of the network")
-			return n, errs.New(errs.Refused, "host %s does not route %s: %s", r.cfg.Host, addr, why).WithNext("drover networks shows the state of the hosts")
+			return n, errs.New(errs.Refused, "host %s does not route %s: %s", r.cfg.Host, addr, why).WithNext("drover list networks shows the state of the hosts")
 		}
 	}
 }

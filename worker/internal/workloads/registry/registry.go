@@ -66,7 +66,7 @@ func (reg *Registry) Entry(name string) *Entry {
 // Listed returns the named workload's entry, or errs.NotFound if this host does not list it.
 func (reg *Registry) Listed(name string) (*Entry, error) {
 	if !reg.here.Store.Get(name).Listed() {
-		return nil, errs.New(errs.NotFound, "service %s is not on this host", name).WithNext("list them with `drover workloads`")
+		return nil, errs.New(errs.NotFound, "service %s is not on this host", name).WithNext("list them with `drover list`")
 	}
 	return reg.Entry(name), nil
 }
