@@ -32,5 +32,5 @@ func AddressHolder(s Spec, err error) string {
 // the error by it.
 func addressTaken(s Spec) string {
 	p, _ := netip.ParsePrefix(s.Address) // the spec is valid
-	return "address " + p.Addr().String() + " of service " + s.Name + " is taken: "
+	return "address " + p.Addr().String() + " of workload " + s.Name + " is taken: "
 }

@@ -25,7 +25,7 @@ func TestAfterWhichEndsAPolicyRestarts(t *testing.T) {
 }
 
 func TestAPolicyMustBeKnownAndForACommand(t *testing.T) {
-	_, unknown := ParseRestart("Always")
+	_, unknown := ParseRestart("often")
 	for what, err := range map[string]error{
 		"as users write it": unknown,
 		"in a spec":         Spec{Name: "w", Kind: Run, Command: []string{"x"}, Restart: "no"}.Validate(),
