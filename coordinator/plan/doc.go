@@ -21,4 +21,20 @@
 // loop that does not wait for it lists pending moves in State.Starting.
 //
 // SteerPlan uses Steer, and the dry run of a drain uses Rehearse.
+//
+// # Concurrency
+//
+// A drain starts the workloads with the most memory first. Those that copy within a second run alongside, smallest
+// first. A link takes 2 moves, and more while it has less than 2 s of work, up to 16 and up to twice the host's CPUs.
+// Work includes volumes, but not roots or images, and moves in probation do not count. A link's speed is measured from
+// past moves; the default is the fleet's median, or 1 Gbit/s in a new cluster.
+//
+// The leader lets a plan's cut-overs run one at a time per host. One that takes three times its prediction (2 to 30 s)
+// stops blocking others. A dry run expects a drain to take as long as its busiest link, group or limit.
+//
+// # Placement
+//
+// docs/fleets.md lists the preferences. The last is for the least used host. Use is the fraction of memory occupied
+// including the workload, plus up to 0.5 for load per CPU, plus 0.1 per incoming move. Within 0.1 of the best, the
+// fewest incoming moves and the fewest workloads per CPU win.
 package plan

@@ -1,6 +1,8 @@
 // Package preparation makes a host able to take the workloads of others, and finds the hosts that would start their own
 // copies of them. The workers know what is needed and what is missing; it passes their answers and files on. Start with
 // Preparer.
+//
+// The leader asks the hosts about their own copies every 10 s, and less often in a large fleet.
 package preparation
 
 import (

@@ -1,5 +1,8 @@
 // Package iouring disables io_uring for a program and its children. CRIU cannot dump a ring, and programs fall back to
 // other calls if the kernel lacks io_uring. Start with SwitchOff.
+//
+// It uses seccomp because the sysctl kernel.io_uring_disabled would affect the whole host, and some programs treat the
+// sysctl's EPERM as a configuration error.
 package iouring
 
 import (

@@ -5,7 +5,7 @@
 //
 // It is dumped and restored with its tree, also on hosts of other releases, so it has no dependencies: a few dozen
 // instructions, system calls and a little stack. It is written in Go assembly (program_GOARCH.s), and Program copies
-// it out of drover's own text.
+// it out of drover's own text. It is written to the tree's own /dev, so it needs no file of the host.
 //
 // If a signal kills the command, init cannot raise it on itself, because the kernel protects pid 1. It exits with 128
 // plus the signal number, like a shell. It first renames itself to Killed, so that its parent can tell this from an

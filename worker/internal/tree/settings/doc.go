@@ -5,5 +5,8 @@
 // Read takes them from a frozen tree, and Settings.Save stores them with the images, so that every move, checkpoint and
 // restore point has them. Load and Settings.Apply apply them to the restored tree before it runs.
 //
+// A thread counts as pinned if its affinity differs from that of the host's process 1. Other threads get the target's
+// default affinity. A restored tree inherits no setting from the worker.
+//
 // Start at settings.go.
 package settings
