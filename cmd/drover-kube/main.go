@@ -1,5 +1,21 @@
 // Command drover-kube lets `kubectl drain` move pods live; see docs/kubernetes.md. Under the name kubectl-drover it is a
 // plugin of kubectl.
+//
+// A pod moves in these steps. Neither the kubelet, containerd nor the API server takes part in the migration itself.
+//
+//  1. The webhook marks the pod and answers 429, so kubectl drain tries again every five seconds.
+//  2. drover-kube creates the replacement: the same spec with the RuntimeClass drover and a readiness gate, and without
+//     an owner. The scheduler places it, and its kubelet pulls images and mounts volumes as usual.
+//  3. drover's runtime gives each container a placeholder, and ends init containers at once. The placeholder's
+//     subreaper answers probes and hooks. A container can get a placeholder once, and starts no program until its pod
+//     has arrived.
+//  4. The old pod's containers are adopted, and move as a set. Their worker puts a directory in place of the pod's
+//     etc-hosts, which makes the kubelet fail every start. While they are held, a process of its own answers the node's
+//     connections to their probed ports.
+//  5. When they pause, drover-kube marks the old pod as not ready, and a policy refuses the kubelet's changes of its
+//     status. For a Job that begins before the copying. Once they run on the new node, it opens the gate.
+//  6. When the record says DONE, it deletes the old pod, gives the replacement to the owner, and releases the
+//     containers.
 package main
 
 import (

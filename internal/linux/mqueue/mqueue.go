@@ -1,4 +1,7 @@
 // Package mqueue lists, copies and makes POSIX message queues (mq_overview(7)).
+//
+// The kernel shows no message without taking it. So the injector, which outlives the worker and the keeper, takes a
+// POSIX queue's messages from the frozen tree and puts them back at once.
 package mqueue
 
 import (

@@ -14,4 +14,7 @@
 // on the host's loopback is reached through a forwarder that listens in the namespace (names.go).
 //
 // Start with Create, then read fence.go.
+//
+// The link to the host is a veth pair, because a second macvlan on the host would answer ARP for the host with another
+// MAC address. The host uses its normal source address on the pair, so its connections survive a move.
 package network

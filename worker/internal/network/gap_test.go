@@ -16,7 +16,7 @@ import (
 )
 
 // BenchmarkGap measures how long a client waits for the answer to what it said just when a fence went up, by how long the fence
-// stands and what it does with segments. The medians are those of docs/network.md:
+// stands and what it does with segments. The medians are in docs/benchmarks/README.md:
 //
 //	go test -run '^$' -bench Gap -benchtime 10x ./worker/internal/network
 //

@@ -3,6 +3,9 @@
 //
 // A dump leaves them as they are, so a rollback loses nothing. Cut takes them out of the images, Resume gives the rebuilt
 // tree sockets that have been reset, and Reset tells the other ends once the move is committed.
+//
+// When the move is done, the source repeats the TCP resets for two seconds in case one was lost, except for a container
+// on a bridge.
 package external
 
 import (
