@@ -2,6 +2,16 @@
 // SSH channel. Commands and workers use it. It does not import the coordinator.
 //
 // Start with Calls and the table in routes.go, from which the client, the handler and the table of roles are made.
+//
+// Some routes are outside that table. Only coordinators may call them, and they are never forwarded:
+//
+//	GET /v1/self           a coordinator's status
+//	POST /v1/self/pulses   batched heartbeats
+//	POST /v1/self/address  a coordinator's new address
+//	POST /v1/self/key      the cluster's next key
+//	/v1/replaced           tells an old coordinator of a rebuild
+//	/v1/survey             on a worker: asks what it has, for a rebuild
+//	/v1/directions         on a silent worker: brings it the coordinators' addresses
 package api
 
 import (

@@ -1,5 +1,12 @@
 // Package failover decides, for one leader, which leases are granted and which have expired. It reads no clock and does
 // no I/O, so the simulator runs it too.
+//
+// Three rules keep a recovered workload from running twice:
+//
+//   - A leader grants a lease only after a majority has answered that there is no newer leader.
+//   - A new leader waits the whole time from its election. A verdict is valid only in the term in which the lease ran out.
+//   - The coordinators rely on a lease only after the host has confirmed that it enforces it. The host enforces it until
+//     they have recorded its removal.
 package failover
 
 import (

@@ -7,6 +7,19 @@
 // are closed after Options.HandshakeTimeout, or earlier to make room for a new one.
 //
 // Start with Server (server.go, auth.go) and Pool (pool.go, credentials.go). Both return a Conn.
+//
+// Apart from the coordinators' API, which goes by roles, the daemons grant access by channel type:
+//
+//	channel                     served by    open to
+//	drover-api                  worker       coordinators
+//	drover-pages, drover-files  worker       the source of an open migration
+//	drover-points               worker       a host that may send one workload's restore points
+//	drover-raft                 coordinator  coordinators
+//
+// A target accepts pages only if all five fields of the source's pki.Transfer match an open migration. That certificate
+// is never renewed and opens nothing else, and a worker's own certificate opens no page channel.
+//
+// Ten thousand stalled handshakes cost a server 14 MiB, and block nobody (go test -run TenThousand).
 package link
 
 // Channel types.

@@ -4,6 +4,9 @@
 // Three processes each freeze a tree at its lease's end: its keeper, the host's guard (guard.go) and the worker. The
 // kernel fences the tree without any of them (network.TimedFence), and a watchdog resets a machine whose guard hangs.
 // Only the worker renews. Start with Holder.
+//
+// The kernel's fence is BPF programs on the tree's cgroup and link, which drop its packets and ARP for its address. All
+// parts count by CLOCK_BOOTTIME, so setting the clock changes nothing and a suspend counts.
 package leases
 
 import (

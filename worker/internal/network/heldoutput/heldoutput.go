@@ -1,7 +1,8 @@
 // Package heldoutput delays the packets of a network namespace until a restore point covers them (docs/restore-points.md#held-output).
 //
 // nftables rules send the packets to netfilter queues, which a Buffer reads. The rules outlive the process: with no
-// reader, nothing leaves the namespace until the next Open or Remove.
+// reader, nothing leaves the namespace until the next Open or Remove. The qdisc sch_plug would not do, because it cannot
+// delay incoming packets during a dump.
 //
 // Start with Open.
 package heldoutput
