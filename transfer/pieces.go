@@ -7,7 +7,7 @@ import (
 
 const (
 	// pieceSize is the unit for comparing and patching pages. Smaller pieces save more traffic but need more memory
-	// (docs/internals/transfer.md).
+	// (see Patches in doc.go).
 	pieceSize  = 512
 	pagePieces = PageSize / pieceSize
 	// patchMost is the maximum number of changed pieces in a patch. A page with more is sent whole.

@@ -1,9 +1,86 @@
 // Package track finds the pages of a running tree that may have changed since the previous round.
 //
-// It reads other processes' memory but never writes it, and the caller decides what to do with the pages. drover uses
-// three trackers: wp has the kernel record writes, softdirty does so on older kernels, and hash reads everything and works
-// anywhere. A fourth, in predump.go, uses CRIU's pre-dump and can miss changes.
+// It reads other processes' memory but never writes it, and the caller decides what to do with the pages. Start with
+// Tracker and Exact in track.go, then exact.go, which makes the rounds of wp.go and bits.go.
 //
-// Start with Tracker and Exact in track.go, then exact.go, which makes the rounds of wp.go and bits.go.
-// docs/internals/memory.md#tracking-changed-pages explains the design.
+// # The choice of a tracker
+//
+// drover uses the first tracker that works on the source, unless --tracker selects one. Where softdirty does not work,
+// that name means the default. If a tracker fails during a move, the next starts over, and the report says so.
+//
+//   - wp needs Linux 6.12.11, as in Debian 13. A round reads the written pages, and the freeze those written recently.
+//   - softdirty reads the same pages. It needs x86-64, soft-dirty bits, BPF tracing with BTF, and Linux before 6.15.
+//   - hash works anywhere. Each round hashes all memory.
+//
+// Only the kernel is trusted to say that a private page is unchanged. The 64-bit hashes of hash are no proof, so its
+// freeze compares every page by its 128-bit digest ([drover/transfer]). A change missed in a round costs time, but
+// cannot corrupt memory. hash lengthens every move and restore point in proportion to the memory.
+//
+// # The wp tracker
+//
+// wp uses asynchronous userfaultfd write protection and the PAGEMAP_SCAN ioctl. Both exist since Linux 6.7, but until
+// 6.12.11 a remapped page could pass for unwritten. A worker tests that behaviour at its start, so a vendor's backport
+// counts. Each round fetches the written pages and protects them again in one step, then reads them. New processes and
+// mappings are picked up in the next round.
+//
+// Besides written pages, the freeze treats these as changed:
+//
+//   - shared and file-backed memory, mappings not yet tracked, and pages that could not be read;
+//   - all memory of a process that has a file open with O_DIRECT, an io_uring or pinned pages (VmPin);
+//   - pages found by the last round. A device, FUSE or process_vm_writev may have pinned one before it was protected.
+//     Only the freeze guarantees that no call of the tree is in progress.
+//
+// A process that is traced, has fewer than two free descriptors or uses its own userfaultfd is hashed instead. The
+// round's report gives the reason.
+//
+// # Limits of the wp tracker
+//
+//   - Direct I/O without O_DIRECT, such as FUSE direct_io, is missed if it stays in flight for longer than a round.
+//   - A round splits a shared mapping that begins to grow, or is replaced by a larger one, between two of the tracker's
+//     system calls. The program's next mremap of that mapping then fails with EFAULT.
+//   - The first write to a page after each round causes a page fault and splits a huge page. After a rollback,
+//     khugepaged merges the pages only slowly.
+//
+// # The softdirty tracker
+//
+// Writing to clear_refs protects all pages of a process. The next write to a page faults, and sets its soft-dirty bit.
+// Each round reads the bits and frame numbers from pagemap, clears the bits, and then reads the pages.
+//
+// A clear bit is no proof. A page is unchanged only if it is also in the same frame, and no BPF program has noted it
+// either. [drover/internal/linux/mmwatch] lists the changes that a bit misses.
+//
+// The freeze treats the same memory as changed as with wp, and hashes the same processes because of pinned pages. A
+// worker tests the programs at its start. If the kernel refuses them, as under lockdown=confidentiality, the host uses
+// hash.
+//
+// The process is never stopped, so a worker that dies leaves nothing to undo. But its page faults wait while the bits
+// are cleared, and an access to a huge page waits while that is split. `drover show` reports how often and how long,
+// for a move and for the newest restore point.
+//
+// # Limits of the softdirty tracker
+//
+//   - A mapping that has grown, such as the heap after brk, is read in full in the next round. If it grows between the
+//     last round and the freeze, it costs as much as with hash. The prediction includes that.
+//   - A huge page has one bit. A round therefore splits the huge pages that were written or whose mapping has grown.
+//     khugepaged merges them again only slowly.
+//   - pagemap has an entry for each unused page too, so a round reads 2 MiB for each GiB that a process has mapped. It
+//     skips mappings without any access, whose pages the freeze reads.
+//   - The tracker needs 6 KiB for each page table, which is 0.3 % of dense memory.
+//   - While the programs are attached, each page fault of the host runs one or two of them. That is while any tree is
+//     tracked, and before Linux 6.9 ([drover/internal/linux/mmwatch]) as long as the worker runs.
+//   - Pages that a program's own userfaultfd puts in place, or unprotects, can be missed. CRIU refuses such a program.
+//
+// # CRIU's pre-dump
+//
+// drover does not use CRIU's pre-dump, which trusts the bits alone. engine.Engine.PreDump and [NewSoftDirty] still
+// offer it. Workers up to 0.3.0 use it under the name softdirty, and only they report soft_dirty among their facts.
+//
+// A newer leader names wp or hash for such a source, and aborts the move if it falls back from wp to softdirty. If only
+// the target is newer, it refuses a move that would begin with softdirty, but cannot see a fallback.
+//
+// # Tests
+//
+// `go test ./testenv/engine -run 'TestWhatTrackers|TestTrackersUnderDrawn'` compares the tracked memory byte for byte
+// with the frozen tree, under mmap, munmap, mremap, madvise, fork, brk and mprotect. `make repeats` has a long run.
+// `make trackers` draws programs that also discard, swap and use huge pages, for each of Debian's kernels.
 package track

@@ -1,6 +1,3 @@
-// Package sealed stores a tree's memory pages on disk without exposing their secrets. The file has no name and is
-// encrypted with a key that exists only in memory. The package defines the format and the key; the caller assigns the
-// page numbers.
 package sealed
 
 import (

@@ -1,17 +1,3 @@
-// Package calls works out how the system calls that a freeze has interrupted go on, so that a program sees only a slow
-// machine.
-//
-// Stopping a thread ends the call that it waits in, and leaves a result code in its registers. By that code the kernel
-// later restarts the call, or fails it with EINTR if a signal handler runs. Three things go wrong:
-//
-//   - CRIU rewinds such a call at once, before it is known whether a handler will run. A signal that comes due in the
-//     freeze then no longer interrupts it.
-//   - Sleeps, poll and futex waits keep their deadline in the thread's restart block. CRIU cannot read that, and makes
-//     them fail with EINTR.
-//   - epoll_wait, sigtimedwait, semop and sockets with timeouts fail with EINTR at any stop, and forget their deadline.
-//
-// A Watcher reads the deadlines from the kernel. Decide turns registers and deadlines into a Plan, which the injector
-// carries out (docs/internals/calls.md).
 package calls
 
 import (

@@ -1,7 +1,3 @@
-// Package cloning turns the plain threads and forks of a restored process into lists of system calls that create them. The
-// injector runs the lists while CRIU holds the tree, when its tasks still have all privileges. See docs/internals/tasks.md.
-//
-// The package only computes. Start with Write. It is for x86-64.
 package cloning
 
 import (

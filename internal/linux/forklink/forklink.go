@@ -1,10 +1,3 @@
-// Package forklink is the connection between the injector that clones a tree's plain forks and the filler of their memory:
-//
-//  1. While CRIU restores the parents, the injector sends an Offer. The filler finds the equal pages in it.
-//  2. When CRIU holds them, the injector sends Fill. The filler answers Shared, puts those pages into the parents, and sends Filled.
-//  3. The injector clones the forks. Each sends a Userfaultfd for its other pages.
-//
-// Both ends are the same program. See docs/internals/tasks.md.
 package forklink
 
 import (

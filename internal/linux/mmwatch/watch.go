@@ -1,7 +1,3 @@
-// Package mmwatch reports the changes of an address space that its soft-dirty bits miss. BPF programs note them in the
-// kernel, so the process is never stopped. It works on x86-64.
-//
-// docs/internals/memory.md#the-softdirty-tracker lists the changes. Start with Open.
 package mmwatch
 
 import (

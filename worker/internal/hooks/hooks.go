@@ -1,8 +1,3 @@
-// Package hooks runs named, timed steps around every dump and restore of a process tree: in moves, checkpoints, restore
-// points and drills. Hooks save and restore what CRIU leaves out, such as cgroup limits and firewall state.
-//
-// Start with order.go, which lists all hooks in their order. Dump and Restore describe the phases of a hook, and Trace
-// collects the timings. docs/internals/hooks.md shows how to add a hook.
 package hooks
 
 import (

@@ -1,5 +1,3 @@
-// Package containerd inspects containerd, its shims and runc through /proc and their files, without calling their APIs.
-// Packages docker and kube use it, because both managers run their containers on containerd.
 package containerd
 
 import (

@@ -1,7 +1,3 @@
-// Package docker implements container.Manager for root's dockerd, through its HTTP API. dockerd chooses the ids, so a
-// container gets a new id on each host.
-//
-// This file inspects, starts and stops containers. source.go and target.go check a move, and move.go carries it out.
 package docker
 
 import (

@@ -1,7 +1,3 @@
-// Package podman implements container.Manager for root's podman, through its command line. A move uses podman's own
-// checkpoint and restore commands, with drover in the place of CRIU (package criushim), so a container keeps its id.
-//
-// This file runs podman's commands. source.go and target.go check a move, and move.go carries it out.
 package podman
 
 import (

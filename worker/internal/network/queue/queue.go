@@ -1,14 +1,3 @@
-// Package queue keeps the packets for an address in a shared segment during a move's blackout, and passes them on
-// (docs/architecture.md#queued-packets).
-//
-// Rules ahead of the fence send the packets to a netfilter queue. A Queue copies each one and has the kernel drop it, so
-// no packet ever goes on from there. The copies enter a network again as frames on the address's link, ahead of any fence
-// or firewall: the target's once it has announced the address, or this host's after a rollback.
-//
-// The kernel removes all of that when this process dies, and the packets are lost as if the fence had dropped them.
-//
-// Start with Open for the source of a move, and with Follow for its target. In a cluster network the packets wait on the
-// target (package routed), and the source only keeps Copies for a rollback.
 package queue
 
 import (

@@ -45,7 +45,7 @@ var (
 )
 
 const (
-	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/internals/memory.md). Most are
+	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (see engine/criu). Most are
 	// of libraries, whose relocated pages go through CRIU's images.
 	eachMapping = 70 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.

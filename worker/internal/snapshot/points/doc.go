@@ -2,16 +2,8 @@
 // if its host is lost.
 //
 // On the tree's host a Guard periodically takes a point and sends it. On the receiving host a Store keeps it. Only the
-// changes since the previous point are sent, as passes of worker/internal/files/mirror over the parts of a copy (layout.go): the
-// tree's files, its memory as a file (Memory), and CRIU's images of everything else.
-//
-// For each workload a Store has a complete base on disk, a log of later changes (log.go), and a second copy that
-// follows the log (copies.go). A new point counts once its changes are in the log and their digest matches. So a
-// complete point exists after any interruption, and a point costs only what has changed.
-//
-// Points of several workloads can share an instant: together.go takes them together, and Barrier makes their freezes
-// overlap. Such a point is "apart", and does not replace the previous one, until its source confirms that all were
-// stored.
+// changes since the previous point are sent, as passes of worker/internal/files/mirror over the parts of a copy
+// (layout.go): the tree's files, its memory as a file (Memory), and CRIU's images of everything else.
 //
 // An encrypted point has a seal, which authenticates all of it (seal.go). The store reads its points again and again
 // (verify.go), and repairs or reports what is damaged (damage.go).
@@ -20,4 +12,50 @@
 // (older.go, packed.go), lastPoints (epochs.go), uploader (upload.go) and notebook (notes.go).
 //
 // Start with guard.go and store.go; wire.go defines the protocol between them.
+//
+// # How a point is taken
+//
+// Two rounds send the changes while the tree runs. CRIU then dumps the paused tree, and the last changes are copied to
+// local memory and sent after it resumes. The tracker stays attached, so a point costs only what changed, except that
+// shared memory ([drover/worker/internal/session/sharedmem]) is hashed in full. One round is therefore enough for a
+// tree that is mostly unchanged shared memory. Of the pages in CRIU's images, too, only those travel that differ from
+// the previous point's.
+//
+// Changes are compressed with S2, or with zstd if the link carried the previous point at less than 30 MiB/s. Only time
+// in which TCP had a backlog ([drover/transfer]) counts. Both hosts compare a SHA-256 of the frames' keyed digests, or
+// of their content if one runs a release before 0.4.0.
+//
+// Sockets are not locked, so no packet is lost. If the worker dies during the pause, the keeper resumes the tree at
+// once; unlike in a migration, no verdict can be pending.
+//
+// For a point with files only, the keeper holds the tree with the cgroup freezer instead of CRIU, under the same rules.
+//
+// # Consistent sets
+//
+// Points of several workloads can share an instant (together.go): no tree resumes until all have paused ([Barrier]).
+// The previous point is kept until the source reports all members complete, so a common instant always exists. An
+// unconfirmed point is marked apart, and is used only if the other members have theirs.
+//
+// Members with a volume in common read its last changes when all are frozen and dumped, and resume when all have. So
+// their copies are equal, and a recovery takes the outermost.
+//
+// # Format on disk
+//
+// A point is a checkpoint directory under points/ in the storing host's state directory. Memory is one sparse file,
+// memory/pages, with a 1 GiB region for each GiB of address space in use; the manifest maps them. memory/seal has the
+// point's seal.
+//
+// Writing each page in place would be too slow for frequent points, so the host keeps three parts:
+//
+//   - The base is a complete point, synced to disk.
+//   - The log has the changes since the base (log.go). A point counts once its changes are on disk and their digest
+//     matches.
+//   - A second copy follows the log, so that the newest point can be restored at once (copies.go).
+//
+// When the log reaches half the size of the point, the second copy is synced and swaps roles with the base, and the log
+// is trimmed. The newest point therefore survives a crash at any moment.
+//
+// Each 4 KiB block is encrypted separately with AES-256-GCM, so that it can be updated in place. A table of nonces and
+// tags precedes every 128 blocks, which keeps the files copyable with cp. AES-XTS would need no table, but is much
+// slower in Go.
 package points
