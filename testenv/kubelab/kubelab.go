@@ -1,8 +1,3 @@
-// Package kubelab runs Kubernetes on a cluster of test hosts: a control plane and CoreDNS beside drover's coordinator, and a
-// kubelet with containerd and kube-proxy beside each worker. Each node has its pods on a bridge, with port mappings, and plain
-// routes to the other nodes' pods. Kubelets and controllers have the identities and rights that they have in a real cluster.
-//
-// Start with New, and then Install.
 package kubelab
 
 import (

@@ -1,19 +1,3 @@
-// Command suite runs drover's tests in stages; the Makefile and .ci/run put the stages together.
-//
-//	suite unit         the packages that need no test hosts
-//	suite race         this commit's share of those that start goroutines, with the race detector; see races.go
-//	suite race N       one of those shares, with its slow tests
-//	suite core         the tests on hosts that `make test` has; see lists.go
-//	suite fixed        the other tests on hosts that every run of CI has
-//	suite rotating     the tests on hosts that this commit adds; see rotation.go
-//	suite old-kernel   some tests on hosts, with the code paths of an old kernel; see lists.go
-//	suite share N      one share of the rotation
-//	suite long [NAME]  the slices of the long tier, or those of one name; see slices.go
-//	suite due MINUTES  the most overdue slices that fit
-//	suite list         the record of the slices, and this commit's turn
-//
-// `go test` runs the tests of a package in turn, and most tests on hosts wait for half of their time. So each of them
-// gets a process of its own here, and some run side by side. No test is run twice, and a skipped one has failed.
 package main
 
 import (

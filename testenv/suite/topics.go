@@ -46,8 +46,6 @@ func (t hostTest) concerns(file string) bool {
 		return file == t.file
 	case path.Dir(file) == t.pkg:
 		return true
-	case strings.HasPrefix(file, "docs/internals/"):
-		return false
 	}
 	return slices.ContainsFunc(topics, func(of topic) bool { return of.files.MatchString(file) && of.tests.MatchString(t.file+" "+t.name) })
 }

@@ -1,4 +1,3 @@
-// Command testbed builds the test bed and runs hosts on it by hand.
 package main
 
 import (

@@ -43,7 +43,7 @@ func choose(all []program, names string) ([]program, error) {
 	has := func(p program, name string) bool { return name == "all" || name == p.suite || name == p.name }
 	for _, name := range list {
 		if !slices.ContainsFunc(all, func(p program) bool { return has(p, name) }) {
-			return nil, fmt.Errorf("there is no suite or program %q; docs/testing.md says which there are", name)
+			return nil, fmt.Errorf("there is no suite or program %q; `go doc ./testenv/e2e/suites` says which there are", name)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(p program) bool {
