@@ -99,8 +99,8 @@ failover-times: testbed ## from a host's death to the first answer elsewhere, wi
 bench: testbed ## all benchmarks on test hosts, without writing a page
 	$(GO) test -p 1 -timeout 60m -run '^$$' -bench . -skip Emulat -benchtime 1x ./coordinator/consensus ./testenv/...
 
-bench-features: testbed ## docs/benchmarks/features.md: the figures of each feature, in about an hour; run it again to continue
-	$(GO) run ./testenv/bench/features -to docs/benchmarks/features.md
+bench-features: testbed ## docs/benchmarks: the figures of each feature, in hours; run it after bench-report, and again to continue; ONLY=docker,pods chooses
+	$(GO) run ./testenv/bench/features -only '$(ONLY)'
 
 bench-fleet: ## 1,000 and 10,000 model hosts, and drains against simulated links
 	$(GO) test -v -count 1 ./coordinator -run TestFleetFigures -fleet.hosts 1000 -fleet.rest 30s

@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/wait"
+	"drover/testenv/bench/sample"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -39,7 +40,7 @@ func TestFleetFigures(t *testing.T) {
 		}
 	}()
 	measure := func(t *testing.T, f *manyHosts) {
-		t.Logf("%d hosts, %d workloads; processor seconds", len(f.hosts), 10*len(f.hosts))
+		t.Logf("%d hosts, %d workloads; CPU time", len(f.hosts), 10*len(f.hosts))
 		if *fleetRest > 0 {
 			f.measureRest(func(f func()) { asks <- f; <-answers })
 		}
@@ -94,8 +95,9 @@ func (f *manyHosts) measureRest(outside func(func())) {
 		labelled += spent[m[2]]
 	}
 	leader := spent[f.leader().cfg.Name]
-	t.Logf("at rest, a second: leader %.3f, a follower %.3f, all with the hosts %.3f",
-		all*leader/labelled, all*(labelled-leader-spent["hosts"])/2/labelled, all)
+	sample.Print("at rest, leader", "ms", 1000*all*leader/labelled)
+	sample.Print("at rest, a follower", "ms", 1000*all*(labelled-leader-spent["hosts"])/2/labelled)
+	sample.Print("at rest, all with the hosts", "ms", 1000*all)
 }
 
 // measureCommands counts both ends of what a command asks: who leads, and then the call itself.
@@ -105,7 +107,7 @@ func (f *manyHosts) measureCommands() {
 	c := f.api(leader.cfg.Name)
 	command := func(name string, want int, ask func() int) {
 		runtime.GC() // of the model hosts' garbage
-		t.Logf("%s: %.3f", name, processorSeconds(func() {
+		sample.Print(name, "ms", 1000*processorSeconds(func() {
 			if must(c.Cluster(ctx))(t); ask() != want {
 				t.Errorf("%s has not %d lines", name, want)
 			}
@@ -140,6 +142,9 @@ func (f *manyHosts) measureFailover() {
 	heard := time.Since(began)
 	wait.Sleep(t.Context(), 2*time.Second)
 	f.waitFor("somebody leads", func() bool { return f.leader() != nil })
-	t.Logf("the leader dies: %d elections, next decision after %.2f s, all hosts heard after %.2f s, %d new connections, %d beats lost",
-		f.leader().node.Term()-term, decided.Seconds(), heard.Seconds(), f.dials.Load()-dials, f.unheard.Load()-unheard)
+	sample.Print("the leader dies: elections", "", f.leader().node.Term()-term)
+	sample.Times("the leader dies: next decision", decided)
+	sample.Times("the leader dies: all hosts heard", heard)
+	sample.Print("the leader dies: new connections", "", f.dials.Load()-dials)
+	sample.Print("the leader dies: beats lost", "", f.unheard.Load()-unheard)
 }

@@ -15,6 +15,7 @@ import (
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/wait"
+	"drover/testenv/bench/sample"
 	workerapi "drover/worker/api"
 )
 
@@ -205,7 +206,7 @@ func TestWatchingFigures(t *testing.T) {
 		c := f.api(f.leader().cfg.Name)
 		measure := func(what string, call func()) {
 			runtime.GC()
-			t.Logf("%s: %.1f ms of CPU", what, 1000*processorSeconds(func() {
+			sample.Print(what, "ms", 1000*processorSeconds(func() {
 				for range calls {
 					call()
 				}

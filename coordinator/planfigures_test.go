@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
+	"drover/testenv/bench/sample"
 )
 
 // measurePlanning prints what the drain of 100 hosts costs the leader, or of half the fleet if that is less.
@@ -30,5 +31,6 @@ func (f *manyHosts) measurePlanning() {
 		sc.Add(p)
 		plan.Next(p, leader.lead.Load().status.PlanState(sc))
 	})
-	t.Logf("planning a drain of %d hosts: its dry run %.3f, its first decision %.3f", hosts, dry, first)
+	sample.Print(fmt.Sprintf("a drain of %d hosts: dry run", hosts), "ms", 1000*dry)
+	sample.Print(fmt.Sprintf("a drain of %d hosts: first decision", hosts), "ms", 1000*first)
 }

@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/model/labels"
 	"drover/internal/model/workload"
+	bench "drover/testenv/bench/sample"
 )
 
 // All times here are simulated, and all draws seeded: every machine comes to the same figures.
@@ -37,8 +38,7 @@ func makespans(t *testing.T, draws, hosts, drained, each int, limit float64) {
 			t.Errorf("draw %d: %s, and the links allow %.1f s; %d stayed, %d were refused", seed, took, f.bound(), f.stayed(), f.refusals)
 		}
 	}
-	slices.Sort(ratios)
-	t.Logf("%d of %d hosts drained, %d workloads: makespan ÷ bound %.3f", drained, hosts, drained*each, ratios)
+	bench.Print(fmt.Sprintf("%d of %d hosts", drained, hosts), "", ratios...)
 }
 
 func TestFigureManyHostsDrainAsFastAsTheirLinks(t *testing.T) {
@@ -65,7 +65,7 @@ func TestFigureARollingDrainMovesNearlyAllOnce(t *testing.T) {
 			}
 		}
 		moves := float64(len(f.Migrations)) / float64(len(f.Workloads))
-		if t.Logf("rolling over %d hosts at %.0f %% use: %.3f moves a workload", hosts, 100*use, moves); moves > 1.05 {
+		if bench.Print(fmt.Sprintf("rolling over %d hosts at %.0f %% use", hosts, 100*use), "moves/service", moves); moves > 1.05 {
 			t.Fail()
 		}
 	}
@@ -80,7 +80,7 @@ func TestFigureHostsOfAllSizesTakeTheirPart(t *testing.T) {
 	for i, h := range f.Hosts[drained:] {
 		use[i%3] += (1 - float64(f.sims[h.Name].free)/float64(h.Facts.MemoryTotal)) / float64((len(f.Hosts)-drained)/3)
 	}
-	if t.Logf("use of hosts of 32, 64 and 256 GiB after a drain: %.2f", use); slices.Max(use)-slices.Min(use) > 0.1 {
+	if bench.Print("use of hosts of 32, 64 and 256 GiB after a drain", "", use...); slices.Max(use)-slices.Min(use) > 0.1 {
 		t.Fail()
 	}
 }
@@ -99,8 +99,11 @@ func TestFigureAFullFleetDrains(t *testing.T) {
 			stayed[lean] += f.stayed()
 		}
 	}
-	t.Logf("at 70 %% use, of %d trees %d stay (dry runs: %d); if targets need twice the memory, %d (%d)",
-		8*draws, stayed[true], foreseen[true], stayed[false], foreseen[false])
+	name := fmt.Sprintf("of %d services at 70 %% use, those that stay", 8*draws)
+	bench.Print(name, "", stayed[true])
+	bench.Print(name+", dry run", "", foreseen[true])
+	bench.Print(name+" if targets need twice the memory", "", stayed[false])
+	bench.Print(name+" if targets need twice the memory, dry run", "", foreseen[false])
 	if stayed[true] >= stayed[false] || stayed[true] > foreseen[true] {
 		t.Fail()
 	}
@@ -112,7 +115,9 @@ func TestFigureADryRunForeseesTheEnd(t *testing.T) {
 		f.run(drainOf(0, 1)) // which measures a link
 		said := Rehearse(Drain(drainOf(1, 2)), f.State, nil).Forecast.Takes
 		took := f.run(drainOf(1, 2))
-		if t.Logf("%d workloads a host: a dry run says %.1f s, it takes %.1f s", each, said.Seconds(), took.Seconds()); (said - took).Abs() > took/4 {
+		bench.Times(fmt.Sprint(each, " services a host"), took)
+		bench.Times(fmt.Sprint(each, " services a host, dry run"), said)
+		if (said - took).Abs() > took/4 {
 			t.Fail()
 		}
 	}
@@ -185,7 +190,7 @@ func TestFigureGroupsRulesHoldInDrawnFleets(t *testing.T) {
 			t.Fatalf("draw %d never ends", seed)
 		}
 	}
-	t.Logf("%d drawn fleets, %d moves: no rule of a group was broken", draws, moves)
+	bench.Print(fmt.Sprintf("moves in %d drawn fleets, none against a group's rule", draws), "", moves)
 }
 
 // BenchmarkPlanning places 1,000 workloads of 100 hosts: all of them as a dry run does, and those that begin first.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/internal/wait"
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/pgload"
 )
@@ -40,9 +41,8 @@ func BenchmarkColdDatabase(b *testing.B) {
 		if err := db.Check(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		b.Logf("a restart %s, a cold move %s; to reach: a second more than the restart", own, cold)
-		b.ReportMetric(float64(own.Milliseconds()), "ms/restart")
-		b.ReportMetric(float64(cold.Milliseconds()), "ms/cold")
+		sample.Times("restart", own)
+		sample.Times("cold move", cold)
 	}
 }
 

@@ -59,7 +59,8 @@ func writeReport(b *testing.B, d report.Data) {
 
 func method(tracker string) string { return "drover " + tracker }
 
-// compare moves one program by every method. What did not get through is in the runs, and fails the benchmark.
+// compare moves one program by every method. What did not get through is in the runs, and fails the benchmark
+// unless the method is post-copy.
 func (g *ground) compare(b *testing.B, name string, s study) (all []report.Run) {
 	b.Helper()
 	if !s.bestOnly {
@@ -102,6 +103,7 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 	if linkNamed(c.Link).busy {
 		defer g.crowd(b)()
 	}
+	complain := b.Errorf
 methods:
 	for _, method := range methods {
 		use(method)
@@ -109,7 +111,10 @@ methods:
 			r, err := once(b.Context(), m, l)
 			r.Case, r.Method = c, method
 			if err != nil {
-				b.Errorf("%s: %v", method, err)
+				if method == report.PostCopy { // that it loses a program is a result
+					complain = b.Logf
+				}
+				complain("%s: %v", method, err)
 				r.Failed = err.Error()
 				progress("    %s: %v", method, err)
 				all = append(all, r)
@@ -127,7 +132,7 @@ methods:
 		}
 	}
 	if err := errors.Join(l.stop(), m.end(b.Context())); err != nil {
-		b.Errorf("after %s of %+v: %v", strings.Join(methods, ", "), c, err)
+		complain("after %s of %+v: %v", strings.Join(methods, ", "), c, err)
 	}
 	return all
 }
@@ -296,12 +301,12 @@ func loadAverage(b *testing.B) float64 {
 	return float64(info.Loads[0]) / (1 << 16) // fixed point, see sysinfo(2)
 }
 
-// tell reports, beside the log, the figure that everything is about.
+// tell prints the figures, and a summary for people.
 func tell(b *testing.B, d report.Data) {
 	b.Helper()
-	for _, r := range d.Runs {
-		if r.Failed != "" {
-			return // the benchmark has failed and says why
+	if *reportTo == "" {
+		for _, f := range d.Figures() {
+			fmt.Println(f)
 		}
 	}
 	fmt.Fprint(os.Stderr, report.Moves(d.Runs))

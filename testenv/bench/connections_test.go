@@ -8,10 +8,12 @@ import (
 	"net"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/clients"
@@ -79,7 +81,12 @@ func BenchmarkManyConnections(b *testing.B) {
 				ask()
 			}
 			peak := hosttest.Run(b, c.Workers[0].Host, "sh", "-c", "awk '/^VmHWM/ { print int($2 / 1024) }' /proc/$(pgrep -of 'drover worker')/status")
-			b.Logf("%d connections: pause %.0f ms, whole move %.1f s, worker's peak %s MiB", n*each, median(pauses), median(whole)/1000, peak)
+			mebibytes, err := strconv.Atoi(strings.TrimSpace(peak))
+			fixture.Check(b, err)
+			name := fmt.Sprint(n*each, " connections")
+			sample.Times(name, pauses...)
+			sample.Times(name+", whole move", whole...)
+			sample.Print(name+", worker's peak", "MiB", mebibytes)
 		}
 	}
 }
@@ -106,8 +113,8 @@ func hold(b *testing.B, from *host.Host, port, n int) (ask func()) {
 	}
 }
 
-// pointPause protects a workload, and returns the median pause of its next restore points in milliseconds.
-func pointPause(b *testing.B, c *fixture.Cluster, name string) float64 {
+// pointPauses protects a workload, and returns the pauses of its next restore points.
+func pointPauses(b *testing.B, c *fixture.Cluster, name string) []time.Duration {
 	b.Helper()
 	c.Do(b, "protect", name, "--every", "2s")
 	var pauses []time.Duration
@@ -115,7 +122,7 @@ func pointPause(b *testing.B, c *fixture.Cluster, name string) float64 {
 		w := c.AwaitWorkload(b, name, "it has another point", func(w api.Workload) bool { return w.Status.Points.Newest.After(last) })
 		last, pauses = w.Status.Points.Newest, append(pauses, w.Status.Points.Pause)
 	}
-	return median(pauses)
+	return pauses
 }
 
 // askEvery is how often an active client asks.
@@ -152,11 +159,14 @@ func BenchmarkConnections(b *testing.B) {
 				progress("%s: %s, predicted %s, longest wait %s; plain CRIU %s; %s; %v", s.name, m.Blackout.Round(time.Millisecond),
 					m.Downtime.Predicted.Round(time.Millisecond), longest.Round(time.Millisecond), plain[i].Round(time.Millisecond), phases(m), m.Pause)
 			}
-			point := pointPause(b, c, "server")
+			points := pointPauses(b, c, "server")
 			crowd.Close()
 			c.Do(b, "rm", "--force", "server")
-			b.Logf("%s: drover %.0f ms, predicted %.0f ms, longest wait %.0f ms, restore point %.0f ms; plain CRIU %.0f ms",
-				s.name, median(ours), median(predicted), median(waits), point, median(plain))
+			sample.Times(s.name, ours...)
+			sample.Times(s.name+", plain CRIU", plain...)
+			sample.Times(s.name+", predicted", predicted...)
+			sample.Times(s.name+", longest wait", waits...)
+			sample.Times(s.name+", restore point", points...)
 			b.ReportMetric(median(ours)/median(plain), "×CRIU/"+s.name)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/testenv/bench/report"
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -52,7 +53,8 @@ func BenchmarkDatabase(b *testing.B) {
 		})
 		c.Do(b, "rm", "--force", byDrover.Name)
 		g.forget(b, byDrover)
-		b.ReportMetric(float64(own.Milliseconds()), "ms/database")
+		sample.Times("PostgreSQL", own)
+		sample.Times("redis", redis)
 		b.ReportMetric(float64(own)/float64(redis), "×redis")
 		if *onlyDrover {
 			continue
@@ -64,7 +66,7 @@ func BenchmarkDatabase(b *testing.B) {
 		theirs := g.databasePause(b, byHand, func() (time.Duration, error) {
 			return g.databaseByHand(b.Context(), byHand, pid)
 		})
-		b.Logf("redis %s; PostgreSQL %s, to reach: 2 × that and a tenth of by hand; by hand %s", redis, own, theirs)
+		sample.Times("by hand", theirs)
 		b.ReportMetric(float64(theirs)/float64(own), "×shorter-than-by-hand")
 	}
 }

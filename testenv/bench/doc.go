@@ -9,6 +9,8 @@
 //	make bench-report BENCH='-programs redis -loads 10000 -sizes 1G -links 10g -repeat 20'
 //	make bench-report BENCH='-sizes 64M,256M,1G,4G -links unlimited,10g,1g,200m'
 //
+// `make bench-features` collects the figures that benchmarks here and elsewhere print with package sample.
+//
 // BenchmarkDatabase moves PostgreSQL under load and compares it with a Redis as large as its buffers and with a move by
 // hand. With -buffers 64 it takes a minute:
 //

@@ -13,6 +13,7 @@ import (
 
 	"drover/internal/testseed"
 	"drover/testenv/bench/report"
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 )
@@ -67,7 +68,9 @@ func BenchmarkHistory(b *testing.B) {
 		if err != nil || failed != nil {
 			b.Fatal(err, failed)
 		}
-		b.Logf("%d points take %.0f MB beyond the newest, which has %.0f MB: %.2f times, to reach: 1.5", len(list.Points), older/1e6, one/1e6, older/one)
+		sample.Print("points", "", len(list.Points))
+		sample.Print("older", "MB", older/1e6)
+		sample.Print("newest", "MB", one/1e6)
 		b.ReportMetric(older/one, "x-one-point")
 	}
 }

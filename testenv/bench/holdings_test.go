@@ -6,17 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
 )
 
-// holding is what a program has besides its own memory, and how much longer it may stand still for it.
+// holding is what a program has besides its own memory.
 type holding struct {
 	name   string
-	than   string  // the holding that it is compared with
-	times  float64 // at most so many times as long; 0 if more is what counts
-	more   time.Duration
 	volume bool   // has /data as a volume
 	alone  bool   // runs without drover's init
 	ring   bool   // may use io_uring
@@ -26,28 +24,28 @@ type holding struct {
 // holdings are the kinds of data that do not lie in a process's own memory. Each is written once before the move but the table, which goes on changing.
 var holdings = []holding{
 	{name: "not even an init", alone: true, script: ``},
-	{name: "nothing", than: "not even an init", more: 10 * time.Millisecond, script: ``},
-	{name: "512 MiB of private memory", than: "nothing", times: 10, script: memoryOf("PRIVATE")},
-	{name: "512 MiB of private memory, io_uring left on", than: "512 MiB of private memory", more: 10 * time.Millisecond, ring: true, script: memoryOf("PRIVATE")},
-	{name: "512 MiB of shared memory", than: "512 MiB of private memory", times: 1.2, script: memoryOf("SHARED")},
-	{name: "512 MiB of System V memory", than: "512 MiB of shared memory", times: 2, script: `
+	{name: "nothing", script: ``},
+	{name: "512 MiB of private memory", script: memoryOf("PRIVATE")},
+	{name: "512 MiB of private memory, io_uring left on", ring: true, script: memoryOf("PRIVATE")},
+	{name: "512 MiB of shared memory", script: memoryOf("SHARED")},
+	{name: "512 MiB of System V memory", script: `
 import ctypes
 c = ctypes.CDLL(None)
 c.shmat.restype = ctypes.c_void_p
 at = c.shmat(c.shmget(0, 512 << 20, 0o1600), None, 0)
 for i in range(512): ctypes.memmove(at + (i << 20), os.urandom(1 << 20), 1 << 20)`},
-	{name: "512 MiB in a memfd with a name", than: "512 MiB of shared memory", times: 1.2, script: `
+	{name: "512 MiB in a memfd with a name", script: `
 f = os.memfd_create('heap')
 os.truncate(f, 512 << 20)
 m = mmap.mmap(f, 512 << 20)
 for i in range(512): m[i << 20:(i + 1) << 20] = os.urandom(1 << 20)`},
-	{name: "300 MB in /dev/shm", than: "nothing", more: 10 * time.Millisecond, script: `
+	{name: "300 MB in /dev/shm", script: `
 f = open('/dev/shm/cache', 'wb')
 for i in range(300): f.write(os.urandom(1000000))
 f.flush()`},
-	{name: "400 MB of old output", than: "nothing", more: 10 * time.Millisecond, script: `
+	{name: "400 MB of old output", script: `
 for i in range(400): print(base64.b64encode(os.urandom(750000)).decode())`},
-	{name: "a 512 MiB file of which 100 blocks a second change", than: "nothing", more: 150 * time.Millisecond, volume: true, script: `
+	{name: "a 512 MiB file of which 100 blocks a second change", volume: true, script: `
 f = open('/data/table', 'w+b', buffering=0)
 for i in range(512): f.write(os.urandom(1 << 20))
 def work():
@@ -94,36 +92,15 @@ func (h holding) moves(b *testing.B, c *fixture.Cluster) (took []time.Duration) 
 	return took
 }
 
-// BenchmarkHoldings moves programs with data of each kind, in turn, and compares how long they stand still.
+// BenchmarkHoldings moves programs with data of each kind, in turn, and reports how long they stand still.
 func BenchmarkHoldings(b *testing.B) {
 	machine(b)
 	c := newHosts(b, "python")
-	took := map[string][]time.Duration{}
 	for b.Loop() {
 		for _, h := range holdings {
 			if chosen(h.name) {
-				took[h.name] = append(took[h.name], h.moves(b, c)...)
+				sample.Times(h.name, h.moves(b, c)...)
 			}
 		}
-	}
-	for _, h := range holdings {
-		if took[h.name] == nil {
-			continue
-		}
-		had := median(took[h.name])
-		if took[h.than] == nil {
-			b.Logf("%-52s %5.0f ms", h.name, had)
-			continue
-		}
-		than := median(took[h.than])
-		word, most := "reached", than+float64(h.more)/float64(time.Millisecond)
-		if h.times > 0 {
-			most = h.times * than
-		}
-		if had > most {
-			word = "missed"
-		}
-		b.Logf("%-52s %5.0f ms, to reach: %.0f, %s", h.name, had, most, word)
-		b.ReportMetric(had, "ms/"+strings.ReplaceAll(h.name, " ", "-"))
 	}
 }

@@ -24,7 +24,7 @@ import (
 // piece is what the bare loop takes at once: as much as a tracker hands over.
 const piece = 256 * vital.PageSize
 
-// bareLoop is how many bytes a second all processors together read of a process of the host, give a digest (GMAC, as docs/internals/transfer.md
+// bareLoop is how many bytes a second all processors together read of a process of the host, give a digest (GMAC, as package transfer
 // has it) a page, and compress with s2. A first round does this and more.
 func bareLoop(b *testing.B, h *host.Host, pid int) float64 {
 	b.Helper()

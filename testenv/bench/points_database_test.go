@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -48,12 +49,13 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 		var points pointsSeen
 		takes, keeps := processorShare(b, c.Workers[0]), processorShare(b, c.Workers[1])
 		protected := g.transactions(b, db, func() { points.add(g.Workload(b, db.Name)) })
-		b.Logf("%.0f transactions a second without points, %.0f with: %.1f %% fewer, to reach: 10",
-			alone, protected, 100*(1-protected/alone))
-		b.Logf("a point every %.0f ms, a pause of %.0f ms; of this machine's processors taking them needs %.0f %%, keeping %.0f %%",
-			median(points.apart), median(points.pauses), takes(), keeps())
-		b.ReportMetric(100*(1-protected/alone), "%fewer")
-		b.ReportMetric(median(points.pauses), "ms/point")
+		sample.Print("without points", "transactions/s", alone)
+		sample.Print("with points", "transactions/s", protected)
+		sample.Print("lost", "%", 100*(1-protected/alone))
+		sample.Times("interval", points.apart...)
+		sample.Times("pause", points.pauses...)
+		sample.Print("CPUs for taking", "%", takes())
+		sample.Print("CPUs for storing", "%", keeps())
 		if !*databaseDies {
 			continue
 		}
@@ -67,12 +69,14 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.Logf("%s from the word that the host is dead to the first answer; all %d transactions before the point are whole",
-			back.Round(time.Millisecond), told)
-		copies := g.copies(b, db)
-		b.Logf("cp -a of its %s MiB of files takes %v; the recovery takes %.2f times the median, to reach: 1.3",
-			strings.Fields(hosttest.Run(b, c.Workers[1].Host, "du", "-sm", db.Dir))[0], copies, back.Seconds()*1000/median(copies))
-		b.ReportMetric(back.Seconds()*1000/median(copies), "recovery/cp")
+		sample.Times("recovery", back)
+		sample.Print("transactions found whole", "", told)
+		sample.Times("cp", g.copies(b, db)...)
+		size, err := strconv.Atoi(strings.Fields(hosttest.Run(b, c.Workers[1].Host, "du", "-sm", db.Dir))[0])
+		if err != nil {
+			b.Fatal(err)
+		}
+		sample.Print("files", "MiB", size)
 	}
 }
 

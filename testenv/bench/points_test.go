@@ -12,6 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/testenv/bench/report"
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -53,18 +54,16 @@ func BenchmarkPoints(b *testing.B) {
 		g.settle(b, c.Workers[0])
 		var points pointsSeen
 		protected, gaps := g.watch(b, l, func() { points.add(g.Workload(b, "redis")) })
-		pauses := points.pauses
 		back := g.dies(b, "redis", l.end, g.pingRedis)
-		moved := float64(m.Blackout) / float64(time.Millisecond)
-		b.Logf("a point every %.0f ms: a pause of %.0f ms, to reach: %.0f (an eighth of a migration's, %.0f ms); longest gap of a second %.0f ms, by hand %.0f",
-			median(points.apart), median(pauses), moved/8, moved, median(gaps), median(byHand))
-		b.Logf("%.0f writes a second without points, %.0f with: %.1f %% lost, to reach: 5", alone, protected, 100*(1-protected/alone))
-		b.Logf("%s from the word that the host is dead to the first answer, to reach: %.0f ms", back.Round(time.Millisecond), 2*moved)
-		b.ReportMetric(median(pauses), "ms/point")
-		b.ReportMetric(moved, "ms/migration")
-		b.ReportMetric(median(gaps), "ms/gap")
-		b.ReportMetric(median(byHand), "ms/gap-by-hand")
-		b.ReportMetric(float64(back.Milliseconds()), "ms/recovery")
+		sample.Print("without points", "writes/s", alone)
+		sample.Print("with points", "writes/s", protected)
+		sample.Print("lost", "%", 100*(1-protected/alone))
+		sample.Times("interval", points.apart...)
+		sample.Times("pause", points.pauses...)
+		sample.Times("move", m.Blackout)
+		sample.Times("wait", gaps...)
+		sample.Times("wait, by hand", byHand...)
+		sample.Times("recovery", back)
 	}
 }
 

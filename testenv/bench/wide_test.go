@@ -13,6 +13,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -64,7 +65,9 @@ func BenchmarkWideTrees(b *testing.B) {
 					m.Progress.Round, m.Downtime.Predicted.Round(time.Millisecond), plain[i].Round(time.Millisecond), phases(m))
 			}
 			c.Do(b, "rm", "--force", "wide")
-			b.Logf("%s: drover %.0f ms, predicted %.0f ms; plain CRIU %.0f ms", tree.name, median(ours), median(predicted), median(plain))
+			sample.Times(tree.name, ours...)
+			sample.Times(tree.name+", plain CRIU", plain...)
+			sample.Times(tree.name+", predicted", predicted...)
 			b.ReportMetric(median(ours)/median(plain), "×CRIU/"+tree.name)
 		}
 	}
@@ -93,7 +96,7 @@ func BenchmarkWideDatabase(b *testing.B) {
 	machine(b)
 	c := newHosts(b)
 	if chosen("plain") {
-		b.Logf("light: plain CRIU %s", plainDatabase(b, c.Workers[0].Host).Round(time.Millisecond))
+		sample.Times("light, plain CRIU", plainDatabase(b, c.Workers[0].Host))
 	}
 	db, at := startWideDatabase(b, c), 0
 	for b.Loop() {
@@ -162,6 +165,9 @@ func moveDatabase(b *testing.B, name string, db *pgload.Server, work *pgload.Wor
 	frozen := began.Add(time.Duration(float64(run.Phases[string(migration.Frozen)]) * float64(time.Millisecond)))
 	keeps := 100 * work.Rate(began, frozen) / work.Rate(began.Add(-usual), began)
 	progress("%s: predicted %s; %s\n%s", name, m.Downtime.Predicted, phases(m), roundsOf(m))
-	b.Logf("%s: pause %s, longest transaction %s, whole move %.1f s; keeps %.0f %% of its transactions while it is copied",
-		name, m.Blackout.Round(time.Millisecond), seen.Longest.Round(time.Millisecond), float64(run.Total)/1000, keeps)
+	sample.Times(name, m.Blackout)
+	sample.Times(name+", predicted", m.Downtime.Predicted)
+	sample.Times(name+", longest transaction", seen.Longest)
+	sample.Times(name+", whole move", run.Total.Duration())
+	sample.Print(name+", kept while copied", "%", keeps)
 }

@@ -12,6 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/testenv/bench/sample"
 	"drover/testenv/internal/fixture"
 )
 
@@ -37,7 +38,9 @@ func kept(b *testing.B, c *fixture.Cluster, processes int, policy migration.Poli
 	fixture.Await(b, c, "all processes work", fixture.LogsOf("lookups", 0), func(said string) bool {
 		return batches(said, time.Unix(0, 0), time.Now()).processes == processes
 	})
+	name := fmt.Sprintf("all CPUs busy, %s: ", policy)
 	if processes < runtime.NumCPU() {
+		name = fmt.Sprintf("a CPU free, %s: ", policy)
 		progress("%d busy processes keep %.0f %% beside a plain copy of memory on the free CPU", processes,
 			100*besideACopy(func() string { return c.Logs(b, "lookups", 0) }))
 	}
@@ -59,13 +62,16 @@ func kept(b *testing.B, c *fixture.Cluster, processes int, policy migration.Poli
 		}
 		log := c.Logs(b, "lookups", 0)
 		usual := batches(log, alone, begun)
-		share := func(from, to time.Time) string {
+		share := func(while string, from, to time.Time) {
 			w := batches(log, from, to)
-			return fmt.Sprintf("%.0f %% (%.0f %% of their CPU time) for %.1f s", 100*w.rate/usual.rate, 100*w.cpus/usual.cpus, to.Sub(from).Seconds())
+			sample.Print(name+"kept "+while, "%", 100*w.rate/usual.rate)
+			sample.Print(name+"CPU time "+while, "%", 100*w.cpus/usual.cpus)
+			sample.Times(name+"time "+while, to.Sub(from))
 		}
-		progress("%d busy processes, %s: keep %s while copied, %s while filled in; stood still for %s, predicted %s",
-			processes, policy, share(at[migration.Copying], at[migration.Frozen]), share(at[migration.Released], filled),
-			m.Blackout.Round(time.Millisecond), m.Downtime.Predicted.Round(time.Millisecond))
+		share("while copied", at[migration.Copying], at[migration.Frozen])
+		share("while filled", at[migration.Released], filled)
+		sample.Times(name+"pause", m.Blackout)
+		sample.Times(name+"predicted", m.Downtime.Predicted)
 	}
 	c.Do(b, "rm", "--force", "lookups")
 }

@@ -13,6 +13,7 @@ import (
 
 	"drover/internal/linux/image"
 	"drover/internal/linux/mmwatch"
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -67,10 +68,10 @@ func BenchmarkHookedFaultsEmulated(b *testing.B) {
 		}
 		return float64(time.Since(began)) / pages
 	}
-	b.ReportMetric(perFault(), "ns/plain-fault")
+	sample.Print("plain", "instructions", perFault())
 	fixture.Check(b, mmwatch.Probe()) // the programs stay
 	runtime.GC()
-	b.ReportMetric(perFault(), "ns/hooked-fault")
+	sample.Print("hooked", "instructions", perFault())
 }
 
 func comparePauses(b *testing.B) {
@@ -110,8 +111,9 @@ func pausesOf(b *testing.B, c *fixture.Cluster, memory string) (move, point time
 		b.Errorf("its last words are %s", said)
 	}
 	c.Do(b, "rm", name, "--force")
+	sample.Times(runtime.GOARCH+", move, "+memory, moves...)
+	sample.Times(runtime.GOARCH+", point, "+memory, points...)
 	slices.Sort(moves)
 	slices.Sort(points)
-	b.Logf("%s: moves pause for %v, points for %v", memory, moves, points)
 	return moves[len(moves)/2], points[len(points)/2]
 }

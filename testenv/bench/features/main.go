@@ -1,114 +1,107 @@
-// Command features writes the figures of each feature. It fills page.md, which has the methods, with what the benchmarks
-// named there report. Their output is kept by commit, so an interrupted run continues, and the page can be written again.
+// Command features runs the commands in docs/benchmarks/features.json, stores their figures there, and rewrites the page
+// after each. It skips what was measured at this commit, so an interrupted run continues. Run it in the repository's root.
 package main
 
 import (
-	"crypto/sha256"
-	_ "embed"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
-	"text/template"
 	"time"
 
 	"drover/internal/errs"
-	"drover/testenv/rootfs"
+	"drover/testenv/bench/report"
+	"drover/testenv/bench/sample"
 )
 
-//go:embed page.md
-var pageText string
-
 func main() {
-	to := flag.String("to", "features.md", "the page to write")
-	earlier := flag.String("commit", "", "measure nothing, and write the page from the run of this commit")
+	dir := flag.String("dir", "docs/benchmarks", "the folder to update")
+	only := flag.String("only", "", "the measurements to make, even if they are of this commit, as docker,pods")
 	flag.Parse()
-	if err := write(*to, *earlier); err != nil {
+	origin, err := here()
+	if err == nil {
+		err = update(*dir, strings.FieldsFunc(*only, func(r rune) bool { return r == ',' }), origin)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "features:", err)
 		os.Exit(1)
 	}
 }
 
-// run is the measurements of one commit.
-type run struct {
-	Commit   string
-	dir      string
-	finished bool // nothing more may be measured
-	failures []error
+// here describes this commit and this machine.
+func here() (report.Origin, error) {
+	changes, err := exec.Command("git", "status", "--porcelain", "--untracked-files=no", "--", ":!docs/benchmarks").Output()
+	if err != nil || len(changes) > 0 {
+		return report.Origin{}, errs.New(errs.Conflict, "figures are those of a commit: commit or undo your changes first")
+	}
+	out, err := exec.Command("sh", "-ec", `git rev-parse --short=8 HEAD
+echo "$(nproc) ×$(grep -m1 'model name' /proc/cpuinfo | cut -d: -f2), Linux $(uname -r)"
+echo "$(date -u +%F), $(free -g | awk '/Mem/ {print $2}') GiB of memory, $(go env GOVERSION), load $(cut -d' ' -f1 /proc/loadavg)"`).Output()
+	if err != nil {
+		return report.Origin{}, errs.Wrap(err, "describe this machine")
+	}
+	lines := strings.Split(string(out), "\n")
+	return report.Origin{Commit: lines[0], Machine: lines[1], Details: lines[2]}, nil
 }
 
-func write(to, earlier string) error {
-	r := &run{Commit: earlier, finished: earlier != ""}
-	if !r.finished {
-		out, err := exec.Command("git", "describe", "--always", "--dirty", "--exclude", "*").Output()
-		if r.Commit = strings.TrimSpace(string(out)); err != nil || strings.HasSuffix(r.Commit, "-dirty") {
-			return errs.New(errs.Conflict, "figures are those of a commit: commit or undo your changes first")
+// update makes the named measurements, or all that are due. One that fails keeps its old figures, and the others go on.
+func update(dir string, names []string, origin report.Origin) error {
+	r, err := report.Read(dir)
+	if err != nil {
+		return err
+	}
+	var known, due []string
+	for _, m := range r.Features {
+		if m.Once {
+			continue
+		}
+		if known = append(known, m.Name); m.Commit != origin.Commit || m.Machine != origin.Machine {
+			due = append(due, m.Name)
 		}
 	}
-	bed, err := rootfs.Testbed()
-	if err != nil {
-		return err
+	if known == nil {
+		return errs.New(errs.NotFound, "%s has no measurements: copy docs/benchmarks/features.json there", dir)
 	}
-	r.dir = filepath.Join(bed, "figures", r.Commit)
-	if err := os.MkdirAll(r.dir, 0o755); err != nil {
-		return err
+	if len(names) == 0 {
+		names = due
 	}
-	page, err := template.New("").Parse(pageText)
-	if err != nil {
-		return err
-	}
-	var text strings.Builder
-	if err := errors.Join(page.Execute(&text, r), errors.Join(r.failures...)); err != nil {
-		return err
-	}
-	return os.WriteFile(to, []byte(text.String()), 0o644) //nolint:gosec // a page of the manual
-}
-
-// Machine describes where and when the run began.
-func (r *run) Machine() string {
-	return strings.TrimSpace(r.output(`echo "$(date -u +%F), $(nproc) ×$(grep -m1 'model name' /proc/cpuinfo | cut -d: -f2)` +
-		`, $(free -g | awk '/Mem/ {print $2}') GiB of memory, Linux $(uname -r), $(go env GOVERSION)"`))
-}
-
-// Lines runs go test, and returns the command and the lines of its output that match a pattern.
-func (r *run) Lines(args, pattern string) (string, error) { return r.show(args, pattern, lines) }
-
-// Metrics runs go test, and returns the command and those results of its benchmarks that match a pattern.
-func (r *run) Metrics(args, pattern string) (string, error) { return r.show(args, pattern, metrics) }
-
-func (r *run) show(args, pattern string, pick func(output string, keep *regexp.Regexp) string) (string, error) {
-	keep, err := regexp.Compile(pattern)
-	if err != nil {
-		return "", err
-	}
-	command := "go test " + args
-	output := r.output("go test -count 1 -timeout 60m -v " + args)
-	figures := pick(output, keep)
-	if figures == "" && output != "" {
-		r.failures = append(r.failures, errs.New(errs.Failed, "%s: its output has no figures", command))
-	}
-	return "    " + command + "\n\n" + figures, nil
-}
-
-// output returns what a command has printed in this run. A failure is noted, so that the other commands get their turn.
-func (r *run) output(command string) string {
-	file := filepath.Join(r.dir, fmt.Sprintf("%.6x", sha256.Sum256([]byte(command))))
-	out, err := os.ReadFile(file)
-	if err != nil && !r.finished {
-		fmt.Println(time.Now().Format(time.TimeOnly), command)
-		if out, err = exec.Command("sh", "-c", command).CombinedOutput(); err != nil {
-			file += ".failed"
-			err = errs.New(errs.Failed, "%w; its output is in %s", err, file)
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return errs.New(errs.NotFound, "%q cannot be measured: choose among %s", name, strings.Join(known, ", "))
 		}
-		err = errors.Join(err, os.WriteFile(file, out, 0o600))
 	}
+	var failures error
+	for i, m := range r.Features {
+		if !slices.Contains(names, m.Name) {
+			continue
+		}
+		fmt.Printf("%s %s: %s\n", time.Now().Format(time.TimeOnly), m.Name, m.Command)
+		figures, err := measure(m.Command)
+		if err != nil {
+			failures = errors.Join(failures, errs.Wrap(err, "measure %s", m.Name))
+			continue
+		}
+		r.Features[i].Origin, r.Features[i].Figures = origin, figures
+		if err := report.Write(dir, r); err != nil {
+			return errors.Join(failures, err)
+		}
+	}
+	return failures
+}
+
+// measure runs a command and returns its figures. It shows the output only if the command fails.
+func measure(command string) ([]sample.Figure, error) {
+	out, err := exec.Command("sh", "-c", strings.Replace(command, "go test ", "go test -count 1 -timeout 60m -v ", 1)).CombinedOutput()
 	if err != nil {
-		r.failures = append(r.failures, errs.Wrap(err, "%s", command))
-		return ""
+		fmt.Fprint(os.Stderr, string(out))
+		return nil, err
 	}
-	return string(out)
+	figures, err := sample.Parse(string(out))
+	if err == nil && figures == nil {
+		err = errs.New(errs.Failed, "its output has no figures")
+	}
+	return figures, err
 }

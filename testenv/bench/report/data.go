@@ -11,6 +11,8 @@ type Report struct {
 	Data
 	// Emulated is the comparison in a virtual machine whose kernel has soft-dirty; nil if there is none.
 	Emulated *Data
+	// Features holds all other measurements.
+	Features []Measurement
 }
 
 // Data is one comparison: where it was made, how, and every single move.
@@ -19,7 +21,7 @@ type Data struct {
 	Command string    `json:"command"` // repeats it; several lines if it was made in parts
 	Date    time.Time `json:"date"`    // when it began
 	Took    Millis    `json:"took_ms"` // all of it
-	// Best is the method that is compared with the goals. It is drover's default unless another was requested.
+	// Best is the method that is compared with the targets. It is drover's default unless another was requested.
 	Best string `json:"best"`
 	// LeftOut says, in a sentence each, what was not measured and why.
 	LeftOut []string `json:"left_out,omitempty"`

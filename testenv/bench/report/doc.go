@@ -1,7 +1,10 @@
-// Package report renders the results of package bench for docs/benchmarks: raw JSON, tables, plots and a comparison
-// with the goals.
+// Package report writes docs/benchmarks: the results as JSON, and one page with tables and plots.
 //
-// Rendering depends only on Report, so the same data always gives the same pages. Start with Report and Write.
+// The page depends only on the JSON and on page.md, which has its text, rows and targets. `go generate` rewrites it
+// without measuring. Start with Report and Write.
+//
+// To add a figure, print it with package sample, give its command and method an entry in features.json, run
+// `make bench-features ONLY=NAME`, and add a row to page.md.
 package report
 
 //go:generate go test -run TestTheCommittedReport . -update

@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"math"
 	"strings"
 )
 
@@ -14,10 +13,7 @@ func Moves(runs []Run) string {
 		fmt.Fprintf(&b, "%s, %s, %s, %s, %s: %s moves\n", s.Program, s.sizeText(), s.loadText(), s.Link, s.method, s.movesText())
 		s.tell(&b, "blackout", blackout, millisText)
 		s.tell(&b, "client gap", gap, millisText)
-		s.tell(&b, "prediction off by", func(r Run) (float64, bool) {
-			part, ok := r.PredictionError()
-			return math.Abs(part), ok
-		}, percentText)
+		s.tell(&b, "prediction off by", predictionError, percentText)
 		s.tell(&b, "slow-down while filled in", Run.SlowDownFilling, percentText)
 	}
 	return b.String()

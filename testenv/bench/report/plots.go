@@ -24,12 +24,12 @@ func pictures(d Data) []picture {
 	}
 	var out []picture
 	for _, p := range []picture{
-		{"blackout-memory.svg", "Blackout against memory, redis over " + TenGigabit, draw(find(all, redis), size, bySize, blackout)},
+		{"blackout-memory.svg", "Pause against memory, redis over " + TenGigabit, draw(find(all, redis), size, bySize, blackout)},
 		{"wire-memory.svg", "Bytes on the wire against memory, redis over " + TenGigabit, draw(find(all, redis), size, bySize, wire)},
-		{"blackout-dirtier.svg", "Blackout against the part of memory that is rewritten a second, dirtier", draw(find(all, dirtier), load, byLoad, blackout)},
+		{"blackout-dirtier.svg", "Pause against the part of memory that is rewritten a second, dirtier", draw(find(all, dirtier), load, byLoad, blackout)},
 	} {
 		p.title, p.across, p.xText = p.says, "memory", bytesText
-		p.up, p.yText = "blackout, ms", figure
+		p.up, p.yText = "pause, ms", figure
 		switch p.file {
 		case "wire-memory.svg":
 			p.up, p.yText = "bytes", bytesOfDecade
@@ -77,4 +77,26 @@ func draw(all []series, name func(series) string, x func(series) float64, y func
 	slices.Sort(p.xs)
 	p.xs = slices.Compact(p.xs)
 	return p
+}
+
+// emulatedPictures are the plots of the comparison in a virtual machine.
+func emulatedPictures(d Data) []picture {
+	const load = 10 // per cent a second
+	p := picture{file: "blackout-memory-vm.svg", says: fmt.Sprintf("Pause against memory, dirtier with %d %% of it rewritten a second, emulated", load)}
+	p.plot = draw(find(grouped(d.Runs), func(s series) bool { return s.Program == "dirtier" && s.Load == load }),
+		func(s series) string { return s.method }, func(s series) float64 { return float64(s.Size) }, blackout)
+	p.title, p.across, p.xText = p.says, "memory", bytesText
+	p.up, p.yText = "pause, ms (emulated)", figure
+	if len(p.lines) == 0 {
+		return nil
+	}
+	return []picture{p}
+}
+
+// pictures returns the plots of both comparisons.
+func (r Report) pictures() []picture {
+	if r.Emulated == nil {
+		return pictures(r.Data)
+	}
+	return append(pictures(r.Data), emulatedPictures(*r.Emulated)...)
 }

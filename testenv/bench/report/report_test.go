@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"drover/testenv/bench/sample"
 )
 
 var update = flag.Bool("update", false, "make the committed report anew of its data")
@@ -32,69 +34,65 @@ func redis(size int64, load float64, link string) Case {
 	return Case{Program: "redis", Size: size, Load: load, Link: link}
 }
 
-// verdicts are the goals of the data that are measured, by the beginning of what they are about.
-func verdicts(d Data) map[string]string {
-	d.Best = ours
-	out := map[string]string{}
-	for _, g := range goals(d) {
-		if g.verdict != notMeasured {
-			out[g.what] = g.verdict + ": " + g.got
+func TestFiguresAreDerivedFromTheRuns(t *testing.T) {
+	const gib = 1 << 30
+	big, idle := redis(gib, 10_000, TenGigabit), redis(gib, 0, TenGigabit)
+	const pause = "redis, 1 GiB, 10000 writes/s, 10 Gbit/s: pause"
+	withRounds := func(c Case, rounds ...Round) []Run { return []Run{{Case: c, Method: ours, Rounds: rounds}} }
+	for _, c := range []struct {
+		name, want string
+		runs       []Run
+	}{
+		{pause, "", nil},
+		{pause, "", moves(big, "drover hash", 50)},
+		{pause, "120 ms", moves(big, ours, 100, 120, 300)},
+		{pause + ", by hand", "7.5 s", moves(big, Baseline, 7500)},
+		{JVM + ", 10 Gbit/s: pause, post-copy", "fails", []Run{{Case: Case{Program: JVM, Link: TenGigabit}, Method: PostCopy, Failed: "lost"}}},
+		{"growth", "30 ms", slices.Concat(moves(idle, ours, 50), moves(redis(3*gib, 0, TenGigabit), ours, 110))},
+		{"prediction's error", "50 %", []Run{{Case: big, Method: ours, Blackout: 50, Predicted: 100}}},
+		{"prediction's factor", "2", []Run{{Case: big, Method: ours, Blackout: 50, Predicted: 100}}},
+		{"first round's bytes", "150 %", append(withRounds(idle, Round{Pages: 10, Wire: 300}), Run{Case: idle, Method: Baseline, Wire: 200})},
+		{"later rounds", "50 %", withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Pages: 10, Wire: 40}, Round{Final: true, Pages: 10, Wire: 60})},
+		{"later rounds", "", withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Final: true})},
+		{"later rounds", "", withRounds(big, Round{Final: true, Pages: 100, Wire: 1000})},
+		{"use of " + Gigabit, "50 %", withRounds(redis(gib, 0, Gigabit), Round{Pages: 100, Wire: 62_500_000, Took: 1000})},
+		{"repeated pages", "0.78 %", withRounds(Case{Program: Repeated, Size: gib}, Round{Pages: 1 << 18, Wire: gib / 128})},
+		{"first round's rate", "50 %", withRounds(redis(gib, 5_000, Unlimited), Round{Pages: 1 << 18, Took: 2000})},
+		{Busy + ", unlimited: lost while copied", "25 %", []Run{{Case: Case{Program: Busy, Link: Unlimited}, Method: ours, OpsBefore: 100, OpsDuring: 75}}},
+		{"worker's memory", "180 MiB", []Run{{Case: big, Method: ours, Memory: 200 << 20}}},
+		{"resent", "65 MiB", append(moves(redis(gib, 0, Gigabit), ours, 100), Run{Case: redis(gib, 0, GigabitCut), Method: ours, Wire: 66 << 20})},
+	} {
+		d := Data{Best: ours, Runs: c.runs, Loop: gib, Links: []Link{{Name: Gigabit, Rate: 1e9, Carried: 1e9}}}
+		if got := medianText(measurements{"m": d.measurement()}.figure("m/" + c.name)); got != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
-	return out
 }
 
-func TestNothingIsJudgedThatWasNotMeasured(t *testing.T) {
-	if got := verdicts(Data{}); len(got) > 0 {
-		t.Errorf("without data: %v", got)
-	}
-	other := Data{Runs: moves(redis(1<<30, 10_000, TenGigabit), "drover hash", 50)}
-	if got := verdicts(other); len(got) > 0 {
-		t.Errorf("by another method's moves: %v", got)
-	}
-}
+func TestATableMarksMissesAndOmitsEmptyColumns(t *testing.T) {
+	all := measurements{"m": {Command: "go test", Origin: Origin{Commit: "abc", Machine: "a laptop"}, Figures: []sample.Figure{
+		sample.Of("pause", "ms", 90, 100, 1200), sample.Of("pause, slow", "ms", 2000), sample.Of("pause, fast", "ms", 200), sample.Of("kept", "%", 80),
+	}}}
+	got := all.table("fast,slow,absent",
+		peerOver.set(2, row{label: "a", figure: "m/pause"}),
+		peerTimes.set(0.4, row{label: "b", figure: "m/pause", reason: "why"}),
+		atMost.set(100, row{label: "c", figure: "m/pause", byWorst: true}),
+		atLeast.set(90, row{label: "d", figure: "m/kept"}),
+		peerPlus.set(5, row{label: "e", figure: "m/kept"}),
+		row{label: "f", figure: "m/absent"})
+	const want = `| case | median | range | fast | slow | target |
+|---|---|---|---|---|---|
+| a | 100 ms | 90–1,200 ms | 200 ms | 2 s | ≤ peer ÷ 2 |
+| b | 100 ms | 90–1,200 ms | 200 ms | 2 s | ≤ peer × 0.4, [**missed**](#why) |
+| c | 100 ms | 90–1,200 ms | 200 ms | 2 s | worst ≤ 100 ms, **missed**, unexplained |
+| d | 80 % | one run | | | ≥ 90 %, **missed**, unexplained |
+| e | 80 % | one run | | | ≤ peer + 5 %, not measured |
+| f | not measured | | | | |
 
-func TestGoalsAreJudgedByTheirBounds(t *testing.T) {
-	const gib = 1 << 30
-	big := redis(gib, 10_000, TenGigabit)
-	headline := "blackout, 1 GiB redis, 10,000 writes/s, 10 Gbit/s"
-	gigabit := redis(gib, 5_000, Gigabit)
-	withRounds := func(c Case, rounds ...Round) Run {
-		return Run{Case: c, Method: ours, Blackout: 100, Predicted: 100, Rounds: rounds}
-	}
-	for name, c := range map[string]struct {
-		runs  []Run
-		about string
-		want  string
-	}{
-		"median within":       {moves(big, ours, 100, 120, 300), headline + ": median", "reached: 120 ms"},
-		"median above":        {moves(big, ours, 100, 121, 130), headline + ": median", "missed: 121 ms"},
-		"worst above":         {moves(big, ours, 100, 110, 251), headline + ": worst", "missed: 251 ms of 3"},
-		"75 times":            {append(moves(big, ours, 100), moves(big, Baseline, 7500)...), headline + ": times shorter than the baseline's", "reached: 75"},
-		"post-copy":           {append(moves(big, ours, 100), moves(big, PostCopy, 400)...), headline + ": times shorter than post-copy's", "missed: 4"},
-		"not 75 times":        {append(moves(big, ours, 100), moves(big, Baseline, 2900)...), headline + ": times shorter than the baseline's", "missed: 29"},
-		"flat":                {slices.Concat(moves(redis(64<<20, 0, TenGigabit), ours, 50), moves(redis(64<<20+gib, 0, TenGigabit), ours, 110), moves(redis(64<<20, 0, TenGigabit), Baseline, 500), moves(redis(64<<20+gib, 0, TenGigabit), Baseline, 6500)), "growth of the blackout with private memory, against the baseline's", "missed: 1 : 100; 60 ms a GiB, from 64 MiB to 1.06 GiB"},
-		"prediction":          {[]Run{{Case: big, Method: ours, Blackout: 150, Predicted: 100}}, "predicted against measured blackout", "missed: off by 50 %, at worst 1.5 times"},
-		"first round dearer":  {append([]Run{withRounds(redis(gib, 0, TenGigabit), Round{Pages: 10, Wire: 300})}, Run{Case: redis(gib, 0, TenGigabit), Method: Baseline, Wire: 200}), "bytes on the wire, first round of a redis or a Python heap at rest", "missed: 150 % of them"},
-		"later rounds":        {[]Run{withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Pages: 10, Wire: 40}, Round{Final: true, Pages: 10, Wire: 60})}, "bytes of a page in later rounds, redis that is written to", "reached: 50 %"},
-		"no later pages":      {[]Run{withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Final: true})}, "bytes of a page in later rounds, redis that is written to", ""},
-		"only the final pass": {[]Run{withRounds(big, Round{Final: true, Pages: 100, Wire: 1000})}, "bytes of a page in later rounds, redis that is written to", ""},
-		"link half used":      {[]Run{withRounds(redis(gib, 0, Gigabit), Round{Pages: 100, Wire: 62_500_000, Took: 1000})}, "first round of a 1 GiB redis over 1 Gbit/s, 1 ms, in compressed bytes", "missed: 50 %"},
-		"repeated pages":      {[]Run{withRounds(Case{Program: Repeated, Size: gib, Link: TenGigabit}, Round{Pages: 1 << 18, Wire: gib / 128})}, "bytes on the wire of zero and repeated pages", "reached: 0.78 %, the interpreter that holds them included"},
-		"first round's rate":  {[]Run{withRounds(redis(gib, 5_000, Unlimited), Round{Pages: 1 << 18, Took: 2000})}, "rate of the first round of a redis, unlimited link", "reached: 50 % of 1 GiB/s"},
-		"slow-down":           {[]Run{{Case: Case{Program: Busy, Size: gib, Link: TenGigabit}, Method: ours, OpsBefore: 100, OpsDuring: 75}}, "slow-down of the program while it is copied", "missed: 25 %"},
-		"memory":              {[]Run{{Case: big, Method: ours, Memory: 200 << 20}}, "memory of the source's worker, above the tree's", "missed: 200 MiB, for a tree of 1 GiB"},
-		"cut link": {
-			append(moves(gigabit, ours, 100), Run{Case: redis(gib, 5_000, GigabitCut), Method: ours, Wire: 66 << 20}),
-			"link cut for 5 s in the first round", "missed: finished, 65 MiB more than without",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			d := Data{Runs: c.runs, Loop: gib, Links: []Link{{Name: Gigabit, Rate: 1e9, Carried: 1e9}}}
-			if got := verdicts(d)[c.about]; got != c.want {
-				t.Errorf("%s: %q, want %q", c.about, got, c.want)
-			}
-		})
+    # commit abc on a laptop
+    make bench-features ONLY=m`
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
 	}
 }
 
@@ -106,7 +104,7 @@ func TestAFailedMoveIsToldAndCountsForNothing(t *testing.T) {
 		t.Errorf("grouped: %+v", all)
 	}
 	text := page(Report{Data: Data{Runs: runs, Best: ours}})
-	for _, want := range []string{"- redis, 1 GiB, 10000 writes/s, 10 Gbit/s, drover wp: the link broke\n", "| 1, 1 failed |"} {
+	for _, want := range []string{"redis, 1 GiB, 10000 writes/s, 10 Gbit/s, drover wp: the link broke\n", "| 100 ms, or fails |"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q:\n%s", want, text)
 		}
@@ -117,19 +115,15 @@ func TestThePageTellsOfTheMachinesOwnKernelAndOfTheEmulatedOne(t *testing.T) {
 	c := Case{Program: "dirtier", Size: 64 << 20, Load: 10, Link: Unlimited}
 	here := Data{Command: "make bench-report", Best: ours, Runs: append(moves(c, ours, 100), moves(c, Baseline, 500)...)}
 	there := Data{Command: "make bench-report-vm", Best: ours, Runs: append(append(moves(c, ours, 1000), moves(c, Phaul, 3000, 5000)...), moves(c, PreDumps, 500)...)}
-	there.Runs[3].Rounds = []Round{{Pages: 100}, {Pages: 10}}
 	text := page(Report{Data: here, Emulated: &there})
 	for _, want := range []string{
-		"    make bench-report\n", `| 64 MiB | 10 % of it a second | criu \| tar \| zstd -1 \| ssh \| criu | 1 | 500 ms | 510 ms |`,
-		"    make bench-report-vm\n", "| drover wp | 1 | **1**: 1000 ms | **1**: 1010 ms |",
-		"| go-criu's phaul over ssh | 2 | **4**: 4000 ms (3000 ms–5000 ms) |", `| criu pre-dump \| tar \| zstd -1 \| ssh \| criu | 1 | **0.50**: 500 ms |`,
-		"| 2 | – |\n", "In bold: how many times drover wp's",
+		"    make bench-report\n", "    make bench-report-vm\n", "| dirtier, 64 MiB | 1 s | one run | 500 ms | 4 s |\n",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q:\n%s", want, text)
 		}
 	}
-	if alone := page(Report{Data: here}); strings.Contains(alone, "emulated") {
+	if alone := page(Report{Data: here}); strings.Contains(alone, "phaul") {
 		t.Errorf("without a virtual machine's data the page tells of one:\n%s", alone)
 	}
 }
@@ -163,16 +157,15 @@ func TestSpreads(t *testing.T) {
 	for _, c := range []struct {
 		figures []float64
 		want    spread
-		text    string
 	}{
-		{nil, spread{}, "–"},
-		{[]float64{7}, spread{1, 7, 7, 7}, "7"},
-		{[]float64{9, 1, 5}, spread{3, 5, 1, 9}, "5 (1–9)"},
-		{[]float64{4, 1, 2, 100}, spread{4, 3, 1, 100}, "3 (1–100)"},
+		{nil, spread{}},
+		{[]float64{7}, spread{1, 7, 7, 7}},
+		{[]float64{9, 1, 5}, spread{3, 5, 1, 9}},
+		{[]float64{4, 1, 2, 100}, spread{4, 3, 1, 100}},
 	} {
 		got := spreadOf(c.figures)
-		if got != c.want || got.text(figure) != c.text {
-			t.Errorf("%v: %+v, %q", c.figures, got, got.text(figure))
+		if got != c.want {
+			t.Errorf("%v: %+v", c.figures, got)
 		}
 	}
 }
@@ -181,7 +174,7 @@ func TestFiguresHaveThreeDigits(t *testing.T) {
 	for want, got := range map[string]string{
 		"0.12": figure(0.1234), "1.23": figure(1.234), "12.3": figure(12.34), "123": figure(123.4), "12345": figure(12345), "10.0": figure(9.999),
 		"-5.50": figure(-5.5), "3": figure(3), "1.50 GiB": bytesText(1.5 * (1 << 30)), "512 B": bytesText(512), "12 s": millisText(12_000),
-		"250 ms": millisText(250), "940 Mbit/s": bitsText(940e6), "4.20 Gbit/s": bitsText(4.2e9),
+		"250 ms": millisText(250), "57 µs": quantity(0.057, "ms"), "-766,600": number(-766600),
 	} {
 		if got != want {
 			t.Errorf("%q, want %q", got, want)
@@ -265,10 +258,15 @@ func TestTheCommittedReportIsMadeOfItsData(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	for line := range strings.Lines(page(d)) {
+		if strings.Contains(line, notMeasured) {
+			t.Errorf("the JSON lacks a figure that page.md names: %s", line)
+		}
+	}
 	for name, want := range Render(d) {
 		got, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil || string(got) != want {
-			t.Errorf("%s is not made of results.json (%v): `go generate ./testenv/bench/report` makes it anew", name, err)
+			t.Errorf("%s is not made of the JSON beside it (%v): `go generate ./testenv/bench/report` makes it anew", name, err)
 		}
 	}
 }

@@ -29,27 +29,36 @@ type series struct {
 	failed []string
 }
 
-// of sums up one property of the runs; runs without it do not count.
-func (s series) of(property func(Run) (float64, bool)) spread {
-	var f []float64
+// property reads a quantity from a run. ok is false if the run does not have it.
+type property func(Run) (value float64, ok bool)
+
+func percent(p property) property {
+	return func(r Run) (float64, bool) {
+		v, ok := p(r)
+		return 100 * v, ok
+	}
+}
+
+// values returns a property of the runs that have it.
+func (s series) values(p property) (all []float64) {
 	for _, r := range s.runs {
-		if v, ok := property(r); ok {
-			f = append(f, v)
+		if v, ok := p(r); ok {
+			all = append(all, v)
 		}
 	}
-	return spreadOf(f)
+	return all
 }
+
+func (s series) of(p property) spread { return spreadOf(s.values(p)) }
 
 func blackout(r Run) (float64, bool) { return float64(r.Blackout), true }
 func gap(r Run) (float64, bool)      { return float64(r.Gap), true }
 func total(r Run) (float64, bool)    { return float64(r.Total), true }
 func wire(r Run) (float64, bool)     { return float64(r.Wire), true }
-func memory(r Run) (float64, bool)   { return float64(r.Memory), true }
-func rounds(r Run) (float64, bool) {
-	return float64(r.Copying()), r.Method != Baseline && r.Method != PostCopy
-}
-func predicted(r Run) (float64, bool) {
-	return float64(r.Predicted), r.Predicted > 0
+
+func firstRound(r Run) (float64, bool) {
+	first, ok := r.FirstRound()
+	return float64(first.Took), ok && first.Took > 0
 }
 
 // grouped puts runs together that belong together, cases in order of program, link, load and size, methods as they came.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"time"
 )
 
 // bytesText is a number of bytes for people, in binary units.
@@ -42,14 +41,6 @@ func figure(f float64) string {
 	return strconv.FormatFloat(f, 'f', 2, 64)
 }
 
-// bitsText is a rate in bits a second for people.
-func bitsText(rate float64) string {
-	if rate >= 1e9 {
-		return figure(rate/1e9) + " Gbit/s"
-	}
-	return figure(rate/1e6) + " Mbit/s"
-}
-
 // sizeText says how much memory a case's program was told to hold.
 func (c Case) sizeText() string {
 	if c.Size == 0 {
@@ -76,18 +67,3 @@ func (s series) movesText() string {
 	}
 	return fmt.Sprintf("%d, %d failed", len(s.runs), len(s.failed))
 }
-
-// text says all of a spread: one figure alone, or the median with the least and the greatest.
-func (s spread) text(words func(float64) string) string {
-	if s.n == 0 {
-		return "–"
-	}
-	median, least, most := words(s.median), words(s.min), words(s.max)
-	if least == most {
-		return median
-	}
-	return fmt.Sprintf("%s (%s–%s)", median, least, most)
-}
-
-// text is a time of the order of minutes, to the second.
-func (m Millis) text() string { return m.Duration().Round(time.Second).String() }

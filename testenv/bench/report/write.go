@@ -1,12 +1,14 @@
 package report
 
 import (
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -14,6 +16,7 @@ import (
 const (
 	dataFile     = "results.json"
 	emulatedFile = "results-vm.json"
+	featuresFile = "features.json"
 	pageFile     = "README.md"
 )
 
@@ -23,10 +26,7 @@ func Write(dir string, r Report) error {
 		return fmt.Errorf("make the report's folder: %w", err)
 	}
 	files := Render(r)
-	for name, d := range map[string]*Data{dataFile: &r.Data, emulatedFile: r.Emulated} {
-		if d == nil {
-			continue
-		}
+	for name, d := range r.stored() {
 		raw, err := json.MarshalIndent(d, "", " ")
 		if err != nil {
 			return fmt.Errorf("encode the report's data: %w", err)
@@ -50,43 +50,45 @@ func Write(dir string, r Report) error {
 	return nil
 }
 
-// Read loads the report in dir, or returns an empty one if there is none.
-func Read(dir string) (r Report, err error) {
-	d, err := readData(filepath.Join(dir, dataFile))
-	if err != nil {
-		return r, err
+//go:embed method.txt
+var methodText string
+
+// stored returns the contents of the JSON files by name. A comparison begins with the meaning of its fields.
+func (r Report) stored() map[string]any {
+	type explained struct {
+		Method []string `json:"method"`
+		Data
 	}
-	if d != nil {
-		r.Data = *d
+	method := strings.Split(strings.TrimSpace(methodText), "\n")
+	files := map[string]any{dataFile: explained{method, r.Data}}
+	if r.Emulated != nil {
+		files[emulatedFile] = explained{method, *r.Emulated}
 	}
-	r.Emulated, err = readData(filepath.Join(dir, emulatedFile))
-	return r, err
+	if r.Features != nil {
+		files[featuresFile] = r.Features
+	}
+	return files
 }
 
-// readData is nil if there is no such file.
-func readData(file string) (*Data, error) {
-	raw, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+// Read loads the report in dir, or returns an empty one if there is none.
+func Read(dir string) (r Report, err error) {
+	for name, into := range map[string]any{dataFile: &r.Data, emulatedFile: &r.Emulated, featuresFile: &r.Features} {
+		file := filepath.Join(dir, name)
+		raw, err := os.ReadFile(file)
+		if err == nil {
+			err = json.Unmarshal(raw, into)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return Report{}, fmt.Errorf("read the report's data in %s: %w", file, err)
+		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read the report's data: %w", err)
-	}
-	d := new(Data)
-	if err := json.Unmarshal(raw, d); err != nil {
-		return nil, fmt.Errorf("read the report's data in %s: %w", file, err)
-	}
-	return d, nil
+	return r, nil
 }
 
 // Render makes the page and its pictures, by the names of their files.
 func Render(r Report) map[string]string {
 	files := map[string]string{pageFile: page(r)}
-	drawn := pictures(r.Data)
-	if r.Emulated != nil {
-		drawn = append(drawn, emulatedPictures(*r.Emulated)...)
-	}
-	for _, p := range drawn {
+	for _, p := range r.pictures() {
 		files[p.file] = p.svg()
 	}
 	return files

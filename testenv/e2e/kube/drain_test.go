@@ -11,13 +11,13 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"drover/internal/wait"
+	"drover/testenv/bench/sample"
 	"drover/testenv/host/hosttest"
 )
 
@@ -149,7 +149,7 @@ func BenchmarkPod(b *testing.B) {
 	s.sh(b, "drover run db --host alpha --address "+plain+"/24 -- redis-server --protected-mode no --save '' --enable-debug-command yes")
 	s.soon(b, "redis-cli -h "+plain+" ping")
 	s.sh(b, "redis-cli -h "+plain+fill+"; kubectl exec deployment/cache -- redis-cli"+fill)
-	pauses := map[string][]int64{}
+	var plainPauses, podPauses []time.Duration
 	for i := range moves {
 		m, err := s.Migrate(b.Context(), nil, "db", s.Workers[1-i%2].Name)
 		var pod struct {
@@ -158,13 +158,9 @@ func BenchmarkPod(b *testing.B) {
 		if err := errors.Join(err, json.Unmarshal([]byte(s.sh(b, "kubectl drover migrate --json "+s.pod(b, "cache").Name)), &pod)); err != nil {
 			b.Fatal(err)
 		}
-		pauses["`drover run`"], pauses["a pod"] = append(pauses["`drover run`"], m.Blackout.Milliseconds()), append(pauses["a pod"], pod.Pauses[0].Milliseconds())
+		plainPauses, podPauses = append(plainPauses, m.Blackout), append(podPauses, pod.Pauses[0])
 	}
 	s.sh(b, "kubectl exec deployment/cache -- redis-cli dbsize | grep -x 1000000")
-	var table strings.Builder
-	for what, all := range pauses {
-		slices.Sort(all)
-		fmt.Fprintf(&table, "| %s | %d (%d to %d) |\n", what, all[moves/2], all[0], all[moves-1])
-	}
-	fmt.Print("| a redis of 1 GiB as | pause in ms: median and range |\n|---|---|\n", table.String())
+	sample.Times("plain", plainPauses...)
+	sample.Times("pod", podPauses...)
 }

@@ -4,12 +4,11 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"drover/internal/wait"
+	"drover/testenv/bench/sample"
 	"drover/testenv/internal/fixture"
 )
 
@@ -54,8 +53,6 @@ func BenchmarkService(b *testing.B) {
 		fixture.Check(b, json.Unmarshal([]byte(said), &pod))
 		pauses, beyond = append(pauses, pod.Pauses[0].Milliseconds()), append(beyond, (<-failed-pod.Pauses[0]).Milliseconds())
 	}
-	slices.Sort(pauses)
-	slices.Sort(beyond)
-	fmt.Printf("| a small redis behind a Service | ms: median and range |\n|---|---|\n| pause | %d (%d to %d) |\n| errors beyond it | %d (%d to %d) |\n",
-		pauses[moves/2], pauses[0], pauses[moves-1], beyond[moves/2], beyond[0], beyond[moves-1])
+	sample.Print("pause", "ms", pauses...)
+	sample.Print("errors beyond the pause", "ms", beyond...)
 }

@@ -3,9 +3,11 @@ package networks
 import (
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -14,8 +16,8 @@ import (
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
-// gaps moves web back and forth, and reports by how much each client's longest wait exceeds the blackout: the median of
-// the moves, and the worst. settled returns when the network has followed a move.
+// gaps moves web back and forth, and reports by how much each client's longest wait exceeds the blackout.
+// settled returns when the network has followed a move.
 func (s *site) gaps(b *testing.B, at string, settled func(from string)) {
 	clients := map[string]*client{"request": s.requests(s.Client, at), "download": s.download(s.Client, at), "connect": s.newConnections(s.Client, at)}
 	beyond, lost, hosts := map[string][]float64{}, 0, []string{"alpha", "beta"}
@@ -33,11 +35,11 @@ func (s *site) gaps(b *testing.B, at string, settled func(from string)) {
 		lost, beyond["blackout"] = lost+missing(), append(beyond["blackout"], float64(m.Blackout.Microseconds())/1000)
 		slices.Reverse(hosts)
 	}
+	way := strings.TrimPrefix(b.Name(), "Benchmark") + ": "
 	for name, all := range beyond {
-		b.ReportMetric(median(all), name+"-ms")
-		b.ReportMetric(slices.Max(all), name+"-worst-ms")
+		sample.Print(way+name, "ms", all...)
 	}
-	b.ReportMetric(float64(lost), "datagrams-lost")
+	sample.Print(way+"datagrams lost", "", lost)
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -75,8 +77,9 @@ func BenchmarkTunnel(b *testing.B) {
 			measured[w.name+"-trip-µs"] = append(measured[w.name+"-trip-µs"], s.roundTrip(w.from, w.at))
 		}
 	}
-	for unit, all := range measured {
-		b.ReportMetric(median(all), unit)
+	for _, w := range ways {
+		sample.Print(w.name+"-Gbit/s", "Gbit/s", measured[w.name+"-Gbit/s"]...)
+		sample.Print(w.name+"-trip-µs", "µs", measured[w.name+"-trip-µs"]...)
 	}
 	b.ReportMetric(0, "ns/op")
 }

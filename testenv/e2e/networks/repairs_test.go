@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"drover/internal/model/reason"
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/internal/fixture"
@@ -247,7 +247,6 @@ func BenchmarkRepairs(b *testing.B) {
 			measure(r)
 		}
 	}
-	b.ReportMetric(slices.Max(gone), "unnoticed-worst-ms")
-	b.ReportMetric(median(gone), "unnoticed-ms")
+	sample.Print("Repairs: unnoticed", "ms", gone...)
 	b.ReportMetric(0, "ns/op")
 }

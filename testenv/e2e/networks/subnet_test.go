@@ -17,6 +17,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	"drover/testenv/bench/sample"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
@@ -274,10 +275,8 @@ func BenchmarkActiveClients(b *testing.B) {
 				blackouts, beyond = append(blackouts, m.Blackout.Seconds()*1000), append(beyond, (longest()-m.Blackout).Seconds()*1000)
 				slices.Reverse(hosts)
 			}
-			b.Logf("blackouts: %.0f; beyond: %.0f", blackouts, beyond)
-			b.ReportMetric(median(blackouts), "blackout-ms")
-			b.ReportMetric(median(beyond), "beyond-ms")
-			b.ReportMetric(slices.Max(beyond), "beyond-worst-ms")
+			sample.Print(fmt.Sprintf("prolonged by %s: pause", added), "ms", blackouts...)
+			sample.Print(fmt.Sprintf("prolonged by %s: beyond", added), "ms", beyond...)
 			b.ReportMetric(0, "ns/op")
 		})
 	}

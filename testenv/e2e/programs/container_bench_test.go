@@ -1,12 +1,11 @@
 package programs
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -22,14 +21,13 @@ func benchCluster(b *testing.B, manager string, runs ...string) *fixture.Cluster
 		hosttest.StartDocker(b, `{"experimental": true}`, s.Alpha.Host, s.Beta.Host) // for docker checkpoint
 	}
 	hosttest.ImageOf(b, s.Alpha.Host, manager, "small", "/usr/bin/redis-server")
-	fmt.Println("| moved | stood still, ms |\n|---|---|")
 	where := " db --host alpha --address " + containerAddress + "/24"
 	on(b, s.Coordinators[0], "drover run"+where+" --"+benchRedis)
-	measureMoves(b, s, manager, "by drover, as a plain workload")
+	measureMoves(b, s, manager, "plain")
 	for _, run := range runs {
 		on(b, s.Alpha, run+" -d --name db -p 6379:6379 small"+benchRedis)
 		on(b, s.Coordinators[0], "drover adopt"+where+" --container "+manager+":db")
-		measureMoves(b, s, manager, "by drover, after `"+run+"`")
+		measureMoves(b, s, manager, run)
 	}
 	for _, m := range s.Workers { // a test host's cgroups of version 1 are the machine's
 		on(b, m, "mkdir -p /etc/criu; echo manage-cgroups=ignore > /etc/criu/runc.conf")
@@ -49,7 +47,7 @@ func measureMoves(b *testing.B, s *fixture.Cluster, manager, what string) {
 	for i := range moves {
 		pauses = append(pauses, s.Move(b, "db", s.Workers[(i+1)%2].Name, "--probation", "100ms").Blackout.Milliseconds())
 	}
-	printPauses(what, pauses)
+	sample.Print(what, "ms", pauses...)
 	s.Do(b, "rm", "--force", "db")
 	on(b, s.Beta, manager+" rm --force db || true")
 }
@@ -77,7 +75,7 @@ func BenchmarkDocker(b *testing.B) {
 			on(b, m, "docker rm --force db")
 		}
 	}
-	printPauses("by `docker checkpoint create`, `tar`, `nc`, `docker start --checkpoint`", pauses)
+	sample.Print("checkpoint", "ms", pauses...)
 }
 
 // BenchmarkContainer moves a redis of 1 GiB as a plain workload, in containers, and by podman's own export and import.
@@ -100,12 +98,6 @@ func BenchmarkContainer(b *testing.B) {
 			on(b, beta, "podman rm --force --time 0 db; rm /var/tmp/db.tar")
 			on(b, alpha, "podman rm db; rm /var/tmp/db.tar")
 		}
-		printPauses("by `podman container checkpoint --export --compress "+compression+"`, `nc`, `restore --import`", pauses)
+		sample.Print("checkpoint, compression "+compression, "ms", pauses...)
 	}
-}
-
-// printPauses prints a row with the median and the range.
-func printPauses(what string, pauses []int64) {
-	slices.Sort(pauses)
-	fmt.Printf("| %s | %d (%d to %d) |\n", what, pauses[len(pauses)/2], pauses[0], slices.Max(pauses))
 }

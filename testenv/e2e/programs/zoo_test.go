@@ -14,6 +14,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
 	"drover/internal/testseed"
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -167,6 +168,7 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 		movesAlike(t, s, r.name, s.Alpha, s.Beta)
 		s.Move(t, r.name, "alpha")
 	}
+	sample.Times(r.name, frozen...)
 	return fmt.Sprintf("%s | %s | %d | %d to %d, median %d | %d", how, asCode(r.found), answers, slices.Min(frozen).Milliseconds(),
 		slices.Max(frozen).Milliseconds(), slices.Sorted(slices.Values(frozen))[len(frozen)/2].Milliseconds(), longest.Milliseconds())
 }

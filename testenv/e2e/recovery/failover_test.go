@@ -16,6 +16,7 @@ import (
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
 	"drover/internal/testseed"
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/internal/fixture"
@@ -134,7 +135,7 @@ func BenchmarkFailover(b *testing.B) {
 		f.strike(b, old, false)
 		f.heardElsewhere(b, old) // a connection that was begun earlier would wait for TCP's next try
 		f.answers(b)
-		fmt.Printf("lease %s: the first answer came %s after the host's death\n", length, time.Since(died).Round(time.Millisecond))
+		sample.Times("lease "+length, time.Since(died))
 		f.repair(b, old, false)
 		f.leased(b)
 	}

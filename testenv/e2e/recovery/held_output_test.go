@@ -18,6 +18,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/linux/carry"
+	"drover/testenv/bench/sample"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	crowds "drover/testenv/internal/clients"
@@ -268,9 +269,10 @@ func (f *field) measure(t *testing.T, what string) {
 		}
 		tasks.Wait()
 		if all := slices.Sorted(slices.Values(slices.Concat(took...))); len(all) > 0 {
-			fmt.Printf("%s, %d clients, pipeline %d: %.0f writes a second; latency %s, 99th percentile %s\n", what,
-				load.clients, load.pipeline, float64(len(all)*load.pipeline)/time.Since(begun).Seconds(), all[len(all)/2],
-				all[len(all)*99/100])
+			prefix := fmt.Sprintf("%s, %d × %d: ", what, load.clients, load.pipeline)
+			sample.Print(prefix+"rate", "writes/s", float64(len(all)*load.pipeline)/time.Since(begun).Seconds())
+			sample.Times(prefix+"latency", all[len(all)/2])
+			sample.Times(prefix+"99th percentile", all[len(all)*99/100])
 		}
 	}
 }

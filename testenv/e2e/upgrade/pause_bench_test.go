@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/testenv/bench/sample"
 	"drover/testenv/built"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
@@ -36,6 +37,8 @@ func BenchmarkPause(b *testing.B) {
 			pauses[i] = append(pauses[i], c.Move(b, "cache", c.Workers[(move+1)%2].Name, "--probation", "100ms").Blackout)
 		}
 	}
+	sample.Times("last release", pauses[0]...)
+	sample.Times("this commit", pauses[1]...)
 	var medians [2]float64
 	for i, name := range []string{*beside, "this source"} {
 		slices.Sort(pauses[i])

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
-	"slices"
 	"testing"
 
+	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/views"
@@ -123,9 +123,9 @@ func (b *browser) measure(what, url string) {
 		b.await(paint)
 		paints = append(paints, b.eval(paint+".startTime").(float64))
 	}
-	slices.Sort(paints)
 	weight := b.eval("performance.getEntries().filter(e => e.initiatorType != 'fetch').reduce((n, e) => n + (e.transferSize ?? 0), 0)")
-	fmt.Printf("%-40s first content %4.0f ms, %3.0f kB\n", what, paints[4], weight.(float64)/1000)
+	sample.Print(what+": first content", "ms", paints...)
+	sample.Print(what+": weight", "kB", weight.(float64)/1000)
 }
 
 // BenchmarkPage prints how soon pages show, and what they weigh.
