@@ -65,6 +65,13 @@
 //
 // Every thousand mappings add some tens of milliseconds in any case.
 //
+// # Repeated dumps
+//
+// A dump is repeated if a thread is about to handle a fault, such as SIGSEGV, or has just been sent SIGSTOP or SIGCONT
+// (faults.go, signals.go). CRIU would lose that signal, and after a fault it would end the process. Once a dump has
+// failed on an unaccepted Unix connection, all later dumps of the tree on that host stop the clients first
+// (unaccepted.go).
+//
 // # The restore
 //
 // Moving a process between cgroups waits for a kernel grace period of 8 to 15 ms. The target therefore starts CRIU in
