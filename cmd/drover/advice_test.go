@@ -64,7 +64,7 @@ func withTypist(t *testing.T, cluster func(*fake) api.Coordinator, f func(typist
 	})
 }
 
-var placeholder = regexp.MustCompile(filled + `|^[A-Z]+$`)
+var placeholder = regexp.MustCompile(filled + `|^[A-Z]+$|\bNAME$`)
 
 // fill returns a suggestion's words with values for its placeholders. A value is looked up by the flag before it, by the
 // placeholder and by the verb. The default is a name.

@@ -13,7 +13,7 @@ import (
 )
 
 var pageAbort = page{
-	use:   "abort MIGRATION",
+	use:   "abort MOVE",
 	short: "roll a migration back",
 	long: `Aborts a migration. The target discards its copy and the workload continues on the source. This is possible until the commit is recorded; after that, move the workload back with another migration. A workload name selects its current or most recent migration.
 

@@ -55,13 +55,16 @@ A plan is an ordered list of migrations, with limits and a rule for failures. It
     on_failure: continue      # or stop, or move-back to reverse the finished moves
     start_at: 2030-01-02 03:04 # UTC, unless it names a zone: 2030-01-02T03:04:05+01:00
     cron: "0 3 * * 6"         # or repeat; UTC, unless it names a zone: 0 3 * * 6 Europe/Paris
-    deadline: 30m             # start no move after this time
+    start_within: 30m         # start no move after this time
 
-Options of a move: mode, policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, reset_connections, final_state, source_final_state.
+Options of a move: fallback, mode, policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, reset_connections, final_state, source_final_state. A plan's own deadline is the older name of start_within.
+
+--dry-run checks each move of a plan alone, from where its service runs now. It copies nothing, and exits with 0 whatever the doctor finds.
 
 The command follows the plan to its end, unless start_at or cron schedules it for later. ctrl-C stops watching; the plan continues.`,
 	example: `drover apply workloads.yaml --dry-run
 drover apply workloads.yaml
+drover apply friday.yaml --dry-run
 drover apply friday.yaml
 drover apply - --detach < friday.yaml`,
 	exits: exits{
@@ -89,10 +92,10 @@ func (a *app) cmdApply() *cobra.Command {
 			return badUse(cmd, "%s defines workloads: --late and --detach are for plans", args[0])
 		case defines:
 			defined, err = a.readDefinitions(args[0], text)
-		case o.DryRun || cmd.Flags().Changed("grace"):
-			return badUse(cmd, "%s defines no workloads: --dry-run and --grace are not for plans", args[0])
 		default:
-			spec, err = a.readPlan(args[0], text)
+			if spec, err = a.readPlan(args[0], text); err == nil && cmd.Flags().Changed("grace") {
+				return badUse(cmd, "%s defines no services: --grace is not for plans", args[0])
+			}
 		}
 		return cmp.Or(err, checkGrace(cmd, o.Grace))
 	}
@@ -106,6 +109,9 @@ func (a *app) cmdApply() *cobra.Command {
 					WithNext("change its start_at, or begin it now with --late")
 			}
 		}
+		if o.DryRun {
+			return a.checkPlan(ctx, c, spec)
+		}
 		p, err := c.Apply(ctx, spec)
 		if err != nil {
 			return err
@@ -116,7 +122,7 @@ func (a *app) cmdApply() *cobra.Command {
 		}
 		return a.followPlan(ctx, c, p.Spec.Name)
 	})
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print how the workloads differ from their definitions, without changing anything")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print how the workloads differ from their definitions, or what the doctor says to a plan's moves, and change nothing")
 	addGrace(cmd, &o.Grace)
 	cmd.Flags().BoolVar(&late, "late", false, "start now if start_at has passed")
 	cmd.Flags().BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")

@@ -14,7 +14,7 @@ import (
 )
 
 var pageCheckpoint = page{
-	use:   "checkpoint WORKLOAD",
+	use:   "checkpoint SERVICE",
 	short: "save a workload's memory and files to a directory on its host",
 	long: `Saves the tree's memory and files to a directory on its host, for use with drover restore. The checkpoint contains every secret that the tree has in memory.
 

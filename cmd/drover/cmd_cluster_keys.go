@@ -13,7 +13,7 @@ import (
 )
 
 var pageClusterKeys = page{
-	use:   "rotate-keys [WORKLOAD...]",
+	use:   "rotate-keys [SERVICE...]",
 	short: "replace the keys of the certificate authority and of restore points",
 	long: `Replaces the key of the certificate authority without downtime. Do this after removing a coordinator, after a leak, or when the key is old. drover status shows the progress of the three steps:
 

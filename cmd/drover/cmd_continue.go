@@ -11,7 +11,7 @@ import (
 )
 
 var pageContinue = page{
-	use:   "continue WORKLOAD",
+	use:   "continue SERVICE",
 	short: "resume a stopped tree",
 	long: `Resumes a tree that a checkpoint, restore or migration left stopped. Its sockets leave repair mode, its network is unlocked and its processes continue, except those that were stopped before the dump. A running tree is left unchanged; for one that has refused the stop of a cold move, the command confirms that it still serves.
 

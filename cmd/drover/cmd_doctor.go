@@ -19,7 +19,7 @@ import (
 )
 
 var pageDoctor = page{
-	use:   "doctor [WORKLOAD]",
+	use:   "doctor [SERVICE]",
 	short: "check whether a workload can move to a host",
 	long: `Checks a workload, or a set, and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
@@ -52,7 +52,8 @@ func (a *app) cmdDoctor() *cobra.Command {
 	cmd := a.command(pageDoctor, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		named := tree.given.Find != workload.Find{}
-		switch misplaced := slices.IndexFunc(treeFlagNames, cmd.Flags().Changed); {
+		given := func(flag string) bool { return flag != "fallback" && cmd.Flags().Changed(flag) }
+		switch misplaced := slices.IndexFunc(treeFlagNames, given); {
 		case !named && len(args) == 0:
 			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted; drover health checks the cluster")
 		case !named && misplaced >= 0:
@@ -66,7 +67,9 @@ func (a *app) cmdDoctor() *cobra.Command {
 		case named:
 			spec, err = tree.spec(args[0])
 		}
-		mode = word(mode)
+		if mode = word(mode); mode == "" && tree.given.Fallback == workload.MoveCold {
+			mode = migration.Auto
+		}
 		_, contradicts := set.Checked()
 		return cmp.Or(err, contradicts, workerapi.MoveOptions{Mode: mode}.Check())
 	}
@@ -98,6 +101,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 			WithNext("fix the NO-GO findings above and try again")
 	})
 	tree.add(cmd.Flags())
+	cmd.Flag("fallback").Usage = "with cold, check a cold move if a live one is refused"
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
 	cmd.Flags().StringVar((*string)(&mode), "mode", "", modeUsage)
 	cmd.Flags().StringSliceVar(&set.With, "with", nil, "check a move together with this workload (repeatable, or a list)")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
@@ -33,7 +34,7 @@ The plan is called drain-HOST. A scheduled drain does not prevent another one: i
 ctrl-C stops watching; the drain continues. The hosts stay cordoned until drover uncordon, or drover return, which also moves the workloads back.`,
 	example: `drover drain alpha --dry-run
 drover drain alpha beta --dry-run
-drover drain alpha --max-parallel 2 --deadline 30m
+drover drain alpha --max-parallel 2 --start-within 30m
 drover drain alpha --at 03:00
 drover drain alpha --cron "0 3 * * 6"`,
 	exits: exits{
@@ -112,7 +113,7 @@ func (a *app) cmdDrain() *cobra.Command {
 	})
 	flags := cmd.Flags()
 	configs.DurationVar(flags, &cut, "cut-after", 0, cutAfterUsage)
-	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")
+	addStartWithin(flags, &req.Deadline)
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
 	flags.StringSliceVar(&req.To, "to", nil, "the only hosts that may get the workloads (default: any)")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
@@ -125,13 +126,20 @@ func (a *app) cmdDrain() *cobra.Command {
 	return cmd
 }
 
-// checkPace refuses a --max-parallel or a --deadline that makes no sense.
+func addStartWithin(flags *pflag.FlagSet, limit *time.Duration) {
+	configs.DurationVar(flags, limit, "start-within", 0, "start no move after this time; those that have begun go on (default: no limit)")
+	addOlderFlag(flags, "deadline", "start-within")
+}
+
+// checkPace refuses a --max-parallel or a --start-within that makes no sense.
 func checkPace(cmd *cobra.Command, maxParallel int, deadline time.Duration) error {
 	switch {
 	case maxParallel < 0:
 		return badUse(cmd, "--max-parallel %d is negative", maxParallel)
+	case cmd.Flags().Changed("deadline") && cmd.Flags().Changed("start-within"):
+		return badUse(cmd, "--deadline is the older name of --start-within: give one")
 	case !within(deadline, 7*24*time.Hour):
-		return badUse(cmd, "--deadline %s is not between 0 and 168h", deadline)
+		return badUse(cmd, "--start-within %s is not between 0 and 168h", deadline)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 var pageDrill = page{
-	use:   "drill [WORKLOAD|PLAN.yaml...]",
+	use:   "drill [SERVICE|PLAN.yaml...]",
 	short: "test the recovery of workloads while they keep running",
 	long: `Restores a copy of each workload from its newest restore point, probes it and removes it. The workload itself keeps running: the copy has an isolated network and its own files. Workloads with shared volumes cannot be drilled, because the copy would write to files in use.
 

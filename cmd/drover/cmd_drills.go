@@ -13,7 +13,7 @@ import (
 )
 
 var pageDrills = page{
-	use:   "drills [WORKLOAD|DRILL]",
+	use:   "drills [SERVICE|DRILL]",
 	short: "list drills, or show the report of one",
 	long: `Lists drills, newest first. For each workload it shows the result, the age of the restore point, the configured interval, and the time until the copy ran and passed its probes. A workload name selects that workload's drills. A drill ID prints the full report, with each probe's answer.
 

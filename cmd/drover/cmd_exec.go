@@ -18,7 +18,7 @@ import (
 )
 
 var pageExec = page{
-	use:   "exec WORKLOAD -- COMMAND [ARG...]",
+	use:   "exec SERVICE -- COMMAND [ARG...]",
 	short: "run a command in a running workload",
 	long: `Runs COMMAND with the namespaces, root, user, environment and limits of the workload's tree. It takes the role operator. The activity records who ran which program, but not the arguments. For a shell, use drover exec -it WORKLOAD -- sh.
 

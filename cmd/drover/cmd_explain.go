@@ -16,7 +16,7 @@ import (
 )
 
 var pageExplain = page{
-	use:   "explain WORKLOAD|HOST|MIGRATION|PLAN|MAINTENANCE|GROUP|CODE",
+	use:   "explain SERVICE|HOST|MOVE|PLAN|MAINTENANCE|GROUP|CODE",
 	short: "say why something waits, is slow or has failed, and what to do",
 	long: `Prints the state of one thing, each cause, and the next command. It follows causes: a maintenance to its plan,
 a plan to its migrations, a workload to the plan that has yet to move it. It asks no host, so a dead one does not
@@ -33,6 +33,7 @@ drover explain host-silent`,
 
 func (a *app) cmdExplain() *cobra.Command {
 	asked := a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		name = withAPIKind(name)
 		e, err := c.Explain(ctx, name)
 		if lower := strings.ToLower(name); err != nil && errs.KindOf(err) == errs.NotFound && lower != name {
 			e, err = c.Explain(ctx, lower) // a host's name may be typed in any case

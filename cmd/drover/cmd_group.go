@@ -31,12 +31,6 @@ var (
 drover group set front --add web`,
 		exits: exits{errs.NotFound: "there is no such workload", errs.Conflict: "a workload is in another group"},
 	}
-	pageGroupRemove = page{
-		use: "rm GROUP", short: "remove a group",
-		long:    `Removes a group's rules and membership. The workloads keep running.`,
-		example: `drover group rm front`,
-		exits:   exits{errs.NotFound: "there is no such group"},
-	}
 )
 
 const groupUsage = "group to add the workload to; see drover group set"
@@ -52,13 +46,11 @@ func (a *app) cmdGroups() *cobra.Command {
 }
 
 func (a *app) cmdGroup() *cobra.Command {
-	family := &cobra.Command{Use: "group", Short: "keep workloads apart and limit their concurrent moves"}
-	family.AddCommand(a.cmdGroupSet(), a.command(pageGroupRemove, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if _, err := c.SetGroup(ctx, api.GroupChange{Name: name, Dissolve: true}); err != nil {
-			return err
-		}
-		return a.Show(render.Confirmation{Done: "removed", Name: name})
-	})))
+	family := &cobra.Command{
+		Use: "group", Short: "keep replicas apart and limit their concurrent moves",
+		Long: "See also drover list groups and drover rm group/NAME.",
+	}
+	family.AddCommand(a.cmdGroupSet(), formerly("rm", a.cmdRemoveKind("group")))
 	return family
 }
 

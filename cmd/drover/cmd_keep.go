@@ -16,10 +16,10 @@ import (
 
 var (
 	pageHostKeep = page{
-		use: "keep HOST [SERVICE...]", short: "let unmanaged services go down with their host",
+		use: "keep HOST [NAME...]", short: "let unmanaged services go down with their host",
 		long: `Marks services that drover does not manage as free to go down with this host. drover drain, ok-to-stop and maintain still name them, but do not refuse for them, and drover adopt --all leaves them out. drover does not start them again after a reboot.
 
-SERVICE is a name from drover discover, or a pattern such as 'backup-*'. A unit's .service and a program's port may be left out. '*' also covers a host that cannot tell what runs there. Without SERVICE, the command prints the host's list.`,
+NAME is a service from drover discover, or a pattern such as 'backup-*'. A unit's .service and a program's port may be left out. '*' also covers a host that cannot tell what runs there. Without NAME, the command prints the host's list.`,
 		example: `drover host keep alpha exim4 'backup-*'
 drover host keep alpha exim4 --remove`,
 		exits: exits{errs.NotFound: "there is no such host"},
@@ -62,7 +62,7 @@ func (a *app) cmdHostKeep() *cobra.Command {
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		if remove && len(args) == 1 {
-			return badUse(cmd, "--remove needs a SERVICE")
+			return badUse(cmd, "--remove needs a NAME")
 		}
 		return api.UnmanagedChange{Add: args[1:]}.Check()
 	}

@@ -25,7 +25,7 @@ drover label host -l rack=a1 room=2 spare-`,
 		exits: exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 	pageLabelWorkload = page{
-		use: "workload [WORKLOAD...] KEY=VALUE|KEY-...", also: []string{"workloads"}, short: "set or remove labels of workloads",
+		use: "service [SERVICE...] KEY=VALUE|KEY-...", also: []string{"services"}, short: "set or remove labels of workloads",
 		long:    "Changes the labels of workloads selected by name or by -l. " + labelRules,
 		example: `drover label workload web tier=front`,
 		exits:   exits{errs.NotFound: "there is no such workload, or none matches"},
@@ -34,7 +34,8 @@ drover label host -l rack=a1 room=2 spare-`,
 
 func (a *app) cmdLabel() *cobra.Command {
 	family := &cobra.Command{Use: "label", Short: "label hosts and workloads for selection with -l"}
-	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "workload"))
+	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "service"),
+		formerly("workload", a.labelling(pageLabelWorkload, "service"), "workloads"))
 	return family
 }
 

@@ -13,7 +13,7 @@ import (
 
 var (
 	pageLimit = page{
-		use: "limit MIGRATION RATE", short: "change the bandwidth limit of a migration",
+		use: "limit MOVE RATE", short: "change the bandwidth limit of a migration",
 		long: `Changes the bandwidth limit of a migration in progress, in bytes per second on the wire: 100MB, 1GiB or none. The limit applies at once and survives a change of leader. The cut-over is never limited. A workload name selects its current migration.
 
 A limit set by drover host limit also applies.`,

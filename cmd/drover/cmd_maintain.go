@@ -45,7 +45,7 @@ drover maintain alpha --do 'fstrim --all' --no-reboot --return`,
 var (
 	maintenanceExits    = exits{errs.NotFound: "there is no such maintenance", errs.Conflict: "the current state does not allow this"}
 	pageMaintenanceList = page{
-		use: "list", also: []string{"ls"}, short: "list the maintenances",
+		use: "maintenances", short: "list the maintenances",
 		long:    `Lists the last 50 maintenances, oldest first, with their requester, command and progress.`,
 		example: `drover maintenance list`,
 	}
@@ -138,30 +138,33 @@ func (a *app) cmdMaintain() *cobra.Command {
 	return cmd
 }
 
+func (a *app) cmdMaintenances() *cobra.Command {
+	return a.command(pageMaintenanceList, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+		all, err := c.Maintenances(ctx)
+		if err != nil {
+			return err
+		}
+		return a.Show(render.Maintenances(all))
+	}))
+}
+
 func (a *app) cmdMaintenance() *cobra.Command {
-	family := &cobra.Command{Use: "maintenance", Short: "list, show, watch, pause, resume or cancel maintenances"}
+	family := &cobra.Command{
+		Use: "maintenance", Short: "pause, resume or cancel maintenances",
+		Long: "See also drover list maintenances, drover show NAME and drover watch NAME.",
+	}
 	family.AddCommand(
-		a.command(pageMaintenanceList, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
-			all, err := c.Maintenances(ctx)
+		formerly("list", a.cmdMaintenances(), "ls"),
+		formerly("show", a.command(pageMaintenanceShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+			m, err := findMaintenance(ctx, c, name)
 			if err != nil {
 				return err
 			}
-			return a.Show(render.Maintenances(all))
-		})),
-		a.command(pageMaintenanceShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-			all, err := c.Maintenances(ctx)
-			if err != nil {
-				return err
-			}
-			m, err := api.FindMaintenance(all, name)
-			if err != nil {
-				return err
-			}
-			return a.Show(render.Maintenance(m))
-		})),
-		a.command(pageMaintenanceWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+			return a.Show(m)
+		}))),
+		formerly("watch", a.command(pageMaintenanceWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			return a.followMaintenance(ctx, c, name, false)
-		})),
+		}))),
 		a.steeringMaintenance(pageMaintenancePause, api.SteerPause),
 		a.steeringMaintenance(pageMaintenanceResume, api.SteerResume),
 		a.steeringMaintenance(pageMaintenanceCancel, api.SteerCancel),
@@ -225,7 +228,7 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 		case err := <-ended:
 			if ctx.Err() != nil {
 				return errs.New(errs.Failed, "stopped watching: maintenance %s goes on in the cluster", name).
-					WithNext("drover maintenance watch %s", name)
+					WithNext("drover watch maintenance/%s", name)
 			}
 			if err != nil {
 				return err

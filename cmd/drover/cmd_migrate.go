@@ -14,7 +14,7 @@ import (
 )
 
 var pageMigrate = page{
-	use:   "migrate WORKLOAD",
+	use:   "migrate SERVICE",
 	short: "move a running workload to another host",
 	long: `Moves a running workload to another host. The doctor checks the move first. Memory and files are then copied in rounds while the tree runs. When the predicted blackout fits --downtime, the tree is frozen, the rest is sent, and the target rebuilds the tree without starting it. The coordinators then record one verdict: the target starts, or the source resumes.
 

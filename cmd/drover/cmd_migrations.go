@@ -13,7 +13,8 @@ import (
 )
 
 var pageMigrations = page{
-	use:   "migrations [WORKLOAD]",
+	use:   "moves [SERVICE]",
+	also:  []string{"migrations"},
 	short: "list migrations, newest first",
 	long:  `Lists migrations, newest first: running ones with their phase, finished ones with their outcome and blackout. A workload name limits the list to that workload. The move of a set is one row, with its longest pause; --verbose and --json list each member.`,
 	example: `drover migrations

@@ -40,12 +40,6 @@ Repeating the command changes nothing. See docs/network.md.`,
 drover network add dc 192.0.2.0/24 --announce table`,
 		exits: exits{errs.Conflict: "the name or a part of the range is in use", errs.Refused: "a host's link is too narrow for --mtu"},
 	}
-	pageNetworkRemove = page{
-		use: "rm NAME", short: "remove a network",
-		long:    `Removes a network in which no workload has an address. With the last one, the hosts remove the tunnel and their rules.`,
-		example: `drover network rm inner`,
-		exits:   exits{errs.NotFound: "there is no such network", errs.Conflict: "a workload has its address in it"},
-	}
 )
 
 const (
@@ -65,13 +59,11 @@ func (a *app) cmdNetworks() *cobra.Command {
 }
 
 func (a *app) cmdNetwork() *cobra.Command {
-	family := &cobra.Command{Use: "network", Short: "add and remove networks for hosts without a common subnet"}
-	family.AddCommand(a.cmdNetworkAdd(), a.command(pageNetworkRemove, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if err := c.RemoveNetwork(ctx, name); err != nil {
-			return err
-		}
-		return a.Show(render.Confirmation{Done: "removed", Name: name})
-	})))
+	family := &cobra.Command{
+		Use: "network", Short: "add networks for hosts without a common subnet",
+		Long: "See also drover list networks and drover rm network/NAME.",
+	}
+	family.AddCommand(a.cmdNetworkAdd(), formerly("rm", a.cmdRemoveKind("network")))
 	return family
 }
 

@@ -14,7 +14,7 @@ import (
 
 var (
 	pageOperatorList = page{
-		use: "list", short: "list the people who may use the cluster",
+		use: "operators", short: "list the people who may use the cluster",
 		long:    `Lists the operators: name, role and public key.`,
 		example: `drover operator list`,
 	}
@@ -38,36 +38,25 @@ drover operator set alice --role viewer --key "ssh-ed25519 AAAA… alice"`,
 			errs.Conflict: "the key belongs to someone else, no admin would remain, or a coordinator is too old for the role",
 		},
 	}
-	pageOperatorRemove = page{
-		use: "remove NAME", short: "revoke a person's access",
-		long:    `Revokes a person's access and closes their connections. The last admin cannot be removed.`,
-		example: `drover operator remove alice`,
-		exits: exits{
-			errs.NotFound: "there is no such operator",
-			errs.Conflict: "this is the last admin",
-		},
-	}
 )
 
 func (a *app) cmdOperator() *cobra.Command {
-	family := &cobra.Command{Use: "operator", Short: "manage access to the cluster"}
-	family.AddCommand(
-		a.command(pageOperatorList, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
-			all, err := c.Operators(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Show(render.Operators(all))
-		})),
-		a.cmdOperatorSet(),
-		a.command(pageOperatorRemove, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-			if err := c.SetOperator(ctx, api.Operator{Name: name}); err != nil {
-				return err
-			}
-			return a.Show(render.Confirmation{Done: "removed", Name: name})
-		})),
-	)
+	family := &cobra.Command{
+		Use: "operator", Short: "manage access to the cluster",
+		Long: "See also drover list operators and drover rm operator/NAME.",
+	}
+	family.AddCommand(a.cmdOperatorSet(), formerly("list", a.cmdOperators()), formerly("remove", a.cmdRemoveKind("operator")))
 	return family
+}
+
+func (a *app) cmdOperators() *cobra.Command {
+	return a.command(pageOperatorList, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+		all, err := c.Operators(ctx)
+		if err != nil {
+			return err
+		}
+		return a.Show(render.Operators(all))
+	}))
 }
 
 func (a *app) cmdOperatorSet() *cobra.Command {

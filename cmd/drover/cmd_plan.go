@@ -44,22 +44,25 @@ var (
 )
 
 func (a *app) cmdPlan() *cobra.Command {
-	family := &cobra.Command{Use: "plan", Short: "show, watch, pause, resume, cancel or limit plans"}
+	family := &cobra.Command{
+		Use: "plan", Short: "pause, resume, cancel or limit plans",
+		Long: "See also drover list plans, drover show NAME and drover watch NAME.",
+	}
 	family.AddCommand(
-		a.command(pagePlanShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		formerly("show", a.command(pagePlanShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			p, err := c.Plan(ctx, name)
 			if err != nil {
 				return err
 			}
 			return a.Show(render.Plan(p))
-		})),
+		}))),
 		a.cmdPlanLimit(),
 		a.steering(pagePlanPause, api.PlanPaused),
 		a.steering(pagePlanResume, api.PlanRunning),
 		a.steering(pagePlanCancel, api.PlanCancelled),
-		a.command(pagePlanWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		formerly("watch", a.command(pagePlanWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			return a.followPlan(ctx, c, name)
-		})),
+		}))),
 	)
 	return family
 }

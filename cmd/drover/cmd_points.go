@@ -14,20 +14,36 @@ import (
 )
 
 var pagePoints = page{
-	use:   "points [WORKLOAD]",
+	use:     "points [SERVICE]",
+	short:   "list or copy the files in restore points, or verify them",
+	long:    `The commands below read what is in restore points. drover list points lists the points themselves.`,
+	more:    `Without a command, this is an older spelling of drover list points. Without further arguments, ls, cp and verify are taken as names of workloads.`,
+	example: `drover points ls web`,
+	exits:   pageListPoints.exits,
+}
+
+var pageListPoints = page{
+	use:   "points [SERVICE]",
 	short: "list restore points",
 	long: `Lists restore points with their time, age, size on disk, the host that stores them and the host that took them. Pass a TIME value to drover recover --point. Hosts that do not answer are reported.
 
-An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With WORKLOAD, all of its off-site points are listed; otherwise the newest of each workload. Without further arguments, ls, cp and verify are taken as names of workloads.`,
+An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With WORKLOAD, all of its off-site points are listed; otherwise the newest of each workload.`,
 	example: `drover points
 drover points web --json | jq -r '.points[0].time'`,
 	exits: exits{errs.NotFound: "there is no such workload"},
 }
 
 func (a *app) cmdPoints() *cobra.Command {
+	cmd := a.cmdListPoints(pagePoints)
+	cmd.Flag("from").Hidden, cmd.Flag("selector").Hidden = true, true
+	cmd.AddCommand(a.orListing(a.cmdPointsLs()), a.orListing(a.cmdPointsCp()), a.orListing(a.cmdPointsVerify()))
+	return cmd
+}
+
+func (a *app) cmdListPoints(p page) *cobra.Command {
 	var sel selectorFlag
 	var from string
-	cmd := a.command(pagePoints, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+	cmd := a.command(p, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
@@ -56,7 +72,6 @@ func (a *app) cmdPoints() *cobra.Command {
 	}
 	addSelector(cmd, &sel, "workloads")
 	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of workloads that the cluster does not know")
-	cmd.AddCommand(a.orListing(a.cmdPointsLs()), a.orListing(a.cmdPointsCp()), a.orListing(a.cmdPointsVerify()))
 	return cmd
 }
 

@@ -19,7 +19,7 @@ import (
 
 var (
 	pagePointsLs = page{
-		use:   "ls WORKLOAD[:PATH]",
+		use:   "ls SERVICE[:PATH]",
 		short: "list the files in a restore point",
 		long: `Lists a file, or a directory and what is in it, as the workload saw it at the instant of a restore point. A point has the workload's volumes, its output and a root of its own. A container's has its volumes and its writable layer; a path that the container did not have is taken as one of its host. No symbolic link is followed. It takes the role operator.
 
@@ -29,7 +29,7 @@ drover points ls web:/srv/www --point 2h --recursive`,
 		exits: pointFileExits,
 	}
 	pagePointsCp = page{
-		use:   "cp WORKLOAD:PATH DESTINATION",
+		use:   "cp SERVICE:PATH DESTINATION",
 		short: "copy files out of a restore point",
 		long: `Copies a file or a directory out of a restore point to this machine, as drover cp does out of a running workload. Only the blocks of these files are read. It takes the role operator, and the activity records the path.
 

@@ -16,7 +16,7 @@ import (
 )
 
 var pagePointsVerify = page{
-	use:   "verify WORKLOAD",
+	use:   "verify SERVICE",
 	short: "read and check a workload's restore points now",
 	long: `Has every host read all its restore points of a workload from the disk, at full speed. A damaged copy is repaired from another one if there is one, and a running workload sends its next point whole. Hosts also do this by themselves, in the background.
 

@@ -15,7 +15,7 @@ import (
 )
 
 var pagePrepare = page{
-	use: "prepare HOST [WORKLOAD...]", short: "install on a host what workloads need",
+	use: "prepare HOST [SERVICE...]", short: "install on a host what workloads need",
 	long: `Makes a host able to take the workloads of the other hosts, or the named ones and their sets. It lists the users, packages and files that are missing there, and adds them: users with the numbers that they have on the workload's host, packages with apt, and copies of units and programs that belong to no package.
 
 No service is started or enabled, and a workload's unit that the host would start at boot is disabled. No file is replaced. On a host without apt, the command only prints the list.

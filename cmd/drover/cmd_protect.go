@@ -21,7 +21,7 @@ import (
 
 var (
 	pageProtect = page{
-		use:   "protect WORKLOAD",
+		use:   "protect SERVICE",
 		short: "keep restore points of a workload on other hosts",
 		long: `Takes a restore point at each --every interval and stores it on another host. A point holds the workload's memory, processes and files at one instant. If the host dies, drover recover restarts the workload from the newest point, and later work is lost.
 
@@ -54,7 +54,7 @@ drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		},
 	}
 	pageUnprotect = page{
-		use:   "unprotect WORKLOAD",
+		use:   "unprotect SERVICE",
 		short: "stop taking restore points of a workload",
 		long: `Ends a workload's protection and deletes its restore points. If the workload is lost or its host is silent, the points remain until it runs again or is removed.
 

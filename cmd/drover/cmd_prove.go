@@ -10,7 +10,7 @@ import (
 )
 
 var pageProve = page{
-	use:   "prove MIGRATION",
+	use:   "prove MOVE",
 	short: "print the evidence that a migration kept exactly one copy",
 	long: `Prints the log entries of a migration. Each has its index, term, epoch, owner and proposer, and both hosts' last reports with boot IDs, digests and clocks. A summary lists the coordinators that store the verdict, what the evidence shows and what is unknown. A workload name selects its current or most recent migration.
 

@@ -18,7 +18,7 @@ import (
 )
 
 var pageRecover = page{
-	use:   "recover [WORKLOAD|PLAN.yaml]",
+	use:   "recover [SERVICE|PLAN.yaml]",
 	short: "restart the workloads of a dead host from restore points",
 	long: `Restarts a lost workload from a restore point (see drover protect). Work done after the point is lost, and connections are closed unless the workload has --hold-output. The workload goes to a host that stores the point, or to --to, which fetches the point from there.
 

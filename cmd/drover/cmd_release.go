@@ -13,7 +13,7 @@ import (
 
 var (
 	pageRelease = page{
-		use:   "release [WORKLOAD]",
+		use:   "release [SERVICE]",
 		short: "stop managing adopted services, and leave them running",
 		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away. The name of a set or compose project releases all its members.
 

@@ -13,21 +13,21 @@ import (
 )
 
 var pageResolve = page{
-	use:   "resolve MIGRATION",
+	use:   "resolve MOVE",
 	short: "finish a migration that is waiting for a dead host",
 	long: `After the verdict, a migration waits indefinitely for both hosts, because a silent host may still be running. Use this command if one of them will never return. If the host can boot, start its worker instead: the new boot ID is sufficient proof. Before the verdict, use drover abort.
 
-Without a decision flag, the command queries both hosts and prints the possible decisions with their preconditions and consequences.
+Without flags, the command queries both hosts and prints the possible decisions, each with its precondition, its consequence and its command.
 
-A decision needs the admin role. Confirm it by typing the host's name or with --vouch. It is refused if the host answers, or if the migration is not waiting or has advanced. Your name, the time, the reason and both hosts' reports are recorded; drover prove prints them.
+--off HOST says that the source or the target is powered off for good. If a target that you declare off still runs, two copies run, so power it off first. A decision needs the admin role. It is refused if the host answers, or if the move is not waiting or has advanced. Your name, the time, the reason and both hosts' reports are recorded; drover prove prints them.
 
-If you declare a running target dead after COMMIT, two copies run, so power it off first. If you declare a dead target alive, the tree is lost.
+To remove the host afterwards, use drover rm host/NAME.`,
+	more: `The other decisions are about a host that is not off. Confirm one by typing the host's name or with --vouch. If you declare a dead target alive, the service is lost. For a silent host, --source-is-dead and --target-is-dead are older spellings of --off.
 
-A tree with a :shared volume that ends on the target during probation also needs a decision, because the source's memory is older than the shared files. --target-is-dead resumes the source; first make sure that the files match it. --source-is-dead discards the source, so that you can restart the program on the current files.
-
-To remove a host or a coordinator, use drover host rm or drover cluster remove.`,
+A service with a :shared volume that ends on the target during probation also needs a decision, because the source's memory is older than the shared files. --target-is-dead resumes the source; first make sure that the files match it. --source-is-dead discards the source, so that you can restart the program on the current files.`,
+	usual: "off reason",
 	example: `drover resolve web
-drover resolve web --target-is-dead --vouch beta --reason "board burnt, power cut at 14:02, ticket 812"`,
+drover resolve web --off beta --reason "board burnt, power cut at 14:02, ticket 812"`,
 	exits: exits{
 		errs.NotFound: "there is no such migration, or the workload has never moved",
 		errs.Conflict: "the migration has ended, has no verdict yet, or has advanced",
@@ -37,11 +37,18 @@ drover resolve web --target-is-dead --vouch beta --reason "board burnt, power cu
 
 func (a *app) cmdResolve() *cobra.Command {
 	var req api.ResolveRequest
+	var off string
 	chosen := map[api.Decision]*bool{}
 	cmd := a.command(pageResolve, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		m, err := lastMigrationOf(ctx, c, name)
 		if err != nil {
 			return err
+		}
+		if off != "" {
+			req.Vouch = c.HostName(ctx, off)
+			if req.Decision, err = offDecision(ctx, c, m, req.Vouch); err != nil {
+				return err
+			}
 		}
 		if req.Decision == "" {
 			s, err := c.Situation(ctx, m.ID)
@@ -71,10 +78,12 @@ func (a *app) cmdResolve() *cobra.Command {
 			}
 			req.Decision = d
 		}
-		switch {
-		case req.Decision == "" && (req.Vouch != "" || req.Reason != ""):
+		switch decides := req.Decision != "" || off != ""; {
+		case off != "" && (req.Decision != "" || req.Vouch != ""):
+			return badUse(cmd, "--off is a whole decision: it goes only with --reason")
+		case !decides && (req.Vouch != "" || req.Reason != ""):
 			return badUse(cmd, "--vouch and --reason are for a decision, and none is given")
-		case req.Decision != "" && req.Reason == "":
+		case decides && req.Reason == "":
 			return badUse(cmd, "--reason is missing: why it was decided stays in the record")
 		case req.Decision != "" && req.Vouch == "" && (!a.asks || a.json):
 			return badUse(cmd, "--vouch is missing, and there is nobody to ask")
@@ -89,9 +98,25 @@ func (a *app) cmdResolve() *cobra.Command {
 	} {
 		chosen[d] = flags.Bool(string(d), false, text)
 	}
+	flags.StringVar(&off, "off", "", "name of the silent source or target, to confirm that it is permanently off")
 	flags.StringVar(&req.Vouch, "vouch", "", "name of the host, to confirm the decision (default: prompt on a terminal)")
 	flags.StringVar(&req.Reason, "reason", "", "reason to record, at most 500 bytes")
 	return cmd
+}
+
+// offDecision returns the decision that says that a host of a migration is off. The leader also accepts that decision
+// for some hosts that answer. It then gives up a copy for other reasons, which --off does not confirm.
+func offDecision(ctx context.Context, c api.Coordinator, m api.Migration, host string) (api.Decision, error) {
+	d, takesPart := map[string]api.Decision{m.Source: api.SourceIsDead, m.Target: api.TargetIsDead}[host]
+	if !takesPart {
+		return "", errs.New(errs.Invalid, "%s goes from %s to %s, and --off %s names neither", m.ID, m.Source, m.Target, host).
+			WithNext("drover resolve %s says what can be decided", m.ID)
+	}
+	s, err := c.Situation(ctx, m.ID)
+	if err == nil && !s.Phase.Final() && !render.Situation(s).IsSilent(host) {
+		err = errs.New(errs.Refused, "host %s answers: it is not off", host).WithNext("drover resolve %s says what can be decided", m.ID)
+	}
+	return d, err
 }
 
 // vouch shows the consequences of a decision and asks the user to confirm it by typing the host's name.

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/cmd/drover/internal/render"
-	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
@@ -60,7 +59,7 @@ func (a *app) cmdReturn() *cobra.Command {
 	})
 	flags := cmd.Flags()
 	addSelector(cmd, &sel, "hosts")
-	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")
+	addStartWithin(flags, &req.Deadline)
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
 	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
@@ -11,37 +15,155 @@ import (
 )
 
 var pageRemove = page{
-	use:   "rm WORKLOAD",
-	short: "remove an exited workload, or a leftover copy",
-	long: `Removes an exited workload with its output and restore points. A lost workload that has points needs --force, because they may be its only copy. --force also stops a running workload first, and removes its fenced copies. To forget an adopted service and leave it running, use drover release.
+	use:   "rm SERVICE|KIND/NAME",
+	short: "remove a service, host, coordinator, network, group or operator",
+	long: `A name alone always means a service. Anything else needs its kind:
+
+  SERVICE           one that has exited, with its output and restore points
+  host/NAME         an empty host; drain it first
+  coordinator/NAME  a coordinator, permanently
+  network/NAME      a network in which no service has an address
+  group/NAME        a group's rules and membership; its services keep running
+  operator/NAME     a person's access; their connections are closed
+
+To forget an adopted service and leave it running, use drover release.
+
+--off removes a dead host that still has services. With it you confirm that the machine is powered off or permanently isolated. If it is in fact still running, a service that you bring back runs twice until the machine is powered off or joins again.`,
+	more: `A lost workload that has points needs --force, because they may be its only copy. --force also stops a running workload first, and removes its fenced copies.
 
 An adopted unit can be started again on the host that owned the workload. Hosts that it has left cannot start it until drover rearm.
 
 Volume files remain on every host where the tree ended, unless a move has taken them elsewhere. The command lists those directories, and any host that did not answer.
 
---host removes only the leftovers on a host that does not own the workload: a fenced copy, or the remains of an ended tree. The files of a copy that a move has left go too; those of a tree that a recovery has replaced stay. --force is required if that copy may be the last. --host with --force also deletes the files, unless they were on the host before the workload. If the host has nothing but restore points that belong to no workload, it deletes those.`,
+--host removes only the leftovers on a host that does not own the workload: a fenced copy, or the remains of an ended tree. The files of a copy that a move has left go too; those of a tree that a recovery has replaced stay. --force is required if that copy may be the last. --host with --force also deletes the files, unless they were on the host before the workload. If the host has nothing but restore points that belong to no workload, it deletes those.
+
+A removed host's certificates are revoked. It, or another machine, can join under the same name with a new token. After --off its services stay listed as lost. Use drover recover or drover restore to bring one back, drover run to start it again, or drover rm to remove it. --off is refused if the host answers, or takes part in a move that could still save the service; the error names the next step.
+
+A dead coordinator counts towards the required majority until it is removed. A leader hands over first. The command refuses to remove the last coordinator, and refuses if a majority of the remaining ones does not answer. Afterwards stop the daemon and destroy its state directory, which holds the key of the certificate authority. Add a replacement with drover token new --role coordinator and drover join; it may reuse the name. Workers and clients continue with the other coordinators in their configuration.
+
+With the last network, the hosts remove the tunnel and their rules. The last admin cannot be removed.`,
+	usual: "force off",
 	example: `drover rm web
-drover rm web --host alpha`,
+drover rm web --host alpha
+drover rm host/gamma
+drover rm host/gamma --off
+drover rm coordinator/c2
+drover rm coordinator/c2 --yes && drover token new --role coordinator
+drover rm network/inner
+drover rm group/front
+drover rm operator/alice`,
 	exits: exits{
-		errs.NotFound: "there is no such workload or host, or the host has no copy",
-		errs.Conflict: "the workload is moving, or it runs, has a fenced copy, or may exist only as restore points (use --force)",
+		errs.NotFound: "there is no such object, or --host has no copy",
+		errs.Conflict: "the service is moving, or it runs, has a fenced copy, or may exist only as restore points (use --force); " +
+			"the host has services or an undecided move; the network is in use; it is the last admin or coordinator, or too few others answer",
+		errs.Refused: "--off was given, but the host answers",
 	},
 }
 
+var (
+	// removable lists the kinds of object that drover rm takes.
+	removable = []string{"service", "host", "coordinator", "network", "group", "operator"}
+	// removalFlags has the one kind to which each flag of drover rm applies.
+	removalFlags = []struct{ flag, kind string }{{"host", "service"}, {"force", "service"}, {"off", "host"}, {"yes", "coordinator"}}
+)
+
+// removal is one run of drover rm.
+type removal struct {
+	*app
+	kind, name string
+	service    api.RemoveOptions
+	host       api.RemoveHostOptions
+	confirmed  bool
+}
+
 func (a *app) cmdRemove() *cobra.Command {
-	var o api.RemoveOptions
-	cmd := a.command(pageRemove, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		stays, err := c.Remove(ctx, name, o)
-		if err != nil {
+	r := &removal{app: a}
+	cmd := a.command(pageRemove, a.ask(r.remove))
+	count := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) != 2:
+		case r.host.Off && args[0] == "host/"+args[1]: // --off HOST, as other commands have it
+			return nil
+		case slices.Contains(removable, args[0]):
+			return badUse(cmd, "a kind and a name are one argument: write %s/%s", args[0], args[1])
+		}
+		return count(cmd, args)
+	}
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if r.kind, r.name, err = splitKind(args[0], removable...); err != nil {
 			return err
 		}
-		of := name
-		if o.Host != "" {
-			of += " from " + o.Host
-		}
-		return a.Show(render.Removed{Confirmation: render.Confirmation{Done: "removed", Name: of}, Removal: stays, Workload: name})
-	}))
-	cmd.Flags().StringVar(&o.Host, "host", "", "remove only the copy on this host, which must not be the owner")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "stop the workload and its fenced copies first, and delete what may be the only copy")
+		r.kind = cmp.Or(r.kind, "service")
+		return r.check(cmd)
+	}
+	cmd.ValidArgsFunction = a.completeKinds("SERVICE", removable)
+	r.addFlags(cmd.Flags())
 	return cmd
+}
+
+// cmdRemoveKind returns drover rm for one kind of object, as the older spellings have it.
+func (a *app) cmdRemoveKind(kind string) *cobra.Command {
+	r := &removal{app: a, kind: kind}
+	cmd := a.command(page{use: "rm " + strings.ToUpper(kind), short: "remove the " + kind, long: "See drover help rm.", exits: pageRemove.exits}, a.ask(r.remove))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		r.name = args[0]
+		return r.check(cmd)
+	}
+	r.addFlags(cmd.Flags())
+	for _, f := range removalFlags {
+		cmd.Flag(f.flag).Hidden = f.kind != kind
+	}
+	return cmd
+}
+
+func (r *removal) addFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&r.service.Host, "host", "", "remove only the service's copy on this host, which must not be the owner")
+	flags.BoolVar(&r.service.Force, "force", false, "stop the service and its fenced copies first, and delete what may be the only copy")
+	flags.BoolVar(&r.host.Off, "off", false, "confirm that the silent host is permanently off and its services are lost")
+	flags.BoolVar(&r.confirmed, "yes", false, "remove a coordinator without asking for confirmation")
+}
+
+// check refuses the flags of another kind of object, since the user may mean such an object.
+func (r *removal) check(cmd *cobra.Command) error {
+	for _, f := range removalFlags {
+		if cmd.Flags().Changed(f.flag) && f.kind != r.kind {
+			return badUse(cmd, "--%s is for %s/NAME, and this would remove %s/%s", f.flag, f.kind, r.kind, r.name)
+		}
+	}
+	if r.kind == "coordinator" && !r.confirmed && (!r.asks || r.json) {
+		return badUse(cmd, "--yes is missing, and there is nobody to ask")
+	}
+	return nil
+}
+
+func (r *removal) remove(ctx context.Context, c *cluster, args []string) (err error) {
+	done := render.Confirmation{Done: "removed", Name: r.name}
+	var view render.View = done
+	switch r.kind {
+	case "coordinator":
+		return r.removeCoordinator(ctx, c, r.name, r.confirmed)
+	case "host":
+		removed := render.HostRemoved{Confirmation: done}
+		removed.HostRemoval, err = c.RemoveHost(ctx, r.name, r.host)
+		view = removed
+	case "network":
+		err = c.RemoveNetwork(ctx, r.name)
+	case "group":
+		_, err = c.SetGroup(ctx, api.GroupChange{Name: r.name, Dissolve: true})
+	case "operator":
+		err = c.SetOperator(ctx, api.Operator{Name: r.name})
+	case "service":
+		removed := render.Removed{Confirmation: done, Workload: r.name}
+		if removed.Removal, err = c.Remove(ctx, r.name, r.service); r.service.Host != "" {
+			removed.Name += " from " + r.service.Host
+		} else if errs.KindOf(err) == errs.NotFound && args[0] == r.name {
+			err = errs.New(errs.NotFound, "%w", err).WithNext("drover list shows the services; anything else needs its kind, as in host/%s", r.name)
+		}
+		view = removed
+	}
+	if err != nil {
+		return err
+	}
+	return r.Show(view)
 }

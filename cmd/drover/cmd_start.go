@@ -15,7 +15,7 @@ import (
 
 var (
 	pageStart = page{
-		use:   "start WORKLOAD",
+		use:   "start SERVICE",
 		short: "start a workload that has ended",
 		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. The name of a set or compose project starts all its members.
 
@@ -28,7 +28,7 @@ drover stop job && drover start job`,
 		},
 	}
 	pageRestart = page{
-		use:   "restart WORKLOAD",
+		use:   "restart SERVICE",
 		short: "end a workload's tree and start another",
 		long:  `Ends the workload's tree as drover stop does, and starts another as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A workload that has ended is only started. The name of a set or compose project stops all its members, and then starts them.`,
 		example: `drover restart job

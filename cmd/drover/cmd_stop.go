@@ -14,7 +14,7 @@ import (
 )
 
 var pageStop = page{
-	use:   "stop WORKLOAD",
+	use:   "stop SERVICE",
 	short: "terminate a workload",
 	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
 

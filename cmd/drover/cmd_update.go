@@ -15,7 +15,7 @@ import (
 )
 
 var pageUpdate = page{
-	use:   "update WORKLOAD -- [COMMAND]",
+	use:   "update SERVICE -- [COMMAND]",
 	short: "change a workload's command, environment, limits or volumes",
 	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the workload's files, output and restore points.
 

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -11,39 +13,77 @@ import (
 )
 
 var pageWatch = page{
-	use:   "watch MIGRATION|PLAN",
-	short: "follow a migration or a plan to its end",
-	long:  `Follows a migration or plan until it ends, with the same output and exit code as the command that started it. A workload name selects its current migration. ctrl-C stops only the watching.`,
+	use:   "watch NAME|KIND/NAME",
+	short: "follow a move, a plan or a maintenance to its end",
+	long: `Follows a move, a plan such as a drain, or a maintenance until it ends or fails, with the same output and exit code as the command that started it. The name of a service or a set selects its current move. ctrl-C stops only the watching.
+
+A name is tried in that order. To choose, write move/ID, plan/NAME or maintenance/NAME.`,
 	example: `drover watch web
-drover watch drain-alpha`,
+drover watch drain-alpha
+drover watch plan/friday
+drover watch maint-1`,
 	exits: exits{
-		errs.Failed:   "a workload in the plan did not move, or watching was interrupted",
+		errs.Failed:   "a service in the plan did not move, the maintenance failed or was cancelled, or watching was interrupted",
 		errs.NotFound: "nothing in progress has that name",
-		errs.Aborted:  "the migration was rolled back",
+		errs.Aborted:  "the move was rolled back",
 	},
 }
 
+// watchable lists the kinds of object that drover watch takes.
+var watchable = []string{"move", "plan", "maintenance", "service", "set"}
+
 func (a *app) cmdWatch() *cobra.Command {
-	return a.command(pageWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		m, err := migrationOf(ctx, c, name)
-		if err == nil {
-			return a.watchToEnd(ctx, c, m)
+	cmd := a.command(pageWatch, a.askOne(func(ctx context.Context, c *cluster, text string) error {
+		kind, name, err := splitKind(text, watchable...)
+		if err == nil && kind == "" {
+			switch m, failed := migrationOf(ctx, c, name); {
+			case failed == nil:
+				return a.watchToEnd(ctx, c, m)
+			case errs.KindOf(failed) != errs.NotFound:
+				return failed
+			}
+			kind, err = watchedKind(ctx, c, name)
 		}
-		if errs.KindOf(err) != errs.NotFound {
+		switch {
+		case err != nil:
 			return err
-		}
-		p, planErr := c.Plan(ctx, name)
-		if errs.KindOf(planErr) == errs.NotFound {
-			if _, unknown := c.Workload(ctx, name); unknown == nil {
+		case kind == "plan":
+			return a.followPlan(ctx, c, name)
+		case kind == "maintenance":
+			return a.followMaintenance(ctx, c, name, false)
+		case kind == "set":
+			if name, err = movingMember(ctx, c, name); err != nil {
 				return err
 			}
-			return errs.New(errs.NotFound, "no migration or plan is called %q", name).WithNext("drover migrations and drover plans list them")
 		}
-		if planErr != nil {
-			return planErr
+		m, err := migrationOf(ctx, c, name)
+		if err != nil {
+			return err
 		}
-		return a.followPlan(ctx, c, p.Spec.Name)
+		return a.watchToEnd(ctx, c, m)
 	}))
+	cmd.ValidArgsFunction = a.completeKinds("MOVE|PLAN|MAINTENANCE", watchable)
+	return cmd
+}
+
+// watchedKind returns the kind of the object that drover watch follows for a bare name that selects no move.
+func watchedKind(ctx context.Context, c *cluster, name string) (string, error) {
+	for _, kind := range []string{"plan", "maintenance", "service", "set"} {
+		if _, err := find(ctx, c, kind+"/"+name); err == nil || errs.KindOf(err) != errs.NotFound {
+			return kind, err
+		}
+	}
+	return "", errs.New(errs.NotFound, "no move, plan or maintenance is called %q", name).
+		WithNext("drover list moves, drover list plans or drover list maintenances")
+}
+
+// movingMember returns the name of a member of a set: one that is moving, if any is.
+func movingMember(ctx context.Context, c *cluster, set string) (string, error) {
+	members, err := membersOf(ctx, c, set)
+	if err != nil || len(members) == 0 {
+		return "", cmp.Or(err, noSuch("set", set))
+	}
+	return members[max(0, slices.IndexFunc(members, func(w api.Workload) bool { return w.Migration != "" }))].Name, nil
 }
 
 func (a *app) watchToEnd(ctx context.Context, c *cluster, m api.Migration) error {

@@ -11,8 +11,8 @@ import (
 )
 
 var pageWorkloads = page{
-	use:   "workloads",
-	also:  []string{"ps", "ls", "list"},
+	use:   "services",
+	also:  []string{"workloads"},
 	short: "list the workloads",
 	long: `Lists the workloads with their host, state, address, number of processes and memory. The states are:
 
@@ -36,11 +36,11 @@ drover workloads --yaml > workloads.yaml
 drover workloads --json | jq -r '.[] | select(.status.state == "lost") | .name'`,
 }
 
-func (a *app) cmdWorkloads() *cobra.Command {
+func (a *app) cmdWorkloads(p page) *cobra.Command {
 	var host string
 	var sel selectorFlag
 	var yaml yamlFlags
-	cmd := a.command(pageWorkloads, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+	cmd := a.command(p, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 		all, err := sel.workloads(ctx, c)
 		if err != nil {
 			return err

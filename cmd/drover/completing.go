@@ -19,12 +19,36 @@ type names func(ctx context.Context, c api.Coordinator) ([]string, error)
 
 // named maps placeholders in usage lines to functions that list their values from the cluster.
 var named = map[string]names{
-	"WORKLOAD":    listed(api.Coordinator.Workloads, func(w api.Workload) string { return w.Name }),
-	"HOST":        listed(api.Coordinator.Hosts, func(h api.Host) string { return h.Name }),
-	"GROUP":       listed(api.Coordinator.Groups, func(g api.WorkloadGroup) string { return g.Name }),
-	"PLAN":        listed(api.Coordinator.Plans, func(p api.Plan) string { return p.Spec.Name }),
-	"MAINTENANCE": listed(api.Coordinator.Maintenances, func(m api.Maintenance) string { return m.Spec.Name }),
-	"MIGRATION": func(ctx context.Context, c api.Coordinator) ([]string, error) {
+	"SERVICE":     listed(api.Calls.Workloads, func(w api.Workload) string { return w.Name }),
+	"HOST":        listed(api.Calls.Hosts, func(h api.Host) string { return h.Name }),
+	"GROUP":       listed(api.Calls.Groups, func(g api.WorkloadGroup) string { return g.Name }),
+	"PLAN":        listed(api.Calls.Plans, func(p api.Plan) string { return p.Spec.Name }),
+	"MAINTENANCE": listed(api.Calls.Maintenances, func(m api.Maintenance) string { return m.Spec.Name }),
+	"NETWORK":     listed(api.Calls.Networks, func(n api.Network) string { return n.Name }),
+	"OPERATOR":    listed(api.Calls.Operators, func(o api.Operator) string { return o.Name }),
+	"SET":         listed(api.Calls.Workloads, func(w api.Workload) string { return w.Labels[api.SetLabel] }),
+	"DRILL": func(ctx context.Context, c api.Coordinator) (all []string, err error) {
+		drills, err := c.Drills(ctx, "")
+		for _, d := range drills {
+			all = append(all, d.ID)
+		}
+		return all, err
+	},
+	"ID": func(ctx context.Context, c api.Coordinator) (all []string, err error) {
+		moves, err := c.Migrations(ctx, "")
+		for _, m := range moves {
+			all = append(all, string(m.ID))
+		}
+		return all, err
+	},
+	"COORDINATOR": func(ctx context.Context, c api.Coordinator) (all []string, err error) {
+		status, err := c.Cluster(ctx)
+		for _, m := range status.Coordinators {
+			all = append(all, m.Name)
+		}
+		return all, err
+	},
+	"MOVE": func(ctx context.Context, c api.Coordinator) ([]string, error) {
 		all, err := c.Migrations(ctx, "")
 		var open []string
 		for _, m := range all {
@@ -39,9 +63,9 @@ var named = map[string]names{
 // hostFlags are the flags whose value is a host's name, in all verbs that ask the cluster.
 var hostFlags = []string{"to", "host", "off", "vouch"}
 
-func listed[T any](list func(api.Coordinator, context.Context) ([]T, error), name func(T) string) names {
+func listed[T any](list func(api.Calls, context.Context) ([]T, error), name func(T) string) names {
 	return func(ctx context.Context, c api.Coordinator) ([]string, error) {
-		all, err := list(c, ctx)
+		all, err := list(api.CallsOf(c), ctx)
 		var out []string
 		for _, v := range all {
 			out = append(out, name(v))
@@ -56,11 +80,11 @@ func (a *app) completeNames(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		a.completeNames(c)
 	}
-	if isFamily(cmd) || cmd.ValidArgs != nil || cmd.ValidArgsFunction != nil {
+	if isFamily(cmd) {
 		return
 	}
 	words := strings.Fields(cmd.Use)[1:]
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	byUsage := func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		switch last := len(words) - 1; {
 		case len(args) <= last:
 			return a.complete(cmd, words[len(args)])
@@ -68,6 +92,9 @@ func (a *app) completeNames(cmd *cobra.Command) {
 			return a.complete(cmd, words[last])
 		}
 		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	if cmd.ValidArgs == nil && cmd.ValidArgsFunction == nil {
+		cmd.ValidArgsFunction = byUsage
 	}
 	for _, name := range hostFlags {
 		f := cmd.Flags().Lookup(name)
@@ -84,7 +111,7 @@ func (a *app) completeNames(cmd *cobra.Command) {
 	}
 }
 
-// complete lists the values of a placeholder such as [WORKLOAD] or WORKLOAD|HOST. Others, such as PLAN.yaml or COMMAND,
+// complete lists the values of a placeholder such as [SERVICE] or SERVICE|HOST. Others, such as PLAN.yaml or COMMAND,
 // are left to the shell's file completion. If the cluster does not answer, the list is empty.
 func (a *app) complete(cmd *cobra.Command, word string) ([]string, cobra.ShellCompDirective) {
 	kinds := strings.Split(strings.Trim(word, "[.]"), "|")
@@ -109,4 +136,34 @@ func (a *app) complete(cmd *cobra.Command, word string) ([]string, cobra.ShellCo
 	})
 	slices.Sort(all)
 	return slices.Compact(all), files
+}
+
+// completeKinds completes the one argument NAME|KIND/NAME. bare has the placeholders whose names are offered without a kind.
+func (a *app) completeKinds(bare string, kinds []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) (all []string, how cobra.ShellCompDirective) {
+		how = cobra.ShellCompDirectiveNoFileComp
+		kind, _, given := strings.Cut(typed, "/")
+		if len(args) > 0 || given && !slices.Contains(kinds, kind) {
+			return nil, how
+		}
+		word, prefix := bare, ""
+		if given {
+			word, prefix = strings.Replace(strings.ToUpper(kind), "MOVE", "ID", 1), kind+"/"
+		}
+		found, _ := a.complete(cmd, word)
+		for _, name := range found {
+			if name != "" && strings.HasPrefix(prefix+name, typed) {
+				all = append(all, prefix+name)
+			}
+		}
+		if len(all) == 0 { // only a kind can match, and a name follows that
+			how |= cobra.ShellCompDirectiveNoSpace
+		}
+		for _, k := range kinds {
+			if strings.HasPrefix(k, typed) {
+				all = append(all, k+"/")
+			}
+		}
+		return all, how
+	}
 }

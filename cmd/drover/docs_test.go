@@ -98,14 +98,18 @@ func verbsDoc() string {
 	var b bytes.Buffer
 	root := newRoot(&app{})
 	for _, g := range groups {
-		fmt.Fprintf(&b, "## %s\n\n", g.Title)
+		fmt.Fprintf(&b, "### %s\n\n", g.Title)
 		for _, c := range root.Commands() {
 			if c.GroupID == g.ID {
 				verbDoc(&b, c)
 			}
 		}
 	}
-	return strings.TrimSpace(b.String()) + "\n"
+	fmt.Fprint(&b, "### Older spellings\n\nThese keep working.\n\n| older | now |\n|---|---|\n")
+	for _, s := range olderSpellings {
+		fmt.Fprintf(&b, "| %s | %s |\n", s.older, s.now)
+	}
+	return b.String()
 }
 
 func verbDoc(b *bytes.Buffer, cmd *cobra.Command) {
@@ -114,11 +118,11 @@ func verbDoc(b *bytes.Buffer, cmd *cobra.Command) {
 			verbDoc(b, c)
 		}
 	}()
-	if isFamily(cmd) {
+	if isFamily(cmd) || cmd.Hidden {
 		return
 	}
-	fmt.Fprintf(b, "### %s\n\n%s\n\n    %s\n\n", cmd.CommandPath(), sentence(cmd.Short), usage(cmd))
-	fmt.Fprintf(b, "%s\n\n", paragraphs(wrapped(cmd.Long, "", 120)))
+	fmt.Fprintf(b, "#### %s\n\n%s\n\n    %s\n\n", cmd.CommandPath(), sentence(cmd.Short), usage(cmd))
+	fmt.Fprintf(b, "%s\n\n", paragraphs(wrapped(description(cmd, true), "", 120)))
 	own, _ := flagsOf(cmd)
 	if len(own) > 0 {
 		fmt.Fprint(b, "| flag | meaning |\n|---|---|\n")
@@ -131,7 +135,7 @@ func verbDoc(b *bytes.Buffer, cmd *cobra.Command) {
 }
 
 func flagDoc(b *bytes.Buffer, f *pflag.Flag) {
-	fmt.Fprintf(b, "| `%s` | %s |\n", flagName(f), escaped(flagText(f)))
+	fmt.Fprintf(b, "| `%s` | %s |\n", escaped(flagName(f)), escaped(flagText(f)))
 }
 
 func escaped(s string) string { return strings.ReplaceAll(s, "|", `\|`) }

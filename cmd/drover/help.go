@@ -17,9 +17,11 @@ import (
 
 // page is what a verb's help says; the usage and the flags come from the command itself.
 type page struct {
-	use     string // "doctor WORKLOAD"; an argument may be optional and the last may repeat: "[WORKLOAD...]"
+	use     string // "doctor SERVICE"; an argument may be optional and the last may repeat: "[SERVICE...]"
 	short   string
 	long    string // paragraphs, without line breaks inside; lines that begin with two spaces stay as they are
+	more    string // further paragraphs, which only the verbose help has
+	usual   string // the flags of the ordinary help, separated by spaces; "" is all
 	example string
 	exits   exits    // overrides the descriptions in everyExit and clusterExit
 	local   bool     // the verb asks no cluster
@@ -46,6 +48,8 @@ var (
 // Annotations that a command carries for its help.
 const (
 	exitsKey = "exits"
+	moreKey  = "more"
+	usualKey = "usual"
 	// connecting marks flags that say how to reach the cluster: they are the same for all verbs that ask it.
 	connecting = "connecting"
 )
@@ -60,7 +64,7 @@ func (a *app) command(p page, run func(*cobra.Command, []string) error) *cobra.C
 		RunE:        run,
 		Aliases:     p.also,
 		Args:        arguments(p.use),
-		Annotations: map[string]string{exitsKey: exitLines(p)},
+		Annotations: map[string]string{exitsKey: exitLines(p), moreKey: p.more, usualKey: p.usual},
 	}
 	if !p.local {
 		for _, f := range a.connecting {
@@ -132,40 +136,86 @@ func badFlag(err error) string {
 	return fmt.Sprintf("--%s: %s", name, errors.Unwrap(bad))
 }
 
-// writeHelp writes the output of `drover help COMMAND`.
-func writeHelp(w io.Writer, cmd *cobra.Command) {
-	fmt.Fprintf(w, "%s - %s\n\nUSAGE\n  %s\n", cmd.CommandPath(), cmd.Short, usage(cmd))
-	if len(cmd.Aliases) > 0 {
+// helpWidth is the number of columns at which the help is wrapped.
+const helpWidth = 80
+
+// writeHelp writes the output of `drover help COMMAND`. Unless verbose, it leaves out what only experts need.
+func writeHelp(w io.Writer, cmd *cobra.Command, verbose bool) {
+	switch {
+	case cmd.HasParent():
+		writePage(w, cmd, verbose)
+	case verbose:
+		writeAll(w, cmd)
+	default:
+		fmt.Fprint(w, overviewUsage)
+	}
+}
+
+// writePage writes the help of a command other than the root.
+func writePage(w io.Writer, cmd *cobra.Command, verbose bool) {
+	fmt.Fprintf(w, "%s\n\nUSAGE\n  %s\n", wrapped(cmd.CommandPath()+" - "+cmd.Short, "", helpWidth), usage(cmd))
+	if len(cmd.Aliases) > 0 && verbose {
 		fmt.Fprintf(w, "\nALIASES\n  %s\n", strings.Join(cmd.Aliases, ", "))
 	}
-	if cmd.Long != "" {
-		fmt.Fprintf(w, "\nDESCRIPTION\n%s\n", wrapped(cmd.Long, "  ", 98))
+	if text := description(cmd, verbose); text != "" {
+		fmt.Fprintf(w, "\nDESCRIPTION\n%s\n", wrapped(text, "  ", helpWidth-2))
 	}
-	for _, g := range cmd.Groups() {
-		fmt.Fprintf(w, "\n%s\n", strings.ToUpper(g.Title))
-		for _, c := range cmd.Commands() {
-			if c.GroupID == g.ID && c.IsAvailableCommand() {
-				fmt.Fprintf(w, "  %-13s %s\n", c.Name(), c.Short)
-			}
+	var below [][2]string
+	for _, c := range cmd.Commands() {
+		if c.IsAvailableCommand() {
+			below = append(below, [2]string{c.Name(), c.Short})
 		}
 	}
-	if len(cmd.Groups()) == 0 && cmd.HasAvailableSubCommands() {
-		fmt.Fprint(w, "\nCOMMANDS\n")
-		for _, c := range cmd.Commands() {
-			if c.IsAvailableCommand() {
-				fmt.Fprintf(w, "  %-13s %s\n", c.Name(), c.Short)
-			}
-		}
-	}
+	writeRows(w, "COMMANDS", below)
 	own, general := flagsOf(cmd)
+	examples, exitCodes, rest := cmd.Example, cmd.Annotations[exitsKey], "the general flags, such as --json"
+	if !verbose {
+		own, general = slices.DeleteFunc(own, func(f *pflag.Flag) bool { return forExperts(cmd, f) }), nil
+		if cmd.Annotations[moreKey]+cmd.Annotations[usualKey] != "" {
+			examples, exitCodes, rest = usualExamples(cmd), "", "details, flags for experts and exit codes"
+		}
+	}
 	writeFlags(w, "FLAGS", own)
 	writeFlags(w, "GENERAL FLAGS", general)
-	if cmd.Example != "" {
-		fmt.Fprintf(w, "\nEXAMPLES\n%s\n", indented(cmd.Example, "  "))
+	if examples != "" {
+		fmt.Fprintf(w, "\nEXAMPLES\n%s\n", indented(examples, "  "))
 	}
-	if lines := cmd.Annotations[exitsKey]; lines != "" && cmd.Runnable() {
-		fmt.Fprintf(w, "\nEXIT CODES\n%s\n", indented(lines, "  "))
+	var codes [][2]string
+	for line := range strings.Lines(exitCodes) {
+		code, text, _ := strings.Cut(strings.TrimSpace(line), "  ")
+		codes = append(codes, [2]string{code, text})
 	}
+	if writeRows(w, "EXIT CODES", codes); !verbose && !isFamily(cmd) {
+		fmt.Fprintf(w, "\n--help --verbose adds %s.\n", rest)
+	}
+}
+
+// description returns a command's paragraphs: those of the ordinary help, or all.
+func description(cmd *cobra.Command, all bool) string {
+	text := cmd.Long
+	if now := successor(cmd); now != "" {
+		text = fmt.Sprintf("This is an older spelling of %s %s.\n\n%s", cmd.Root().Name(), now, text)
+	}
+	if all {
+		text += "\n\n" + cmd.Annotations[moreKey]
+	}
+	return strings.TrimSpace(text)
+}
+
+// forExperts reports whether the ordinary help of a command leaves out one of its own flags.
+func forExperts(cmd *cobra.Command, f *pflag.Flag) bool {
+	usual := strings.Fields(cmd.Annotations[usualKey])
+	return f.Hidden || len(usual) > 0 && !slices.Contains(usual, f.Name)
+}
+
+// usualExamples returns the examples of a command that use no flag for experts.
+func usualExamples(cmd *cobra.Command) string {
+	own, _ := flagsOf(cmd)
+	return strings.Join(slices.DeleteFunc(strings.Split(cmd.Example, "\n"), func(line string) bool {
+		return slices.ContainsFunc(own, func(f *pflag.Flag) bool {
+			return forExperts(cmd, f) && slices.Contains(strings.Fields(line), "--"+f.Name)
+		})
+	}), "\n")
 }
 
 func usage(cmd *cobra.Command) string {
@@ -188,7 +238,7 @@ func flagsOf(cmd *cobra.Command) (own, general []*pflag.Flag) {
 	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
 		if _, shared := f.Annotations[connecting]; shared || f.Name == "help" || cmd.PersistentFlags().Lookup(f.Name) != nil {
 			general = append(general, f)
-		} else if !f.Hidden {
+		} else if _, older := f.Annotations[olderKey]; older || !f.Hidden {
 			own = append(own, f)
 		}
 	})
@@ -198,19 +248,28 @@ func flagsOf(cmd *cobra.Command) (own, general []*pflag.Flag) {
 }
 
 func writeFlags(w io.Writer, title string, flags []*pflag.Flag) {
-	if len(flags) == 0 {
+	var rows [][2]string
+	for _, f := range flags {
+		rows = append(rows, [2]string{flagName(f), flagText(f)})
+	}
+	writeRows(w, title, rows)
+}
+
+// writeRows writes a section of names, each with a wrapped text. It writes nothing if there are none.
+func writeRows(w io.Writer, title string, rows [][2]string) {
+	if len(rows) == 0 {
 		return
 	}
 	fmt.Fprintf(w, "\n%s\n", title)
 	width := 0
-	for _, f := range flags {
-		width = max(width, len(flagName(f)))
+	for _, row := range rows {
+		width = max(width, len(row[0]))
 	}
-	for _, f := range flags {
-		lines := strings.Split(wrapped(flagText(f), "", 94-width), "\n")
-		fmt.Fprintf(w, "  %-*s  %s\n", width, flagName(f), lines[0])
-		for _, more := range lines[1:] {
-			fmt.Fprintf(w, "  %-*s  %s\n", width, "", more)
+	for _, row := range rows {
+		name := row[0]
+		for line := range strings.SplitSeq(wrapped(row[1], "", helpWidth-4-width), "\n") {
+			fmt.Fprintf(w, "  %-*s  %s\n", width, name, line)
+			name = ""
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (a *app) cmdMan() *cobra.Command {
 // writeMan writes a command's page and those of the commands below it.
 func writeMan(dir string, cmd *cobra.Command) error {
 	for _, c := range cmd.Commands() {
-		if !c.IsAvailableCommand() {
+		if !c.IsAvailableCommand() && successor(c) == "" {
 			continue
 		}
 		if err := writeMan(dir, c); err != nil {
@@ -46,9 +46,9 @@ func manPage(cmd *cobra.Command) []byte {
 	fmt.Fprintf(&b, ".TH %s 1 \"\" \"drover\"\n.nh\n.ad l\n", strings.ToUpper(manName(cmd)))
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(manName(cmd)), roff(cmd.Short))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n%s\n", roff(usage(cmd)))
-	if cmd.Long != "" {
+	if text := description(cmd, true); text != "" {
 		fmt.Fprint(&b, ".SH DESCRIPTION\n")
-		manText(&b, cmd.Long)
+		manText(&b, text)
 	}
 	manVerbs(&b, cmd)
 	own, general := flagsOf(cmd)
@@ -66,6 +66,11 @@ func manPage(cmd *cobra.Command) []byte {
 	}
 	if cmd.HasParent() {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(manName(cmd.Parent())))
+		return b.Bytes()
+	}
+	fmt.Fprint(&b, ".SH OLDER SPELLINGS\n")
+	for _, s := range olderSpellings {
+		fmt.Fprintf(&b, ".TP\n%s\nnow %s\n", roff(s.older), roff(s.now))
 	}
 	return b.Bytes()
 }

@@ -22,6 +22,7 @@ type moveFlags struct {
 	reset        bool
 	leave        bool
 	mode         migration.Mode
+	fallback     string
 	quietTimeout time.Duration
 	throttle     int
 	freeze       time.Duration
@@ -34,6 +35,7 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	d := configs.DefaultClient().Migrate
 	configs.DurationVar(flags, &m.migrate.Downtime, "downtime", d.Downtime, "blackout budget; the tree is frozen once the prediction fits it")
 	flags.StringVar((*string)(&m.mode), "mode", "", modeUsage)
+	flags.StringVar(&m.fallback, "fallback", "", "if a service cannot move live: cold stops it and starts it on the target, fail leaves it")
 	flags.StringVar(&m.migrate.Policy, "policy", d.Policy, "gentle, fast or must-move; sets the defaults of other flags")
 	flags.BoolVar(&m.strict, "strict", false, "give up if --downtime cannot be met; a freeze may overrun it by a quarter (default: set by --policy)")
 	configs.DurationVar(flags, &m.quietTimeout, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
@@ -61,7 +63,10 @@ func (m *moveFlags) single(flags *pflag.FlagSet) {
 }
 
 // check refuses invalid flags before the cluster is called.
-func (m *moveFlags) check() error {
+func (m *moveFlags) check() (err error) {
+	if m.mode, err = modeWith(m.mode, m.fallback); err != nil {
+		return err
+	}
 	if err := m.final.resolve(migration.OpRestore); err != nil {
 		return err
 	}

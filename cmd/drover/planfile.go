@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -26,16 +27,17 @@ const maxPlan = 8 << 20
 
 // planFile is a plan as people write it.
 type planFile struct {
-	Name       string     `yaml:"name"`
-	Migrations []planMove `yaml:"migrations"`
-	Parallel   planCount  `yaml:"parallel"`
-	PerSource  planCount  `yaml:"per_source"`
-	PerTarget  planCount  `yaml:"per_target"`
-	ByLinks    bool       `yaml:"by_links"`
-	OnFailure  string     `yaml:"on_failure"`
-	StartAt    planTime   `yaml:"start_at"`
-	Cron       string     `yaml:"cron"`
-	Deadline   planSpan   `yaml:"deadline"`
+	Name        string     `yaml:"name"`
+	Migrations  []planMove `yaml:"migrations"`
+	Parallel    planCount  `yaml:"parallel"`
+	PerSource   planCount  `yaml:"per_source"`
+	PerTarget   planCount  `yaml:"per_target"`
+	ByLinks     bool       `yaml:"by_links"`
+	OnFailure   string     `yaml:"on_failure"`
+	StartAt     planTime   `yaml:"start_at"`
+	Cron        string     `yaml:"cron"`
+	StartWithin planSpan   `yaml:"start_within"`
+	Deadline    planSpan   `yaml:"deadline"` // the older name of start_within
 }
 
 type planMove struct {
@@ -47,6 +49,7 @@ type planMove struct {
 type planOptions struct {
 	Policy           migration.Policy     `yaml:"policy"`
 	Mode             migration.Mode       `yaml:"mode"`
+	Fallback         string               `yaml:"fallback"`
 	FinalState       migration.FinalState `yaml:"final_state"`
 	SourceFinalState migration.FinalState `yaml:"source_final_state"`
 	MaxRounds        planCount            `yaml:"max_rounds"`
@@ -209,10 +212,13 @@ func badPlan(file, verb string, content []byte, err error) error {
 func (p planFile) spec(file string) (api.PlanSpec, error) {
 	s := api.PlanSpec{
 		Name: p.Name, Parallel: int(p.Parallel), PerSource: int(p.PerSource), PerTarget: int(p.PerTarget), OnFailure: word(p.OnFailure),
-		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(p.Deadline), ByLinks: p.ByLinks,
+		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(cmp.Or(p.StartWithin, p.Deadline)), ByLinks: p.ByLinks,
 	}
 	if p.ByLinks && (p.Parallel != 0 || p.PerSource != 0 || p.PerTarget != 0) {
 		return s, errs.New(errs.Invalid, "plan %s: by_links excludes parallel, per_source and per_target", file)
+	}
+	if p.StartWithin != 0 && p.Deadline != 0 {
+		return s, errs.New(errs.Invalid, "plan %s: deadline is the older name of start_within: give one", file)
 	}
 	if len(p.Migrations) == 0 {
 		return s, errs.New(errs.Invalid, "plan %s has no migrations", file).WithNext("drover apply --help shows what one looks like")
@@ -221,7 +227,9 @@ func (p planFile) spec(file string) (api.PlanSpec, error) {
 		if m.Workload == "" || m.To == "" {
 			return s, errs.New(errs.Invalid, "plan %s: move %d does not say both workload and to", file, i+1)
 		}
-		if err := m.Options.check(); err != nil {
+		var contradicts error
+		m.Options.Mode, contradicts = modeWith(m.Options.Mode, m.Options.Fallback)
+		if err := cmp.Or(contradicts, m.Options.check()); err != nil {
 			return s, errs.New(errs.Invalid, "plan %s: move %d, %s: %w", file, i+1, m.Workload, err).WithNext("%s", errs.NextOf(err))
 		}
 		s.Migrations = append(s.Migrations, api.PlanItem{Workload: m.Workload, To: m.To, Options: m.Options.options()})

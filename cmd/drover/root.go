@@ -25,10 +25,11 @@ drover drain alpha --dry-run`
 
 // groups order the verbs in the help.
 var groups = []*cobra.Group{
-	{ID: "trees", Title: "Workloads"},
+	{ID: "services", Title: "Services"},
 	{ID: "move", Title: "Moving"},
 	{ID: "plan", Title: "Plans and hosts"},
-	{ID: "watch", Title: "Watching"},
+	{ID: "protect", Title: "Protection and recovery"},
+	{ID: "watch", Title: "Looking"},
 	{ID: "cluster", Title: "The cluster"},
 	{ID: "self", Title: "This program"},
 }
@@ -47,13 +48,14 @@ func newRoot(a *app) *cobra.Command {
 			a.choosePrinter()
 		},
 	}
+	root.InitDefaultHelpFlag() // otherwise the word after --help counts as its value
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetHelpCommand(&cobra.Command{Hidden: true})
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
 		if a.unknown = misspelt(cmd, a.args); a.unknown == "" {
-			writeHelp(cmd.OutOrStdout(), cmd)
+			writeHelp(cmd.OutOrStdout(), cmd, a.verbose)
 		}
 	})
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -64,19 +66,18 @@ func newRoot(a *app) *cobra.Command {
 		return badUse(cmd, "%s", badFlag(err))
 	})
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print results and errors as JSON, one value per line")
-	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "also print details: passed checks, a move's rounds, a workload's epoch")
+	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "also print details: passed checks, a move's rounds, the help for experts")
 	root.PersistentFlags().StringVar(&a.config, "config", "", "configuration file (default: DROVER_CONFIG, ~/.config/drover/client.yaml or /etc/drover/client.yaml; for daemons, their file in /etc/drover)")
 	root.AddGroup(groups...)
 	for id, verbs := range map[string][]*cobra.Command{
-		"trees": {a.cmdRun(), a.cmdDiscover(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdStart(), a.cmdRestart(),
-			a.cmdUpdate(), a.cmdContinue(), a.cmdRemove(), a.cmdRelease(), a.cmdRearm(),
-			a.cmdCheckpoint(), a.cmdRestore(), a.cmdProtect(), a.cmdUnprotect(), a.cmdPoints(), a.cmdRecover(),
-			a.cmdDrill(), a.cmdDrills(), a.cmdExec(), a.cmdCp()},
-		"move": {a.cmdDoctor(), a.cmdMigrate(), a.cmdMigrations(), a.cmdWatch(), a.cmdLimit(), a.cmdAbort(), a.cmdResolve(), a.cmdProve()},
-		"plan": {a.cmdApply(), a.cmdPlans(), a.cmdPlan(), a.cmdHosts(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(),
-			a.cmdPrepare(), a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(),
-			a.cmdReturn(), a.cmdOKToStop(), a.cmdGroups(), a.cmdGroup(), a.cmdNetworks(), a.cmdNetwork()},
-		"watch": {a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(), a.cmdUnmute(), a.cmdWeb(), a.cmdMetrics(), a.cmdNotify()},
+		"services": {a.cmdRun(), a.cmdDiscover(), a.cmdAdopt(), a.cmdStop(), a.cmdStart(), a.cmdRestart(), a.cmdUpdate(),
+			a.cmdContinue(), a.cmdRemove(), a.cmdRelease(), a.cmdRearm(), a.cmdExec(), a.cmdCp()},
+		"move": {a.cmdDoctor(), a.cmdMigrate(), a.cmdLimit(), a.cmdAbort(), a.cmdResolve(), a.cmdProve()},
+		"plan": {a.cmdApply(), a.cmdPlan(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(), a.cmdPrepare(),
+			a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(), a.cmdReturn(), a.cmdOKToStop(), a.cmdGroup(), a.cmdNetwork()},
+		"protect": {a.cmdProtect(), a.cmdUnprotect(), a.cmdPoints(), a.cmdRecover(), a.cmdDrill(), a.cmdCheckpoint(), a.cmdRestore()},
+		"watch": {a.cmdList(), a.cmdShow(), a.cmdWatch(), a.cmdLogs(), a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(),
+			a.cmdUnmute(), a.cmdWeb(), a.cmdMetrics(), a.cmdNotify()},
 		"cluster": {a.cmdCluster(), a.cmdStatus(), a.cmdToken(), a.cmdJoin(), a.cmdOperator(), a.cmdCoordinator(), a.cmdWorker(),
 			a.cmdUnknown(), a.cmdTakeOver(), a.cmdDev()},
 		"self": {a.cmdConfig(), a.cmdVersion(), a.cmdCompletion(), a.cmdHelp()},
@@ -86,7 +87,9 @@ func newRoot(a *app) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	root.AddCommand(a.cmdMan())
+	root.AddCommand(a.cmdMan(), formerly("workloads", a.cmdWorkloads(pageWorkloads)), formerly("hosts", a.cmdHosts()),
+		formerly("migrations", a.cmdMigrations()), formerly("plans", a.cmdPlans()), formerly("groups", a.cmdGroups()),
+		formerly("networks", a.cmdNetworks()), formerly("drills", a.cmdDrills()))
 	families(root)
 	a.completeNames(root)
 	root.Version = version()
@@ -110,23 +113,14 @@ func families(cmd *cobra.Command) {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			writeHelp(cmd.OutOrStdout(), cmd)
-			return nil
+			return cmd.Help()
 		}
 		err := errs.New(errs.Invalid, "%sthere is no command %q", verbs(cmd), args[0])
-		if cmd.SuggestionsMinimumDistance = 2; len(args[0]) < 5 { // otherwise every short command would match
-			cmd.SuggestionsMinimumDistance = 1
-		}
-		if near := slices.DeleteFunc(cmd.SuggestionsFor(args[0]), harmful); len(near) > 0 {
+		if near := suggested(cmd, args[0]); len(near) > 0 {
 			return err.WithNext("did you mean %s?", strings.Join(near, " or "))
 		}
 		return err.WithNext("%s --help", cmd.CommandPath())
 	}
-}
-
-// harmful reports whether a command ends or deletes something, and so must not be suggested for a typo.
-func harmful(verb string) bool {
-	return slices.Contains([]string{"rm", "remove", "stop", "abort", "restart", "release", "rearm"}, verb)
 }
 
 // misspelt returns the word in the place of cmd's subcommand if it is not one, and otherwise "". Flags after that word

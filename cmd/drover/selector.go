@@ -12,7 +12,6 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/labels"
-	"drover/internal/model/reason"
 )
 
 // selectorFlag is the value of -l. If the flag is repeated, all selectors must match.
@@ -102,7 +101,7 @@ func (v unmatchedView) WriteText(w io.Writer) {
 func (unmatchedView) MarshalJSON() ([]byte, error) { return json.Marshal([]string{}) }
 
 func (s *selectorFlag) matchesNo(kind string) error {
-	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("%s shows their labels", reason.Listing(kind))
+	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("%s shows their labels", listings[kind])
 }
 
 // workloadFilter returns a test of a workload's name. Without -l every name passes, also one that was removed.

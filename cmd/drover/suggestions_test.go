@@ -160,7 +160,7 @@ var (
 	// told matches the words after a command that a message reports on, and does not suggest.
 	told = regexp.MustCompile(`^ ?(has replaced|printed|prints|wrote|is started)\b`)
 	// operand matches an argument: a value of the program's, a placeholder in capitals, a keyword, a code or hours.
-	operand = regexp.MustCompile(filled + `|^[A-Z]+$|=|^(none|anywhere|older-point-damaged|offsite-damaged|\d+h)$`)
+	operand = regexp.MustCompile(filled + `|^([a-z]+/)?[A-Z]+$|=|^(none|anywhere|older-point-damaged|offsite-damaged|\d+h)$`)
 )
 
 // suggestion is a command that a message names.

@@ -15,7 +15,7 @@ func (w *world) noteWipes(args []string) {
 	has := func(word string) bool { return slices.Contains(args, word) }
 	for _, d := range definitions {
 		switch {
-		case has("--mode") && (has(d.name) || args[0] != "migrate"):
+		case (has("--mode") || has("--fallback") && args[0] != "update" && args[0] != "adopt" && args[0] != "run") && (has(d.name) || args[0] != "migrate"):
 			w.intents.add(chilled, d.name)
 		case has("--fallback") && has(d.name) && has("cold"):
 			w.ever.add(chilled, d.name)

@@ -7,6 +7,7 @@ const pace = "--probation {300ms|300ms|1s} {||--mode cold|--mode auto} {|||--pol
 
 // operators lists the verbs that change something, with their plausible mistakes: most are drawn without a look at the
 // state. DIR is a new directory, PLAN and MAINTENANCE are the newest of their kind, and CODE is one that health has.
+// A year may begin with the last release, so the events use the spellings that it knows.
 var operators = []Event{
 	event(Procedure, "adopt", 4, "$A"),
 	event(Verb, "checkpoint", 6, "$W --dir DIR {||--final-state stopped}"),
@@ -47,7 +48,7 @@ var operators = []Event{
 	event(Disaster, "host rm", 1, "$H").also("join", "token new"),
 	event(Procedure, "host stopping", 3, "$H").also("host started"),
 	event(Verb, "label host", 4, "$H {rack=$N|rack-}"),
-	event(Verb, "label workload", 4, "$W {tier=$N|tier-}"),
+	event(Verb, "label workload", 4, "$W {tier=$N|tier-}").also("label service"),
 	event(Verb, "maintain", 3, "$H --detach {--do patch --no-reboot|--do patch-and-reboot} {|--return|--restart-stale} "+pace,
 		"$H --do patch-firmware --probation 300ms"),
 	event(Verb, "maintenance cancel", 4, "MAINTENANCE"),
@@ -85,6 +86,8 @@ var ReadOnly = []string{
 	"hosts", "logs", "maintenance list", "maintenance show", "maintenance watch", "metrics", "migrations", "networks", "notify",
 	"operator list", "plan show", "plan watch", "plans", "points", "points cp", "points ls", "prove", "show", "status",
 	"top", "unknown", "version", "watch", "workloads",
+	"list", "list drills", "list groups", "list hosts", "list maintenances", "list moves", "list networks", "list operators",
+	"list plans", "list points", "list services",
 }
 
 // Apart lists the other verbs that are no events: the daemons, which the world starts and kills; a cluster of its own;

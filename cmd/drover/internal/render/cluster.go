@@ -174,3 +174,19 @@ func (v Operators) WriteText(w io.Writer) {
 	}
 	Table(w, "NAME ROLE KEY", rows)
 }
+
+// Coordinator is one coordinator.
+type Coordinator api.CoordinatorState
+
+// WriteText implements View.
+func (v Coordinator) WriteText(w io.Writer) {
+	Fact(w, "coordinator", v.Name)
+	Fact(w, "address", v.Address)
+	Fact(w, "state", CoordinatorState(api.CoordinatorState(v)))
+}
+
+// Operator is one person who may use the cluster.
+type Operator api.Operator
+
+// WriteText implements View.
+func (v Operator) WriteText(w io.Writer) { Operators{api.Operator(v)}.WriteText(w) }

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -48,7 +49,7 @@ func (v Plan) WriteText(w io.Writer) {
 	}
 	Fact(w, "cron", CronText(s.Cron))
 	if s.Deadline > 0 {
-		Fact(w, "deadline", Span(s.Deadline))
+		Fact(w, "start within", Span(s.Deadline))
 	}
 	Fact(w, "started", Clock(v.Started))
 	Fact(w, "ended", Clock(v.Ended))
@@ -58,6 +59,25 @@ func (v Plan) WriteText(w io.Writer) {
 		moves(w, v.Items)
 	}
 	warnings(w, v.Warnings)
+}
+
+// CheckedPlan is a plan that is not recorded, with the obstacle to each move as its reason.
+type CheckedPlan api.Plan
+
+// WriteText implements View.
+func (v CheckedPlan) WriteText(w io.Writer) {
+	Fact(w, "plan", v.Spec.Name)
+	Fact(w, "limits", planLimits(v.Spec))
+	Fact(w, "on failure", v.Spec.OnFailure)
+	Fact(w, "cron", CronText(v.Spec.Cron))
+	Fact(w, "would begin", Moment(v.NextRun))
+	var rows [][]string
+	for _, item := range v.Items {
+		rows = append(rows, []string{item.Workload, item.From, item.To, cmp.Or(item.Reason, "would move"+ifCold(item.Options.IsCold()))})
+	}
+	fmt.Fprintln(w)
+	Table(w, "SERVICE FROM TO RESULT", rows)
+	fmt.Fprintln(w, "nothing was changed")
 }
 
 func moves(w io.Writer, items []api.PlanResult) {

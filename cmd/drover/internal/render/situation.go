@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -14,7 +15,8 @@ type Situation api.Situation
 // WriteText implements View.
 func (v Situation) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s from %s to %s, %s\n", v.Migration, v.Workload, v.Source, v.Target, v.Phase)
-	Fact(w, "owner", fmt.Sprintf("%s, at epoch %d", v.Owner, v.Epoch))
+	Fact(w, "owner", v.Owner)
+	detail(w, "epoch", v.Epoch.String())
 	Fact(w, "waiting", v.Waiting)
 	fmt.Fprintln(w)
 	var rows [][]string
@@ -31,8 +33,17 @@ func (v Situation) WriteText(w io.Writer) {
 		fmt.Fprintf(w, "\nif %s:\n", DecisionText(c.Decision, c.Host))
 		fmt.Fprintf(w, "  before    %s\n", c.First)
 		fmt.Fprintf(w, "  then      %s\n", c.Then)
+		if c.Decision != api.TargetIsAlive && v.IsSilent(c.Host) {
+			fmt.Fprintf(w, "  decide    drover resolve %s --off %s --reason TEXT\n", v.Migration, c.Host)
+			continue
+		}
 		fmt.Fprintf(w, "  decide    drover resolve %s --%s --vouch %s --reason TEXT\n", v.Migration, c.Decision, c.Host)
 	}
+}
+
+// IsSilent reports whether a host has not answered, or has been removed from the cluster.
+func (v Situation) IsSilent(host string) bool {
+	return slices.ContainsFunc(v.Answers, func(a api.Answer) bool { return a.Host == host && (a.Removed || !a.Silent.IsZero()) })
 }
 
 // DecisionText formats a decision: "target beta is dead".

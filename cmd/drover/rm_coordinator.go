@@ -6,51 +6,24 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
 
-var pageClusterRemove = page{
-	use:   "remove COORDINATOR",
-	short: "remove a coordinator from the cluster",
-	long: `Removes a coordinator permanently. A dead coordinator counts towards the required majority until it is removed. A leader hands over first. The command refuses to remove the last coordinator, and refuses if a majority of the remaining ones does not answer.
-
-Afterwards stop the daemon and destroy its state directory, which holds the key of the certificate authority. Add a replacement with drover token new --role coordinator and drover join; it may reuse the name. Workers and clients continue with the other coordinators in their configuration.`,
-	example: `drover cluster remove c2
-drover cluster remove c2 --yes && drover token new --role coordinator`,
-	exits: exits{
-		errs.NotFound: "there is no such coordinator",
-		errs.Conflict: "it is the last coordinator, or too few of the others answer",
-	},
-}
-
-func (a *app) cmdClusterRemove() *cobra.Command {
-	var yes bool
-	cmd := a.command(pageClusterRemove, nil)
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		if !yes && (!a.asks || a.json) {
-			return badUse(cmd, "--yes is missing, and there is nobody to ask")
-		}
-		return nil
-	}
-	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if !yes {
-			if err := a.confirm(ctx, c, name); err != nil {
-				return err
-			}
-		}
-		status, err := c.RemoveCoordinator(ctx, name)
-		if err != nil {
+// removeCoordinator removes a coordinator. Unless that is confirmed already, it asks the user first.
+func (a *app) removeCoordinator(ctx context.Context, c *cluster, name string, confirmed bool) error {
+	if !confirmed {
+		if err := a.confirm(ctx, c, name); err != nil {
 			return err
 		}
-		a.Say("removed %s; %s", name, tolerates(len(status.Coordinators)))
-		return a.Show(render.Cluster(status))
-	})
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return cmd
+	}
+	status, err := c.RemoveCoordinator(ctx, name)
+	if err != nil {
+		return err
+	}
+	a.Say("removed %s; %s", name, tolerates(len(status.Coordinators)))
+	return a.Show(render.Cluster(status))
 }
 
 // confirm asks the user to confirm the removal.

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// synonyms maps words that people try as commands to the commands that do that.
+var synonyms = map[string]string{
+	"move": "migrate", "evacuate": "drain", "patch": "maintain", "get": "list", "describe": "show", "inspect": "show",
+	"workload": "list", "sets": "list", "migration": "list moves", "coordinators": "status",
+}
+
+// similar returns the commands below cmd whose names resemble a word.
+func similar(cmd *cobra.Command, word string) []string {
+	if cmd.SuggestionsMinimumDistance = 2; len(word) < 5 { // otherwise every short command would match
+		cmd.SuggestionsMinimumDistance = 1
+	}
+	return slices.DeleteFunc(cmd.SuggestionsFor(word), harmful)
+}
+
+// suggested returns what the user may have meant by a word that is no command of a family.
+func suggested(family *cobra.Command, word string) []string {
+	listing, isKind := listings[family.Name()]
+	switch {
+	case isKind && (word == "list" || word == "ls"):
+		return []string{listing}
+	case isKind && word == "show":
+		return []string{"drover show " + family.Name() + "/NAME"}
+	case family.HasParent():
+		return similar(family, word)
+	case synonyms[word] != "":
+		return []string{synonyms[word]}
+	}
+	near := similar(family, word)
+	if list, _, err := family.Find([]string{"list"}); err == nil {
+		for _, kind := range similar(list, word) {
+			near = append(near, "list "+kind)
+		}
+	}
+	return near
+}
+
+// harmful reports whether a command ends or deletes something, and so must not be suggested for a typo.
+func harmful(verb string) bool {
+	return slices.Contains([]string{"rm", "remove", "stop", "abort", "restart", "release", "rearm"}, verb)
+}
