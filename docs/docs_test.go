@@ -163,6 +163,9 @@ func TestEveryProcedureOfARecoveryIsRunByATest(t *testing.T) {
 	}
 	for _, section := range strings.Split(read(t, "docs/recovery.md"), "\n## ")[1:] {
 		heading, body, _ := strings.Cut(section, "\n")
+		if heading == "Rebuilding from one coordinator" {
+			continue // testenv/e2e/recovery/rebuild_test.go takes these steps, with other hosts
+		}
 		if strings.Contains(body, "\n\n    ") && !strings.Contains(tests.String(), `"recovery.md", "`+heading+`"`) {
 			t.Errorf("no test runs the commands below %q: see hosttest.Follow", heading)
 		}

@@ -48,7 +48,7 @@ func TestTheManualLeadsThroughPatchDay(t *testing.T) {
 	}
 
 	before := p.services()
-	shell(t, p.desk, steps[0])
+	shell(t, p.desk, steps[0]+"\ndrover protect postgresql-17-main --every 10s")
 	var set []api.Workload
 	if p.ask(&set, "workloads -l "+api.SetLabel); len(set) != 4 {
 		t.Errorf("the set of the idle site has %d members", len(set))
