@@ -210,9 +210,9 @@ func TestDiscoveryNamesServicesAndFindsTheirSets(t *testing.T) {
 		}
 		want := []string{
 			"alpha app-2 live site cache,web",
-			"alpha db-alpha no db-alpha ring",
+			"alpha db-alpha cold db-alpha ring",
 			"alpha nginx-alpha live",
-			"alpha ring no db-alpha db-alpha io_uring once ring is adopted, run `drover update ring --fallback cold`",
+			"alpha ring cold db-alpha db-alpha io_uring once ring is adopted, run `drover update ring --fallback cold`",
 			"alpha web live site app-2,cache",
 			"beta nginx-beta live",
 		}

@@ -59,7 +59,8 @@ func (mv *Moves) PredictDrain(ctx context.Context, host string, trees []Tree, wo
 			}
 		}
 	}
-	if out.To = exam.target; out.Way == api.WayNone && len(all.members) == 1 && trees[0].Spec.Traits().Supervised {
+	canRestart := !slices.ContainsFunc(trees, func(t Tree) bool { return !t.Spec.Traits().Supervised })
+	if out.To = exam.target; out.Way == api.WayNone && canRestart {
 		if cold, err := mv.checkModes(ctx, &set{members: all.members, mode: migration.Cold}, Anywhere); err == nil {
 			out.Way, out.To = api.WayCold, cold.target
 		}
