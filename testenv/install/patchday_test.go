@@ -160,8 +160,7 @@ func (p *patching) isWell() {
 	var moves []api.Migration
 	p.ask(&moves, "migrations")
 	for _, m := range moves {
-		// Beside another restore, a thread of redis may find its id taken: see PrivateUsers in docs/systemd.md.
-		if m.Phase != migration.Done && !strings.Contains(m.Reason, "is taken by") {
+		if m.Phase != migration.Done {
 			p.Fatalf("%s has ended as %s: %s", m.ID, m.Phase, m.Reason)
 		}
 	}

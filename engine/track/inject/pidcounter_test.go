@@ -52,7 +52,7 @@ func TestThePidCounterIsBackBeforeASlowCloneReturns(t *testing.T) {
 	}
 	runtime.LockOSThread()
 	const want, usual = 1000, 5000
-	counter, err := openPidCounter()
+	counter, err := openPidCounter(startSpinners())
 	must(err)
 	_, err = counter.WriteAt(fmt.Append(nil, usual), 0)
 	must(err)

@@ -66,6 +66,7 @@ type restoreTracer struct {
 	threads map[int]bool // the ids in Threads
 	waiting map[int]bool // new threads whose first stop has been seen
 	early   []event      // events of other threads that arrived while cloneAs waited
+	cpus    *spinners    // set by follow if there are threads to make
 }
 
 // event is what wait4(2) has reported.
@@ -143,6 +144,10 @@ func (u *restoreTracer) makeSibling() error {
 }
 
 func (u *restoreTracer) follow() error {
+	if len(u.Threads) > 0 {
+		u.cpus = startSpinners()
+		defer u.cpus.close()
+	}
 	for len(u.Threads) > 0 {
 		pid, ws, err := u.next(-1)
 		switch kind := int(ws) >> 16; {

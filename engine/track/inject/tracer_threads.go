@@ -13,8 +13,8 @@ import (
 )
 
 // A process in a user namespace may not choose the ids of its threads. The restore tracer (tracer.go) therefore removes
-// set_tid from each clone3, and writes ns_last_pid just before the call, so that the kernel picks the wanted id. If
-// another program forks at that moment and takes the id, the tracer tries again.
+// set_tid from each clone3, and writes ns_last_pid just before the call, so that the kernel picks the wanted id. Other
+// programs get no CPU at that moment (spinners.go). If one takes the id all the same, the tracer tries again.
 
 const (
 	// Offsets in struct clone_args.
@@ -38,7 +38,7 @@ func (u *restoreTracer) makeThreads(pid int) error {
 	if err := t.enter(u.Into); err != nil {
 		return err
 	}
-	counter, err := openPidCounter()
+	counter, err := openPidCounter(u.cpus)
 	if err != nil {
 		return err
 	}
