@@ -2,6 +2,7 @@ package points
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -18,6 +19,9 @@ const (
 	shortLap   = 100 * time.Millisecond
 	mostLaps   = 3
 )
+
+// errNotStill breaks a barrier at which a tree is late, although none has failed.
+var errNotStill = errors.New("not all services stood still")
 
 // Barrier synchronises the restore points of several trees, so that there is one instant at which all are frozen. It
 // breaks if a tree fails or is late; the others then continue separately, without a shared instant.
@@ -113,7 +117,7 @@ func (p *Party) await(ctx context.Context, own time.Time, limit time.Duration) t
 		return s.last
 	}
 	if ctx.Err() == nil {
-		p.b.fail(errs.New(errs.Failed, "not all services stood still within %s", limit))
+		p.b.fail(errs.New(errs.Failed, "%w within %s", errNotStill, limit))
 	}
 	return own
 }

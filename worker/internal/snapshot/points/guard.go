@@ -309,12 +309,18 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	if err != nil && !apart {
 		with.Fail(g.whyNone(w, begun, err))
 	}
-	if next = begun.Add(order.Every); err != nil && !apart && !alone {
+	switch next = begun.Add(order.Every); {
+	case err != nil && !apart && !alone:
 		if !errors.Is(err, errNotBegun) {
 			w.letGo()
 		}
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = wallclock.Later(begun.Add(w.retry), time.Now().Add(time.Second))
+	case errors.Is(err, errNotStill): // the point does not count, and no other member asks for a retry
+		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
+		next = wallclock.Earlier(next, time.Now().Add(w.retry))
+	default:
+		w.retry = 0
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -329,7 +335,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		next = time.Now().Add(time.Second)
 	}
 	if err == nil || apart || alone {
-		w.said.Pause, w.said.Sent, w.retry = taken.Pause, sent, 0
+		w.said.Pause, w.said.Sent = taken.Pause, sent
 		w.said.Stops, w.said.Stopped = taken.Stops, taken.Stopped
 	}
 	if err == nil || apart && !alone {

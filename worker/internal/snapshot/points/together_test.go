@@ -2,6 +2,7 @@ package points
 
 import (
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"slices"
@@ -19,6 +20,7 @@ import (
 type together struct {
 	*bed
 	guard *Guard
+	every time.Duration
 	to    map[string]string // the host that keeps a workload's points
 
 	mu    sync.Mutex
@@ -26,7 +28,7 @@ type together struct {
 }
 
 func newGroup(b *bed, to map[string]string) *together {
-	g := &together{bed: b, to: to, fails: map[string]error{}}
+	g := &together{bed: b, every: 100 * time.Millisecond, to: to, fails: map[string]error{}}
 	cfg := b.guard.cfg
 	cfg.Taker = func(_ context.Context, name string) (Taker, error) {
 		m := &model{t: b.t, dir: b.t.TempDir(), files: mirror.NewSource(), memory: NewMemory(), n: new(int), fail: new(error)}
@@ -49,14 +51,17 @@ type failing struct {
 }
 
 func (f failing) Take(ctx context.Context, out io.Writer, with *Party) (Taken, error) {
-	*f.fail = f.next()
+	if *f.fail = f.next(); errors.Is(*f.fail, errNotStill) { // it is only late
+		*f.fail = nil
+		with.b.fail(errNotStill)
+	}
 	return f.model.Take(ctx, out, with)
 }
 
 func (g *together) protect(names ...string) {
 	g.t.Helper()
 	for _, name := range names {
-		p := workerapi.Protection{Epoch: 3, Every: 100 * time.Millisecond, To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: g.to[name]}}}}
+		p := workerapi.Protection{Epoch: 3, Every: g.every, To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: g.to[name]}}}}
 		p.With = slices.DeleteFunc(slices.Clone(names), func(other string) bool { return other == name })
 		if err := g.guard.Protect(name, p); err != nil {
 			g.t.Fatal(err)
@@ -170,4 +175,11 @@ func TestAGroupWhoseHostDiesSharesAnInstant(t *testing.T) {
 			t.Fatalf("after death %d the newest instant that all have is %s; %s was told", n+1, now, said)
 		}
 	}
+}
+
+func TestAGroupWithALateMemberDoesNotWaitForItsNextTurn(t *testing.T) {
+	g := newGroup(newBed(t, "beta", "gamma"), hostsOf)
+	g.every, g.fails["web"] = time.Hour, errNotStill
+	g.protect("db", "web")
+	g.shared("db", "web")
 }
