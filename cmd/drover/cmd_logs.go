@@ -1,10 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,15 +15,17 @@ import (
 )
 
 var pageLogs = page{
-	use:   "logs WORKLOAD",
-	short: "print a workload's output",
-	long: `Prints a workload's standard output and standard error, including what it wrote on earlier hosts and before restarts.
+	use:   "logs SERVICE",
+	short: "print the log of a service or set",
+	long: `Prints a service's log. That of an adopted unit is its journal on the host where it runs now, and that of a container is docker's or podman's. For a service from drover run it is the standard output and standard error, also from earlier hosts and before restarts. An adopted plain process has none.
 
---follow prints new output until the workload ends or you press ctrl-C, and continues across moves and restarts without a gap. After a recovery it prints a notice and continues from the restore point.`,
+The name of a set or compose project prints the logs of all its services, each line after the service's name.
+
+--follow prints new output until the service ends or you press ctrl-C, and continues across moves and restarts. After a recovery it prints a notice and continues from the restore point.`,
 	example: `drover logs web -n 20
 drover logs web --since 10m
 drover logs web -f --stream stderr`,
-	exits: exits{errs.NotFound: "there is no such workload"},
+	exits: exits{errs.NotFound: "there is no such service, or it has no log"},
 }
 
 func (a *app) cmdLogs() *cobra.Command {
@@ -47,6 +49,7 @@ func (a *app) cmdLogs() *cobra.Command {
 		w := a.out
 		if a.json {
 			lines := &jsonLines{out: json.NewEncoder(a.out)}
+			lines.line = func(text []byte) error { return lines.out.Encode(logLine{Line: string(text)}) }
 			defer func() { err = errors.Join(err, lines.flush()) }()
 			w = lines
 		} else if a.terminal {
@@ -54,13 +57,10 @@ func (a *app) cmdLogs() *cobra.Command {
 			defer func() { err = errors.Join(err, shown.Flush()) }()
 			w = shown
 		}
-		if !opts.Follow {
-			return c.Logs(ctx, name, opts, w)
+		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+			return a.setLogs(ctx, c, set, opts, w)
 		}
-		if err = a.followLogs(ctx, c, name, opts, w); ctx.Err() != nil {
-			return nil // ctrl-C is how following ends
-		}
-		return err
+		return a.copyLogs(ctx, c, name, opts, w)
 	})
 	flags := cmd.Flags()
 	flags.BoolVarP(&opts.Follow, "follow", "f", false, "keep printing new output")
@@ -70,34 +70,24 @@ func (a *app) cmdLogs() *cobra.Command {
 	return cmd
 }
 
+// copyLogs copies the log of one workload.
+func (a *app) copyLogs(ctx context.Context, c *cluster, name string, opts workerapi.LogOptions, w io.Writer) error {
+	if !opts.Follow {
+		return c.Logs(ctx, name, opts, w)
+	}
+	if err := a.followLogs(ctx, c, name, opts, w); ctx.Err() == nil {
+		return err
+	}
+	return nil // ctrl-C is how following ends
+}
+
 // jsonLines turns output into one object a line.
 type jsonLines struct {
-	out  *json.Encoder
-	rest []byte
+	lineWriter
+	out *json.Encoder
 }
 
 type logLine struct {
-	Line string `json:"line"`
-}
-
-func (j *jsonLines) Write(p []byte) (int, error) {
-	j.rest = append(j.rest, p...)
-	for {
-		line, rest, ok := bytes.Cut(j.rest, []byte("\n"))
-		if !ok {
-			return len(p), nil
-		}
-		if err := j.out.Encode(logLine{string(line)}); err != nil {
-			return 0, err
-		}
-		j.rest = rest
-	}
-}
-
-// flush prints a last line that has no newline.
-func (j *jsonLines) flush() error {
-	if len(j.rest) == 0 {
-		return nil
-	}
-	return j.out.Encode(logLine{string(j.rest)})
+	Line     string `json:"line"`
+	Workload string `json:"workload,omitempty"` // in the log of a set
 }

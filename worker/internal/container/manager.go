@@ -9,6 +9,7 @@ import (
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/container/criushim"
+	"drover/worker/internal/output/foreign"
 )
 
 // Manager is a container manager of this host. Every method of its parts except Mover.Import is idempotent, also across
@@ -31,6 +32,8 @@ type Manager struct {
 	// HoldChecks delays new health checks of a container, whose cgroup is the directory group, and lets a running one
 	// end. release is never nil. HoldChecks itself is nil if the manager's checks cannot be delayed.
 	HoldChecks func(ctx context.Context, id, group string) (release func(), err error)
+	// Log returns the reader of a container's output. It is nil if drover cannot read the manager's logs.
+	Log func(id string) foreign.Reader
 }
 
 // Runner finds, starts and stops containers, and controls who else may start them.

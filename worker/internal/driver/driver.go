@@ -22,6 +22,7 @@ import (
 	"drover/worker/internal/files/tmpfs"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/output/foreign"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 )
@@ -71,6 +72,9 @@ type Inspector interface {
 	NetNS(h *resources.Host, r records.Record) string
 	// Environment returns the variables that the tree was started with, as far as they are known outside its memory.
 	Environment(r records.Record) ([]string, error)
+	// Log returns the reader of the log that a manager keeps of a tree without the trait OwnOutput. If there is none, it
+	// fails with errs.NotFound.
+	Log(r records.Record) (foreign.Reader, error)
 	// Examine asks the container manager what a target needs for the workload, and what prevents a move. It returns nil
 	// unless the workload is a container.
 	Examine(ctx context.Context, w workload.Status) (*container.Report, error)

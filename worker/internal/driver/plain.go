@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/keeper"
+	"drover/worker/internal/output/foreign"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
 	"drover/worker/internal/tree/cgroup"
@@ -58,6 +60,18 @@ func (PlainInspector) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.Opened,
 
 // Environment implements Inspector.
 func (PlainInspector) Environment(records.Record) ([]string, error) { return nil, nil }
+
+// Log implements Inspector.
+func (PlainInspector) Log(r records.Record) (foreign.Reader, error) {
+	if r.Service.IsUnit() {
+		return foreign.Journal(r.Service.Name), nil
+	}
+	next := "read the program's own log files on its host"
+	if r.Alive() {
+		next += fmt.Sprintf("; `ls -l /proc/%d/fd` there shows where it writes", r.Pid)
+	}
+	return nil, errs.New(errs.NotFound, "%s was adopted as a plain process, so neither drover nor a unit keeps its output", r.Spec.Name).WithNext("%s", next)
+}
 
 // NetNS implements Inspector.
 func (PlainInspector) NetNS(h *resources.Host, r records.Record) string {

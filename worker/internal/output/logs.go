@@ -28,7 +28,7 @@ func Copy(ctx context.Context, name, dir string, opts workerapi.LogOptions, exit
 	}
 	changes, err := watchDir(dir)
 	if err != nil {
-		return errs.New(errs.NotFound, "service %s has no output here: %w", name, err).WithNext("an adopted service writes where it did before: try journalctl -u, docker logs or podman logs on its host")
+		return errs.New(errs.NotFound, "service %s has no output here: %w", name, err)
 	}
 	defer changes.Close()
 	root, err := os.OpenRoot(dir)

@@ -7,7 +7,9 @@ import (
 
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/output"
+	"drover/worker/internal/output/foreign"
 	"drover/worker/internal/workloads/registry"
 )
 
@@ -18,9 +20,16 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 	if err != nil {
 		return err
 	}
-	exit := e.Exited()
-	if !e.Record().Alive() {
+	exit, r := e.Exited(), e.Record()
+	if !r.Alive() {
 		exit = nil
+	}
+	if !r.Spec.Traits().OwnOutput {
+		log, err := drivers.For(r.Spec).Inspector.Log(r)
+		if err != nil {
+			return err
+		}
+		return foreign.Copy(ctx, log, opts, exit, w)
 	}
 	return output.Copy(ctx, name, h.here.Store.Output(name), opts, exit, w)
 }

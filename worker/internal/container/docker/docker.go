@@ -33,7 +33,7 @@ func New() container.Manager {
 	var m manager
 	return container.Manager{
 		Name: workload.Docker, CgroupMark: "/docker", HasCommand: true,
-		Runner: m, Mover: m, Images: m, Restorer: m, Projects: m.projects(), HoldChecks: m.holdChecks,
+		Runner: m, Mover: m, Images: m, Restorer: m, Projects: m.projects(), HoldChecks: m.holdChecks, Log: logReader,
 	}
 }
 

@@ -30,7 +30,7 @@ import (
 // New returns the manager. It does not check that this host has it.
 func New() container.Manager {
 	var m manager
-	return container.Manager{Name: workload.Podman, CgroupMark: "/libpod-", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m}
+	return container.Manager{Name: workload.Podman, CgroupMark: "/libpod-", HasCommand: true, Runner: m, Mover: m, Images: m, Restorer: m, Log: m.logReader}
 }
 
 // manager implements all parts of container.Manager.
