@@ -33,7 +33,19 @@ const (
 	KindPlan        Kind = "plan"
 	KindMaintenance Kind = "maintenance"
 	KindGroup       Kind = "group"
+	KindSet         Kind = "set" // only in overviews
 )
+
+// Word returns what texts for people call the kind.
+func (k Kind) Word() string {
+	switch k {
+	case KindWorkload:
+		return "service"
+	case KindMigration:
+		return "move"
+	}
+	return string(k)
+}
 
 // Subject identifies what a reason is about, such as a host, a workload or a plan.
 type Subject struct {

@@ -30,6 +30,10 @@ type OverviewQuery struct {
 	// Ends adds to Overview.Audit the events that no user requested: ends and restarts of trees, and automatic
 	// recoveries.
 	Ends bool `json:"ends,omitempty" since:"8"`
+	// Sets asks for one row for the members of a set on a host, and one for their moves. Such rows have Members.
+	Sets bool `json:"sets,omitempty" since:"9"`
+	// About keeps the workloads and moves of one workload or set, and asks for Overview.Details.
+	About Subject `json:"about,omitzero" since:"9"`
 }
 
 // Check validates the query.
@@ -55,6 +59,7 @@ type Overview struct {
 	Audit []AuditEntry `json:"audit,omitempty"` // what people did, newest first
 	// Matched counts all rows that match the query. The lists may hold fewer.
 	Matched RowCounts `json:"matched"`
+	Details *Details  `json:"details,omitempty" since:"9"` // see OverviewQuery.About
 }
 
 // RowCounts has a number for each list of an overview.
@@ -122,6 +127,14 @@ type WorkloadRow struct {
 	// CPU is copied from Workload.Status, and Verified from Workload.Newest.
 	CPU      int       `json:"cpu_percent,omitempty" since:"8"`
 	Verified time.Time `json:"verified,omitzero" since:"8"`
+	// Set is the value of its SetLabel. Members is set if the row stands for the set, whose State may also be "mixed".
+	Set     string   `json:"set,omitempty" since:"9"`
+	Members []string `json:"members,omitempty" since:"9"`
+	// Adopted names its unit, container or process. Project and Jobs are copied from Workload.Status, Address from its spec.
+	Adopted string   `json:"adopted,omitempty" since:"9"`
+	Project string   `json:"project,omitempty" since:"9"`
+	Jobs    []string `json:"jobs,omitempty" since:"9"`
+	Address string   `json:"address,omitempty" since:"9"`
 }
 
 // MoveRow summarises a Migration.
@@ -137,11 +150,15 @@ type MoveRow struct {
 	Ended    time.Time       `json:"ended,omitzero"`
 	Downtime Downtime        `json:"downtime"`       // before the freeze, Predicted is for a cut-over now
 	Sent     int64           `json:"sent,omitempty"` // bytes, as Sent counts them
-	// Round, Rate and TimeLeft are copied from Migration.Progress while the migration is copying.
+	// Round, Rate and TimeLeft are copied from Migration.Progress while the migration is copying. TimeLeft is that
+	// of the round: how many rounds follow is not known.
 	Round    int             `json:"round,omitempty"`
 	Rate     float64         `json:"rate,omitempty"`
 	TimeLeft time.Duration   `json:"time_left_ns,omitempty"`
 	Reasons  []reason.Reason `json:"reasons,omitempty"`
+	// Set is the workload's present set. Members is set if the row stands for the moves of several workloads.
+	Set     string   `json:"set,omitempty" since:"9"`
+	Members []string `json:"members,omitempty" since:"9"`
 }
 
 // PlanRow summarises a Plan or a Maintenance. The items of a maintenance are its hosts.

@@ -41,6 +41,11 @@ type Fleet struct {
 	moves     []api.MoveRow
 	plans     []api.PlanRow
 	audit     []record.Entry
+
+	setWorkloads []api.WorkloadRow // with one row for each set
+	setMoves     []api.MoveRow
+	spent        map[string]bool          // the containers of compose projects that are not meant to run
+	warnings     map[string][]api.Warning // by workload
 }
 
 // New takes a snapshot of the fleet.
@@ -52,6 +57,8 @@ func New(s Source) *Fleet {
 	f.addMoves(s)
 	f.addHosts(s)
 	f.addWorkloads(s)
+	f.addSets(s.Record)
+	f.addWarnings(s.Record)
 	f.addPlans(s)
 	for _, g := range s.Groups {
 		f.Problems = append(f.Problems, problems(api.KindGroup, g.Name, g.Reasons, s.Now)...)
@@ -67,7 +74,9 @@ func (f *Fleet) addMoves(s Source) {
 	f.moves = make([]api.MoveRow, 0, len(s.Record.Migrations))
 	for _, recorded := range s.Record.Migrations {
 		m := s.Migration(recorded)
-		f.moves = append(f.moves, moveRow(m))
+		row := moveRow(m)
+		row.Set = s.Record.Workloads[m.Workload].Labels[api.SetLabel]
+		f.moves = append(f.moves, row)
 		f.totals.Moves[m.Phase]++
 		if m.Phase == migration.Done && m.Blackout > 0 {
 			pauses = append(pauses, m.Blackout)
@@ -134,12 +143,15 @@ func (f *Fleet) addHosts(s Source) {
 }
 
 func (f *Fleet) addWorkloads(s Source) {
-	f.workloads = make([]api.WorkloadRow, 0, len(s.Record.Workloads))
+	f.workloads, f.spent = make([]api.WorkloadRow, 0, len(s.Record.Workloads)), map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(s.Record.Workloads)) {
 		w := s.Workload(s.Record.Workloads[name])
 		f.workloads = append(f.workloads, workloadRow(&w))
 		if f.totals.Workloads[w.Status.State]++; w.Protection != nil {
 			f.totals.Protected++
+		}
+		if w.Status.End.IsCarried() || w.Status.Project != nil && w.Status.Project.Done {
+			f.spent[name] = true
 		}
 		f.addOffsite(&w)
 		for _, p := range problems(api.KindWorkload, name, w.Reasons, s.Now) {
@@ -169,6 +181,7 @@ func workloadRow(w *api.Workload) api.WorkloadRow {
 	row := api.WorkloadRow{
 		Name: w.Name, Host: w.Owner, State: w.Status.State, Memory: w.Status.RSS, CPU: w.Status.CPU, Migration: w.Migration,
 		Reasons: w.Reasons, End: w.Status.End, Last: w.Status.Last, Restarts: w.Restarts, Stale: len(w.Status.Stale) > 0,
+		Set: w.Labels[api.SetLabel], Adopted: w.Spec.Find.Text(), Project: w.Status.ProjectName(), Jobs: w.Status.Jobs, Address: w.Spec.Address,
 	}
 	if w.Protection != nil {
 		row.Every = w.Protection.Every
@@ -229,11 +242,18 @@ func (f *Fleet) Overview(cluster api.ClusterStatus, mutes map[string]record.Mute
 	o.Hosts, o.Matched.Hosts = page(f.hosts, q.Offset, most, func(h *api.HostRow) bool {
 		return named(h.Name) && on(h.Name)
 	})
-	o.Workloads, o.Matched.Workloads = page(f.workloads, q.Offset, most, func(w *api.WorkloadRow) bool {
-		return named(w.Name, w.Host) && on(w.Host) && (!q.Protected || w.Every > 0)
+	workloads, moves := f.workloads, f.moves
+	if q.Sets {
+		workloads, moves = f.setWorkloads, f.setMoves
+	}
+	if q.About.Name != "" {
+		o.Details = f.details(q.About)
+	}
+	o.Workloads, o.Matched.Workloads = page(workloads, q.Offset, most, func(w *api.WorkloadRow) bool {
+		return (named(w.Name, w.Host, w.Set) || named(w.Members...)) && isAbout(q.About, w.Name, w.Set) && on(w.Host) && (!q.Protected || w.Every > 0)
 	})
-	o.Moves, o.Matched.Moves = page(f.moves, 0, most, func(m *api.MoveRow) bool {
-		return named(m.Workload, m.Source, m.Target, m.Plan) && on(m.Source, m.Target)
+	o.Moves, o.Matched.Moves = page(moves, 0, most, func(m *api.MoveRow) bool {
+		return (named(m.Workload, m.Source, m.Target, m.Plan, m.Set) || named(m.Members...)) && isAbout(q.About, m.Workload, m.Set) && on(m.Source, m.Target)
 	})
 	o.Plans, o.Matched.Plans = page(f.plans, 0, most, func(p *api.PlanRow) bool {
 		return (named(p.Name) || named(p.Drains...)) && on(p.Drains...)

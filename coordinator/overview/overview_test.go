@@ -191,3 +191,25 @@ func TestAPlanThatWaitsForSomethingElseThanItsMovesHasNoEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeLeftCountsDownOrIsNotGiven(t *testing.T) {
+	for _, c := range []struct {
+		finished   int // moves of a minute each
+		runs, left time.Duration
+	}{
+		{0, 0, 0}, {0, 70 * time.Second, 0}, {1, time.Second, 0},
+		{3, 10 * time.Second, 50 * time.Second}, {3, 40 * time.Second, 20 * time.Second}, {3, 70 * time.Second, 0},
+	} {
+		s := source(nil)
+		for i := range c.finished {
+			s.Record.Migrations[migration.ID(fmt.Sprint(i))] = record.Migration{
+				Workload: "w0", Plan: "p", Phase: migration.Done, Transitions: []api.Transition{{Time: noon.Add(-time.Minute)}, {Time: noon}},
+			}
+		}
+		s.Record.Migrations["w1"] = record.Migration{Workload: "w1", Plan: "p", Phase: migration.Copying, Transitions: []api.Transition{{Time: noon}}}
+		s.Record.Plans["p"], s.Now = api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanRunning}, noon.Add(c.runs)
+		if left := max(0, New(s).plans[0].Ends.Sub(s.Now)); left != c.left {
+			t.Errorf("%+v: %s left", c, left)
+		}
+	}
+}

@@ -125,8 +125,12 @@ func withRetry(why reason.Reason, s *record.State, p *api.Plan, item *api.PlanRe
 // moveOverhead is what any move costs, as bytes: without it, a plan of small workloads would seem to take no time.
 const moveOverhead = 256 << 20
 
-// planEnds estimates when a running plan ends: what is left goes at the pace of its moves so far. It returns zero
-// before the first move, while an item is stuck, and while the plan waits for something other than its moves.
+// paceAfter is how many moves a plan has to finish before their pace says anything about the others. A set's are one.
+const paceAfter = 3
+
+// planEnds estimates when a running plan ends: what is left goes at the pace of its finished moves. It returns zero while
+// that pace is unknown or a move is slower, while an item is stuck, and while the plan waits for something other than its
+// moves. The estimate does not depend on the present time, so the time left cannot stand still.
 func (f *Fleet) planEnds(s Source, p api.Plan) time.Time {
 	if len(p.Reasons) > 0 {
 		return time.Time{}
@@ -144,38 +148,68 @@ func (f *Fleet) planEnds(s Source, p api.Plan) time.Time {
 		}
 		left += weight(item.Workload)
 	}
-	var spans []span
-	for _, m := range f.moves {
-		if m.Plan != p.Spec.Name || m.Began.Before(p.Started) || m.Phase == migration.RolledBack {
-			continue
+	var moves []api.MoveRow
+	for _, m := range f.setMoves {
+		if m.Plan == p.Spec.Name && !m.Began.Before(p.Started) && m.Phase != migration.RolledBack {
+			moves = append(moves, m)
 		}
+	}
+	pace := paceOf(moves, weight)
+	var spans []span
+	for _, m := range moves {
+		size := weightOf(m, weight)
 		if m.Ended.IsZero() {
-			if m.Ended = moveEnds(s, m); m.Ended.IsZero() {
+			if m.Ended = moveEnds(s, m, time.Duration(pace*size)); !m.Ended.After(s.Now.Add(m.TimeLeft)) {
 				return time.Time{}
 			}
 		}
-		spans, done = append(spans, span{m.Began, m.Ended}), done+weight(m.Workload)
+		spans, done = append(spans, span{m.Began, m.Ended}), done+size
 	}
-	if done == 0 {
+	if done == 0 || left > 0 && pace == 0 {
 		return time.Time{}
 	}
 	busy, last := union(spans)
-	if ends := later(last, s.Now).Add(time.Duration(float64(busy) * left / done)); ends.After(s.Now) {
+	if ends := last.Add(time.Duration(float64(busy) * left / done)); ends.After(s.Now) {
 		return ends
 	}
 	return time.Time{} // it should have ended by now
 }
 
-// moveEnds estimates when a move ends that is under way. It returns zero for one that is stuck.
-func moveEnds(s Source, m api.MoveRow) time.Time {
+// weightOf returns the weight of all workloads of a move.
+func weightOf(m api.MoveRow, weight func(string) float64) (sum float64) {
+	for _, name := range m.Members {
+		sum += weight(name)
+	}
+	return cmp.Or(sum, weight(m.Workload))
+}
+
+// paceOf returns the nanoseconds that the finished moves took for each unit of weight, or 0 if they are too few.
+func paceOf(moves []api.MoveRow, weight func(string) float64) float64 {
+	var n, took, moved float64
+	for _, m := range moves {
+		if !m.Ended.IsZero() {
+			n, took, moved = n+1, took+float64(m.Ended.Sub(m.Began)), moved+weightOf(m, weight)
+		}
+	}
+	if n < paceAfter {
+		return 0
+	}
+	return took / moved
+}
+
+// moveEnds returns when a move that is under way should end, if such a move takes so long. It returns zero for one that
+// is stuck.
+func moveEnds(s Source, m api.MoveRow, takes time.Duration) time.Time {
 	for _, r := range m.Reasons {
 		if r.Code == reason.WaitsForQuiet || r.Code == reason.WaitsForHost || r.Waits() && SeverityOf(r, s.Now) != api.HealthOK {
 			return time.Time{}
 		}
 	}
 	recorded := s.Record.Migrations[m.ID]
-	released := cmp.Or(recorded.Entered(migration.Released), s.Now.Add(m.TimeLeft))
-	return later(released.Add(cmp.Or(recorded.Options.Probation, migration.DefaultProbation)), s.Now)
+	if released := recorded.Entered(migration.Released); !released.IsZero() {
+		return released.Add(cmp.Or(recorded.Options.Probation, migration.DefaultProbation))
+	}
+	return m.Began.Add(takes)
 }
 
 type span struct{ from, to time.Time }
