@@ -14,7 +14,7 @@ const (
 	// maxOutput bounds Output, because one line can be of any length.
 	maxOutput = 64 << 10
 	// outputWithin is short, so that a view can show other things while the workload's host is silent.
-	outputWithin = 2 * time.Second
+	outputWithin = 4 * time.Second
 )
 
 var colours = regexp.MustCompile(`\x1b\[[0-9;:]*m`)

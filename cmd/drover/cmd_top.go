@@ -16,10 +16,10 @@ var pageTop = page{
 	use:   "top",
 	short: "watch the fleet live in the terminal",
 	long: `Shows problems, hosts, moves with their predicted and measured pauses, plans with their expected end, and
-workloads with the age of their restore points. It refreshes every second, fits 80 columns and changes nothing. It
+services with the age of their restore points. A set is one row. It refreshes every second, fits 80 columns and changes nothing. It
 survives a change of leader, and says when what it shows is out of date.
 
-Keys: 1 to 7, tab, left and right choose a list. Up, down, j, k, page up, page down, home and end choose a row. Enter
+Keys: 1 to 8, tab, left and right choose a list. Up, down, j, k, page up, page down, home and end choose a row. Enter
 explains the row and shows its details. / filters by name, escape goes back, q quits.
 
 With --once or --json, or if the output is not a terminal, it prints the first 200 rows of each list once.`,
@@ -37,7 +37,7 @@ func (a *app) cmdTop() *cobra.Command {
 		}
 		feed := &top.Feed{Config: cfg, Find: find}
 		defer feed.Close()
-		first, err := feed.Overview(ctx)
+		first, err := feed.Overview(ctx, !a.json)
 		if err != nil {
 			return err
 		}

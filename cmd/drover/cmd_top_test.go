@@ -140,7 +140,7 @@ func TestTopOnATerminalOf80Columns(t *testing.T) {
 		f.fail.Store(true)
 		p.press("", `^OUT OF DATE: `)
 		f.fail.Store(false)
-		p.press("\r", `hosts up`, `^workload web: running`, `^address +10.0.0.50`)
+		p.press("\r", `hosts up`, `^\w+ web: running`, `^address +10.0.0.50`)
 		p.press("\x1b[F", `^LATEST OUTPUT`, `^second line`) // End
 		p.press("\x1b", `row 1 of 301`)
 		p.press("3/beta\r", `^beta +up`)

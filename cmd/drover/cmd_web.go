@@ -13,7 +13,7 @@ import (
 
 var pageWeb = page{
 	use: "web", short: "serve a live page of the cluster on this machine",
-	long: `Prints the address of a page with the cluster's health, hosts, workloads and their output, migrations, plans, restore points, drills, networks and activity, and serves it until ctrl-C. The page listens on loopback only and asks the cluster with your key.
+	long: `Prints the address of a page with the cluster's health, hosts, services and sets with their logs, moves, plans, restore points, drills, networks and activity, and serves it until ctrl-C. The page listens on loopback only and asks the cluster with your key.
 
 The address contains a secret that changes with each start. Whoever has it on this machine sees what you see and, with --control, acts in your name.`,
 	example: `drover web`,
@@ -31,6 +31,7 @@ func (a *app) cmdWeb() *cobra.Command {
 		defer l.Close()
 		return a.watchCluster(cmd, func(ctx context.Context, c *views.Cluster, cfg configs.Client) error {
 			o.Moves = (&moveFlags{flags: cmd.Flags()}).options(cfg.Migrate)
+			o.Orders = webOrders{c.Finder}
 			s, err := web.New(c, o)
 			if err != nil {
 				return err
@@ -43,6 +44,6 @@ func (a *app) cmdWeb() *cobra.Command {
 		})
 	})
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "loopback address and port; port 0 picks a free one")
-	cmd.Flags().BoolVar(&o.Control, "control", false, "let the page start, stop, move, protect, drill and recover workloads, drain hosts and steer plans")
+	cmd.Flags().BoolVar(&o.Control, "control", false, "let the page act: adopt, move, restart, protect and recover services; prepare, drain and maintain hosts")
 	return cmd
 }

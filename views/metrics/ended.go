@@ -51,11 +51,11 @@ func (e *endedMoves) count(moves []api.MoveRow) {
 }
 
 func (e *endedMoves) write(w *writer) {
-	ended := w.Counter("migrations_ended_total", "Migrations that ended, by result.")
+	ended := w.Counter("migrations_ended_total", "Moves that ended, by result.")
 	ended(e.done, "result", "done")
 	ended(e.rolledBack, "result", "rolled_back")
-	w.Counter("migrations_over_budget_total", "Migrations whose blackout was longer than their --downtime.")(e.overBudget)
-	w.Counter("migration_copied_bytes_total", "What ended migrations copied, before compression.")(e.copied)
-	w.Histogram("migration_blackout_seconds", "How long moved workloads were paused.", e.pause)
+	w.Counter("migrations_over_budget_total", "Moves whose pause was longer than their --downtime.")(e.overBudget)
+	w.Counter("migration_copied_bytes_total", "What ended moves copied, before compression.")(e.copied)
+	w.Histogram("migration_blackout_seconds", "How long moved services were paused.", e.pause)
 	w.Histogram("migration_duration_seconds", "How long moves took, from admission to their end.", e.duration)
 }

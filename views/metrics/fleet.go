@@ -53,7 +53,7 @@ func writeHosts(w *writer, hosts []api.HostRow) {
 	t := table[row]{w, hosts, func(h row) []string { return []string{"host", h.Name} }}
 	t.gauge("host_up", "Whether the host sends heartbeats.", func(h row) float64 { return truth(h.State == "up") })
 	t.gauge("host_cordoned", "Whether the host is cordoned.", func(h row) float64 { return truth(h.Cordoned) })
-	t.gauge("host_workloads", "The host's workloads that have not ended.",
+	t.gauge("host_workloads", "The host's services that have not ended.",
 		func(h row) float64 { return float64(h.Workloads) })
 	t = t.where(func(h row) bool { return h.State == "up" && h.MemoryTotal > 0 })
 	t.gauge("host_memory_size_bytes", "The host's memory.", func(h row) float64 { return float64(h.MemoryTotal) })
@@ -69,16 +69,16 @@ func writeWorkloads(w *writer, o api.Overview) {
 		workload.Exited: 0, workload.Lost: 0, workload.Silent: 0,
 	}
 	maps.Copy(states, o.Totals.Workloads)
-	put := w.Gauge("workloads", "Workloads by state.")
+	put := w.Gauge("workloads", "Services by state.")
 	for _, s := range slices.Sorted(maps.Keys(states)) {
 		put(float64(states[s]), "state", string(s))
 	}
 	type row = api.WorkloadRow
 	t := table[row]{w, o.Workloads, func(r row) []string { return []string{"workload", r.Name} }}
-	t.where(func(r row) bool { return r.Stale }).gauge("workload_stale", "1 for each workload that maps files which its host has replaced.",
+	t.where(func(r row) bool { return r.Stale }).gauge("workload_stale", "1 for each service that maps files which its host has replaced.",
 		func(row) float64 { return 1 })
 	t = t.where(func(r row) bool { return r.Every > 0 })
-	t.gauge("point_interval_seconds", "How often a protected workload should get a restore point.",
+	t.gauge("point_interval_seconds", "How often a protected service should get a restore point.",
 		func(r row) float64 { return r.Every.Seconds() })
 	t.where(func(r row) bool { return !r.Offsite.IsZero() }).gauge("offsite_timestamp_seconds", "The instant of its newest off-site point.",
 		func(r row) float64 { return timestamp(r.Offsite) })
@@ -93,15 +93,15 @@ func writeWorkloads(w *writer, o api.Overview) {
 func writeEnds(w *writer, workloads []api.WorkloadRow) {
 	type row = api.WorkloadRow
 	t := table[row]{w, workloads, func(r row) []string { return []string{"workload", r.Name} }}
-	put := w.Counter("workload_restarts_total", "How often a new tree has followed an ended one.")
+	put := w.Counter("workload_restarts_total", "How often a service was started again after it had ended.")
 	for _, r := range t.where(func(r row) bool { return r.Restarts > 0 }).rows {
 		put(float64(r.Restarts), t.labels(r)...)
 	}
-	put = w.Gauge("workload_ended", "1 for each workload whose tree has ended, with the cause and whether another follows.")
+	put = w.Gauge("workload_ended", "1 for each service that has ended, with the cause and whether it is restarted.")
 	for _, r := range t.where(func(r row) bool { return r.End != nil }).rows {
 		put(1, "workload", r.Name, "cause", string(r.End.Cause), "restarting", strconv.FormatBool(r.End.Restarting))
 	}
-	put = w.Gauge("workload_last_end_timestamp_seconds", "When the last of its trees ended, with the cause.")
+	put = w.Gauge("workload_last_end_timestamp_seconds", "When the service last ended, with the cause.")
 	for _, r := range workloads {
 		if end := cmp.Or(r.End, r.Last); end != nil {
 			put(timestamp(end.At), "workload", r.Name, "cause", string(end.Cause))
@@ -110,7 +110,7 @@ func writeEnds(w *writer, workloads []api.WorkloadRow) {
 }
 
 func writeMoves(w *writer, o api.Overview) {
-	put, written := w.Gauge("migrations_active", "Migrations under way, by phase."), map[migration.Phase]bool{}
+	put, written := w.Gauge("migrations_active", "Moves under way, by phase."), map[migration.Phase]bool{}
 	for _, step := range migration.Table {
 		if !written[step.From] {
 			written[step.From] = true
@@ -120,9 +120,9 @@ func writeMoves(w *writer, o api.Overview) {
 	type row = api.MoveRow
 	t := table[row]{w, o.Moves, func(m row) []string { return []string{"workload", m.Workload} }}
 	t = t.where(func(m row) bool { return m.Phase == migration.Copying })
-	t.gauge("migration_rate_bytes_per_second", "What a migration that copies sends over the wire.",
+	t.gauge("migration_rate_bytes_per_second", "What a move that copies sends over the wire.",
 		func(m row) float64 { return m.Rate })
-	t.gauge("migration_predicted_blackout_seconds", "Its blackout if it cut over now; 0 until that is known.",
+	t.gauge("migration_predicted_blackout_seconds", "Its pause if it cut over now; 0 until that is known.",
 		func(m row) float64 { return m.Downtime.Predicted.Seconds() })
 }
 
@@ -158,10 +158,10 @@ func writeDrills(w *writer, s views.Snapshot) {
 			}
 		}
 	}
-	t.gauge("drill_passed", "Whether a protected workload passed its last drill.",
+	t.gauge("drill_passed", "Whether a protected service passed its last drill.",
 		func(r row) float64 { return truth(r.State == api.DrillPassed) })
 	t.gauge("drill_timestamp_seconds", "When that drill began.", func(r row) float64 { return timestamp(r.Began) })
 	t = t.where(func(r row) bool { return r.State == api.DrillPassed })
-	t.gauge("drill_recovery_seconds", "How long the restored workload took to work in that drill.",
+	t.gauge("drill_recovery_seconds", "How long the restored service took to work in that drill.",
 		func(r row) float64 { return max(r.Restored, r.Answered).Seconds() })
 }

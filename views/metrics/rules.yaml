@@ -56,14 +56,14 @@ groups:
         expr: increase(drover_migrations_ended_total{result="rolled_back"}[30m]) >= 3
         labels: {severity: warning}
         annotations:
-          summary: At least 3 migrations were rolled back in 30 minutes.
-          runbook: drover migrations, then drover explain MIGRATION
+          summary: At least 3 moves were rolled back in 30 minutes.
+          runbook: drover list moves, then drover explain MOVE
       - alert: DroverBlackoutsOverBudget
         expr: increase(drover_migrations_over_budget_total[30m]) >= 3
         labels: {severity: warning}
         annotations:
-          summary: At least 3 migrations paused for longer than their budget in 30 minutes.
-          runbook: drover migrations, then drover explain MIGRATION
+          summary: At least 3 moves paused for longer than their budget in 30 minutes.
+          runbook: drover list moves, then drover explain MOVE
       - alert: DroverDrillOverdue
         expr: time() - drover_drill_timestamp_seconds > 35 * 86400
         labels: {severity: warning}

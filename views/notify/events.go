@@ -135,7 +135,7 @@ func (d *detector) raise(key string, p api.Problem, now time.Time) []Event {
 	if d.Open == nil {
 		d.Open = map[string]Event{}
 	}
-	e := Event{Type: ProblemRaised, Time: now, Subject: p.Subject, Severity: p.Severity, Text: p.Subject.String()}
+	e := Event{Type: ProblemRaised, Time: now, Subject: p.Subject, Severity: p.Severity, Text: p.Kind.Word() + "/" + p.Name}
 	d.Open[key] = e.because([]reason.Reason{p.Reason}).in(d.Cluster)
 	return []Event{d.Open[key]}
 }
@@ -145,7 +145,7 @@ func (d *detector) resolve(present map[string]bool, now time.Time) (events []Eve
 		if e := d.Open[key]; !present[key] {
 			delete(d.Open, key)
 			e.Type, e.Time, e.Severity, e.Command = ProblemResolved, now, api.HealthOK, ""
-			e.Text = fmt.Sprintf("%s: %s is resolved", e.Subject, e.Code)
+			e.Text = fmt.Sprintf("%s/%s: %s is resolved", e.Kind.Word(), e.Name, e.Code)
 			events = append(events, e.in(d.Cluster))
 		}
 	}
@@ -180,7 +180,7 @@ func moveEndings(moves []api.MoveRow) (events []Event) {
 		switch m.Phase {
 		case migration.Done:
 			events = append(events, ending(MigrationDone, api.KindMigration, string(m.ID), m.Ended,
-				"%s moved from %s to %s with a blackout of %s", m.Workload, m.Source, m.Target,
+				"%s moved from %s to %s with a pause of %s", m.Workload, m.Source, m.Target,
 				m.Downtime.Measured.Round(time.Millisecond)).because(m.Reasons))
 		case migration.RolledBack:
 			events = append(events, ending(MigrationRolledBack, api.KindMigration, string(m.ID), m.Ended,

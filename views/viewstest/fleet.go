@@ -85,6 +85,7 @@ func Pages() []string {
 	return []string{
 		"", "health", "hosts", "host/node-1", "workloads", "workload/postgres-10", "migrations", "migration/m-1", "plans",
 		"plan/drain-node-1", "maintenance/kernel", "points", "drills", "activity", "networks", "logs/postgres-10", "unmanaged/node-1",
+		"set/shop",
 	}
 }
 
@@ -153,7 +154,7 @@ func rows[T any](all []T, offset, most int, keep func(T) bool) (some []T, matche
 
 // Overview implements api.Coordinator.
 func (f *Fleet) Overview(_ context.Context, q api.OverviewQuery) (api.Overview, error) {
-	o := f.All
+	o := f.withSets(f.All, q)
 	keep := func(name, host string) bool {
 		return strings.Contains(name, q.Match) && (q.Host == "" || q.Host == host)
 	}
@@ -188,6 +189,11 @@ func (f *Fleet) Migration(_ context.Context, id migration.ID) (api.Migration, er
 	m := api.Migration{
 		ID: id, Workload: "postgres-10", Source: "node-2", Target: "node-1", Phase: migration.Done, By: ada,
 		Downtime: api.NewDowntime(0, 205*time.Millisecond, 196*time.Millisecond), Copied: api.Copied{Bytes: 1.6e9},
+		Findings: []workerapi.Finding{f.warning()},
+		Pause: api.Pause{
+			Source: []workerapi.PauseStep{{Name: "dump", Took: 71 * time.Millisecond}, {Name: "files", Took: 24 * time.Millisecond, Concurrent: true}},
+			Target: []workerapi.PauseStep{{Name: "restore", Took: 88 * time.Millisecond}},
+		},
 	}
 	m.Transitions = []api.Transition{{Phase: migration.Admitted, Time: f.All.Time.Add(-time.Hour)}}
 	for i, ms := range []int{120, 5300, 84, 91, 9, 12, 2000} {

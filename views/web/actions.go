@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -23,7 +24,8 @@ const actWithin = 2 * time.Minute
 type action struct {
 	Name, Verb, Effect string
 	kind               api.Kind // of what it acts on; "" is a code
-	// do acts, and returns the page that shows the result, or "" for the page of what it acted on.
+	// do acts, and returns the page that shows the result, or "" for the page of what it acted on. It is nil for
+	// those in longActions.
 	do func(context.Context, order) (string, error)
 }
 
@@ -49,26 +51,41 @@ func (o order) options() workerapi.MoveOptions {
 	return m
 }
 
-const coldEffect = "The workload's files are copied while it runs. Then it is stopped, and starts anew on the target: its memory and connections are lost."
+const coldEffect = "The service's files are copied while it runs. Then it is stopped, and starts anew on the target: its memory and connections are lost."
 
 var actions = []action{
 	{"cordon", "Cordon", "Nothing new is placed on the host. What runs there stays.", api.KindHost, cordon(true)},
-	{"uncordon", "Uncordon", "Workloads may be placed on the host again.", api.KindHost, cordon(false)},
-	{"drain", "Drain", "The host is cordoned, and its workloads move to other hosts.", api.KindHost, drain},
-	{"return", "Return workloads to", "The host is uncordoned, and gets back what drains took from it.", api.KindHost, bringBack},
-	{"migrate", "Migrate", "The workload is copied while it runs, pauses, and continues on the target.", api.KindWorkload, migrate},
-	{"start", "Start", "The workload starts anew on its host, with the files that it has left.", api.KindWorkload, start},
-	{"stop", "Stop", "The workload gets SIGTERM, and SIGKILL after 10 seconds. Its files stay.", api.KindWorkload, stop},
-	{"protect", "Protect", "Another host keeps a restore point. Each point pauses the workload briefly.", api.KindWorkload, protect},
+	{"uncordon", "Uncordon", "Services may be placed on the host again.", api.KindHost, cordon(false)},
+	{"drain", "Drain", "The host is cordoned, and its services move to other hosts.", api.KindHost, drain},
+	{"return", "Return services to", "The host is uncordoned, and gets back what drains took from it.", api.KindHost, bringBack},
+	{"adopt", "Adopt the services of", "drover takes charge of them as they run. Nothing is restarted, and drover release undoes it.", api.KindHost, nil},
+	{"prepare", "Prepare", "The host gets the users, packages and files that the other hosts' services need. Their units there are " +
+		"disabled. Nothing is started, and no file is replaced.", api.KindHost, nil},
+	{"maintain", "Maintain", "Each host in turn is drained, runs the command, and is used again once it is back.", api.KindCluster, maintain},
+	{"migrate", "Move", "The service is copied while it runs, pauses, and continues on the target.", api.KindWorkload, migrate},
+	{"start", "Start", "The service starts anew on its host, with the files that it has left.", api.KindWorkload, start},
+	{"restart", "Restart", "The service is stopped and started. Its memory and connections are lost; its files stay.", api.KindWorkload, restart},
+	{"restart-set", "Restart the set", "All its services are stopped, and then started. Their memory and connections are lost; their files stay.", api.KindSet, nil},
+	{"stop", "Stop", "The service gets SIGTERM, and SIGKILL after 10 seconds. Its files stay.", api.KindWorkload, stop},
+	{"protect", "Protect", "Another host keeps a restore point. Each point pauses the service briefly.", api.KindWorkload, protect},
 	{"drill", "Drill", "A copy starts from the newest restore point, cut off from the network, and is removed again.", api.KindWorkload, drill},
-	{"recover", "Recover", "The workload continues from its newest restore point. What it has done since is lost.", api.KindWorkload, recoverIt},
-	{"abort", "Abort", "The workload stays on its source, unless the move is already decided.", api.KindMigration, abort},
+	{"recover", "Recover", "The service continues from its newest restore point. What it has done since is lost.", api.KindWorkload, recoverIt},
+	{"abort", "Abort", "The service stays on its source, unless the move is already decided.", api.KindMigration, abort},
 	{"pause", "Pause", "The plan begins no further move. Those under way continue.", api.KindPlan, steer(api.PlanPaused)},
 	{"resume", "Resume", "The plan begins moves again.", api.KindPlan, steer(api.PlanRunning)},
 	{"cancel", "Cancel", "The plan ends, and its undecided moves are aborted.", api.KindPlan, steer(api.PlanCancelled)},
+	{"pause-maintenance", "Pause", "No further move or command begins. Those under way continue.", api.KindMaintenance, steerMaintenance(api.SteerPause)},
+	{"resume-maintenance", "Resume", "The maintenance goes on. No command runs a second time.", api.KindMaintenance, steerMaintenance(api.SteerResume)},
+	{"cancel-maintenance", "Cancel", "The maintenance and its drain end. A running command is not killed.", api.KindMaintenance, steerMaintenance(api.SteerCancel)},
 	{"mute", "Mute", "The code does not count for an hour, or until it gets worse.", "", mute(time.Hour)},
 	{"unmute", "Unmute", "The code counts again.", "", mute(0)},
 }
+
+// longActions run as tasks, and write their progress.
+var longActions = map[string]func(context.Context, order, orders, io.Writer) error{"adopt": adopt, "prepare": prepareHost, "restart-set": restartSet}
+
+// stepField marks a posted form that asks for the next question, and confirms nothing.
+const stepField = "step"
 
 func cordon(on bool) func(context.Context, order) (string, error) {
 	return func(ctx context.Context, o order) (string, error) {
@@ -124,6 +141,11 @@ type question struct {
 	Preview *api.DrainReport
 	Doctor  *findings
 	Recover *recovery
+
+	Items       []joined[api.PlanResult] // of Preview
+	Found       *discovery
+	Missing     *api.Preparation
+	Maintenance *maintenanceForm
 }
 
 // prepare finds a request's action, and a coordinator that answers.
@@ -136,11 +158,17 @@ func (s *Server) prepare(ctx context.Context, r *http.Request, p *page) (q quest
 			q = question{action: a, Back: cmp.Or(pageOf(api.Subject{Kind: a.kind, Name: p.Name}), "health")}
 		}
 	}
-	if q.do == nil {
+	if q.Name == "" || s.options.Orders == nil && (q.Name == "adopt" || q.kind == api.KindSet) {
 		return q, errs.New(errs.NotFound, "there is no such action")
 	}
-	if err = workload.ValidName(cmp.Or(string(q.kind), "code"), p.Name); q.kind == api.KindMigration {
+	switch q.kind {
+	case api.KindMigration:
 		err = migration.ID(p.Name).Valid()
+	case api.KindSet: // its name is only compared with labels
+	case api.KindCluster:
+		q.Back = "hosts"
+	default:
+		err = workload.ValidName(cmp.Or(q.kind.Word(), "code"), p.Name)
 	}
 	if err != nil {
 		return q, err
@@ -156,29 +184,59 @@ func (s *Server) serveQuestion(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	p := s.newPage(r)
 	q, err := s.prepare(ctx, r, p)
-	if err == nil {
-		err = q.dryRun(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.URL.Query(), s.options.Moves})
+	form, template := r.PostForm, "question"
+	if r.Method != http.MethodPost {
+		if form = r.URL.Query(); q.Name == "maintain" { // a link cannot propose a command
+			form = url.Values{"host": form["host"]}
+		}
 	}
-	p.Detail = q
-	s.render(w, p, "question", err)
+	if err == nil {
+		err = q.dryRun(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, form, s.options.Moves}, p)
+	}
+	if p.Detail = q; q.Found != nil || q.Maintenance != nil {
+		template = q.Name
+	}
+	s.render(w, p, template, err)
 }
 
 // dryRun asks what the action would do, if the cluster can tell.
-func (q *question) dryRun(ctx context.Context, o order) (err error) {
+func (q *question) dryRun(ctx context.Context, o order, p *page) (err error) {
 	switch q.Name {
+	case "adopt":
+		q.Found, err = discover(ctx, o)
+	case "prepare":
+		q.Missing, err = preparation(ctx, o, true, io.Discard)
+	case "maintain":
+		q.Maintenance = planMaintenance(ctx, o, p)
+	case "protect":
+		q.nameSet(ctx, o, p)
 	case "drain":
 		var report api.DrainReport
 		report, err = o.Drain(ctx, api.DrainRequest{Host: o.name, Options: o.moves, DryRun: true})
-		q.Preview = &report
+		q.Preview, q.Items = &report, setsIn(ctx, o.Calls, p).items(report.Items)
 	case "migrate":
 		q.To, q.Doctor = o.field("to"), examine(ctx, o)
 		if q.Doctor.Cold {
 			q.Effect = coldEffect
 		}
+		q.nameSet(ctx, o, p)
 	case "recover":
 		q.Recover, err = dryRunRecovery(ctx, o)
 	}
 	return err
+}
+
+// nameSet words the question of an action that takes the workload's whole set, if it is in one.
+func (q *question) nameSet(ctx context.Context, o order, p *page) {
+	w, _ := o.Workload(ctx, o.name) // the action reports an unknown one
+	if set := w.Labels[api.SetLabel]; set != "" {
+		p.Title, q.Back = q.Verb+" the set "+set, pageOf(api.Subject{Kind: api.KindSet, Name: set})
+		q.Effect += " That goes for all services of the set, together."
+	}
+}
+
+func taskPath(r *http.Request) string {
+	return "doing/" + r.PathValue("action") + "/" + url.PathEscape(r.PathValue("name"))
 }
 
 // serveAction acts once. It does not try again after an error, because the call may have had its effect.
@@ -190,8 +248,20 @@ func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
 	if err == nil && r.ParseForm() != nil { // a target that was lost must not become "anywhere"
 		err = errs.New(errs.Invalid, "the form cannot be read")
 	}
-	if err == nil {
-		result, err = q.do(ctx, order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.PostForm, s.options.Moves})
+	switch o := (order{api.CallsOf(s.cluster.Coordinator()), p.Name, r.PostForm, s.options.Moves}); {
+	case err != nil:
+	case r.PostForm.Has(stepField):
+		s.serveQuestion(w, r)
+		return
+	case q.do != nil:
+		result, err = q.do(ctx, o)
+		s.recent.forget()
+	default:
+		result = taskPath(r)
+		err = s.tasks.begin(ctx, result, &task{Title: p.Title, Back: q.Back, form: o.form.Encode()}, func(ctx context.Context, notes io.Writer) error {
+			defer s.recent.forget()
+			return longActions[q.Name](ctx, o, s.options.Orders, notes)
+		})
 	}
 	if err != nil {
 		s.render(w, p, "", err)

@@ -78,10 +78,10 @@ type deed struct {
 
 func deeds() map[string]deed {
 	return map[string]deed{
-		"admit":              {"began migration", api.KindMigration},
-		"step":               {"aborted migration", api.KindMigration}, // the only step that a person proposes
-		"bandwidth":          {"limited migration", api.KindMigration},
-		"resolve":            {"resolved migration", api.KindMigration},
+		"admit":              {"began move", api.KindMigration},
+		"step":               {"aborted move", api.KindMigration}, // the only step that a person proposes
+		"bandwidth":          {"limited move", api.KindMigration},
+		"resolve":            {"resolved move", api.KindMigration},
 		"host-cordon":        {"changed the cordon of", api.KindHost},
 		"host-bandwidth":     {"limited host", api.KindHost},
 		"host-remove":        {"removed host", ""},
@@ -96,7 +96,7 @@ func deeds() map[string]deed {
 		"workload-exited":    {"stopped", api.KindWorkload},
 		"workload-protect":   {"changed the protection of", api.KindWorkload},
 		"workload-recover":   {"recovered", api.KindWorkload},
-		"workload-remove":    {"removed workload", ""},
+		"workload-remove":    {"removed service", ""},
 		"plan-put":           {"made plan", api.KindPlan},
 		"plan-state":         {"steered plan", api.KindPlan},
 		"plan-limit":         {"limited the fleet's moves to", ""},

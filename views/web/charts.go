@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/model/migration"
+	workerapi "drover/worker/api"
 )
 
 // percent returns a part of a whole as an SVG length. Charts in percent fit any width without scaling their text.
@@ -80,6 +81,36 @@ func describePhase(p migration.Phase) (meaning, tone string) {
 		return "the source has it as before", "bad"
 	}
 	return "both hosts undo the move", "bad"
+}
+
+// pauseStep is a part of a move's pause.
+type pauseStep struct {
+	Name, Note, Tone string
+	Took             time.Duration
+	X, Width         string
+}
+
+// pauseSteps lays out where a pause went, or returns nil if no host has said so.
+func pauseSteps(m api.Migration) (steps []pauseStep) {
+	whole, rest := m.Downtime.Measured, "transfer, verdict and release"
+	add := func(host, tone string, all []workerapi.PauseStep) {
+		if len(all) == 0 {
+			rest += ", and all on " + host
+		}
+		for _, s := range all {
+			step := pauseStep{s.Name, "on " + host, tone, s.Took, "0", percent(max(s.Took, whole/200), whole)}
+			if s.Concurrent {
+				step.Note += ", during the dump"
+			}
+			steps = append(steps, step)
+		}
+	}
+	add(m.Source, "busy", m.Pause.Source)
+	add(m.Target, "ok", m.Pause.Target)
+	if len(steps) == 0 || whole == 0 {
+		return nil
+	}
+	return append(steps, pauseStep{"other", rest, "idle", m.Pause.Rest(whole), "0", percent(m.Pause.Rest(whole), whole)})
 }
 
 // roundBar is one round of copying.

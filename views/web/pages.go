@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/overview"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
 	"drover/internal/model/workload"
@@ -21,20 +23,21 @@ type route struct {
 }
 
 var routes = []route{
-	{"{$}", "overview", "./", "Overview", func(p *page) { p.Query = api.OverviewQuery{Rows: 48} }, nil},
+	{"{$}", "overview", "./", "Overview", func(p *page) { p.Query = api.OverviewQuery{Rows: 48, Sets: true} }, nil},
 	{"health", "health", "health", "Health", func(p *page) { p.Query.Rows = 20 }, nil},
 	{"hosts", "hosts", "hosts", "Hosts", nil, nil},
 	{"host/{name}", "host", "hosts", "Host", func(p *page) { p.Query.Host = p.Name }, readHost},
 	{"unmanaged/{name}", "unmanaged", "hosts", "Unmanaged services of", oneRow, readUnmanaged},
-	{"workloads", "workloads", "workloads", "Workloads", nil, nil},
-	{"workload/{name}", "workload", "workloads", "Workload", oneRow, readWorkload},
-	{"logs/{name}", "logs", "workloads", "Output of", oneRow, readOutput},
-	{"migrations", "migrations", "migrations", "Migrations", upToPage, cutToPage},
-	{"migration/{name}", "migration", "migrations", "Migration", oneRow, readMigration},
+	{"workloads", "workloads", "workloads", "Services", nil, nil},
+	{"workload/{name}", "workload", "workloads", "Service", about(api.KindWorkload), readWorkload},
+	{"set/{name}", "set", "workloads", "Set", about(api.KindSet), readSet},
+	{"logs/{name}", "logs", "workloads", "Log of", oneRow, readOutput},
+	{"migrations", "migrations", "migrations", "Moves", upToPage, cutToPage},
+	{"migration/{name}", "migration", "migrations", "Move", oneRow, readMigration},
 	{"plans", "plans", "plans", "Plans", upToPage, cutToPage},
 	{"plan/{name}", "plan", "plans", "Plan", byName, readPlan},
 	{"maintenance/{name}", "maintenance", "plans", "Maintenance", byName, readMaintenance},
-	{"points", "points", "points", "Restore points", func(p *page) { p.Query.Protected = true }, nil},
+	{"points", "points", "points", "Restore points", func(p *page) { p.Query.Protected, p.Query.Sets = true, false }, nil},
 	{"drills", "drills", "drills", "Drills", oneRow, readDrills},
 	{"activity", "activity", "activity", "Activity", withAudit, readActivity},
 	{"networks", "networks", "networks", "Networks", oneRow, readNetworks},
@@ -87,7 +90,24 @@ func readHost(ctx context.Context, c api.Calls, p *page) (any, error) {
 		return nil, errs.New(errs.NotFound, "no host is called %.100q", p.Name)
 	}
 	p.Moves = first(20, p.Moves)
-	return hosts[0], nil
+	d := hostDetail{hosts[0], api.Unmanaged{Unknown: "the host does not answer"}}
+	if d.State == "up" {
+		d.Unmanaged = recall(p.recent, "unmanaged/"+p.Name, 10*time.Second, func() api.Unmanaged {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*time.Second)
+			defer cancel()
+			all, err := c.Unmanaged(ctx, api.UnmanagedQuery{Hosts: []string{p.Name}})
+			if err != nil {
+				return api.Unmanaged{Unknown: err.Error()}
+			}
+			return append(all, d.Unmanaged)[0]
+		})
+	}
+	return d, nil
+}
+
+type hostDetail struct {
+	api.HostRow
+	Unmanaged api.Unmanaged
 }
 
 func readUnmanaged(ctx context.Context, c api.Calls, p *page) (any, error) {
@@ -107,6 +127,8 @@ func readNetworks(ctx context.Context, c api.Calls, _ *page) (any, error) {
 type workloadDetail struct {
 	api.Workload
 	Drills []drillRow
+	Set    string
+	Logs   []memberLog
 }
 
 func readWorkload(ctx context.Context, c api.Calls, p *page) (any, error) {
@@ -123,7 +145,8 @@ func readWorkload(ctx context.Context, c api.Calls, p *page) (any, error) {
 		p.Moves = append(p.Moves, moveRow(m))
 	}
 	drills, err := c.Drills(ctx, p.Name)
-	return workloadDetail{w, first(10, drillRows(drills, func(name string) bool { return name == p.Name }))}, err
+	logs := latestLogs(ctx, c, p, api.WorkloadRow{Name: w.Name, State: w.Status.State, End: w.Status.End})
+	return workloadDetail{w, first(10, drillRows(drills, func(name string) bool { return name == p.Name })), w.Labels[api.SetLabel], logs}, err
 }
 
 // moveRow returns as much of a migration as the table of moves shows.
@@ -146,19 +169,51 @@ func moveRow(m api.Migration) api.MoveRow {
 
 type migrationDetail struct {
 	api.Migration
-	Row    api.MoveRow
-	Phases []phaseBar
-	Rounds []roundBar
+	Row      api.MoveRow // of its whole set
+	Members  []api.MoveRow
+	Warnings []api.Warning
+	Steps    []pauseStep
+	Phases   []phaseBar
+	Rounds   []roundBar
 }
 
 func readMigration(ctx context.Context, c api.Calls, p *page) (any, error) {
 	m, err := c.Migration(ctx, migration.ID(p.Name))
-	return migrationDetail{m, moveRow(m), phaseBars(m, p.Time), roundBars(m)}, err
+	if err != nil {
+		return nil, err
+	}
+	d := migrationDetail{Migration: m, Row: moveRow(m), Steps: pauseSteps(m), Phases: phaseBars(m, p.Time), Rounds: roundBars(m)}
+	d.Warnings = api.WarningsOf(m.Workload, m.Findings)
+	for _, id := range m.With {
+		if other, err := c.Migration(ctx, id); err == nil { // the record may have forgotten it
+			d.Members, d.Warnings = append(d.Members, moveRow(other)), append(d.Warnings, api.WarningsOf(other.Workload, other.Findings)...)
+		}
+	}
+	if len(d.Members) > 0 {
+		w, _ := c.Workload(ctx, m.Workload) // it may have been removed
+		d.Row, d.Members = d.Row.Join(d.Members...), append(d.Members, d.Row)
+		d.Row.Set, d.Warnings = w.Labels[api.SetLabel], withoutRepeats(d.Warnings)
+		slices.SortFunc(d.Members, func(a, b api.MoveRow) int { return strings.Compare(a.Workload, b.Workload) })
+	}
+	return d, nil
+}
+
+// withoutRepeats returns each warning of a set once. The first member repeats those of the others, after their names.
+func withoutRepeats(all []api.Warning) (some []api.Warning) {
+	for _, w := range all {
+		if !slices.ContainsFunc(all, func(o api.Warning) bool { return w.Detail == o.Workload+": "+o.Detail }) &&
+			!slices.ContainsFunc(some, func(o api.Warning) bool { return o.Finding == w.Finding }) {
+			some = append(some, w)
+		}
+	}
+	return some
 }
 
 type planDetail[Item any] struct {
 	api.PlanRow
-	Rows []Item
+	Rows     []Item
+	Total    int // of rows
+	Warnings []api.Warning
 }
 
 // planRow returns the overview's row of the plan that a page is about.
@@ -192,7 +247,8 @@ func readPlan(ctx context.Context, c api.Calls, p *page) (any, error) {
 		return slices.Index([]string{"waiting", "skipped", "failed", "moving"}, r.State)
 	}
 	items := slices.SortedStableFunc(slices.Values(plan.Items), func(a, b api.PlanResult) int { return rank(b) - rank(a) })
-	return planDetail[api.PlanResult]{row, window(p, items)}, err
+	rows := setsIn(ctx, c, p).items(items)
+	return planDetail[joined[api.PlanResult]]{row, window(p, rows), len(rows), first(20, plan.Warnings)}, err
 }
 
 func readMaintenance(ctx context.Context, c api.Calls, p *page) (any, error) {
@@ -205,7 +261,10 @@ func readMaintenance(ctx context.Context, c api.Calls, p *page) (any, error) {
 		return nil, err
 	}
 	row, err := planRow(ctx, c, p, api.KindMaintenance)
-	return planDetail[api.MaintainedHost]{row, window(p, m.Hosts)}, err
+	if errs.KindOf(err) == errs.NotFound { // it is newer than the overview
+		row, err = overview.MaintenanceRow(m, p.Time), nil
+	}
+	return planDetail[api.MaintainedHost]{row, window(p, m.Hosts), len(m.Hosts), first(20, m.Warnings)}, err
 }
 
 // drillRow is the drill of one workload.
@@ -243,6 +302,14 @@ func (p *page) Moving() (n int) {
 		if !phase.Final() {
 			n += count
 		}
+	}
+	return n
+}
+
+// Services returns how many workloads the fleet has.
+func (p *page) Services() (n int) {
+	for _, count := range p.Totals.Workloads {
+		n += count
 	}
 	return n
 }

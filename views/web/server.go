@@ -10,6 +10,7 @@ import (
 	"crypto/rand"
 	"embed"
 	"html/template"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -35,6 +36,15 @@ const (
 type Options struct {
 	Control bool                  // allows the actions; the key's role must allow them too
 	Moves   workerapi.MoveOptions // of the moves that actions begin
+	// Orders carries out the actions that are more than a call. Without it, the page cannot adopt, or restart a set.
+	Orders orders
+}
+
+// orders are the command line's procedures. They write their progress to notes.
+type orders interface {
+	// Adopt adopts those of the services that have a spec and are not kept.
+	Adopt(ctx context.Context, chosen api.Unmanaged, notes io.Writer) error
+	RestartSet(ctx context.Context, name string, grace time.Duration, notes io.Writer) error
 }
 
 // Server is the page's handler.
@@ -44,6 +54,8 @@ type Server struct {
 	secret    string
 	templates *template.Template
 	mux       *http.ServeMux
+	recent    *recent
+	tasks     *tasks
 }
 
 // New returns a server with a new secret.
@@ -53,10 +65,12 @@ func New(cluster *views.Cluster, o Options) (*Server, error) {
 		return nil, errs.New(errs.Failed, "parse the page's templates: %w", err)
 	}
 	s := &Server{cluster: cluster, options: o, secret: rand.Text(), templates: t, mux: http.NewServeMux()}
+	s.recent, s.tasks = &recent{answers: map[string]answer{}}, &tasks{latest: map[string]*task{}}
 	get := func(path string, h http.HandlerFunc) { s.mux.HandleFunc("GET "+s.Path()+path, h) }
 	for _, r := range routes {
 		get(r.path, func(w http.ResponseWriter, req *http.Request) { s.servePage(w, req, r) })
 	}
+	get("doing/{action}/{name}", s.serveTask)
 	get("do/{action}/{name}", s.serveQuestion)
 	s.mux.HandleFunc("POST "+s.Path()+"do/{action}/{name}", s.serveAction)
 	get("assets/{file}", func(w http.ResponseWriter, r *http.Request) {
@@ -91,6 +105,8 @@ type page struct {
 	Every   int // seconds between refreshes; 0 is never
 	Detail  any
 	Content template.HTML
+
+	recent *recent
 }
 
 func (s *Server) newPage(r *http.Request) *page {
@@ -98,7 +114,7 @@ func (s *Server) newPage(r *http.Request) *page {
 	offset, _ := strconv.ParseUint(q.Get("from"), 10, 30) // nonsense is the first page
 	return &page{
 		Base: s.Path(), Self: r.URL.RequestURI(), Control: s.options.Control, Name: r.PathValue("name"),
-		Query: api.OverviewQuery{Rows: pageRows, Offset: int(offset), Match: q.Get("q")},
+		Query: api.OverviewQuery{Rows: pageRows, Offset: int(offset), Match: q.Get("q"), Sets: true}, recent: s.recent,
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 const origin = "http://127.0.0.1:7280"
 
 func newServer(t *testing.T, c api.Coordinator, control bool) *Server {
-	s, err := New(viewstest.Only(c), Options{Control: control, Moves: workerapi.MoveOptions{Policy: migration.Gentle}})
+	s, err := New(viewstest.Only(c), Options{Control: control, Orders: &noted{}, Moves: workerapi.MoveOptions{Policy: migration.Gentle}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,6 +63,7 @@ func TestOnlyTheOperatorsOwnRequestsAreAnswered(t *testing.T) {
 			{"POST", "do/cordon/node-1", "Origin", ""}, {"POST", "do/cordon/node-1", "Origin", "null"},
 		},
 		http.StatusNotFound: {
+			{"GET", "set/nobody"}, {"GET", "doing/adopt/node-1"},
 			{"GET", "nothing"}, {"GET", "host/nobody"}, {"GET", "workload/nobody"}, {"GET", "assets/nothing"}, {"POST", "do/rm/web"},
 		},
 		http.StatusBadRequest: {{"POST", "do/cordon/a%2Fb"}},
@@ -82,7 +83,8 @@ func TestNoPageHasMarkupOfUsersOrAnEnvironment(t *testing.T) {
 	if len(viewstest.Pages()) != len(routes) {
 		t.Error("viewstest.Pages does not have one page of each kind")
 	}
-	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10?to=node-3", "do/migrate/postgres-10?to="+url.QueryEscape(text), "hosts?q="+url.QueryEscape(text), "host/"+url.PathEscape(text)) {
+	for _, page := range append(viewstest.Pages(), "do/adopt/node-1", "do/maintain/hosts?host="+url.QueryEscape(text), "do/restart-set/"+url.PathEscape(text),
+		"do/migrate/postgres-10?to=node-3", "do/migrate/postgres-10?to="+url.QueryEscape(text), "hosts?q="+url.QueryEscape(text), "host/"+url.PathEscape(text)) {
 		_, body := ask(s, "GET", page)
 		for _, bad := range []string{"<em>", "\u202e", "\x1b", "PASSWORD", "ZgotmplZ", "template:"} {
 			if strings.Contains(body, bad) {
@@ -162,6 +164,8 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		"return":  `/v1/returns {"hosts":["x"],"options":{"policy":"gentle"}}`,
 		"migrate": `/v1/migrations {"workload":"x","to":"node-3","options":{"policy":"gentle"}}`,
 		"start":   `/v1/workloads/x/start`, "stop": `/v1/workloads/x/stop {"signal":15,"grace_ns":10000000000}`,
+		"restart": `/v1/workloads/x/restart {"grace_ns":10000000000}`, "pause-maintenance": `/v1/maintenances/x/steer {"how":"pause"}`,
+		"resume-maintenance": `/v1/maintenances/x/steer {"how":"resume"}`, "cancel-maintenance": `/v1/maintenances/x/steer {"how":"cancel"}`,
 		"protect": `/v1/workloads/x/protect {"every_ns":90000000000,"copies":1}`, "drill": `/v1/drills {"workloads":["x"]}`,
 		"recover": `/v1/workloads/x/recover {"off":"node-0","reason":"burnt"}`,
 		"abort":   `/v1/migrations/x/abort {"reason":"aborted on the page"}`,
@@ -177,6 +181,9 @@ func TestActionsNeedControlAndAConfirmation(t *testing.T) {
 		w.calls = ""
 		path := "do/" + a.Name + "/x"
 		refused, _ := ask(reads, "POST", path)
+		if refused == http.StatusForbidden && (a.do == nil || a.Name == "maintain") {
+			continue // orders_test.go has these
+		}
 		if asked, _ := ask(controls, "GET", path); refused != http.StatusForbidden || asked != http.StatusOK || w.calls != "" {
 			t.Errorf("%s: %d without control, %d for the question, and calls %q", a.Name, refused, asked, w.calls)
 		}
@@ -196,12 +203,12 @@ func TestWhatCannotMoveLiveMovesColdIfThatIsChosen(t *testing.T) {
 	var w wire
 	client := api.CallsOf(api.NewClient(&http.Client{Transport: &w}))
 	s := newServer(t, acting{client}, true)
-	if _, page := ask(s, "GET", "do/migrate/x?to=node-3&mode=live"); strings.Contains(page, "Migrate x to") || !strings.Contains(page, `value="cold">`) {
+	if _, page := ask(s, "GET", "do/migrate/x?to=node-3&mode=live"); strings.Contains(page, "Move x to") || !strings.Contains(page, `value="cold">`) {
 		t.Errorf("after a NO-GO:\n%s", page)
 	}
 	for _, mode := range []string{"cold", "auto"} {
 		_, page := ask(s, "GET", "do/migrate/x?to=node-3&mode="+mode)
-		for _, want := range []string{"Migrate x to node-3, cold", `type="hidden" name="mode" value="cold"`, "connections are lost"} {
+		for _, want := range []string{"Move x to node-3, cold", `type="hidden" name="mode" value="cold"`, "connections are lost"} {
 			if !strings.Contains(page, want) {
 				t.Errorf("%s: the page lacks %s", mode, want)
 			}
@@ -247,17 +254,24 @@ func TestPagesSayWhatAnOperatorLooksFor(t *testing.T) {
 	markup := regexp.MustCompile(`(<[^>]*>|\s)+`)
 	for path, wants := range map[string][]string{
 		"activity":                         {"billing-13 crashed (signal SEGV), and runs again", "host node-2 booted", "search-24 went down with its host", "ada made plan"},
-		"workload/postgres-10":             {"CPU 37 %", "libssl.so.3", "Off-site point 9 min old", "Output Migrate Stop Drill points-late"},
-		"workloads":                        {"3 crashed, signal SEGV"},
+		"workload/postgres-10":             {"CPU 37 %", "libssl.so.3", "Off-site point 9 min old", "Move Stop Drill points-late", "checkpoint 4"},
+		"workloads":                        {"3 crashed, signal SEGV", "shop set of 3"},
+		"set/shop":                         {"nginx-17 unit nginx.service running certbot.timer", "Warnings at the last move", "points-late", "Log of redis-16"},
+		"plan/drain-node-1":                {"shop set of"},
+		"host/node-1":                      {"Adopt", "nginx.service 80, 443"},
+		"migration/m-1":                    {"dump on node-2 71 ms", "release 37 ms"},
 		"points":                           {"3 h ago 9 min old"},
 		"logs/postgres-10":                 {"LOG checkpoint 199 complete"},
 		"unmanaged/node-1":                 {"nginx.service 80, 443 702 needs adopting first"},
 		"networks":                         {"inner 10.88.0.0/16", "do not route them node-3"},
-		"do/migrate/postgres-10":           {"warning users", "Passed checks: 1", "Migrate postgres-10 to node-2"},
+		"do/migrate/postgres-10":           {"warning users", "Passed checks: 1", "Move postgres-10 to node-2"},
 		"do/migrate/postgres-10?to=node-3": {"no-go no-go disk", "continues on the target. Go back"},
 	} {
 		_, body := ask(s, "GET", path)
 		text := markup.ReplaceAllString(body, " ")
+		if old := regexp.MustCompile(`(?i) (workload|migration|blackout|tree)s?[ .,]`).FindString(text); old != "" {
+			t.Errorf("/%s says %q", path, old)
+		}
 		for _, want := range wants {
 			if !strings.Contains(text, want) {
 				t.Errorf("/%s lacks %q: %.1500s", path, want, text)

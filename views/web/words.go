@@ -24,7 +24,8 @@ func templateFuncs() template.FuncMap {
 		"who": who, "brief": brief, "hostState": hostState, "pageOf": pageOf, "menu": menu, "join": strings.Join,
 		"next": errs.NextOf, "pauses": pauses, "planSegments": planSegments, "memorySegments": memorySegments,
 		"reasonTone": reasonTone, "commandLine": commandLine, "offers": offers, "isCommand": isCommand,
-		"rate": func(bytes float64) string { return size(int64(bytes)) + "/s" },
+		"segment": url.PathEscape,
+		"rate":    func(bytes float64) string { return size(int64(bytes)) + "/s" },
 	}
 }
 
@@ -98,7 +99,7 @@ func tone(state any) string {
 		return "ok"
 	case "error", "silent", "lost", "failed", "rolled back", "aborted", "reclaimed", "no-go":
 		return "bad"
-	case "warning", "cordoned", "paused", "skipped", "interrupted", "moved-back", "frozen", "staged", "held", "committed", "restarting":
+	case "warning", "cordoned", "paused", "skipped", "interrupted", "moved-back", "frozen", "staged", "held", "committed", "restarting", "mixed":
 		return "warn"
 	case "exited", "stopped", "fenced", "waiting", "scheduled", "cancelled", "muted":
 		return "idle"
@@ -157,7 +158,7 @@ func commandLine(argv []string) string {
 // pageOf returns the page about a subject, or "" if there is none.
 func pageOf(s api.Subject) string {
 	switch s.Kind {
-	case api.KindHost, api.KindWorkload, api.KindMigration, api.KindPlan, api.KindMaintenance:
+	case api.KindHost, api.KindWorkload, api.KindMigration, api.KindPlan, api.KindMaintenance, api.KindSet:
 		return string(s.Kind) + "/" + url.PathEscape(s.Name)
 	}
 	return ""

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"io"
 	"syscall"
 	"time"
 
@@ -17,7 +18,8 @@ func offers(w api.Workload) (some []action) {
 	s := w.Status.State
 	lives, gone := s == workload.Running || s == workload.Stopped, s == workload.Exited || s == workload.Lost
 	fits := map[string]bool{
-		"migrate": lives, "stop": lives, "start": gone, "protect": lives && w.Protection == nil,
+		"migrate": lives, "stop": lives, "restart": lives && (w.Spec.Supervised() || w.Spec.Traits().Sandboxed),
+		"start": gone, "protect": lives && w.Protection == nil,
 		"drill": w.Newest != nil, "recover": w.Newest != nil && (gone || s == workload.Silent),
 	}
 	for _, a := range actions {
@@ -33,8 +35,20 @@ func start(ctx context.Context, o order) (string, error) {
 	return "", err
 }
 
+// grace is how long a program has to end before SIGKILL.
+const grace = 10 * time.Second
+
+func restart(ctx context.Context, o order) (string, error) {
+	_, err := o.RestartWorkload(ctx, o.name, grace)
+	return "", err
+}
+
+func restartSet(ctx context.Context, o order, orders orders, notes io.Writer) error {
+	return orders.RestartSet(ctx, o.name, grace, notes)
+}
+
 func stop(ctx context.Context, o order) (string, error) {
-	_, err := o.Stop(ctx, o.name, int(syscall.SIGTERM), 10*time.Second)
+	_, err := o.Stop(ctx, o.name, int(syscall.SIGTERM), grace)
 	return "", err
 }
 

@@ -129,7 +129,7 @@ func TestThePageTakesAWorkloadThroughItsLife(t *testing.T) {
 	}
 	shows("workload/spin", `CPU\s+[1-9]\d+ %`)
 	shows("logs/spin", "<hello>")
-	shows("unmanaged/alpha", "Every service here is a workload")
+	shows("host/alpha", "No unmanaged service")
 	first := startOf(t, c, "spin")
 	do("migrate")
 	b.awaitText("header .state", "done")

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
 	"testing"
+	"time"
 
+	"drover/coordinator/api"
 	"drover/testenv/bench/sample"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -28,7 +31,7 @@ func serve(t testing.TB, h *host.Host, handler http.Handler) (url string, stop f
 
 // serveFleet serves the page of a made-up fleet.
 func (b *browser) serveFleet(hosts int, text string) (url string, stop func()) {
-	s := must(web.New(viewstest.Only(viewstest.New(hosts, text)), web.Options{Control: true}))(b.t)
+	s := must(web.New(viewstest.Only(viewstest.New(hosts, text)), web.Options{Control: true, Orders: noOrders{}}))(b.t)
 	url, stop = serve(b.t, b.host, s)
 	return url + s.Path(), stop
 }
@@ -42,28 +45,42 @@ func TestThePageInABrowser(t *testing.T) {
 	anotherPageGetsNothing(b)
 }
 
+// noOrders lets the page of a made-up fleet ask its questions.
+type noOrders struct{}
+
+func (noOrders) Adopt(context.Context, api.Unmanaged, io.Writer) error              { return nil }
+func (noOrders) RestartSet(context.Context, string, time.Duration, io.Writer) error { return nil }
+
+// fitsEveryScreen shows the open page, which is light and wide, in both themes and on a narrow screen.
+func (b *browser) fitsEveryScreen(name string) {
+	b.screenshot(name + "-light-1360")
+	light := b.eval("getComputedStyle(document.body).backgroundColor")
+	for _, s := range []struct {
+		theme string
+		width int
+	}{{"dark", 1360}, {"dark", 400}, {"light", 400}} {
+		b.emulate(s.width, s.theme, true)
+		b.await("innerWidth == %d && (getComputedStyle(document.body).backgroundColor == %q) == %t", s.width, light, s.theme == "light")
+		b.screenshot(fmt.Sprint(name, "-", s.theme, "-", s.width))
+		if b.eval("document.documentElement.scrollWidth <= innerWidth") != true {
+			b.t.Errorf("%s is wider than a screen of %d pixels", name, s.width)
+		}
+	}
+	b.emulate(1360, "light", true)
+}
+
 func everyPageFitsEveryScreen(b *browser) {
 	url, _ := b.serveFleet(12, diskFull)
-	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10") {
+	for _, page := range append(viewstest.Pages(), "do/migrate/postgres-10", "do/adopt/node-1", "do/maintain/hosts") {
 		b.emulate(1360, "light", false)
 		b.open(url + page)
-		b.await("document.querySelector('main tbody tr, main pre') && !document.querySelector('[role=alert]')")
-		page = cmp.Or(page, "overview")
-		b.screenshot(page + "-light-noscript")
-		light := b.eval("getComputedStyle(document.body).backgroundColor")
-		for _, width := range []int{1360, 390} {
-			b.emulate(width, "dark", true)
-			b.await("innerWidth == %d && getComputedStyle(document.body).backgroundColor != %q", width, light)
-			b.screenshot(fmt.Sprint(page, "-dark-", width))
-			if b.eval("document.documentElement.scrollWidth <= innerWidth") != true {
-				b.t.Errorf("%s is wider than a screen of %d pixels", page, width)
-			}
-		}
+		b.await("document.querySelector('main tbody tr, main pre, fieldset') && !document.querySelector('[role=alert]')")
+		b.fitsEveryScreen(cmp.Or(page, "overview"))
 	}
 	b.emulate(1360, "light", false)
 	b.open(url + "workloads")
 	b.click("[rel=next]")
-	b.awaitText("section footer", "101 to 120 of 120")
+	b.awaitText("section footer", "101 to 118 of 118")
 	b.emulate(1360, "light", true)
 }
 

@@ -11,7 +11,6 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
-	"drover/views"
 )
 
 const (
@@ -42,6 +41,7 @@ type Feed struct {
 
 	cluster *client.Client
 	others  unmanaged
+	logs    logs
 }
 
 // Close closes the connection, if there is one.
@@ -52,9 +52,9 @@ func (f *Feed) Close() {
 	}
 }
 
-// Overview returns the first rows of each list.
-func (f *Feed) Overview(ctx context.Context) (api.Overview, error) {
-	a := f.fetch(ctx, request{})
+// Overview returns the first rows of each list. With sets, a set is one row.
+func (f *Feed) Overview(ctx context.Context, sets bool) (api.Overview, error) {
+	a := f.fetch(ctx, request{query: api.OverviewQuery{Sets: sets}})
 	return a.overview, a.err
 }
 
@@ -88,6 +88,9 @@ func (f *Feed) fetch(ctx context.Context, req request) (answer reply) {
 // detail returns the output of explain and show for an object.
 func (f *Feed) detail(ctx context.Context, of api.Subject) string {
 	c := f.cluster
+	if of.Kind == api.KindSet {
+		return f.about(ctx, c, of)
+	}
 	e, err := c.Explain(ctx, of.String())
 	if err != nil {
 		return err.Error()
@@ -97,7 +100,7 @@ func (f *Feed) detail(ctx context.Context, of api.Subject) string {
 	text.WriteString("\n")
 	switch of.Kind {
 	case api.KindHost: // show would fetch all hosts, which is too much for every second
-		if o, err := c.Overview(ctx, api.OverviewQuery{Host: of.Name}); err == nil {
+		if o, err := c.Overview(ctx, api.OverviewQuery{Host: of.Name, Sets: true}); err == nil {
 			writeTables(&text, hostsTable(&o), workloadsTable(&o), movesTable(&o))
 		}
 		if others, err := f.others.of(ctx, c, of.Name); err == nil {
@@ -115,11 +118,26 @@ func (f *Feed) detail(ctx context.Context, of api.Subject) string {
 		}
 	}
 	if of.Kind == api.KindWorkload {
-		if output, err := views.Output(ctx, c, of.Name, outputLines); err == nil && output != "" {
-			text.WriteString("\nLATEST OUTPUT\n" + output)
-		}
+		text.WriteString(f.about(ctx, c, of))
 	}
 	return text.String()
+}
+
+// about returns the warnings and the latest output of a workload or a set, and a set's members before these.
+func (f *Feed) about(ctx context.Context, c api.Coordinator, of api.Subject) string {
+	o, err := c.Overview(ctx, api.OverviewQuery{About: of, Sets: true, Rows: 3})
+	if err != nil {
+		return err.Error()
+	}
+	if o.Details == nil { // the leader is of an older release
+		o.Details = &api.Details{Members: []api.WorkloadRow{{Name: of.Name}}}
+	}
+	var text strings.Builder
+	if of.Kind == api.KindSet {
+		writeSet(&text, of.Name, o)
+	}
+	writeWarnings(&text, o.Details)
+	return text.String() + f.logs.of(ctx, c, of, o.Details.Members)
 }
 
 // unmanaged remembers a host's unmanaged services for a while, because finding them costs the host more than a refresh.

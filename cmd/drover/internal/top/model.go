@@ -20,7 +20,7 @@ var tabs = []struct {
 	table func(*api.Overview) table
 }{
 	{"all", nil}, {"problems", problemsTable}, {"hosts", hostsTable}, {"moves", movesTable}, {"plans", plansTable},
-	{"workloads", workloadsTable}, {"points", pointsTable}, {networksTab, nil},
+	{"services", workloadsTable}, {"points", pointsTable}, {networksTab, nil},
 }
 
 // networksTab is the screen whose list is not in an overview.
@@ -56,7 +56,8 @@ type model struct {
 }
 
 func (m *model) request() request {
-	return request{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: tabs[m.tab].name == "points"}, m.detail, tabs[m.tab].name == networksTab}
+	points := tabs[m.tab].name == "points"
+	return request{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: points, Sets: !points}, m.detail, tabs[m.tab].name == networksTab}
 }
 
 // update stores an answer, unless the user has requested something else meanwhile.

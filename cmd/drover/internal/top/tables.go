@@ -59,7 +59,7 @@ func problemsTable(o *api.Overview) table {
 }
 
 func hostsTable(o *api.Overview) table {
-	t := table{head: "HOST STATE WORKLOADS FREE LOAD IN/OUT REASON", total: o.Matched.Hosts}
+	t := table{head: "HOST STATE SERVICES FREE LOAD IN/OUT REASON", total: o.Matched.Hosts}
 	for _, h := range o.Hosts {
 		free, load := "-", "-"
 		if h.State == "up" && h.CPUs > 0 {
@@ -72,14 +72,14 @@ func hostsTable(o *api.Overview) table {
 }
 
 func workloadsTable(o *api.Overview) table {
-	t := table{head: "WORKLOAD HOST STATE RESTARTS CPU MEMORY POINT REASON", total: o.Matched.Workloads}
+	t := table{head: "SERVICE HOST STATE RESTARTS CPU MEMORY POINT REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
 		restarts := fmt.Sprint(w.Restarts)
 		if w.Restarts > 0 && w.Last != nil {
 			restarts += " " + string(w.Last.Cause)
 		}
-		t.add(o, api.KindWorkload, w.Name, w.Reasons,
-			w.Name, w.Host, w.State.Text(w.End), restarts, fmt.Sprint(w.CPU, "%"), render.BytesOf(w.Memory), ageAt(o, w.Point))
+		t.add(o, w.Subject().Kind, w.Name, w.Reasons,
+			rowName(w.Name, w.Set, w.Members), w.Host, w.State.Text(w.End), restarts, fmt.Sprint(w.CPU, "%"), render.BytesOf(w.Memory), ageAt(o, w.Point))
 	}
 	return t
 }
@@ -98,7 +98,7 @@ func pointsTable(o *api.Overview) table {
 }
 
 func networksTable(all []api.Network) table {
-	t := table{head: "NETWORK RANGE ANNOUNCED WORKLOADS UNROUTED", total: len(all)}
+	t := table{head: "NETWORK RANGE ANNOUNCED SERVICES UNROUTED", total: len(all)}
 	for _, n := range all {
 		row := tableRow{cells: []string{
 			n.Name, n.Range.String(), render.OrDash(string(n.Announce)), fmt.Sprint(n.Workloads), strings.Join(slices.Sorted(maps.Keys(n.Lacking)), " "),
@@ -118,10 +118,10 @@ func movesTable(o *api.Overview) table {
 		switch {
 		case !m.Ended.IsZero():
 			when = ageAt(o, m.Ended) + " ago"
-		case m.Phase == migration.Copying && m.TimeLeft > 0:
-			phase, when = fmt.Sprint("round ", m.Round), render.Roughly(max(m.TimeLeft, time.Second))+" left"
+		case m.Phase == migration.Copying && m.Round > 0:
+			phase = fmt.Sprint("round ", m.Round)
 		}
-		t.add(o, api.KindMigration, string(m.ID), m.Reasons, m.Workload, m.Source+">"+m.Target, phase, when,
+		t.add(o, api.KindMigration, string(m.ID), m.Reasons, rowName(m.Workload, m.Set, m.Members), m.Source+">"+m.Target, phase, when,
 			spanIfKnown(m.Downtime.Predicted), spanIfKnown(m.Downtime.Measured))
 	}
 	return t
@@ -234,7 +234,7 @@ func summaryLines(o *api.Overview) []screenLine {
 			moving += n
 		}
 	}
-	totals := fmt.Sprintf("%d/%d hosts up, %s, %d moving", o.Totals.Hosts["up"], hosts, render.Plural(workloads, "workload"), moving)
+	totals := fmt.Sprintf("%d/%d hosts up, %s, %d moving", o.Totals.Hosts["up"], hosts, render.Plural(workloads, "service"), moving)
 	if o.Cluster.Leader == "" {
 		totals = "nothing is known of the fleet until a coordinator leads"
 	} else if t := o.Totals; t.PauseWorst > 0 {
