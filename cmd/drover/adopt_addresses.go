@@ -35,10 +35,10 @@ func parseAddresses(list string) (addresses, error) {
 		address, err := netip.ParsePrefix(text)
 		switch {
 		case name == "" || err != nil:
-			return nil, errs.New(errs.Invalid, "--address %q is not WORKLOAD=ADDRESS/BITS, as --all needs it", entry).
+			return nil, errs.New(errs.Invalid, "--address %q is not SERVICE=ADDRESS/BITS, as --all needs it", entry).
 				WithNext("write it like nginx=10.0.0.50/24; drover adopt --all --dry-run shows the names")
 		case all[name] != "":
-			return nil, errs.New(errs.Invalid, "--address names %s twice", name).WithNext("a workload has one address")
+			return nil, errs.New(errs.Invalid, "--address names %s twice", name).WithNext("a service has one address")
 		case users[address.Addr()] != "":
 			return nil, errs.New(errs.Invalid, "--address gives %s to both %s and %s", address.Addr(), users[address.Addr()], name).
 				WithNext("give each its own; in a set, only the member that other machines reach needs one")
@@ -82,7 +82,7 @@ func (given addresses) assign(ctx context.Context, c *cluster, found []api.Unman
 		case err != nil:
 			return err
 		case w.Spec.Address != given[name]:
-			return errs.New(errs.Conflict, "%s is a workload already, and does not have the address %s", name, given[name]).
+			return errs.New(errs.Conflict, "%s is adopted already, and does not have the address %s", name, given[name]).
 				WithNext("drover update %s --address %s", w.Name, given[name])
 		}
 	}

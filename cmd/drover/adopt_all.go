@@ -45,7 +45,7 @@ func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err
 	case o.on && len(args) > 0:
 		return badUse(cmd, "NAME and --all exclude each other")
 	case o.on && misplaced >= 0:
-		return badUse(cmd, "--%s is for one tree, not for --all", treeFlagNames[misplaced])
+		return badUse(cmd, "--%s is for one service, not for --all", treeFlagNames[misplaced])
 	case o.on && address != "" && cmd.Flags().Changed("network"):
 		return badUse(cmd, "with --all, --network gives each service an address, and excludes --address")
 	case o.on:
@@ -125,11 +125,11 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 		}
 	}
 	if len(done) == 0 && like.Spec.Fallback != "" {
-		a.Say("note: workloads that are adopted already keep their fallback; drover update WORKLOAD --fallback cold changes one")
+		a.Say("note: services that are adopted already keep their fallback; drover update SERVICE --fallback cold changes one")
 	}
 	switch {
 	case ctx.Err() != nil:
-		return errs.New(errs.Failed, "interrupted").WithNext("repeat the command to adopt the rest; drover release WORKLOAD undoes an adoption")
+		return errs.New(errs.Failed, "interrupted").WithNext("repeat the command to adopt the rest; drover release SERVICE undoes an adoption")
 	case failures > 0:
 		return errs.New(errs.Failed, "%s could not be adopted", render.Plural(failures, "service")).WithNext("fix what is said above, and repeat the command")
 	}
@@ -197,7 +197,7 @@ func (v adoptions) WriteText(w io.Writer) {
 		}
 		rows = append(rows, []string{one.Host, one.Name, name, render.OrDash(one.Set), string(one.Moves), one.Result})
 	}
-	render.Table(w, "HOST SERVICE WORKLOAD SET MOVES RESULT", rows)
+	render.Table(w, "HOST FOUND SERVICE SET MOVES RESULT", rows)
 	unprepared := v.unprepared()
 	for _, one := range v {
 		why := slices.DeleteFunc(slices.Clone(one.Why), func(f workerapi.Finding) bool {

@@ -66,7 +66,7 @@ func findProject(ctx context.Context, c *cluster, name, host string) (composePro
 		return composeProject{name: name, host: workloads[moved].Owner, members: projectMembers(workloads, name, workloads[moved].Owner)}, nil
 	}
 	return p, errs.New(errs.NotFound, "no compose project %s runs on %s", name, cmp.Or(host, "any host")).
-		WithNext("`docker compose ls` lists the names of a host's projects; select any other tree by exactly one of --pid, --cgroup, --unit and --container")
+		WithNext("`docker compose ls` lists the names of a host's projects; select any other program by exactly one of --pid, --cgroup, --unit and --container")
 }
 
 func projectMembers(all []api.Workload, project, host string) []api.Workload {

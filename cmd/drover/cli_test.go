@@ -29,7 +29,7 @@ import (
 var update = flag.Bool("update", false, "rewrite what is generated: golden files and the documents")
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"drover": func() { os.Exit(Main()) }})
+	testscript.Main(m, map[string]func(){"drover": func() { os.Exit(mainInPlainWords()) }})
 }
 
 // TestCommands runs the scripts in testdata/scripts: each gets a cluster of its own, reached over SSH as a real one is.

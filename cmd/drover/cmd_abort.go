@@ -14,15 +14,15 @@ import (
 
 var pageAbort = page{
 	use:   "abort MOVE",
-	short: "roll a migration back",
-	long: `Aborts a migration. The target discards its copy and the workload continues on the source. This is possible until the commit is recorded; after that, move the workload back with another migration. A workload name selects its current or most recent migration.
+	short: "roll a move back",
+	long: `Aborts a move. The target discards its copy and the service continues on the source. This is possible until the commit is recorded; after that, move the service back with drover migrate. A service name selects its current or most recent move.
 
-The command waits for the rollback unless --detach is given. Aborting a migration that is already rolled back changes nothing.`,
+The command waits for the rollback unless --detach is given. Aborting a move that is already rolled back changes nothing.`,
 	example: `drover abort web
 drover abort web-667m5d3m --reason "wrong host"`,
 	exits: exits{
-		errs.NotFound: "there is no such migration, or the workload has never moved",
-		errs.Conflict: "the migration is already committed",
+		errs.NotFound: "there is no such move, or the service has never moved",
+		errs.Conflict: "the move is already committed",
 	},
 }
 
@@ -67,7 +67,7 @@ func lastMigrationOf(ctx context.Context, c api.Coordinator, name string) (api.M
 		return all[0], nil
 	}
 	if _, err := c.Workload(ctx, name); err == nil {
-		return m, errs.New(errs.NotFound, "%s has never been migrated", name)
+		return m, errs.New(errs.NotFound, "%s has never moved", name)
 	}
 	return m, notNow
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,29 +16,37 @@ import (
 
 var pageAdopt = page{
 	use:   "adopt [NAME]",
-	short: "manage a running process tree as a workload",
-	long: `Registers a running process tree as the workload NAME. The tree stays in its namespaces and is placed in its own cgroup, so that it can be frozen as a whole. drover doctor checks a tree before that, and drover release reverses it.
+	short: "let drover manage services that already run",
+	long: `Lets drover manage services that already run. Nothing is restarted, and drover release reverses it.
+
+--all adopts every service that drover discover lists, under the name shown there. Those that have to stay on one host become a set: they move, are protected and are recovered together. --address takes SERVICE=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach.
+
+NAME with --unit or --container adopts one service under that name. NAME alone adopts the compose project of that name, on whichever host runs it.
+
+A service's own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
+	more: `A service stays in its namespaces and is placed in its own cgroup, so that it can be frozen as a whole. drover doctor checks it before that.
 
 Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
---all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS or PROJECT=ADDRESS here, once for each service that other machines reach. See docs/services.md.
+--all leaves out the services that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. See docs/services.md.
 
-NAME alone adopts the compose project of that name, on whichever host runs it. Its containers become the set NAME, with --fallback cold, and those that start later join by themselves. --address goes to one that publishes a port. See docs/containers.md.
+A project's containers become the set NAME, with --fallback cold, and those that start later join by themselves. --address goes to one that publishes a port. See docs/containers.md.
 
-Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by supervisord, runit or s6, which would start a second copy after a move.
+Select a single program with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses programs managed by supervisord, runit or s6, which would start a second copy after a move.
 
-A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name; drover prepare installs it there. Its timers, cron entries, settings and scripts follow it; see docs/systemd.md. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/systemd.md.
+A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name; drover prepare installs it there. Its timers, cron entries, settings and scripts follow it. On the source the unit cannot be started until the service returns, or until drover rearm. See docs/systemd.md.
 
 A container of root's docker or podman moves with its image, writable layer and named volumes, and keeps its name. Under docker it gets a new ID. See docs/containers.md.
 
-A tree in the host's namespaces needs a target where its ports are free and the files that it has open are identical; drover doctor checks this. Programs and libraries that differ come along. Its own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
+A service in the host's namespaces needs a target where its ports are free and the files that it has open are identical; drover doctor checks this. Programs and libraries that differ come along.`,
+	usual: "all dry-run host unit container address volume fallback network publish",
 	example: `drover adopt db --pid 4711 --host alpha
 drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
 drover adopt --all --dry-run`,
 	exits: exits{
 		errs.NotFound: "there is no such host, process, cgroup, unit, container or compose project",
-		errs.Conflict: "the name is taken, or the tree is already a workload",
-		errs.Refused:  "the tree is a kernel thread, part of drover, under another service manager, or an unsupported container",
+		errs.Conflict: "the name is taken, or the program is adopted already",
+		errs.Refused:  "the program is a kernel thread, part of drover, under another service manager, or an unsupported container",
 	},
 }
 
@@ -67,8 +76,8 @@ func (a *app) cmdAdopt() *cobra.Command {
 			return a.adoptProject(ctx, c, args[0], like)
 		}
 		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
-		if errs.KindOf(err) == errs.NotFound && errs.NextOf(err) == "drover hosts" && !cmd.Flags().Changed("host") {
-			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the tree")
+		if errs.KindOf(err) == errs.NotFound && strings.HasSuffix(errs.NextOf(err), " hosts") && !cmd.Flags().Changed("host") {
+			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the service")
 		}
 		if err != nil {
 			return err

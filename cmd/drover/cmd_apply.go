@@ -18,14 +18,14 @@ import (
 
 var pageApply = page{
 	use:   "apply FILE",
-	short: "create and update workloads from a file, or run a plan of migrations",
-	long: `Reads a YAML file, or standard input for "-". It holds either definitions of workloads or a plan of migrations. Unknown keys and invalid values are reported with their line before anything is changed. Write durations as 300ms or 5m, and sizes as 100MB.
+	short: "create and update services from a file, or run a plan of moves",
+	long: `Reads a YAML file, or standard input for "-". It holds either definitions of services or a plan of moves. Unknown keys and invalid values are reported with their line before anything is changed. Write durations as 300ms or 5m, and sizes as 100MB.
 
 Definitions use the flags of drover run, adopt and protect as keys. drover show --yaml writes them, and docs/services.md lists the keys.
 
     groups:
       - {name: front, apart: host, moving: 1}
-    workloads:
+    services:
       - name: cache
         command: [redis-server, --dir, /data]
         volumes: [/srv/cache:/data]
@@ -36,11 +36,11 @@ Definitions use the flags of drover run, adopt and protect as keys. drover show 
         protect: {every: 1m}
       - name: db
         unit: postgresql@17-main.service
-        host: alpha             # where it is adopted; a move does not count as a difference
+        host: alpha             # where it is adopted; a move is no difference
 
-Missing workloads are created, and those that differ are updated as by drover update, in the file's order. No workload is moved or removed, and none that has ended is started. ctrl-C stops at the current workload; repeat the command to continue.
+Missing services are created, and those that differ are updated as by drover update, in the file's order. No service is moved or removed, and none that has ended is started. ctrl-C stops at the current service; repeat the command to continue.
 
-A plan is an ordered list of migrations, with limits and a rule for failures. It survives a change of leader. Use drover plan to pause, resume or cancel it.
+A plan is an ordered list of moves, with limits and a rule for failures. It survives a change of leader. Use drover plan to pause, resume or cancel it.
 
     name: friday
     migrations:               # started in this order, within the limits
@@ -51,10 +51,10 @@ A plan is an ordered list of migrations, with limits and a rule for failures. It
     parallel: 4               # concurrent moves in total
     per_source: 2             # concurrent moves from one host
     per_target: 2             # concurrent moves to one host
-    by_links: false           # true, in place of those three: enough to keep the links busy
-    on_failure: continue      # or stop, or move-back to reverse the finished moves
-    start_at: 2030-01-02 03:04 # UTC, unless it names a zone: 2030-01-02T03:04:05+01:00
-    cron: "0 3 * * 6"         # or repeat; UTC, unless it names a zone: 0 3 * * 6 Europe/Paris
+    by_links: false           # true, in place of those three: keep links busy
+    on_failure: continue      # or stop, or move-back to undo finished moves
+    start_at: 2030-01-02 03:04 # in UTC; or 2030-01-02T03:04:05+01:00
+    cron: "0 3 * * 6"         # or repeat, in UTC; or 0 3 * * 6 Europe/Paris
     start_within: 30m         # start no move after this time
 
 Options of a move: fallback, mode, policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, reset_connections, final_state, source_final_state. A plan's own deadline is the older name of start_within.
@@ -62,16 +62,16 @@ Options of a move: fallback, mode, policy, downtime, strict, patience, throttle,
 --dry-run checks each move of a plan alone, from where its service runs now. It copies nothing, and exits with 0 whatever the doctor finds.
 
 The command follows the plan to its end, unless start_at or cron schedules it for later. ctrl-C stops watching; the plan continues.`,
-	example: `drover apply workloads.yaml --dry-run
-drover apply workloads.yaml
+	example: `drover apply services.yaml --dry-run
+drover apply services.yaml
 drover apply friday.yaml --dry-run
 drover apply friday.yaml
 drover apply - --detach < friday.yaml`,
 	exits: exits{
-		errs.Failed:   "a workload was not created, updated or moved, or the command was interrupted",
-		errs.NotFound: "there is no such file, workload or host",
-		errs.Conflict: "another plan with that name is in progress, or no update can make a workload match",
-		errs.Refused:  "a workload cannot be protected as defined",
+		errs.Failed:   "a service was not created, updated or moved, or the command was interrupted",
+		errs.NotFound: "there is no such file, service or host",
+		errs.Conflict: "another plan with that name is in progress, or no update can make a service match",
+		errs.Refused:  "a service cannot be protected as defined",
 	},
 }
 
@@ -89,7 +89,7 @@ func (a *app) cmdApply() *cobra.Command {
 		}
 		switch defines = definition.Is(text); {
 		case defines && (late || detach):
-			return badUse(cmd, "%s defines workloads: --late and --detach are for plans", args[0])
+			return badUse(cmd, "%s defines services: --late and --detach are for plans", args[0])
 		case defines:
 			defined, err = a.readDefinitions(args[0], text)
 		default:
@@ -122,7 +122,7 @@ func (a *app) cmdApply() *cobra.Command {
 		}
 		return a.followPlan(ctx, c, p.Spec.Name)
 	})
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print how the workloads differ from their definitions, or what the doctor says to a plan's moves, and change nothing")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print how the services differ from their definitions, or what the doctor says to a plan's moves, and change nothing")
 	addGrace(cmd, &o.Grace)
 	cmd.Flags().BoolVar(&late, "late", false, "start now if start_at has passed")
 	cmd.Flags().BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
@@ -176,5 +176,5 @@ func planOutcome(p api.Plan) error {
 		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
 	}
 	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, render.Plural(left, "move"), len(p.Items)).
-		WithNext("drover plan show %s says why", p.Spec.Name)
+		WithNext("drover show plan/%s says why", p.Spec.Name)
 }

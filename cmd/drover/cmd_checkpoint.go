@@ -15,20 +15,20 @@ import (
 
 var pageCheckpoint = page{
 	use:   "checkpoint SERVICE",
-	short: "save a workload's memory and files to a directory on its host",
-	long: `Saves the tree's memory and files to a directory on its host, for use with drover restore. The checkpoint contains every secret that the tree has in memory.
+	short: "save a service's memory and files to a directory on its host",
+	long: `Saves the service's memory and files to a directory on its host, for use with drover restore. The checkpoint contains every secret that the service has in memory.
 
-The directory is created with mode 0700. An existing one must be empty, owned by root and writable only by root. It must not be a symbolic link or lie in one of the workload's volumes.
+The directory is created with mode 0700. An existing one must be empty, owned by root and writable only by root. It must not be a symbolic link or lie in one of the service's volumes.
 
-Volumes and output are copied while the tree runs, and their last changes while it is paused. The disk needs room for all of them. :shared volumes and files outside volumes are not copied, so later writes to them may be inconsistent with a restored tree.
+Volumes and output are copied while the service runs, and their last changes while it is paused. The disk needs room for all of them. :shared volumes and files outside volumes are not copied, so later writes to them may be inconsistent with a restored service.
 
---final-state leaves the tree running, stopped or dead. If it keeps running, any connection that it uses or closes afterwards is lost to a restored tree.`,
+--final-state leaves the service running, stopped or dead. If it keeps running, any connection that it uses or closes afterwards is lost to a restored service.`,
 	example: `drover checkpoint web --dir /var/tmp/web-1
 drover checkpoint web --dir /var/tmp/web-2 --final-state dead`,
 	exits: exits{
-		errs.NotFound: "there is no such workload",
-		errs.Conflict: "the workload has exited or is moving",
-		errs.Refused:  "the tree cannot be dumped, or the directory is not empty, is writable by others, lacks room or is in a volume",
+		errs.NotFound: "there is no such service",
+		errs.Conflict: "the service has exited or is moving",
+		errs.Refused:  "the service cannot be dumped, or the directory is not empty, is writable by others, lacks room or is in a volume",
 	},
 }
 
@@ -50,7 +50,7 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 		}
 		return a.Show(render.Checkpoint(report))
 	})
-	cmd.Flags().StringVar(&dir, "dir", "", "directory on the workload's host; required")
+	cmd.Flags().StringVar(&dir, "dir", "", "directory on the service's host; required")
 	cmd.Flags().Var(&final, "final-state", "running, stopped or dead (default running)")
 	return cmd
 }

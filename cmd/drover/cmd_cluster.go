@@ -33,6 +33,7 @@ It also writes a new recovery key to --recovery-key, or uses the key that is the
 It starts no daemon and overwrites no file. If drover-coordinator.service is installed, the coordinator's files are given to that unit's user.
 
 Anyone who can read --state-dir controls the cluster. Clients and hosts trust the authority's public key, which the command prints.`,
+	usual: "name advertise operator key recovery-key state-dir client-dir",
 	example: `drover cluster init home --advertise alpha.example:7201
 drover cluster init home --name c1 --advertise 10.0.0.1:7201 --operator alice --key ~/.ssh/id_ed25519.pub`,
 	exits: exits{

@@ -24,7 +24,7 @@ import (
 var pageClusterBackup = page{
 	use:   "backup [FILE]",
 	short: "back the record up, now or on a schedule",
-	long: `Backs up the record and the cluster's keys, encrypted for the recovery key. drover cluster restore makes a coordinator from a backup. Workloads are not in it; drover protect covers those.
+	long: `Backs up the record and the cluster's keys, encrypted for the recovery key. drover cluster restore makes a coordinator from a backup. Services are not in it; drover protect covers those.
 
 With FILE, the command writes one backup to a new file, or with - to standard output.
 

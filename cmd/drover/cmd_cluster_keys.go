@@ -17,15 +17,15 @@ var pageClusterKeys = page{
 	short: "replace the keys of the certificate authority and of restore points",
 	long: `Replaces the key of the certificate authority without downtime. Do this after removing a coordinator, after a leak, or when the key is old. drover status shows the progress of the three steps:
 
-  drover cluster rotate-keys           create a new key; both keys are trusted
-  drover cluster rotate-keys --switch  sign with the new key; members renew their certificates
-  drover cluster rotate-keys --retire  stop trusting the old key and its certificates
+  no flag   create a new key; both keys are trusted
+  --switch  sign with the new key; members renew their certificates
+  --retire  stop trusting the old key and its certificates
 
 The first step prints the new authority line. Add it below the old one in every client.yaml before --switch. Tokens created before --switch stop working. Until --switch, --cancel abandons the rotation.
 
-A step is refused if it would lock out a member that is not ready, or break a migration that began before --switch and is still copying. With --force, such a member must join again with a token, and such a migration is rolled back.
+A step is refused if it would lock out a member that is not ready, or break a move that began before --switch and is still copying. With --force, such a member must join again with a token, and such a move is rolled back.
 
---retire also gives every workload a new key for its restore points, because whoever had the old authority could read those keys. --points does only that, for the named workloads or all. Each workload then sends one whole point. Older points keep their keys, and stay restorable.`,
+--retire also gives every service a new key for its restore points, because whoever had the old authority could read those keys. --points does only that, for the named services or all. Each service then sends one whole point. Older points keep their keys, and stay restorable.`,
 	example: `drover cluster rotate-keys
 drover cluster rotate-keys --switch
 drover status
@@ -49,7 +49,7 @@ func (a *app) cmdClusterKeys() *cobra.Command {
 			}
 		}
 		if points && step != api.KeyBegin || !points && len(names) > 0 {
-			return badUse(cmd, "workloads go with --points, which goes with no other step")
+			return badUse(cmd, "services go with --points, which goes with no other step")
 		}
 		return nil
 	}
@@ -84,7 +84,7 @@ func (a *app) rotatePointKeysToo(ctx context.Context, c *cluster) {
 	case err != nil:
 		fmt.Fprintf(a.err, "warning: %s; repeat that with drover cluster rotate-keys --points\n", render.Plain(err.Error()))
 	case len(rotated) > 0:
-		a.Say("the next restore points of %s get new keys", render.Plural(len(rotated), "workload"))
+		a.Say("the next restore points of %s get new keys", render.Plural(len(rotated), "service"))
 	}
 }
 
@@ -93,5 +93,5 @@ type rotatedView struct {
 }
 
 func (v rotatedView) WriteText(w io.Writer) {
-	fmt.Fprintf(w, "the next restore points of %s get new keys; older points stay restorable\n", render.Plural(len(v.Workloads), "workload"))
+	fmt.Fprintf(w, "the next restore points of %s get new keys; older points stay restorable\n", render.Plural(len(v.Workloads), "service"))
 }

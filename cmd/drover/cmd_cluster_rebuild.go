@@ -25,9 +25,9 @@ var pageClusterRebuild = page{
 	short: "make this coordinator the only one after the majority is lost",
 	long: `Makes this machine's coordinator the only one of a cluster whose majority is gone for good. It also corrects a sole coordinator whose directory is an old copy. Stop the coordinator first, and start it afterwards. Run the command as root or as the coordinator's user.
 
-Every other coordinator and every host must answer, or be named by --off. That is your word that the machine is switched off. If it is false, workloads can run twice.
+Every other coordinator and every host must answer, or be named by --off. That is your word that the machine is switched off. If it is false, services can run twice.
 
-The old coordinators are fenced first: the hosts refuse them from then on. Then the record is corrected by what the hosts have done, since it may lack the last decisions. Hosts that are off are removed, and their workloads are lost until drover recover brings them back. Unfinished plans and maintenances are removed.`,
+The old coordinators are fenced first: the hosts refuse them from then on. Then the record is corrected by what the hosts have done, since it may lack the last decisions. Hosts that are off are removed, and their services are lost until drover recover brings them back. Unfinished plans and maintenances are removed.`,
 	example: `drover cluster rebuild --off c1,c2,alpha --dry-run
 drover cluster rebuild --off c1,c2,alpha --reason "fire in room 2"`,
 	exits: exits{
@@ -136,6 +136,6 @@ func (v rebuildView) WriteText(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "\n%s is the only coordinator now, of %s\n", v.Coordinator, render.Plural(v.Hosts, "host"))
-	fmt.Fprint(w, "\nnext:\n  start the coordinator\n  drover workloads\n  drover operator list\n"+
+	fmt.Fprint(w, "\nnext:\n  start the coordinator\n  drover list\n  drover list operators\n"+
 		"  drover token new --role coordinator\n")
 }

@@ -20,7 +20,7 @@ var pageClusterRecoveryKey = page{
 	short: "set the key that opens restore points and backups without a coordinator",
 	long: `Makes the key in FILE the cluster's recovery key. If FILE does not exist, a new key is written to it first. FILE may also be the public half, which begins with age1. drover cluster init makes a key, so this is for older clusters and for replacing it.
 
-The cluster gets only the public half. It encrypts its backups for it, and stores each workload's key with the restore points in the same way. Each protected workload takes a point at once. Keep FILE away from the cluster's machines: with a backup it controls the cluster, and without it nothing survives the loss of all coordinators.
+The cluster gets only the public half. It encrypts its backups for it, and stores each service's key with the restore points in the same way. Each protected service takes a point at once. Keep FILE away from the cluster's machines: with a backup it controls the cluster, and without it nothing survives the loss of all coordinators.
 
 Repeating the command changes nothing, and shows whether FILE is the cluster's key. After --replace, keep the old key as long as backups and off-site points from before.`,
 	example: `drover cluster recovery-key recovery.key

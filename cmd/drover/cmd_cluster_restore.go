@@ -29,9 +29,9 @@ var pageClusterRestore = page{
 	short: "make this machine the coordinator, from a backup",
 	long: `Makes this machine the only coordinator of a cluster that has lost all of its own. FILE is a backup, or - for standard input. The command writes --state-dir and, unless it exists, the configuration. It overwrites nothing and starts no daemon. The name and the address may be new: the coordinator tells the hosts. The default of --advertise is this machine's name, or its IP address if the backup knows all hosts by theirs.
 
-The backup is first corrected by what the hosts have, as in drover cluster rebuild. A workload that has moved or started since stays where it runs. Keys and protections come from the restore points. A workload that no host has is lost, and only drover recover brings it back.
+The backup is first corrected by what the hosts have, as in drover cluster rebuild. A service that has moved or started since stays where it runs. Keys and protections come from the restore points. A service that no host has is lost, and only drover recover brings it back.
 
-Every coordinator and host in the backup must answer or be named by --off. That is your word that the machine is switched off. If it is false, workloads can run twice. Name hosts that joined after the backup with --host.
+Every coordinator and host in the backup must answer or be named by --off. That is your word that the machine is switched off. If it is false, services can run twice. Name hosts that joined after the backup with --host.
 
 If --client-dir has no client.yaml, the command writes one, and gives --operator a new key and the role admin.`,
 	example: `drover cluster restore home.backup --recovery-key recovery.key --dry-run
@@ -179,5 +179,5 @@ func (v restoreView) WriteText(w io.Writer) {
 		fmt.Fprintf(w, "%s stays as it is: it must list %s\n", v.Client, v.Address)
 	}
 	fmt.Fprintf(w, "if hosts cannot reach that address, they stay silent: change advertise in %s, and restart it\n", v.Config)
-	fmt.Fprintf(w, "\nnext:\n  %s\n  drover workloads\n  drover operator list\n", startWith("coordinator", v.Config))
+	fmt.Fprintf(w, "\nnext:\n  %s\n  drover list\n  drover list operators\n", startWith("coordinator", v.Config))
 }

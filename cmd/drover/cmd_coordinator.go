@@ -19,11 +19,11 @@ import (
 var pageCoordinator = page{
 	use:   "coordinator",
 	short: "run the coordinator daemon",
-	long: `Runs a coordinator until SIGTERM or ctrl-C. Coordinators decide and record migrations. A cluster has one, three or five; three tolerate one failure. A coordinator needs one port, one directory and no privileges. Set it up first with drover cluster init or drover join.
+	long: `Runs a coordinator until SIGTERM or ctrl-C. Coordinators decide and record moves. A cluster has one, three or five; three tolerate one failure. A coordinator needs one port, one directory and no privileges. Set it up first with drover cluster init or drover join.
 
 The configuration is /etc/drover/coordinator.yaml or --config. Every key is also a flag and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample coordinator describes the keys.
 
-The daemon reports readiness to systemd (Type=notify). When a leader stops, the next one takes over its migrations.`,
+The daemon reports readiness to systemd (Type=notify). When a leader stops, the next one takes over its moves.`,
 	example: `drover coordinator
 drover coordinator --config ./c1.yaml --log-level debug`,
 	exits: exits{

@@ -11,14 +11,14 @@ import (
 
 var (
 	pageCordon = page{
-		use: "cordon [HOST...]", short: "keep new workloads off hosts",
-		long: `Keeps new workloads and migrations off a host. Running workloads and migrations in progress are not affected.`,
+		use: "cordon [HOST...]", short: "keep new services off hosts",
+		long: `Keeps new services and moves off a host. Running services and moves in progress are not affected.`,
 		example: `drover cordon alpha
 drover cordon -l rack=a1`,
 		exits: exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 	pageUncordon = page{
-		use: "uncordon [HOST...]", also: []string{"undrain"}, short: "allow new workloads on hosts again",
+		use: "uncordon [HOST...]", also: []string{"undrain"}, short: "allow new services on hosts again",
 		long:    `Removes the cordon from a host.`,
 		example: `drover uncordon alpha`,
 		exits:   exits{errs.NotFound: "there is no such host, or none matches"},

@@ -20,19 +20,19 @@ import (
 
 var pageCp = page{
 	use:   "cp SOURCE DESTINATION",
-	short: "copy files to or from a running workload",
-	long: `Copies a file or a directory, with modes, times and symbolic links. One side is WORKLOAD:PATH, in the tree's root. The other is a local path, or - for a tar stream on the standard input or output. It takes the role operator, and the activity records the workload's path.
+	short: "copy files to or from a running service",
+	long: `Copies a file or a directory, with modes, times and symbolic links. One side is SERVICE:PATH, in the service's root directory. The other is a local path, or - for a tar stream on the standard input or output. It takes the role operator, and the activity records the service's path.
 
 If DESTINATION is a directory, SOURCE is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR. A file is replaced whole or not at all. A local DESTINATION that is a symbolic link is followed only if it ends with a slash.
 
-In the workload, files are read and written as the tree's user, or as --user. A workload that is moving is refused. See docs/services.md.`,
+In the service, files are read and written as the service's user, or as --user. A service that is moving is refused. See docs/services.md.`,
 	example: `drover cp nginx.conf web:/etc/nginx/
 drover cp db:/var/log/postgresql ./logs
 drover cp --user root site/. web:/srv/www
 drover cp web:/srv/www - | gzip > www.tar.gz`,
 	exits: exits{
-		errs.NotFound: "there is no such workload, user or file",
-		errs.Conflict: "the workload is not running, or is moving",
+		errs.NotFound: "there is no such service, user or file",
+		errs.Conflict: "the service is not running, or is moving",
 		errs.Refused:  "a file may not be read or written",
 	},
 }
@@ -50,7 +50,7 @@ func (a *app) cmdCp() *cobra.Command {
 	cmd := a.command(pageCp, a.ask(c.run))
 	cmd.PreRunE = c.parse
 	flags := cmd.Flags()
-	flags.StringVarP(&c.req.User, "user", "u", "", "USER[:GROUP] who reads or writes in the workload (default: that of the tree's first process)")
+	flags.StringVarP(&c.req.User, "user", "u", "", "USER[:GROUP] who reads or writes in the service (default: that of the service's first process)")
 	flags.BoolVarP(&c.owners, "archive", "a", false, "keep owners, and set-user-ID and set-group-ID bits; needs root at DESTINATION")
 	flags.BoolVarP(&c.follow, "follow-link", "L", false, "copy what SOURCE points to, if it is a symbolic link")
 	return cmd
@@ -72,13 +72,13 @@ func (c *copying) parse(cmd *cobra.Command, args []string) error {
 	name, path, _ := inWorkload(remote)
 	switch {
 	case in == out:
-		return badUse(cmd, "exactly one of SOURCE and DESTINATION must be WORKLOAD:PATH; write a local name with a colon as ./NAME")
+		return badUse(cmd, "exactly one of SOURCE and DESTINATION must be SERVICE:PATH; write a local name with a colon as ./NAME")
 	case path == "" || local == "":
 		return badUse(cmd, "a path is empty")
 	case local == "-" && (in && terminalOf(c.in) >= 0 || out && c.terminal):
 		return badUse(cmd, "- is a tar stream, which a terminal cannot carry: use a pipe or a redirection")
 	}
-	if err := workload.ValidName("workload", name); err != nil {
+	if err := workload.ValidName("service", name); err != nil {
 		return err
 	}
 	c.workload, c.local = name, local
@@ -128,7 +128,7 @@ func (c *copying) remote(ctx context.Context, to *cluster, in io.Reader, out io.
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil && code != 0:
-		return errs.New(errs.Failed, "the copy in workload %s has ended with code %d", c.workload, code)
+		return errs.New(errs.Failed, "the copy in service %s has ended with code %d", c.workload, code)
 	}
 	return err
 }

@@ -30,7 +30,7 @@ var pageDev = page{
 
 Write access to --dir amounts to root access. The directory and the cluster's files in it must therefore belong to you and be writable by nobody else.
 
-Workloads keep running when the command exits, and are found again at its next start. To clean up, stop the workloads, end the command and remove the directory.`,
+Services keep running when the command exits, and are found again at its next start. To clean up, stop the services, end the command and remove the directory.`,
 	example: `drover dev &
 drover dev --wait
 export DROVER_CONFIG=/var/tmp/drover-dev/client.yaml

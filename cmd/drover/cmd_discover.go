@@ -16,7 +16,7 @@ import (
 var pageDiscover = page{
 	use:   "discover [HOST...]",
 	short: "list the services that drover does not manage",
-	long: `Lists the systemd services, the containers and the other listening programs that are no workloads, on all hosts or on those named. It leaves out each host's own, such as ssh and cron; drover cluster unmanaged changes that list.
+	long: `Lists the unmanaged services: systemd's units, containers and other listening programs, on all hosts or on those named. It leaves out each host's own, such as ssh and cron; drover cluster unmanaged changes that list.
 
 The doctor looks at each service without adopting or pausing it. MOVES says how it could leave its host:
 
@@ -25,7 +25,7 @@ The doctor looks at each service without adopting or pausing it. MOVES says how 
   no       no host would take it
   unknown  the doctor could not look, or has not finished
 
-NAME is the workload that drover adopt --all would make of it, and WITH has those that must stay on one host with it. The doctor's objections and warnings follow the table. See docs/services.md.`,
+NAME is what drover adopt --all would call it, and WITH has those that must stay on one host with it. The doctor's objections and warnings follow the table. See docs/services.md.`,
 	example: `drover discover
 drover discover alpha --own`,
 	exits: exits{
@@ -76,7 +76,7 @@ func allKnown(all []api.Unmanaged) error {
 		return nil
 	}
 	return errs.New(errs.Unavailable, "these hosts have not told what runs there: %s", errs.List(hosts)).
-		WithNext("start or upgrade their workers; drover hosts shows which it is")
+		WithNext("start or upgrade their workers; drover list hosts shows which it is")
 }
 
 // Timeouts of drover show for listing a host's services, and for the doctor's check of them. The host may just have
@@ -128,7 +128,7 @@ func (a *app) confirmEmpty(ctx context.Context, c *cluster, hosts []string) erro
 		return nil
 	}
 	if err := api.RefuseUnmanaged(all); err != nil {
-		return errs.New(errs.KindOf(err), "the workloads have moved, but %w", err)
+		return errs.New(errs.KindOf(err), "the services have moved, but %w", err)
 	}
 	a.sayLeft(all)
 	return nil

@@ -20,25 +20,25 @@ import (
 
 var pageDoctor = page{
 	use:   "doctor [SERVICE]",
-	short: "check whether a workload can move to a host",
-	long: `Checks a workload, or a set, and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
+	short: "check whether a service can move to a host",
+	long: `Checks a service, or a set, and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
   GO       no obstacle; only --verbose prints these in full
   WARNING  does not prevent the move, but read it first
-  NO-GO    prevents the move; the finding says how to fix it
+  NO-GO    prevents the move; the finding says how to fix it`,
+	more: `In JSON, a GO for which drover gives CRIU an option is GO-WITH-FLAG.
 
-In JSON, a GO for which drover gives CRIU an option is GO-WITH-FLAG.
-
-With --unit, --container, --cgroup or --pid, it checks a running tree without adopting it. Give the flags that drover adopt would get. WORKLOAD is then optional, and is the name that it would have.
+With --unit, --container, --cgroup or --pid, it checks an unmanaged service without adopting it. Give the flags that drover adopt would get. SERVICE is then optional, and is the name that it would have.
 
 The checks cover CRIU, both kernels, CPU features, pids, ports, addresses, memory and disk space, and resources that CRIU cannot dump, such as io_uring, userfaultfd and MPTCP.
 
-Data files that are open or mapped outside volumes must be identical on the target. Files that the workload writes must be in a volume. A volume must not be used by another workload or contain mounts. Comparing large files takes time: progress is printed every 30 seconds, and the hosts cache the results.`,
+Data files that are open or mapped outside volumes must be identical on the target. Files that the service writes must be in a volume. A volume must not be used by another service or contain mounts. Comparing large files takes time: progress is printed every 30 seconds, and the hosts cache the results.`,
+	usual: "to fallback",
 	example: `drover doctor web --to beta
 drover doctor --unit postgresql@17-main.service --host alpha --to beta
 drover doctor web --to beta --json | jq '.findings[] | select(.verdict == "NO-GO")'`,
 	exits: exits{
-		errs.NotFound: "there is no such workload, host or tree",
+		errs.NotFound: "there is no such service, host or program",
 		errs.Refused:  "at least one finding is NO-GO",
 	},
 }
@@ -55,11 +55,11 @@ func (a *app) cmdDoctor() *cobra.Command {
 		given := func(flag string) bool { return flag != "fallback" && cmd.Flags().Changed(flag) }
 		switch misplaced := slices.IndexFunc(treeFlagNames, given); {
 		case !named && len(args) == 0:
-			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted; drover health checks the cluster")
+			return badUse(cmd, "SERVICE is missing, or --unit, --container, --cgroup or --pid for an unmanaged service; drover health checks the cluster")
 		case !named && misplaced >= 0:
-			return badUse(cmd, "--%s is for a tree that is not adopted: give --unit, --container, --cgroup or --pid", treeFlagNames[misplaced])
+			return badUse(cmd, "--%s is for an unmanaged service: give --unit, --container, --cgroup or --pid", treeFlagNames[misplaced])
 		case named && setRequest(set) != nil:
-			return badUse(cmd, "--with and --alone are for a workload; a tree that is not adopted is checked alone")
+			return badUse(cmd, "--with and --alone are for a managed service; an unmanaged one is checked alone")
 		case to == "":
 			return badUse(cmd, "--to is missing: give a host, or anywhere")
 		case named && len(args) == 0:
@@ -104,8 +104,8 @@ func (a *app) cmdDoctor() *cobra.Command {
 	cmd.Flag("fallback").Usage = "with cold, check a cold move if a live one is refused"
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
 	cmd.Flags().StringVar((*string)(&mode), "mode", "", modeUsage)
-	cmd.Flags().StringSliceVar(&set.With, "with", nil, "check a move together with this workload (repeatable, or a list)")
-	cmd.Flags().BoolVar(&set.Alone, "alone", false, "check a move without the other workloads of its set, and those that it talks to")
+	cmd.Flags().StringSliceVar(&set.With, "with", nil, "check the move as if this service were in its set (repeatable, or a list)")
+	cmd.Flags().BoolVar(&set.Alone, "alone", false, "check a move without the other services of its set, and those that it talks to")
 	return cmd
 }
 
@@ -126,7 +126,7 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 func nameFor(f workload.Find) string {
 	_, container, _ := strings.Cut(f.Container, ":")
 	name := cmp.Or(strings.TrimSuffix(f.Unit, ".service"), container, f.Cgroup[strings.LastIndex(f.Cgroup, "/")+1:])
-	return cmp.Or(strings.Trim(fmt.Sprintf("%.63s", notInName.ReplaceAllString(strings.ToLower(name), "-")), "-"), "tree")
+	return cmp.Or(strings.Trim(fmt.Sprintf("%.63s", notInName.ReplaceAllString(strings.ToLower(name), "-")), "-"), "program")
 }
 
 // examine calls the doctor for a move of a workload.

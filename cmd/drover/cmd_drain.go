@@ -18,31 +18,33 @@ import (
 
 var pageDrain = page{
 	use:   "drain [HOST...]",
-	short: "move all workloads off hosts",
-	long: `Cordons hosts and moves their workloads away. Targets are chosen by group rules, utilization and the doctor's checks. Workloads that cannot move are listed with the reason. A drain is a plan: it survives a change of leader, and drover plan pauses, resumes or cancels it.
+	short: "move all services off hosts",
+	long: `Cordons hosts and moves their services away. Services that cannot move are listed with the reason.
 
-Services that drover does not manage stay behind, and are named. Unless drover cluster unmanaged says "warn", the drain is refused until they are adopted or marked with drover host keep. It then also leaves a workload whose clients use the host's address, unless --leave-clients is given.
+Services that drover does not manage stay behind, and are named. Unless drover cluster unmanaged says "warn", the drain is refused until they are adopted or marked with drover host keep. It then also leaves a service whose clients use the host's address, unless --leave-clients is given.
+
+ctrl-C stops watching; the drain continues. The hosts stay cordoned until drover uncordon, or drover return, which also moves the services back.`,
+	more: `Targets are chosen by group rules, utilization and the doctor's checks. A drain is a plan: it survives a change of leader, and drover plan pauses, resumes or cancels it.
 
 By default, enough moves run at once to keep the links busy, and each host cuts over one at a time. --max-parallel sets a fixed number. With --bandwidth the default is 2 per host and 4 in total.
 
-Connections of a workload in a network may still pass through a drained host. --cut-after waits for them to end, and then resets the rest.
+Connections of a service in a network may still pass through a drained host. --cut-after waits for them to end, and then resets the rest.
 
---dry-run prints the targets, the expected duration, the longest pause and the workloads that cannot move. It exits with 0 whatever it finds.
+--dry-run prints the targets, the expected duration, the longest pause and the services that cannot move. It exits with 0 whatever it finds.
 
-The plan is called drain-HOST. A scheduled drain does not prevent another one: if it has that name, the new plan is drain-now-HOST, drain-once-HOST (--at) or drain-cron-HOST.
-
-ctrl-C stops watching; the drain continues. The hosts stay cordoned until drover uncordon, or drover return, which also moves the workloads back.`,
+The plan is called drain-HOST. A scheduled drain does not prevent another one: if it has that name, the new plan is drain-now-HOST, drain-once-HOST (--at) or drain-cron-HOST.`,
+	usual: "to fallback downtime dry-run leave-clients start-within at detach",
 	example: `drover drain alpha --dry-run
 drover drain alpha beta --dry-run
 drover drain alpha --max-parallel 2 --start-within 30m
 drover drain alpha --at 03:00
 drover drain alpha --cron "0 3 * * 6"`,
 	exits: exits{
-		errs.Failed:      "a workload could not be moved, or watching was interrupted",
+		errs.Failed:      "a service could not be moved, or watching was interrupted",
 		errs.NotFound:    "there is no such host",
 		errs.Conflict:    "the host is already being drained, or has such a schedule",
 		errs.Refused:     "the host has unmanaged services",
-		errs.Unavailable: "the host's worker or the coordinators do not answer, or the worker cannot list its services",
+		errs.Unavailable: "the host's worker or the coordinators do not answer, or the worker cannot list its unmanaged services",
 	},
 }
 
@@ -115,7 +117,7 @@ func (a *app) cmdDrain() *cobra.Command {
 	configs.DurationVar(flags, &cut, "cut-after", 0, cutAfterUsage)
 	addStartWithin(flags, &req.Deadline)
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
-	flags.StringSliceVar(&req.To, "to", nil, "the only hosts that may get the workloads (default: any)")
+	flags.StringSliceVar(&req.To, "to", nil, "the only hosts that may get the services (default: any)")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
 	flags.StringVar(&at, "at", "", "start time in the local time zone: 15:04, tomorrow 3am, 2030-01-02 15:04 or +90m")
 	flags.StringVar(&req.Cron, "cron", "", cronUsage)

@@ -17,20 +17,22 @@ import (
 
 var pageDrill = page{
 	use:   "drill [SERVICE|PLAN.yaml...]",
-	short: "test the recovery of workloads while they keep running",
-	long: `Restores a copy of each workload from its newest restore point, probes it and removes it. The workload itself keeps running: the copy has an isolated network and its own files. Workloads with shared volumes cannot be drilled, because the copy would write to files in use.
+	short: "test the recovery of services while they keep running",
+	long: `Restores a copy of each service from its newest restore point, probes it and removes it. The service itself keeps running: the copy has an isolated network and its own files. A set is drilled as a whole.
 
 A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy only has to run.
 
-WORKLOAD may be a set, or any member of one. The copies of all protected members then run together and reach each other. The given probes are for the named member; in a set, for the one with an address.
+The report gives the age of the point, which is the work that would be lost, and the time until the copy ran and answered. drover list drills shows earlier reports.`,
+	more: `Services with shared volumes cannot be drilled, because the copy would write to files in use.
 
-The report gives the age of the point, which is the work that would be lost, and the time until the copy ran and answered. drover drills lists earlier reports.
+SERVICE may be a set, or any member of one. The copies of all protected members then run together and reach each other. The given probes are for the named member; in a set, for the one with an address.
 
-A site plan (see drover recover) is drilled group by group, with its probes and time limits. The report adds the worst loss and the total recovery time. Workloads that cannot be drilled are skipped.
+A site plan (see drover recover) is drilled group by group, with its probes and time limits. The report adds the worst loss and the total recovery time. Services that cannot be drilled are skipped.
 
-Each host drills a few workloads at once, as memory allows. ctrl-C ends the drill and removes the copies.
+Each host drills a few services at once, as memory allows. ctrl-C ends the drill and removes the copies.
 
---cron creates a plan called --name that repeats the drill. Manage it with drover plan; drover plans shows the last result.`,
+--cron creates a plan called --name that repeats the drill. Manage it with drover plan; drover list plans shows the last result.`,
+	usual: "tcp http command host",
 	example: `drover drill web --http 8080/health
 drover drill redis cache --tcp 6379 --command 'redis-cli ping' --within 1m
 drover drill --host alpha
@@ -38,10 +40,10 @@ drover drill site.yaml
 drover drill --host alpha --cron '0 3 * * 0' --name weekly
 drover drill web --point 14:00 --to beta`,
 	exits: exits{
-		errs.Failed:   "a workload failed the drill, or the drill was interrupted",
-		errs.NotFound: "there is no such workload or host, or no workload of --host is protected",
+		errs.Failed:   "a service failed the drill, or the drill was interrupted",
+		errs.NotFound: "there is no such service or host, or no service of --host is protected",
 		errs.Conflict: "a plan called --name is still active",
-		errs.Refused:  "a workload has no restore points, or has a shared volume",
+		errs.Refused:  "a service has no restore points, or has a shared volume",
 	},
 }
 
@@ -74,9 +76,9 @@ func (a *app) cmdDrill() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch {
 		case !sel.Empty() && (len(args) > 0 || req.Host != ""):
-			return badUse(cmd, "--selector goes with neither WORKLOAD, a plan nor --host")
+			return badUse(cmd, "--selector goes with neither SERVICE, a plan nor --host")
 		case len(args) == 0 && req.Host == "" && sel.Empty():
-			return badUse(cmd, "WORKLOAD is missing, or --host for all of a host, or a plan")
+			return badUse(cmd, "SERVICE is missing, or --host for all of a host, or a plan")
 		case len(args) > 0 && req.Host != "":
 			return badUse(cmd, "%s and --host %s are two things to drill", args[0], req.Host)
 		case (cron == "") != (name == ""):
@@ -93,7 +95,7 @@ func (a *app) cmdDrill() *cobra.Command {
 				return badUse(cmd, "plan %s is drilled alone", args[i])
 			}
 			if req.Workloads = nil; !req.Probing.Same(api.Probing{}) {
-				return badUse(cmd, "plan %s says what its workloads are asked: --tcp, --http, --command and --within make no sense", args[i])
+				return badUse(cmd, "plan %s says what its services are asked: --tcp, --http, --command and --within make no sense", args[i])
 			}
 			if req.Groups, err = a.readSite(args[i]); err != nil {
 				return err
@@ -104,9 +106,9 @@ func (a *app) cmdDrill() *cobra.Command {
 		}
 		return req.Check()
 	}
-	addSelector(cmd, &sel, "workloads")
+	addSelector(cmd, &sel, "services")
 	flags := cmd.Flags()
-	flags.StringVar(&req.Host, "host", "", "drill all protected workloads of this host")
+	flags.StringVar(&req.Host, "host", "", "drill all protected services of this host")
 	probes.add(flags)
 	flags.StringVar(&point, "point", "",
 		"use the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05 (default: the newest)")
@@ -131,7 +133,7 @@ func (a *app) drill(ctx context.Context, c *cluster, req api.DrillRequest) error
 	})
 	switch {
 	case errors.Is(err, context.Canceled) || ctx.Err() != nil:
-		return errs.New(errs.Failed, "interrupted: the hosts remove what the drill has made, and the workloads run on")
+		return errs.New(errs.Failed, "interrupted: the hosts remove what the drill has made, and the services run on")
 	case err != nil:
 		return err
 	}
@@ -143,8 +145,8 @@ func (a *app) drill(ctx context.Context, c *cluster, req api.DrillRequest) error
 		return err
 	}
 	if failed := len(d.Results) - render.Drill(d).Count(api.DrillPassed, api.DrillSkipped); failed > 0 {
-		return errs.New(errs.Failed, "%d of %s did not pass", failed, render.Plural(len(d.Results), "workload")).
-			WithNext("drover drills %s", d.ID)
+		return errs.New(errs.Failed, "%d of %s did not pass", failed, render.Plural(len(d.Results), "service")).
+			WithNext("drover show drill/%s", d.ID)
 	}
 	return nil
 }

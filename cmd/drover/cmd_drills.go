@@ -14,14 +14,14 @@ import (
 
 var pageDrills = page{
 	use:   "drills [SERVICE|DRILL]",
-	short: "list drills, or show the report of one",
-	long: `Lists drills, newest first. For each workload it shows the result, the age of the restore point, the configured interval, and the time until the copy ran and passed its probes. A workload name selects that workload's drills. A drill ID prints the full report, with each probe's answer.
+	short: "list drills, newest first",
+	long: `Lists drills, newest first. For each service it shows the result, the age of the restore point, the configured interval, and the time until the copy ran and passed its probes. A service name selects that service's drills. A drill ID prints the full report, with each probe's answer.
 
-The cluster keeps each workload's last 10 drills and one per month for two years, up to 2000 results in total.`,
-	example: `drover drills
-drover drills web --json | jq '.[].results[] | [.began, .answered_ns]'
-drover drills web --html > web.html`,
-	exits: exits{errs.NotFound: "there is no such workload or drill"},
+The cluster keeps each service's last 10 drills and one per month for two years, up to 2000 results in total.`,
+	example: `drover list drills
+drover list drills web --json | jq '.[].results[] | [.began, .answered_ns]'
+drover list drills web --html > web.html`,
+	exits: exits{errs.NotFound: "there is no such service or drill"},
 }
 
 func (a *app) cmdDrills() *cobra.Command {
@@ -59,12 +59,12 @@ func (a *app) cmdDrills() *cobra.Command {
 			return badUse(cmd, "--html and --json are two ways to print it")
 		}
 		if len(args) > 0 {
-			return workload.ValidName("workload or drill", args[0])
+			return workload.ValidName("service or drill", args[0])
 		}
 		return nil
 	}
 	cmd.Flags().BoolVar(&page, "html", false, "print a self-contained HTML page, for audits")
-	addSelector(cmd, &sel, "workloads")
+	addSelector(cmd, &sel, "services")
 	return cmd
 }
 
@@ -93,8 +93,8 @@ func findDrills(ctx context.Context, c api.Coordinator, name string) (drills []a
 	drills = drillsOf(all, func(workload string) bool { return workload == name })
 	if len(drills) == 0 {
 		if _, err := c.Workload(ctx, name); errs.KindOf(err) == errs.NotFound && err != nil {
-			return nil, false, errs.New(errs.NotFound, "no workload or drill is called %q", name).
-				WithNext("drover drills lists them")
+			return nil, false, errs.New(errs.NotFound, "no service or drill is called %q", name).
+				WithNext("drover list drills shows them")
 		}
 	}
 	return drills, false, nil

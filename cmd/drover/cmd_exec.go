@@ -19,18 +19,18 @@ import (
 
 var pageExec = page{
 	use:   "exec SERVICE -- COMMAND [ARG...]",
-	short: "run a command in a running workload",
-	long: `Runs COMMAND with the namespaces, root, user, environment and limits of the workload's tree. It takes the role operator. The activity records who ran which program, but not the arguments. For a shell, use drover exec -it WORKLOAD -- sh.
+	short: "run a command in a running service",
+	long: `Runs COMMAND with the namespaces, root, user, environment and limits of the service. It takes the role operator. The activity records who ran which program, but not the arguments. For a shell, use drover exec -it SERVICE -- sh.
 
 drover exits with COMMAND's exit code: 128 plus the signal's number if one ended it, 126 if it cannot be executed, and 127 if it is not found. The codes below apply if drover itself prints an error. --json changes only those errors.
 
-COMMAND and all that it has started end when it exits, when drover is interrupted or loses its connection, and when the workload ends or begins to move. See docs/services.md.`,
+COMMAND and all that it has started end when it exits, when drover is interrupted or loses its connection, and when the service ends or begins to move. See docs/services.md.`,
 	example: `drover exec web -- nginx -t
 drover exec -t web -- top
 drover exec -i --user postgres db -- psql -h 127.0.0.1 shop < dump.sql`,
 	exits: exits{
-		errs.NotFound: "there is no such workload, user or directory",
-		errs.Conflict: "the workload is not running, or is moving",
+		errs.NotFound: "there is no such service, user or directory",
+		errs.Conflict: "the service is not running, or is moving",
 	},
 }
 
@@ -42,7 +42,7 @@ func (a *app) cmdExec() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch dash := cmd.ArgsLenAtDash(); {
 		case len(args) == 0 || dash == 0:
-			return badUse(cmd, "WORKLOAD is missing")
+			return badUse(cmd, "SERVICE is missing")
 		case dash < 0 || dash == len(args):
 			return badUse(cmd, "COMMAND is missing: it stands after --")
 		case dash > 1:
@@ -78,9 +78,9 @@ func (a *app) cmdExec() *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&interactive, "interactive", "i", false, "pass the standard input to COMMAND")
 	flags.BoolVarP(&tty, "tty", "t", false, "give COMMAND a terminal")
-	flags.StringVarP(&req.User, "user", "u", "", "USER[:GROUP], as names or numbers in the tree's root (default: that of the tree's first process)")
+	flags.StringVarP(&req.User, "user", "u", "", "USER[:GROUP], as names or numbers in the service's root directory (default: that of the service's first process)")
 	flags.StringArrayVarP(&vars, "env", "e", nil, "environment variable as KEY=value, or KEY to copy it from your environment (repeatable)")
-	flags.StringVarP(&req.Dir, "dir", "w", "", "working directory in the tree's root (default: that of the tree's first process)")
+	flags.StringVarP(&req.Dir, "dir", "w", "", "working directory in the service's root directory (default: that of the service's first process)")
 	return cmd
 }
 

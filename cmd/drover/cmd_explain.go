@@ -19,7 +19,7 @@ var pageExplain = page{
 	use:   "explain SERVICE|HOST|MOVE|PLAN|MAINTENANCE|GROUP|CODE",
 	short: "say why something waits, is slow or has failed, and what to do",
 	long: `Prints the state of one thing, each cause, and the next command. It follows causes: a maintenance to its plan,
-a plan to its migrations, a workload to the plan that has yet to move it. It asks no host, so a dead one does not
+a plan to its moves, a service to the plan that has yet to move it. It asks no host, so a dead one does not
 delay it. A coordinator's name and "cluster" work too. If a name is ambiguous, write KIND/NAME.
 
 For a reason code it prints what the code means, without asking the cluster.

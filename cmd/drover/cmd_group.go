@@ -16,24 +16,24 @@ import (
 
 var (
 	pageGroups = page{
-		use: "groups", short: "list groups of workloads, with their rules",
+		use: "groups", short: "list groups of services, with their rules",
 		long:    `Lists the groups with their rules and their members' hosts. Members that violate --apart are marked.`,
-		example: `drover groups`,
+		example: `drover list groups`,
 	}
 	pageGroupSet = page{
 		use: "set GROUP", short: "set the rules and members of a group",
-		long: `Creates or changes a group of workloads that are replicas of each other. Add members with --add, or with --group of drover run and drover adopt. A workload belongs to at most one group. A new group has no rules, and settings that you omit stay unchanged.
+		long: `Creates or changes a group of services that are replicas of each other. It keeps them apart, whereas a set keeps services together. Add members with --add, or with --group of drover run and drover adopt. A service belongs to at most one group. A new group has no rules, and settings that you omit stay unchanged.
 
 --apart applies when drover chooses a host. It prefers a host without a member, and with a label key, a host whose label value no member has. If no such host has room, members share. The rule does not apply to a host that you name, and setting it moves nothing. If no host has the label, the rule is set and the answer says so.
 
 --moving limits concurrent moves of members, each counted until its probation ends. At the limit, plans wait and drover migrate is refused.`,
 		example: `drover group set front --apart host --moving 1
 drover group set front --add web`,
-		exits: exits{errs.NotFound: "there is no such workload", errs.Conflict: "a workload is in another group"},
+		exits: exits{errs.NotFound: "there is no such service", errs.Conflict: "a service is in another group"},
 	}
 )
 
-const groupUsage = "group to add the workload to; see drover group set"
+const groupUsage = "group to add the service to; see drover group set"
 
 func (a *app) cmdGroups() *cobra.Command {
 	return a.command(pageGroups, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
@@ -90,9 +90,9 @@ func (a *app) cmdGroupSet() *cobra.Command {
 	}
 	flags.StringVar(&apart, "apart", "", "what members should not share: host, a host label key, or none")
 	flags.StringVar(&moving, "moving", "", "maximum number of members moving at once, or none")
-	flags.StringSliceVar(&change.Add, "add", nil, "workloads to add, separated by commas")
-	flags.StringSliceVar(&change.Remove, "remove", nil, "workloads to remove, separated by commas")
-	addSelector(cmd, &sel, "workloads to add: those")
+	flags.StringSliceVar(&change.Add, "add", nil, "services to add, separated by commas")
+	flags.StringSliceVar(&change.Remove, "remove", nil, "services to remove, separated by commas")
+	addSelector(cmd, &sel, "services to add: those")
 	return cmd
 }
 
@@ -114,7 +114,7 @@ func (v groupView) WriteText(w io.Writer) { groupsView{api.WorkloadGroup(v)}.Wri
 
 func (v groupsView) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		render.None(w, "groups", "drover group set GROUP --add WORKLOAD makes one")
+		render.None(w, "groups", "drover group set GROUP --add SERVICE makes one")
 		return
 	}
 	var rows [][]string

@@ -22,7 +22,7 @@ var (
 		use:   "health",
 		short: "list what is wrong now",
 		long: `Lists the cluster's problems by reason code, the worst first, each with its next command. An error means that
-a workload is down or may be, or that the cluster cannot decide. Any other problem is a warning. What somebody has
+a service is down or may be, or that the cluster cannot decide. Any other problem is a warning. What somebody has
 chosen, such as a cordon, is no problem. It also answers while no coordinator leads.`,
 		example: `drover health
 drover health --all`,
@@ -121,7 +121,7 @@ func (v healthView) WriteText(w io.Writer) {
 				fmt.Fprintf(w, "  and %d more: drover health --all\n", c.Count-most)
 				break
 			}
-			fmt.Fprintf(w, "  %s\n", p.Subject)
+			fmt.Fprintf(w, "  %s/%s\n", render.KindWord(p.Kind), p.Name)
 			render.IndentedReason(w, "    ", p.Reason)
 		}
 	}

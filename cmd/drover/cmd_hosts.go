@@ -11,8 +11,8 @@ import (
 var pageHosts = page{
 	use: "hosts", short: "list the hosts",
 	long: `Lists the hosts with their state, cordon, free memory, load, CRIU version and kernel. A host is silent after five seconds without a heartbeat. Certificates that expire within six hours are marked.`,
-	example: `drover hosts
-drover hosts -l rack=a1`,
+	example: `drover list hosts
+drover list hosts -l rack=a1`,
 }
 
 func (a *app) cmdHosts() *cobra.Command {

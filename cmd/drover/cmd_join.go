@@ -22,9 +22,9 @@ var pageJoin = page{
 	short: "join this machine to a cluster",
 	long: `Joins this machine to a cluster as a worker or coordinator. The command generates a key, has it certified, and writes the identity to --state-dir. It writes the configuration to /etc/drover/worker.yaml, /etc/drover/coordinator.yaml or --config, and starts no daemon.
 
-The token, from drover token new, identifies the cluster and works once. Use "--token -" to keep it out of the process list. Check --advertise before joining, because the cluster records that address.
-
-If the reply is lost, repeat the command with the same token. On a machine that has joined before, the command asks the cluster, and leaves a member unchanged. A host that was removed joins again with a new key. One whose certificates have expired, or that has missed a change of the cluster's key, joins again with its old key, and keeps its workloads. A worker that runs meanwhile exits, so that systemd starts it with the new identity.`,
+The token, from drover token new, identifies the cluster and works once. Use "--token -" to keep it out of the process list. Check --advertise before joining, because the cluster records that address.`,
+	more:  `If the reply is lost, repeat the command with the same token. On a machine that has joined before, the command asks the cluster, and leaves a member unchanged. A host that was removed joins again with a new key. One whose certificates have expired, or that has missed a change of the cluster's key, joins again with its old key, and keeps its services. A worker that runs meanwhile exits, so that systemd starts it with the new identity.`,
+	usual: "token role name advertise",
 	example: `drover join --role worker --token drover1.… --name beta --advertise beta.example:7202
 drover token new --role coordinator | ssh c2 drover join --role coordinator --token - --name c2`,
 	exits: exits{

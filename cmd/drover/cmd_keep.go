@@ -26,7 +26,7 @@ drover host keep alpha exim4 --remove`,
 	}
 	pageClusterUnmanaged = page{
 		use: "unmanaged [refuse|warn]", short: "say what unmanaged services mean for drains",
-		long: `With "refuse", drover drain, ok-to-stop and maintain fail for a host with a service that is no workload, not the host's own and not kept by drover host keep. They also fail for a host that cannot tell. With "warn" they only name such services. A new cluster refuses; one that was upgraded warns until this is set.
+		long: `With "refuse", drover drain, ok-to-stop and maintain fail for a host with an unmanaged service that is not the host's own and not kept by drover host keep. They also fail for a host that cannot tell. With "warn" they only name such services. A new cluster refuses; one that was upgraded warns until this is set.
 
 --own adds a name or a pattern to the services that are part of every host, and --not-own takes one out, also a built-in one. Without arguments, the command prints the rules. Changing them takes the admin role.`,
 		example: `drover cluster unmanaged refuse
@@ -93,7 +93,7 @@ type keptView struct {
 
 func (v keptView) WriteText(w io.Writer) {
 	if len(v.Kept) == 0 {
-		fmt.Fprintf(w, "no service may go down with %s but its own\n", v.Host)
+		fmt.Fprintf(w, "no unmanaged service may go down with %s but its own\n", v.Host)
 		return
 	}
 	fmt.Fprintf(w, "may go down with %s: %s\n", v.Host, strings.Join(v.Kept, " "))

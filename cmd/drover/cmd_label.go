@@ -25,15 +25,15 @@ drover label host -l rack=a1 room=2 spare-`,
 		exits: exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 	pageLabelWorkload = page{
-		use: "service [SERVICE...] KEY=VALUE|KEY-...", also: []string{"services"}, short: "set or remove labels of workloads",
-		long:    "Changes the labels of workloads selected by name or by -l. " + labelRules,
-		example: `drover label workload web tier=front`,
-		exits:   exits{errs.NotFound: "there is no such workload, or none matches"},
+		use: "service [SERVICE...] KEY=VALUE|KEY-...", also: []string{"services"}, short: "set or remove labels of services",
+		long:    "Changes the labels of services selected by name or by -l. " + labelRules,
+		example: `drover label service web tier=front`,
+		exits:   exits{errs.NotFound: "there is no such service, or none matches"},
 	}
 )
 
 func (a *app) cmdLabel() *cobra.Command {
-	family := &cobra.Command{Use: "label", Short: "label hosts and workloads for selection with -l"}
+	family := &cobra.Command{Use: "label", Short: "label hosts and services for selection with -l"}
 	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "service"),
 		formerly("workload", a.labelling(pageLabelWorkload, "service"), "workloads"))
 	return family
@@ -93,7 +93,7 @@ func (v labelledView) WriteText(w io.Writer) {
 type labelsFlag labels.Set
 
 func addLabels(cmd *cobra.Command, to *labels.Set) {
-	cmd.Flags().Var((*labelsFlag)(to), "label", "label of the workload, as KEY=VALUE (repeatable)")
+	cmd.Flags().Var((*labelsFlag)(to), "label", "label of the service, as KEY=VALUE (repeatable)")
 }
 
 func (*labelsFlag) Type() string     { return "labels" }

@@ -13,20 +13,20 @@ import (
 
 var (
 	pageLimit = page{
-		use: "limit MOVE RATE", short: "change the bandwidth limit of a migration",
-		long: `Changes the bandwidth limit of a migration in progress, in bytes per second on the wire: 100MB, 1GiB or none. The limit applies at once and survives a change of leader. The cut-over is never limited. A workload name selects its current migration.
+		use: "limit MOVE RATE", short: "change the bandwidth limit of a move",
+		long: `Changes the bandwidth limit of a move in progress, in bytes per second on the wire: 100MB, 1GiB or none. The limit applies at once and survives a change of leader. The cut-over is never limited. A service name selects its current move.
 
 A limit set by drover host limit also applies.`,
 		example: `drover limit web 20MB
 drover limit web none`,
 		exits: exits{
-			errs.NotFound: "there is no such migration, or the workload is not being migrated",
-			errs.Conflict: "the migration has reached the freeze or has ended",
+			errs.NotFound: "there is no such move, or the service is not moving",
+			errs.Conflict: "the move has reached the freeze or has ended",
 		},
 	}
 	pageHostLimit = page{
-		use: "limit HOST RATE", short: "limit the total bandwidth of a host's outgoing migrations",
-		long: `Limits the total bandwidth of migrations from a host, in bytes per second on the wire: 100MB, 1GiB or none. The limit stays until changed, and reaches running migrations within a second. They share it equally; a migration with a lower limit leaves the rest to the others. Cut-overs are never limited.`,
+		use: "limit HOST RATE", short: "limit the total bandwidth of a host's outgoing moves",
+		long: `Limits the total bandwidth of moves from a host, in bytes per second on the wire: 100MB, 1GiB or none. The limit stays until changed, and reaches running moves within a second. They share it equally; a move with a lower limit leaves the rest to the others. Cut-overs are never limited.`,
 		example: `drover host limit alpha 100MB
 drover host limit alpha none`,
 		exits: exits{errs.NotFound: "there is no such host"},

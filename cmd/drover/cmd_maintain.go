@@ -18,19 +18,23 @@ import (
 var pageMaintain = page{
 	use:   "maintain [HOST...]",
 	short: "drain hosts, patch and reboot them, a few at a time",
-	long: `Runs a rolling maintenance of the selected hosts, --by at a time. Each host is drained, runs the --do command as root, and is uncordoned once it has a new boot ID and a healthy worker. Workloads prefer finished hosts, so most move only once; --return moves them back. This needs the admin role.
+	long: `Drains the hosts, --by at a time, and runs the --do command on each as root. The command must reboot the host unless --no-reboot is given. The next host follows when this one is back.
 
-The command runs under /bin/sh -c, at most once per host, and only on an empty host. It must reboot the host unless --no-reboot is given.
+If a step fails, the maintenance stops, and drover maintenance resume continues it. ctrl-C stops only the watching.
+
+A service that has moved live still runs its old libraries. The summary names those that map replaced files, and --restart-stale restarts them at the end, one at a time. Their clients are disconnected.`,
+	more: `A host is uncordoned once it has a new boot ID and a healthy worker. Services prefer finished hosts, so most move only once; --return moves them back. This needs the admin role.
+
+The command runs under /bin/sh -c, at most once per host, and only on an empty host.
 
 Services that drover does not manage are named. Unless drover cluster unmanaged says "warn", they must be adopted or marked with drover host keep. Each host is checked again before its command.
 
 The maintenance stops if a drain or the command fails, or a host is not back within --timeout. That host stays cordoned; continue with drover maintenance resume. A host that runs a coordinator goes down only if a majority of coordinators remains.
 
-A workload that has moved live still runs its old libraries. The summary names those that map replaced files, and --restart-stale restarts them at the end, one at a time. Their clients are disconnected.
-
 With --window, work starts only inside the window, and the rest waits for the next one.
 
-ctrl-C stops watching. The maintenance continues, and survives a change of leader. Manage it with drover maintenance. See docs/fleets.md.`,
+The maintenance survives a change of leader. Manage it with drover maintenance. See docs/fleets.md.`,
+	usual: "do by no-reboot return restart-stale window fallback leave-clients dry-run selector",
 	example: `drover maintain alpha beta --do 'systemctl reboot' --dry-run
 drover maintain -l rack=a1 --by 3 --do 'apt-get -y upgrade && systemctl reboot' --window 'Sat 02:00-06:00 Europe/Paris'
 drover maintain alpha --do 'fstrim --all' --no-reboot --return`,
@@ -47,18 +51,18 @@ var (
 	pageMaintenanceList = page{
 		use: "maintenances", short: "list the maintenances",
 		long:    `Lists the last 50 maintenances, oldest first, with their requester, command and progress.`,
-		example: `drover maintenance list`,
+		example: `drover list maintenances`,
 	}
 	pageMaintenanceShow = page{
 		use: "show MAINTENANCE", short: "show the state of each host in a maintenance",
 		long:    `Shows what a maintenance is waiting for, each host's state, and when it ran the command. For a failed command it prints the end of the output; --json includes that for every host.`,
-		example: `drover maintenance show maint-1`,
+		example: `drover show maintenance/maint-1`,
 		exits:   exits{errs.NotFound: maintenanceExits[errs.NotFound]},
 	}
 	pageMaintenanceWatch = page{
 		use: "watch MAINTENANCE", short: "follow a maintenance to its end",
 		long:    `Follows a maintenance until it ends or fails. ctrl-C stops watching; the maintenance continues.`,
-		example: `drover maintenance watch maint-1`,
+		example: `drover watch maint-1`,
 		exits:   exits{errs.Failed: pageMaintain.exits[errs.Failed], errs.NotFound: maintenanceExits[errs.NotFound]},
 	}
 	pageMaintenancePause = page{
@@ -124,14 +128,14 @@ func (a *app) cmdMaintain() *cobra.Command {
 	flags.StringVar(&spec.Command, "do", "", "the command that each host runs as root once it is drained")
 	flags.IntVar(&spec.AtOnce, "by", 1, "number of hosts at a time")
 	flags.BoolVar(&spec.NoReboot, "no-reboot", false, "expect no reboot; continue when the command exits with 0")
-	flags.BoolVar(&spec.Return, "return", false, "bring a host's workloads back when it is done")
-	flags.BoolVar(&spec.RestartStale, "restart-stale", false, "at the end, restart the workloads on these hosts that map replaced files")
+	flags.BoolVar(&spec.Return, "return", false, "bring a host's services back when it is done")
+	flags.BoolVar(&spec.RestartStale, "restart-stale", false, "at the end, restart the services on these hosts that map replaced files")
 	configs.DurationVar(flags, &cut, "cut-after", 0, cutAfterUsage)
 	flags.StringVar(&spec.Window, "window", "", "maintenance window, such as 'Sat 02:00-06:00 Europe/Paris' or 'Mon-Fri 22:00-04:00 UTC'")
 	configs.DurationVar(flags, &spec.Timeout, "timeout", 30*time.Minute, "time allowed from the start of the command until the host is back")
 	flags.StringVar(&spec.Name, "name", "", "name of the maintenance (default: maint-1, maint-2, …)")
 	flags.IntVar(&spec.MaxParallel, "max-parallel", 0, "number of concurrent moves in a drain (default: chosen by the cluster)")
-	flags.BoolVar(&dry, "dry-run", false, "print each workload's way and pause, the obstacles and the end time, and change nothing")
+	flags.BoolVar(&dry, "dry-run", false, "print each service's way and pause, the obstacles and the end time, and change nothing")
 	flags.BoolVar(&detach, "detach", false, "return once the maintenance is recorded")
 	move.common(flags)
 	move.draining(flags)

@@ -18,7 +18,7 @@ var pageMetrics = page{
 	use: "metrics", short: "export the whole fleet to Prometheus",
 	long: `Prints the fleet's metrics once, or with --listen serves them at /metrics until ctrl-C. A viewer's key is enough. Counters and histograms start at 0 with the command.
 
-Scrapes are neither authenticated nor encrypted, and show the names of hosts, workloads and plans. Listen where only Prometheus can connect.`,
+Scrapes are neither authenticated nor encrypted, and show the names of hosts, services and plans. Listen where only Prometheus can connect.`,
 	example: `drover metrics
 drover metrics --listen 127.0.0.1:7290
 drover metrics --rules > drover.rules.yml

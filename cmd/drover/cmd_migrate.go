@@ -15,30 +15,35 @@ import (
 
 var pageMigrate = page{
 	use:   "migrate SERVICE",
-	short: "move a running workload to another host",
-	long: `Moves a running workload to another host. The doctor checks the move first. Memory and files are then copied in rounds while the tree runs. When the predicted blackout fits --downtime, the tree is frozen, the rest is sent, and the target rebuilds the tree without starting it. The coordinators then record one verdict: the target starts, or the source resumes.
+	short: "move a running service to another host",
+	long: `Moves a running service to another host, with its set. The doctor checks the move first. Memory and files are copied while the service runs. It is paused only for the last changes, and the command prints how long that took. If the move fails, the service goes on where it was.
+
+SERVICE may be the name of a set. ctrl-C offers to abort.`,
+	more: `Memory and files are copied in rounds. When the predicted pause fits --downtime, the service is frozen, the rest is sent, and the target rebuilds the service without starting it. The coordinators then record one verdict: the target starts, or the source resumes.
 
 The command shows progress, and then the measured pause. --verbose adds tables of the phases and rounds.
 
 ctrl-C offers to abort and waits for the rollback; without a terminal it aborts at once. A second ctrl-C exits, and the cluster finishes on its own.
 
-Workloads that talk over loopback or share an address have to stay on one host. --with moves them as a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains and recoveries keep them together. The doctor refuses a move that would part such workloads, unless you give --alone. WORKLOAD may be the name of a set, and a set can move cold. See docs/moves.md.
+Services that talk over loopback or share an address have to stay on one host. --with makes them a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains, protections and recoveries keep them together. The doctor refuses a move that would part such services, unless you give --alone. A set can move cold. See docs/moves.md.
 
---mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --mode auto does so if the doctor refuses a live move. See docs/moves.md.
+--mode cold moves only the files: they are copied in rounds, the program is stopped in its own way, and the target starts it and waits until it listens. If that fails, or the program has not stopped cleanly, the source starts it again; one that refuses to stop is left running. --fallback cold does so if the doctor refuses a live move. See docs/moves.md.
 
 --policy sets defaults for other flags:
 
-    gentle     send 32 MB/s, rest between rounds, wait up to 30s for a quiet moment,
-               and give up if --downtime cannot be met
-    fast       use the CPU time that workloads leave, and exceed --downtime if rounds do not help
-    must-move  take more CPU time, wait 5s, throttle the tree by 20, 40, 60 and 80 %,
-               and exceed --downtime if that is not enough
+    gentle     send 32 MB/s, rest between rounds, wait up to 30s for a quiet
+               moment, and give up if --downtime cannot be met
+    fast       use the CPU time that services leave, and exceed --downtime if
+               rounds do not help
+    must-move  take more CPU time, wait 5s, throttle the service by 20, 40,
+               60 and 80 %, and exceed --downtime if that is not enough
 
 Throttling ends before the freeze or when the move is abandoned.
 
---dry-run sends two real rounds and predicts the duration, the blackout and the policy's decision. It takes about as long as the first round, and leaves nothing on the hosts or in the record.
+--dry-run sends two real rounds and predicts the duration, the pause and the policy's decision. It takes about as long as the first round, and leaves nothing on the hosts or in the record.
 
 Defaults come from the migrate section of the client configuration.`,
+	usual: "to fallback downtime with dry-run detach",
 	example: `drover migrate web --to beta
 drover migrate web --to beta --with shop,cache
 drover migrate cache --to anywhere --downtime 100ms --strict
@@ -46,11 +51,11 @@ drover migrate cache --to beta --policy must-move --dry-run
 drover migrate job --to beta --final-state stopped --source-final-state stopped`,
 	exits: exits{
 		errs.Failed:   "the operation failed, or ctrl-C left it to the cluster",
-		errs.NotFound: "there is no such workload or host",
-		errs.Conflict: "the workload is already moving or has exited, or the target is cordoned",
+		errs.NotFound: "there is no such service or host",
+		errs.Conflict: "the service is already moving or has exited, or the target is cordoned",
 		errs.Refused:  "the doctor found a NO-GO, or the target lacks memory",
 		errs.Timeout:  "a deadline passed, or the doctor is still reading files; try again",
-		errs.Aborted:  "the migration was rolled back; the workload runs on the source",
+		errs.Aborted:  "the move was rolled back; the service runs on the source",
 	},
 }
 
@@ -102,10 +107,10 @@ func (a *app) cmdMigrate() *cobra.Command {
 	})
 	flags := cmd.Flags()
 	flags.StringVar(&to, "to", "", `target host, or "anywhere" to let the cluster choose; required`)
-	flags.BoolVar(&detach, "detach", false, "return once the migration is admitted; follow it with drover watch")
-	flags.BoolVar(&dry, "dry-run", false, "send two rounds and predict the result, without freezing the tree")
-	flags.StringSliceVar(&set.With, "with", nil, "workload on the same host to move along, under the same verdict (repeatable, or a list)")
-	flags.BoolVar(&set.Alone, "alone", false, "leave behind the other workloads of its set, and those that it talks to")
+	flags.BoolVar(&detach, "detach", false, "return once the move is admitted; follow it with drover watch")
+	flags.BoolVar(&dry, "dry-run", false, "copy its memory and files on trial and predict the pause; it keeps running")
+	flags.StringSliceVar(&set.With, "with", nil, "service on the same host to add to its set, and move along (repeatable, or a list)")
+	flags.BoolVar(&set.Alone, "alone", false, "leave behind the other services of its set, and those that it talks to")
 	move.single(flags)
 	move.common(flags)
 	return cmd
@@ -128,7 +133,7 @@ func (a *app) admit(ctx context.Context, c *cluster, req api.MigrateRequest) (ap
 	}
 	if errors.Is(err, context.Canceled) {
 		return m, errs.New(errs.Failed, "interrupted before the cluster had answered").
-			WithNext("drover migrations %s says whether it began", req.Workload)
+			WithNext("drover list moves %s says whether it began", req.Workload)
 	}
 	return m, err
 }

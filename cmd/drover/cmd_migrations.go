@@ -15,11 +15,11 @@ import (
 var pageMigrations = page{
 	use:   "moves [SERVICE]",
 	also:  []string{"migrations"},
-	short: "list migrations, newest first",
-	long:  `Lists migrations, newest first: running ones with their phase, finished ones with their outcome and blackout. A workload name limits the list to that workload. The move of a set is one row, with its longest pause; --verbose and --json list each member.`,
-	example: `drover migrations
-drover migrations web --json`,
-	exits: exits{errs.NotFound: "there is no such workload"},
+	short: "list moves, newest first",
+	long:  `Lists moves, newest first: running ones with their phase, finished ones with their outcome and pause. A service name limits the list to that service. The move of a set is one row, with its longest pause; --verbose and --json list each member.`,
+	example: `drover list moves
+drover list moves web --json`,
+	exits: exits{errs.NotFound: "there is no such service"},
 }
 
 func (a *app) cmdMigrations() *cobra.Command {
@@ -29,7 +29,7 @@ func (a *app) cmdMigrations() *cobra.Command {
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
-			if err := workload.ValidName("workload", name); err != nil {
+			if err := workload.ValidName("service", name); err != nil {
 				return err
 			}
 			name, _ = c.workloadName(ctx, name, false) // it fails only with --alone
@@ -50,6 +50,6 @@ func (a *app) cmdMigrations() *cobra.Command {
 		all = slices.DeleteFunc(all, func(m api.Migration) bool { return !chosen(m.Workload) })
 		return a.Show(render.Migrations(all))
 	})
-	addSelector(cmd, &sel, "workloads")
+	addSelector(cmd, &sel, "services")
 	return cmd
 }

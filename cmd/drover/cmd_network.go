@@ -25,15 +25,15 @@ var (
 	pageNetworks = page{
 		use: "networks", short: "list the cluster's networks",
 		long:    `Lists the networks, and each host that does not route them, with the reason.`,
-		example: `drover networks`,
+		example: `drover list networks`,
 	}
 	pageNetworkAdd = page{
 		use: "add NAME RANGE", short: "add a network whose addresses can move between any hosts",
-		long: `Adds a range of IPv4 or IPv6 addresses that the hosts route to each other through a tunnel. A workload gets one with --network of drover run or drover adopt, and keeps it and its connections wherever it moves. The hosts need no common subnet, only UDP port 7203 between them. They begin to forward packets. A range in which a host has an address or a route is refused.
+		long: `Adds a range of IPv4 or IPv6 addresses that the hosts route to each other through a tunnel. A service gets one with --network of drover run or drover adopt, and keeps it and its connections wherever it moves. The hosts need no common subnet, only UDP port 7203 between them. They begin to forward packets. A range in which a host has an address or a route is refused.
 
-Without --announce, only workloads and the workers' hosts reach the range. Other clients connect to any worker's host, at a port that drover run --publish opens on all of them.
+Without --announce, only services and the workers' hosts reach the range. Other clients connect to any worker's host, at a port that drover run --publish opens on all of them.
 
-With --announce, clients use the addresses themselves. table puts a workload's address into a routing table of its host, for BIRD or FRR to export. hook runs the announce_hook of the host's worker, which tells a provider.
+With --announce, clients use the addresses themselves. table puts a service's address into a routing table of its host, for BIRD or FRR to export. hook runs the announce_hook of the host's worker, which tells a provider.
 
 Repeating the command changes nothing. See docs/network.md.`,
 		example: `drover network add inner 172.16.128.0/20
@@ -44,7 +44,7 @@ drover network add dc 192.0.2.0/24 --announce table`,
 
 const (
 	networkUsage  = "cluster network in which it gets an address that moves with it; see drover network add"
-	publishUsage  = "port of every worker's host that leads to the workload, as [HOSTPORT:]PORT[/udp]; needs --network (repeatable)"
+	publishUsage  = "port of every worker's host that leads to the service, as [HOSTPORT:]PORT[/udp]; needs --network (repeatable)"
 	cutAfterUsage = "reset the connections that still pass through a drained host after this time (default: never)"
 )
 
@@ -84,7 +84,7 @@ func (a *app) cmdNetworkAdd() *cobra.Command {
 		return n.Check()
 	}
 	cmd.Flags().StringVar((*string)(&n.Announce), "announce", "", "how the network outside learns where an address is: table or hook (default: it does not)")
-	cmd.Flags().IntVar(&n.MTU, "mtu", 0, "MTU of the workloads' links (default: the largest that the hosts' links carry, at most 1450)")
+	cmd.Flags().IntVar(&n.MTU, "mtu", 0, "MTU of the services' links (default: the largest that the hosts' links carry, at most 1450)")
 	return cmd
 }
 
@@ -104,7 +104,7 @@ func (v networksView) WriteText(w io.Writer) {
 	for _, n := range v {
 		rows = append(rows, []string{n.Name, n.Range.String(), render.OrDash(string(n.Announce)), strconv.Itoa(n.MTU), strconv.Itoa(n.Workloads)})
 	}
-	render.Table(w, "NAME RANGE ANNOUNCED MTU WORKLOADS", rows)
+	render.Table(w, "NAME RANGE ANNOUNCED MTU SERVICES", rows)
 	for _, host := range slices.Sorted(maps.Keys(v[0].Lacking)) { // a host has all networks or none
 		fmt.Fprintf(w, "%s does not route the networks: %s\n", host, render.OneLine(v[0].Lacking[host]))
 	}

@@ -17,7 +17,7 @@ import (
 var pageOKToStop = page{
 	use:   "ok-to-stop [HOST...]",
 	short: "check whether hosts can be powered off now",
-	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload without --fallback stay or with automatic failover, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, if connections of a workload in a network pass through them, or if the coordinators would lose their majority.
+	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live service without --fallback stay or with automatic failover, takes part in a move or is silent. It also fails if only they store a service's newest restore point, if connections of a service in a network pass through them, or if the coordinators would lose their majority.
 
 Services that drover does not manage are always named. They fail the check too, unless drover host keep has marked them or drover cluster unmanaged says "warn".
 
@@ -56,7 +56,7 @@ func (v stopView) WriteText(w io.Writer) {
 	case !v.OK:
 		return
 	case slices.ContainsFunc(v.Unmanaged, func(u api.Unmanaged) bool { return u.Reason().Code != "" }):
-		fmt.Fprintf(w, "no workload would end with %s\n", strings.Join(v.Hosts, ", "))
+		fmt.Fprintf(w, "no managed service would end with %s\n", strings.Join(v.Hosts, ", "))
 	default:
 		fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))
 	}
@@ -64,6 +64,6 @@ func (v stopView) WriteText(w io.Writer) {
 		fmt.Fprintf(w, "%s goes down with its host, and starts when that has booted\n", name)
 	}
 	for _, host := range v.Uncordoned {
-		fmt.Fprintf(w, "%s may get workloads at any moment: drover cordon %s\n", host, host)
+		fmt.Fprintf(w, "%s may get services at any moment: drover cordon %s\n", host, host)
 	}
 }

@@ -16,19 +16,19 @@ var (
 	pageOperatorList = page{
 		use: "operators", short: "list the people who may use the cluster",
 		long:    `Lists the operators: name, role and public key.`,
-		example: `drover operator list`,
+		example: `drover list operators`,
 	}
 	pageOperatorSet = page{
 		use: "set NAME", short: "grant a person access, or change their role or key",
 		long: `Registers a person's public SSH key with a role:
 
-  viewer    can view the cluster, including workload output
-  mover     can also move workloads, drain and cordon hosts, and resume stopped trees
-  operator  can also start, stop, checkpoint, restore and remove workloads
+  viewer    can view the cluster, including service output
+  mover     can also move and resume services, and drain and cordon hosts
+  operator  can also start, stop, checkpoint, restore and remove services
   admin     can also create tokens, manage operators and remove hosts
-  pods      can move the pods of Kubernetes and nothing else; it is for drover-kube
+  pods      can only move the pods of Kubernetes; it is for drover-kube
 
-An operator is root on every host: workloads run as root by default and can mount any directory. If such a host also runs a coordinator, an operator can read the cluster's key and act as an admin. Use mover for people who only move workloads.
+An operator is root on every host: services run as root by default and can mount any directory. If such a host also runs a coordinator, an operator can read the cluster's key and act as an admin. Use mover for people who only move services.
 
 A change applies at once and closes the person's open connections. Their client.yaml needs the cluster's authority line and the coordinators' addresses. Their key can be in a file or an SSH agent.`,
 		example: `drover operator set alice --role operator --key ~/alice.pub

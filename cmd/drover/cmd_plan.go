@@ -18,8 +18,8 @@ var planExits = exits{
 var (
 	pagePlanShow = page{
 		use: "show PLAN", short: "show the state of each move in a plan", exits: planExits,
-		long:    `Shows a plan's limits and state. For each move it shows the target, state, migration ID and any reason for failure.`,
-		example: `drover plan show drain-alpha`,
+		long:    `Shows a plan's limits and state. For each move it shows the target, state, move ID and any reason for failure.`,
+		example: `drover show plan/drain-alpha`,
 	}
 	pagePlanPause = page{
 		use: "pause PLAN", short: "pause a plan", exits: planExits,
@@ -33,13 +33,13 @@ var (
 	}
 	pagePlanCancel = page{
 		use: "cancel PLAN", short: "cancel a plan", exits: planExits,
-		long:    `Cancels a plan and its schedule. Pending moves are dropped, and moves without a verdict are rolled back. Workloads that have moved stay on their new hosts.`,
+		long:    `Cancels a plan and its schedule. Pending moves are dropped, and moves without a verdict are rolled back. Services that have moved stay on their new hosts.`,
 		example: `drover plan cancel friday`,
 	}
 	pagePlanWatch = page{
 		use: "watch PLAN", short: "follow a plan to its end",
-		exits: exits{errs.Failed: "a workload did not move, or watching was interrupted", errs.NotFound: "there is no such plan"},
-		long:  `Follows a plan until it ends. ctrl-C stops watching; the plan continues.`, example: `drover plan watch friday`,
+		exits: exits{errs.Failed: "a service did not move, or watching was interrupted", errs.NotFound: "there is no such plan"},
+		long:  `Follows a plan until it ends. ctrl-C stops watching; the plan continues.`, example: `drover watch plan/friday`,
 	}
 )
 

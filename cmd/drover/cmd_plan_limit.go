@@ -13,7 +13,7 @@ import (
 
 var pagePlanLimit = page{
 	use: "limit [MOVES]", short: "limit the concurrent moves of all plans",
-	long: `Sets the fleet limit: no plan starts a move while MOVES migrations are copying or cutting over. Manual migrations count towards the limit but never wait for it. Moves in probation do not count, and running moves continue. "none" removes the limit. Without an argument, the command prints it.`,
+	long: `Sets the fleet limit: no plan starts a move while MOVES of them are copying or cutting over. Manual moves count towards the limit but never wait for it. Moves in probation do not count, and running moves continue. "none" removes the limit. Without an argument, the command prints it.`,
 	example: `drover plan limit 20
 drover plan limit none`,
 }

@@ -12,7 +12,7 @@ var pagePlans = page{
 	use:     "plans",
 	short:   "list plans, including drains",
 	long:    `Lists the plans with their state, number of finished moves and next start time.`,
-	example: `drover plans`,
+	example: `drover list plans`,
 }
 
 func (a *app) cmdPlans() *cobra.Command {

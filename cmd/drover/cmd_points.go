@@ -16,8 +16,8 @@ import (
 var pagePoints = page{
 	use:     "points [SERVICE]",
 	short:   "list or copy the files in restore points, or verify them",
-	long:    `The commands below read what is in restore points. drover list points lists the points themselves.`,
-	more:    `Without a command, this is an older spelling of drover list points. Without further arguments, ls, cp and verify are taken as names of workloads.`,
+	long:    `The commands below read what is in restore points. drover list points shows the points themselves.`,
+	more:    `Without a command, this is an older spelling of drover list points. Without further arguments, ls, cp and verify are taken as names of services.`,
 	example: `drover points ls web`,
 	exits:   pageListPoints.exits,
 }
@@ -27,10 +27,10 @@ var pageListPoints = page{
 	short: "list restore points",
 	long: `Lists restore points with their time, age, size on disk, the host that stores them and the host that took them. Pass a TIME value to drover recover --point. Hosts that do not answer are reported.
 
-An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With WORKLOAD, all of its off-site points are listed; otherwise the newest of each workload.`,
-	example: `drover points
-drover points web --json | jq -r '.points[0].time'`,
-	exits: exits{errs.NotFound: "there is no such workload"},
+An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With SERVICE, all of its off-site points are listed; otherwise the newest of each service.`,
+	example: `drover list points
+drover list points web --json | jq -r '.points[0].time'`,
+	exits: exits{errs.NotFound: "there is no such service"},
 }
 
 func (a *app) cmdPoints() *cobra.Command {
@@ -56,7 +56,7 @@ func (a *app) cmdListPoints(p page) *cobra.Command {
 			return err
 		}
 		if len(all) == 0 && name != "" {
-			return errs.New(errs.NotFound, "%s has no restore point of %s", from, name).WithNext("drover points --from %s", workload.ShellWord(from))
+			return errs.New(errs.NotFound, "%s has no restore point of %s", from, name).WithNext("drover list points --from %s", workload.ShellWord(from))
 		}
 		list := api.PointList{Points: []api.Point{}}
 		for _, p := range all {
@@ -70,15 +70,15 @@ func (a *app) cmdListPoints(p page) *cobra.Command {
 		}
 		return api.PointChoice{From: from}.Check()
 	}
-	addSelector(cmd, &sel, "workloads")
-	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of workloads that the cluster does not know")
+	addSelector(cmd, &sel, "services")
+	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of services that the cluster does not know")
 	return cmd
 }
 
 // orListing makes a subcommand of points, if it gets no arguments, list the workload that has its name.
 func (a *app) orListing(sub *cobra.Command) *cobra.Command {
 	var sel selectorFlag
-	addSelector(sub, &sel, "workloads")
+	addSelector(sub, &sel, "services")
 	sub.Flags().Lookup("selector").Hidden = true
 	check, prepare, run := sub.Args, sub.PreRunE, sub.RunE
 	sub.Args, sub.PreRunE = cobra.ArbitraryArgs, nil
@@ -87,13 +87,13 @@ func (a *app) orListing(sub *cobra.Command) *cobra.Command {
 			return a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 				err := a.listPoints(ctx, c, sub.Name(), sel)
 				if errs.KindOf(err) == errs.NotFound && sel.Empty() {
-					return errs.New(errs.NotFound, "WORKLOAD is missing, and no workload is called %s", sub.Name()).
+					return errs.New(errs.NotFound, "SERVICE is missing, and no service is called %s", sub.Name()).
 						WithNext("drover help points %s", sub.Name())
 				}
 				return err
 			})(cmd, args)
 		}
-		err := cmp.Or(check(cmd, args), sel.orNames(cmd, args, "WORKLOAD"))
+		err := cmp.Or(check(cmd, args), sel.orNames(cmd, args, "SERVICE"))
 		if err == nil && prepare != nil {
 			err = prepare(cmd, args)
 		}

@@ -21,7 +21,7 @@ var (
 	pagePointsLs = page{
 		use:   "ls SERVICE[:PATH]",
 		short: "list the files in a restore point",
-		long: `Lists a file, or a directory and what is in it, as the workload saw it at the instant of a restore point. A point has the workload's volumes, its output and a root of its own. A container's has its volumes and its writable layer; a path that the container did not have is taken as one of its host. No symbolic link is followed. It takes the role operator.
+		long: `Lists a file, or a directory and what is in it, as the service saw it at the instant of a restore point. A point has the service's volumes, its output and a root of its own. A container's has its volumes and its writable layer; a path that the container did not have is taken as one of its host. No symbolic link is followed. It takes the role operator.
 
 Without --point it reads the newest point. An off-site point is used if no host has one that fits as well.`,
 		example: `drover points ls web
@@ -31,17 +31,17 @@ drover points ls web:/srv/www --point 2h --recursive`,
 	pagePointsCp = page{
 		use:   "cp SERVICE:PATH DESTINATION",
 		short: "copy files out of a restore point",
-		long: `Copies a file or a directory out of a restore point to this machine, as drover cp does out of a running workload. Only the blocks of these files are read. It takes the role operator, and the activity records the path.
+		long: `Copies a file or a directory out of a restore point to this machine, as drover cp does out of a running service. Only the blocks of these files are read. It takes the role operator, and the activity records the path.
 
 If DESTINATION is a directory, PATH is copied into it. Otherwise the copy gets that name. DIR/. means the contents of DIR, and - writes a tar stream to the standard output. A file is replaced whole or not at all. A DESTINATION that is a symbolic link is followed only if it ends with a slash.
 
-Without --point it reads the newest point. An off-site point is used if no host has one that fits as well. With --from and --recovery-key, the cluster need not know the workload.`,
+Without --point it reads the newest point. An off-site point is used if no host has one that fits as well. With --from and --recovery-key, the cluster need not know the service.`,
 		example: `drover points cp web:/srv/www/index.html . --point 2h
 drover points cp web:/srv/www - --offsite | gzip > www.tar.gz`,
 		exits: pointFileExits,
 	}
 	pointFileExits = exits{
-		errs.NotFound: "there is no such workload, point or file",
+		errs.NotFound: "there is no such service, point or file",
 		errs.Refused:  "the point's key or the credentials of its bucket are missing",
 	}
 )
@@ -60,7 +60,7 @@ func (f *pointFiles) command(p page, run func(context.Context, *cluster, []strin
 	cmd := f.app.command(p, f.ask(run))
 	cmd.PreRunE = f.parse
 	cmd.Flags().StringVar(&f.point, "point", "", "read the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05")
-	cmd.Flags().BoolVar(&f.req.Offsite, "offsite", false, "read an off-site point of the workload's protection")
+	cmd.Flags().BoolVar(&f.req.Offsite, "offsite", false, "read an off-site point of the service's protection")
 	f.from.add(cmd, "read a point at this off-site target")
 	return cmd
 }
@@ -93,7 +93,7 @@ func (f *pointFiles) parse(cmd *cobra.Command, args []string) (err error) {
 		_, _, remote := inWorkload(args[1])
 		switch {
 		case path == "" || args[1] == "":
-			return badUse(cmd, "a path is empty: write WORKLOAD:PATH DESTINATION")
+			return badUse(cmd, "a path is empty: write SERVICE:PATH DESTINATION")
 		case remote:
 			return badUse(cmd, "DESTINATION is on this machine; write a name with a colon as ./NAME")
 		case args[1] == "-" && f.terminal:
@@ -104,7 +104,7 @@ func (f *pointFiles) parse(cmd *cobra.Command, args []string) (err error) {
 		return badUse(cmd, "--point: %s", err)
 	}
 	f.workload, f.req.Path, f.req.From = name, "/"+strings.TrimPrefix(path, "/"), f.from.target
-	if err := cmp.Or(workload.ValidName("workload", name), f.req.FilesQuery.Check()); err != nil {
+	if err := cmp.Or(workload.ValidName("service", name), f.req.FilesQuery.Check()); err != nil {
 		return err
 	}
 	return f.from.parse(f.app, cmd)

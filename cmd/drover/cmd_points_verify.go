@@ -17,13 +17,13 @@ import (
 
 var pagePointsVerify = page{
 	use:   "verify SERVICE",
-	short: "read and check a workload's restore points now",
-	long: `Has every host read all its restore points of a workload from the disk, at full speed. A damaged copy is repaired from another one if there is one, and a running workload sends its next point whole. Hosts also do this by themselves, in the background.
+	short: "read and check a service's restore points now",
+	long: `Has every host read all its restore points of a service from the disk, at full speed. A damaged copy is repaired from another one if there is one, and a running service sends its next point whole. Hosts also do this by themselves, in the background.
 
-With --offsite, one host instead downloads and checks all that the workload has at its off-site target. Damage then shows in drover health, and the next copy sends again what the workload still has.`,
+With --offsite, one host instead downloads and checks all that the service has at its off-site target. Damage then shows in drover health, and the next copy sends again what the service still has.`,
 	example: `drover points verify web
 drover points verify web --offsite`,
-	exits: exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, there is none, or a host could not read its points"},
+	exits: exits{errs.NotFound: "there is no such service", errs.Failed: "a point is damaged, there is none, or a host could not read its points"},
 }
 
 func (a *app) cmdPointsVerify() *cobra.Command {
@@ -57,7 +57,7 @@ func (a *app) cmdPointsVerify() *cobra.Command {
 		}
 		if slices.ContainsFunc(found.Points, func(p api.Point) bool { return p.Damage != "" }) {
 			return errs.New(errs.Failed, "%s has damaged restore points", name).
-				WithNext("check those disks; the points stay until --keep ends them, and a running workload sends a whole one: drover points %s", name)
+				WithNext("check those disks; the points stay until --keep ends them, and a running service sends a whole one: drover list points %s", name)
 		}
 		if len(found.Unread) > 0 {
 			return errs.New(errs.Failed, "not all restore points of %s were read: %s", name, strings.Join(found.Unread, "; ")).WithNext("drover health")
@@ -90,7 +90,7 @@ func (a *app) verifyOffsite(ctx context.Context, c *cluster, name string) error 
 		return errs.New(errs.Failed, "the off-site target of %s has no point of it", name).WithNext("drover health")
 	case slices.ContainsFunc(found, func(p api.Point) bool { return p.Damage != "" }):
 		return errs.New(errs.Failed, "%s has damaged off-site points", name).
-			WithNext("check that store; the next copy sends again what the workload still has: drover points %s", name)
+			WithNext("check that store; the next copy sends again what the service still has: drover list points %s", name)
 	}
 	return nil
 }

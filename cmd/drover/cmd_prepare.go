@@ -15,16 +15,16 @@ import (
 )
 
 var pagePrepare = page{
-	use: "prepare HOST [SERVICE...]", short: "install on a host what workloads need",
-	long: `Makes a host able to take the workloads of the other hosts, or the named ones and their sets. It lists the users, packages and files that are missing there, and adds them: users with the numbers that they have on the workload's host, packages with apt, and copies of units and programs that belong to no package.
+	use: "prepare HOST [SERVICE...]", short: "install on a host what services need",
+	long: `Makes a host able to take the services of the other hosts, or the named ones and their sets. It lists the users, packages and files that are missing there, and adds them: users with the numbers that they have on the service's host, packages with apt, and copies of units and programs that belong to no package.
 
-No service is started or enabled, and a workload's unit that the host would start at boot is disabled. No file is replaced. On a host without apt, the command only prints the list.
+No unit is started or enabled, and a service's unit that the host would start at boot is disabled. No file is replaced. On a host without apt, the command only prints the list.
 
 It is safe to repeat. After ctrl-C, an apt that has begun runs to its end.`,
 	example: `drover prepare beta --dry-run
 drover prepare beta
 drover prepare beta web`,
-	exits: exits{errs.NotFound: "there is no such host or workload", errs.Refused: "something has to be done by hand", errs.Failed: "apt or a copy has failed"},
+	exits: exits{errs.NotFound: "there is no such host or service", errs.Refused: "something has to be done by hand", errs.Failed: "apt or a copy has failed"},
 }
 
 func (a *app) cmdPrepare() *cobra.Command {
@@ -55,8 +55,8 @@ func (a *app) cmdPrepare() *cobra.Command {
 		case slices.ContainsFunc(last.Left, func(m workerapi.Missing) bool { return !dryRun || m.ByHand != "" }):
 			return errs.New(errs.Refused, "%s lacks what drover cannot add", last.Host).WithNext("do on %s what is listed, and repeat the command", last.Host)
 		case len(last.Unknown) > 0:
-			return errs.New(errs.Unavailable, "the needs of %s are not known", render.Plural(len(last.Unknown), "workload")).
-				WithNext("repeat the command when the listed causes are gone, or name the other workloads")
+			return errs.New(errs.Unavailable, "the needs of %s are not known", render.Plural(len(last.Unknown), "service")).
+				WithNext("repeat the command when the listed causes are gone, or name the other services")
 		}
 		return nil
 	}))

@@ -22,24 +22,26 @@ import (
 var (
 	pageProtect = page{
 		use:   "protect SERVICE",
-		short: "keep restore points of a workload on other hosts",
-		long: `Takes a restore point at each --every interval and stores it on another host. A point holds the workload's memory, processes and files at one instant. If the host dies, drover recover restarts the workload from the newest point, and later work is lost.
+		short: "keep restore points of a service on other hosts",
+		long: `Takes a restore point at each --every interval and stores it on another host. A point holds the service's memory, processes and files at one instant. If the host dies, drover recover restarts the service from the newest point, and later work is lost.
 
-The newest point is always kept. --keep retains more: "1h" keeps all from the last hour, "24x1h" one per hour for 24 hours, and "1h,24x1h,7x1d" any point that one of the rules keeps.
+SERVICE may be a set, or any member of one; the whole set is protected. Running the command again changes only the settings given.
 
---tcp, --http and --command are saved as probes for drover drill. Every viewer can read them.
+--tcp, --http and --command are saved as probes for drover drill. Every viewer can read them.`,
+		more: `The newest point is always kept. --keep retains more: "1h" keeps all from the last hour, "24x1h" one per hour for 24 hours, and "1h,24x1h,7x1d" any point that one of the rules keeps.
 
-WORKLOAD may be a set, or any member of one. All members are then protected as by --with, on hosts that have their programs, units and users. --alone protects only the one, and drover health warns of the rest.
+The members of a set get points of the same instant, so that they are consistent after a recovery, on hosts that have their programs, units and users. --alone protects only the one, and drover health warns of the rest.
 
---with protects other workloads on the same host with points of the same instant, so that they are consistent after a recovery. Each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it. They share their settings: those not given are taken from the protected ones, and none may lose any by joining.
+--with does the same for services on that host that are outside the set, and does not add them to it. Either way, each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it. They share their settings: those not given are taken from the protected ones, and none may lose any by joining.
 
 --offsite also copies a point at each --offsite-every interval to a bucket or a directory, encrypted, and sends only the blocks that are not there yet. The storing hosts do that, with the keys in their /etc/drover/offsite.yaml. Off-site points go only by --offsite-keep; they stay after drover unprotect and drover rm.
 
-Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is full, stores nothing, no longer passes the checks, is cordoned or receives the workload. Protection follows the workload across moves until drover unprotect or drover rm.
+Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is full, stores nothing, no longer passes the checks, is cordoned or receives the service. Protection follows the service across moves until drover unprotect or drover rm.
 
-Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points, or ends the off-site copying, only with --force.
+--reset restores the defaults of the settings that are not given. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points, or ends the off-site copying, only with --force.
 
 The command waits for the first point of each, and the first off-site one, unless --detach is given. ctrl-C ends only the wait.`,
+		usual: "every keep auto lease copies to offsite tcp http command",
 		example: `drover protect web
 drover protect cache --every 10s --copies 2
 drover protect shop --every 5s --with db --with cache
@@ -48,20 +50,20 @@ drover protect db --offsite s3://backups/drover --offsite-every 5m
 drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		exits: exits{
 			errs.Failed:   "the host cannot take points, or the wait was interrupted",
-			errs.NotFound: "there is no such workload or host",
-			errs.Conflict: "the workload has exited or is lost, a --with workload would lose a setting, or --reset would delete points or end their copying",
-			errs.Refused:  "no host can store or restore the points, or a --with workload runs on another host",
+			errs.NotFound: "there is no such service or host",
+			errs.Conflict: "the service has exited or is lost, a --with service would lose a setting, or --reset would delete points or end their copying",
+			errs.Refused:  "no host can store or restore the points, or a --with service runs on another host",
 		},
 	}
 	pageUnprotect = page{
 		use:   "unprotect SERVICE",
-		short: "stop taking restore points of a workload",
-		long: `Ends a workload's protection and deletes its restore points. If the workload is lost or its host is silent, the points remain until it runs again or is removed.
+		short: "stop taking restore points of a service",
+		long: `Ends a service's protection and deletes its restore points. If the service is lost or its host is silent, the points remain until it runs again or is removed.
 
 set/NAME ends the protection of all members of a set.`,
 		example: `drover unprotect web
 drover unprotect cache`,
-		exits: exits{errs.NotFound: "there is no such workload"},
+		exits: exits{errs.NotFound: "there is no such service"},
 	}
 )
 
@@ -140,7 +142,7 @@ func (a *app) cmdProtect() *cobra.Command {
 	probes.add(flags)
 	auto.add(cmd)
 	offsite.add(cmd)
-	flags.StringSliceVar(&p.With, "with", nil, "workload on the same host to protect at the same instants (repeatable, or a list)")
+	flags.StringSliceVar(&p.With, "with", nil, "service on the same host, outside its set, to protect at the same instants (repeatable, or a list)")
 	flags.BoolVar(&p.HoldOutput, "hold-output", false,
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
 	flags.BoolVar(&alone, "alone", false, "leave out the other members of its set")
@@ -243,11 +245,11 @@ func (a *app) firstPoint(ctx context.Context, c *cluster, name string) (api.Work
 			switch {
 			case ctx.Err() != nil && render.HasPoint(last):
 				return last, errs.New(errs.Failed, "stopped waiting: %s is protected, and its first off-site point is still to come", name).
-					WithNext("drover points %s", name)
+					WithNext("drover list points %s", name)
 			case ctx.Err() != nil:
 				return last, errs.New(errs.Failed,
 					"stopped waiting: %s is protected, and its first restore point is still to come", name).
-					WithNext("drover points %s", name)
+					WithNext("drover list points %s", name)
 			case err != nil:
 				return last, err
 			case !render.HasPoint(last) || render.AwaitsOffsite(last):

@@ -11,18 +11,19 @@ import (
 
 var pageProve = page{
 	use:   "prove MOVE",
-	short: "print the evidence that a migration kept exactly one copy",
-	long: `Prints the log entries of a migration. Each has its index, term, epoch, owner and proposer, and both hosts' last reports with boot IDs, digests and clocks. A summary lists the coordinators that store the verdict, what the evidence shows and what is unknown. A workload name selects its current or most recent migration.
+	short: "print the evidence that a move kept exactly one copy",
+	long: `Prints the log entries of a move. Each has its index, term, owner and proposer, and both hosts' last reports with boot IDs, digests and clocks. A summary lists the coordinators that store the verdict, what the evidence shows and what is unknown. A service name selects its current or most recent move.
 
 The read is linearizable. Times are in UTC and name their clock. Events are ordered by the log; clocks of different hosts are never compared.
 
-Evidence is available for running migrations and for the last 1000 finished ones.`,
+Evidence is available for running moves and for the last 1000 finished ones.`,
+	more: `Each entry also has its epoch, a number that rises whenever the service changes its owner.`,
 	example: `drover prove web
 drover prove web-667m5d3m --json | jq '.holds[], .unknown[]'`,
 	exits: exits{
 		errs.Failed:   "evidence is missing or contradictory; see the end of the output",
-		errs.NotFound: "the migration is unknown or has expired, or the workload has never moved",
-		errs.Conflict: "the migration is still running, so the evidence is partial",
+		errs.NotFound: "the move is unknown or has expired, or the service has never moved",
+		errs.Conflict: "the move is still running, so the evidence is partial",
 	},
 }
 

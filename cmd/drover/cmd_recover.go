@@ -19,34 +19,38 @@ import (
 
 var pageRecover = page{
 	use:   "recover [SERVICE|PLAN.yaml]",
-	short: "restart the workloads of a dead host from restore points",
-	long: `Restarts a lost workload from a restore point (see drover protect). Work done after the point is lost, and connections are closed unless the workload has --hold-output. The workload goes to a host that stores the point, or to --to, which fetches the point from there.
+	short: "restart the services of a dead host from restore points",
+	long: `Restarts a lost service, with its set, from a restore point (see drover protect). Work done after the point is lost.
 
-If the processes cannot be restored, for example on another kind of processor, --files-only starts the workload afresh on the point's files and with the new host's programs. To the workload that is like a power cut at the instant of the point.
+The old copy must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its copy. --off is refused for a host that answers.
 
-The old tree must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its tree. --off is refused for a host that answers.
+If a service's host is back, drover start starts it from the files there instead, which are newer than any point.`,
+	more: `Connections are closed unless the service has --hold-output. The service goes to a host that stores the point, or to --to, which fetches the point from there.
 
-An off-site point is fetched if no host has one that fits as well. --from with --recovery-key recovers a workload that this cluster does not know, and restores its protection. That takes the role admin, and --off must name the host on which it ran.
+If the processes cannot be restored, for example on another kind of processor, --files-only starts the service afresh on the point's files and with the new host's programs. To the service that is like a power cut at the instant of the point.
 
-WORKLOAD may be a set, or any member of one. If the set is down, all its protected members are recovered on one host, or none is. --alone recovers only the one.
+An off-site point is fetched if no host has one that fits as well. --from with --recovery-key recovers a service that this cluster does not know, and restores its protection. That takes the role admin, and --off must name the host on which it ran.
 
---host recovers all protected workloads of a host in parallel and reports each result. Like -l, it skips and lists those that had finished, crashed or were stopped before; name such a workload to recover it.
+SERVICE may be a set, or any member of one. If the set is down, all its protected members are recovered on one host, or none is. --alone recovers only the one.
 
-If a workload's host is back, drover start starts it from the files there instead, which are newer than any point.
+--host recovers all protected services of a host in parallel and reports each result. Like -l, it skips and lists those that had finished, crashed or were stopped before; name such a service to recover it.
 
-A site plan recovers groups in order. A group starts when all workloads of the previous one run and pass their probes. Workloads that already run are only probed.
+A site plan recovers groups in order. A group starts when all services of the previous one run and pass their probes. Services that already run are only probed.
 
     groups:
       - name: data
         workloads:
-          - db                                      # uses the probes saved by drover protect
+          - db                  # uses the probes saved by drover protect
           - {workload: redis, command: redis-cli ping}
-        within: 10m                                 # time limit of the group (default 5m)
+        within: 10m             # time limit of the group (default 5m)
       - name: front
-        workloads: [{workload: web, http: 8080/health}, {workload: mail, tcp: 25}]
-        on_failure: continue                        # the default, stop, skips later groups
+        workloads:
+          - {workload: web, http: 8080/health}
+          - {workload: mail, tcp: 25}
+        on_failure: continue    # the default, stop, skips later groups
 
-A recovery in progress continues past its group's time limit. The leader runs a site's recovery, so it goes on if the terminal closes. ctrl-C stops it and leaves recovered workloads running. Repeat the command to follow or continue it; nothing is recovered twice.`,
+A recovery in progress continues past its group's time limit. The leader runs a site's recovery, so it goes on if the terminal closes. ctrl-C stops it and leaves recovered services running. Repeat the command to follow or continue it; nothing is recovered twice.`,
+	usual: "host off reason to point files-only dry-run",
 	example: `drover recover web
 drover recover web --off alpha --reason "board burnt, power cut at 14:02"
 drover recover web --point 14:00 --to beta --final-state stopped
@@ -56,9 +60,9 @@ drover recover site.yaml --off alpha --off beta --dry-run
 drover recover site.yaml --off alpha --off beta --reason "fire in room 2"`,
 	exits: exits{
 		errs.Failed:   "at least one recovery failed, or with --dry-run would fail",
-		errs.NotFound: "there is no such workload, host, plan or point",
-		errs.Conflict: "the workload is running, moving or being recovered",
-		errs.Refused:  "the workload may still run (see --off), the --off host answers, or the processes cannot be restored",
+		errs.NotFound: "there is no such service, host, plan or point",
+		errs.Conflict: "the service is running, moving or being recovered",
+		errs.Refused:  "the service may still run (see --off), the --off host answers, or the processes cannot be restored",
 	},
 }
 
@@ -113,17 +117,17 @@ func (a *app) cmdRecover() *cobra.Command {
 		case len(args) > 0 && !sel.Empty():
 			return badUse(cmd, "%s and --selector are two things to recover", args[0])
 		case len(args) == 0 && host == "" && sel.Empty():
-			return badUse(cmd, "WORKLOAD is missing, or --host for all of a host, or a plan")
+			return badUse(cmd, "SERVICE is missing, or --host for all of a host, or a plan")
 		case len(args) > 0 && host != "":
 			return badUse(cmd, "%s and --host %s are two things to recover", args[0], host)
 		case from.target != "" && (plan || dry || len(args) == 0):
-			return badUse(cmd, "--from recovers one WORKLOAD, and has no --dry-run")
+			return badUse(cmd, "--from recovers one SERVICE, and has no --dry-run")
 		case len(off.names) > 1 && !plan:
-			return badUse(cmd, "only a plan has workloads of several hosts: --off can be given once")
+			return badUse(cmd, "only a plan has services of several hosts: --off can be given once")
 		case o.Alone && (plan || len(args) == 0):
-			return badUse(cmd, "--alone is for one WORKLOAD")
+			return badUse(cmd, "--alone is for one SERVICE")
 		case plan && cmd.Flags().Changed("final-state"):
-			return badUse(cmd, "the workloads of a plan are to work: --final-state makes no sense")
+			return badUse(cmd, "the services of a plan are to work: --final-state makes no sense")
 		}
 		if err := from.parse(a, cmd); err != nil {
 			return err
@@ -145,10 +149,10 @@ func (a *app) cmdRecover() *cobra.Command {
 		}
 		return off.only(o).Check()
 	}
-	addSelector(cmd, &sel, "workloads")
-	from.add(cmd, "recover one workload or set, without --dry-run, from a point at this off-site target")
+	addSelector(cmd, &sel, "services")
+	from.add(cmd, "recover one service or set, without --dry-run, from a point at this off-site target")
 	flags := cmd.Flags()
-	flags.StringVar(&host, "host", "", "recover all protected workloads of this host")
+	flags.StringVar(&host, "host", "", "recover all protected services of this host")
 	flags.StringVar(&point, "point", "",
 		"use the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05 (default: the newest)")
 	flags.StringVar(&o.To, "to", "",
@@ -159,7 +163,7 @@ func (a *app) cmdRecover() *cobra.Command {
 	flags.StringArrayVar(&off.names, "off", nil,
 		"name of the silent host, to confirm that it is permanently off (repeatable with a plan)")
 	flags.StringVar(&off.reason, "reason", "", "how you know that the host is off; recorded, at most 500 bytes")
-	flags.BoolVar(&dry, "dry-run", false, "print each workload's host and point, and what would fail, without changing anything")
+	flags.BoolVar(&dry, "dry-run", false, "print each service's host and point, and what would fail, without changing anything")
 	return cmd
 }
 
@@ -231,8 +235,8 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 	}
 	if failed := results.Failed(); failed > 0 {
 		return errs.New(errs.Failed,
-			"%d of %s of %s could not be recovered", failed, render.Plural(len(results), "workload"), cmp.Or(host, which.sel.String())).
-			WithNext("drover show WORKLOAD says more of each")
+			"%d of %s of %s could not be recovered", failed, render.Plural(len(results), "service"), cmp.Or(host, which.sel.String())).
+			WithNext("drover show SERVICE says more of each")
 	}
 	return nil
 }
@@ -271,7 +275,7 @@ func hadEnded(s workload.Status) bool {
 func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, chosen []api.Workload, left leftOut, err error) {
 	all, err := which.sel.workloads(ctx, c)
 	if err == nil && len(all) == 0 && !which.sel.Empty() {
-		err = which.sel.matchesNo("workload")
+		err = which.sel.matchesNo("service")
 	}
 	if err != nil {
 		return which.host, nil, left, err

@@ -15,33 +15,33 @@ var (
 	pageRelease = page{
 		use:   "release [SERVICE]",
 		short: "stop managing adopted services, and leave them running",
-		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first. An address in a cluster network is taken away. The name of a set or compose project releases all its members.
+		long: `Reverses drover adopt. The service keeps running on its current host, under systemd, docker or podman if it was adopted from them. drover forgets the service. A protected one needs drover unprotect first. An address in a cluster network is taken away. The name of a set or compose project releases all its members.
 
-Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.
+Hosts that the service has left still cannot start its unit, because their data is old. See drover rearm.
 
---all is the way out of drover. It releases every adopted workload, and lists the files that moves have set aside. It also ends their protection, which deletes their restore points, and has each host add its services' addresses at boot. A workload that cannot be released stays as it is, and so does its set. See docs/operations.md.`,
+--all is the way out of drover. It releases every adopted service, and lists the files that moves have set aside. It also ends their protection, which deletes their restore points, and has each host add its services' addresses at boot. A service that cannot be released stays as it is, and so does its set. See docs/operations.md.`,
 		example: `drover release db
 drover release --all --dry-run
 drover release --all`,
 		exits: exits{
-			errs.NotFound: "there is no such workload",
-			errs.Conflict: "the workload is moving or protected",
-			errs.Refused:  "the workload was not adopted; with --all, a workload stays",
+			errs.NotFound: "there is no such service",
+			errs.Conflict: "the service is moving or protected",
+			errs.Refused:  "the service was not adopted; with --all, a service stays",
 		},
 	}
 	pageRearm = page{
 		use:   "rearm UNIT",
-		short: "let a host start a unit that a workload has taken away",
+		short: "let a host start a unit that a service has taken away",
 		long: `A host that an adopted unit has left cannot start it, even after drover rm or drover release. It would start a second server, on the data from before the move.
 
-Without --old-data the command changes nothing. It prints which workload took the unit away and when, and the last change in each data directory on the host.
+Without --old-data the command changes nothing. It prints which service took the unit away and when, and the last change in each data directory on the host.
 
 With --old-data the host can start the unit again. The command does not start it. First make sure that the service runs nowhere else, and that this data is what it should have.`,
 		example: `drover rearm postgresql@17-main.service --host alpha
 drover rearm postgresql@17-main.service --host alpha --old-data`,
 		exits: exits{
 			errs.NotFound: "there is no such host",
-			errs.Conflict: "a workload still has the unit",
+			errs.Conflict: "a service still has the unit",
 			errs.Refused:  "--old-data is missing",
 		},
 	}
@@ -66,15 +66,15 @@ func (a *app) cmdRelease() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case all && len(args) > 0:
-			return badUse(cmd, "WORKLOAD and --all exclude each other")
+			return badUse(cmd, "SERVICE and --all exclude each other")
 		case !all && len(args) == 0:
-			return badUse(cmd, "WORKLOAD is missing, or --all")
+			return badUse(cmd, "SERVICE is missing, or --all")
 		case !all && dry:
 			return badUse(cmd, "--dry-run is only for --all")
 		}
 		return nil
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "hand every adopted workload back, also protected ones, so that drover can be removed")
+	cmd.Flags().BoolVar(&all, "all", false, "hand every adopted service back, also protected ones, so that drover can be removed")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --all: print what would happen")
 	return cmd
 }

@@ -14,8 +14,8 @@ import (
 
 var pageResolve = page{
 	use:   "resolve MOVE",
-	short: "finish a migration that is waiting for a dead host",
-	long: `After the verdict, a migration waits indefinitely for both hosts, because a silent host may still be running. Use this command if one of them will never return. If the host can boot, start its worker instead: the new boot ID is sufficient proof. Before the verdict, use drover abort.
+	short: "finish a move that is waiting for a dead host",
+	long: `After the verdict, a move waits indefinitely for both hosts, because a silent host may still be running. Use this command if one of them will never return. If the host can boot, start its worker instead: the new boot ID is sufficient proof. Before the verdict, use drover abort.
 
 Without flags, the command queries both hosts and prints the possible decisions, each with its precondition, its consequence and its command.
 
@@ -29,8 +29,8 @@ A service with a :shared volume that ends on the target during probation also ne
 	example: `drover resolve web
 drover resolve web --off beta --reason "board burnt, power cut at 14:02, ticket 812"`,
 	exits: exits{
-		errs.NotFound: "there is no such migration, or the workload has never moved",
-		errs.Conflict: "the migration has ended, has no verdict yet, or has advanced",
+		errs.NotFound: "there is no such move, or the service has never moved",
+		errs.Conflict: "the move has ended, has no verdict yet, or has advanced",
 		errs.Refused:  "the evidence contradicts the decision; for example, the host answers",
 	},
 }
@@ -93,7 +93,7 @@ func (a *app) cmdResolve() *cobra.Command {
 	flags := cmd.Flags()
 	for d, text := range map[api.Decision]string{
 		api.TargetIsDead:  "confirm that you have powered the target off; after COMMIT the source resumes",
-		api.TargetIsAlive: "confirm that you have seen the tree run on the target; the source discards its copy",
+		api.TargetIsAlive: "confirm that you have seen the service run on the target; the source discards its copy",
 		api.SourceIsDead:  "finish without the source, because it is gone or its copy must not resume",
 	} {
 		chosen[d] = flags.Bool(string(d), false, text)

@@ -13,21 +13,21 @@ import (
 
 var pageRestore = page{
 	use:   "restore NAME",
-	short: "restore a workload from a checkpoint directory",
-	long: `Restores a workload from a directory written by drover checkpoint. No workload of that name may be alive. The checkpoint is refused if it fails its digests, is foreign, or is owned or writable by a user other than root. A refused restore leaves the workload's owner unchanged.
+	short: "restore a service from a checkpoint directory",
+	long: `Restores a service from a directory written by drover checkpoint. No service of that name may be alive. The checkpoint is refused if it fails its digests, is foreign, or is owned or writable by a user other than root. A refused restore leaves the service's owner unchanged.
 
 Volumes and output return to their state at the checkpoint. Their current contents are set aside first, and put back if the restore fails. drover show host/NAME lists the set-aside directories; remove them when you no longer need them. drover rm removes set-aside output.
 
-A volume that another workload uses is refused. :shared volumes and files outside volumes are not restored, and a checkpoint of format 1 contains no files.
+A volume that another service uses is refused. :shared volumes and files outside volumes are not restored, and a checkpoint of format 1 contains no files.
 
 The checkpoint can be used again. To restore it on another host, copy it with rsync -aHAX --numeric-ids.
 
---final-state stopped lets you inspect the tree before drover continue.`,
+--final-state stopped lets you inspect the service before drover continue.`,
 	example: `drover restore web --host alpha --dir /var/tmp/web-1
 drover restore web --host alpha --dir /var/tmp/web-1 --final-state stopped`,
 	exits: exits{
 		errs.NotFound: "there is no such host or directory",
-		errs.Conflict: "a workload of that name is alive, or another one uses its volume",
+		errs.Conflict: "a service of that name is alive, or another one uses its volume",
 		errs.Refused:  "the checkpoint is damaged, foreign or writable by others, or the host cannot run it",
 	},
 }

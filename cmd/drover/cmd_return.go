@@ -16,14 +16,15 @@ import (
 
 var pageReturn = page{
 	use:   "return [HOST...]",
-	short: "move drained workloads back to their hosts",
-	long: `Uncordons hosts and moves back the workloads that were drained from them, even if later drains moved them again. A workload stays if you have moved it yourself since, or if returning would bring it closer to another member of its group.
+	short: "move drained services back to their hosts",
+	long: `Uncordons hosts and moves back the services that were drained from them, even if later drains moved them again. A service stays if you have moved it yourself since, or if returning would bring it closer to another member of its group.
 
 Like a drain, this is a plan. ctrl-C stops watching; the plan continues. --dry-run prints the moves and the expected duration.`,
+	usual: "fallback downtime dry-run start-within detach",
 	example: `drover return alpha --dry-run
 drover return alpha`,
 	exits: exits{
-		errs.Failed:   "a workload could not be moved, or watching was interrupted",
+		errs.Failed:   "a service could not be moved, or watching was interrupted",
 		errs.NotFound: "there is no such host",
 		errs.Conflict: "a host is still being drained or maintained",
 	},

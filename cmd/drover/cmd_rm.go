@@ -29,13 +29,13 @@ var pageRemove = page{
 To forget an adopted service and leave it running, use drover release.
 
 --off removes a dead host that still has services. With it you confirm that the machine is powered off or permanently isolated. If it is in fact still running, a service that you bring back runs twice until the machine is powered off or joins again.`,
-	more: `A lost workload that has points needs --force, because they may be its only copy. --force also stops a running workload first, and removes its fenced copies.
+	more: `A lost service that has points needs --force, because they may be its only copy. --force also stops a running service first, and removes its fenced copies.
 
-An adopted unit can be started again on the host that owned the workload. Hosts that it has left cannot start it until drover rearm.
+An adopted unit can be started again on the host that owned the service. Hosts that it has left cannot start it until drover rearm.
 
-Volume files remain on every host where the tree ended, unless a move has taken them elsewhere. The command lists those directories, and any host that did not answer.
+Volume files remain on every host where the service ended, unless a move has taken them elsewhere. The command lists those directories, and any host that did not answer.
 
---host removes only the leftovers on a host that does not own the workload: a fenced copy, or the remains of an ended tree. The files of a copy that a move has left go too; those of a tree that a recovery has replaced stay. --force is required if that copy may be the last. --host with --force also deletes the files, unless they were on the host before the workload. If the host has nothing but restore points that belong to no workload, it deletes those.
+--host removes only the leftovers on a host that does not own the service: a fenced copy, or the remains of one that has ended. The files of a copy that a move has left go too; those of one that a recovery has replaced stay. --force is required if that copy may be the last. --host with --force also deletes the files, unless they were on the host before the service. If the host has nothing but restore points that belong to no service, it deletes those.
 
 A removed host's certificates are revoked. It, or another machine, can join under the same name with a new token. After --off its services stay listed as lost. Use drover recover or drover restore to bring one back, drover run to start it again, or drover rm to remove it. --off is refused if the host answers, or takes part in a move that could still save the service; the error names the next step.
 

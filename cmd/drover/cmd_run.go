@@ -16,26 +16,28 @@ import (
 
 var pageRun = page{
 	use:   "run NAME -- COMMAND",
-	short: "start a workload on a host",
-	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --network or --address it also gets a network namespace, and its address and open connections move with it. --address alone needs hosts in one subnet. While it runs or is being restarted, repeating the command changes nothing, also after a move. Use drover update to change it, and drover start once it has ended.
+	short: "start a service on a host",
+	long: `Starts COMMAND as the service NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --network or --address it also gets a network namespace, and its address and open connections move with it. --address alone needs hosts in one subnet. While it runs or is being restarted, repeating the command changes nothing, also after a move. Use drover update to change it, and drover start once it has ended.
 
 --restart on-failure starts COMMAND again after a crash or a reboot, and always also after it has finished. The delay doubles from 0.25 s to a minute while it keeps ending. After drover stop it stays stopped.
 
-A lost or removed workload of the same name may have left files on another host, or restore points. drover then refuses to start without them, and says where they are. --fresh starts it anyway.
+The service ends when COMMAND exits, so run daemons in the foreground. Data that it writes belongs in volumes; mark a volume :shared if all hosts already see the same files.
 
-COMMAND runs under a small init that reaps orphans and forwards signals. The tree ends when COMMAND exits, so run daemons in the foreground. With --no-init, COMMAND is process 1: it must reap orphans, and receives only the signals that it handles. Use --no-init for an init such as systemd.
+--env KEY=value is visible in the process list, so pass secrets with --env-file or --env KEY. Operators can read a service's environment; viewers cannot.
+
+Without --user, COMMAND has full root access to its host. The namespaces are not a security boundary.`,
+	more: `A lost or removed service of the same name may have left files on another host, or restore points. drover then refuses to start without them, and says where they are. --fresh starts it anyway.
+
+COMMAND runs under a small init that reaps orphans and forwards signals. With --no-init, COMMAND is process 1: it must reap orphans, and receives only the signals that it handles. Use --no-init for an init such as systemd.
 
 io_uring is disabled (ENOSYS), because a process that uses it cannot move. Programs fall back to other system calls.
 
-Output goes to files on the host; see drover logs. The tree survives a restart of the worker, and its exit status is recorded. A command that ends within 0.1 s is shown as exited; that is no failure of drover run.
+Output goes to files on the host; see drover logs. The service survives a restart of the worker, and its exit status is recorded. A command that ends within 0.1 s is shown as exited; that is no failure of drover run.
 
-The tree sees the file systems of its current host, or only --rootfs if given. Its /tmp is private, in memory, and moves with it. Data that it writes belongs in volumes; mark a volume :shared if all hosts already see the same files. See docs/files.md.
+The service sees the file systems of its current host, or only --rootfs if given. Its /tmp is private, in memory, and moves with it. See docs/files.md.
 
-Programs, libraries and --rootfs are copied to a target where they differ. An OCI image as --rootfs supplies defaults for the command, user, environment and working directory. See docs/files.md.
-
---env KEY=value is visible in the process list, so pass secrets with --env-file or --env KEY. Operators can read a workload's environment; viewers cannot.
-
-Without --user, COMMAND has full root access to its host. The namespaces are not a security boundary.`,
+Programs, libraries and --rootfs are copied to a target where they differ. An OCI image as --rootfs supplies defaults for the command, user, environment and working directory. See docs/files.md.`,
+	usual: "host address network publish volume env env-file user dir restart limit protect rootfs",
 	example: `drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'
 drover run kv --network inner --publish 6379 -- redis-server
 drover run cache --host alpha --volume /srv/cache:/data --user 999:999 -- redis-server --dir /data
@@ -43,8 +45,8 @@ drover run db --protect 1m --volume /srv/db:/data -- postgres -D /data
 drover run job --env SEED=7 --dir /srv/job -- ./work --quiet`,
 	exits: exits{
 		errs.NotFound: "there is no such host",
-		errs.Conflict: "a different workload has that name",
-		errs.Refused:  "no host can run the workload, or its earlier files are elsewhere (see --fresh)",
+		errs.Conflict: "a different service has that name",
+		errs.Refused:  "no host can run the service, or its earlier files are elsewhere (see --fresh)",
 	},
 }
 
@@ -148,26 +150,26 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar(&group, "group", "", groupUsage)
 	flags.StringVar(&host, "host", "", "host to start on (default: chosen by the cluster)")
 	flags.StringVar(&spec.Rootfs, "rootfs", "", "root directory, or OCI image as PATH[:TAG], on the starting host (default: the host's /)")
-	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "which /tmp to use: own (in memory, moves with the tree) or host")
-	flags.StringVar((*string)(&spec.Run), "run", string(workload.Hosts), "which /run to use: host or own (in memory, moves with the tree)")
-	flags.StringVar(&spec.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24; creates a network namespace")
+	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "which /tmp to use: own (in memory, moves with the service) or host")
+	flags.StringVar((*string)(&spec.Run), "run", string(workload.Hosts), "which /run to use: host or own (in memory, moves with the service)")
+	flags.StringVar(&spec.Address, "address", "", "address that moves with the service, such as 10.0.0.50/24; creates a network namespace")
 	flags.StringVar(&spec.Network, "network", "", networkUsage)
 	flags.Var((*portsFlag)(&spec.Publish), "publish", publishUsage)
 	flags.StringVar(&spec.Gateway, "gateway", "", "default route, with --address")
 	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one in the same subnet)")
-	flags.StringArrayVar(&volumes, "volume", nil, "host directory or file to mount, as HOST:INSIDE[:shared]; a missing directory is created; moves with the tree unless shared (repeatable)")
-	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
+	flags.StringArrayVar(&volumes, "volume", nil, "host directory or file to mount, as HOST:INSIDE[:ro][:shared]; a missing directory is created; moves with the service unless shared (repeatable)")
+	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the service's directories; move only those named by --volume")
 	flags.StringArrayVar(&vars, "env", nil, "environment variable as KEY=value, or KEY to copy it from your environment (repeatable)")
 	flags.StringVar(&envFile, "env-file", "", "file of KEY=value lines, or - for standard input; --env takes precedence")
-	flags.StringVar(&spec.User, "user", "", "USER[:GROUP], as names or numbers; names are resolved in the tree's root (default: the image's user, or 0:0)")
+	flags.StringVar(&spec.User, "user", "", "USER[:GROUP], as names or numbers; names are resolved in the service's root directory (default: the image's user, or 0:0)")
 	configs.DurationVar(flags, &protect.Every, "protect", 0, "take restore points at this interval, 1s to 24h; see drover protect")
 	flags.Var((*limitsFlag)(&spec.Limits), "limit", "resource limits: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
 	flags.BoolVar(&spec.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&spec.Fallback), "fallback", fallbackUsage)
 	flags.Var((*restartFlag)(&spec.Restart), "restart", restartUsage+" (default no)")
-	flags.BoolVar(&fresh, "fresh", false, "start although a lost or removed workload of this name has files on another host, or restore points")
+	flags.BoolVar(&fresh, "fresh", false, "start although a lost or removed service of this name has files on another host, or restore points")
 	flags.BoolVar(&noInit, "no-init", false, "run COMMAND as process 1, without drover's init")
-	flags.BoolVar(&ring, "io-uring", false, "allow io_uring; the tree cannot move while it uses it")
+	flags.BoolVar(&ring, "io-uring", false, "allow io_uring; the service cannot move while it uses it")
 	flags.StringVar(&spec.Dir, "dir", "", "working directory inside the root (default /)")
 	return cmd
 }

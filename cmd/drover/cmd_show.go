@@ -62,7 +62,7 @@ func (a *app) cmdShow() *cobra.Command {
 		}
 		w, is := v.(render.Workload)
 		if !is {
-			return errs.New(errs.Invalid, "%s is no workload, so it has no definition for --yaml", name)
+			return errs.New(errs.Invalid, "%s is no service, so it has no definition for --yaml", name)
 		}
 		return a.showYAML(ctx, c, yaml, []api.Workload{api.Workload(w)})
 	}))

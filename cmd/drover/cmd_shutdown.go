@@ -24,13 +24,13 @@ var (
 After --within the drain is cancelled, and moves with a verdict get one more minute.`,
 		example: `drover host stopping --within 5m`,
 		exits: exits{
-			errs.Failed: "a workload could not be moved", errs.Timeout: "the drain did not finish in time",
+			errs.Failed: "a service could not be moved", errs.Timeout: "the drain did not finish in time",
 			errs.Refused: "the host lacks the label", errs.Unavailable: "no leader can be reached",
 		},
 	}
 	pageHostStarted = page{
 		use: "started", short: "lift the cordon of this host's last shutdown", local: true,
-		long:    `Removes the cordon that drover host stopping set on the local host. Any other cordon stays. drover-drain.service runs this at boot. Use drover return to move the workloads back.`,
+		long:    `Removes the cordon that drover host stopping set on the local host. Any other cordon stays. drover-drain.service runs this at boot. Use drover return to move the services back.`,
 		example: `drover host started`,
 		exits:   exits{errs.Refused: pageHostStopping.exits[errs.Refused], errs.Unavailable: pageHostStopping.exits[errs.Unavailable]},
 	}
@@ -61,7 +61,7 @@ func (a *app) cmdHostStopping() *cobra.Command {
 			return err
 		}
 		_ = a.followPlan(ctx, c, name) // whatever the result, the time limit was exceeded
-		return errs.New(errs.Timeout, "%s was not drained within %s", host, limit).WithNext("drover plan show %s", name)
+		return errs.New(errs.Timeout, "%s was not drained within %s", host, limit).WithNext("drover show plan/%s", name)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if limit <= 0 {

@@ -16,21 +16,21 @@ import (
 var (
 	pageStart = page{
 		use:   "start SERVICE",
-		short: "start a workload that has ended",
-		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. The name of a set or compose project starts all its members.
+		short: "start a service that has ended",
+		long: `Starts a service that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by its manager. The name of a set or compose project starts all its members.
 
-Nothing happens if the workload runs. To continue from a restore point instead, use drover recover.`,
+Nothing happens if the service runs. To continue from a restore point instead, use drover recover.`,
 		example: `drover start job
 drover stop job && drover start job`,
 		exits: exits{
-			errs.NotFound: "there is no such workload",
-			errs.Conflict: "the workload is moving, or is paused and needs drover continue",
+			errs.NotFound: "there is no such service",
+			errs.Conflict: "the service is moving, or is paused and needs drover continue",
 		},
 	}
 	pageRestart = page{
 		use:   "restart SERVICE",
-		short: "end a workload's tree and start another",
-		long:  `Ends the workload's tree as drover stop does, and starts another as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A workload that has ended is only started. The name of a set or compose project stops all its members, and then starts them.`,
+		short: "stop a service and start it again",
+		long:  `Ends the service as drover stop does, and starts it again as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A service that has ended is only started. The name of a set or compose project stops all its members, and then starts them.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,
@@ -76,7 +76,7 @@ func (a *app) showStarted(w api.Workload, err error) error {
 }
 
 func addGrace(cmd *cobra.Command, grace *time.Duration) {
-	configs.DurationVar(cmd.Flags(), grace, "grace", 10*time.Second, "time that a tree has to end before SIGKILL")
+	configs.DurationVar(cmd.Flags(), grace, "grace", 10*time.Second, "time that a service has to end before SIGKILL")
 }
 
 func checkGrace(cmd *cobra.Command, grace time.Duration) error {

@@ -12,9 +12,9 @@ import (
 
 var pageStatus = page{
 	use: "status", short: "show the state of the cluster",
-	long: `Shows which coordinator leads and whether the others answer. Without a majority nothing can be decided: held trees stay held, and running trees keep running unless their --auto lease expires. The command then lists the reachable coordinators and the waiting migrations, and exits with 6.
+	long: `Shows which coordinator leads and whether the others answer. Without a majority nothing can be decided: held services stay held, and running ones keep running unless their --auto lease expires. The command then lists the reachable coordinators and the waiting moves, and exits with 6.
 
-Members renew their certificates when a third of the lifetime is left. A member that fails to renew is marked, here or in drover hosts, six hours before expiry.`,
+Members renew their certificates when a third of the lifetime is left. A member that fails to renew is marked, here or in drover list hosts, six hours before expiry.`,
 	example: `drover status`,
 }
 

@@ -15,17 +15,17 @@ import (
 
 var pageStop = page{
 	use:   "stop SERVICE",
-	short: "terminate a workload",
-	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
+	short: "terminate a service",
+	long: `Sends --signal to the service's command, then SIGKILL to every process that remains after --grace. The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 
-To pause a tree instead, use drover checkpoint --final-state stopped.`,
+To pause a service instead, use drover checkpoint --final-state stopped.`,
 	example: `drover stop web
 drover stop cache --signal INT --grace 1m`,
 	exits: exits{
-		errs.NotFound: "there is no such workload",
-		errs.Conflict: "the workload is moving",
+		errs.NotFound: "there is no such service",
+		errs.Conflict: "the service is moving",
 	},
 }
 

@@ -17,26 +17,26 @@ import (
 var (
 	pageUnknown = page{
 		use:   "unknown",
-		short: "list the trees and restore points that this cluster does not know",
-		long: `Lists what hosts have of workloads that are not in the record, as after they have joined a new cluster. drover leaves these trees and points alone, and refuses their names to new workloads. drover take-over adds them to the record.
+		short: "list the services and restore points that this cluster does not know",
+		long: `Lists what hosts have of services that are not in the record, as after they have joined a new cluster. drover leaves these copies and points alone, and refuses their names to new services. drover take-over adds them to the record.
 
-A frozen tree has outlived the lease of its old cluster. FROM is the host on which the newest point was taken.`,
+A frozen copy has outlived the lease of its old cluster. FROM is the host on which the newest point was taken.`,
 		example: `drover unknown
 drover unknown --json`,
 	}
 	pageTakeOver = page{
 		use:   "take-over [NAME...]",
-		short: "add workloads that hosts have from a lost cluster",
-		long: `Adds workloads that drover unknown lists to the record. Let all surviving hosts join first. The host with the newest tree becomes the owner: a running tree runs on, a frozen one thaws, and an older one is fenced. A workload that has only restore points becomes a lost one, which drover recover brings back.
+		short: "add services that hosts have from a lost cluster",
+		long: `Adds services that drover unknown lists to the record. Let all surviving hosts join first. The host with the newest copy becomes the owner: a running copy runs on, a frozen one thaws, and an older one is fenced. A service that has only restore points becomes a lost one, which drover recover brings back.
 
---recovery-key opens the restore points and restores the protection. The key stays on this machine. For a workload that the record has already, the command only adds missing keys. Labels and groups are not restored.
+--recovery-key opens the restore points and restores the protection. The key stays on this machine. For a service that the record has already, the command only adds missing keys. Labels and groups are not restored.
 
-Every host must answer or be named by --off, and so must the host of the newest point. Unless the tree is running, --reason is your word that no machine outside the cluster runs the workload. If that is false, it runs twice.`,
+Every host must answer or be named by --off, and so must the host of the newest point. Unless that copy is running, --reason is your word that no machine outside the cluster runs the service. If that is false, it runs twice.`,
 		example: `drover take-over cache --dry-run
 drover take-over --all --recovery-key recovery.key --off alpha --reason "fire in room 2"`,
 		exits: exits{
-			errs.NotFound: "no host has anything of the workload",
-			errs.Conflict: "two hosts have an equally new tree, or its address is taken",
+			errs.NotFound: "no host has anything of the service",
+			errs.Conflict: "two hosts have an equally new copy, or its address is taken",
 			errs.Refused:  "a host that may run it is unheard, or --reason or --recovery-key is missing",
 		},
 	}
@@ -75,7 +75,7 @@ func (a *app) cmdTakeOver() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, names []string) (err error) {
 		switch {
 		case all == (len(names) > 0):
-			return badUse(cmd, "name workloads, or give --all")
+			return badUse(cmd, "name services, or give --all")
 		case len(req.Off) > 0 && req.Reason == "" && !req.DryRun:
 			return badUse(cmd, "--off needs --reason, which says how you know")
 		}
@@ -83,7 +83,7 @@ func (a *app) cmdTakeOver() *cobra.Command {
 			if err := recoverykey.CheckFileName(name); err != nil {
 				return err
 			}
-			if err := workload.ValidName("workload", name); err != nil {
+			if err := workload.ValidName("service", name); err != nil {
 				return err
 			}
 		}
@@ -93,7 +93,7 @@ func (a *app) cmdTakeOver() *cobra.Command {
 	file.add(cmd, "")
 	cmd.Flags().BoolVar(&all, "all", false, "take over all that drover unknown lists")
 	cmd.Flags().StringSliceVar(&req.Off, "off", nil, "host, also of the old cluster, that is switched off (repeatable, or a list)")
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "how you know that no other machine runs the workloads; it stays in the record")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "how you know that no other machine runs the services; it stays in the record")
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would be taken over, and change nothing")
 	return cmd
 }
@@ -118,7 +118,7 @@ func (a *app) takeOverEach(ctx context.Context, c *cluster, names []string, key 
 	if len(failed) == 0 {
 		return nil
 	}
-	return errs.New(errs.KindOf(failed[0]), "%d of %d workloads were not taken over", len(failed), len(names)).
+	return errs.New(errs.KindOf(failed[0]), "%d of %d services were not taken over", len(failed), len(names)).
 		WithNext("fix the causes above, and repeat the command")
 }
 

@@ -16,20 +16,23 @@ import (
 
 var pageUpdate = page{
 	use:   "update SERVICE -- [COMMAND]",
-	short: "change a workload's command, environment, limits or volumes",
-	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the workload's files, output and restore points.
+	short: "change a service's address, volumes or other settings",
+	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the service's files, output and restore points.
 
-A running tree is restarted if it cannot take the change. --limit, --restart, --publish, --job, --no-find-volumes, --fallback and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
+Of an adopted service only the volumes, --job, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].
 
-The command prints each difference, and whether it restarted the tree. It never prints a value of the environment.
+A service that drover run has started takes more flags, such as --env, --limit and --restart. It is restarted if it cannot take the change; --dry-run tells.`,
+	more: `--limit, --restart, --publish, --job, --no-find-volumes, --fallback and --reset-connections need no restart. If it then does not start, the old settings run again. A service that has ended stays so.
 
-Of an adopted workload only the volumes, --job, --publish, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
-	example: `drover update job --env SEED=8 --restart on-failure
+The command prints each difference, and whether it restarted the service. It never prints a value of the environment.`,
+	usual: "address network publish volume remove-volume job fallback dry-run",
+	example: `drover update job --fallback cold
+drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
 drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
 	exits: exits{
-		errs.NotFound: "there is no such workload",
-		errs.Conflict: "the workload is moving",
+		errs.NotFound: "there is no such service",
+		errs.Conflict: "the service is moving",
 	},
 }
 
@@ -76,7 +79,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch dash := cmd.ArgsLenAtDash(); {
 		case len(args) == 0 || dash == 0:
-			return badUse(cmd, "WORKLOAD is missing")
+			return badUse(cmd, "SERVICE is missing")
 		case dash > 1 || dash < 0 && len(args) > 1:
 			return badUse(cmd, "%q is one argument too many: the command stands after --", args[1])
 		case dash == len(args):
@@ -102,13 +105,13 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.StringVar(&envFile, "env-file", "", "file of KEY=value lines to set, or - for standard input; --env takes precedence")
 	e.flags.StringArrayVar(&e.unset, "unset-env", nil, "variable to remove (repeatable)")
 	e.flags.Var(&e.limits, "limit", "limits to change: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200; none lifts one")
-	e.flags.StringArrayVar(&e.volumes, "volume", nil, "volume to add, as HOST:INSIDE[:shared]; replaces one at the same INSIDE (repeatable)")
+	e.flags.StringArrayVar(&e.volumes, "volume", nil, "volume to add, as HOST:INSIDE[:ro][:shared]; replaces one at the same INSIDE (repeatable)")
 	e.flags.StringArrayVar(&e.removeVolumes, "remove-volume", nil, "volume to remove, by either of its paths; its files stay on the host (repeatable)")
 	e.flags.StringArrayVar(&e.to.Jobs, "job", nil, jobUsage)
-	e.flags.BoolVar(&e.noFind, "no-find-volumes", false, "stop detecting the tree's directories; =false detects them again")
+	e.flags.BoolVar(&e.noFind, "no-find-volumes", false, "stop detecting the service's directories; =false detects them again")
 	e.flags.BoolVar(&e.to.ResetConnections, "reset-connections", false, resetUsage+"; =false refuses such moves again")
 	e.flags.Var((*fallbackFlag)(&e.to.Fallback), "fallback", fallbackUsage)
-	e.flags.StringVar(&e.to.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24")
+	e.flags.StringVar(&e.to.Address, "address", "", "address that moves with the service, such as 10.0.0.50/24")
 	e.flags.StringVar(&e.to.Network, "network", "", networkUsage)
 	e.flags.Var((*portsFlag)(&e.to.Publish), "publish", "port to publish, as [HOSTPORT:]PORT[/udp]; replaces one with the same HOSTPORT (repeatable)")
 	e.flags.Var(&e.unpublish, "unpublish", "published port to close, as HOSTPORT[/udp]; its connections go on (repeatable)")
@@ -136,7 +139,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 		return badUse(cmd, "--address needs a value, such as 10.0.0.50/24")
 	}
 	if e.flags.Changed("network") && e.to.Network == "" && e.to.Address == "" {
-		return badUse(cmd, "--network needs a name; drover networks lists them")
+		return badUse(cmd, "--network needs a name; drover list networks shows them")
 	}
 	if e.flags.Changed("tmp") && e.to.Tmp == "" || e.flags.Changed("run") && e.to.Run == "" {
 		return badUse(cmd, "--tmp and --run need a value: host or own")

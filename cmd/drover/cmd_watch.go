@@ -106,9 +106,9 @@ func migrationOf(ctx context.Context, c api.Coordinator, name string) (api.Migra
 	case noWorkload != nil && errs.KindOf(noWorkload) != errs.NotFound && errs.KindOf(noWorkload) != errs.Invalid:
 		return m, noWorkload
 	case noWorkload != nil:
-		return m, errs.New(errs.NotFound, "no migration is called %q", name).WithNext("drover migrations lists them")
+		return m, errs.New(errs.NotFound, "no move is called %q", name).WithNext("drover list moves shows them")
 	case w.Migration == "":
-		return m, errs.New(errs.NotFound, "%s is not being migrated", name).WithNext("drover migrations %s lists those that have ended", name)
+		return m, errs.New(errs.NotFound, "%s is not moving", name).WithNext("drover list moves %s shows those that have ended", name)
 	}
 	return c.Migration(ctx, w.Migration)
 }

@@ -17,13 +17,14 @@ import (
 var pageWorker = page{
 	use:   "worker",
 	short: "run the worker daemon",
-	long: `Runs this host's worker until SIGTERM or ctrl-C. The worker starts, dumps, transfers and restores process trees for the coordinators. It needs root, cgroup v2 and CRIU 4.2 or later. Set it up first with drover join.
+	long: `Runs this host's worker until SIGTERM or ctrl-C. The worker starts, dumps, transfers and restores services for the coordinators. It needs root, cgroup v2 and CRIU 4.2 or later. Set it up first with drover join.
 
-Each tree has a keeper process that outlives the worker. You can restart or upgrade the worker at any time, even during a migration. Workloads protected with --auto fail over if it stays down for longer than their lease.
+Each service has a keeper process that outlives the worker. You can restart or upgrade the worker at any time, even during a move. Services protected with --auto fail over if it stays down for longer than their lease.
 
 The configuration is /etc/drover/worker.yaml or --config. Every key is also a flag and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample worker describes the keys.
 
 The daemon reports readiness to systemd (Type=notify).`,
+	usual: "name listen advertise coordinators state-dir log-level",
 	example: `drover worker
 drover worker --config ./alpha.yaml --log-level debug`,
 	exits: exits{

@@ -13,27 +13,27 @@ import (
 var pageWorkloads = page{
 	use:   "services",
 	also:  []string{"workloads"},
-	short: "list the workloads",
-	long: `Lists the workloads with their host, state, address, number of processes and memory. The states are:
+	short: "list the services",
+	long: `Lists the services with their host, state, address, number of processes and memory. The states are:
 
   starting    being started
   running     running normally
   stopped     all processes are stopped; see drover continue
   migrating   running while it is copied
-  held        frozen by a migration
-  fenced      a stopped copy left on the source of a migration
-  exited      the tree has ended, for the cause in parentheses; see drover start
-  restarting  the tree has ended, and another follows; with --json the state is exited
+  held        frozen by a move
+  fenced      a stopped copy left on the source of a move
+  exited      it has ended, for the cause in parentheses; see drover start
+  restarting  it has ended, and starts again; with --json the state is exited
   silent      its host does not answer; it may still be running
-  lost        gone with its host, or missing there; drover show gives the next step
+  lost        gone with its host, or missing there; see drover show
 
 A set has a row set/NAME with its totals and its oldest point, and its members below that.
 
 --yaml prints their definitions for drover apply, without the values of their environments.`,
-	example: `drover workloads
-drover workloads --host alpha
-drover workloads --yaml > workloads.yaml
-drover workloads --json | jq -r '.[] | select(.status.state == "lost") | .name'`,
+	example: `drover list
+drover list --host alpha
+drover list --yaml > services.yaml
+drover list --json | jq -r '.[] | select(.status.state == "lost") | .name'`,
 }
 
 func (a *app) cmdWorkloads(p page) *cobra.Command {
@@ -56,12 +56,12 @@ func (a *app) cmdWorkloads(p page) *cobra.Command {
 			return a.showYAML(ctx, c, yaml, all)
 		}
 		if len(all) == 0 && !sel.Empty() {
-			return a.Show(unmatchedView("workloads match " + sel.String()))
+			return a.Show(unmatchedView("services match " + sel.String()))
 		}
 		return a.Show(render.Workloads(all))
 	}))
 	a.addYAML(cmd, &yaml)
-	addSelector(cmd, &sel, "workloads")
-	cmd.Flags().StringVar(&host, "host", "", "list only this host's workloads")
+	addSelector(cmd, &sel, "services")
+	cmd.Flags().StringVar(&host, "host", "", "list only this host's services")
 	return cmd
 }

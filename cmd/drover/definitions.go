@@ -49,14 +49,14 @@ func (a *app) applyDefinitions(ctx context.Context, c *cluster, name string, f d
 	for i, step := range steps {
 		out, err := step.Take(ctx, c, o)
 		if ctx.Err() != nil {
-			return errs.New(errs.Failed, "interrupted at %s %s, step %d of %d; the steps before it stay", out.Kind, out.Name, i+1, len(steps)).
+			return errs.New(errs.Failed, "interrupted at %s %s, step %d of %d; the steps before it stay", render.KindWord(out.Kind), out.Name, i+1, len(steps)).
 				WithNext("repeat the command to go on")
 		}
 		if err != nil && errs.KindOf(err) == errs.Forbidden { // so would be the others
 			return err
 		}
 		if err != nil && first == "" {
-			first = fmt.Sprintf("%s %s: %s", out.Kind, out.Name, out.Error)
+			first = fmt.Sprintf("%s %s: %s", render.KindWord(out.Kind), out.Name, out.Error)
 		}
 		tally.Results[out.Result]++
 		if a.json || out.Result != definition.Unchanged || len(out.Notes) > 0 {

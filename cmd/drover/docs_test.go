@@ -164,8 +164,8 @@ func exitsDoc() string {
 	var b strings.Builder
 	b.WriteString("| code | kind | meaning |\n|---|---|---|\n| 0 | | " + successExit + " |\n")
 	meaning := map[errs.Kind]string{
-		errs.NotFound: "a named workload, host, migration, plan or file does not exist", errs.Conflict: "the current state does not allow this",
-		errs.Refused: "a check refused the request: the doctor, memory or policy", errs.Aborted: "the migration was rolled back; the workload runs on the source",
+		errs.NotFound: "a named service, host, move, plan or file does not exist", errs.Conflict: "the current state does not allow this",
+		errs.Refused: "a check refused the request: the doctor, memory or policy", errs.Aborted: "the move was rolled back; the service runs on the source",
 	}
 	for k := errs.Failed; k <= errs.Forbidden; k++ {
 		text := meaning[k]

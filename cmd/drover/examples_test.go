@@ -120,7 +120,7 @@ func TestEveryExampleOfTheHelpMakesSense(t *testing.T) {
 			if err := serve(env, obliging{f}); err != nil {
 				return err
 			}
-			if err := os.WriteFile(filepath.Join(env.WorkDir, "workloads.yaml"), []byte("workloads: [{name: new, command: serve}]\n"), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(env.WorkDir, "services.yaml"), []byte("workloads: [{name: new, command: serve}]\n"), 0o600); err != nil {
 				return err
 			}
 			if err := os.WriteFile(filepath.Join(env.WorkDir, "site.yaml"), []byte("groups: [{workloads: [web]}]\n"), 0o600); err != nil {

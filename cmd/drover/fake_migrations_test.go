@@ -94,7 +94,7 @@ func (f *fake) Migration(_ context.Context, id migration.ID) (api.Migration, err
 			return m, nil
 		}
 	}
-	return api.Migration{}, errs.New(errs.NotFound, "no migration is called %q", id).WithNext("drover migrations")
+	return api.Migration{}, errs.New(errs.NotFound, "no move is called %q", id).WithNext("drover list moves")
 }
 
 // Evidence is whole for web, lacks the end of what is under way, and what beta had said for broken.
@@ -226,7 +226,7 @@ func (f *fake) AbortMigration(ctx context.Context, id migration.ID, reason strin
 		return m, err
 	}
 	if m.Phase.Final() {
-		return m, errs.New(errs.Conflict, "migration %s is decided: commit", id)
+		return m, errs.New(errs.Conflict, "move %s is decided: commit", id)
 	}
 	if err := f.held(ctx, "hold-abort"); err != nil {
 		return m, err
@@ -234,7 +234,7 @@ func (f *fake) AbortMigration(ctx context.Context, id migration.ID, reason strin
 	close(f.aborted)
 	if m.Workload == "late" {
 		<-f.watched // the answer crosses the end
-		return m, errs.New(errs.Conflict, "migration %s is decided: commit", id)
+		return m, errs.New(errs.Conflict, "move %s is decided: commit", id)
 	}
 	return m, nil
 }

@@ -99,7 +99,7 @@ func (f *fake) Recover(_ context.Context, name string, o api.RecoverOptions) (ap
 			WithNext("drover recover %s --off %s --reason TEXT", name, w.Owner)
 	case !o.Point.IsZero() && o.Point.Before(longAgo):
 		return out, errs.New(errs.NotFound, "%s has no restore point that is as old", name).
-			WithNext("drover points %s", name)
+			WithNext("drover list points %s", name)
 	case o.To == "alpha":
 		return out, errs.New(errs.Refused, "host alpha keeps no restore point of %s", name).
 			WithNext("choose one that does: beta")

@@ -110,7 +110,7 @@ func (f *fake) held(ctx context.Context, name string) error {
 func (f *fake) workload(name string) (api.Workload, error) {
 	w, ok := f.workloads[name]
 	if !ok {
-		return w, errs.New(errs.NotFound, "no workload is called %q", name).WithNext("drover workloads")
+		return w, errs.New(errs.NotFound, "no service is called %q", name).WithNext("drover list")
 	}
 	return w, nil
 }
@@ -118,7 +118,7 @@ func (f *fake) workload(name string) (api.Workload, error) {
 func (f *fake) host(name string) (api.Host, error) {
 	h, ok := f.hosts[name]
 	if !ok {
-		return h, errs.New(errs.NotFound, "no host is called %q", name).WithNext("drover hosts")
+		return h, errs.New(errs.NotFound, "no host is called %q", name).WithNext("drover list hosts")
 	}
 	return h, nil
 }
@@ -182,7 +182,7 @@ func (f *fake) Run(_ context.Context, req api.RunRequest) (api.Workload, error) 
 		return api.Workload{}, err
 	}
 	if w, err := f.workload(req.Spec.Name); err == nil {
-		return w, errs.New(errs.Conflict, "a workload called %s exists already, on %s", w.Name, w.Owner)
+		return w, errs.New(errs.Conflict, "a service called %s exists already, on %s", w.Name, w.Owner)
 	}
 	return f.put(req.Spec, req.Host), nil
 }
@@ -297,7 +297,7 @@ func (f *fake) Plan(_ context.Context, name string) (api.Plan, error) {
 	}
 	p, ok := f.plans[name]
 	if !ok {
-		return p, errs.New(errs.NotFound, "no plan is called %q", name).WithNext("drover plans")
+		return p, errs.New(errs.NotFound, "no plan is called %q", name).WithNext("drover list plans")
 	}
 	return p, nil
 }
@@ -315,7 +315,7 @@ func (f *fake) RemoveHost(_ context.Context, name string, o api.RemoveHostOption
 	case err != nil:
 		return api.HostRemoval{}, err
 	case !o.Off && name != "gamma":
-		return api.HostRemoval{}, errs.New(errs.Conflict, "host %s still has 1 workloads", name).WithNext("drover host rm %s --off", name)
+		return api.HostRemoval{}, errs.New(errs.Conflict, "host %s still has 1 services", name).WithNext("drover rm host/%s --off", name)
 	case o.Off && h.State == "up":
 		return api.HostRemoval{}, errs.New(errs.Refused, "host %s answers: it is not off", name)
 	case o.Off:

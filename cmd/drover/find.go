@@ -91,7 +91,7 @@ func findPlan(ctx context.Context, c api.Coordinator, name string) (render.View,
 }
 
 func findWorkload(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
-	if err := workload.ValidName("workload", name); err != nil {
+	if err := workload.ValidName("service", name); err != nil {
 		return nil, err
 	}
 	w, err := c.Workload(ctx, name)

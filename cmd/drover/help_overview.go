@@ -13,7 +13,7 @@ const overviewUsage = `drover moves running services between Linux hosts, with a
 
 FIRST
   drover discover                   find the services that run on your hosts
-  drover adopt --all                let drover manage them; nothing restarts
+  drover adopt --all                begin to manage them; nothing restarts
   drover update SERVICE FLAGS       give one an address, a volume or a fallback
 
 REPLACE A HOST

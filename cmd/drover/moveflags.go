@@ -33,18 +33,18 @@ type moveFlags struct {
 func (m *moveFlags) common(flags *pflag.FlagSet) {
 	m.flags = flags
 	d := configs.DefaultClient().Migrate
-	configs.DurationVar(flags, &m.migrate.Downtime, "downtime", d.Downtime, "blackout budget; the tree is frozen once the prediction fits it")
+	configs.DurationVar(flags, &m.migrate.Downtime, "downtime", d.Downtime, "the pause to aim for; the service is frozen once the prediction fits it")
 	flags.StringVar((*string)(&m.mode), "mode", "", modeUsage)
 	flags.StringVar(&m.fallback, "fallback", "", "if a service cannot move live: cold stops it and starts it on the target, fail leaves it")
 	flags.StringVar(&m.migrate.Policy, "policy", d.Policy, "gentle, fast or must-move; sets the defaults of other flags")
 	flags.BoolVar(&m.strict, "strict", false, "give up if --downtime cannot be met; a freeze may overrun it by a quarter (default: set by --policy)")
 	configs.DurationVar(flags, &m.quietTimeout, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
-	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy tree in percent, up to 80 (default: set by --policy)")
+	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy service in percent, up to 80 (default: set by --policy)")
 	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds before waiting, throttling or freezing, 1 to 64 (default: set by --policy)")
-	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s; 5m if cold)")
+	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted pause, at least 30s; 5m if cold)")
 	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how to find changed pages: wp, softdirty or hash (default: the best available)")
 	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd (default: adapt to the link and the CPUs)")
-	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)")
+	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "fill in memory before the service runs (held) or while it runs (running) (default: chosen by size)")
 	flags.Var(&m.migrate.Bandwidth, "bandwidth", "bytes per second during rounds, such as 100MB, or 0 for no limit (default: set by --policy)")
 	flags.BoolVar(&m.reset, "reset-connections", false, "reset the connections that cannot move, instead of refusing the move")
 	configs.DurationVar(flags, &m.migrate.Probation, "probation", d.Probation, "how long the source is held after the release")
@@ -52,7 +52,7 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 
 // draining adds the flags of commands that empty hosts.
 func (m *moveFlags) draining(flags *pflag.FlagSet) {
-	flags.BoolVar(&m.leave, "leave-clients", false, "also move workloads whose clients use the host's address, which stays behind")
+	flags.BoolVar(&m.leave, "leave-clients", false, "also move services whose clients use the host's address, which stays behind")
 }
 
 // single adds the flags of commands that move one workload.

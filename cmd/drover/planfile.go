@@ -198,7 +198,7 @@ func badPlan(file, verb string, content []byte, err error) error {
 	for from, to := range map[string]string{
 		"into main.planFile": "as a plan", "into []main.planMove": "as a list of moves", "into main.planMove": "as a move",
 		"into main.siteFile": "as a plan", "into []main.siteGroup": "as a list of groups", "into main.siteGroup": "as a group",
-		"into []main.siteMember": "as a list of workloads", "into main.siteProbes": "as a workload", "into string": "as text",
+		"into []main.siteMember": "as a list of services", "into main.siteProbes": "as a service", "into string": "as text",
 		"into main.planOptions": "as options", "into time.Duration": "as a duration such as 5m", "into int": "as a number", "into time.Time": "as a time",
 		"cannot unmarshal !!": "cannot read a ", "into bool": "as true or false",
 	} {
@@ -221,11 +221,11 @@ func (p planFile) spec(file string) (api.PlanSpec, error) {
 		return s, errs.New(errs.Invalid, "plan %s: deadline is the older name of start_within: give one", file)
 	}
 	if len(p.Migrations) == 0 {
-		return s, errs.New(errs.Invalid, "plan %s has no migrations", file).WithNext("drover apply --help shows what one looks like")
+		return s, errs.New(errs.Invalid, "plan %s has no moves", file).WithNext("drover apply --help shows what one looks like")
 	}
 	for i, m := range p.Migrations {
 		if m.Workload == "" || m.To == "" {
-			return s, errs.New(errs.Invalid, "plan %s: move %d does not say both workload and to", file, i+1)
+			return s, errs.New(errs.Invalid, "plan %s: move %d lacks one of the keys \"workload\" and \"to\"", file, i+1)
 		}
 		var contradicts error
 		m.Options.Mode, contradicts = modeWith(m.Options.Mode, m.Options.Fallback)

@@ -23,7 +23,7 @@ func (p *probeFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&p.http, "http", nil,
 		"port and path, such as 8080/health, that must return a status below 400 (repeatable)")
 	flags.StringArrayVar(&p.command, "command", nil,
-		"command to run inside the workload; must exit with 0 (repeatable)")
+		"command to run inside the service; must exit with 0 (repeatable)")
 	configs.DurationVar(flags, &p.within, "within", 0, "time limit for all probes (default 30s)")
 }
 

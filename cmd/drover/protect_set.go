@@ -94,7 +94,7 @@ func (a *app) unprotectOthers(ctx context.Context, c *cluster, typed string) (na
 	case err != nil:
 		return "", err
 	case isSet && len(members) == 0:
-		return "", errs.New(errs.NotFound, "no set is called %q", set).WithNext("drover workloads")
+		return "", errs.New(errs.NotFound, "no set is called %q", set).WithNext("drover list")
 	case isSet:
 		name = members[0].Name
 	}

@@ -61,7 +61,7 @@ func (a *app) checkRecover(
 		return err
 	}
 	if failing > 0 {
-		return errs.New(errs.Failed, "%d of %s could not be recovered; nothing was changed", failing, render.Plural(len(out), "workload"))
+		return errs.New(errs.Failed, "%d of %s could not be recovered; nothing was changed", failing, render.Plural(len(out), "service"))
 	}
 	return nil
 }
@@ -83,8 +83,8 @@ func (c *cluster) toRecover(
 		for _, m := range g.Workloads {
 			w, is := known[m.Workload]
 			if !is {
-				return nil, nil, errs.New(errs.NotFound, "group %s: no workload is called %q", g.Name, m.Workload).
-					WithNext("drover workloads")
+				return nil, nil, errs.New(errs.NotFound, "group %s: no service is called %q", g.Name, m.Workload).
+					WithNext("drover list")
 			}
 			if off.site(site, o).Leaves(w) {
 				runsOn[w.Name] = w.Owner
@@ -100,7 +100,7 @@ type forecastsView []api.RecoverForecast
 
 func (v forecastsView) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		render.None(w, "protected workloads on that host", "drover workloads lists all")
+		render.None(w, "protected services on that host", "drover list shows all")
 		return
 	}
 	var rows [][]string
@@ -118,10 +118,10 @@ func (v forecastsView) WriteText(w io.Writer) {
 		case f.Already:
 			result = "runs already"
 		case !f.Earlier.IsZero():
-			result += "; its tree was started afresh, and --point " + f.Earlier.UTC().Format(time.RFC3339Nano) + " has the one before"
+			result += "; it was started afresh, and --point " + f.Earlier.UTC().Format(time.RFC3339Nano) + " is from before that"
 		}
 		rows = append(rows, []string{f.Workload, render.OrDash(f.From), render.OrDash(f.To), render.OrDash(render.Clock(f.Point)), age, result})
 	}
-	render.Table(w, "WORKLOAD FROM TO POINT AGE RESULT", rows)
+	render.Table(w, "SERVICE FROM TO POINT AGE RESULT", rows)
 	fmt.Fprintln(w, "nothing was changed")
 }

@@ -57,7 +57,7 @@ func (f *fromFlags) unwrap(ctx context.Context, c *cluster, name string, at time
 	if err != nil {
 		return recoverykey.Contents{}, err
 	}
-	err = errs.New(errs.NotFound, "%s has no restore point of %s", f.target, name).WithNext("drover points --from %s", f.target)
+	err = errs.New(errs.NotFound, "%s has no restore point of %s", f.target, name).WithNext("drover list points --from %s", f.target)
 	if len(all) > 0 {
 		err = errs.New(errs.Refused, "the points of %s at %s were taken without a recovery key", name, f.target).
 			WithNext("they need their cluster's record: see drover help cluster restore")
@@ -133,7 +133,7 @@ func (f *fromFlags) fetchFor(ctx context.Context, a *app, c *cluster, name strin
 		return o, nil // the leader says whether that is by this recovery
 	case !known && o.Off == "":
 		return o, errs.New(errs.Refused, "%s may still run in the cluster that wrote its points", name).
-			WithNext("drover points %s --from %s shows its host under FROM; see that this is off, and add --off HOST --reason TEXT", name, f.target)
+			WithNext("drover list points %s --from %s shows its host under FROM; see that this is off, and add --off HOST --reason TEXT", name, f.target)
 	}
 	opened, err := f.unwrap(ctx, c, name, o.Point)
 	if err != nil {

@@ -82,7 +82,7 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, stages []api.Group, o
 	if err := a.Conclude(s.results); err != nil {
 		return err
 	}
-	left, all := len(s.results)-s.results.Count(api.SiteWorks), render.Plural(len(s.results), "workload")
+	left, all := len(s.results)-s.results.Count(api.SiteWorks), render.Plural(len(s.results), "service")
 	switch {
 	case ctx.Err() != nil || s.results.Count(api.SiteInterrupted) > 0:
 		return errs.New(errs.Failed, "interrupted: %d of %s do not work yet", left, all).

@@ -222,7 +222,7 @@ func TestOnlyCtrlCStopsTheRecoveryOfASite(t *testing.T) {
 		stopped   bool
 		says      string
 	}{
-		{syscall.SIGINT, nil, true, "interrupted: 1 of 2 workloads do not work yet"},
+		{syscall.SIGINT, nil, true, "interrupted: 1 of 2 services do not work yet"},
 		{syscall.SIGINT, errors.New("no answer"), true, "may go on"},
 		{syscall.SIGTERM, nil, false, "the leader goes on"},
 	} {

@@ -57,7 +57,7 @@ func (a *app) releaseEverything(ctx context.Context, c *cluster, dry bool) error
 	case ctx.Err() != nil:
 		return errs.New(errs.Failed, "interrupted").WithNext("repeat the command to release the rest")
 	case n > 0:
-		return errs.New(errs.Refused, "%s cannot be released", render.Plural(n, "workload")).WithNext("fix what is said above, and repeat the command")
+		return errs.New(errs.Refused, "%s cannot be released", render.Plural(n, "service")).WithNext("fix what is said above, and repeat the command")
 	}
 	return unknown
 }

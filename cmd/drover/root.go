@@ -11,7 +11,7 @@ import (
 	"drover/internal/errs"
 )
 
-const rootLong = `drover moves running Linux process trees between hosts. It copies a tree's memory while the tree runs, pauses it for a fraction of a second, and resumes it on the target with its connections open. A move never runs two copies. If it fails before the verdict, the tree continues on the source.
+const rootLong = `drover moves running services between Linux hosts. It copies a service's memory while the service runs, pauses it for a fraction of a second, and resumes it on the target with its connections open. A move never runs two copies. If it fails before the verdict, the service continues on the source.
 
 A cluster has one, three or five coordinators, which decide and record, and one worker per host. Commands can use any coordinator, and are safe to repeat.
 
@@ -39,7 +39,7 @@ func newRoot(a *app) *cobra.Command {
 	a.connecting = connectingFlags()
 	root := &cobra.Command{
 		Use:           "drover",
-		Short:         "move running process trees between hosts, live",
+		Short:         "move running services between hosts, live",
 		Long:          rootLong,
 		Example:       rootExample,
 		SilenceUsage:  true,

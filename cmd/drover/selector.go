@@ -87,7 +87,7 @@ func (s *selectorFlag) workloadNames(ctx context.Context, c *cluster, typed []st
 		names = append(names, w.Name)
 	}
 	if err == nil && len(names) == 0 {
-		err = s.matchesNo("workload")
+		err = s.matchesNo("service")
 	}
 	return names, err
 }

@@ -79,7 +79,7 @@ func (a *app) readSite(file string) ([]api.Group, error) {
 		}
 		for _, m := range in.Workloads {
 			asked := m.probing()
-			err := errors.Join(workload.ValidName("workload", m.Workload), asked.Check())
+			err := errors.Join(workload.ValidName("service", m.Workload), asked.Check())
 			if first, twice := lines[m.Workload]; twice && err == nil {
 				err = errs.New(errs.Invalid, "%s is in the plan already, in line %d", m.Workload, first)
 			}

@@ -27,7 +27,7 @@ func suggested(family *cobra.Command, word string) []string {
 	case isKind && (word == "list" || word == "ls"):
 		return []string{listing}
 	case isKind && word == "show":
-		return []string{"drover show " + family.Name() + "/NAME"}
+		return []string{family.Root().Name() + " show " + family.Name() + "/NAME"}
 	case family.HasParent():
 		return similar(family, word)
 	case synonyms[word] != "":

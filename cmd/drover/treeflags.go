@@ -19,22 +19,22 @@ var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volu
 
 const resetUsage = "let its moves reset the connections that cannot move with it"
 
-const jobUsage = "timer, socket or path unit, or cron FILE[#TEXT], that runs only where the workload is; JOB:stay leaves one behind (repeatable)"
+const jobUsage = "timer, socket or path unit, or cron FILE[#TEXT], that runs only where the service is; JOB:stay leaves one behind (repeatable)"
 
 func (t *treeFlags) add(flags *pflag.FlagSet) {
-	flags.StringVar(&t.host, "host", "", "host that runs the tree (default: this machine)")
-	flags.IntVar(&t.given.Find.Pid, "pid", 0, "pid of the tree's root process, as seen on the host")
+	flags.StringVar(&t.host, "host", "", "host that runs the service (default: this machine)")
+	flags.IntVar(&t.given.Find.Pid, "pid", 0, "pid of the program's topmost process, as seen on the host")
 	flags.StringVar(&t.given.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
 	flags.StringVar(&t.given.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
 	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as docker:NAME or podman:NAME")
-	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the tree, as PATH[:shared]; moves with the tree unless shared (repeatable)")
+	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the service, as PATH[:shared]; moves with the service unless shared (repeatable)")
 	flags.StringArrayVar(&t.given.Jobs, "job", nil, jobUsage)
-	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories, start files and jobs; move only those that are named")
+	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the service's directories, start files and jobs; move only those that are named")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
-	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the tree, such as 10.0.0.51/24")
+	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the service, such as 10.0.0.51/24")
 	flags.StringVar(&t.given.Network, "network", "", networkUsage)
-	flags.Var((*portsFlag)(&t.given.Publish), "publish", "TCP port of the tree to which every worker's host leads; needs --network (repeatable)")
+	flags.Var((*portsFlag)(&t.given.Publish), "publish", "TCP port of the service to which every worker's host leads; needs --network (repeatable)")
 	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
 }
 

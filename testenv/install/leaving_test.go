@@ -46,7 +46,7 @@ drover protect nap-beta --every 1m --to gamma; drover protect nap-gamma --every 
 		said, _ := try(t, alpha, "drover hosts")
 		return strings.Contains(said, "silent")
 	})
-	p.fails(alpha, release, "2 workloads cannot be released", "no answer from gamma", "nginx.service stays blocked on alpha", "/var/lib/postgresql/17/main.drover-set-aside")
+	p.fails(alpha, release, "2 services cannot be released", "no answer from gamma", "nginx.service stays blocked on alpha", "/var/lib/postgresql/17/main.drover-set-aside")
 
 	// Without its cluster, a host needs its user's word.
 	p.must(gamma.Boot(t.Context()))

@@ -55,8 +55,8 @@ func definitionsAreApplied(t *testing.T, s *fixture.Cluster) {
 	}
 
 	write("site.yaml", strings.Replace(definitions, "first", "second", 1))
-	applies(file, "workload notes: would be updated and restarted\n  ~ env WORD\n", "--dry-run")
-	applies(file, "workload notes: updated and restarted\n  ~ env WORD\n")
+	applies(file, "service notes: would be updated and restarted\n  ~ env WORD\n", "--dry-run")
+	applies(file, "service notes: updated and restarted\n  ~ env WORD\n")
 	hosttest.Eventually(t, "the new tree has the new value, and the files of the old one", func() bool {
 		return output(t, s, "notes") == "first hunter2\nfirst hunter2\nsecond hunter2\n"
 	})

@@ -81,22 +81,22 @@ func (v Cluster) waiting(w io.Writer) {
 		rows = append(rows, []string{string(m.Migration), m.Workload, m.Source, m.Target, string(m.Phase), Clock(m.Since), waitsAs(m.Phase)})
 	}
 	fmt.Fprintln(w)
-	Table(w, "WAITING WORKLOAD FROM TO PHASE SINCE AND", rows)
+	Table(w, "WAITING SERVICE FROM TO PHASE SINCE AND", rows)
 }
 
 // waitsAs describes the state of a migration that no coordinator drives.
 func waitsAs(p migration.Phase) string {
 	switch p {
 	case migration.Admitted, migration.Copying:
-		return "its tree runs on the source, copying goes on"
+		return "it runs on the source, copying goes on"
 	case migration.Frozen, migration.Staged, migration.Held:
-		return "its tree is held until there is a verdict"
+		return "it is held until there is a verdict"
 	case migration.Committed:
 		return "COMMIT is recorded: held until its target has heard of it"
 	case migration.Released:
-		return "its tree runs on the target, the source's is held"
+		return "it runs on the target, the source's copy is held"
 	}
-	return "its tree runs on the source, or is held until that has heard of the verdict"
+	return "it runs on the source, or is held until that has heard of the verdict"
 }
 
 // keys shows the progress of a change of the cluster's key, if there is one.

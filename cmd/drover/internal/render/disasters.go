@@ -68,6 +68,10 @@ func (v Unknown) WriteText(w io.Writer) {
 		fmt.Fprintln(w, "the hosts have nothing that this cluster does not know")
 		return
 	}
+	head, verbose := "SERVICE HOST COPY POINTS NEWEST FROM", screenOf(w).verbose
+	if verbose {
+		head += " EPOCH"
+	}
 	var rows [][]string
 	for _, u := range v {
 		tree, points, newest := OrDash(string(u.State)), "-", "-"
@@ -77,9 +81,13 @@ func (v Unknown) WriteText(w io.Writer) {
 		if u.Points > 0 {
 			points, newest = strconv.Itoa(u.Points), Clock(u.Newest)
 		}
-		rows = append(rows, []string{u.Workload, u.Host, tree, strconv.FormatUint(uint64(u.Epoch), 10), points, newest, OrDash(u.Source)})
+		row := []string{u.Workload, u.Host, tree, points, newest, OrDash(u.Source)}
+		if verbose {
+			row = append(row, strconv.FormatUint(uint64(u.Epoch), 10))
+		}
+		rows = append(rows, row)
 	}
-	Table(w, "WORKLOAD HOST TREE EPOCH POINTS NEWEST FROM", rows)
+	Table(w, head, rows)
 	fmt.Fprint(w, "\nnext: drover take-over --all --recovery-key FILE --dry-run\n")
 }
 

@@ -63,7 +63,7 @@ func Summarize(drills ...api.Drill) (s DrillSummary) {
 	}
 	passed := len(s.Latest) - len(failed) - len(open)
 	s.Passed = passed == len(s.Latest)
-	s.Verdict = fmt.Sprintf("A recovery worked for %d of %s.", passed, Plural(len(s.Latest), "workload"))
+	s.Verdict = fmt.Sprintf("A recovery worked for %d of %s.", passed, Plural(len(s.Latest), "service"))
 	s.name("It did not work for %s.", failed)
 	s.name("The test was left out or not finished for %s.", open)
 	if passed > 0 {

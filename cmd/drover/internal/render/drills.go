@@ -28,10 +28,10 @@ func (v Drills) WriteText(w io.Writer) {
 		}
 	}
 	if len(rows) == 0 {
-		None(w, "drills", "drover drill WORKLOAD begins one")
+		None(w, "drills", "drover drill SERVICE begins one")
 		return
 	}
-	Table(w, "ID BEGAN WORKLOAD RESULT HOST LOSS PROMISED RUNS ANSWERS", rows)
+	Table(w, "ID BEGAN SERVICE RESULT HOST LOSS PROMISED RUNS ANSWERS", rows)
 }
 
 // drillRow returns the table row for one workload's drill: what would have been lost, and the time until it ran and
@@ -74,7 +74,7 @@ func (v Drill) Whole() string {
 	}
 	text := fmt.Sprintf("at most %s lost (RPO), all answers after %s (RTO)", Span(loss), Span(answers+slowest))
 	if left := len(v.Results) - v.Count(api.DrillPassed); left > 0 {
-		text += fmt.Sprintf(", without %s that did not pass", Plural(left, "workload"))
+		text += fmt.Sprintf(", without %s that did not pass", Plural(left, "service"))
 	}
 	return text
 }
@@ -109,7 +109,7 @@ func (v Drill) WriteText(w io.Writer) {
 		}
 	}
 	fmt.Fprintln(w)
-	head := "WORKLOAD RESULT HOST LOSS PROMISED RUNS ANSWERS"
+	head := "SERVICE RESULT HOST LOSS PROMISED RUNS ANSWERS"
 	if v.isSite() {
 		head = "GROUP " + head
 		for i, r := range v.Results {
@@ -119,7 +119,7 @@ func (v Drill) WriteText(w io.Writer) {
 	Table(w, head, rows)
 	if len(asked) > 0 {
 		fmt.Fprintln(w)
-		Table(w, "WORKLOAD PROBE ANSWER", asked)
+		Table(w, "SERVICE PROBE ANSWER", asked)
 	}
 	for _, r := range v.Results {
 		if r.Error != "" {
@@ -146,7 +146,7 @@ func LateText(d api.Drill, r api.DrillResult) string {
 func drillText(r api.DrillRequest) string {
 	text := strings.Join(r.Workloads, ", ")
 	if r.Host != "" {
-		text = "all protected workloads of " + r.Host
+		text = "all protected services of " + r.Host
 	}
 	if len(r.Groups) > 0 {
 		text = "a site: " + siteText(r.Groups)

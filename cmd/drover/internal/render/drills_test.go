@@ -35,7 +35,7 @@ func TestASummaryGoesByEachWorkloadsLatestDrill(t *testing.T) {
 		api.Drill{Began: now, Results: []api.DrillResult{result("db", api.DrillPassed, 4*time.Second), result("web", api.DrillFailed, 0)}},
 	)
 	text := s.Verdict + strings.Join(s.Facts, " ")
-	for _, words := range []string{"1 of 2 workloads", "did not work for web", "at most " + Span(4*time.Second), "answers of db"} {
+	for _, words := range []string{"1 of 2 services", "did not work for web", "at most " + Span(4*time.Second), "answers of db"} {
 		if !strings.Contains(text, words) {
 			t.Errorf("it does not say %q: %s", words, text)
 		}

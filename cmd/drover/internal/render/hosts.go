@@ -34,7 +34,7 @@ func (v HostRemoved) WriteText(w io.Writer) {
 		fmt.Fprintf(w, "%s is lost with it; drover show %s says what can be done\n", name, name)
 	}
 	for _, name := range v.LastPoints {
-		fmt.Fprintf(w, "it may have had the newest restore point of %s; drover points %[1]s lists the others\n", name)
+		fmt.Fprintf(w, "it may have had the newest restore point of %s; drover list points %[1]s shows the others\n", name)
 	}
 }
 

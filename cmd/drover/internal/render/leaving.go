@@ -94,9 +94,9 @@ func (v *Leaving) WriteText(w io.Writer) {
 		rows = append(rows, []string{r.Name, r.Host, OrDash(r.Manager), r.Result})
 	}
 	if len(rows) == 0 {
-		fmt.Fprintln(w, "there is no workload to release")
+		fmt.Fprintln(w, "there is no service to release")
 	} else {
-		Table(w, "WORKLOAD HOST TO RESULT", rows)
+		Table(w, "SERVICE HOST TO RESULT", rows)
 	}
 	for _, r := range v.Workloads {
 		for i, note := range r.notes() {

@@ -103,10 +103,10 @@ func maintenanceSpecFacts(w io.Writer, s api.MaintenanceSpec) {
 	}
 	Fact(w, "hosts", fmt.Sprintf("%d at a time, each to be %s within %s", s.AtOnce, end, Roughly(s.Timeout)))
 	if s.Return {
-		Fact(w, "workloads", "return to their hosts")
+		Fact(w, "services", "return to their hosts")
 	}
 	if s.RestartStale {
-		Fact(w, "at the end", "workloads that map replaced files are restarted")
+		Fact(w, "at the end", "services that map replaced files are restarted")
 	}
 	Fact(w, "window", s.Window)
 }
@@ -148,6 +148,6 @@ func (v Waves) WriteText(w io.Writer) {
 		v.forecast(w, len(waves))
 		return
 	}
-	fmt.Fprintf(w, "nothing was done; drover drain --dry-run %s says whether the first wave's workloads can move\n",
+	fmt.Fprintf(w, "nothing was done; drover drain --dry-run %s says whether the first wave's services can move\n",
 		strings.Join(waves[1], " "))
 }

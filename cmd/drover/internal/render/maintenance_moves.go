@@ -15,7 +15,7 @@ func ways(w io.Writer, all []api.MaintenanceMove) {
 	if len(all) == 0 {
 		return
 	}
-	head, predicted := "WORKLOAD FROM TO WAY PAUSE", all[0].Wave > 0
+	head, predicted := "SERVICE FROM TO WAY PAUSE", all[0].Wave > 0
 	if predicted {
 		head = "WAVE " + head
 	}
@@ -54,7 +54,7 @@ func (v Waves) forecast(w io.Writer, waves int) {
 		Fact(w, "note", "~ marks a budget or a guess; the other pauses are those of the last moves")
 	}
 	if f.Waves < waves {
-		Fact(w, "note", fmt.Sprintf("the workloads of the %d later waves were not looked at", waves-f.Waves))
+		Fact(w, "note", fmt.Sprintf("the services of the %d later waves were not looked at", waves-f.Waves))
 	}
 	from := map[bool]string{true: "as the last time", false: "a guess"}[f.HostMeasured]
 	Fact(w, "takes", fmt.Sprintf("about %s, with %s for each wave's command (%s)", Roughly(f.Takes), Roughly(f.HostTakes), from))

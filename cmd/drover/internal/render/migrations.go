@@ -28,7 +28,7 @@ type (
 // WriteText implements View.
 func (v Migrations) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		None(w, "migrations", "drover migrate WORKLOAD --to HOST begins one")
+		None(w, "moves", "drover migrate SERVICE --to HOST begins one")
 		return
 	}
 	if !screenOf(w).verbose {
@@ -44,7 +44,7 @@ func (v Migrations) WriteText(w io.Writer) {
 		}
 		rows = append(rows, []string{string(m.ID), m.Workload, m.Source, m.Target, string(m.Phase), Clock(began(m)), Span(lasted(m)), blackout, m.Reason})
 	}
-	Table(w, "ID WORKLOAD FROM TO PHASE BEGAN TOOK PAUSE REASON", rows)
+	Table(w, "ID SERVICE FROM TO PHASE BEGAN TOOK PAUSE REASON", rows)
 }
 
 func began(m api.Migration) time.Time {
@@ -108,7 +108,7 @@ func (v Moved) WriteText(w io.Writer) {
 func (v Migration) WriteText(w io.Writer) {
 	m := api.Migration(v)
 	fmt.Fprintln(w, headline(m))
-	Fact(w, "migration", string(m.ID))
+	Fact(w, "move", string(m.ID))
 	detail(w, "epoch", m.Epoch.String())
 	Fact(w, "plan", m.Plan)
 	Fact(w, "asked by", m.By)

@@ -53,9 +53,9 @@ func AwaitsOffsite(w api.Workload) bool { return w.Offsite != nil && w.Offsite.N
 // OffsiteLine sums up the off-site copies for drover health.
 func OffsiteLine(h api.OffsiteHealth) string {
 	if h.Newest.IsZero() {
-		return fmt.Sprintf("off-site: %s; %s has no point there", Plural(h.Workloads, "workload"), h.Oldest)
+		return fmt.Sprintf("off-site: %s; %s has no point there", Plural(h.Workloads, "service"), h.Oldest)
 	}
-	return fmt.Sprintf("off-site: %s; the oldest copy is that of %s, %s old", Plural(h.Workloads, "workload"), h.Oldest, time.Since(h.Newest).Round(time.Second))
+	return fmt.Sprintf("off-site: %s; the oldest copy is that of %s, %s old", Plural(h.Workloads, "service"), h.Oldest, time.Since(h.Newest).Round(time.Second))
 }
 
 // FetchText describes a fetch in progress.

@@ -13,7 +13,7 @@ type Outcome definition.Outcome
 
 // WriteText implements View.
 func (v Outcome) WriteText(w io.Writer) {
-	fmt.Fprintf(w, "%s %s: %s\n", v.Kind, v.Name, v.result())
+	fmt.Fprintf(w, "%s %s: %s\n", KindWord(v.Kind), v.Name, v.result())
 	for _, c := range v.Changes {
 		sign, values := "~", c.From+" → "+c.To
 		switch c.Kind {

@@ -85,7 +85,7 @@ func moves(w io.Writer, items []api.PlanResult) {
 	for _, item := range items {
 		rows = append(rows, []string{item.Workload, OrDash(item.From), OrDash(item.To), item.State, OrDash(string(item.Migration)), ItemReason(item)})
 	}
-	Table(w, "WORKLOAD FROM TO STATE MIGRATION REASON", rows)
+	Table(w, "SERVICE FROM TO STATE MOVE REASON", rows)
 }
 
 // ItemReason says why a move waits or was not made, and what helps.
@@ -108,7 +108,7 @@ func (v Drain) WriteText(w io.Writer) {
 	case len(v.Items) > 0:
 		moves(w, v.Items)
 	case len(v.Unmanaged) > 0:
-		fmt.Fprintf(w, "there is no workload to move off %s\n", v.Hosts())
+		fmt.Fprintf(w, "there is no managed service to move off %s\n", v.Hosts())
 	case len(v.Reasons) == 0:
 		fmt.Fprintf(w, "nothing runs on %s\n", v.Hosts())
 	}
@@ -133,7 +133,7 @@ func planLimits(s api.PlanSpec) string {
 
 func planForecast(w io.Writer, f api.PlanForecast) {
 	fmt.Fprintln(w)
-	Fact(w, "moves", Plural(f.Moves, "workload")+", "+BytesOf(f.Bytes))
+	Fact(w, "moves", Plural(f.Moves, "service")+", "+BytesOf(f.Bytes))
 	Fact(w, "takes", fmt.Sprintf("about %s, set by %s", Roughly(f.Takes), f.Bound))
 	from := "as at its last move"
 	if !f.PauseMeasured {

@@ -27,7 +27,7 @@ type (
 // WriteText implements View.
 func (v Points) WriteText(w io.Writer) {
 	var rows [][]string
-	head, shared := "WORKLOAD TIME AGE SIZE HOST FROM", slices.ContainsFunc(v.Points, func(p api.Point) bool { return len(p.With) > 0 })
+	head, shared := "SERVICE TIME AGE SIZE HOST FROM", slices.ContainsFunc(v.Points, func(p api.Point) bool { return len(p.With) > 0 })
 	if shared {
 		head += " WITH"
 	}
@@ -57,7 +57,7 @@ func (v Points) WriteText(w io.Writer) {
 		Table(w, head, rows)
 		pointFaults(w, slices.Concat(v.Points, v.Offsite))
 	} else {
-		None(w, "restore points", "drover protect WORKLOAD has some taken")
+		None(w, "restore points", "drover protect SERVICE has some taken")
 	}
 	if v.OffsiteError != "" {
 		fmt.Fprintf(w, "off-site points are not listed: %s\n", OneLine(v.OffsiteError))
@@ -77,7 +77,7 @@ func (v Points) writeLast(w io.Writer) {
 			continue
 		}
 		if next := v.Points[i-1]; next.Workload == p.Workload && !retention.SameTree(p.Time, p.Started, next.Started) {
-			fmt.Fprintf(w, "%s: the point of %s is the last of a tree that has ended; it stays until %s\n",
+			fmt.Fprintf(w, "%s: the point of %s is the last before it ended; it stays until %s\n",
 				p.Workload, Clock(p.Time), p.Until.Local().Format("2006-01-02T15:04:05"))
 		}
 	}
@@ -164,7 +164,7 @@ func protectionFacts(w io.Writer, l api.Workload) {
 			Fact(w, "recovered", recoveryText(*r))
 		}
 		if r != nil && !r.Earlier.IsZero() && time.Since(r.Time) < retention.Grace(false) {
-			Fact(w, "earlier point", fmt.Sprintf("%s, the last of the tree before the recovered one; drover points %s", Clock(r.Earlier), l.Name))
+			Fact(w, "earlier point", fmt.Sprintf("%s, the last before it was started afresh; drover list points %s", Clock(r.Earlier), l.Name))
 		}
 	}
 }
@@ -260,7 +260,7 @@ func (v Recoveries) Failed() (n int) {
 // WriteText implements View.
 func (v Recoveries) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		None(w, "protected workloads on that host", "drover workloads lists all")
+		None(w, "protected services on that host", "drover list shows all")
 		return
 	}
 	var rows [][]string

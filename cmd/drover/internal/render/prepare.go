@@ -21,7 +21,7 @@ func (v Missing) WriteText(w io.Writer) {
 		rows = append(rows, []string{string(m.Kind), m.Name, strings.Join(m.Workloads, ","), cmp.Or(m.Detail, "-")})
 	}
 	if len(rows) > 0 {
-		Table(w, "KIND NAME WORKLOADS DETAIL", rows)
+		Table(w, "KIND NAME SERVICES DETAIL", rows)
 	}
 }
 
@@ -54,6 +54,6 @@ func (v Preparation) WriteText(w io.Writer) {
 	case len(v.Workloads) > 0:
 		fmt.Fprintf(w, "%s has the packages, users and files of %s\n", v.Host, strings.Join(v.Workloads, ", "))
 	case len(v.Unknown) == 0:
-		fmt.Fprintf(w, "there is no workload of another host to prepare %s for\n", v.Host)
+		fmt.Fprintf(w, "there is no service of another host to prepare %s for\n", v.Host)
 	}
 }

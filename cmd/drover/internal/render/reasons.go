@@ -83,14 +83,14 @@ func ExplainLeaderless(s api.ClusterStatus) Explanation {
 
 // WriteText implements View.
 func (v Explanation) WriteText(w io.Writer) {
-	fmt.Fprintf(w, "%s %s: %s\n", v.Kind, v.Name, v.State)
+	fmt.Fprintf(w, "%s %s: %s\n", KindWord(v.Kind), v.Name, v.State)
 	if len(v.Causes) == 0 {
 		fmt.Fprintln(w, "nothing is wrong with it, and it waits for nothing")
 	}
 	for _, c := range v.Causes {
 		head := c.Code
 		if c.Subject != v.Subject {
-			head += " (" + c.String() + ")"
+			head += " (" + KindWord(c.Kind) + "/" + c.Name + ")"
 		}
 		fmt.Fprintf(w, "\n%s\n", head)
 		IndentedReason(w, "  ", c.Reason)

@@ -37,7 +37,7 @@ func (v Site) WriteText(w io.Writer) {
 		}
 		rows = append(rows, []string{r.Group, r.Workload, result, OrDash(r.Host), OrDash(Clock(r.Point)), took})
 	}
-	Table(w, "GROUP WORKLOAD RESULT HOST POINT TOOK", rows)
+	Table(w, "GROUP SERVICE RESULT HOST POINT TOOK", rows)
 	for _, r := range v {
 		for note := range strings.Lines(r.Notes) {
 			fmt.Fprintf(w, "note: %s: %s\n", r.Workload, strings.TrimSpace(note))
@@ -81,7 +81,7 @@ func siteLine(r api.SiteResult) string {
 }
 
 func (v SiteProgress) block() []string {
-	lines := []string{fmt.Sprintf("%d of %s work", v.All.Count(api.SiteWorks), Plural(len(v.All), "workload"))}
+	lines := []string{fmt.Sprintf("%d of %s work", v.All.Count(api.SiteWorks), Plural(len(v.All), "service"))}
 	for _, r := range v.All {
 		if len(lines) > shown {
 			return append(lines, fmt.Sprintf("  … %d in all", len(v.All)))

@@ -20,15 +20,15 @@ func staleness(w io.Writer, s *api.Staleness) {
 		rows = append(rows, []string{l.Name, l.Host, strings.Join(l.Files, ","), strings.TrimSuffix(string(l.Step)+": "+OneLine(l.Why), ": ")})
 	}
 	if len(rows) > 0 {
-		Table(w, "WORKLOAD HOST REPLACED STATE", rows)
+		Table(w, "SERVICE HOST REPLACED STATE", rows)
 	} else if len(s.Unknown) == 0 {
-		fmt.Fprintln(w, "no workload on these hosts maps a replaced file")
+		fmt.Fprintln(w, "no service on these hosts maps a replaced file")
 	}
 	if slices.ContainsFunc(s.Workloads, func(l api.StaleWorkload) bool { return l.Step == api.StaleLeft && l.Why == "" }) {
-		fmt.Fprintln(w, "a stale workload runs its old code until you restart it: drover restart WORKLOAD")
+		fmt.Fprintln(w, "a stale service runs its old code until you restart it: drover restart SERVICE")
 	}
 	if len(s.Unknown) > 0 {
-		fmt.Fprintf(w, "it is not known which workloads map replaced files on %s\n", some(s.Unknown, 20))
+		fmt.Fprintf(w, "it is not known which services map replaced files on %s\n", some(s.Unknown, 20))
 	}
 }
 

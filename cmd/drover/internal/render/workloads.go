@@ -25,7 +25,7 @@ type (
 // WriteText implements View.
 func (v Workloads) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		None(w, "workloads", "to start one: drover run NAME -- COMMAND")
+		None(w, "services", "drover discover finds those that run; to start one: drover run NAME -- COMMAND")
 		return
 	}
 	v = v.bySet()
@@ -88,7 +88,7 @@ func restartFacts(w io.Writer, l api.Workload) {
 // WriteText implements View.
 func (v Workload) WriteText(w io.Writer) {
 	l, s, spec := api.Workload(v), v.Status, v.Spec
-	Fact(w, "workload", l.Name)
+	Fact(w, "service", l.Name)
 	Fact(w, "host", l.Owner)
 	Fact(w, "state", StateOf(l))
 	Because(w, l.Reasons)
@@ -98,7 +98,7 @@ func (v Workload) WriteText(w io.Writer) {
 		Fact(w, "start anew", StartLine(spec, l.Owner))
 	}
 	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && (s.End == nil || s.End.Cause == workload.Finished) && s.Exited.Sub(s.Started) < 2*time.Second {
-		Fact(w, "note", "its command ended at once, and the tree with it: a daemon must be told to stay in the foreground")
+		Fact(w, "note", "its command ended at once, and the service with it: a daemon must be told to stay in the foreground")
 	}
 	for _, left := range l.Copies {
 		if left.State == workload.Silent {
@@ -118,7 +118,7 @@ func (v Workload) WriteText(w io.Writer) {
 	protectionFacts(w, l)
 	Fact(w, "group", l.Group)
 	Fact(w, "drained from", strings.Join(l.Drained, ", "))
-	Fact(w, "migration", string(l.Migration))
+	Fact(w, "move", string(l.Migration))
 	detail(w, "epoch", l.Epoch.String())
 	Fact(w, "adopted", spec.Find.Text())
 	Fact(w, "command", quoted(spec.Command))
