@@ -3,17 +3,14 @@ package main
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"drover/client"
 	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
-	"drover/internal/model/reason"
 )
 
 var pageApply = page{
@@ -127,54 +124,4 @@ func (a *app) cmdApply() *cobra.Command {
 	cmd.Flags().BoolVar(&late, "late", false, "start now if start_at has passed")
 	cmd.Flags().BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	return cmd
-}
-
-// followPlan shows a plan until its end.
-func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
-	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Plan) error) error { return c.WatchPlan(ctx, name, f) })
-	var last api.Plan
-	said := warned{}
-	for {
-		select {
-		case e := <-events:
-			if e.note != "" {
-				a.Say("%s", e.note)
-				continue
-			}
-			last = e.value
-			last.Warnings = said.sayNew(a, last.Warnings)
-			if err := a.Update(render.PlanProgress(last)); err != nil {
-				return err
-			}
-		case err := <-ended:
-			if ctx.Err() != nil {
-				return errs.New(errs.Failed, "stopped watching: plan %s goes on in the cluster", name).WithNext("drover watch %s", name)
-			}
-			if err != nil {
-				return err
-			}
-			if err := a.Conclude(render.Plan(last)); err != nil {
-				return err
-			}
-			return planOutcome(last)
-		}
-	}
-}
-
-// planOutcome returns nil if a plan moved everything or was cancelled on request, and an error otherwise.
-func planOutcome(p api.Plan) error {
-	left := 0
-	for _, item := range p.Items {
-		if item.State != "moved" {
-			left++
-		}
-	}
-	if p.State != api.PlanFailed {
-		return nil
-	}
-	if why := reason.Find(p.Reasons, reason.HostSilent); why.Code != "" {
-		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
-	}
-	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, render.Plural(left, "move"), len(p.Items)).
-		WithNext("drover show plan/%s says why", p.Spec.Name)
 }

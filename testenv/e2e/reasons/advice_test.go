@@ -15,7 +15,10 @@ import (
 )
 
 // names are the words that are arguments in the advice of these situations, and what is typed for them.
-var names = map[string]string{"job": "job", "alpha": "alpha", "beta": "beta", "list": "list", "HOST": "alpha", "DIR": "/var/tmp/job"}
+var names = map[string]string{
+	"job": "job", "alpha": "alpha", "beta": "beta", "HOST": "alpha", "DIR": "/var/tmp/job",
+	"hosts": "hosts", "plans": "plans", "groups": "groups", "operators": "operators", "host/alpha": "host/alpha", "host/beta": "host/beta",
+}
 
 var (
 	alternative = regexp.MustCompile(`; (?:or )?|, or `)

@@ -18,6 +18,9 @@ func (v Doctor) WriteText(w io.Writer) {
 	var passed, pause []string
 	met := map[string]bool{} // a check has passed only if its worst finding is GO
 	for _, f := range api.DoctorReport(v).WorstFirst() {
+		if f.Check == "tree" && !screenOf(w).verbose {
+			f.Check = "processes"
+		}
 		switch {
 		case f.Shown() != workerapi.Go || screenOf(w).verbose:
 			rows = append(rows, []string{f.Shown(), f.Check, OrDash(f.Host), FindingText(f)})

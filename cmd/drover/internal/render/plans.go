@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/internal/model/migration"
 )
 
 type (
@@ -33,7 +34,10 @@ func (v Plans) WriteText(w io.Writer) {
 }
 
 // WriteText implements View.
-func (v Plan) WriteText(w io.Writer) {
+func (v Plan) WriteText(w io.Writer) { v.write(w, nil) }
+
+// write writes a plan, with the pauses of the finished migrations that are given.
+func (v Plan) write(w io.Writer, finished map[migration.ID]api.Migration) {
 	s := v.Spec
 	Fact(w, "plan", s.Name)
 	Fact(w, "state", string(v.State))
@@ -56,7 +60,7 @@ func (v Plan) WriteText(w io.Writer) {
 	Fact(w, "next", nextRun(api.Plan(v)))
 	if len(v.Items) > 0 {
 		fmt.Fprintln(w)
-		moves(w, v.Items)
+		moves(w, v.Items, finished)
 	}
 	warnings(w, v.Warnings)
 }
@@ -80,12 +84,22 @@ func (v CheckedPlan) WriteText(w io.Writer) {
 	fmt.Fprintln(w, "nothing was changed")
 }
 
-func moves(w io.Writer, items []api.PlanResult) {
+func moves(w io.Writer, items []api.PlanResult, finished map[migration.ID]api.Migration) {
+	head := "SERVICE FROM TO STATE MOVE"
+	if len(finished) > 0 {
+		head += " PAUSE"
+	}
 	var rows [][]string
 	for _, item := range items {
-		rows = append(rows, []string{item.Workload, OrDash(item.From), OrDash(item.To), item.State, OrDash(string(item.Migration)), ItemReason(item)})
+		row := []string{item.Workload, OrDash(item.From), OrDash(item.To), item.State, OrDash(string(item.Migration))}
+		if m := finished[item.Migration]; m.Blackout > 0 {
+			row = append(row, Span(m.Blackout)+ifCold(m.Options.IsCold()))
+		} else if len(finished) > 0 {
+			row = append(row, "-")
+		}
+		rows = append(rows, append(row, ItemReason(item)))
 	}
-	Table(w, "SERVICE FROM TO STATE MOVE REASON", rows)
+	Table(w, head+" REASON", rows)
 }
 
 // ItemReason says why a move waits or was not made, and what helps.
@@ -106,7 +120,7 @@ func (v Drain) WriteText(w io.Writer) {
 	LeftBehind(w, v.Unmanaged, v.Reasons)
 	switch {
 	case len(v.Items) > 0:
-		moves(w, v.Items)
+		moves(w, v.Items, nil)
 	case len(v.Unmanaged) > 0:
 		fmt.Fprintf(w, "there is no managed service to move off %s\n", v.Hosts())
 	case len(v.Reasons) == 0:

@@ -84,6 +84,9 @@ func (p *JSONPrinter) Fail(err error) {
 // quiet is the longest gap between progress lines when the stage does not change.
 const quiet = 2 * time.Second
 
+// repeatAfter is how long a line of progress is held back if only its clock has changed.
+const repeatAfter = time.Minute
+
 // TextPrinter prints for people: tables and sentences; progress in place on a terminal, else in lines.
 type TextPrinter struct {
 	Out, Err io.Writer // what comes from trees, hosts and people goes through Plain first
@@ -94,6 +97,7 @@ type TextPrinter struct {
 	drawn  int // lines of the block on the screen
 	asking bool
 	stage  string
+	said   string // the last line of progress, without its clock
 	last   time.Time
 }
 
@@ -132,9 +136,14 @@ func (p *TextPrinter) Update(v Progress) error {
 		p.drawn = len(block)
 		return nil
 	}
-	if stage := v.stage(); stage != p.stage || time.Since(p.last) >= quiet {
-		p.stage, p.last = stage, time.Now()
-		fmt.Fprintln(p.Out, Plain(v.line()))
+	line, since := v.line(), time.Since(p.last)
+	said := line
+	if clock, rest, _ := strings.Cut(line, " "); strings.Count(clock, ":") == 2 {
+		said = rest
+	}
+	if stage := v.stage(); stage != p.stage || since >= quiet && said != p.said || since >= repeatAfter {
+		p.stage, p.said, p.last = stage, said, time.Now()
+		fmt.Fprintln(p.Out, Plain(line))
 	}
 	return nil
 }

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"drover/client"
+	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/model/migration"
+	"drover/internal/model/reason"
+)
+
+// followPlan shows a plan until its end.
+func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
+	var last render.FollowedPlan
+	if !a.json && !a.verbose {
+		last.Sets = setsByMember(ctx, c)
+	}
+	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Plan) error) error { return c.WatchPlan(ctx, name, f) })
+	said := warned{}
+	for {
+		select {
+		case e := <-events:
+			if e.note != "" {
+				a.Say("%s", e.note)
+				continue
+			}
+			last.Plan = e.value
+			last.Warnings = said.sayNew(a, last.Warnings)
+			if err := a.Update(last.Progress()); err != nil {
+				return err
+			}
+		case err := <-ended:
+			if ctx.Err() != nil {
+				return errs.New(errs.Failed, "stopped watching: plan %s goes on in the cluster", name).WithNext("drover watch %s", name)
+			}
+			if err != nil {
+				return err
+			}
+			if !a.json {
+				last.Moves = finishedMoves(ctx, c, last.Plan)
+			}
+			if err := a.Conclude(last); err != nil {
+				return err
+			}
+			return planOutcome(last.Plan)
+		}
+	}
+}
+
+// planOutcome returns nil if a plan moved everything or was cancelled on request, and an error otherwise.
+func planOutcome(p api.Plan) error {
+	left := 0
+	for _, item := range p.Items {
+		if item.State != "moved" {
+			left++
+		}
+	}
+	if p.State != api.PlanFailed {
+		return nil
+	}
+	if why := reason.Find(p.Reasons, reason.HostSilent); why.Code != "" {
+		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
+	}
+	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, render.Plural(left, "move"), len(p.Items)).
+		WithNext("drover show plan/%s says why", p.Spec.Name)
+}
+
+// extrasWithin limits the wait for what a plan's text can do without.
+const extrasWithin = 5 * time.Second
+
+// setsByMember returns the set of each workload that is in one, or nothing if the cluster does not tell.
+func setsByMember(ctx context.Context, c *cluster) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, extrasWithin)
+	defer cancel()
+	all, _ := c.Workloads(ctx)
+	sets := map[string]string{}
+	for _, w := range all {
+		if set := w.Labels[api.SetLabel]; set != "" {
+			sets[w.Name] = set
+		}
+	}
+	return sets
+}
+
+// finishedMoves returns the migrations by which a plan has moved workloads, as far as the cluster tells.
+func finishedMoves(ctx context.Context, c *cluster, p api.Plan) map[migration.ID]api.Migration {
+	ctx, cancel := context.WithTimeout(ctx, extrasWithin)
+	defer cancel()
+	all := map[migration.ID]api.Migration{}
+	for _, item := range p.Items {
+		if item.State != "moved" || item.Migration == "" {
+			continue
+		}
+		if m, err := c.Migration(ctx, item.Migration); err == nil {
+			all[m.ID] = m
+		} else if errs.KindOf(err) != errs.NotFound {
+			break
+		}
+	}
+	return all
+}
