@@ -19,7 +19,7 @@ var pageLogs = page{
 	short: "print the log of a service or set",
 	long: `Prints a service's log. That of an adopted unit is its journal on the host where it runs now, and that of a container is docker's or podman's. For a service from drover run it is the standard output and standard error, also from earlier hosts and before restarts. An adopted plain process has none.
 
-The name of a set or compose project prints the logs of all its services, each line after the service's name.
+The name of a set or compose project prints the logs of all its services, each line after the service's name. Write set/NAME if a service has the same name.
 
 --follow prints new output until the service ends or you press ctrl-C, and continues across moves and restarts. After a recovery it prints a notice and continues from the restore point.`,
 	example: `drover logs web -n 20

@@ -47,6 +47,12 @@ func (o webOrders) RestartSet(ctx context.Context, name string, grace time.Durat
 		return err
 	}
 	set := render.Set{Name: name, Members: members}
+	for _, w := range meantToRun(set) {
+		if t := w.Spec.Traits(); !t.Supervised && !t.Sandboxed {
+			return errs.New(errs.Refused, "%s was adopted as a plain process, so it might not start again; nothing was stopped", w.Name).
+				WithNext("restart the other services one by one")
+		}
+	}
 	if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
 		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start set/%s starts the members that were stopped", name)
 	}

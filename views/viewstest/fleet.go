@@ -229,7 +229,7 @@ func (f *Fleet) Plan(context.Context, string) (p api.Plan, _ error) {
 func (f *Fleet) Maintenances(context.Context) ([]api.Maintenance, error) {
 	return []api.Maintenance{{Spec: api.MaintenanceSpec{Name: "kernel"}, Hosts: []api.MaintainedHost{
 		{Name: "node-2", Step: api.StepDone, Wave: 1, Took: 94 * time.Second},
-		{Name: "node-3", Step: api.StepFailed, Wave: 2, Why: f.reasons("command-failed")[0]},
+		{Name: "node-3", Step: api.StepFailed, Wave: 2, Why: f.reasons("command-failed")[0], Command: workerapi.CommandState{Output: "E: " + f.text}},
 	}}}, nil
 }
 

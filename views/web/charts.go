@@ -90,7 +90,7 @@ type pauseStep struct {
 	X, Width         string
 }
 
-// pauseSteps lays out where a pause went, or returns nil if no host has said so.
+// pauseSteps lays out where a pause went, or returns nil if no host has said so. It omits steps below a millisecond.
 func pauseSteps(m api.Migration) (steps []pauseStep) {
 	whole, rest := m.Downtime.Measured, "transfer, verdict and release"
 	add := func(host, tone string, all []workerapi.PauseStep) {
@@ -98,6 +98,9 @@ func pauseSteps(m api.Migration) (steps []pauseStep) {
 			rest += ", and all on " + host
 		}
 		for _, s := range all {
+			if s.Took < time.Millisecond {
+				continue
+			}
 			step := pauseStep{s.Name, "on " + host, tone, s.Took, "0", percent(max(s.Took, whole/200), whole)}
 			if s.Concurrent {
 				step.Note += ", during the dump"

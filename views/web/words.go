@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -141,7 +142,8 @@ func brief(s string) string {
 
 // isCommand tells advice that can be pasted from advice in words.
 func isCommand(advice string) bool {
-	return strings.HasPrefix(advice, "drover ") && !strings.Contains(advice, "; ") && !strings.Contains(advice, " says ")
+	return strings.HasPrefix(advice, "drover ") && !slices.ContainsFunc([]string{"; ", ", ", " says ", " has ", " shows ", " lists ", " the "},
+		func(prose string) bool { return strings.Contains(advice, prose) })
 }
 
 // commandLine writes arguments as a shell would read them.

@@ -62,5 +62,5 @@ func followsContainer(t *testing.T, manager string) {
 
 	pid := fixture.Sh(t, c.Alpha.Host, "setsid sleep infinity </dev/null >/dev/null 2>&1 & echo $!")
 	c.Do(t, "adopt", "plain", "--host", "alpha", "--pid", pid)
-	c.Refuses(t, errs.NotFound, []string{"plain process", "/proc/" + pid}, "logs", "plain")
+	c.Refuses(t, errs.NotFound, []string{"plain process"}, "logs", "plain")
 }

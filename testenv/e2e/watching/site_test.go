@@ -71,7 +71,7 @@ func TestThePageAdoptsMovesAndMaintainsASetOfUnits(t *testing.T) {
 	if top := c.Do(t, "top"); strings.Count(top, set+" (2)") != 2 {
 		t.Errorf("the set and its move are not one row each:\n%s", top)
 	}
-	c.Refuses(t, errs.Invalid, []string{"--stream"}, "logs", "shop", "--stream", "stderr")
+	c.Refuses(t, errs.Invalid, []string{"shop.service"}, "logs", "shop", "--stream", "stderr")
 
 	b.confirm(must(c.Page(ctx, listen(t, b.host), "--control", addViewer(t, c)))(t)+"do/restart-"+set, "Restart the set", "failed.*vera")
 	for i, restart := range [][2]string{{"workload/shop", "restart"}, {set, "restart-set"}} {
