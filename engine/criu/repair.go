@@ -72,7 +72,8 @@ func amendFiles(root int, images string, all image.Repairs, s survey) error {
 type repairs struct {
 	image.Repairs
 	locks     []image.Lock
-	inFlight  map[uint64]int // see image.Repairs.InFlight
+	inFlight  map[uint64]int            // see image.Repairs.InFlight
+	withheld  map[uint64][]image.Packet // see image.Repairs.WithholdQueues
 	creators  []sysv.Object
 	databases []database
 	images    string
@@ -89,7 +90,13 @@ func readRepairs(images string) (r repairs, err error) {
 	if err := r.ForgetUnlinked(images); err != nil { // an earlier release may have written them
 		return r, err
 	}
+	if err := image.ReturnQueues(images); err != nil { // an earlier restore may have been killed
+		return r, err
+	}
 	if r.inFlight, err = r.InFlight(images); err != nil {
+		return r, err
+	}
+	if r.withheld, err = r.WithholdQueues(images, r.inFlight); err != nil {
 		return r, err
 	}
 	r.Timers = slices.DeleteFunc(r.Timers, func(t image.Timer) bool { return !restoredWrongly(t) })
@@ -142,6 +149,9 @@ func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "restore: set the state of its open files: %w", err)
+	}
+	if err := r.resend(m); err != nil {
+		return err
 	}
 	warned := false
 	for _, s := range r.Sockets { // another kernel may lack an option, or a congestion control

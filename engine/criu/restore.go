@@ -46,6 +46,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	r.s.beside = append(r.s.beside, freezeCloser{r}, r.leaves)
 	r.carried = r.newCarriedFiles()
 	r.s.beside = append(r.s.beside, r.carried)
+	defer image.ReturnQueues(osfile.Path(req.Images, ".")) //nolint:errcheck // the next restore tries again
 	late, err := r.prepare(ctx, &req, inherit)
 	if r.stops = final == migration.Stopped; err == nil {
 		err = r.hideClones(ctx, req, slices.Concat(inherit, late))

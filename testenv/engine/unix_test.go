@@ -12,7 +12,6 @@ import (
 
 	"drover/engine"
 	"drover/engine/criu"
-	"drover/internal/errs"
 	"drover/internal/testseed"
 )
 
@@ -84,16 +83,17 @@ if child := os.fork():
     os.write(1, b"ready\n"), signal.sigwait([signal.SIGUSR1]), os.kill(child, signal.SIGUSR1), signal.pause()
 os.closerange(3, passed.fileno())
 a, b = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-socket.send_fds(a, [b"done"], [passed.fileno()])
+a.send(b"d"), socket.send_fds(a, [b"o"], [passed.fileno()]), a.send(b"n"), b.send(b"e")
+a.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 5000)
 os.write(1, b"ready\n"), signal.sigwait([signal.SIGUSR1])
-print(b.recv(9, socket.MSG_DONTWAIT).decode(), flush=True)`
+first, [fd], _, _ = socket.recv_fds(b, 9, 9)
+os.set_blocking(fd, False)
+assert not os.get_blocking(passed.fileno()) and not os.get_blocking(b.fileno())
+assert a.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) == 10000
+print((first + b.recv(9) + a.recv(9)).decode(), flush=True)`
 	onHost(t, func() {
 		v := startTwoProcesses(t, program)
-		err := v.dumpAndRestore(t)
-		if t.Log("the restore has returned", err); err != nil && errs.KindOf(err) == errs.Refused {
-			return
-		}
-		must(t, err)
+		must(t, v.dumpAndRestore(t))
 		if said := v.answerToSignal(t); !strings.HasSuffix(said, "done") {
 			t.Error(said)
 		}

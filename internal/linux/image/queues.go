@@ -49,8 +49,20 @@ func readQueues(dir string) (map[uint64]queue, error) {
 	return packetsIn(content)
 }
 
-// packetsIn parses an image in which each sk_packet_entry (images/sk-packet.proto) is followed by its data.
-func packetsIn(rest []byte) (map[uint64]queue, error) {
+func packetsIn(content []byte) (map[uint64]queue, error) {
+	all := map[uint64]queue{}
+	err := eachPacket(content, func(receiver uint64, p Packet, _ []byte) {
+		q := all[receiver]
+		all[receiver] = queue{append(q.packets, p.Data), q.descriptors + len(p.Files)}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// eachPacket parses an image in which each sk_packet_entry (images/sk-packet.proto) is followed by its data.
+func eachPacket(rest []byte, visit func(receiver uint64, p Packet, entry []byte)) error {
 	torn := false
 	take := func(n uint64) (b []byte) {
 		if torn = torn || n > uint64(len(rest)); torn {
@@ -61,18 +73,17 @@ func packetsIn(rest []byte) (map[uint64]queue, error) {
 	}
 	number := func() uint64 { return uint64(binary.LittleEndian.Uint32(take(4))) }
 	if number() != magicCommon || number() != magicQueues {
-		return nil, bad(queuesImage, "its magic number is not that of a CRIU 4.2 image of that name")
+		return bad(queuesImage, "its magic number is not that of a CRIU 4.2 image of that name")
 	}
 	const control, rights = 4, 2
-	all := map[uint64]queue{}
 	for len(rest) > 0 {
-		f, ok := parse(take(number()))
-		if data := take(f.number(2)); ok && !torn {
-			q := all[f.number(1)]
-			all[f.number(1)] = queue{append(q.packets, data), q.descriptors + len(slices.Collect(f.inner(control).numbers(rights)))}
-			continue
+		entry := take(number())
+		f, ok := parse(entry)
+		data := take(f.number(2))
+		if !ok || torn {
+			return bad(queuesImage, "it is torn")
 		}
-		return nil, bad(queuesImage, "it is torn")
+		visit(f.number(1), Packet{data, slices.Collect(f.inner(control).numbers(rights))}, entry)
 	}
-	return all, nil
+	return nil
 }

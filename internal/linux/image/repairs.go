@@ -70,6 +70,7 @@ type Socket struct {
 
 	Peer     uint64 // the inode at the other end of a unix socket of the tree, or 0
 	Unlinked bool   // see HasUnlinked
+	ShutDown bool   // a unix socket is shut down in either direction
 }
 
 // SocketOption is a value for setsockopt(2).
