@@ -19,6 +19,14 @@ func (WorkloadProtect) kind() Type        { return TypeWorkloadProtect }
 func (p WorkloadProtect) subject() string { return p.Name }
 
 func (p WorkloadProtect) apply(s *State, c meta) error {
+	if err := p.set(s, c); err != nil {
+		return err
+	}
+	s.updateDue(p.Name)
+	return nil
+}
+
+func (p WorkloadProtect) set(s *State, c meta) error {
 	w, ok := s.Workloads[p.Name]
 	if !ok {
 		return unknown("service", p.Name)

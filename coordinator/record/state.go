@@ -159,6 +159,8 @@ type Workload struct {
 	Points *Points `json:"points,omitempty" since:"5"`
 	// ByHand says that a takeover or a restored record has found it lost, so that only a person may recover it.
 	ByHand bool `json:"by_hand,omitempty" since:"5"`
+	// ProtectionDue says that it is to get the protection of its compose project as soon as it runs.
+	ProtectionDue bool `json:"protection_due,omitempty" since:"9"`
 }
 
 // Ended reports whether the record considers the workload exited or lost.

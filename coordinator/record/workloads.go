@@ -18,6 +18,8 @@ type WorkloadAdd struct {
 	// Labels are merged with those of the lost workload that it replaces, if any.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 	Group  string     `json:"group,omitempty" since:"3,needed"`
+	// Joins says that it is to get the protection of its compose project, if that has one.
+	Joins bool `json:"joins,omitempty" since:"9"`
 }
 
 func (WorkloadAdd) kind() Type        { return TypeWorkloadAdd }
@@ -55,6 +57,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
 		w.Points, w.Branch = was.Points, was.Branch
 	}
+	w.ProtectionDue = a.Joins && s.lacksProjectProtection(w)
 	s.put(w)
 	return nil
 }
@@ -77,6 +80,8 @@ type WorkloadRaise struct {
 	Name  string          `json:"name"`
 	Epoch migration.Epoch `json:"epoch"` // as the proposer saw it
 	Owner string          `json:"owner"`
+	// Joins says that it is to get the protection of its compose project, if that has one.
+	Joins bool `json:"joins,omitempty" since:"9"`
 }
 
 func (WorkloadRaise) kind() Type        { return TypeWorkloadRaise }
@@ -100,6 +105,7 @@ func (r WorkloadRaise) apply(s *State, c meta) error {
 		w.Before = &Tenure{Owner: w.Owner, Life: w.Life}
 	}
 	w.Owner, w.Epoch, w.Life, w.Since = r.Owner, w.Epoch+1, Starting, c.time
+	w.ProtectionDue = w.ProtectionDue || r.Joins && s.lacksProjectProtection(w)
 	s.put(w)
 	return nil
 }

@@ -95,7 +95,7 @@ func (p *Projects) admit(ctx context.Context, pr project, spec workload.Spec) er
 	i := slices.IndexFunc(pr.members, func(w record.Workload) bool { return w.Spec.Find == spec.Find })
 	if i < 0 {
 		spec.Fallback, spec.ResetConnections = like.Spec.Fallback, like.Spec.ResetConnections
-		return p.adopt(ctx, spec, record.WorkloadAdd{Spec: spec, Owner: host, Labels: like.Labels, Group: like.Group})
+		return p.adopt(ctx, spec, record.WorkloadAdd{Spec: spec, Owner: host, Labels: like.Labels, Group: like.Group, Joins: true})
 	}
 	w := pr.members[i]
 	st, err := p.Fleet.StatusOn(ctx, host, w.Name)
@@ -103,7 +103,7 @@ func (p *Projects) admit(ctx context.Context, pr project, spec workload.Spec) er
 	case w.Owner != host && !w.End.IsCarried():
 		return errs.New(errs.Conflict, "%s belongs to %s, which may have newer data", w.Name, w.Owner).WithNext("drover show %s", w.Name)
 	case w.End.IsCarried(), err != nil && errs.KindOf(err) == errs.NotFound:
-		return p.adopt(ctx, w.Spec.WithFound(nil), record.WorkloadRaise{Name: w.Name, Epoch: w.Epoch, Owner: host})
+		return p.adopt(ctx, w.Spec.WithFound(nil), record.WorkloadRaise{Name: w.Name, Epoch: w.Epoch, Owner: host, Joins: true})
 	case err != nil:
 		return err
 	case st.End != nil && !st.Restartable: // compose has replaced a container that drover had stopped
@@ -157,7 +157,7 @@ func (p *Projects) protect(ctx context.Context, pr project) error {
 			p.unprotected.Delete(w.Name)
 		case w.Ended() && (w.Protection != nil || like.Protection.Since.After(w.Since)):
 			p.unprotected.Store(w.Name, true)
-		case isDue && !w.Ended() && w.Name != like.Name:
+		case (isDue || w.ProtectionDue) && !w.Ended() && w.Name != like.Name:
 			_, err := p.Protection.Protect(ctx, w.Name, p.sharedWith(like, w))
 			if err == nil {
 				p.unprotected.Delete(w.Name)

@@ -37,7 +37,8 @@ type Projects struct {
 	busy base.Claims // the projects whose members are being changed, by project.key
 	// problems has the reason.Reason why a container cannot join, by project.key.
 	problems sync.Map
-	// unprotected has the members that are to get their set's protection as soon as they run.
+	// unprotected has the members that are to get their set's protection as soon as they run. From format 9 on,
+	// record.Workload.ProtectionDue tells the next leader.
 	unprotected sync.Map
 }
 

@@ -121,7 +121,7 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, error) {
 	w, err := pr.node.Workload(name)
 	unordered := pr.node.Format() >= record.PointsFormat && len(w.Points.All()) > 0 && !w.Points.Unwanted // points without an order to drop them, as after a rebuild
-	if err == nil && (w.Protection != nil || unordered) {
+	if err == nil && (w.Protection != nil || w.ProtectionDue || unordered) {
 		err = pr.node.Record(ctx, record.WorkloadProtect{Name: name})
 	}
 	if err != nil {

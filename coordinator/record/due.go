@@ -1,0 +1,37 @@
+package record
+
+import (
+	"slices"
+
+	"drover/coordinator/api"
+)
+
+// dueFormat is the first format with Workload.ProtectionDue.
+const dueFormat = 9
+
+// projectOf returns the other members of w's compose project, if that was adopted as a whole.
+func (s *State) projectOf(w Workload) []Workload {
+	project := w.Labels[api.ProjectLabel]
+	if project == "" {
+		return nil
+	}
+	return slices.DeleteFunc(s.SetOf(w), func(m Workload) bool { return m.Labels[api.ProjectLabel] != project })
+}
+
+// lacksProjectProtection reports whether w's project has a protection that w does not share.
+func (s *State) lacksProjectProtection(w Workload) bool {
+	return s.FormatNow() >= dueFormat && (w.Protection == nil || len(w.Protection.With) == 0) &&
+		slices.ContainsFunc(s.projectOf(w), func(m Workload) bool { return m.Protection != nil })
+}
+
+// updateDue sets ProtectionDue in the project of a workload whose protection has just been set or removed.
+func (s *State) updateDue(name string) {
+	w := s.Workloads[name]
+	for _, m := range append(s.projectOf(w), w) {
+		missedIt := m.Ended() && w.Protection != nil && (m.Protection != nil || w.Protection.Since.After(m.Since))
+		if due := m.Name != name && (m.ProtectionDue || missedIt) && s.lacksProjectProtection(m); due != m.ProtectionDue {
+			m.ProtectionDue = due
+			s.put(m)
+		}
+	}
+}
