@@ -336,7 +336,11 @@ func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmR
 	if err != nil || out.Rearmed {
 		return out, err
 	}
-	if w, err := l.node.Workload(out.Workload); err == nil && w.Spec.Traits().Restarts {
+	for _, member := range append([]string{out.Workload}, out.With...) {
+		w, err := l.node.Workload(member)
+		if err != nil || !w.Spec.Traits().Restarts {
+			continue
+		}
 		taken := errs.New(errs.Conflict, "%s is service %s, which belongs to %s: a start on %s would be a second one, on older data", out.Unit, w.Name, w.Owner, name)
 		if w.Life == record.Lost {
 			return out, taken.WithNext("drover show %s says how it comes back with its data; to give those up, run drover rm %[1]s, and repeat this command", w.Name)

@@ -86,6 +86,7 @@ END
 	s.Do(t, "migrate", "blog", "--to", "beta")
 	hasIt(s.Beta)
 	on(t, s.Beta, "docker exec blog-db-1 redis-cli get memory | grep kept")
+	s.Refuses(t, errs.Conflict, []string{"beta"}, "rearm", "compose@blog", "--host", "alpha", "--old-data")
 	on(t, s.Alpha, cannotStart)
 
 	t.Log("an update, a restart of dockerd and a reboot")
@@ -182,4 +183,24 @@ func TestTheMembersOfAProjectFollowCompose(t *testing.T) {
 	on(t, s.Beta, inBlog+`sed -i 's/sick:.*/well: {image: small, command: [redis-server]}/' compose.yaml; docker compose up -d --remove-orphans well 2>&1`)
 	s.AwaitWorkload(t, "blog-db-1", "it has points with the new one", func(w api.Workload) bool { return slices.Contains(w.Protection.With, "blog-well-1") })
 	s.AwaitNoProblem(t, reason.ServiceDown, "beta")
+}
+
+func TestTheUnitOfAProjectIsRearmedOnItsFormerHost(t *testing.T) {
+	s := dockerCluster(t, "")
+	on(t, s.Alpha, blogProject+`printf '%s\n' [Service] Type=oneshot RemainAfterExit=yes WorkingDirectory=/srv/blog \
+		'ExecStart=/usr/bin/docker compose up -d' > /etc/systemd/system/blog.service; systemctl start blog`)
+	s.Do(t, "adopt", "blog", "--address", "10.77.0.63/24")
+	s.Do(t, "migrate", "blog", "--to", "beta")
+	rearm := []string{"rearm", "blog", "--host", "alpha", "--old-data"}
+	for _, member := range []string{"blog-app-1", "blog-db-1"} {
+		s.Refuses(t, errs.Conflict, []string{"beta"}, rearm...)
+		s.Do(t, "rm", "--force", member)
+	}
+	s.Refuses(t, errs.Refused, []string{"alpha"}, rearm[:4]...)
+	on(t, s.Alpha, `systemctl start blog; [ -z "$(docker ps -q)" ]`)
+	for range 2 {
+		s.Do(t, rearm...)
+	}
+	on(t, s.Alpha, "[ ! -e /etc/systemd/system/blog.service.d ]; systemctl start blog; docker exec blog-db-1 redis-cli ping")
+	hasNoProblems(t, s)
 }

@@ -11,6 +11,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/supervisor"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/workloads/capture"
 	"drover/worker/internal/workloads/services"
@@ -50,8 +51,11 @@ func (h *Host) Brief(name string) workload.Status { return h.registry.Brief(name
 // Stale calls [registry.Registry.Stale].
 func (h *Host) Stale(context.Context) (map[string][]string, error) { return h.registry.Stale(), nil }
 
-// Rearm calls [services.Controller.RearmLeftBehind].
+// Rearm calls [attached.Controller.RearmJob] for a job, and otherwise [services.Controller.RearmLeftBehind].
 func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+	if out, err = h.attached.RearmJob(ctx, supervisor.Systemd(req.Unit).Name, req.Confirm); out.Workload != "" {
+		return out, err
+	}
 	if out, err = h.services.RearmLeftBehind(ctx, req); out.Rearmed && out.Workload != "" && req.Confirm {
 		h.attached.Rearmed(ctx, out.Workload)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -56,11 +57,16 @@ func RestoreDefinitions(c container.Container) error {
 			return err
 		}
 	}
-	for _, path := range c.Definitions {
-		if err := errs.Except(os.Remove(filepath.Join(path+container.AwaySuffix, c.Name)), fs.ErrNotExist); err != nil {
+	return DropNotes(c.AwayNotes())
+}
+
+// DropNotes removes a container's AwayNotes, and restores the compose files for which no other container is away.
+func DropNotes(notes []string) error {
+	for _, note := range notes {
+		if err := errs.Except(os.Remove(note), fs.ErrNotExist); err != nil {
 			return err
 		}
-		if err := restoreDefinition(path); err != nil {
+		if err := restoreDefinition(strings.TrimSuffix(filepath.Dir(note), container.AwaySuffix)); err != nil {
 			return err
 		}
 	}
