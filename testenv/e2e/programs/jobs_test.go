@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/model/reason"
 	"drover/internal/model/workload"
@@ -126,4 +127,19 @@ func TestJobsAndStartFilesFollowTheirService(t *testing.T) {
 	soon(t, s.Beta, "! grep -r drover-till /etc/cron* /etc/systemd/system /var/spool/cron")
 	tillJobsAre(t, s.Beta, "active")
 	tillJobsAre(t, s.Alpha, "inactive")
+}
+
+func TestJobsEndWithTheLeaseWhileTheWorkerIsDown(t *testing.T) {
+	s := unitCluster(t)
+	on(t, s.Alpha, tillService+tillJobs)
+	on(t, s.Beta, tillService)
+	s.Do(t, "adopt", "till", "--unit", "till", "--host", "alpha")
+	s.Do(t, "protect", "till", "--every", "1h", "--auto", "--lease", "10s")
+	s.AwaitWorkload(t, "till", "its lease is confirmed", func(w api.Workload) bool { return w.Lease != nil && w.Lease.Confirmed })
+	soon(t, s.Alpha, "grep this-boot /etc/cron.d/till")
+	tillJobsAre(t, s.Alpha, "active")
+	on(t, s.Alpha, "systemctl kill -s STOP --kill-whom=main drover-worker")
+	tillJobsAre(t, s.Beta, "active")
+	tillJobsAre(t, s.Alpha, "inactive")
+	on(t, s.Alpha, "systemctl kill -s CONT --kill-whom=main drover-worker")
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"drover/internal/durable"
@@ -42,6 +44,20 @@ func (g Gate) SetOpen(open bool) error {
 		}
 	}
 	return os.WriteFile(token(string(g)), nil, 0o644)
+}
+
+// Shut closes the gate and stops the timers, sockets and paths behind it, for a process that does not know the jobs. The
+// worker starts them again when it opens the gate.
+func (g Gate) Shut(ctx context.Context) error {
+	err := g.SetOpen(false)
+	files, _ := filepath.Glob(dropInOf("*")) // the pattern is valid
+	for _, file := range files {
+		j := Job{Unit: strings.TrimSuffix(path.Base(path.Dir(file)), ".d")}
+		if has, _ := os.ReadFile(file); strings.Contains(string(has), token(string(g))) && !j.RunsProject() {
+			err = errors.Join(err, j.StopUnit(ctx))
+		}
+	}
+	return errors.Join(err, g.SetOpen(false)) // the worker may have opened it before a unit was stopped
 }
 
 // Put puts jobs behind the gate, and reports whether a unit lacked it.

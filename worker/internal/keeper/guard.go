@@ -8,11 +8,13 @@ import (
 	"runtime"
 	"strconv"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/linux/freezer"
 	"drover/worker/internal/host/pace"
+	"drover/worker/internal/jobs"
 	"drover/worker/internal/leases"
 )
 
@@ -48,6 +50,9 @@ func StartGuard(dir string, lock, watchdog *os.File) error {
 	return nil
 }
 
+// shutWithin bounds one attempt to switch a workload's jobs off.
+const shutWithin = 5 * time.Second
+
 // guardLeases runs `drover keeper guard`. SIGTERM switches the watchdog off, so that a shutdown is not cut short.
 func guardLeases(dir string, hasWatchdog bool) int {
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
@@ -59,6 +64,11 @@ func guardLeases(dir string, hasWatchdog bool) int {
 		watchdog = os.NewFile(watchdogFD, "watchdog")
 		_ = unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT) // optional too
 	}
+	go leases.OnEnd(ctx, dir, func(workload string) error { // the worker may be down; systemd must not delay Guard
+		ctx, cancel := context.WithTimeout(ctx, shutWithin)
+		defer cancel()
+		return jobs.Gate(workload).Shut(ctx)
+	})
 	leases.Guard(ctx, dir, watchdog)
 	return 0
 }

@@ -39,6 +39,21 @@ func Guard(ctx context.Context, dir string, watchdog *os.File) {
 	switchOff(watchdog)
 }
 
+// pollEndsEvery is how often OnEnd looks at the leases.
+const pollEndsEvery = 200 * time.Millisecond
+
+// OnEnd calls f whenever the lease of a workload in dir ends, and again as long as f fails, until ctx is done.
+func OnEnd(ctx context.Context, dir string, f func(workload string) error) {
+	for handled := map[string]bool{}; wait.Sleep(ctx, pollEndsEvery); {
+		all, _ := store(dir).load() // Guard deals with one that cannot be read
+		before := handled
+		handled = map[string]bool{}
+		for name, e := range all {
+			handled[name] = e.ID != 0 && freezer.Lapsed(e.Fence.Cgroup) && (before[name] || f(name) == nil)
+		}
+	}
+}
+
 // enforce freezes the trees whose leases have ended. It returns the cgroups of all leased trees, frozen or not.
 func (s store) enforce(all map[string]entry) (cgroups []string, err error) {
 	for name, e := range all {
