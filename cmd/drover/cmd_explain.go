@@ -32,11 +32,14 @@ drover explain host-silent`,
 }
 
 func (a *app) cmdExplain() *cobra.Command {
-	asked := a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		name = withAPIKind(name)
+	asked := a.askOne(func(ctx context.Context, c *cluster, typed string) error {
+		name := withAPIKind(typed)
 		e, err := c.Explain(ctx, name)
 		if lower := strings.ToLower(name); err != nil && errs.KindOf(err) == errs.NotFound && lower != name {
 			e, err = c.Explain(ctx, lower) // a host's name may be typed in any case
+		}
+		if kind, rest, _ := strings.Cut(typed, "/"); name != typed && errs.KindOf(err) == errs.NotFound {
+			return noSuch(kind, rest)
 		}
 		if err != nil {
 			return err
