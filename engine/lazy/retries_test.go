@@ -3,6 +3,7 @@ package lazy
 import (
 	"context"
 	"math"
+	"os"
 	"testing"
 
 	"drover/internal/linux/osfile"
@@ -36,4 +37,17 @@ func TestAFillerThatWaitsForTheTreeDoesNotStandStill(t *testing.T) {
 	}
 	leave()
 	must(t, <-dropped)
+}
+
+func TestAChunkFailsOnAClosedUserfaultfdOnlyIfItsProcessLives(t *testing.T) {
+	closed, err := os.Open(os.DevNull)
+	must(t, err)
+	must(t, closed.Close())
+	for _, ended := range []bool{false, true} {
+		s := newSpace(1, wants{{{treeBase, treeBase + pageSize, treeBase}}})
+		s.uffd, s.ended = closed, ended // as another goroutine leaves it, just after this one has taken its chunk
+		if _, _, err := s.put(t.Context(), made{1}, 0, math.MaxUint64, pause); (err == nil) != ended {
+			t.Errorf("the process has ended: %t; the chunk: %v", ended, err)
+		}
+	}
 }

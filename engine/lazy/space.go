@@ -37,6 +37,7 @@ type space struct {
 	polled *os.File      // serve's copy of uffd; nil while the space is attended
 	left   chan struct{} // closed when the userfaultfd is closed and serve has returned
 	faults uint64        // number of page faults
+	ended  bool          // the process no longer has this memory
 }
 
 func newSpace(pid uint64, w wants) *space {
@@ -121,18 +122,18 @@ func (s *space) tryPut(m Memory, addr, end uint64) (done, zeros uint64, err erro
 	if spares, ok := m.(Sparing); ok {
 		spares.Done(s.pid, one.from, one.from+at-one.addr)
 	}
+	if err == nil {
+		return at - one.addr, zeros, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	switch {
-	case err == nil:
-	case errors.Is(err, unix.ESRCH):
-		s.mu.Lock()
+	case errors.Is(err, unix.ESRCH), s.ended: // another goroutine may have seen the end first, and closed uffd
 		done = s.wants.bytes() + one.end - one.addr
-		s.wants = nil
-		s.mu.Unlock()
+		s.wants, s.ended = nil, true
 		return done, 0, errEnded
 	case errors.Is(err, errBusy):
-		s.mu.Lock()
 		s.wants.put(one.part(at, one.end))
-		s.mu.Unlock()
 	}
 	return at - one.addr, zeros, err
 }
