@@ -67,7 +67,7 @@ func TestTheGroupsOfASiteAreDrilledInOrder(t *testing.T) {
 func TestWhatMakesNoSenseInASite(t *testing.T) {
 	one := group("data", "", nil, "db")
 	for says, groups := range map[string][]api.Group{
-		"no workloads":                   {{Name: "data"}},
+		"no services":                   {{Name: "data"}},
 		"two groups are called data":     {one, group("data", "", nil, "web")},
 		"db is in group data already":    {one, group("web", "", nil, "db")},
 		"on_failure is \"back\"":         {group("data", "back", nil, "db")},

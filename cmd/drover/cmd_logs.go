@@ -57,7 +57,9 @@ func (a *app) cmdLogs() *cobra.Command {
 			defer func() { err = errors.Join(err, shown.Flush()) }()
 			w = shown
 		}
-		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+		if set, err := c.namedSet(ctx, name); err != nil {
+			return err
+		} else if len(set.Members) > 0 {
 			return a.setLogs(ctx, c, set, opts, w)
 		}
 		return a.copyLogs(ctx, c, name, opts, w)

@@ -54,7 +54,9 @@ func (a *app) cmdRelease() *cobra.Command {
 			return a.releaseEverything(ctx, c, dry)
 		}
 		name := args[0]
-		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+		if set, err := c.namedSet(ctx, name); err != nil {
+			return err
+		} else if len(set.Members) > 0 {
 			return a.releaseSet(ctx, c, set)
 		}
 		stays, err := c.Release(ctx, name)

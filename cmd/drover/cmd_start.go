@@ -39,7 +39,9 @@ drover restart job --grace 1m`,
 
 func (a *app) cmdStart() *cobra.Command {
 	return a.command(pageStart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+		if set, err := c.namedSet(ctx, name); err != nil {
+			return err
+		} else if len(set.Members) > 0 {
 			return a.startSet(ctx, c, set)
 		}
 		return a.showStarted(c.StartWorkload(ctx, name))
@@ -49,7 +51,9 @@ func (a *app) cmdStart() *cobra.Command {
 func (a *app) cmdRestart() *cobra.Command {
 	var grace time.Duration
 	cmd := a.command(pageRestart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+		if set, err := c.namedSet(ctx, name); err != nil {
+			return err
+		} else if len(set.Members) > 0 {
 			if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
 				return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start %s starts the members that were stopped", name)
 			}

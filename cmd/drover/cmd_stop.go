@@ -41,7 +41,9 @@ func (a *app) cmdStop() *cobra.Command {
 		return checkGrace(cmd, grace)
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		if set := c.namedSet(ctx, name); len(set.Members) > 0 {
+		if set, err := c.namedSet(ctx, name); err != nil {
+			return err
+		} else if len(set.Members) > 0 {
 			if err := a.stopSet(ctx, c, set, signal, grace); err != nil {
 				return err
 			}

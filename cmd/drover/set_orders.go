@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -14,15 +15,18 @@ import (
 )
 
 // namedSet returns the set that a user means by NAME or set/NAME. It has no members if a workload is meant, or nothing.
-func (c *cluster) namedSet(ctx context.Context, typed string) render.Set {
+func (c *cluster) namedSet(ctx context.Context, typed string) (render.Set, error) {
 	name, isSet := strings.CutPrefix(typed, "set/")
 	if !isSet {
 		if _, err := c.Workload(ctx, name); err == nil || errs.KindOf(err) != errs.NotFound && errs.KindOf(err) != errs.Invalid {
-			return render.Set{}
+			return render.Set{}, nil
 		}
 	}
-	members, _ := membersOf(ctx, c, name) // the command's own call reports a failure
-	return render.Set{Name: name, Members: members}
+	members, err := membersOf(ctx, c, name) // for a bare name, the command's own call reports a failure
+	if isSet && len(members) == 0 {
+		return render.Set{}, cmp.Or(err, noSuch("set", name))
+	}
+	return render.Set{Name: name, Members: members}, nil
 }
 
 // meantToRun returns the members without those that compose has no more use for.

@@ -33,7 +33,7 @@ func TestValidateSaysAllThatIsWrong(t *testing.T) {
 		{"one workload twice", func(s *api.PlanSpec) { s.Migrations[1].Workload = "a" }, []string{"migrations[1]: a is moved twice"}},
 		{"several at once", func(s *api.PlanSpec) { s.Parallel, s.OnFailure, s.Migrations[0].To = -1, "panic", "Beta!" },
 			[]string{"parallel is -1", `on_failure is "panic"`, `not "Beta!"`}},
-		{"a final state that makes no sense", func(s *api.PlanSpec) { s.Migrations[0].Options.SourceFinalState = "running" }, []string{`cannot leave a tree "running"`}},
+		{"a final state that makes no sense", func(s *api.PlanSpec) { s.Migrations[0].Options.SourceFinalState = "running" }, []string{`cannot leave a service "running"`}},
 		{"a cron with seconds", func(s *api.PlanSpec) { s.Cron = "0 30 2 * * 6" }, []string{"five fields"}},
 		{"a cron by name", func(s *api.PlanSpec) { s.Cron = "@daily" }, []string{"five fields"}},
 		{"a cron that never comes", func(s *api.PlanSpec) { s.Cron = "0 0 30 2 *" }, []string{"never comes"}},

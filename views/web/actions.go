@@ -58,7 +58,7 @@ var actions = []action{
 	{"uncordon", "Uncordon", "Services may be placed on the host again.", api.KindHost, cordon(false)},
 	{"drain", "Drain", "The host is cordoned, and its services move to other hosts.", api.KindHost, drain},
 	{"return", "Return services to", "The host is uncordoned, and gets back what drains took from it.", api.KindHost, bringBack},
-	{"adopt", "Adopt the services of", "drover takes charge of them as they run. Nothing is restarted, and drover release undoes it.", api.KindHost, nil},
+	{"adopt", "Adopt the services of", "drover takes charge of them as they run. Nothing is restarted, and drover release NAME undoes it.", api.KindHost, nil},
 	{"prepare", "Prepare", "The host gets the users, packages and files that the other hosts' services need. Their units there are " +
 		"disabled. Nothing is started, and no file is replaced.", api.KindHost, nil},
 	{"maintain", "Maintain", "Each host in turn is drained, runs the command, and is used again once it is back.", api.KindCluster, maintain},

@@ -296,7 +296,7 @@ func (r *reader) protection(at *yaml.Node) *api.Protection {
 	if on, ok := booleans[strings.ToLower(r.resolve(at).Value)]; on {
 		return &p
 	} else if ok {
-		r.warn(at, "protect: false ends no protection that exists; drover unprotect does")
+		r.warn(at, "protect: false ends no protection that exists; drover unprotect NAME does")
 		return nil
 	}
 	offsite := workerapi.DefaultOffsite()

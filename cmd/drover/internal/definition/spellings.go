@@ -22,7 +22,7 @@ var otherKeys = map[string]string{
 }
 
 const (
-	adoptContainers = "drover starts no containers: start them with docker or podman, and then run drover adopt"
+	adoptContainers = "drover starts no containers: start them with docker or podman, and then run drover adopt --all"
 	wholeCommand    = "write the program and all its arguments in command"
 	oneCopy         = "a service runs exactly once"
 	inOrder         = "services are created in the file's order"
@@ -53,7 +53,7 @@ func ParseCPU(text string) (float64, error) {
 		number, parts = rest, 100
 	}
 	n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-	if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
+	if err != nil || math.IsNaN(n) {
 		return 0, fmt.Errorf("%.40q is not a number of processors, such as 1.5, 1500m or 150%%", text)
 	}
 	return n / parts, nil

@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/model/reason"
 	"drover/internal/model/retention"
 )
 
@@ -318,7 +319,9 @@ func (v PointProgress) block() []string {
 		lines = append(lines, p.Late)
 	}
 	for _, r := range v.Reasons {
-		lines = append(lines, r.Text)
+		if r.Code != reason.WorkloadStale { // it holds no point up
+			lines = append(lines, r.Text)
+		}
 	}
 	return lines
 }
