@@ -18,17 +18,17 @@ identity: ""
 migrate:
   # gentle, fast or must-move. Sets the defaults of other keys; see `drover migrate --help`.
   policy: fast
-  # Blackout budget. The tree is frozen once the prediction fits it.
+  # The pause to aim for. The service is frozen once the prediction fits it.
   downtime: 300ms
   # Maximum number of rounds before the freeze, 1 to 64. 0: set by the policy.
   max_rounds: 0
-  # How long the source is held after the release. It resumes if the target's tree dies within this time.
+  # How long the source is held after the release. It resumes if the target's copy dies within this time.
   probation: 2s
   # Roll a migration back if it has no verdict within this time.
   deadline: 30m0s
   # Bandwidth limit of a migration in bytes per second, such as 100MB. 0: set by the policy.
   bandwidth: 0
-  # When to fill in the target's memory: held (before the tree runs) or running (while it runs, for a shorter blackout).
+  # When to fill in the target's memory: held (before the service runs) or running (while it runs, for a shorter pause).
   # Empty: chosen by size.
   fill: ""
   # none, s2 or zstd. Empty: adapt to the link and the CPUs.

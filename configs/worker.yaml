@@ -13,11 +13,11 @@ listen: ":7202"
 # The host:port where other members reach it. Empty: the host name and the listen port.
 advertise: ""
 
-# Persistent state: the journal, workload records and output, and this worker's key and certificates. Mode 0700. Use a
+# Persistent state: the journal, service records and output, and this worker's key and certificates. Mode 0700. Use a
 # local disk that honours fsync.
 state_dir: /var/lib/drover
 
-# Runtime state, which must not survive a reboot: sockets, and a tmpfs for the images of moving trees.
+# Runtime state, which must not survive a reboot: sockets, and a tmpfs for the images of moving services.
 run_dir: /run/drover
 
 # The host:port of each coordinator. List all of them.
@@ -26,16 +26,16 @@ coordinators: []
 # Path of criu, version 4.2 or later. Empty: search PATH.
 criu: ""
 
-# Total memory for incoming trees, such as 8GiB. A migration that does not fit is refused before it starts. 0: all free
+# Total memory for incoming services, such as 8GiB. A move that does not fit is refused before it starts. 0: all free
 # memory.
 memory_limit: 0
 
-# Total memory for stores, such as 4GiB. A store holds the pages of an incoming tree until it is rebuilt. A migration
+# Total memory for stores, such as 4GiB. A store holds the pages of an incoming service until it is rebuilt. A move
 # whose store does not fit is refused before it starts. 0: all free memory.
 store_memory: 0
 
-# How long to cache the memory of a workload that moved away or whose move here failed, so that the next move here sends
-# only what changed. The cache counts towards store_memory. It is dropped when memory is needed or the workload is
+# How long to cache the memory of a service that moved away or whose move here failed, so that the next move here sends
+# only what changed. The cache counts towards store_memory. It is dropped when memory is needed or the service is
 # removed. 0: no cache.
 keep_store: 10m
 
@@ -44,11 +44,11 @@ keep_store: 10m
 # the disk.
 store_spill: ""
 
-# Output to keep per workload, for stdout and stderr each. The oldest lines are dropped first. 0: keep everything.
+# Output to keep per service, for stdout and stderr each. The oldest lines are dropped first. 0: keep everything.
 output_limit: 1GiB
 
-# Disk space in state_dir for other hosts' restore points, such as 200GiB. A workload's newest point takes twice its
-# size and is always kept. At the limit, older points are deleted and no new workload is accepted. 0: leave 5 % of the
+# Disk space in state_dir for other hosts' restore points, such as 200GiB. A service's newest point takes twice its
+# size and is always kept. At the limit, older points are deleted and no new service is accepted. 0: leave 5 % of the
 # disk free.
 points_limit: 0
 
@@ -62,11 +62,11 @@ verify_points_share: 10
 # docs/restore-points.md.
 offsite_credentials: /etc/drover/offsite.yaml
 
-# CPU limit for copying running trees, in percent of all CPUs. It counts the worker's CPU time for all outgoing moves
+# CPU limit for copying running services, in percent of all CPUs. It counts the worker's CPU time for all outgoing moves
 # together. Cut-overs are never limited. 0: no limit.
 copy_cpu: 0
 
-# Nice value of the worker while it copies running trees, 1 to 19. Cut-overs run at normal priority. This needs
+# Nice value of the worker while it copies running services, 1 to 19. Cut-overs run at normal priority. This needs
 # CAP_SYS_NICE and has effect only within one cgroup. 0: use 5 during long rounds.
 copy_nice: 0
 
@@ -99,10 +99,10 @@ divert_table: 7203
 announce_table: 7204
 
 # For networks with --announce hook: the program that tells the provider, such as /etc/drover/announce. Empty: this host
-# takes no workload of such a network.
+# takes no service of such a network.
 announce_hook: ""
 
-# How a workload that has moved here answers until the network has followed its address: both (directly and through its
+# How a service that has moved here answers until the network has followed its address: both (directly and through its
 # last host) or direct. Choose direct if the network does not filter source addresses, or datagrams arrive twice.
 announce_replies: both
 

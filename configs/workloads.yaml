@@ -1,11 +1,11 @@
-# Definitions of workloads, for drover apply. docs/services.md lists every key.
+# Definitions of services, for drover apply. docs/services.md lists every key.
 
 groups:
   - name: front
     apart: host # place its members on different hosts
     moving: 1
 
-# A key that begins with x- is ignored, so it can hold what several workloads share.
+# A key that begins with x- is ignored, so it can hold what several services share.
 x-front: &front
   command: [nginx, -g, "daemon off;"]
   restart: on-failure

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
@@ -26,7 +27,7 @@ func (c *cluster) workloadOrSet(ctx context.Context, name string) (api.Workload,
 	if kind := errs.KindOf(err); err == nil || kind != errs.NotFound && kind != errs.Invalid {
 		return w, err
 	}
-	members, _ := membersOf(ctx, c, name) // without an answer, the first error stands
+	members, _ := membersOf(ctx, c, strings.TrimPrefix(name, "set/")) // without an answer, the first error stands
 	if len(members) == 0 {
 		return w, err
 	}
@@ -40,11 +41,13 @@ func (c *cluster) workloadOrSet(ctx context.Context, name string) (api.Workload,
 // that is unknown stays as it is, so that the command's own call reports it.
 func (c *cluster) workloadName(ctx context.Context, name string, alone bool) (string, error) {
 	w, _ := c.workloadOrSet(ctx, name)
-	switch {
-	case w.Name == name || w.Labels[api.SetLabel] != name || name == "":
+	switch set, isSet := strings.CutPrefix(name, "set/"); {
+	case isSet && w.Name == "":
+		return "", noSuch("set", set)
+	case w.Name == name || w.Labels[api.SetLabel] != set || name == "":
 		return name, nil
 	case alone:
-		return "", errs.New(errs.Invalid, "%s is a set, and --alone is for one of its members", name).WithNext("drover show set/%s", name)
+		return "", errs.New(errs.Invalid, "%s is a set, and --alone is for one of its members", set).WithNext("drover show set/%s", set)
 	}
 	return w.Name, nil
 }

@@ -126,8 +126,8 @@ func (a *assessment) undetermined() {
 	default:
 		a.because("host %s does not answer since %s, and COMMIT gave %s to it: the service %s there and may run now. %s still holds %s", m.Target, at(a.target.Silent), m.Workload, ran, m.Source, holds)
 	}
-	then := fmt.Sprintf("RECLAIM: %s owns %s again, at epoch %d, and %s. What the service has done on %s since is lost. If it still runs there, there are two",
-		m.Source, m.Workload, m.Epoch+2, resumes, m.Target)
+	then := fmt.Sprintf("RECLAIM: %s owns %s again, and %s. What the service has done on %s since is lost. If it still runs there, there are two",
+		m.Source, m.Workload, resumes, m.Target)
 	if shared := a.spec.Shared(); len(shared) > 0 && !m.Options.IsCold() {
 		then += fmt.Sprintf(". Its shared files in %s may be newer than its memory, which damages a database", strings.Join(shared, " and "))
 	}
@@ -151,12 +151,12 @@ func (a *assessment) unfit() {
 	since := at(m.Entered(migration.Frozen))
 	if len(a.spec.Shared()) == 0 {
 		a.may(api.TargetIsDead, m.Target, fmt.Sprintf("read what %s wrote before it ended (drover logs %s): see that it had not done its work", m.Workload, m.Workload),
-			fmt.Sprintf("RECLAIM: %s owns %s again, at epoch %d, and lets it go on as it was when it was frozen, at %s", m.Source, m.Workload, m.Epoch+2, since))
+			fmt.Sprintf("RECLAIM: %s owns %s again, and lets it go on as it was when it was frozen, at %s", m.Source, m.Workload, since))
 		a.giveUp()
 		return
 	}
 	a.may(api.TargetIsDead, m.Target, fmt.Sprintf("see that nothing has changed in those files since %s, or put them back as they were then, from a snapshot, say", since), fmt.Sprintf(
-		"RECLAIM: %s owns %s again, at epoch %d, and lets it go on as it was when it was frozen, on the files as they are now. A database whose files are newer than its memory damages them", m.Source, m.Workload, m.Epoch+2))
+		"RECLAIM: %s owns %s again, and lets it go on as it was when it was frozen, on the files as they are now. A database whose files are newer than its memory damages them", m.Source, m.Workload))
 	a.giveUp()
 }
 
@@ -169,7 +169,7 @@ func (a *assessment) unproven() {
 		first += fmt.Sprintf("; put the shared files in %s back as they were before the move", strings.Join(shared, " and "))
 	}
 	a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf(
-		"RECLAIM: %s owns %s again, at epoch %d, as it was before the move. All that it has written on %s is lost", m.Source, m.Workload, m.Epoch+2, m.Target))
+		"RECLAIM: %s owns %s again, as it was before the move. All that it has written on %s is lost", m.Source, m.Workload, m.Target))
 	if !a.target.Lost {
 		a.giveUp()
 		return

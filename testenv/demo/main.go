@@ -153,7 +153,7 @@ func (d *demo) start(ctx context.Context) error {
 		return err
 	}
 	d.counter = redisload.Count(counting, "counter")
-	return d.print(ctx, "workloads")
+	return d.print(ctx, "list")
 }
 
 // move moves it from alpha to beta and shows the rounds.
@@ -220,7 +220,7 @@ func (d *demo) loseLeader(ctx context.Context) error {
 func (d *demo) drain(ctx context.Context) error {
 	title("gamma is drained")
 	d.counter.ResetGap()
-	for _, args := range [][]string{{"drain", "gamma", "--dry-run"}, {"drain", "gamma"}, {"workloads"}, {"uncordon", "gamma"}} {
+	for _, args := range [][]string{{"drain", "gamma", "--dry-run"}, {"drain", "gamma"}, {"list"}, {"uncordon", "gamma"}} {
 		if err := d.print(ctx, args...); err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func (d *demo) rollBack(ctx context.Context) error {
 		return fmt.Errorf("the connection did not survive the rollback: %w", err)
 	}
 	fmt.Printf("Rolled back: %s runs on %s, the client's connection lives, its longest gap was %s.\n", workload, w.Owner, seen.LongestGap.Round(time.Millisecond))
-	return d.print(ctx, "migrations", workload)
+	return d.print(ctx, "list", "moves", workload)
 }
 
 // database moves a PostgreSQL with its tables on a disk while clients change them.
@@ -334,7 +334,7 @@ func (d *demo) loseHost(ctx context.Context) error {
 // finish says what the client saw.
 func (d *demo) finish() error {
 	title("What the client saw, over one connection, from beginning to end")
-	fmt.Println("(Its gaps are up to 0.2 s longer than the blackouts: that often TCP sends again what it sent in one.)")
+	fmt.Println("(Its gaps are up to 0.2 s longer than the pauses: that often TCP sends again what it sent in one.)")
 	seen, err := d.counter.Stop()
 	d.seen = seen.Requests
 	fmt.Printf("requests %d, lost %d, repeated %d\n", seen.Requests, seen.Lost, seen.Repeated)
