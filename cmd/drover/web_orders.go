@@ -54,7 +54,7 @@ func (o webOrders) RestartSet(ctx context.Context, name string, grace time.Durat
 		}
 	}
 	if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
-		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start set/%s starts the members that were stopped", name)
+		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start %s starts the members that were stopped", "set/"+name)
 	}
 	return a.startSet(ctx, c, set)
 }
