@@ -10,7 +10,7 @@ import (
 const dueFormat = 9
 
 // projectOf returns the other members of w's compose project, if that was adopted as a whole.
-func (s *State) projectOf(w Workload) []Workload {
+func projectOf(s *State, w Workload) []Workload {
 	project := w.Labels[api.ProjectLabel]
 	if project == "" {
 		return nil
@@ -19,17 +19,17 @@ func (s *State) projectOf(w Workload) []Workload {
 }
 
 // lacksProjectProtection reports whether w's project has a protection that w does not share.
-func (s *State) lacksProjectProtection(w Workload) bool {
+func lacksProjectProtection(s *State, w Workload) bool {
 	return s.FormatNow() >= dueFormat && (w.Protection == nil || len(w.Protection.With) == 0) &&
-		slices.ContainsFunc(s.projectOf(w), func(m Workload) bool { return m.Protection != nil })
+		slices.ContainsFunc(projectOf(s, w), func(m Workload) bool { return m.Protection != nil })
 }
 
 // updateDue sets ProtectionDue in the project of a workload whose protection has just been set or removed.
-func (s *State) updateDue(name string) {
+func updateDue(s *State, name string) {
 	w := s.Workloads[name]
-	for _, m := range append(s.projectOf(w), w) {
+	for _, m := range append(projectOf(s, w), w) {
 		missedIt := m.Ended() && w.Protection != nil && (m.Protection != nil || w.Protection.Since.After(m.Since))
-		if due := m.Name != name && (m.ProtectionDue || missedIt) && s.lacksProjectProtection(m); due != m.ProtectionDue {
+		if due := m.Name != name && (m.ProtectionDue || missedIt) && lacksProjectProtection(s, m); due != m.ProtectionDue {
 			m.ProtectionDue = due
 			s.put(m)
 		}

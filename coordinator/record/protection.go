@@ -22,7 +22,7 @@ func (p WorkloadProtect) apply(s *State, c meta) error {
 	if err := p.set(s, c); err != nil {
 		return err
 	}
-	s.updateDue(p.Name)
+	updateDue(s, p.Name)
 	return nil
 }
 

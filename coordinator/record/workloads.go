@@ -57,7 +57,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
 		w.Points, w.Branch = was.Points, was.Branch
 	}
-	w.ProtectionDue = a.Joins && s.lacksProjectProtection(w)
+	w.ProtectionDue = a.Joins && lacksProjectProtection(s, w)
 	s.put(w)
 	return nil
 }
@@ -105,7 +105,7 @@ func (r WorkloadRaise) apply(s *State, c meta) error {
 		w.Before = &Tenure{Owner: w.Owner, Life: w.Life}
 	}
 	w.Owner, w.Epoch, w.Life, w.Since = r.Owner, w.Epoch+1, Starting, c.time
-	w.ProtectionDue = w.ProtectionDue || r.Joins && s.lacksProjectProtection(w)
+	w.ProtectionDue = w.ProtectionDue || r.Joins && lacksProjectProtection(s, w)
 	s.put(w)
 	return nil
 }
