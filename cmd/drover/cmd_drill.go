@@ -101,7 +101,7 @@ func (a *app) cmdDrill() *cobra.Command {
 				return err
 			}
 		}
-		if !sel.Empty() {
+		if !sel.Empty() || slices.ContainsFunc(req.Workloads, func(name string) bool { return strings.HasPrefix(name, "set/") }) {
 			return nil // the cluster checks the request once it has workloads
 		}
 		return req.Check()

@@ -28,11 +28,13 @@ func (a *app) cmdMigrations() *cobra.Command {
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
 		if len(args) > 0 {
-			name = args[0]
+			var err error
+			if name, err = c.workloadName(ctx, args[0], false); err != nil {
+				return err
+			}
 			if err := workload.ValidName("service", name); err != nil {
 				return err
 			}
-			name, _ = c.workloadName(ctx, name, false) // it fails only with --alone
 		}
 		all, err := c.Migrations(ctx, name)
 		if err != nil {

@@ -54,10 +54,7 @@ func (a *app) cmdRestart() *cobra.Command {
 		if set, err := c.namedSet(ctx, name); err != nil {
 			return err
 		} else if len(set.Members) > 0 {
-			if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
-				return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start %s starts the members that were stopped", name)
-			}
-			return a.startSet(ctx, c, set)
+			return a.restartSet(ctx, c, set, grace)
 		}
 		return a.showStarted(c.RestartWorkload(ctx, name, grace))
 	}))

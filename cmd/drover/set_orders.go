@@ -99,3 +99,17 @@ func (a *app) releaseSet(ctx context.Context, c *cluster, set render.Set) error 
 	}
 	return a.Show(v)
 }
+
+// restartSet stops and starts a set, unless nothing could start one of its members again.
+func (a *app) restartSet(ctx context.Context, c *cluster, set render.Set, grace time.Duration) error {
+	for _, w := range meantToRun(set) {
+		if t := w.Spec.Traits(); !t.Supervised && !t.Sandboxed {
+			return errs.New(errs.Refused, "%s was adopted as a plain process, so it might not start again; nothing was stopped", w.Name).
+				WithNext("restart the other services one by one")
+		}
+	}
+	if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
+		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start set/%s starts the members that were stopped", set.Name)
+	}
+	return a.startSet(ctx, c, set)
+}

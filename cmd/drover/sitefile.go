@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,8 +55,14 @@ func (m *siteMember) UnmarshalYAML(n *yaml.Node) error {
 	return n.Decode(&m.siteProbes)
 }
 
-// isPlan reports whether an argument names a plan file. Workload names contain no dot or slash.
-func isPlan(arg string) bool { return arg == "-" || strings.ContainsAny(arg, "./") }
+// isPlan reports whether an argument names a plan file. Workload names contain no dot or slash. set/NAME is a set,
+// unless there is such a file.
+func isPlan(arg string) bool {
+	if _, err := os.Stat(arg); err != nil {
+		arg = strings.TrimPrefix(arg, "set/")
+	}
+	return arg == "-" || strings.ContainsAny(arg, "./")
+}
 
 // readSite reads a site's recovery plan.
 func (a *app) readSite(file string) ([]api.Group, error) {

@@ -8,7 +8,6 @@ import (
 	"drover/client"
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
-	"drover/internal/errs"
 	"drover/internal/model/workload"
 )
 
@@ -46,15 +45,5 @@ func (o webOrders) RestartSet(ctx context.Context, name string, grace time.Durat
 	if err != nil {
 		return err
 	}
-	set := render.Set{Name: name, Members: members}
-	for _, w := range meantToRun(set) {
-		if t := w.Spec.Traits(); !t.Supervised && !t.Sandboxed {
-			return errs.New(errs.Refused, "%s was adopted as a plain process, so it might not start again; nothing was stopped", w.Name).
-				WithNext("restart the other services one by one")
-		}
-	}
-	if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
-		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start %s starts the members that were stopped", "set/"+name)
-	}
-	return a.startSet(ctx, c, set)
+	return a.restartSet(ctx, c, render.Set{Name: name, Members: members}, grace)
 }
