@@ -285,12 +285,27 @@ func (s *settling) followAdvice() (o *obstacle) {
 		for _, p := range c.Problems {
 			if !s.isNews(c.Code) && !s.livesWith(c, p.Text) {
 				s.repairBucket(c.Code)
+				s.acceptPatch(c.Code, p.Name, p.Text, p.Command)
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
 			}
 		}
 	}
 	return o
+}
+
+// acceptPatch keeps a host's own version of the program, as health advises when a workload has come from a host that was
+// patched more or less often. No other start file may differ.
+func (s *settling) acceptPatch(code, host, text, advice string) {
+	if code != reason.StartFilesDiffer || !strings.HasSuffix(text, ": "+ledger) {
+		return
+	}
+	for word := range strings.FieldsSeq(advice) {
+		if strings.HasSuffix(word, "/differences") {
+			s.on(s.machine(host), "rm -rf "+word)
+			s.trace.count("differing programs that were accepted", 1)
+		}
+	}
 }
 
 func (s *settling) allAnswer() *obstacle {
