@@ -184,6 +184,11 @@ func (w *world) populate(old bool) {
 	w.addNetwork()
 	w.writeTable()
 	for _, d := range definitions {
+		if d.kind == container && w.compose { // its image needs the program, which bareHost has only by now
+			if err := w.writeProject(d); err != nil {
+				w.broke(0, "write the compose project: %v", err)
+			}
+		}
 		w.insist("create "+d.name, func() bool { return w.create(d, d.home, old) })
 		w.prepareBare(d)
 		if d.protection != "" {

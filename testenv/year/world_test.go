@@ -160,9 +160,6 @@ func open(t *testing.T, old bool) *world {
 	w.empty, err = w.bed.Snapshot(w.ctx)
 	fixture.Check(t, err)
 
-	if inCast("box") && w.compose {
-		fixture.Check(t, w.writeProject(defined("box")))
-	}
 	w.copies = &copies{}
 	w.every(100*time.Millisecond, w.watchCopies)
 	w.every(100*time.Millisecond, w.bootWhatIsOff)
