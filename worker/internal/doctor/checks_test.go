@@ -144,7 +144,7 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"one that the tree may still gain", func(i *workerapi.Inventory) { i.Processes[0].Bounds = ^uint64(0) >> 23 }, nil, "capabilities",
 			"process 700 (redis-server) may gain CAP_LINUX_IMMUTABLE, CAP_NET_BROADCAST", "CapabilityBoundingSet=CAP_LINUX_IMMUTABLE CAP_NET_BROADCAST"},
 		{"a worker that CRIU cannot restore under", nothing, func(p *target) { p.machine.Caps &^= machine.CapabilitySet("SYS_TIME", "MKNOD") }, "worker",
-			"the worker here lacks CAP_SYS_TIME (a tree's clocks go on where they were, in a time namespace), CAP_MKNOD (", "CapabilityBoundingSet=CAP_SYS_TIME CAP_MKNOD to"},
+			"the worker here lacks CAP_SYS_TIME (a service's clocks go on where they were, in a time namespace), CAP_MKNOD (", "CapabilityBoundingSet=CAP_SYS_TIME CAP_MKNOD to"},
 		{"another machine has the address", withAddress, func(p *target) { p.network.Holders = []net.HardwareAddr{{2, 0, 0, 0, 0, 9}} }, "address", "answered for by 02:00:00:00:00:09, which is not alpha", "find who has it"},
 	} {
 		p := fitting()

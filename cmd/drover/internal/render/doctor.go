@@ -15,11 +15,14 @@ type Doctor api.DoctorReport
 // WriteText implements View.
 func (v Doctor) WriteText(w io.Writer) {
 	var rows [][]string
-	var passed, pause []string
+	var passed, pause, found []string
 	met := map[string]bool{} // a check has passed only if its worst finding is GO
 	for _, f := range api.DoctorReport(v).WorstFirst() {
 		if f.Check == "tree" && !screenOf(w).verbose {
 			f.Check = "processes"
+		}
+		if dir, _, is := strings.Cut(f.Detail, " moves along"); is && f.Check == "volumes" && strings.Contains(dir, "/") {
+			found = append(found, dir[strings.Index(dir, "/"):]) // in a set, a member's name precedes it
 		}
 		switch {
 		case f.Shown() != workerapi.Go || screenOf(w).verbose:
@@ -37,6 +40,9 @@ func (v Doctor) WriteText(w io.Writer) {
 	}
 	if len(passed) > 0 {
 		writeWrapped(w, "passed: ", "        ", strings.Join(passed, ", ")+" (--verbose has the details)", screenOf(w).width)
+	}
+	if len(found) > 0 && !screenOf(w).verbose {
+		writeWrapped(w, "detected volumes: ", "        ", strings.Join(found, ", "), screenOf(w).width)
 	}
 	for _, text := range pause {
 		writeWrapped(w, "", "        ", text, screenOf(w).width)

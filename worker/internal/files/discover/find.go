@@ -24,6 +24,7 @@ type Tree struct {
 	Sockets  []string // paths of the Unix sockets that it has bound
 	Cwds     []string // working directories
 	Args     []string // paths on its command lines
+	Env      []string // paths in its environments
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
 	Kept     []string // discovered for an earlier move
@@ -83,6 +84,11 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	if len(s.Doubts) > 0 {
 		s.Splits = s.Splits || len(s.Taken) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
 		s.Taken = nil
+	}
+	if len(s.Doubts) == 0 {
+		if err := s.addClosed(ctx); err != nil {
+			return Result{}, err
+		}
 	}
 	if err := s.addSingleFiles(ctx); err != nil {
 		return Result{}, err

@@ -253,7 +253,8 @@ func (h *Host) userBesides(name, path string, skip func(records.Record) bool) st
 func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error) {
 	for _, v := range s.Volumes {
 		if !files.Exists(v.Host) && !slices.ContainsFunc(before.Volumes, func(b volumes.Volume) bool { return b.File && b.Host == v.Host }) {
-			return nil, errs.New(errs.NotFound, "there is no directory or file %s on this host, which is to be a volume of service %s", v.Host, s.Name)
+			return nil, errs.New(errs.NotFound, "there is no directory or file %s on this host, which is to be a volume of service %s", v.Host, s.Name).
+				WithNext("create it there; if it has stayed on a former host, copy it from there, or move the service back first")
 		}
 	}
 	return planVolumes(s, false, before)
