@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"drover/internal/errs"
+	"drover/internal/typo"
 )
 
 // maxFile bounds a configuration file, in bytes.
@@ -186,7 +187,7 @@ func (r *reader) near(key string) string {
 	}
 	best, cost := "", 4
 	for _, f := range r.leaves {
-		if d := distance(key, f.key); d < cost {
+		if d := typo.Distance(key, f.key); d < cost {
 			best, cost = f.key, d
 		}
 	}
@@ -194,25 +195,4 @@ func (r *reader) near(key string) string {
 		return ""
 	}
 	return ", did you mean " + best + "?"
-}
-
-// distance returns the Levenshtein distance.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, diagonal+1)
-		}
-	}
-	return row[len(b)]
 }

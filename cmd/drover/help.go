@@ -106,6 +106,8 @@ func arguments(use string) cobra.PositionalArgs {
 		switch {
 		case len(args) < required:
 			return badUse(cmd, "%s is missing", names[len(args)])
+		case len(args) == len(names)+1 && !many && cmd.Flags().Lookup("to") != nil && !cmd.Flags().Changed("to"):
+			return badUse(cmd, "%q is one argument too many; a host is named with --to", args[len(names)])
 		case len(args) > len(names) && !many:
 			return badUse(cmd, "%q is one argument too many", args[len(names)])
 		}

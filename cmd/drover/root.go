@@ -63,7 +63,7 @@ func newRoot(a *app) *cobra.Command {
 		if verb := misspelt(cmd, a.args); verb != "" {
 			return cmd.RunE(cmd, []string{verb})
 		}
-		return badUse(cmd, "%s", badFlag(err))
+		return badUse(cmd, "%s", badFlag(err)+meantFlag(cmd, err))
 	})
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print results and errors as JSON, one value per line")
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "also print details: passed checks, a move's rounds, the help for experts")

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"drover/internal/typo"
 )
 
 // synonyms maps words that people try as commands to the commands that do that.
@@ -17,7 +21,27 @@ func similar(cmd *cobra.Command, word string) []string {
 	if cmd.SuggestionsMinimumDistance = 2; len(word) < 5 { // otherwise every short command would match
 		cmd.SuggestionsMinimumDistance = 1
 	}
-	return slices.DeleteFunc(cmd.SuggestionsFor(word), harmful)
+	near := cmd.SuggestionsFor(word)
+	for _, c := range cmd.Commands() {
+		if len(near) == 0 && !c.Hidden && typo.Meant(word, []string{c.Name()}) != "" {
+			near = []string{c.Name()}
+		}
+	}
+	return slices.DeleteFunc(near, harmful)
+}
+
+// meantFlag returns the end of a message about an unknown flag, if the command has a similar one, and otherwise "".
+func meantFlag(cmd *cobra.Command, err error) string {
+	var unknown *pflag.NotExistError
+	if !errors.As(err, &unknown) {
+		return ""
+	}
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	if name := typo.Meant(unknown.GetSpecifiedName(), names); name != "" {
+		return "; did you mean --" + name + "?"
+	}
+	return ""
 }
 
 // suggested returns what the user may have meant by a word that is no command of a family.

@@ -59,6 +59,9 @@ func (v View) Apart() map[string]reason.Reason {
 		if w.Life != record.Started || w.Migration != "" || len(not) == 0 {
 			continue
 		}
+		if hosts, _ := v.PointHosts(w); len(hosts) == 0 { // it gets no points at all, and has a reason for that
+			continue
+		}
 		why := reason.New(reason.PointsApart, "restore points of %s are not of one instant with those of %s: %s", name,
 			strings.Join(w.Protection.With, ", "), strings.Join(not, "; "))
 		if i := slices.IndexFunc(w.Protection.With, func(other string) bool {

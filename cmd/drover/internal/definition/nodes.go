@@ -12,6 +12,7 @@ import (
 
 	"drover/configs"
 	"drover/internal/errs"
+	"drover/internal/typo"
 )
 
 // nodes reads YAML nodes, and collects what is wrong with them. Unlike the library's decoder it keeps every scalar as
@@ -181,6 +182,8 @@ func (r *nodes) fields(n *yaml.Node, what string, known readers) map[string]*yam
 		case strings.HasPrefix(p.key, "x-"):
 		case read == nil && foreignKeys[key] != "":
 			r.fail(p.at, "%s has no key %q (%s)", what, p.key, foreignKeys[key])
+		case read == nil && len(r.problems) >= errs.MaxListed: // it is only counted
+			r.fail(p.at, "%s has no key %.100q", what, p.key)
 		case read == nil:
 			r.fail(p.at, "%s has no key %.100q%s", what, p.key, closest(key, known))
 		case given[key] != nil:
@@ -199,7 +202,11 @@ func (r *nodes) fields(n *yaml.Node, what string, known readers) map[string]*yam
 
 // closest names the known key that a wrong one resembles, if there is one.
 func closest(wrong string, known readers) string {
-	for _, key := range slices.Sorted(maps.Keys(known)) {
+	keys := slices.Sorted(maps.Keys(known))
+	if key := typo.Meant(wrong, keys); key != "" {
+		return ", but " + key
+	}
+	for _, key := range keys {
 		if len(wrong) > 2 && (strings.HasPrefix(strings.ToLower(wrong), key) || strings.HasPrefix(key, strings.ToLower(wrong))) {
 			return ", but " + key
 		}

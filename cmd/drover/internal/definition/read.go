@@ -24,11 +24,13 @@ import (
 
 var definitionKey = regexp.MustCompile(`(?m)^(workloads|services|groups|api[vV]ersion) *:`)
 
+var unitSection = regexp.MustCompile(`(?m)^\[Service\]`)
+
 // Is reports whether a text is meant as definitions, and not as a plan of migrations.
 func Is(text []byte) bool {
 	var doc yaml.Node
 	if yaml.Unmarshal(text, &doc) != nil || len(doc.Content) == 0 || doc.Content[0].Kind != yaml.MappingNode {
-		return definitionKey.Match(text)
+		return definitionKey.Match(text) || unitSection.Match(text)
 	}
 	for i, n := range doc.Content[0].Content {
 		if i%2 == 0 && definitionKey.MatchString(strings.ToLower(n.Value)+":") {
@@ -42,9 +44,12 @@ func Is(text []byte) bool {
 func Read(name string, text []byte, secrets Secrets) (File, error) {
 	r := reader{secrets: secrets, envFiles: map[string][]string{}, warned: map[string]bool{}}
 	doc, err := yamldoc.Parse(text)
-	if err != nil {
+	switch {
+	case err != nil && unitSection.Match(text):
+		r.problems = []string{"this is a unit of systemd: start it on a host, and then run drover adopt --all"}
+	case err != nil:
 		r.problems = []string{configs.WhyNotYAML(text, err)}
-	} else {
+	default:
 		r.fields(doc, "the file", readers{"groups": r.groups, "workloads": r.workloads})
 	}
 	if r.spent > maxExpanded {
@@ -201,6 +206,8 @@ func (r *reader) workload(name string, at *yaml.Node) Workload {
 		r.fail(at, "a service has no name")
 	case !adopted && len(s.Command) == 0 && s.Rootfs == "":
 		r.fail(at, "%.100s needs a command, or a unit, container or cgroup to adopt", s.Name)
+	case len(s.Publish) > 0 && s.Network == "":
+		r.fail(given["publish"], "ports are published only from a cluster network: add the key network, or give it an address and leave the ports out")
 	default:
 		r.check(at, s.Validate())
 	}

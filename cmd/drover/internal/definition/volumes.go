@@ -28,6 +28,8 @@ func ParseVolume(text string, sandboxed bool) (workload.Volume, error) {
 		return v, errs.New(errs.Invalid, "volume %q is both ro and rw", text)
 	case sandboxed && host != "" && !strings.ContainsAny(host, "/.~"):
 		return v, errs.New(errs.Invalid, "volume %q: drover has no named volumes; give a directory by its absolute path", text)
+	case strings.HasPrefix(host, "./"):
+		return v, errs.New(errs.Invalid, "volume %q: give the absolute path that the directory has on the service's host", text)
 	}
 	return v, nil
 }

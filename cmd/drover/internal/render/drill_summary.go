@@ -70,7 +70,7 @@ func Summarize(drills ...api.Drill) (s DrillSummary) {
 		s.Facts = append(s.Facts, fmt.Sprintf("Where it worked, at most %s of work would have been lost, and the slowest was back after %s.",
 			Span(loss), Span(slowest)))
 	}
-	s.name("No probe checked the answers of %s, so only the start is shown.", unprobed)
+	s.name("No probe checked the answers of %s, so only the start is shown; --tcp, --http and --command add one.", unprobed)
 	rank := map[api.DrillState]int{api.DrillFailed: -1, api.DrillPassed: 1}
 	slices.SortStableFunc(s.Latest, func(a, b LatestDrill) int { return cmp.Compare(rank[a.State], rank[b.State]) })
 	return s

@@ -43,6 +43,9 @@ func drillRow(r api.DrillResult) []string {
 			row[3+i] = Span(d)
 		}
 	}
+	if len(r.Probes) == 0 {
+		row[6] = "-"
+	}
 	return row
 }
 

@@ -153,7 +153,7 @@ func protectionFacts(w io.Writer, l api.Workload) {
 	if n := l.Newest; n != nil {
 		Fact(w, "newest point", fmt.Sprintf("%s (%s) on %s", Clock(n.Time), Since(n.Time), strings.Join(n.Hosts, ", ")))
 	}
-	if p := l.Status.Points; p != nil && p.Stops > 0 {
+	if p := l.Status.Points; p != nil && p.Stops > 0 && screenOf(w).verbose {
 		Fact(w, "held up", fmt.Sprintf("%s by the tracker before that point's pause of %s: %s in all", Plural(p.Stops, "time"), Span(p.Pause), Span(p.Stopped)))
 	}
 	if r := l.Recovery; r != nil {

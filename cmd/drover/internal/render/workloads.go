@@ -101,6 +101,10 @@ func (v Workload) WriteText(w io.Writer) {
 		Fact(w, "note", "its command ended at once, and the service with it: a daemon must be told to stay in the foreground")
 	}
 	for _, left := range l.Copies {
+		if left.State == workload.Lost {
+			Fact(w, "copy", fmt.Sprintf("on %s, lost when that host went down; it does not start again", left.Host))
+			continue
+		}
 		if left.State == workload.Silent {
 			Fact(w, "copy", fmt.Sprintf("on %s; its state is unknown, because the host does not answer", left.Host))
 			continue

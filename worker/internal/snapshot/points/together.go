@@ -80,7 +80,7 @@ func (g *Guard) together(w *guarded) (all []*guarded, missing []string) {
 		}
 	}
 	if len(missing) > 0 {
-		w.said.Late = fmt.Sprintf("its points are to be of one instant with those of %s, which are not taken", strings.Join(missing, ", "))
+		w.said.Late = fmt.Sprintf("it waits for %s, whose points are taken at the same instant", strings.Join(missing, ", "))
 	}
 	return all, missing
 }
