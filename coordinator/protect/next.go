@@ -287,5 +287,5 @@ func tooFew(w record.Workload, have int, not []string, fix string) reason.Reason
 	if fix != "" {
 		return why.WithCommand("%s; then drover protect %s again", fix, w.Name)
 	}
-	return why.WithCommand("bring a host back or let another join, or name others: drover protect %s --to HOST", w.Name)
+	return why.WithCommand("bring a silent host back, let another host join, or name others: drover protect %s --to HOST", w.Name)
 }

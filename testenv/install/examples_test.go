@@ -112,7 +112,7 @@ var elsewhere = map[string]string{
 	"drover dev &":      "testenv/e2e/programs, dev_test.go", "export DROVER_CONFIG=/var/tmp/drover-dev/client.yaml": "testenv/e2e/programs, dev_test.go",
 }
 
-// examples returns those of docs/reference.md.
+// examples returns those of the commands in docs/reference.md.
 func examples(t *testing.T) (all []string) {
 	t.Helper()
 	root, err := rootfs.ModuleRoot()
@@ -123,8 +123,9 @@ func examples(t *testing.T) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	commands, _, _ := strings.Cut(string(text), "<!-- end: verbs -->")
 	code := false
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(commands) {
 		line = strings.TrimSuffix(line, "\n")
 		if strings.HasPrefix(line, "```") {
 			code = line == "```sh"

@@ -42,8 +42,8 @@ func (f *Fleet) withSets(o api.Overview, q api.OverviewQuery) api.Overview {
 	return o
 }
 
-// Discover implements api.Discoverer.
-func (f *Fleet) Discover(_ context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
+// Discover implements api.Discoverer. A released Fleet value has it and Maintain, so neither takes a pointer.
+func (f Fleet) Discover(_ context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
 	unit := func(name, set, port string, way api.Way, why ...workerapi.Finding) api.Service {
 		return api.Service{
 			Service: workerapi.Service{Name: name + ".service", Ports: []string{port}}, Set: set, Moves: way, Why: why,
@@ -57,7 +57,7 @@ func (f *Fleet) Discover(_ context.Context, q api.UnmanagedQuery) ([]api.Unmanag
 }
 
 // Maintain implements api.Coordinator. It answers as to a dry run.
-func (f *Fleet) Maintain(_ context.Context, spec api.MaintenanceSpec, _ bool) (api.Maintenance, error) {
+func (f Fleet) Maintain(_ context.Context, spec api.MaintenanceSpec, _ bool) (api.Maintenance, error) {
 	spec.Name = "maint-1"
 	m := api.Maintenance{Spec: spec, Forecast: &api.MaintenanceForecast{Waves: 1}, Warnings: []api.Warning{{Workload: "nginx-17", Finding: f.warning()}}}
 	for _, w := range f.All.Workloads[shopFrom-1 : shopTo] {
