@@ -67,12 +67,12 @@ func TestTheGroupsOfASiteAreDrilledInOrder(t *testing.T) {
 func TestWhatMakesNoSenseInASite(t *testing.T) {
 	one := group("data", "", nil, "db")
 	for says, groups := range map[string][]api.Group{
-		"no services":                   {{Name: "data"}},
+		"no services":                    {{Name: "data"}},
 		"two groups are called data":     {one, group("data", "", nil, "web")},
 		"db is in group data already":    {one, group("web", "", nil, "db")},
 		"on_failure is \"back\"":         {group("data", "back", nil, "db")},
 		"not within 48h":                 {{Name: "data", Workloads: one.Workloads, Within: 48 * time.Hour}},
-		"cannot name a service":         {group("data", "", nil, "D B")},
+		"cannot name a service":          {group("data", "", nil, "D B")},
 		"cannot name a group":            {group("", "", nil, "db")},
 		"db: \"redis\" has neither a po": {group("data", "", []workerapi.Probe{port("redis")}, "db")},
 	} {

@@ -55,7 +55,7 @@ func TestADumpFailsIfItsTreeWouldNotComeBack(t *testing.T) {
 		shared, held, withoutInject bool
 	}{
 		"an ordinary tree":                  {deeds: "child,lock,mapped,posix lock,semaphore", held: true},
-		"a process outside the service":        {deeds: "nothing", others: []int{os.Getpid()}, want: "would stay behind"},
+		"a process outside the service":     {deeds: "nothing", others: []int{os.Getpid()}, want: "would stay behind"},
 		"a lost session":                    {deeds: "orphan below a subreaper", want: processes.LostSession.Detail},
 		"a shared lock in a move":           {deeds: "lock", shared: true, held: true, want: "other hosts see too"},
 		"a shared lock in a checkpoint":     {deeds: "lock", shared: true},

@@ -96,7 +96,7 @@ func TestABadCheckpointIsRefusedAndChangesNothing(t *testing.T) {
 		"open to a group":      {"chmod 770 $d", "may be written by others"},
 		"an image another's":   {"chown 65534 $d/core-1.img", "core-1.img belongs to uid 65534"},
 		"an image open to all": {"chmod 666 $d/core-1.img", "core-1.img may be written by others"},
-		"another service's":   {"true", "is of service w, not"},
+		"another service's":    {"true", "is of service w, not"},
 	} {
 		alpha.sh("d=/root/bad; cp -a /root/good $d; " + c.damage)
 		name := "w"

@@ -21,8 +21,9 @@ func (v Doctor) WriteText(w io.Writer) {
 		if f.Check == "tree" && !screenOf(w).verbose {
 			f.Check = "processes"
 		}
-		if dir, _, is := strings.Cut(f.Detail, " moves along"); is && f.Check == "volumes" && strings.Contains(dir, "/") {
-			found = append(found, dir[strings.Index(dir, "/"):]) // in a set, a member's name precedes it
+		_, rest, _ := strings.Cut(f.Detail, "/") // in a set, a member's name precedes the path
+		if dir, _, is := strings.Cut(rest, " moves along"); is && f.Check == "volumes" {
+			found = append(found, "/"+dir)
 		}
 		switch {
 		case f.Shown() != workerapi.Go || screenOf(w).verbose:

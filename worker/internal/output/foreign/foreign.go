@@ -53,7 +53,7 @@ func Copy(ctx context.Context, read Reader, opts workerapi.LogOptions, exit <-ch
 		err = c.copy(ctx, false)
 	}
 	if ctx.Err() != nil || errs.KindOf(err) == errs.NotFound && (exit != nil || len(opts.From) > 0) { // its container is being replaced
-		return nil
+		return nil //nolint:nilerr // both are ordinary ends of following
 	}
 	return err
 }
