@@ -30,7 +30,7 @@ drover stop job && drover start job`,
 	pageRestart = page{
 		use:   "restart SERVICE",
 		short: "stop a service and start it again",
-		long:  `Ends the service as drover stop does, and starts it again as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A service that has ended is only started. The name of a set or compose project stops all its members, and then starts them.`,
+		long:  `A unit or container is restarted by its manager, and a command is ended as by drover stop. Its memory and connections are lost. Its volumes, output and restore points stay. A service that has ended is only started. The name of a set restarts all its members; a compose project is stopped whole, and then started.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,

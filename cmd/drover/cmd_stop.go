@@ -16,7 +16,7 @@ import (
 var pageStop = page{
 	use:   "stop SERVICE",
 	short: "terminate a service",
-	long: `Sends --signal to the service's command, then SIGKILL to every process that remains after --grace. The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
+	long: `Sends --signal to the service's command, then SIGKILL to every process that remains after --grace. A unit's ExecStop= is not waited for, so give a database its own signal and enough time. The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 

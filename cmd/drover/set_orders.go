@@ -100,7 +100,7 @@ func (a *app) releaseSet(ctx context.Context, c *cluster, set render.Set) error 
 	return a.Show(v)
 }
 
-// restartSet stops and starts a set, unless nothing could start one of its members again.
+// restartSet restarts a set, unless nothing could start one of its members again.
 func (a *app) restartSet(ctx context.Context, c *cluster, set render.Set, grace time.Duration) error {
 	for _, w := range meantToRun(set) {
 		if t := w.Spec.Traits(); !t.Supervised && !t.Sandboxed {
@@ -108,8 +108,25 @@ func (a *app) restartSet(ctx context.Context, c *cluster, set render.Set, grace 
 				WithNext("restart the other services one by one")
 		}
 	}
+	if !slices.ContainsFunc(set.Members, func(w api.Workload) bool { return w.Status.Project != nil }) {
+		return a.restartEach(ctx, c, set, grace)
+	}
 	if err := a.stopSet(ctx, c, set, 0, grace); err != nil {
 		return errs.New(errs.KindOf(err), "%w", err).WithNext("drover start set/%s starts the members that were stopped", set.Name)
 	}
 	return a.startSet(ctx, c, set)
+}
+
+// restartEach has each member restarted by its manager, so that a unit stops by its own command and timeout. All orders go
+// out at once, because systemd keeps to After= only among the jobs that it has.
+func (a *app) restartEach(ctx context.Context, c *cluster, set render.Set, grace time.Duration) error {
+	var restarts errgroup.Group
+	for _, w := range meantToRun(set) {
+		a.Say("restarting %s", w.Name)
+		restarts.Go(func() error { _, err := c.RestartWorkload(ctx, w.Name, grace); return err })
+	}
+	if err := restarts.Wait(); err != nil {
+		return err
+	}
+	return a.showSet(ctx, c, set.Name)
 }

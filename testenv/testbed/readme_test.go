@@ -58,6 +58,7 @@ func TestTheREADMELeadsThroughTheThreeJobs(t *testing.T) {
 	}
 	b.lists(t, "[alpha beta(off) ceres gamma]")
 	b.do(t, "exec", "gamma", "sh", "-c", "systemctl is-active postgresql@17-main && dpkg-query -W nginx | grep patch1")
+	b.do(t, "exec", "gamma", "sh", "-c", "cd /var/log/postgresql; grep 'fast shutdown' *.log && ! grep 'not properly shut down' *.log")
 	b.do(t, "exec", "alpha", "sh", "-c", "! systemctl is-active nginx shop redis-server postgresql@17-main")
 }
 
