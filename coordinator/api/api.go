@@ -405,6 +405,8 @@ type DoctorReport struct {
 	Findings []workerapi.Finding `json:"findings"`
 	// Cold says that the findings are those of a cold move.
 	Cold bool `json:"cold,omitempty" since:"7"`
+	// Volumes has, for the workload and each other member of its set, the paths of its named and detected volumes.
+	Volumes map[string][]string `json:"volumes,omitempty" since:"9"`
 }
 
 // Shown returns the verdict to display, like workerapi.Finding.Shown.

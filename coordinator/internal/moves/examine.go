@@ -250,6 +250,10 @@ func report(w record.Workload, exam Examination, err error) (api.DoctorReport, e
 		return api.DoctorReport{}, err
 	}
 	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: exam.target, Verdict: workerapi.Go, Findings: exam.Findings, Cold: exam.Cold()}
+	out.Volumes = map[string][]string{w.Name: exam.volumes(w)}
+	for _, m := range exam.otherMembers {
+		out.Volumes[m.Name] = m.exam.volumes(m.Workload)
+	}
 	for _, f := range exam.Findings {
 		if f.Verdict == workerapi.NoGo || out.Verdict == workerapi.Go {
 			out.Verdict = f.Verdict
@@ -327,4 +331,16 @@ func notInspected(inv workerapi.Inventory, target workerapi.HostFacts) []workera
 		detail += ", and compares files by size and mode only: " + strings.Join(files[:min(named, len(files))], ", ")
 	}
 	return []workerapi.Finding{{Check: "files", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: detail, Mend: "upgrade it, or compare them by hand"}}
+}
+
+// volumes returns the paths of the examined workload's named and detected volumes.
+func (e Examination) volumes(w record.Workload) []string {
+	all := []string{}
+	for _, v := range w.Spec.Named() {
+		all = append(all, v.Host)
+	}
+	for _, v := range e.Inventory.Found {
+		all = append(all, v.Dir)
+	}
+	return all
 }

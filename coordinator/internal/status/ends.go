@@ -74,7 +74,8 @@ func whyRestarted(w record.Workload, now time.Time) []reason.Reason {
 	if !w.Last.Failed() || !w.Last.Restarting || now.Sub(w.Last.At) > crashShownFor {
 		return nil
 	}
-	why := reason.New(reason.WorkloadRestarted, "%s %s, and was started again", w.Name, w.Last).WithCommand("%s", w.Spec.WhereOutputIs(w.Owner))
+	why := reason.New(reason.WorkloadRestarted, "%s %s, and was started again", w.Name, w.Last).
+		WithCommand("%s; this warning ends five minutes after the last crash", w.Spec.WhereOutputIs(w.Owner))
 	why.Since = w.Last.At
 	return []reason.Reason{why}
 }

@@ -1,8 +1,11 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -15,15 +18,11 @@ type Doctor api.DoctorReport
 // WriteText implements View.
 func (v Doctor) WriteText(w io.Writer) {
 	var rows [][]string
-	var passed, pause, found []string
+	var passed, pause []string
 	met := map[string]bool{} // a check has passed only if its worst finding is GO
 	for _, f := range api.DoctorReport(v).WorstFirst() {
 		if f.Check == "tree" && !screenOf(w).verbose {
 			f.Check = "processes"
-		}
-		_, rest, _ := strings.Cut(f.Detail, "/") // in a set, a member's name precedes the path
-		if dir, _, is := strings.Cut(rest, " moves along"); is && f.Check == "volumes" {
-			found = append(found, "/"+dir)
 		}
 		switch {
 		case f.Shown() != workerapi.Go || screenOf(w).verbose:
@@ -42,8 +41,9 @@ func (v Doctor) WriteText(w io.Writer) {
 	if len(passed) > 0 {
 		writeWrapped(w, "passed: ", "        ", strings.Join(passed, ", ")+" (--verbose has the details)", screenOf(w).width)
 	}
-	if len(found) > 0 && !screenOf(w).verbose {
-		writeWrapped(w, "detected volumes: ", "        ", strings.Join(found, ", "), screenOf(w).width)
+	for _, name := range slices.Sorted(maps.Keys(v.Volumes)) {
+		paths := cmp.Or(strings.Join(v.Volumes[name], ", "), "none; data on the host's disk stays behind without a --volume")
+		writeWrapped(w, "volumes of "+name+": ", "        ", paths, screenOf(w).width)
 	}
 	for _, text := range pause {
 		writeWrapped(w, "", "        ", text, screenOf(w).width)

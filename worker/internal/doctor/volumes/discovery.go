@@ -100,7 +100,7 @@ func findVolumes(
 		return discover.Result{}, err
 	}
 	t := Holdings(tree)
-	t.Env = pathsInEnvironment(w.Pid, w.Spec)
+	t.Mentions = append(pathsInEnvironment(w.Pid, w.Spec), pathsInFiles(t.Args)...)
 	if w.Spec.Traits().Restarts {
 		watch, err := supervisor.Of(ctx, w.Pid)
 		if err != nil && errs.KindOf(err) != errs.Refused {
@@ -161,18 +161,6 @@ func Holdings(tree *base.Tree) discover.Tree {
 	}
 	t.Args, t.Cwds = resolved(words), resolved(t.Cwds)
 	return t
-}
-
-// pathsInEnvironment returns the paths that the variables of a tree's root name, without those that every process has.
-func pathsInEnvironment(root int, s workload.Spec) []string {
-	var values []string
-	text, _ := proc.Head(root, "environ") // it may have ended
-	for _, v := range append(strings.Split(string(text), "\x00"), s.Env...) {
-		if key, value, _ := strings.Cut(v, "="); !slices.Contains([]string{"HOME", "PWD", "OLDPWD", "PATH", "SHELL", "_"}, key) {
-			values = append(values, value)
-		}
-	}
-	return resolved(values)
 }
 
 // resolved returns the absolute paths among words that lead somewhere, without symbolic links, sorted and each once.

@@ -16,12 +16,12 @@ import (
 const mostSampled = 2000
 
 // addClosed looks for directories in which the tree opens a file only for the moment of a write. It has three signs: the
-// tree's command or environment names the directory, its user owns it, and that user has written there since the
+// tree's command, script or environment names the directory, its user owns it, and that user has written there since the
 // tree's start. With two of them, a directory that has the service's name is taken, and any other is added to Left.
 // The signs are too weak to refuse a move.
 func (s *search) addClosed(ctx context.Context) error {
 	mentioned := slices.Clone(s.Args)
-	for _, file := range s.Env {
+	for _, file := range s.Mentions {
 		if !s.isDir(file) && s.isWritten(file) {
 			file = path.Dir(file)
 		}
@@ -67,9 +67,9 @@ func (s *search) isUnclaimed(dir string) bool {
 func (s *search) signsOfUse(dir string, isMentioned bool) string {
 	switch isOwned := s.isFileOfUser(dir); {
 	case isMentioned && isOwned:
-		return "its command or environment names it, and its user owns it"
+		return "its command, script or environment names it, and its user owns it"
 	case isMentioned && s.isWritten(dir):
-		return "its command or environment names it, and files there have changed since its start"
+		return "its command, script or environment names it, and files there have changed since its start"
 	case isOwned && s.isWritten(dir):
 		return "its user owns it, and files there have changed since its start"
 	}

@@ -24,7 +24,7 @@ type Tree struct {
 	Sockets  []string // paths of the Unix sockets that it has bound
 	Cwds     []string // working directories
 	Args     []string // paths on its command lines
-	Env      []string // paths in its environments
+	Mentions []string // paths in its environment, and in the scripts and settings among Args
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
 	Kept     []string // discovered for an earlier move
