@@ -8,10 +8,10 @@ import (
 )
 
 func closedFilesMoveOrAreNamed(t *testing.T, s *fixture.Cluster) {
-	const script = `mkdir -p /opt/ticker; echo 'while :; do echo >>$DIR/ticks; echo >>/srv/tocks/tocks; sleep 1; done' >/opt/ticker/run`
+	const script = `mkdir -p /opt/ticker; echo 'echo >>$DIR/ticks; echo >>/srv/tocks/tocks; while sleep 1000; do :; done' >/opt/ticker/run`
 	on(t, s.Beta, script)
 	pid := on(t, s.Alpha, script+"; mkdir /srv/ticker /srv/tocks; cd /; DIR=/srv/ticker setsid sh /opt/ticker/run </dev/null >/dev/null 2>&1 & echo $!")
-	soon(t, s.Alpha, "test -s /srv/tocks/tocks")
+	soon(t, s.Alpha, "pgrep -P "+pid+" sleep")
 	s.Do(t, "adopt", "ticker", "--host", "alpha", "--pid", pid)
 	if said := s.Do(t, "doctor", "ticker", "--to", "beta"); !strings.Contains(said, "volumes of ticker: /srv/ticker\n") || !strings.Contains(said, "--volume /srv/tocks") {
 		t.Errorf("the doctor does not take one directory and warn of the other:\n%s", said)

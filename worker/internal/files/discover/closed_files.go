@@ -29,7 +29,9 @@ func (s *search) addClosed(ctx context.Context) error {
 	}
 	var named []string
 	for _, name := range s.Names {
-		named = append(named, path.Join("/srv", name), path.Join("/var/lib", name))
+		if name != "" { // a plain process has no unit
+			named = append(named, path.Join("/srv", name), path.Join("/var/lib", name))
+		}
 	}
 	for _, dir := range slices.Concat(named, mentioned) {
 		if !s.isUnclaimed(dir) {

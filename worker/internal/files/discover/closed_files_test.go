@@ -26,7 +26,7 @@ func TestADirectoryOfClosedFilesIsTakenOrNamed(t *testing.T) {
 		"another user has a file there too": {files: "/srv/app/@70 /srv/app/a@33", env: "/srv/app", left: "/srv/app"},
 	} {
 		owners := map[string]int{}
-		r, err := Find(t.Context(), Tree{Names: []string{"app"}, Users: []int{70}, Pids: []int{7}, Mentions: list(c.env)}, Host{
+		r, err := Find(t.Context(), Tree{Names: []string{"app", ""}, Users: []int{70}, Pids: []int{7}, Mentions: list(c.env)}, Host{
 			Root:  rootWith(t, c.files, owners),
 			Owner: func(file string) int { return owners[file] },
 			Local: func(string) bool { return true },
