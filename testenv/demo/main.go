@@ -182,7 +182,7 @@ func (d *demo) migrate(ctx context.Context, on func(api.Migration), to string, a
 		fmt.Printf("%-6s %10d %10d %12d %10s\n", n, r.Track.Scanned, r.PagesSent, r.WireBytes, r.Took.Round(time.Millisecond))
 	}
 	seen, err := d.counter.Next(ctx)
-	fmt.Printf("%s is on %s. Blackout %s; the client's longest gap %s.\n", workload, to, m.Blackout.Round(time.Millisecond), seen.LongestGap.Round(time.Millisecond))
+	fmt.Printf("%s is on %s. Pause %s; the client's longest gap %s.\n", workload, to, m.Blackout.Round(time.Millisecond), seen.LongestGap.Round(time.Millisecond))
 	return err
 }
 
@@ -281,7 +281,7 @@ func (d *demo) database(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("db is on beta. Blackout %s.\n", m.Blackout.Round(time.Millisecond))
+	fmt.Printf("db is on beta. Pause %s.\n", m.Blackout.Round(time.Millisecond))
 	seen, err := work.End(ctx)
 	if err != nil {
 		return err
