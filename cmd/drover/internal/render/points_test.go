@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -88,5 +89,12 @@ func TestPointsSayWhatTheyLack(t *testing.T) {
 		if strings.Contains(out.String(), "libraries") != lacks {
 			t.Errorf("of %+v it says %s", contents, out.String())
 		}
+	}
+}
+
+func TestTheProgressOfAPointLeavesOutThatItsServiceIsStale(t *testing.T) {
+	v := PointProgress{Reasons: []reason.Reason{{Code: reason.WorkloadStale, Text: "stale"}, {Text: "no room"}}}
+	if got := v.block()[1:]; !slices.Equal(got, []string{"no room"}) {
+		t.Errorf("it has the reasons %q", got)
 	}
 }
