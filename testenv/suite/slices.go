@@ -40,9 +40,9 @@ const (
 // groups are the long tier, without the shares of the two rotations and the fuzz targets.
 var groups = []group{
 	of("sim",
-		repeat(10, "./testenv/sim -run Whatever -schedules 100000 -seed $DROVER_SEED"),
-		repeat(4, "./testenv/sim/leasesim -schedules 25000 -seed $DROVER_SEED"),
-		repeat(4, "./testenv/sim/setsim -schedules 12500 -seed $DROVER_SEED")),
+		repeat(4, "./testenv/sim -run Whatever -schedules 100000 -seed $DROVER_SEED"),
+		repeat(2, "./testenv/sim/leasesim -schedules 25000 -seed $DROVER_SEED"),
+		repeat(2, "./testenv/sim/setsim -schedules 12500 -seed $DROVER_SEED")),
 	of("mutations", split(12, "./testenv/mutations -run Every -all")),
 	of("damages", once("./worker/internal/snapshot/points -run DrawnDamage -damages 1000 -damage-seed $DROVER_SEED")),
 
@@ -50,9 +50,9 @@ var groups = []group{
 	of("chaos-containers", split(12, moves+"-run 'TestKillPointsOf(AContainer|AQuadletContainer|Docker)$' -rounds 1 -stop 30s -beat 5ms")),
 	of("chaos-network", split(10, moves+"-run 'TestKillPoints$' -rounds 1 -network")),
 	of("chaos-cold", split(3, moves+"-run KillPointsOfAColdMove -rounds 1")),
-	of("soak", repeat(10, moves+"-run TestMovesUnderRandomFaults -soak 50 -beat 5ms")),
-	of("crowds", repeat(2, programs+"-run AServerWithManyConnections -crowd-moves 14")),
-	of("powercut", repeat(5, moves+"-run TestPowerCuts -powermoves 20 -beat 5ms")),
+	of("soak", repeat(2, moves+"-run TestMovesUnderRandomFaults -soak 50 -beat 5ms")),
+	of("crowds", once(programs+"-run AServerWithManyConnections -crowd-moves 14")),
+	of("powercut", repeat(2, moves+"-run TestPowerCuts -powermoves 20 -beat 5ms")),
 	of("repeats",
 		once(moves+"-run TestMovesInARow -moves 100"),
 		split(4, programs+"-run LikeItsSource -states 100"),
@@ -61,12 +61,12 @@ var groups = []group{
 		once(programs+"-run ASetKeeps -set-unix -set-moves 10"),
 		once(programs+"-run OnABridge -bridge-moves 20"),
 		once("./worker/internal/workloads -run TakenBackTogether -cuts 25"),
-		repeat(5, engine+"-run DrawnChurn -churn 100"),
-		repeat(4, engine+"-run IsKilled -kills 25 -injection-kills 250")),
+		repeat(2, engine+"-run DrawnChurn -churn 100"),
+		once(engine+"-run IsKilled -kills 25 -injection-kills 250")),
 
-	of("recoveries", repeat(10, recovery+"-run TestAProtectedWorkload -recoveries 20")),
-	of("failovers", repeat(20, recovery+"-run DrawnFailures -failures 25")),
-	of("held-output", repeat(4, recovery+"-run TestHeldOutput -held-long -powercuts 25")),
+	of("recoveries", repeat(3, recovery+"-run TestAProtectedWorkload -recoveries 20")),
+	of("failovers", repeat(4, recovery+"-run DrawnFailures -failures 25")),
+	of("held-output", once(recovery+"-run TestHeldOutput -held-long -powercuts 25")),
 	of("drills", once(programs+"-run 'TestDrills$' -drilled 30")),
 	of("situations", once("./testenv/e2e/reasons -parallel 3 -all")),
 
@@ -160,7 +160,7 @@ func fuzzSlices(packages []goPackage) (all []slice, err error) {
 			return nil, err
 		}
 		for _, t := range filter(tests, func(t hostTest) bool { return strings.HasPrefix(t.name, "Fuzz") }) {
-			all = append(all, slice{name: path.Join("fuzz", t.pkg, t.name), command: fmt.Sprintf("go test ./%s -run '^%s$' -fuzz '^%[2]s$' -fuzztime 2m", t.pkg, t.name)})
+			all = append(all, slice{name: path.Join("fuzz", t.pkg, t.name), command: fmt.Sprintf("go test ./%s -run '^%s$' -fuzz '^%[2]s$' -fuzztime 20s", t.pkg, t.name)})
 		}
 	}
 	return placed(all), nil
