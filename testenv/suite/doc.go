@@ -70,7 +70,7 @@
 // # Automatic failover
 //
 //   - `make failover-times`: the time from a host's death to the first answer elsewhere.
-//   - `make held-output`: held output through 100 power cuts, a move, and the deaths of the worker and the point host.
+//   - `make held-output`: held output through 25 power cuts, a move, and the deaths of the worker and the point host.
 //   - `go test ./testenv/e2e/recovery -run TestASurvivor`: a rebuild from a coordinator that has missed a start and two
 //     migrations.
 //   - `make failovers`: 500 drawn kills, hangs, suspends and cuts of test hosts and coordinators.

@@ -8,7 +8,8 @@
 // There are three coordinators, four workers with systemd and podman, and a desk for the operator and the clients.
 // `make year-docker` is a shorter run with docker in place of podman. The workloads begin like this:
 //
-//   - job is a `drover run --restart always`. It has a point every 6 s, and one in a bucket every 10 s.
+//   - job is a `drover run --restart always`. It has a point every 6 s, one in a bucket every 10 s, and a read-only
+//     volume.
 //   - cache is of the same kind. It has a point every 6 s, with --auto.
 //   - db is a unit with a point every 6 s.
 //   - box is a container without protection.
@@ -46,8 +47,9 @@
 //     ways to survive the loss of the coordinators; other steps go on between a backup and its restore.
 //   - Obedience: the first command that an error or health advises, unless it is offered for giving a workload up.
 //
-// Even seeds begin with the last release, and upgrade it in their first round. A new verb fails a test in cmd/drover
-// until the tables have it as an event or as read-only.
+// Even seeds begin with the last release, and upgrade it in their first round. Their operators keep its spellings, and
+// the others use those of the help. A new verb fails a test in cmd/drover until the tables have it as an event or as
+// read-only.
 //
 // After a round the faults end, and the operator undoes only what they have asked for: stops, pauses, cordons, limits,
 // mutes and removals. All else must heal by itself or by the advice of health. Archived objects stay so until health
@@ -82,7 +84,7 @@
 // # Running it
 //
 //	make year                                           # twenty seeds of 250 steps, a slice each
-//	make year ARGS='-seed 7 -seeds 1 -keep /tmp/logs'   # keeps the trace and all logs of a failure
+//	make year ARGS='-seed 7 -seeds 1 -keep /tmp/logs'   # keeps the trace, also of a run that passes
 //	make year ARGS='-script /tmp/failed -shrink 10'     # plays a script, and shortens it if it fails
 //	make year ARGS='-workload db -events "reboot|migrate"'
 //	make year ARGS='-cast memo -like "^crash|--mode cold"'    # only this workload, and only such steps
@@ -98,8 +100,8 @@
 // A run ends with a table of the pairs of events that have met in a round. The drawing prefers pairs that earlier seeds
 // of the run have not had, so a seed alone draws other steps than it does after others.
 //
-// A failing run prints its script, after up to -shrink tries to shorten it. A script repeats the steps and their times,
-// but not how they race.
+// A failing run keeps all logs in .testbed/logs, and prints its script, after up to -shrink tries to shorten it. A
+// script repeats the steps and their times, but not how they race.
 //
 //	0s stop: store
 //	400ms drain: @store --probation 300ms [ctrl-C 700ms]

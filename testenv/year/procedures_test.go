@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"time"
 
 	drover "drover/client"
@@ -63,7 +64,7 @@ func (w *world) resolve(args []string) {
 	if len(all) > 0 && all[0].Verdict == migration.Commit && all[0].Target == target.Name {
 		w.cutPowerLocked(target)
 		w.within(attention/2, func() bool {
-			return w.do("resolve", string(all[0].ID), "--target-is-dead", "--vouch", target.Name, "--reason", "no power").ok()
+			return w.do(slices.Concat([]string{"resolve", string(all[0].ID), "--reason", "no power"}, args[2:], args[1:2])...).ok()
 		})
 	}
 }

@@ -82,6 +82,9 @@ func (s *settling) updatesHold() *obstacle {
 		if spec := roundIn(s.workloads[d.name].Spec.Env); spec != has {
 			return hindered(9, "%s runs with %q, and its spec has %q", d.name, has, spec)
 		}
+		if mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", copies[0].pid)); s.hasReadOnly(d) && !strings.Contains(string(mounts), " "+readOnlyVolume+" ro,") {
+			return hindered(9, "%s of %s is not mounted read-only", readOnlyVolume, d.name)
+		}
 		s.updates.settle(d.name, has)
 	}
 	return nil

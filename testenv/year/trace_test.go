@@ -1,6 +1,8 @@
 package year
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -12,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/wait"
+	"drover/testenv/rootfs"
 	"drover/testenv/year/script"
 )
 
@@ -49,7 +52,8 @@ func (t *trace) String() string {
 	return t.text.String()
 }
 
-// tell prints the trace of the last round, the end of the daemons' logs and their goroutines, or keeps all in files.
+// tell prints the trace of the last round, and keeps all of it in files, with the daemons' logs and goroutines. A fault
+// of the year may not happen again.
 func (w *world) tell(played script.Script) {
 	wait.Sleep(w.t.Context(), *linger)
 	files := map[string]string{"script": played.String(), "trace": w.trace.String()}
@@ -62,21 +66,17 @@ func (w *world) tell(played script.Script) {
 			files[m.Name+".goroutines"] = strings.TrimPrefix(string(longer), string(log))
 		})
 	}
-	if *keep == "" {
-		w.t.Log(files["trace"][max(0, strings.LastIndex(files["trace"], "=== round")):])
-		for _, m := range w.machines {
-			log := files[m.Name+".log"]
-			w.t.Logf("--- the log of %s ends so:\n%s", m.Name, log[max(0, len(log)-6000):])
-			w.t.Logf("--- the goroutines of %s:\n%s", m.Name, files[m.Name+".goroutines"])
-		}
-	} else {
-		dir := filepath.Join(*keep, w.bed.ID)
-		w.must(os.MkdirAll(dir, 0o755))
-		for name, text := range files {
-			w.must(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
-		}
-		w.t.Logf("%s has the trace and the logs of: %v", dir, w.breach())
+	w.t.Log(files["trace"][max(0, strings.LastIndex(files["trace"], "=== round")):])
+	bed, err := rootfs.Testbed()
+	dir := filepath.Join(cmp.Or(*keep, filepath.Join(bed, "logs")), w.bed.ID)
+	err = errors.Join(err, os.MkdirAll(dir, 0o755))
+	for name, text := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
+	if err != nil {
+		w.t.Error(err)
+	}
+	w.t.Logf("%s has the trace and the logs of: %v", dir, w.breach())
 }
 
 // dumpStacks ends a daemon so that its log says what each goroutine waits for.

@@ -85,6 +85,11 @@ func (w *world) inNetwork(d definition) bool {
 	return w.routed && (d.name == "cache" || d.name == "db" || d.name == "memo")
 }
 
+const readOnlyVolume = "/conf"
+
+// hasReadOnly reports whether a workload has readOnlyVolume, which the last release could not give it.
+func (w *world) hasReadOnly(d definition) bool { return !w.old && d.name == "job" }
+
 // addressOf returns the address at which a workload's clients find it.
 func (w *world) addressOf(d definition) string {
 	if w.inNetwork(d) {
@@ -104,6 +109,9 @@ func (w *world) declaration(d definition, host string, old bool) []string {
 		}
 	case run:
 		line = "run " + d.name + " --volume /srv/" + d.name + ":/data"
+		if w.hasReadOnly(d) {
+			line += " --volume /srv/" + d.name + "-conf:" + readOnlyVolume + ":ro"
+		}
 	}
 	if w.inNetwork(d) {
 		line += " --network site --address " + w.addressOf(d)

@@ -28,7 +28,7 @@ var (
 	cast      = flag.String("cast", strings.Join(script.Workloads, ","), "the workloads that there are; web and store go together")
 	replay    = flag.String("script", "", "play the script in this file instead")
 	shrinks   = flag.Int("shrink", 0, "how many parts of a failing script may be played to shrink it")
-	keep      = flag.String("keep", "", "a directory for the trace of each run, and the script and the logs of a failing one")
+	keep      = flag.String("keep", "", "a directory for the trace of each run, and the script and the logs of a failing one, which are otherwise in the test bed's logs")
 	manager   = flag.String("manager", "podman", "who runs the container, unless the cluster begins under the last release: podman, docker or compose")
 	linger    = flag.Duration("linger", 0, "how long a cluster that has broken a rule stays, for testbed exec")
 )

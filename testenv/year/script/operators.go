@@ -7,7 +7,7 @@ const pace = "--probation {300ms|300ms|1s} {||--mode cold|--mode auto} {|||--pol
 
 // operators lists the verbs that change something, with their plausible mistakes: most are drawn without a look at the
 // state. DIR is a new directory, PLAN and MAINTENANCE are the newest of their kind, and CODE is one that health has.
-// A year may begin with the last release, so the events use the spellings that it knows.
+// The events have the spellings of the releases; see Respelled.
 var operators = []Event{
 	event(Procedure, "adopt", 4, "$A"),
 	event(Verb, "checkpoint", 6, "$W --dir DIR {||--final-state stopped}"),
@@ -21,12 +21,12 @@ var operators = []Event{
 	event(Verb, "rearm", 4, "$U.service --host ~$U"),
 	event(Procedure, "recover", 10, "$S {running|stopped|stopped|crashed} {||--files-only|--to ~$S}"),
 	event(Verb, "release", 4, "$A", "$A", "--all --dry-run"),
-	event(Verb, "restart", 8, "$W {|--grace 1s}"),
+	event(Verb, "restart", 8, "{$W|$W|$W|set/web} {|--grace 1s}"),
 	event(Procedure, "restore", 5, "$S"),
 	event(Verb, "rm", 4, "$W", "$W --host ~$W", "$W --force"),
 	event(Procedure, "run", 4, "$R"),
-	event(Verb, "start", 6, "$W"),
-	event(Verb, "stop", 6, "$W {|--signal KILL|--grace 1s}"),
+	event(Verb, "start", 6, "{$W|$W|$W|set/web}"),
+	event(Verb, "stop", 6, "{$W|$W|$W|set/web} {|--signal KILL|--grace 1s}"),
 	event(Verb, "unprotect", 4, "$W"),
 	event(Verb, "update", 6, "$R {--env ROUND=$N|--restart always|--restart on-failure}", "$W --fallback {cold|fail|stay}"),
 
@@ -36,11 +36,11 @@ var operators = []Event{
 		"$S --to ~$S {--probation 300ms --final-state stopped|--probation 300ms --source-final-state stopped|--dry-run}",
 		"web --to ~web --probation 300ms --source-final-state stopped",
 		"{$S --to ~$S|$S --to ~$S|web --to ~web|store --to ~store --alone} --mode cold"),
-	event(Procedure, "resolve", 3, "$S ~$S"),
+	event(Procedure, "resolve", 3, "$S ~$S {--off|--target-is-dead --vouch}"),
 
 	event(Procedure, "apply", 4, "definitions", "plan $W"),
 	event(Verb, "cordon", 4, "$H", "$H", "~$W ~~$W ~~~$W"),
-	event(Verb, "drain", 8, "$H "+pace+" {|--detach}", "$H --at +1h"),
+	event(Verb, "drain", 8, "$H "+pace+" {|--detach}", "$H {--at +1h|--start-within 2s --probation 300ms}"),
 	event(Verb, "group rm", 4, "pair"),
 	event(Verb, "group set", 4, "pair --add job,$W {--apart host|--moving 1}"),
 	event(Verb, "host keep", 4, "$H backup-* {|--remove}"),
