@@ -212,6 +212,23 @@ func TestAPointOnTheWorkloadsOwnHostProvesNothing(t *testing.T) {
 	})
 }
 
+func TestANamedPointIsDrilledOnTheWorkloadsOwnHostIfNoOtherHasIt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.protected()
+		c.addHost("gamma")
+		c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
+		c.waitFor("another host has a point", func() bool { n := c.newest(); return n != nil && n.Hosts[0] != "beta" })
+		req := ofRedis()
+		req.Point = time.Now().Add(-time.Hour)
+		c.world.mu.Lock()
+		beta.points.kept["redis"] = []workerapi.Point{{Workload: "redis", Epoch: 1, Time: req.Point, Dir: "/points/own"}}
+		c.world.mu.Unlock()
+		if r := must(c.drill(req))(t)["redis"]; r.State != api.DrillPassed || r.Host != "beta" {
+			t.Errorf("it was drilled so: %+v", r)
+		}
+	})
+}
+
 func TestADrillTakesAPointThatIsApartIfOnlyItsOwnHostHasABetterOne(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		_, beta := c.protected()

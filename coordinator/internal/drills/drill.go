@@ -331,13 +331,21 @@ func (d *drill) at(ctx context.Context, i int, w record.Workload, point api.Poin
 }
 
 // choose returns the restore point that a recovery would use. It skips points on the workload's own host, which would
-// be lost with that host.
+// be lost with that host, unless the request names a time whose point only that host has.
 func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.Point, error) {
 	o := api.RecoverOptions{Point: d.req.Point, To: to}
-	if d.req.To == "" && !w.Ended() {
-		return d.recovery.ChooseWithoutOwner(ctx, w, o)
+	if d.req.To != "" || w.Ended() {
+		return d.recovery.ChoosePoint(ctx, w, o)
 	}
-	return d.recovery.ChoosePoint(ctx, w, o)
+	elsewhere, missing := d.recovery.ChooseWithoutOwner(ctx, w, o)
+	if o.Point.IsZero() {
+		return elsewhere, missing
+	}
+	named, err := d.recovery.ChoosePoint(ctx, w, o)
+	if missing == nil && (err != nil || named.Compare(elsewhere.Point) == 0) {
+		return elsewhere, nil
+	}
+	return named, err
 }
 
 // awaitCapacity waits until r.Host has need bytes for a drill. It waits without limit while other drills run there,
