@@ -80,7 +80,7 @@ func moveComposeProject(t *testing.T, settings string, rounds int) {
 		return strings.TrimSpace(string(page)) != "" && !strings.Contains(string(page), "html")
 	})
 	s.Do(t, "adopt", "shop-web-1", "--container", "docker:shop-web-1", "--host", "alpha", "--address", "10.77.0.63/24")
-	s.Refuses(t, errs.Refused, []string{"container shop-app-1, which is no workload, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
+	s.Refuses(t, errs.Refused, []string{"container shop-app-1, which is no service, have the volume shop_pages"}, "migrate", "shop-web-1", "--to", "beta")
 	s.Do(t, "adopt", "--all", "--host", "alpha")
 	finds(t, doctorAccepts(t, s, "shop-db-1", "beta"), "GO set", "compose project shop")
 
