@@ -9,7 +9,7 @@ LINT    := v2.15.0
 MINUTES ?= 60
 # With go run, the tests would outlive a make that gets SIGTERM.
 SUITE_RUN = $(GO) build -buildvcs=false -o $(BIN)/suite ./testenv/suite && exec $(BIN)/suite $(if $(PARALLEL),-parallel $(PARALLEL)) \
-	$(if $(RECORD),-record) $(if $(SEED),-seed $(SEED)) $(if $(ARGS),-args '$(subst ','\'',$(value ARGS))')
+	$(if $(RECORD),-record) $(if $(SEED),-seed $(SEED)) $(if $(SINCE),-since '$(SINCE)') $(if $(ARGS),-args '$(subst ','\'',$(value ARGS))')
 ARCH     = $(shell $(GO) env GOARCH)
 
 # With one set of flags each package is compiled once for programs, tests and linter, and for all clones.
@@ -77,7 +77,7 @@ test-rotating: testbed ## the tests on hosts that CI adds for this commit: its t
 layers-core:
 	for with in podman docker; do $(GO) run ./testenv/testbed build $$with || exit; done
 
-test-long: testbed ## the slices of the long tier that have not passed on this commit; SLICE=zoo or SLICE=zoo/3 chooses, and so does make zoo
+test-long: testbed ## the slices of the long tier that have not passed on this commit, or SINCE=COMMIT; SLICE=zoo or SLICE=zoo/3 chooses, and so does make zoo
 	$(SUITE_RUN) long $(SLICE)
 
 test-kernels test-vm: testbed ## the slices that boot the kernels of Debian 12 and 13 for x86-64, and of Debian 13 for arm64

@@ -17,7 +17,7 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// Commits lists drover's releases, oldest first. docs/compatibility.md has the other steps for a new release.
+// Commits lists drover's releases, oldest first. CONTRIBUTING.md has the other steps for a new release.
 var Commits = []string{
 	"7af9d65c71b4bf1c8239663b1288332a3fa7f60f",
 	"3783d0c7d1cd0182c4fb372688d0fea324414720",

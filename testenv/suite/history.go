@@ -41,6 +41,15 @@ func testedCommit(ctx context.Context) (string, error) {
 	return commit, err
 }
 
+// commitsFrom returns a commit of HEAD's history and those after it, named as by testedCommit.
+func commitsFrom(ctx context.Context, first string) ([]string, error) {
+	if _, err := git(ctx, "merge-base", "--is-ancestor", "--end-of-options", first, "HEAD"); err != nil {
+		return nil, errs.New(errs.Invalid, "%q is no commit in the history of HEAD", first).WithNext("git log --oneline")
+	}
+	all, err := git(ctx, "log", "--abbrev=8", "--format=%h", "HEAD", "--not", first+"^@")
+	return strings.Fields(all), err
+}
+
 // turnAtHead returns what HEAD says of the rotation. It ignores the working tree, so that each run of a commit chooses
 // the same tests.
 func turnAtHead(ctx context.Context) (t turn, err error) {

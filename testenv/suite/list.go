@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,10 +27,13 @@ func (s suite) list(ctx context.Context) error {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%d of %d\n", name, took, passed, r.failures, r.runs)
 	}
 	fmt.Fprintln(table, "SLICE\tTAKES\tLAST PASSED ON\tFAILED")
+	var total time.Duration
 	for _, one := range all {
 		line(one.name)
+		total += l.record.expected(one.name)
 	}
-	fmt.Fprintf(table, "%d of %d slices have not passed on %s\n", len(l.record.overdue(all, l.commit)), len(all), l.commit)
+	fmt.Fprintf(table, "All take %.1f hours, with %s for each that has never passed.\n", total.Hours(), sliceLimit)
+	fmt.Fprintf(table, "%d of %d slices have not passed since %s\n", len(l.overdue(all)), len(all), cmp.Or(s.since, l.commit))
 	fmt.Fprintln(table, "A + after a commit means that the work tree had changes.")
 	fmt.Fprintln(table, "\nTEST THAT HAS FAILED\tTAKES\tLAST PASSED ON\tFAILED")
 	for _, name := range slices.Sorted(maps.Keys(l.record)) {

@@ -38,10 +38,11 @@ func named(all []slice, name string) ([]slice, error) {
 	return chosen, nil
 }
 
-// overdue returns the slices that have not passed on the commit, those whose last pass is oldest first. Slices that
-// have failed on the commit come last, so that they do not hold up the others. Among equals the groups take turns.
-func (rec record) overdue(all []slice, commit string) []slice {
-	due := filter(all, func(one slice) bool { return !rec.hasPassed(one.name, commit) })
+// overdue returns the slices that have no pass that counts, those whose last pass is oldest first. Slices that have
+// failed on this commit come last, so that they do not hold up the others. Among equals the groups take turns.
+func (l longRun) overdue(all []slice) []slice {
+	rec, commit := l.record, l.commit
+	due := filter(all, func(one slice) bool { return !l.hasPassed(rec[one.name]) })
 	failed := func(r row) int { return map[bool]int{true: 1}[r.tried == commit] }
 	slices.SortStableFunc(due, func(a, b slice) int {
 		ra, rb := rec[a.name], rec[b.name]
@@ -50,7 +51,10 @@ func (rec record) overdue(all []slice, commit string) []slice {
 	return due
 }
 
-func (rec record) hasPassed(name, commit string) bool { return rec[name].passed == commit }
+// hasPassed reports whether a slice has passed on a commit that counts, and has not failed since.
+func (l longRun) hasPassed(r row) bool {
+	return r.tried == r.passed && (r.passed == l.commit || slices.Contains(l.earlier, r.passed))
+}
 
 // expected is what a slice has taken, or the limit if it has never passed.
 func (rec record) expected(name string) time.Duration {
@@ -64,20 +68,24 @@ func (rec record) expected(name string) time.Duration {
 type longRun struct {
 	suite
 	commit   string
-	record   record // as it was when the run began
+	earlier  []string // the other commits whose passes count
+	record   record   // as it was when the run began
 	deadline time.Time
 }
 
 func (s suite) beginLong(ctx context.Context) (l longRun, all []slice, err error) {
 	l.suite = s
-	var failures [3]error
+	var failures [4]error
 	all, failures[0] = allSlices(s.packages)
 	l.commit, failures[1] = testedCommit(ctx)
 	l.record, failures[2] = readRecord()
+	if s.since != "" {
+		l.earlier, failures[3] = commitsFrom(ctx, s.since)
+	}
 	return l, all, errors.Join(failures[:]...)
 }
 
-// runLong runs the slices of a name that have not passed on this commit. If all of a named group have, they run again.
+// runLong runs the slices of a name that are due. If none of a named group is, all of it runs again.
 func (s suite) runLong(ctx context.Context, name string) error {
 	l, all, err := s.beginLong(ctx)
 	if err != nil {
@@ -93,7 +101,7 @@ func (s suite) runLong(ctx context.Context, name string) error {
 		fmt.Fprintln(s.out, "a run with ARGS is not recorded")
 		return l.runAll(ctx, withArgs(all, s.args))
 	}
-	due := l.record.overdue(all, l.commit)
+	due := l.overdue(all)
 	if len(due) == 0 && name != "" {
 		due = all
 	}
@@ -116,7 +124,7 @@ func (s suite) runDue(ctx context.Context, within time.Duration) error {
 		return err
 	}
 	l.deadline = time.Now().Add(within)
-	return l.runAll(ctx, l.record.overdue(all, l.commit))
+	return l.runAll(ctx, l.overdue(all))
 }
 
 func (l longRun) runAll(ctx context.Context, due []slice) error {

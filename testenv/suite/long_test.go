@@ -28,7 +28,7 @@ func runSlices(ctx context.Context, t *testing.T, all []slice, deadline time.Tim
 		t.Fatal(err)
 	}
 	l.deadline = deadline
-	err = l.runAll(ctx, l.record.overdue(all, l.commit))
+	err = l.runAll(ctx, l.overdue(all))
 	for _, line := range regexp.MustCompile(`(?m)^=== (\S+),`).FindAllStringSubmatch(out.String(), -1) {
 		begun = append(begun, line[1])
 	}
@@ -52,6 +52,24 @@ func TestTheLongTierGoesOnWhereItStoppedAndCountsFailures(t *testing.T) {
 	rec, err := readRecord()
 	if good, bad := rec["g/4"], rec["g/2"]; err != nil || good.runs != 2 || good.failures != 0 || bad.runs != 3 || bad.failures != 3 || bad.passed != never {
 		t.Errorf("%+v, %v", rec, err)
+	}
+}
+
+func TestAPassCountsFromANamedCommitOnUntilTheSliceFails(t *testing.T) {
+	commit := repository(t)
+	all := of("g", command{"true", 3, false}, command{"test ! -e c.go", 1, false}).slices()
+	for i, tried := range [][]slice{all[:1], all[1:], all[2:]} {
+		commit(map[string]string{"abc"[i:i+1] + ".go": ""})
+		if _, err := runSlices(t.Context(), t, tried, time.Time{}); (err != nil) != (i == 2) {
+			t.Fatalf("on commit %d: %v", i, err)
+		}
+	}
+	l, _, err := suite{since: "HEAD~1"}.beginLong(t.Context())
+	if got := l.overdue(all); err != nil || !slices.Equal(got, []slice{all[0], all[3]}) {
+		t.Errorf("%v are due: %v", got, err)
+	}
+	if _, _, err := (suite{since: "--all"}).beginLong(t.Context()); errs.KindOf(err) != errs.Invalid {
+		t.Errorf("what is no commit: %v", err)
 	}
 }
 

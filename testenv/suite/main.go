@@ -23,6 +23,7 @@ func main() {
 	flag.BoolVar(&s.recording, "record", false, "add the results of tests on hosts to "+recordFile)
 	flag.Uint64Var(&s.seed, "seed", 0, "the seed of the slices; 0 gives each a new one")
 	flag.StringVar(&s.args, "args", "", "further flags for the slices' tests, which then run whole and are not recorded")
+	flag.StringVar(&s.since, "since", "", "count the slices' passes on this commit and later ones, and not only those on HEAD")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := s.run(ctx, flag.Arg(0), strings.Join(flag.Args()[min(1, flag.NArg()):], " "))
@@ -45,6 +46,7 @@ type suite struct {
 	recording bool
 	seed      uint64
 	args      string
+	since     string
 
 	out      io.Writer
 	bed      string // the test bed's folder

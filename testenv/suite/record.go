@@ -106,6 +106,9 @@ func (rec record) note(name, commit string, took time.Duration, passed bool) {
 		r.seconds, r.passed, r.when = seconds, commit, time.Now()
 	} else {
 		r.failures++
+		if isSlice(name) && r.passed == commit { // another seed has passed, and the slice is due all the same
+			r.passed = never
+		}
 	}
 	rec[name] = r
 }
