@@ -103,8 +103,9 @@ func (c Candidate) clearTie(s Service, words []string) string {
 	if s.Unit != "" && slices.Contains(c.requires, s.Unit) {
 		return "it requires " + s.Unit
 	}
+	commands := c.commands()
 	for _, name := range s.Users {
-		if c.User == name || slices.ContainsFunc([]string{"su", "sudo", "runuser"}, func(as string) bool { return operand(words, as) == name }) {
+		if c.User == name || slices.ContainsFunc(commands, func(args []string) bool { return switchesTo(args, name) }) {
 			return "it runs as " + name
 		}
 	}
@@ -113,8 +114,10 @@ func (c Candidate) clearTie(s Service, words []string) string {
 			return "it reads " + file
 		}
 	}
-	if in := operand(words, "exec"); in != "" && (in == s.Container || in == s.Name && operand(words, "drover") == "exec") {
-		return "it runs in " + in
+	for _, args := range commands {
+		if in := entered(args, s); in != "" {
+			return "it runs in " + in
+		}
 	}
 	if len(words) > 1 && starter().MatchString(path.Base(words[0])) {
 		words = words[1:]
@@ -122,17 +125,6 @@ func (c Candidate) clearTie(s Service, words []string) string {
 	for _, at := range append(slices.Clone(words[:min(1, len(words))]), c.Program.Dir) {
 		if startfiles.Within(s.Applications, at) {
 			return "it runs from " + startfiles.ApplicationDir(at)
-		}
-	}
-	return ""
-}
-
-// operand returns the first word after a command that is no option.
-func operand(words []string, command string) string {
-	i := slices.IndexFunc(words, func(w string) bool { return path.Base(w) == command })
-	for _, w := range words[i+1:] {
-		if i >= 0 && !strings.HasPrefix(w, "-") {
-			return w
 		}
 	}
 	return ""

@@ -110,3 +110,35 @@ func TestPercentSignsAreReadAsCronDoes(t *testing.T) {
 		t.Errorf("%q with %q", command, input)
 	}
 }
+
+func TestAnOptionsValueIsNotTakenForAContainerOrUser(t *testing.T) {
+	db := Service{Name: "db", Container: "box", Users: []string{"pg"}}
+	for line, follows := range map[string]bool{
+		"docker exec -u postgres box pg_dump >/srv/dump":    true,
+		"docker exec -itu postgres -w /tmp 'box' dump":      true,
+		`podman exec -e A=b -e C="d e" --env=F=g box dump`:  true,
+		"docker exec -e WORD=$(cat /etc/word) box dump":     true,
+		"docker exec --user=me --env-file /e -ume box dump": true,
+		"docker exec other true; exec docker exec box dump": true,
+		`sh -c 'n=$(docker exec --user me box count)'`:      true,
+		"drover --config /etc/c exec -u me db -- dump":      true,
+		"su -s /bin/sh -c 'dump shop' pg":                   true,
+		"runuser -g adm -u pg -- dump":                      true,
+		"sudo true && sudo -g adm -iu pg dump":              true,
+		"sudo --user=pg dump":                               true,
+		"docker exec -u box other dump":                     false,
+		"docker exec -u pg other box":                       false,
+		"docker exec db dump":                               false,
+		"sudo -g pg pg":                                     false,
+		"runuser -u me pg":                                  false,
+		"docker exec -u":                                    false,
+	} {
+		entry, timer := Candidate{Job: Job{Command: line}}, Candidate{Job: Job{Unit: "dump.timer"}}
+		timer.Program.Commands = [][]string{{"true"}, {"sh", "-c", line}}
+		for _, c := range []Candidate{entry, timer} {
+			if got, why := c.TieTo(db); (got == Clear) != follows {
+				t.Errorf("%s %s: %d (%s)", c.Unit, line, got, why)
+			}
+		}
+	}
+}

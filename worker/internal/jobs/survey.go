@@ -60,15 +60,20 @@ func homeOf(name string) string {
 	return "/"
 }
 
-// asProgram returns what a cron entry runs, with its variables and its user's home filled in.
-func (j Job) asProgram(home string) startfiles.Program {
+// expand fills a cron entry's variables and its user's home into a text.
+func (j Job) expand(text, home string) string {
 	values := j.environment()
 	values["HOME"] = cmp.Or(values["HOME"], home)
+	return os.Expand(strings.ReplaceAll(text, "~/", "$HOME/"), func(name string) string { return cmp.Or(values[name], "$"+name) })
+}
+
+// asProgram returns what a cron entry runs, with its variables and its user's home filled in.
+func (j Job) asProgram(home string) startfiles.Program {
 	words := append([]string{j.Command}, wordsOf(j.Command)...) // the whole line, and its single words
 	for i, word := range words {
-		words[i] = os.Expand(strings.ReplaceAll(word, "~/", "$HOME/"), func(name string) string { return cmp.Or(values[name], "$"+name) })
+		words[i] = j.expand(word, home)
 	}
-	p := startfiles.Program{IsJob: true, Dir: values["HOME"], Commands: [][]string{words[1:], words[:1], {cronProgram}}}
+	p := startfiles.Program{IsJob: true, Dir: cmp.Or(j.environment()["HOME"], home), Commands: [][]string{words[1:], words[:1], {cronProgram}}}
 	if len(words) > 2 && words[1] == "cd" {
 		if p.Dir = path.Join(p.Dir, words[2]); path.IsAbs(words[2]) {
 			p.Dir = words[2]
