@@ -54,13 +54,19 @@ func (i Inventory) ForCold() Inventory {
 		OwnNetNS: i.OwnNetNS, OwnPidNS: i.OwnPidNS, MAC: i.MAC, Listeners: unconnected(i.Listeners), OwnListeners: unconnected(i.OwnListeners),
 		Dirty: i.Dirty, Carried: i.Carried, Weights: i.Weights, SingleFiles: i.SingleFiles, Root: i.Root, OwnRoot: i.OwnRoot,
 		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container, Configuration: i.Configuration,
-		Attached: i.Attached, Jobs: i.Jobs,
+		Attached: i.Attached, Jobs: i.Jobs, Truncated: i.Truncated,
 	}
 	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)
 	cold.Found = slices.DeleteFunc(slices.Clone(i.Found), func(f FoundVolume) bool { return inRun(f.Dir) })
 	cold.Findings = append(slices.Clone(i.ColdFindings), slices.DeleteFunc(slices.Clone(i.Findings), func(f Finding) bool {
 		return f.Live || slices.Contains(aboutDumps, f.Check) || f.Check == "volumes" && f.Verdict == Go && f.Grade == "" && inRun(f.Detail)
 	})...)
+	if i.Truncated { // the source's own refusal is among aboutDumps
+		cold.Findings = append(cold.Findings, Finding{
+			Host: i.Host, Check: "processes", Verdict: NoGo, Mend: "move its parts as services of their own",
+			Detail: "the service has more processes, files or ports than can be looked at, so files that it writes could stay behind",
+		})
+	}
 	return cold
 }
 

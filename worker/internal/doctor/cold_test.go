@@ -86,3 +86,10 @@ func TestEveryCheckSaysWhetherItCountsForAColdMove(t *testing.T) {
 		}
 	}
 }
+
+func TestATruncatedInventoryRefusesAColdMove(t *testing.T) {
+	inv := workerapi.Inventory{Truncated: true}
+	if got := inv.ForCold().ForCold().Findings; len(got) != 1 || !isRefusal(got[0]) {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/host/mounts"
@@ -13,13 +16,24 @@ import (
 // CheckFilesForStart checks, for a cold move, the files that the tree uses outside its volumes. The restarted workload
 // gets this host's versions. That is intended for programs, but loses data in files that it writes.
 func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory) {
-	var programs, others []string
+	var programs, others, logs, uncompared []string
 	said := len(f.List)
 	for _, want := range inv.Files {
 		have, here := dst.Files[want.Path]
 		c := compare(inv, want, have, here)
+		if c.differs == "" && leavesWrites(inv, want, have) {
+			if want.Grows && mounts.Below("/var/log", want.Path) {
+				logs = append(logs, want.Path)
+				continue
+			}
+			c.differs = "is open for writing, and what the service writes until it stops would stay on " + inv.Host
+		}
 		switch {
-		case c.differs == "" || lostInBoot(want.Path):
+		case c == comparison{} || lostInBoot(want.Path):
+		case c.differs == "":
+			if want.Append || !isProgram(want) {
+				uncompared = append(uncompared, want.Path)
+			}
 		case want.Append && len(f.List)-said < base.NamesInDetail:
 			f.Refuse("files", dst.fixFile(inv, want), "%s %s", want.Path, c.differs)
 		case want.Append:
@@ -35,9 +49,24 @@ func (dst *Target) CheckFilesForStart(f *base.Findings, inv workerapi.Inventory)
 	if len(others) > 0 {
 		f.Warn("files", "copy what it needs from "+inv.Host, "it uses files that are missing or differ here: %s", base.Some(others))
 	}
+	if len(logs) > 0 {
+		f.Warn("files", carryWritten(inv, logs[0]), "what it logs until it stops stays on %s: %s", inv.Host, base.Some(logs))
+	}
+	if len(uncompared) > 0 {
+		f.Warn("files", "compare them by hand, as with sha256sum", "compared by size and mode only: %s", base.Some(uncompared))
+	}
 	if len(f.List) == said {
 		f.OK("files", "it starts with this host's programs and libraries")
 	}
+}
+
+// leavesWrites reports whether the tree writes a file of which the target has only a copy. That the two are equal now
+// is not enough: a restore would notice a later write by the file's size, but a start does not.
+func leavesWrites(inv workerapi.Inventory, want, have workerapi.File) bool {
+	isShared := slices.ContainsFunc(inv.Spec.Volumes, func(v workload.Volume) bool {
+		return v.Shared && (mounts.Below(v.Inside, want.Path) || mounts.Below(v.Host, want.Path)) // a container's files have the host's paths
+	})
+	return want.Append && want.Mode&unix.S_IFMT == unix.S_IFREG && !isShared && !base.SameFile(want.Origin, have.Origin, false)
 }
 
 // lostInBoot reports whether a program must expect a file to be gone when it starts.

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/compat"
 	"drover/internal/linux/osfile"
 	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
@@ -104,6 +105,34 @@ func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}
 		if got := new(Target).fixFile(inv, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume+"`") {
 			t.Errorf("%s: %q, want a volume %s", file, got, volume)
+		}
+	}
+}
+
+func TestAColdMoveLeavesNoWritesInAFileThatIsEqualNow(t *testing.T) {
+	nfs := &workerapi.Origin{Type: "nfs4", Source: "nas:/x", Inode: 7, Marks: []string{"7@1"}}
+	for _, c := range []struct {
+		file workerapi.File
+		want string
+	}{
+		{workerapi.File{Path: "/data/empty", Append: true}, "NO-GO"},
+		{workerapi.File{Path: "/data/equal", Append: true, Grows: true, Size: 1, Digest: "a"}, "NO-GO"},
+		{workerapi.File{Path: "/data/unread", Append: true, Grows: true, Size: 1, Unread: 1}, "NO-GO"},
+		{workerapi.File{Path: "/data/changing", Append: true, Grows: true, Size: 1}, "NO-GO"},
+		{workerapi.File{Path: "/data/only-read", Size: 1, Unread: 1}, "GO warning"},
+		{workerapi.File{Path: "/var/log/a/error.log", Append: true, Grows: true}, "GO warning"},
+		{workerapi.File{Path: "/run/a.lock", Append: true}, "GO"},
+		{workerapi.File{Path: "/shared/a", Append: true}, "GO"},
+		{workerapi.File{Path: "/nfs/a", Append: true, Size: 1, Origin: nfs}, "GO"},
+	} {
+		c.file.Mode = unix.S_IFREG | 0o600
+		inv := workerapi.Inventory{Format: compat.Format, Files: []workerapi.File{c.file}}
+		inv.Spec.Volumes = []workload.Volume{{Host: "/shared", Inside: "/shared", Shared: true}}
+		var f base.Findings
+		dst := Target{Files: map[string]workerapi.File{c.file.Path: c.file}}
+		dst.CheckFilesForStart(&f, inv)
+		if len(f.List) != 1 || strings.TrimSpace(f.List[0].Verdict+" "+f.List[0].Grade) != c.want {
+			t.Errorf("%s: %+v, want %s", c.file.Path, f.List, c.want)
 		}
 	}
 }
