@@ -36,7 +36,8 @@ func (a *Agent) makeParts() error {
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Inspect: doctor.DumpOptions, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
-			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
+			Find:   doctor.Doctor{StateDir: a.cfg.StateDir}.FindToCopy,
+			Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
 			Listening: doctor.Listening, Router: a.router, Drift: a.drift, CRIUConnections: a.cfg.CRIUConnections, CRIUTasks: a.cfg.CRIUTasks,
 			OnExit: func(st workload.Status) { a.guard.TreeEnded(st.Name) },
@@ -55,7 +56,7 @@ func (a *Agent) makeParts() error {
 	if a.doctor == nil {
 		a.doctor = DoctorOf(doctor.Doctor{
 			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
-			Tunnel: a.router, Attached: attached,
+			Tunnel: a.router, Attached: attached, StateDir: a.cfg.StateDir,
 		})
 	}
 	return nil

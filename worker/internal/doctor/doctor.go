@@ -28,6 +28,7 @@ type Doctor struct {
 	Digests   *digest.Cache // caches the hashes of files that were compared
 	Peers     *peers.Finder // remembers which workloads have talked to each other
 	RunDir    string        // the worker's run directory
+	StateDir  string        // the worker's state directory; without it, discovered directories are not remembered
 	// MayMoveCold fails if a tree could not be stopped and started again here.
 	MayMoveCold func(context.Context, workload.Status) error
 	// Tunnel tests cluster networks. If it is nil, this host refuses workloads that are in one.
@@ -78,7 +79,7 @@ func (d Doctor) inspect(ctx context.Context, w workload.Status, here []workload.
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a move has a hold of its own
 		defer drivers.For(w.Spec).Inspector.HoldChecks(ctx, slog.New(slog.DiscardHandler), w.Spec, w.Cgroup)() // a check in the way is a finding
 	}
-	in, err := inspectWithVolumes(ctx, w, here, facts)
+	in, err := d.inspectWithVolumes(ctx, w, here, facts)
 	if err == nil {
 		err = d.checkSource(ctx, in, w, here)
 	}

@@ -60,7 +60,7 @@ func inspectTree(ctx context.Context, t engine.Tree, spec workload.Spec, epoch m
 
 // inspectWithVolumes is inspectTree for a move: it also discovers directories that should move with the workload. If it
 // finds new ones, it inspects the tree again with them as volumes. here lists this host's workloads.
-func inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
+func (d Doctor) inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
 	if report, err := drivers.For(w.Spec).Inspector.Examine(ctx, w); err != nil {
 		return nil, err
 	} else if report != nil {
@@ -74,7 +74,7 @@ func inspectWithVolumes(ctx context.Context, w workload.Status, here []workload.
 	var found discover.Result
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
-		if found, err = volumes.FindForMove(ctx, in.tree, w, here); err != nil {
+		if found, err = volumes.FindForMove(ctx, in.tree, w, here, volumes.HistoryOf(d.StateDir, w.Name)); err != nil {
 			return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
 		}
 	}

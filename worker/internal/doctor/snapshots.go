@@ -29,6 +29,11 @@ func Configuration(ctx context.Context, spec workload.Spec, t engine.Tree, unit 
 // new ones. Other readers are no obstacle, because nothing leaves this host. It fails with errs.Refused if the tree
 // needs files that cannot be included. here lists this host's workloads.
 func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error) {
+	return Doctor{}.FindToCopy(ctx, w, here)
+}
+
+// FindToCopy is like the function FindToCopy, and remembers the directories across restarts. It needs only StateDir.
+func (d Doctor) FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error) {
 	if !volumes.Discovers(w.Spec) {
 		return w.Spec.Found(), nil
 	}
@@ -36,7 +41,7 @@ func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) 
 	if err != nil {
 		return nil, err
 	}
-	return volumes.FindToCopy(ctx, in.tree, w, here)
+	return volumes.FindToCopy(ctx, in.tree, w, here, volumes.HistoryOf(d.StateDir, w.Name))
 }
 
 // Reconfigured says what a reload or a restart would change for a tree that was restored here. was is what

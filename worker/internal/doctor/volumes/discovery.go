@@ -27,12 +27,12 @@ func Discovers(s workload.Spec) bool {
 
 // FindForMove discovers the directories that should move with a tree. If the tree could not move without a directory in
 // which another workload has a volume, it takes that too. The two then move only together.
-func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) (discover.Result, error) {
-	alone, err := findVolumes(ctx, tree, w, here, tolerance{})
+func FindForMove(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, h History) (discover.Result, error) {
+	alone, err := findVolumes(ctx, tree, w, here, h, tolerance{})
 	if err != nil || !alone.Splits {
 		return alone, err
 	}
-	if found, err := findVolumes(ctx, tree, w, here, tolerance{members: true}); err != nil || !found.Splits {
+	if found, err := findVolumes(ctx, tree, w, here, h, tolerance{members: true}); err != nil || !found.Splits {
 		return found, err
 	}
 	return alone, nil
@@ -69,10 +69,10 @@ func RecordFound(ctx context.Context, tree *base.Tree, w workload.Status, here [
 
 // FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
 // new ones. It fails with errs.Refused if the tree needs files that cannot be included.
-func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status) ([]string, error) {
-	found, err := findVolumes(ctx, tree, w, here, tolerance{readers: true})
+func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, h History) ([]string, error) {
+	found, err := findVolumes(ctx, tree, w, here, h, tolerance{readers: true})
 	if err == nil && found.Splits { // as in FindForMove
-		found, err = findVolumes(ctx, tree, w, here, tolerance{readers: true, members: true})
+		found, err = findVolumes(ctx, tree, w, here, h, tolerance{readers: true, members: true})
 	}
 	if err != nil {
 		return nil, errs.Wrap(err, "look for the directories of service %s", w.Name)
@@ -81,6 +81,9 @@ func FindToCopy(ctx context.Context, tree *base.Tree, w workload.Status, here []
 		d := found.Doubts[0]
 		return nil, errs.New(errs.Refused, "drover is not sure of %s, and so copies no directory by itself: %s", d.Path, d.Why).
 			WithNext("%s", nameVolumes(w.Spec, discover.Paths(found.Doubts)))
+	}
+	if err := h.add(discover.Paths(found.Taken)); err != nil {
+		return nil, errs.Wrap(err, "record the directories of service %s", w.Name)
 	}
 	return slices.Concat(w.Spec.Found(), discover.Paths(found.Taken)), nil
 }
@@ -93,13 +96,16 @@ type tolerance struct {
 
 // findVolumes searches for the directories that belong to the tree.
 func findVolumes(
-	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, allow tolerance,
+	ctx context.Context, tree *base.Tree, w workload.Status, here []workload.Status, h History, allow tolerance,
 ) (discover.Result, error) {
 	host, err := mounts.Own()
 	if err != nil {
 		return discover.Result{}, err
 	}
 	t := Holdings(tree)
+	if t.Earlier, err = h.read(); err != nil {
+		return discover.Result{}, err
+	}
 	t.Mentions = append(pathsInEnvironment(w.Pid, w.Spec), pathsInFiles(t.Args)...)
 	if w.Spec.Traits().Restarts {
 		watch, err := supervisor.Of(ctx, w.Pid)
@@ -252,7 +258,8 @@ func nameVolumes(s workload.Spec, dirs []string) string {
 		return dirs[i] + " belongs to the host and cannot move: have the program keep its files in a directory of its own, such as " +
 			discover.OwnDir(dirs[i], s.Name) + onlyNamed
 	}
-	return "if all of that is the service's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
+	return "if all of that is the service's, end what else uses it, or " + s.AgainWith(dirs) +
+		"; append :shared to a volume that all hosts see" + onlyNamed
 }
 
 // checkFoundHere refuses a target on which a discovered volume cannot replace the existing directory.

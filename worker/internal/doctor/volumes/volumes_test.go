@@ -106,3 +106,13 @@ func TestNoDoubtfulDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 func on(kind, source string, inode uint64, marks ...string) *workerapi.Origin {
 	return &workerapi.Origin{Type: kind, Source: source, Inode: inode, Marks: marks}
 }
+
+func TestTheHistoryKeepsWhatALaterSearchMisses(t *testing.T) {
+	h := History(filepath.Join(t.TempDir(), "history"))
+	if err := errors.Join(h.add([]string{"/srv/b"}), h.add(nil), h.add([]string{"/srv/a"}), HistoryOf("", "a").add([]string{"/srv/a"})); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := h.read(); err != nil || !slices.Equal(got, []string{"/srv/a", "/srv/b"}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

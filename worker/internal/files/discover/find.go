@@ -28,6 +28,7 @@ type Tree struct {
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
 	Kept     []string // discovered for an earlier move
+	Earlier  []string // discovered for earlier checkpoints and restore points
 	Pids     []int    // of its processes, if they are the host's
 	PidFile  string   // that its unit names
 }
@@ -78,15 +79,16 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	if slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), lasts) {
 		s.addSurroundings()
 	}
+	data := s.addClosedData()
 	if err := s.check(ctx); err != nil {
 		return Result{}, err
 	}
 	if len(s.Doubts) > 0 {
-		s.Splits = s.Splits || len(s.Taken) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
+		s.Splits = s.Splits || len(s.Taken)+len(data) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
 		s.Taken = nil
 	}
 	if len(s.Doubts) == 0 {
-		if err := s.addClosed(ctx); err != nil {
+		if err := s.addClosed(ctx, data); err != nil {
 			return Result{}, err
 		}
 	}
