@@ -134,6 +134,29 @@ func TestScheduledBackupsFollowANewHostAndSayWhenTheyFail(t *testing.T) {
 	})
 }
 
+func TestScheduledBackupsOutlastTheRemovalOfAllTheirHosts(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		admin, ctx := api.CallsOf(c.any()), t.Context()
+		if err := admin.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public()}); err != nil {
+			t.Fatal(err)
+		}
+		old := must(admin.ScheduleBackups(ctx, api.BackupSchedule{Every: time.Hour}))(t).To[0]
+		for _, next := range []string{"beta", "gamma"} {
+			c.addHost(next)
+			must(c.any().RemoveHost(ctx, old, api.RemoveHostOptions{}))(t)
+			c.waitFor(next+" has a backup", func() bool {
+				stored := must(c.any().Cluster(ctx))(t).Backups.Stored
+				return len(stored) == 1 && stored[0].Host == next
+			})
+			old = next
+		}
+		c.awaitClusterReason(reason.BackupFailed, true)
+		must(admin.ScheduleBackups(ctx, api.BackupSchedule{Every: time.Hour, To: []string{"gamma"}}))(t)
+		c.awaitClusterReason(reason.BackupFailed, false)
+	})
+}
+
 func TestAWorkloadThatIsTakenOverFromItsPointsHasNotGoneDownWithAHostThatAnswers(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha")

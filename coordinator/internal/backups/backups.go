@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,6 +32,8 @@ type Backups struct {
 
 	mu    sync.Mutex
 	hosts map[string]progress
+	// substitutes take the backups of the schedule's removed hosts. Changing them takes both locks.
+	substitutes []string
 }
 
 // New returns the Backups for a new leadership term. founding is the recovery key for a record that has none, or "".
@@ -103,9 +106,15 @@ func (b *Backups) Report(st *api.ClusterStatus) {
 		return
 	}
 	st.Backups = &api.Backups{BackupSchedule: *schedule}
+	var present, removed []string
+	b.node.Read(func(s *record.State) { present, removed = splitRemoved(s, schedule.To) })
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, host := range schedule.To {
+	hosts := slices.Concat(present, b.substitutes)
+	if len(removed) > 0 {
+		st.Reasons = append(st.Reasons, namesRemoved(removed, hosts))
+	}
+	for _, host := range hosts {
 		p := b.hosts[host]
 		if p.stored.Path != "" {
 			st.Backups.Stored = append(st.Backups.Stored, p.stored)
@@ -117,4 +126,14 @@ func (b *Backups) Report(st *api.ClusterStatus) {
 			st.Reasons = append(st.Reasons, why)
 		}
 	}
+}
+
+// namesRemoved returns the problem that the schedule names removed hosts. The backups go to hosts meanwhile.
+func namesRemoved(removed, hosts []string) reason.Reason {
+	where, to := "no host", "HOST"
+	if len(hosts) > 0 {
+		where, to = strings.Join(hosts, ", "), strings.Join(hosts, ",")
+	}
+	return reason.New(reason.BackupFailed, "the schedule of backups names %s, which the cluster no longer has; they go to %s", strings.Join(removed, ", "), where).
+		WithCommand("drover cluster backup --to %s", to)
 }

@@ -69,7 +69,7 @@ func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backu
 		return api.Backups{}, errNoKey()
 	}
 	if len(s.To) == 0 {
-		if s.To = b.choose(now); len(s.To) == 0 {
+		if s.To = b.choose(now, chosenHosts, nil); len(s.To) == 0 {
 			return api.Backups{}, errs.New(errs.Refused, "no host can store backups: none answers, or all are cordoned or of an older release").
 				WithNext("drover list hosts")
 		}
@@ -86,13 +86,14 @@ func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backu
 	return *cmp.Or(st.Backups, &api.Backups{}), nil
 }
 
-// choose returns hosts for the backups. It prefers those that do not share a coordinator's name, and so its machine.
-func (b *Backups) choose(s *record.State) []string {
+// choose returns up to n hosts for the backups, besides those that are taken. It prefers those that do not share a
+// coordinator's name, and so its machine.
+func (b *Backups) choose(s *record.State, n int, taken []string) []string {
 	var apart, shared []string
 	for _, h := range base.Sorted(s.Hosts) {
 		_, coordinates := s.Members[h.Name]
 		switch _, err := b.fleet.AwakeForDisasters(h.Name); {
-		case err != nil || h.Cordoned:
+		case err != nil || h.Cordoned || slices.Contains(taken, h.Name):
 		case coordinates:
 			shared = append(shared, h.Name)
 		default:
@@ -100,7 +101,33 @@ func (b *Backups) choose(s *record.State) []string {
 		}
 	}
 	all := slices.Concat(apart, shared)
-	return all[:min(len(all), chosenHosts)]
+	return all[:min(len(all), n)]
+}
+
+// splitRemoved divides hosts into those that the record has, and those that were removed.
+func splitRemoved(s *record.State, hosts []string) (present, removed []string) {
+	for _, host := range hosts {
+		if _, ok := s.Hosts[host]; ok {
+			present = append(present, host)
+		} else {
+			removed = append(removed, host)
+		}
+	}
+	return present, removed
+}
+
+// chooseSubstitutes returns up to n hosts that take the backups of removed ones. Earlier substitutes stay. The schedule
+// is not changed: the record does not say whether an operator has chosen its hosts, perhaps for being at another site.
+// The caller holds b.sending.
+func (b *Backups) chooseSubstitutes(n int, scheduled []string) []string {
+	if n == 0 {
+		return nil
+	}
+	s := b.node.View()
+	kept, _ := splitRemoved(s, b.substitutes)
+	kept = slices.DeleteFunc(kept, func(host string) bool { return slices.Contains(scheduled, host) })
+	kept = kept[:min(len(kept), n)]
+	return append(kept, b.choose(s, n-len(kept), slices.Concat(scheduled, kept))...)
 }
 
 // round sends a backup to the hosts for which one is due, or to all.
@@ -109,13 +136,20 @@ func (b *Backups) round(ctx context.Context, all bool) error {
 	defer b.sending.Unlock()
 	var schedule api.BackupSchedule
 	var now [sha256.Size]byte
+	var present, removed []string
 	b.node.Read(func(s *record.State) {
 		if s.Backups != nil {
 			schedule, now = *s.Backups, basis(s)
+			present, removed = splitRemoved(s, schedule.To)
 		}
 	})
+	substitutes := b.chooseSubstitutes(len(removed), schedule.To)
 	b.mu.Lock()
-	due := slices.DeleteFunc(slices.Clone(schedule.To), func(host string) bool { return !all && !b.hosts[host].due(schedule, now) })
+	b.substitutes = substitutes
+	for _, host := range removed {
+		delete(b.hosts, host) // a new machine may join under its name
+	}
+	due := slices.DeleteFunc(slices.Concat(present, substitutes), func(host string) bool { return !all && !b.hosts[host].due(schedule, now) })
 	b.mu.Unlock()
 	if len(due) == 0 {
 		return nil
