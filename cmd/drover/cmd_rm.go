@@ -29,7 +29,7 @@ var pageRemove = page{
 To forget an adopted service and leave it running, use drover release.
 
 --off removes a dead host that still has services. With it you confirm that the machine is powered off or permanently isolated. If it is in fact still running, a service that you bring back runs twice until the machine is powered off or joins again.`,
-	more: `A lost service that has points needs --force, because they may be its only copy. --force also stops a running service first, and removes its fenced copies.
+	more: `A lost service that has points needs --force, because they may be its only copy. --force also kills a running service at once, and removes its fenced copies. To let it save its data, use drover stop first.
 
 An adopted unit can be started again on the host that owned the service. Hosts that it has left cannot start it until drover rearm.
 
@@ -119,7 +119,7 @@ func (a *app) cmdRemoveKind(kind string) *cobra.Command {
 
 func (r *removal) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&r.service.Host, "host", "", "remove only the service's copy on this host, which must not be the owner")
-	flags.BoolVar(&r.service.Force, "force", false, "stop the service and its fenced copies first, and delete what may be the only copy")
+	flags.BoolVar(&r.service.Force, "force", false, "kill the service and its fenced copies at once, and delete what may be the only copy")
 	flags.BoolVar(&r.host.Off, "off", false, "confirm that the silent host is permanently off and its services are lost")
 	flags.BoolVar(&r.confirmed, "yes", false, "remove a coordinator without asking for confirmation")
 }

@@ -30,7 +30,7 @@ drover stop job && drover start job`,
 	pageRestart = page{
 		use:   "restart SERVICE",
 		short: "stop a service and start it again",
-		long:  `A unit or container is restarted by its manager, and a command is ended as by drover stop. Its memory and connections are lost. Its volumes, output and restore points stay. A service that has ended is only started. The name of a set restarts all its members; a compose project is stopped whole, and then started.`,
+		long:  `A unit or container is restarted by its manager, and a command is ended as by drover stop. Its memory and connections are lost. Its volumes, output and restore points stay. A unit has its own stop timeout, and so has a container unless you give --grace. A service that has ended is only started. The name of a set restarts all its members; a compose project is stopped whole, and then started.`,
 		example: `drover restart job
 drover restart job --grace 1m`,
 		exits: pageStart.exits,
@@ -58,7 +58,12 @@ func (a *app) cmdRestart() *cobra.Command {
 		}
 		return a.showStarted(c.RestartWorkload(ctx, name, grace))
 	}))
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return checkGrace(cmd, grace) }
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if !cmd.Flags().Changed("grace") {
+			grace = 0 // selects the service's own timeout
+		}
+		return checkGrace(cmd, grace)
+	}
 	addGrace(cmd, &grace)
 	return cmd
 }

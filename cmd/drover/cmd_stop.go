@@ -16,7 +16,11 @@ import (
 var pageStop = page{
 	use:   "stop SERVICE",
 	short: "terminate a service",
-	long: `Sends --signal to the service's command, then SIGKILL to every process that remains after --grace. A unit's ExecStop= is not waited for, so give a database its own signal and enough time. The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
+	long: `A unit is stopped by systemd, with its own commands and timeout. A container gets its own stop signal and timeout. Any other service gets SIGTERM, and SIGKILL after 10 s.
+
+With --signal or --grace, a unit's or container's settings do not apply, and ExecStop= does not run: the service's command gets --signal, and every process that remains after --grace gets SIGKILL.
+
+The service stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd, docker or podman starts it again; drover start does. The name of a set or compose project stops all its members.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 
@@ -35,6 +39,10 @@ func (a *app) cmdStop() *cobra.Command {
 	var signal int
 	cmd := a.command(pageStop, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
+		if !cmd.Flags().Changed("signal") && !cmd.Flags().Changed("grace") {
+			grace = 0 // with signal 0, this selects the service's own settings
+			return nil
+		}
 		if signal, err = parseSignal(name); err != nil {
 			return badUse(cmd, "--signal: %s", err)
 		}
@@ -49,6 +57,7 @@ func (a *app) cmdStop() *cobra.Command {
 			}
 			return a.showSet(ctx, c, set.Name)
 		}
+		a.Say("stopping %s", name)
 		w, err := c.Stop(ctx, name, signal, grace)
 		if err != nil {
 			return err

@@ -76,7 +76,7 @@ type Coordinator interface {
 	// when the tree runs.
 	Run(ctx context.Context, req RunRequest) (Workload, error)
 	// Stop sends a workload's tree a signal (default SIGTERM), then SIGKILL after grace (default 10 s), and waits until
-	// it has exited.
+	// it has exited. If both are 0, a unit or container is stopped as its manager would stop it.
 	Stop(ctx context.Context, name string, signal int, grace time.Duration) (Workload, error)
 	// Remove deletes a workload and its remains on all hosts. Given a host other than the owner, it deletes only the
 	// remains there. Volume files that may be the last copy are kept unless their host is named with Force.

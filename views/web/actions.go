@@ -65,8 +65,10 @@ var actions = []action{
 	{"migrate", "Move", "The service is copied while it runs, pauses, and continues on the target.", api.KindWorkload, migrate},
 	{"start", "Start", "The service starts anew on its host, with the files that it has left.", api.KindWorkload, start},
 	{"restart", "Restart", "The service is stopped and started. Its memory and connections are lost; its files stay.", api.KindWorkload, restart},
-	{"restart-set", "Restart the set", "All its services are stopped, and then started. Their memory and connections are lost; their files stay.", api.KindSet, nil},
-	{"stop", "Stop", "The service gets SIGTERM, and SIGKILL after 10 seconds. Its files stay.", api.KindWorkload, stop},
+	{"restart-set", "Restart the set", "Each of its services is restarted; a compose project is stopped whole, and then started. " +
+		"Their memory and connections are lost; their files stay.", api.KindSet, nil},
+	{"stop", "Stop", "A unit or container is stopped as its manager would stop it. " +
+		"Any other service gets SIGTERM, and SIGKILL after 10 seconds. Its files stay.", api.KindWorkload, stop},
 	{"protect", "Protect", "Another host keeps a restore point. Each point pauses the service briefly.", api.KindWorkload, protect},
 	{"drill", "Drill", "A copy starts from the newest restore point, cut off from the network, and is removed again.", api.KindWorkload, drill},
 	{"recover", "Recover", "The service continues from its newest restore point. What it has done since is lost.", api.KindWorkload, recoverIt},

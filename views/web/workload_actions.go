@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"io"
-	"syscall"
 	"time"
 
 	"drover/configs"
@@ -35,20 +34,20 @@ func start(ctx context.Context, o order) (string, error) {
 	return "", err
 }
 
-// grace is how long a program has to end before SIGKILL.
-const grace = 10 * time.Second
+// These leave the way of a stop to the service's own settings.
+const ownSignal, ownGrace = 0, 0
 
 func restart(ctx context.Context, o order) (string, error) {
-	_, err := o.RestartWorkload(ctx, o.name, grace)
+	_, err := o.RestartWorkload(ctx, o.name, ownGrace)
 	return "", err
 }
 
 func restartSet(ctx context.Context, o order, orders orders, notes io.Writer) error {
-	return orders.RestartSet(ctx, o.name, grace, notes)
+	return orders.RestartSet(ctx, o.name, ownGrace, notes)
 }
 
 func stop(ctx context.Context, o order) (string, error) {
-	_, err := o.Stop(ctx, o.name, int(syscall.SIGTERM), grace)
+	_, err := o.Stop(ctx, o.name, ownSignal, ownGrace)
 	return "", err
 }
 

@@ -33,6 +33,7 @@ type Worker interface {
 	// Start starts or adopts spec's tree and returns when it runs.
 	Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
 	// Stop ends the tree: signal (0: SIGTERM), then SIGKILL after grace (0: 10 s). The workload stays listed as exited.
+	// If both are 0, a unit or container is stopped as its manager would stop it.
 	Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error)
 	// Remove forgets an exited workload and its files; force stops it first.
 	Remove(ctx context.Context, name string, force bool) error

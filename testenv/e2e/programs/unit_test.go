@@ -137,7 +137,18 @@ func forgottenUnitIsItsManagersAgain(t *testing.T, s *fixture.Cluster) {
 	startBeats(t, s)
 	adopt := func() { s.Do(t, "adopt", "beats", "--unit", "beats", "--host", "alpha") }
 	adopt()
+	on(t, s.Alpha, ": > /srv/done; systemd-run -q -u client -p Requires=beats.service -p After=beats.service sleep 600")
 	s.Do(t, "stop", "beats")
+	if done, end := on(t, s.Alpha, "cat /srv/done"), s.Workload(t, "beats").Status.End; done != "stop" || end.Cause != workload.StoppedBy || end.By == "" {
+		t.Errorf("systemd has done %q for its stop, and its end is %+v", done, end)
+	}
+	on(t, s.Alpha, "systemctl is-active client && systemctl stop client")
+	refusesStart(t, s)
+	s.Do(t, "start", "beats")
+	s.Do(t, "stop", "beats", "--grace", "5s")
+	if done := on(t, s.Alpha, "cat /srv/done"); done != "stop\nstart" {
+		t.Errorf("after a stop with --grace, systemd has done %q", done)
+	}
 	refusesStart(t, s)
 	s.Do(t, "rm", "beats")
 	if left := serviceProcesses(t, s.Alpha); left != "" {

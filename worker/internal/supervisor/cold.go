@@ -42,6 +42,9 @@ func (s systemd) disarming(unit string) string {
 	if s.cold {
 		return fmt.Sprintf(disarmedCold, startToken("%n"))
 	}
+	if s.stops {
+		return withStopCommands(systemd{}.disarming(unit))
+	}
 	return fmt.Sprintf(disarmed, dropIn(unit)) + s.ifMonitor(monitorDisarmed)
 }
 
@@ -55,7 +58,7 @@ func (s systemd) writeDisarming(unit string, watchdog uint64) (written bool, err
 	if err := os.RemoveAll(startToken(unit)); err != nil {
 		return false, err
 	}
-	if err == nil && bytes.HasPrefix(has, []byte(coldMark)) == s.cold {
+	if err == nil && bytes.HasPrefix(has, []byte(coldMark)) == s.cold && bytes.HasPrefix(has, []byte(stopMark)) == s.stops {
 		return false, nil
 	}
 	if saved := watchdogIn(has); saved != 0 {

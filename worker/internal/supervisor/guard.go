@@ -137,7 +137,7 @@ func (g *Guard) write(ctx context.Context, r Restraint) (written bool, err error
 // isDisarming reports whether text is one of the drop-ins that keep the unit from starting its program.
 func (r Restraint) isDisarming(text string) bool {
 	name, saved := r.unit(), fmt.Sprintf(watchdogLine, watchdogIn([]byte(text)))
-	return slices.ContainsFunc([]systemd{{}, {monitor: true}, {cold: true}}, func(s systemd) bool {
+	return slices.ContainsFunc([]systemd{{}, {monitor: true}, {cold: true}, {stops: true}}, func(s systemd) bool {
 		return text == s.disarming(name)+saved || !r.Idle && text == s.takingOver(name)
 	})
 }

@@ -33,6 +33,7 @@ type systemd struct {
 	// monitor says that the main process of the unit is the monitor of a container.
 	monitor bool
 	cold    bool // Disarm is for a cold move
+	stops   bool // Disarm is for a stop by systemd
 }
 
 // connect opens systemd's own socket.
@@ -121,7 +122,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	if u.waits { // a restart that is scheduled survives Restart=no, and skips the condition
 		return s.Stop(ctx, unit)
 	}
-	if u.main == 0 || u.watchdog == 0 || s.cold {
+	if u.main == 0 || u.watchdog == 0 || s.cold || u.state == "deactivating" && u.hasJob { // a stop ends the watchdog
 		return nil
 	}
 	return setWatchdog(ctx, c, unit, u.main, never)

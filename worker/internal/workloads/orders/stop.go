@@ -1,7 +1,6 @@
 package orders
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -23,8 +22,10 @@ import (
 	"drover/worker/internal/workloads/signals"
 )
 
-// Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
-// stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
+// Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s).
+// If both are 0, a unit or container is stopped as its manager would stop it.
+//
+// A stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
 // (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
 // The workload stays listed as exited, and nothing on this host starts it again. Stop fails if it cannot promise that,
 // although the tree has ended.
@@ -54,18 +55,26 @@ func forGood(r *records.Record) error {
 func (ex *Executor) end(
 	ctx context.Context, e *registry.Entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error,
 ) error {
-	r, exit, err := ex.signal(ctx, e, cmp.Or(sig, unix.SIGTERM), prepare)
+	method := stopMethod{signal: sig, grace: grace}
+	r, exit, err := ex.signal(ctx, e, &method, prepare)
 	if err != nil || exit == nil {
 		return err
 	}
-	if grace = cmp.Or(grace, 10*time.Second); r.State != workload.Running {
-		grace = 0
-	}
 	ctx = context.WithoutCancel(ctx) // a half-stopped tree would get no restore points and no restart
-	if !follow.ClosedWithin(ctx, exit, grace) {
-		if err := ex.kill(ctx, e, r); err != nil {
-			return err
-		}
+	if r.Service.Name != "" && sig == 0 && grace == 0 {
+		ctx = ex.Registry.Context() // its own timeout may be endless, and must not hold up the worker's shutdown
+	}
+	switch {
+	case method.bySystemd:
+		err = ex.awaitSystemd(ctx, e, r, exit)
+	case follow.ClosedWithin(ctx, exit, method.grace):
+	case ctx.Err() != nil:
+		err = stopInterrupted(e.Name)
+	default:
+		err = ex.kill(ctx, e, r)
+	}
+	if err != nil {
+		return err
 	}
 	if !follow.ClosedWithin(ctx, exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "service %s has not ended after SIGKILL", e.Name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
@@ -83,15 +92,18 @@ func sameTree(was records.Record) func(*records.Record) error {
 	}
 }
 
-// signal sends the first signal; exit is nil if the tree has ended already.
+// signal completes method, and tells the tree to stop; exit is nil if the tree has ended already.
 func (ex *Executor) signal(
-	ctx context.Context, e *registry.Entry, sig unix.Signal, prepare func(*records.Record) error,
+	ctx context.Context, e *registry.Entry, method *stopMethod, prepare func(*records.Record) error,
 ) (r records.Record, exit <-chan struct{}, err error) {
 	unlock, err := e.Lock(ctx)
 	if err != nil {
 		return r, nil, err
 	}
 	defer unlock()
+	if *method, err = ex.methodLocked(ctx, e, *method); err != nil {
+		return r, nil, err
+	}
 	r = e.Record()
 	if err := r.MayChange("stop"); err != nil {
 		return r, nil, err
@@ -107,7 +119,12 @@ func (ex *Executor) signal(
 	}
 	r.Stopping = records.ByOrder
 	if e.KeepLocked(r); r.Service.Name != "" {
-		if err := ex.Services.DisarmLocked(ctx, &r, true); err != nil {
+		if method.bySystemd {
+			err = ex.Services.DisarmForStopLocked(ctx, &r)
+		} else {
+			err = ex.Services.DisarmLocked(ctx, &r, true)
+		}
+		if err != nil {
 			r.Stopping = ""
 			r.Service.MarkReturn()
 			e.KeepLocked(r)
@@ -117,7 +134,14 @@ func (ex *Executor) signal(
 		ex.Services.BlockStarts(r)
 	}
 	ex.Outputs.SetStopping(e, r.OutputHeld && r.State == workload.Running)
-	if err := signals.SendToRoot(r, sig); err != nil {
+	if method.bySystemd {
+		if err = r.Service.OrderStop(context.WithoutCancel(ctx)); err == nil {
+			return r, e.Exited(), nil
+		}
+		ex.Log.Warn("systemd refuses to stop a unit, which gets its signal instead", "workload", e.Name, "error", err)
+		method.bySystemd = false
+	}
+	if err := signals.SendToRoot(r, method.signal); err != nil {
 		return r, nil, err
 	}
 	return r, e.Exited(), nil

@@ -14,6 +14,15 @@ import (
 // DisarmLocked stops the service manager from starting r's program. ends is true if the tree is about to be ended. The
 // caller holds the workload's lock.
 func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends bool) error {
+	return sc.disarmLocked(ctx, r, ends, r.Service.Disarm)
+}
+
+// DisarmForStopLocked is DisarmLocked for a unit that systemd is about to stop with the unit's own commands.
+func (sc *Controller) DisarmForStopLocked(ctx context.Context, r *records.Record) error {
+	return sc.disarmLocked(ctx, r, true, r.Service.DisarmForStop)
+}
+
+func (sc *Controller) disarmLocked(ctx context.Context, r *records.Record, ends bool, disarm func(context.Context) error) error {
 	if r.Service.Name == "" {
 		return nil
 	}
@@ -22,7 +31,7 @@ func (sc *Controller) DisarmLocked(ctx context.Context, r *records.Record, ends 
 	if err := sc.Here.Store.Put(*r); err != nil {
 		return err
 	}
-	err := r.Service.Disarm(ctx)
+	err := disarm(ctx)
 	if err != nil && (!was.Disarmed || was.Returns) { // it still counts as armed
 		r.Service.MarkReturn()
 		sc.Registry.Entry(r.Spec.Name).KeepLocked(*r)
