@@ -92,7 +92,7 @@ func (ex *Executor) awaitSystemd(ctx context.Context, e *registry.Entry, was rec
 	}
 	if !ended && signals.RootLives(was) {
 		return errs.New(errs.Timeout, "service %s still runs after the stop of %s, which has not killed it", e.Name, was.Service).
-			WithNext("see `drover logs %[1]s`; if it has nothing left to save, drover stop %[1]s --signal KILL", e.Name)
+			WithNext("see `drover logs %[1]s`; if it has nothing left to save, drover stop %[1]s --signal 9", e.Name)
 	}
 	return nil
 }
