@@ -79,8 +79,7 @@ func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duratio
 	} else {
 		err = e.WithLock(ctx, func() error {
 			if was = e.Record(); was.State == workload.Running && (was.Service.Name == "" || was.Service.Disarmed) {
-				return errs.New(errs.Refused, "no manager on this host runs service %s, or knows how to start it", name).
-					WithNext("drover show %s says how it was adopted", name)
+				return runsWithoutManager(was)
 			}
 			if err := mayRestart(was); err != nil {
 				return err
@@ -92,6 +91,18 @@ func (ex *Executor) Restart(ctx context.Context, name string, grace time.Duratio
 		return workload.Status{}, err
 	}
 	return ex.Follower.AwaitStart(ctx, e, &was, began), nil
+}
+
+// runsWithoutManager explains why an adopted tree that no manager runs cannot be restarted. Releases before 0.3.0 could
+// restore a unit's tree outside the unit, which then stays disarmed until the next start.
+func runsWithoutManager(r records.Record) error {
+	name := r.Spec.Name
+	if r.Service.Name == "" {
+		return errs.New(errs.Refused, "no manager on this host runs service %s, or knows how to start it", name).
+			WithNext("drover show %s says how it was adopted", name)
+	}
+	return errs.New(errs.Refused, "service %s does not run under %s now, so that cannot restart it", name, r.Service.Service).
+		WithNext("drover stop %s && drover start %s", name, name)
 }
 
 // endForRestart ends a command, and leaves it to the follower to start it again, with the spec next unless that is nil.
