@@ -2,6 +2,7 @@ package kubelab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,7 @@ const (
 type Options struct {
 	Drover     string // the program's path
 	Controller string // the path of drover-kube; "" builds it from this source
+	Role       string // of drover-kube's key; "" is pods, which 0.3.0 lacks
 	Nodes      []string
 	Late       []string  // further workers of drover, which Kubernetes knows only after Lab.Join
 	CSI        bool      // adds CSIClass
@@ -203,7 +205,8 @@ func (l *Lab) Install(ctx context.Context, flags string) error {
 			return err
 		}
 	}
-	if _, err := l.Shell(ctx, `[ -e kube.key ] || ssh-keygen -q -t ed25519 -N '' -f kube.key; drover operator set kube --role pods --key kube.key.pub
+	if _, err := l.Shell(ctx, `[ -e kube.key ] || ssh-keygen -q -t ed25519 -N '' -f kube.key
+		drover operator set kube --role `+cmp.Or(l.with.Role, "pods")+` --key kube.key.pub
 		drover-kube manifest --key kube.key `+flags+` | kubectl apply -f -`); err != nil {
 		return err
 	}

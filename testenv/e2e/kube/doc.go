@@ -5,7 +5,7 @@
 //
 // `go test -timeout 1h ./testenv/e2e/kube` runs Kubernetes 1.34 with containerd 1.7. It tests a drain of 20 pods under
 // load, nodes that stay down, two hops among three nodes, PostgreSQL with a local and a CSI claim, an autoscaler's
-// drain, and the seed's five kill points and three parts of TestPods.
+// drain, an upgrade from the last release in both orders, and the seed's five kill points and three parts of TestPods.
 //
 // `make chaos-kube` tests all of docs/kubernetes.md, also on containerd 2.1. It has 45 kill points and 22 with a claim,
 // the drain of 20 pods there and back three times, and ten drains of each PostgreSQL.

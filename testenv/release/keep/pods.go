@@ -22,7 +22,8 @@ func (k *keeper) pod(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, bed.Close()) }()
-	l, err := kubelab.New(ctx, bed, kubelab.Options{Drover: k.drover, Controller: controller, Nodes: []string{"alpha", "beta"}, Log: os.Stderr})
+	o := kubelab.Options{Drover: k.drover, Controller: controller, Role: "operator", Nodes: []string{"alpha", "beta"}, Log: os.Stderr}
+	l, err := kubelab.New(ctx, bed, o)
 	if err != nil {
 		return err
 	}
