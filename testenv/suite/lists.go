@@ -72,8 +72,13 @@ var aloneTests = testList{
 
 // longTests run only as slices of the long tier, because each takes longer than a share of the rotation.
 var longTests = testList{
-	"testenv/vm":       {"TestPodsKeepTheirClassesAndLimits"},
-	"testenv/e2e/kube": {"TestADatabaseOnCSIVolumesIsDrainedUnderLoad"}, // it builds csi-provisioner
+	"testenv/vm": {"TestPodsKeepTheirClassesAndLimits"},
+	"testenv/e2e/kube": {
+		"TestADatabaseOnCSIVolumesIsDrainedUnderLoad", // it builds csi-provisioner
+		"TestPodsOutliveAnUpgradeOfCoordinatorsFirst",
+		"TestPodsOutliveAnUpgradeOfWorkersFirst",
+	},
+	"testenv/e2e/upgrade": {"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst", "TestEveryKindOutlivesAnUpgradeOfWorkersFirst"},
 }
 
 func (l testList) has(t hostTest) bool {

@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"drover/internal/releases"
 )
 
 // group is a name in the long tier, with its commands. docs/testing.md says what each group shows.
@@ -92,7 +94,11 @@ var groups = []group{
 		once("./testenv/install -run FitTheirSystem -debian trixie -arch arm64")),
 	of("upgrades",
 		once("./testenv/e2e/upgrade -run TestCoordinators -all"),
-		once("./testenv/e2e/upgrade -run 'TestWorkers|SharedMemory' -all")),
+		once("./testenv/e2e/upgrade -run 'TestWorkers|SharedMemory' -all"),
+		split(len(releases.Earlier), "./testenv/e2e/upgrade -run AnUpgradeOfCoordinatorsFirst -all"),
+		split(len(releases.Earlier), "./testenv/e2e/upgrade -run AnUpgradeOfWorkersFirst -all"),
+		once(kube+"-run AnUpgradeOfCoordinatorsFirst"),
+		once(kube+"-run AnUpgradeOfWorkersFirst")),
 
 	of("year", split(20, "./testenv/year -run AYear -seeds 20 -steps 250"),
 		split(2, "./testenv/year -run AYear -manager compose -workload box -seeds 2 -steps 100"),

@@ -26,18 +26,25 @@ var allReleases = flag.Bool("all", false, "upgrade from every release, not only 
 // each runs a test with the releases that the present one must work together with.
 func each(t *testing.T, test func(t *testing.T, f *fleet)) { among(t, release.Commits, test) }
 
-// among runs a test with the next of some releases, or with all of them if the flag asks for that.
+// among is like withReleases, for a test of a fleet.
 func among(t *testing.T, commits []string, test func(t *testing.T, f *fleet)) {
-	if !*allReleases {
+	withReleases(t, commits, func(t *testing.T, commit string) {
+		old, err := released(t.Context(), commit)
+		fixture.Check(t, err)
+		r, _ := releases.At(commit)
+		test(t, newFleet(t, old, r.Format))
+	})
+}
+
+// withReleases runs a test with the next of some releases. With -all it takes all of them, or a slice's part.
+func withReleases(t *testing.T, commits []string, test func(t *testing.T, commit string)) {
+	if *allReleases {
+		commits = testseed.Part(t, commits)
+	} else {
 		commits = testseed.Next(t, commits, 1)
 	}
 	for _, commit := range commits {
-		t.Run(commit[:7], func(t *testing.T) {
-			old, err := released(t.Context(), commit)
-			fixture.Check(t, err)
-			r, _ := releases.At(commit)
-			test(t, newFleet(t, old, r.Format))
-		})
+		t.Run(commit[:7], func(t *testing.T) { test(t, commit) })
 	}
 }
 
