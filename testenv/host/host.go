@@ -28,7 +28,7 @@ type Options struct {
 	FirstPid int      // where its pids start; 0 for a range of its own in the bed
 	With     []string // extra programs; see rootfs.Extras
 	Systemd  bool     // its first process is systemd; see systemd.go
-	Root     string   // a root file system from rootfs.Fresh, in the place of the test bed's and its extras
+	Root     string   // the folder of a rootfs.Installation, in the place of the test bed's and its extras
 }
 
 // Host is one host of a bed. It is up from Bed.Host or Boot until Kill. It is safe for concurrent use, but not while it

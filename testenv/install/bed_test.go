@@ -2,6 +2,7 @@ package install
 
 import (
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -34,12 +35,8 @@ func debianPackages(t *testing.T) []string {
 		target, pattern, want = "packages", *debian+"-"+*arch+"/*.deb", 2
 	}
 	dir, err := built.Once(t.Context(), "packages-"+cmp.Or(*debian, "drover")+"-"+*arch, func(dir string) error {
-		cmd := exec.CommandContext(t.Context(), "make", "-C", root, target, "BIN="+dir, "SUITE="+*debian, "ARCH="+*arch)
-		cmd.Env = append(os.Environ(), "DPKG_DEB_COMPRESSOR_TYPE=none") // xz would take a minute of CPU
-		if said, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("make %s: %w\n%s", target, err, said)
-		}
-		return nil
+		_, err := runBuild(t.Context(), root, "make", target, "BIN="+dir, "SUITE="+*debian, "ARCH="+*arch)
+		return err
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -51,19 +48,29 @@ func debianPackages(t *testing.T) []string {
 	return found
 }
 
-// freshRoot returns a minimal installation of the release that -debian names, with what the manual's examples run. It
-// has neither a compiler nor CRIU. Without the flag it returns "", which stands for the test bed's root file system.
-func freshRoot(t *testing.T, debs []string) string {
-	t.Helper()
-	if *debian == "" {
-		return ""
+// runBuild runs a step of a build in a folder of this machine, and returns its output.
+func runBuild(ctx context.Context, dir string, argv ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "DPKG_DEB_COMPRESSOR_TYPE=none") // xz would take a minute of CPU
+	said, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%q: %w\n%s", argv, err, said)
 	}
+	return string(said), nil
+}
+
+// freshRoot makes an installation of a release of Debian, with systemd and SSH. It has no compiler, CRIU or drover.
+func freshRoot(t *testing.T, suite string, in rootfs.Installation) string {
+	t.Helper()
 	root := filepath.Join(t.TempDir(), "root")
-	programs := []string{"systemd-sysv", "dbus", "openssh-client", "openssh-server", "redis-server"}
-	if err := rootfs.Fresh(t.Context(), *debian, root, programs, append([]string{"criu"}, debs...)); err != nil {
+	in.Installed = append(in.Installed, "systemd-sysv", "dbus", "openssh-client", "openssh-server")
+	if err := in.Make(t.Context(), suite, root); err != nil {
 		t.Fatal(err)
 	}
-	for _, pattern := range []string{"usr/bin/*cc", "usr/bin/*gcc-*", "usr/bin/clang*", "usr/bin/ld", "usr/bin/make", "usr/bin/go", "usr/sbin/criu"} {
+	for _, pattern := range []string{
+		"usr/bin/*cc", "usr/bin/*gcc-*", "usr/bin/clang*", "usr/bin/ld", "usr/bin/make", "usr/bin/go", "usr/sbin/criu", "usr/bin/drover",
+	} {
 		if found, _ := filepath.Glob(filepath.Join(root, pattern)); len(found) > 0 {
 			t.Fatalf("a fresh host has %v", found)
 		}
@@ -71,8 +78,7 @@ func freshRoot(t *testing.T, debs []string) string {
 	return root
 }
 
-// bareHosts makes hosts with systemd that know each other by name and let root of the first one in, and puts the packages
-// into root's home.
+// bareHosts makes hostsWithPackages of this source, on the test bed's root file system or with -debian on a fresh one.
 func bareHosts(t *testing.T, names ...string) map[string]*host.Host {
 	t.Helper()
 	return bareHostsWith(t, nil, names...)
@@ -81,14 +87,24 @@ func bareHosts(t *testing.T, names ...string) map[string]*host.Host {
 // bareHostsWith is bareHosts with extras.
 func bareHostsWith(t *testing.T, extras []string, names ...string) map[string]*host.Host {
 	t.Helper()
-	debs := debianPackages(t)
-	root := freshRoot(t, debs)
+	debs, o := debianPackages(t), host.Options{With: extras}
+	if *debian != "" {
+		o.Root = freshRoot(t, *debian, rootfs.Installation{Installed: []string{"redis-server"}, Installable: append([]string{"criu"}, debs...)})
+	}
+	return hostsWithPackages(t, "10.0.0.", o, debs, names...)
+}
+
+// hostsWithPackages makes hosts with systemd that know each other by name and let root of the first one in, and puts the
+// packages into root's home. Their addresses begin with subnet.
+func hostsWithPackages(t *testing.T, subnet string, o host.Options, debs []string, names ...string) map[string]*host.Host {
+	t.Helper()
 	bed, hosts := hosttest.Bed(t), map[string]*host.Host{}
 	var known strings.Builder
 	for i, name := range names {
-		address := fmt.Sprintf("10.0.0.%d", i+1)
+		address := fmt.Sprintf("%s%d", subnet, i+1)
 		fmt.Fprintf(&known, "%s %s\n", address, name)
-		h, err := bed.Host(t.Context(), name, host.Options{Address: address + "/24", Systemd: true, With: extras, Root: root})
+		o.Address, o.Systemd = address+"/24", true
+		h, err := bed.Host(t.Context(), name, o)
 		if err != nil {
 			t.Fatal(err)
 		}

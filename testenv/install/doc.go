@@ -1,2 +1,2 @@
-// Package install tests the Debian package by following docs/operations.md and docs/recovery.md on clean hosts with systemd.
+// Package install tests the Debian package by following the manual and the README on clean hosts with systemd.
 package install

@@ -36,9 +36,7 @@ func TestTheManualLeadsThroughPatchDay(t *testing.T) {
 	for _, h := range hosts {
 		shell(t, h, "dpkg -i drover_*.deb >/dev/null")
 	}
-	shell(t, alpha, "ssh-keygen -q -t ed25519 -N '' -f alice")
-	hosttest.Follow(t, "operations.md", "Creating a cluster", alpha)
-	shell(t, alpha, "tar c .config .ssh | ssh desk tar x")
+	p.createCluster(alpha)
 	starting, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
 	defer cancel()
 	p.must(p.Install(starting))
@@ -72,6 +70,25 @@ func (p *patching) must(err error) {
 	if err != nil {
 		p.Fatal(err)
 	}
+}
+
+// createCluster follows the manual on alpha, and copies the operator's configuration to the desk.
+func (p *patching) createCluster(alpha *host.Host) {
+	shell(p.T, alpha, "ssh-keygen -q -t ed25519 -N '' -f alice")
+	hosttest.Follow(p.T, "operations.md", "Creating a cluster", alpha)
+	shell(p.T, alpha, "tar c .config .ssh | ssh "+p.desk.Name+" tar x")
+}
+
+// typeIn runs commands that may take as long as a maintenance of all hosts, and returns their output.
+func (p *patching) typeIn(h *host.Host, commands string) string {
+	p.Helper()
+	ctx, cancel := context.WithTimeout(p.Context(), time.Duration(len(p.Hosts))*hosttest.Patience)
+	defer cancel()
+	began := time.Now()
+	said, err := h.Command(ctx, "bash", "-ec", commands).CombinedOutput()
+	p.Logf("%s: %s    # %s\n%s", h.Name, commands, time.Since(began).Round(time.Second), said)
+	p.must(err)
+	return string(said)
 }
 
 func (p *patching) ask(answer any, command string) {
@@ -114,11 +131,7 @@ func (p *patching) patch(day int, commands string) {
 	for _, h := range p.Hosts {
 		before = append(before, p.state(h, day))
 	}
-	ctx, cancel := context.WithTimeout(p.Context(), time.Duration(len(p.Hosts))*hosttest.Patience)
-	defer cancel()
-	said, err := p.desk.Command(ctx, "bash", "-ec", commands).CombinedOutput()
-	p.Logf("%s\n%s", commands, said)
-	p.must(err)
+	said := p.typeIn(p.desk, commands)
 
 	var m api.Maintenance
 	p.ask(&m, fmt.Sprintf("maintenance show maint-%d", day+1))
@@ -148,7 +161,7 @@ func (p *patching) patch(day int, commands string) {
 			p.Fatalf("%s has %s", h.Name, version)
 		}
 	}
-	if summary := string(said); !strings.Contains(summary, rootfs.Patched[day][0]) || m.Stale == nil || len(m.Stale.Workloads) == 0 {
+	if !strings.Contains(said, rootfs.Patched[day][0]) || m.Stale == nil || len(m.Stale.Workloads) == 0 {
 		p.Fatalf("the summary lacks what was patched, or the stale workloads: %+v", m.Stale)
 	}
 	p.isWell()

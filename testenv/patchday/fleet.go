@@ -35,7 +35,8 @@ type Fleet struct {
 
 const (
 	units = `cd /etc/systemd/system
-printf '[Unit]\nAfter=redis-server.service postgresql@17-main.service\n[Service]\nExecStart=/usr/bin/python3 /srv/shop.py\n' >shop.service
+printf '[Unit]\nAfter=redis-server.service postgresql@%s-main.service\n[Service]\nExecStart=/usr/bin/python3 /srv/shop.py\n' \
+	$(ls /usr/lib/postgresql) >shop.service
 printf '[Service]\nExecStart=/usr/bin/perl /srv/ring.pl\nStateDirectory=ring\n' >ring.service
 printf '[Install]\nWantedBy=multi-user.target\n' | tee -a shop.service >>ring.service
 echo 'server { listen 80; keepalive_requests 1000000; location / { proxy_pass http://127.0.0.1:8000; } }' >/etc/nginx/sites-available/default
@@ -49,7 +50,7 @@ systemctl daemon-reload`
 DPkg::Post-Invoke {"systemctl list-units --plain --no-legend --state=active,activating,failed nginx.service redis-server.service postgresql@*.service >>` + StartedFile + `";};
 END`
 
-	startSite = `systemctl -q enable --now nginx redis-server postgresql postgresql@17-main
+	startSite = `systemctl -q enable --now nginx redis-server postgresql postgresql@$(ls /usr/lib/postgresql)-main
 runuser -u postgres -- psql -q -c "create user shop password 'shop'" -c 'create database shop owner shop' \
 	-c '\c shop' -c 'set role shop' -c 'create table visits (key text primary key, n int)'
 systemctl -q enable --now shop
@@ -96,6 +97,7 @@ func (f Fleet) InstallSite(ctx context.Context, address string) error {
 rm ring.service
 printf '[Service]\nRestart=on-failure\n' >>shop.service # it ends when a recovery has closed its connections
 systemctl daemon-reload
+systemctl try-restart nginx # it runs if apt has just installed it
 `
 	return run(ctx, f.Site, units+restarts+startSite+"\nip address add "+address+" dev eth0")
 }

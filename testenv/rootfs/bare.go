@@ -20,7 +20,14 @@ var (
 	notOnBare = []string{"redis-server", "nginx-light", "postgresql", "ssl-cert", "python3", "cron"}
 )
 
-// bareScript takes the packages to purge, those to offer, and the folder for them.
+// indexScript makes a source for apt of the packages in the working directory.
+const indexScript = `for file in *.deb; do
+	deb=${file%%_*}.deb; mv "$file" "$deb"
+	dpkg-deb --field "$deb"
+	printf 'Filename: ./%s\nSize: %s\nSHA256: %.64s\n\n' "$deb" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"
+done >Packages`
+
+// bareScript takes the packages to purge, those to offer, the folder for them, and indexScript.
 const bareScript = `--customize-hook=set -e
 export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG
 chroot "$1" pg_dropcluster 17 main
@@ -38,15 +45,11 @@ chroot "$1" sh -ec '
 mkdir -p "$1%[3]s/partial"
 apt-get -qy --download-only -o Dir::Cache::Archives="$1%[3]s" install %[2]s
 cd "$1%[3]s"
-for file in *.deb; do
-	deb=${file%%%%_*}.deb; mv "$file" "$deb"
-	dpkg-deb --field "$deb"
-	printf 'Filename: ./%%s\nSize: %%s\nSHA256: %%.64s\n\n' "$deb" "$(stat -c %%s "$deb")" "$(sha256sum "$deb")"
-done >Packages
+%[4]s
 rm -f "$1"/etc/apt/sources.list.d/*
 echo "deb [trusted=yes] file:%[3]s ./" >"$1/etc/apt/sources.list"`
 
 func bareArgs() []string {
 	offered := slices.Concat(notOnBare, sitePackages)
-	return []string{fmt.Sprintf(bareScript, strings.Join(notOnBare, " "), strings.Join(offered, " "), "/"+toolDir+"/archive")}
+	return []string{fmt.Sprintf(bareScript, strings.Join(notOnBare, " "), strings.Join(offered, " "), archiveDir, indexScript)}
 }

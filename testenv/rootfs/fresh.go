@@ -11,14 +11,42 @@ import (
 	"drover/internal/errs"
 )
 
-// Fresh makes a minimal installation of a release of Debian at dir, with the packages in installed. Test hosts reach no
-// mirror, so apt keeps its lists, and its cache has what it needs to install each of installable: a name or a package file.
-func Fresh(ctx context.Context, suite, dir string, installed, installable []string) error {
+const (
+	archiveDir = "/" + toolDir + "/archive"
+	updatesDir = "/" + toolDir + "/updates"
+)
+
+// OfferUpdates is a script that adds the updates of an Installation to the sources of a host's apt.
+const OfferUpdates = `echo "deb [trusted=yes] file:` + updatesDir + ` ./" >/etc/apt/sources.list.d/updates.list`
+
+// archiveScript moves what apt has downloaded into a folder, which replaces the mirror.
+const archiveScript = `--customize-hook=set -e
+mkdir -p "$1` + archiveDir + `"; cd "$1` + archiveDir + `"
+mv "$1"/var/cache/apt/archives/*.deb .
+` + indexScript + `
+echo "deb [trusted=yes] file:` + archiveDir + ` ./" >"$1/etc/apt/sources.list"
+chroot "$1" apt-get -q update`
+
+// Installation is a minimal installation of Debian. Test hosts reach no mirror, so its apt has a folder as its source.
+type Installation struct {
+	Installed   []string
+	Installable []string // names or package files; the folder has all that apt needs to install each
+	Updated     []string // packages that have a higher version after OfferUpdates
+}
+
+// Make installs a release of Debian at dir.
+func (in Installation) Make(ctx context.Context, suite, dir string) error {
 	const download = `--customize-hook=APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qy --download-only --install-recommends install `
-	args := []string{"--variant=minbase", "--include=" + strings.Join(installed, ","), "--dpkgopt=force-unsafe-io", "--skip=cleanup/apt"}
-	for _, p := range installable {
+	args := []string{"--variant=minbase", "--include=" + strings.Join(in.Installed, ","), "--dpkgopt=force-unsafe-io", "--skip=cleanup/apt"}
+	for _, p := range in.Installable {
 		args = append(args, download+shellQuote(p))
 	}
+	if len(in.Updated) > 0 {
+		const to = `"$1` + updatesDir + `"`
+		repack := fmt.Sprintf(repackScript, strings.Join(in.Updated, " "), to)
+		args = append(args, "--customize-hook=set -e; mkdir -p "+to+repack+"\ncd "+to+"\n"+indexScript)
+	}
+	args = append(args, archiveScript)
 	if err := bootstrapSuite(ctx, suite, dir, args...); err != nil {
 		return err
 	}

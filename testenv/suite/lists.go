@@ -79,6 +79,7 @@ var longTests = testList{
 		"TestPodsOutliveAnUpgradeOfWorkersFirst",
 	},
 	"testenv/e2e/upgrade": {"TestEveryKindOutlivesAnUpgradeOfCoordinatorsFirst", "TestEveryKindOutlivesAnUpgradeOfWorkersFirst"},
+	"testenv/install":     {"TestThePackagesOfACloneDoTheThreeJobs"}, // it builds CRIU
 }
 
 func (l testList) has(t hostTest) bool {

@@ -2,64 +2,31 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/testenv/host/hosttest"
-)
-
-var (
-	commandLine = regexp.MustCompile(`(?m)^    (\S.*?)( +# .*)?$`)
-	expertWord  = regexp.MustCompile(`(?i)(^|\s)(workload|tree|epoch|blackout)s?([\s,.:;']|$)`)
-	counts      = regexp.MustCompile(`visit (\d+) in redis, and (\d+) in PostgreSQL`)
+	"drover/testenv/internal/readme"
 )
 
 // TestTheREADMELeadsThroughTheThreeJobs runs the README's commands in their order. Of make demo and make test, which
 // would run tests themselves, it checks only that they exist.
 func TestTheREADMELeadsThroughTheThreeJobs(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
+	commands := readme.Read(t)
+	for _, target := range commands.Targets {
+		recipe(t, target)
 	}
-	var b *openBed
-	functions, visits := "", 0
-	for _, m := range commandLine.FindAllStringSubmatch(string(readme), -1) {
-		switch line := m[1]; {
-		case line == "make lab":
-			_, flags, _ := strings.Cut(recipe(t, "lab"), "bin/testbed cluster lab")
-			buildLayers(t, "patches")
-			b = open(t, "cluster", append(strings.Fields(flags), "--drover", hosttest.Build(t, "./cmd/drover"))...)
-		case line == "make demo", line == "make test":
-			recipe(t, strings.TrimPrefix(line, "make "))
-		case b == nil:
-			t.Fatalf("the README has %q before make lab", line)
-		case strings.Contains(line, "() {"):
-			functions += line + "\n"
-		case line == "visit":
-			visits++
-			got, want := counts.FindStringSubmatch(b.typeIn(t, functions, line)), fmt.Sprint(visits)
-			if len(got) == 0 || !slices.Equal(got[1:], []string{want, want}) {
-				t.Fatalf("visit %s has the answer %q", want, got)
-			}
-		default:
-			if word := expertWord.FindString(b.typeIn(t, functions, line)); word != "" {
-				t.Errorf("%s says %q without --verbose", line, word)
-			}
-		}
-	}
-	if visits < 4 {
-		t.Fatalf("the README visits the shop %d times, want once before and after each job", visits)
-	}
+	_, flags, _ := strings.Cut(recipe(t, "lab"), "bin/testbed cluster lab")
+	buildLayers(t, "patches")
+	b := open(t, "cluster", append(strings.Fields(flags), "--drover", hosttest.Build(t, "./cmd/drover"))...)
+	commands.RunJobs(t, func(line string) string { return b.typeIn(t, commands.Functions, line) })
 	b.lists(t, "[alpha beta(off) ceres gamma]")
-	b.do(t, "exec", "gamma", "sh", "-c", "systemctl is-active postgresql@17-main && dpkg-query -W nginx | grep patch1")
-	b.do(t, "exec", "gamma", "sh", "-c", "cd /var/log/postgresql; grep 'fast shutdown' *.log && ! grep 'not properly shut down' *.log")
-	b.do(t, "exec", "alpha", "sh", "-c", "! systemctl is-active nginx shop redis-server postgresql@17-main")
+	for _, o := range readme.Outcome {
+		b.do(t, "exec", o.Host, "sh", "-c", o.Script)
+	}
 }
 
 // recipe returns what make would run for a target.

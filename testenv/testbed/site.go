@@ -3,30 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 
 	"drover/testenv/cluster"
 	"drover/testenv/patchday"
 )
-
-// siteAddress is where clients find the site of a lab.
-const siteAddress = "10.77.0.50"
-
-// visitScript is a client of the site. The hosts have no curl.
-const visitScript = `#!/bin/bash
-while ((SECONDS < 150)); do
-	answer=$(timeout 5 bash -c 'exec 3<>/dev/tcp/` + siteAddress + `/80 && echo GET / >&3 && cat <&3' 2>/dev/null)
-	if [[ $answer =~ ^([0-9]+)\ ([0-9]+)$ ]]; then
-		echo "visit ${BASH_REMATCH[1]} in redis, and ${BASH_REMATCH[2]} in PostgreSQL${waited:+, after $SECONDS s}"
-		exit
-	fi
-	[ "$waited" ] || echo "waiting for the shop at ` + siteAddress + `" >&2
-	waited=yes
-	sleep 1
-done
-echo "visit: the shop does not answer; drover health may say why" >&2
-exit 1
-`
 
 // installSite starts a web shop on the first worker's host, without drover, and gives every worker's host updates for
 // apt. The other hosts get neither the shop's code nor its unit.
@@ -36,14 +16,14 @@ func installSite(ctx context.Context, c *cluster.Cluster) error {
 		fleet.Hosts = append(fleet.Hosts, m.Host)
 	}
 	say("start a web shop on " + fleet.Site.Name)
-	if err := fleet.InstallSite(ctx, siteAddress+"/24"); err != nil {
+	if err := fleet.InstallSite(ctx, patchday.LabAddress+"/24"); err != nil {
 		return err
 	}
 	say("offer updates to apt")
 	if err := fleet.Offer(ctx, 0); err != nil {
 		return err
 	}
-	return os.WriteFile(c.Coordinators[0].Path("/usr/local/bin/visit"), []byte(visitScript), 0o755)
+	return patchday.InstallVisit(c.Coordinators[0].Host)
 }
 
 // howToSite says how to use a lab with a site.
@@ -56,5 +36,5 @@ The lab is up. %[4]s runs a web shop at %[5]s, and %[3]s the coordinator. In ano
   %[1]s exec %[2]s %[4]s bash     # a shell on a host
   %[1]s power %[2]s off %[4]s     # cuts its power; "on" boots it
 It stays open until ctrl-C.
-`, calledAs(), name, c.Coordinators[0].Name, c.Workers[0].Name, siteAddress)
+`, calledAs(), name, c.Coordinators[0].Name, c.Workers[0].Name, patchday.LabAddress)
 }

@@ -4,7 +4,8 @@ import os, socket, subprocess
 
 redis = socket.create_connection(("127.0.0.1", 6379)).makefile("rwb")
 psql = subprocess.Popen(
-    ["/usr/lib/postgresql/17/bin/psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-h", "127.0.0.1", "-U", "shop"],
+    ["/usr/lib/postgresql/%s/bin/psql" % max(os.listdir("/usr/lib/postgresql")),
+     "-XAtq", "-v", "ON_ERROR_STOP=1", "-h", "127.0.0.1", "-U", "shop"],
     stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=dict(os.environ, PGPASSWORD="shop"))
 listener = socket.create_server(("127.0.0.1", 8000))
 while True:
