@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/coordinator/api"
@@ -104,6 +105,20 @@ func TestARecordThatIsBehindItsHostsRecoversNothing(t *testing.T) {
 		if w := c.redisNow(); w.Epoch != 1 {
 			t.Errorf("it has %s", w.Epoch)
 		}
+	})
+}
+
+func TestANewClusterNamesItsRecoveryKeyBeforeTheRecordHasIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterOf(t, 1, 4) // this format keeps the key out of the record
+		defer c.close()
+		cfg := c.halt("c1")[0]
+		cfg.RecoveryKey = must(recoverykey.New())(t).Public()
+		c.start(cfg)
+		c.waitFor("the status names the key", func() bool {
+			st, err := c.any().Cluster(t.Context())
+			return err == nil && st.RecoveryKey == cfg.RecoveryKey
+		})
 	})
 }
 

@@ -3,6 +3,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -99,10 +100,11 @@ func (b *Backups) found(ctx context.Context) {
 	}
 }
 
-// Report adds the recovery key and the backups to the cluster's status.
+// Report adds the recovery key and the backups to the cluster's status. A new cluster answers a moment before its
+// founding key is in the record, and must not ask for another key then.
 func (b *Backups) Report(st *api.ClusterStatus) {
 	var schedule *api.BackupSchedule
-	if b.node.Read(func(s *record.State) { st.RecoveryKey, schedule = s.RecoveryKey, s.Backups }); schedule == nil {
+	if b.node.Read(func(s *record.State) { st.RecoveryKey, schedule = cmp.Or(s.RecoveryKey, b.founding), s.Backups }); schedule == nil {
 		return
 	}
 	st.Backups = &api.Backups{BackupSchedule: *schedule}
