@@ -72,6 +72,8 @@ type Offer struct {
 	Cgroup string // below the mount point; its processes live there when it runs
 	Runs   bool   // the service is already running here
 	Off    bool   // the host does not start it when it boots
+	// Restarts says that it has a restart policy here.
+	Restarts bool
 	// PidFile is the path that the manager reads its main pid from, or "".
 	PidFile string
 	// Hardening has a line for each setting that confines it here.

@@ -143,7 +143,10 @@ func (systemd) Offer(ctx context.Context, name string) (Offer, error) {
 	if err != nil || !u.known || u.masked || u.slice == "" {
 		return Offer{}, err
 	}
-	return Offer{Cgroup: filepath.Join(slicePath(u.slice), u.name), Runs: u.runs(), Off: !u.boots(ctx, c), Hardening: strings.Join(u.hardening, "\n"), PidFile: u.pidFile}, nil
+	return Offer{
+		Cgroup: filepath.Join(slicePath(u.slice), u.name), Runs: u.runs(), Off: !u.boots(ctx, c), Restarts: u.restart != "no",
+		Hardening: strings.Join(u.hardening, "\n"), PidFile: u.pidFile,
+	}, nil
 }
 
 // slicePath returns the cgroup of a slice: each dash in its name is a level (systemd.slice(5)).

@@ -61,7 +61,13 @@ func checkManager(f *base.Findings, w supervisor.Watch, refused error) {
 // CheckUnit reports whether the target's systemd takes the tree over as the service that it is on its source.
 func CheckUnit(f *base.Findings, inv workerapi.Inventory, o supervisor.Offer) {
 	const check = "service manager"
-	switch {
+	const startsAgain = "%s runs drover 0.1.0, which does not keep %s from starting a second copy of %s there"
+	upgrade := "upgrade drover on " + inv.Host + " first; its services keep running"
+	switch armed := staysArmed(inv); {
+	case armed != "" && o.Restarts:
+		f.Refuse(check, upgrade, startsAgain, inv.Host, "Restart=", armed)
+	case armed != "":
+		f.Warn(check, upgrade, startsAgain, inv.Host, "Restart= or a boot", armed)
 	case inv.Unit == "":
 	case o.Cgroup == "" && inv.Options.Seated:
 		f.Refuse(check, f.PrepareOr(inv, "install the service here, as it is on "+inv.Host), "systemd has no unit %s here, or it is masked: nothing could make the service's sandbox", inv.Unit)

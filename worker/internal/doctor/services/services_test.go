@@ -125,3 +125,15 @@ func find(list []workerapi.Finding, check, verdict string) (workerapi.Finding, b
 	}
 	return list[i], true
 }
+
+func TestAUnitThatRestartsDoesNotLeaveAHostThatCannotDisarmIt(t *testing.T) {
+	inv := workerapi.Inventory{Host: "alpha"}
+	inv.Spec.Find.Unit = "redis.service"
+	for _, restarts := range []bool{true, false} {
+		f := &base.Findings{}
+		CheckUnit(f, inv, supervisor.Offer{Restarts: restarts})
+		if len(f.List) != 1 || (f.List[0].Verdict == workerapi.NoGo) != restarts || !strings.Contains(f.List[0].Detail, "second copy") {
+			t.Errorf("with a restart policy %t: %+v", restarts, f.List)
+		}
+	}
+}

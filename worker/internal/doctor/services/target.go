@@ -21,7 +21,20 @@ func InspectTarget(ctx context.Context, inv workerapi.Inventory) (dst Target, er
 	if dst.Unit, err = supervisor.Systemd(inv.Unit).Offer(ctx); err == nil {
 		err = dst.inspectConfiguration(ctx, inv)
 	}
+	if unit := staysArmed(inv); err == nil && unit != "" {
+		var here supervisor.Offer
+		here, err = supervisor.Systemd(unit).Offer(ctx)
+		dst.Unit.Restarts = here.Restarts
+	}
 	return dst, err
+}
+
+// staysArmed returns the tree's unit if its source is of 0.1.0, which neither disarms a unit nor describes it.
+func staysArmed(inv workerapi.Inventory) string {
+	if inv.Unit != "" || inv.Format >= 3 {
+		return ""
+	}
+	return supervisor.Systemd(inv.Spec.Find.Unit).Name
 }
 
 // HasUnit reports whether this host's systemd has the tree's unit, and so can take the tree over.
