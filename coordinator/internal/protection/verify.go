@@ -198,13 +198,13 @@ func (pr *Protector) reported(name string) (all []workerapi.KeptPoints) {
 }
 
 // damageReasons says which of a host's restore points are damaged, or have not been verified in time. If the workload
-// has an intact point of a later epoch, damage to the host's newest point is reported like damage to an older point,
+// has a newer, intact point elsewhere, damage to the host's newest point is reported like damage to an older point,
 // because this host may never receive another.
 func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(name string) []workerapi.KeptPoints) (all []reason.Reason) {
 	for _, kept := range points {
 		name := kept.Workload
 		follows := func(other workerapi.KeptPoints) bool {
-			return other.Epoch > kept.Epoch && other.Damage == "" && !other.Apart
+			return newestOf(other).Compare(newestOf(kept)) > 0 && other.Damage == "" && !other.Apart
 		}
 		switch {
 		case kept.Damage != "" && !slices.ContainsFunc(everywhere(name), follows):
@@ -223,4 +223,9 @@ func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(n
 		}
 	}
 	return all
+}
+
+// newestOf returns as much of a host's newest point as orders it among others.
+func newestOf(k workerapi.KeptPoints) workerapi.Point {
+	return workerapi.Point{Epoch: k.Epoch, Number: k.Number, Time: k.Newest}
 }

@@ -39,11 +39,12 @@ func TestDamageThatNoHostCanRepairHasAnAdviceToo(t *testing.T) {
 	}
 }
 
-func TestADamagedPointFromBeforeAMoveIsAnOlderOne(t *testing.T) {
-	damaged := []workerapi.KeptPoints{{Epoch: 2, Damage: "bits", Damaged: 1}}
+func TestADamagedPointIsAnOlderOneIfAnotherHostHasANewer(t *testing.T) {
+	damaged := []workerapi.KeptPoints{{Epoch: 2, Number: 7, Damage: "bits", Damaged: 1}}
 	for other, code := range map[workerapi.KeptPoints]string{
 		{Epoch: 3}:                 reason.OlderDamaged,
-		{Epoch: 2}:                 reason.PointDamaged,
+		{Epoch: 2, Number: 8}:      reason.OlderDamaged,
+		{Epoch: 2, Number: 7}:      reason.PointDamaged,
 		{Epoch: 3, Apart: true}:    reason.PointDamaged,
 		{Epoch: 3, Damage: "bits"}: reason.PointDamaged,
 	} {
