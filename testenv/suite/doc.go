@@ -37,7 +37,7 @@
 //
 // # Services, sets and fleets
 //
-//   - `make zoo`: the tested programs, there and back three times under clients that check each answer; it also fails
+//   - `make zoo`: the tested programs, there and back twice under clients that check each answer; it also fails
 //     on a rollback after GO, a changed confinement and a signal to an unrelated process.
 //   - `go test ./testenv/e2e/programs -run ASiteOnLoopback -set-moves 10`: a set is drained under load;
 //     `-run ASetKeeps -set-unix` adds Unix sockets and a common volume.

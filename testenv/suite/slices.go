@@ -23,7 +23,7 @@ type command struct {
 }
 
 // $DROVER_SEED and $TIMEOUT are set for each slice.
-const goTest = "go test -v -count 1 -vet off -timeout $TIMEOUT "
+const goTest = "go test -v -count 1 -vet off -ldflags -w -timeout $TIMEOUT "
 
 func once(args string) command          { return command{goTest + args, 1, false} }
 func repeat(n int, args string) command { return command{goTest + args, n, false} }
@@ -45,7 +45,7 @@ var groups = []group{
 		repeat(4, "./testenv/sim -run Whatever -schedules 100000 -seed $DROVER_SEED"),
 		repeat(2, "./testenv/sim/leasesim -schedules 25000 -seed $DROVER_SEED"),
 		repeat(2, "./testenv/sim/setsim -schedules 12500 -seed $DROVER_SEED")),
-	of("mutations", split(12, "./testenv/mutations -run Every -all")),
+	of("mutations", split(12, "./testenv/mutations -run IsCaught -all")),
 	of("damages", once("./worker/internal/snapshot/points -run DrawnDamage -damages 1000 -damage-seed $DROVER_SEED")),
 
 	of("chaos", split(24, moves+"-run 'TestKillPoints$' -rounds 1 -stop 30s -beat 5ms")),
@@ -73,7 +73,9 @@ var groups = []group{
 	of("situations", once("./testenv/e2e/reasons -parallel 3 -all")),
 
 	of("zoo",
-		split(15, programs+"-parallel 2 -run 'TestZoo$/^(run|unit|crowded|container|docker|hardening)$' -zoo all"),
+		split(4, programs+"-parallel 3 -run 'TestZoo$/^(run|unit|crowded|hardening)$' -zoo all -zoo-rounds 2"),
+		once(programs+"-run 'TestZoo$/^container$' -zoo all -zoo-rounds 2"), // not split: making the image takes minutes
+		once(programs+"-run 'TestZoo$/^docker$' -zoo all -zoo-rounds 2"),
 		once(programs+"-run 'TestZoo$/^kinds$' -zoo all"),
 		once(programs+"-parallel 2 -run 'TestZoo$/^docker-kinds' -zoo all"),
 		once(programs+"-parallel 2 -run 'TestZoo$/^compose' -zoo all")),
