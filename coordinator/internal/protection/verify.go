@@ -204,7 +204,7 @@ func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(n
 	for _, kept := range points {
 		name := kept.Workload
 		follows := func(other workerapi.KeptPoints) bool {
-			return newestOf(other).Compare(newestOf(kept)) > 0 && other.Damage == "" && !other.Apart
+			return other.Compare(kept) > 0 && other.Damage == "" && !other.Apart
 		}
 		switch {
 		case kept.Damage != "" && !slices.ContainsFunc(everywhere(name), follows):
@@ -223,9 +223,4 @@ func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(n
 		}
 	}
 	return all
-}
-
-// newestOf returns as much of a host's newest point as orders it among others.
-func newestOf(k workerapi.KeptPoints) workerapi.Point {
-	return workerapi.Point{Epoch: k.Epoch, Number: k.Number, Time: k.Newest}
 }
