@@ -11,7 +11,8 @@
 // A Store has one value of type kept for each workload. Its parts each have one job: follower (copies.go), history
 // (older.go, packed.go), lastPoints (epochs.go), uploader (upload.go) and notebook (notes.go).
 //
-// Start with guard.go and store.go; wire.go defines the protocol between them.
+// Start with guard.go and store.go; wire.go defines the protocol between them. guard_schedule.go says when a point is
+// taken, and guard_send.go sends it.
 //
 // # How a point is taken
 //
