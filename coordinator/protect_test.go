@@ -249,3 +249,13 @@ func TestALateFailureOfAnOrderToTheFormerOwnerIsNoProblem(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOrderWhoseAnswerIsLostLeavesNoProblem(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.protected()
+		c.world.fail(fault{host: "alpha", call: "Protect", after: true, times: 1, err: errs.New(errs.Unavailable, "the link is cut")})
+		c.change(func() { clear(alpha.points.taking) }) // its worker was restarted
+		c.waitFor("the order fails", func() bool { return c.why(reason.PointsLate).Code != "" })
+		c.waitFor("the problem goes", func() bool { return c.why(reason.PointsLate).Code == "" })
+	})
+}

@@ -90,6 +90,8 @@ type Order struct {
 	At      time.Time // when it was sent
 	Until   time.Time // when the permits expire
 	Wraps   [32]byte  // see View.wraps
+	// Doubtful says that a later order has failed, which the owner may follow all the same.
+	Doubtful bool
 }
 
 // same says whether two orders ask for the same.
@@ -259,7 +261,7 @@ func (v View) due(w record.Workload, order Order) bool {
 	}
 	outdated := st.Points == nil || st.Points.Order != 0 && w.Points != nil && st.Points.Order != w.Points.Order
 	forgotten := outdated && owner.Heard.Sub(told.At) > settled
-	return !order.same(told) || forgotten || told.Until.Sub(v.Now) < told.Until.Sub(told.At)/3
+	return !order.same(told) || told.Doubtful || forgotten || told.Until.Sub(v.Now) < told.Until.Sub(told.At)/3
 }
 
 // longest returns how long a rule may keep a point that is not the newest.

@@ -346,6 +346,10 @@ func (pr *Protector) tellOfPoints(ctx context.Context, a protect.Action) {
 			why.Since = time.Now().UTC()
 		}
 		p.failed[a.Workload] = why
+		if told, stands := p.told[a.Workload]; stands {
+			told.Doubtful = true
+			p.told[a.Workload] = told
+		}
 	}
 	if err != nil {
 		pr.node.Log.Info("a host could not be told about restore points", "host", a.Host, "workload", a.Workload, "order",
