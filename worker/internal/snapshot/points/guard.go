@@ -2,6 +2,7 @@ package points
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -166,8 +167,9 @@ func (g *Guard) Hurry(name string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if w := g.all[name]; w != nil {
-		w.atOnce = true
-		w.wake()
+		first := cmp.Or(g.all[names(w)[0]], w) // its loop takes the points of all
+		first.atOnce = true
+		first.wake()
 	}
 }
 

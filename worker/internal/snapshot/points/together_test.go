@@ -183,3 +183,15 @@ func TestAGroupWithALateMemberDoesNotWaitForItsNextTurn(t *testing.T) {
 	g.protect("db", "web")
 	g.shared("db", "web")
 }
+
+func TestAnyMemberOfAGroupCanHurryItsPoint(t *testing.T) {
+	g := newGroup(newBed(t, "beta", "gamma"), hostsOf)
+	g.every = time.Hour
+	g.protect("db", "web")
+	g.until("a point", func() bool { return !g.guard.Status("web").Newest.IsZero() })
+	for range 2 { // the orders may have caused a second point
+		asked := time.Now()
+		g.guard.Hurry("web")
+		g.until("another point", func() bool { return g.guard.Status("web").Newest.After(asked) })
+	}
+}
