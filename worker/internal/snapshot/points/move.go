@@ -64,6 +64,9 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 		}
 	}
 	if cfg.Copy {
+		if len(all) > 0 && all[0].Damage != "" { // else the leader would wait for the other host to report it
+			return errs.Wrap(workerapi.Damaged(all[0].Damage), "copy a restore point of %s to %s", name, cfg.To.Host)
+		}
 		return nil
 	}
 	return s.drop(ctx, name, func(now []workerapi.Point) error {

@@ -264,3 +264,21 @@ func TestAPointThatHasLostItsSealDoesNotPassForAnOldOne(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyOfAllPointsFailsWithoutTheNewest(t *testing.T) {
+	b := richBed(t, "beta", "gamma")
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.unprotect()
+	s := b.restart("beta", zeroTable)
+	if _, err := s.Verify(t.Context(), "db", b.key); err != nil || s.Summary()[0].Damage == "" {
+		t.Fatalf("there are %+v: %v", s.Points("db"), err)
+	}
+	err := s.Move(t.Context(), "db", MoveConfig{
+		Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}, Key: b.key, Copy: true,
+		Dial: b.guard.cfg.Dial,
+	})
+	if workerapi.DamageIn(err) == "" {
+		t.Errorf("it says %v, and gamma has %+v", err, b.store("gamma").Points("db"))
+	}
+}
