@@ -44,6 +44,8 @@ type historyNotes struct {
 	Offsite workerapi.OffsiteStatus `json:"offsite,omitzero"`
 	// ReadFrom is where the monthly reading of the off-site objects must go on. It is zero if no reading is owed.
 	ReadFrom time.Time `json:"read_from,omitzero"`
+	// Lock is the name under which this host may have a lock at the off-site target.
+	Lock string `json:"lock,omitempty"`
 }
 
 const (

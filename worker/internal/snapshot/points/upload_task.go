@@ -66,6 +66,7 @@ func (u *uploader) uploadAll(ctx context.Context, order workerapi.Offsite, wake 
 
 // await waits until a round is due, and reports whether the task goes on.
 func (u *uploading) await(ctx context.Context, wake <-chan struct{}) bool {
+	u.k.uploader.keepRemovingLock(ctx, wake)
 	u.s.mu.Lock()
 	rest := cmp.Or(u.k.uploader.rest, checkEvery)
 	u.s.mu.Unlock()
@@ -112,7 +113,7 @@ func (u *uploading) round(ctx context.Context) (err error) {
 	if u.store.Store, err = objects.Open(u.order.Target, filepath.Base(k.dir), s.Credentials); err != nil {
 		return err
 	}
-	ctx, unlock, err := u.far.Lock(ctx, s.writerName(p.snapshot.Key, l.Branch))
+	ctx, unlock, err := u.lock(ctx, s.writerName(p.snapshot.Key, l.Branch))
 	if err != nil {
 		return err
 	}

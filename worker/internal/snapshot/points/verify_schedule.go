@@ -144,6 +144,7 @@ func (s *Store) Unlock(name string, secret atrest.Secret) error {
 	if err == nil {
 		k.key, k.locked, k.tried = key, false, nil
 	}
+	k.uploader.cleanUpLocked() // the leader brings the key after each restart
 	unreadable := slices.Clone(k.unreadable)
 	s.mu.Unlock()
 	for _, p := range unreadable {

@@ -28,6 +28,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"drover/internal/errs"
@@ -53,6 +54,8 @@ type Repository struct {
 	store objects.Store
 	// CacheIndexes keeps the packs' indexes in memory between calls, which takes 18 bytes a block.
 	CacheIndexes bool
+
+	leftLock atomic.Bool
 
 	mu      sync.Mutex
 	headers map[objects.Object]Snapshot

@@ -339,7 +339,7 @@ func TestOneHostWritesAtATimeAndADeadOnesLockExpires(t *testing.T) {
 	if _, _, err := b.Lock(t.Context(), "gamma"); !errors.Is(err, ErrLocked) {
 		t.Fatalf("a second writer gets %v", err)
 	}
-	old := time.Now().Add(-2 * staleAfter)
+	old := time.Now().Add(-2 * StaleAfter)
 	b.must(os.Chtimes(b.store.Top+"/locks/beta", old, old))
 	_, second, err := b.Lock(t.Context(), "gamma")
 	b.must(err)

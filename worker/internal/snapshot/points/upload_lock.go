@@ -1,0 +1,94 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"time"
+
+	"drover/internal/wait"
+	"drover/worker/internal/snapshot/objects"
+	"drover/worker/internal/snapshot/repository"
+)
+
+// A lock that a crash or an outage leaves at the target keeps the other hosts out until it is stale. This host may get no
+// further point, and so make no round that would replace the lock. So it notes the lock first, and removes one that is
+// left. Only the uploader's tasks do either, and they run one after the other.
+
+// lastUnlockRetry is the longest pause between two tries to remove a lock.
+const lastUnlockRetry = 10 * time.Second
+
+// lock is Repository.Lock for the target, with a note of the lock for as long as it may be there.
+func (u *uploading) lock(ctx context.Context, holder string) (context.Context, func(), error) {
+	if _, left := u.k.uploader.leftLock(); left != holder { // the key has changed
+		u.k.uploader.removeLeftLock(ctx)
+	}
+	u.note(func(n *historyNotes) { n.Lock = cmp.Or(n.Lock, holder) })
+	forget := func() {
+		if !u.far.LeftLock() {
+			u.k.uploader.forgetLock(holder)
+		}
+	}
+	locked, unlock, err := u.far.Lock(ctx, holder)
+	if err != nil {
+		forget()
+		return nil, nil, err
+	}
+	return locked, func() {
+		unlock()
+		forget()
+	}, nil
+}
+
+// leftLock returns where and under which name this host may have a lock. holder is "" if it has none.
+func (u *uploader) leftLock() (target, holder string) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	return u.k.history.notes.Offsite.Target, u.k.history.notes.Lock
+}
+
+func (u *uploader) forgetLock(holder string) {
+	u.k.history.note(func(n *historyNotes) {
+		if n.Lock == holder {
+			n.Lock = ""
+		}
+	})
+}
+
+// removeLeftLock tries once to remove a lock that this host has left, and reports whether none is left.
+func (u *uploader) removeLeftLock(ctx context.Context) bool {
+	target, holder := u.leftLock()
+	if target == "" || holder == "" {
+		return true
+	}
+	store, err := objects.Open(target, filepath.Base(u.k.dir), u.s.Credentials)
+	if err != nil || repository.Open(store).RemoveLock(ctx, holder) != nil {
+		return false
+	}
+	u.forgetLock(holder)
+	return true
+}
+
+// keepRemovingLock tries to remove a lock that this host has left, until it is gone or stale, or wake has a token.
+func (u *uploader) keepRemovingLock(ctx context.Context, wake <-chan struct{}) {
+	ctx, cancel := context.WithTimeout(ctx, repository.StaleAfter)
+	defer cancel()
+	for pause := time.Duration(0); ctx.Err() == nil && len(wake) == 0 && !u.removeLeftLock(ctx); {
+		pause = wait.Backoff(pause, firstUploadRetry, lastUnlockRetry)
+		wait.Sleep(ctx, pause)
+	}
+}
+
+// cleanUpLocked starts a task that removes the lock of an earlier worker, unless the uploader has had a task since.
+func (u *uploader) cleanUpLocked() {
+	if u.ended != nil || u.k.history.notes.Lock == "" || u.s.ctx.Err() != nil {
+		return
+	}
+	ctx, stop := context.WithCancel(u.s.ctx)
+	ended := make(chan struct{})
+	u.stop, u.ended = stop, ended
+	u.s.tasks.Go(func() {
+		defer close(ended)
+		u.keepRemovingLock(ctx, nil)
+	})
+}
