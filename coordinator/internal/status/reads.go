@@ -161,8 +161,22 @@ func notApart(s *record.State, g api.WorkloadGroup) (all []reason.Reason) {
 				WithCommand("for each of those hosts: drover label host HOST %s=VALUE", g.Apart))
 		default:
 			all = append(all, reason.New(reason.GroupNotApart, "%s of group %s share %s %s", base.Listed(names), g.Name, g.Apart, place).
-				WithCommand("drover migrate %s --to anywhere", names[1]))
+				WithCommand("%s", howToSpread(s, g, places, names)))
 		}
 	}
 	return all
+}
+
+// howToSpread returns the advice for members of a group that share a failure domain. places has the members of each.
+func howToSpread(s *record.State, g api.WorkloadGroup, places map[string][]string, names []string) string {
+	remove := "drover group set " + g.Name + " --remove " + names[1]
+	if set := s.Workloads[names[0]].Labels[api.SetLabel]; set != "" && set == s.Workloads[names[1]].Labels[api.SetLabel] {
+		return "set " + set + " moves as one, so keep only one of its members in the group: " + remove
+	}
+	for name, h := range s.Hosts {
+		if place := g.Domain(name, h.Labels); place != "" && len(places[place])+1 < len(names) {
+			return "drover migrate " + names[1] + " --to anywhere"
+		}
+	}
+	return "no move would spread them further; add another " + g.Apart + ", or make the group smaller: " + remove
 }
