@@ -85,6 +85,8 @@ func Outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Ti
 		return false
 	case p.State != api.PlanFailed && p.State != api.PlanScheduled || p.Ended.IsZero():
 		return true
+	case p.Spec.Drain == "" && p.Spec.OnFailure != "move-back" && w.Owner == item.To: // it got there before the plan ended
+		return false
 	}
 	cordons := p.Spec.Drain != "" && reason.Find(item.Reasons, reason.ServicesUnmanaged).Code == "" // else it did not begin
 	return now.Sub(p.Ended) < failureLasts && !w.Since.After(p.Ended) && (!cordons || s.Hosts[w.Owner].Cordoned)
@@ -115,6 +117,9 @@ func withRetry(why reason.Reason, s *record.State, p *api.Plan, item *api.PlanRe
 		return why
 	}
 	to := item.To
+	if s.Workloads[item.Workload].Owner == to { // it has failed to move back
+		to = item.From
+	}
 	if h, known := s.Hosts[to]; !known || h.Cordoned || p.Spec.Drain != "" {
 		to = "anywhere"
 	}

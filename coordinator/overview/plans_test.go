@@ -20,3 +20,20 @@ func TestTheAdviceForAFailedPlanEndsItsProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedPlanAdvisesNoMoveToWhereAServiceIs(t *testing.T) {
+	for onFailure, want := range map[string]string{"continue": "", "move-back": "to try again: drover migrate w0 --to beta"} {
+		s := source(nil)
+		s.Record.Hosts["alpha"], s.Record.Hosts["beta"] = record.Host{Name: "alpha"}, record.Host{Name: "beta"}
+		failed := item("w0", "failed", reason.Reason{Code: reason.DoctorRefuses})
+		failed.From, failed.To = "beta", "alpha"
+		s.Record.Plans["p"] = api.Plan{Spec: api.PlanSpec{Name: "p", OnFailure: onFailure}, State: api.PlanFailed, Ended: noon, Items: []api.PlanResult{failed}}
+		got := ""
+		for _, p := range New(s).Problems {
+			got += p.Command
+		}
+		if got != want {
+			t.Errorf("with %s: got %q, want %q", onFailure, got, want)
+		}
+	}
+}
