@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"drover/coordinator/api"
 )
 
 // With -manager compose, box is the running service of the project shop. It also has a service that has ended, and one
@@ -53,6 +55,14 @@ func (s *settling) updateProject() {
 		if !s.on(s.machine(w.Owner), script) {
 			s.broke(12, "the project cannot be updated on %s", w.Owner)
 		}
+	}
+}
+
+// repeatOneShot starts the one-shot service again, as health advises, if it has gone down with its host.
+func (s *settling) repeatOneShot(p api.Problem) {
+	const start = "docker start shop-schema-1"
+	if strings.Contains(p.Command, "`"+start+"`") && s.intents.has(down, p.Name) && s.due(start) {
+		s.on(s.machine(p.Name), start)
 	}
 }
 

@@ -45,7 +45,8 @@
 //   - Storage: full disks, failing writes, damaged points, and a bucket that refuses requests or archives its objects.
 //   - Disasters: a power cut of the whole cluster (the event blackout), an upgrade, a replaced member, and the three
 //     ways to survive the loss of the coordinators; other steps go on between a backup and its restore.
-//   - Obedience: the first command that an error or health advises, unless it is offered for giving a workload up.
+//   - Obedience: the first command that an error or health advises, and those that are to follow it, unless it is
+//     offered for giving a workload up.
 //
 // Even seeds begin with the last release, and upgrade it in their first round. Their operators keep its spellings, and
 // the others use those of the help. A new verb fails a test in cmd/drover until the tables have it as an event or as

@@ -98,7 +98,9 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 	w.trace.note("$ drover %s   (since %s, exit code %d)\n%s", strings.Join(typed, " "), began.Format(clock), a.code, said[max(0, len(said)-900):])
 	w.trace.count(map[bool]string{true: "commands that succeeded", false: "commands that failed or were interrupted"}[a.ok()], 1)
 	if (args[0] == "rm" && !slices.Contains(args, "--host") || args[0] == "release") && (a.ok() || a.unavailable() || a.interrupted()) {
-		w.intents.add(letGo, args[1])
+		for _, name := range script.WithMembers(args)[1:] {
+			w.intents.add(letGo, name)
+		}
 	}
 	if args[0] == "recover" {
 		w.look()
@@ -107,17 +109,24 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 }
 
 // obey types what an advice offers, if anything. dead names a host that is off, or is "".
-func (w *world) obey(advice, dead string) (typed bool) {
-	args := script.Advised(advice, dead)
-	if len(args) > 1 && args[0] == "adopt" && args[1] == "--all" {
-		args = w.withAddresses(args)
+func (w *world) obey(advice, dead string) {
+	w.obeyBy(w.doUntil, advice, dead)
+}
+
+// obeyBy is obey with a function that types each command. It goes on after a failure, since that step may be done already.
+func (w *world) obeyBy(do func(time.Duration, ...string) answer, advice, dead string) {
+	for i, args := range script.Advised(advice, dead) {
+		if args[0] == "adopt" && args[1] == "--all" {
+			if args = w.withAddresses(args); args == nil {
+				return
+			}
+		}
+		if i == 0 {
+			w.trace.note("obeying: %s", advice)
+			w.trace.count("pieces of advice that were followed", 1)
+		}
+		do(attention, args...)
 	}
-	if args != nil {
-		w.trace.note("obeying: %s", advice)
-		w.trace.count("pieces of advice that were followed", 1)
-		w.do(args...)
-	}
-	return args != nil
 }
 
 // doAndObey types a command, and then what its error advises.

@@ -131,6 +131,18 @@ func (r *record) wentBack(workload string) bool {
 	return false
 }
 
+// wasRecovered reports whether a workload was recovered in this round.
+func (r *record) wasRecovered(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, back := range r.rollbacks {
+		if back.workload == name && back.lostOn != "" && back.to.After(r.settled) {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *record) workload(name string) api.Workload {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -194,20 +195,23 @@ func (s *settling) decide(w api.Workload) {
 	}
 }
 
+// skippable matches an advice whose second offer lets a maintenance go on without a host.
+var skippable = regexp.MustCompile(`drover maintenance resume ([\w-]+).*with --skip`)
+
 func (s *settling) follow(advice string) {
 	if !s.due(advice) {
 		return
 	}
 	s.followed[advice]++
-	switch args := script.Advised(advice, ""); {
-	case s.followed[advice] <= 2 || args == nil:
+	switch resume := skippable.FindStringSubmatch(advice); {
+	case s.followed[advice] <= 2:
 		s.obey(advice, "")
-	case strings.Contains(advice, "with --skip"): // its second offer
-		s.do(append(args, "--skip")...)
+	case resume != nil:
+		s.do("maintenance", "resume", resume[1], "--skip")
 	case strings.Contains(advice, "drover mute "+reason.OlderDamaged):
 		s.do("mute", reason.OlderDamaged, "24h")
 	default: // it has not helped, and its error may say why
-		s.doAndObey(attention, args...)
+		s.obeyBy(s.doAndObey, advice, "")
 	}
 }
 
@@ -285,7 +289,8 @@ func (s *settling) followAdvice() (o *obstacle) {
 		for _, p := range c.Problems {
 			if !s.isNews(c.Code) && !s.livesWith(c, p.Text) {
 				s.repairBucket(c.Code)
-				s.acceptPatch(c.Code, p.Name, p.Text, p.Command)
+				s.acceptOwnFiles(p)
+				s.repeatOneShot(p)
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
 			}
@@ -294,18 +299,32 @@ func (s *settling) followAdvice() (o *obstacle) {
 	return o
 }
 
-// acceptPatch keeps a host's own version of the program, as health advises when a workload has come from a host that was
-// patched more or less often. No other start file may differ.
-func (s *settling) acceptPatch(code, host, text, advice string) {
-	if code != reason.StartFilesDiffer || !strings.HasSuffix(text, ": "+ledger) {
+// acceptOwnFiles keeps a host's own start files, as health advises, if they may differ.
+func (s *settling) acceptOwnFiles(p api.Problem) {
+	if p.Code != reason.StartFilesDiffer {
 		return
 	}
-	for word := range strings.FieldsSeq(advice) {
-		if strings.HasSuffix(word, "/differences") {
-			s.on(s.machine(host), "rm -rf "+word)
-			s.trace.count("differing programs that were accepted", 1)
+	for file := range strings.SplitSeq(p.Text[strings.LastIndex(p.Text, ": ")+2:], ", ") {
+		if !s.mayDiffer(file) {
+			return
 		}
 	}
+	for word := range strings.FieldsSeq(p.Command) {
+		if strings.HasSuffix(word, "/differences") {
+			s.on(s.machine(p.Name), "rm -rf "+word)
+			s.trace.count("differing start files that were accepted", 1)
+		}
+	}
+}
+
+// mayDiffer reports whether a start file is the program, which hosts patch at different times, or one that the operator
+// edits and that may be newer than the point from which its workload was recovered.
+func (s *settling) mayDiffer(file string) bool {
+	name := strings.TrimPrefix(file, "/etc/default/")
+	if file == "/srv/shop/box.env" {
+		name = "box"
+	}
+	return file == ledger || s.record.wasRecovered(name)
 }
 
 func (s *settling) allAnswer() *obstacle {

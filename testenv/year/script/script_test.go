@@ -97,12 +97,45 @@ func TestAdviceIsTypedAsItStands(t *testing.T) {
 		{"accept the older point: drover recover db --point 2030-01-02T03:04:05Z", "", "recover db --point 2030-01-02T03:04:05Z"},
 		{"if they take too long: drover protect job --every TIME", "", ""},
 		{"drover update --help says how to change it", "", ""},
+		{"drover stop db && drover start db", "", "stop db; start db"},
+		{"if it serves: drover continue db; if not, at the cost of what it has not saved: drover stop db && drover start db", "", "continue db"},
+		{"drover uncordon beta; to try again: drover migrate db --to beta", "", "uncordon beta; migrate db --to beta"},
+		{"look, and drover start db tries again; when it runs: drover maintenance resume maint-1", "", "start db; maintenance resume maint-1"},
+		{"drover drain beta, then drover rm host/beta", "", "drain beta"},
+		{"move them together: drover migrate db --to beta --with store,web", "", "migrate db --to beta --with store,web"},
+		{"drover migrate box --to beta --mode cold", "", "migrate box --to beta --mode cold"},
+		{"drover unprotect set/shop, then repeat the command", "", "unprotect set/shop"},
+		{"see that the target can be read; then: drover points verify job --offsite", "", "points verify job --offsite"},
+		{"add another host, or make the group smaller: drover group set pair --remove db", "", "group set pair --remove db"},
+		{"drover show db says how it comes back with its data; to give those up, run drover rm db, and repeat this command", "", ""},
+		{"if that is right, and it runs nowhere else: drover rearm db.service --host beta --old-data", "", ""},
+		{"see `drover logs db`; if it has nothing left to save, drover stop db --signal 9", "", ""},
+		{"see that it runs, or take it out: drover rm coordinator/eris", "", ""},
+		{"if the machine is off for good: drover rm host/beta --off", "beta", ""},
 		{silent, "", ""},
 		{silent, "alpha", ""},
 		{silent, "beta", "recover --host beta --off beta --reason no-power"},
 	} {
-		if got := strings.Join(Advised(c.advice, c.dead), " "); got != c.want {
+		var lines []string
+		for _, args := range Advised(c.advice, c.dead) {
+			lines = append(lines, strings.Join(args, " "))
+		}
+		if got := strings.Join(lines, "; "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.advice, got, c.want)
+		}
+	}
+}
+
+func TestACommandForASetNamesItsMembers(t *testing.T) {
+	for line, want := range map[string]string{
+		"stop set/web --grace 1s": "stop web store --grace 1s",
+		"stop web":                "stop web",
+		"release set/shop":        "release box",
+		"recover web":             "recover web store",
+		"recover web --alone":     "recover web --alone",
+	} {
+		if got := strings.Join(WithMembers(strings.Fields(line)), " "); got != want {
+			t.Errorf("%s becomes %s, want %s", line, got, want)
 		}
 	}
 }
