@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
@@ -156,6 +157,25 @@ func TestTheOnlyRestorePointsKeepAHostFromStopping(t *testing.T) {
 			r := must(c.any().CheckStop(t.Context(), api.StopCheck{Hosts: []string{"beta"}}))(t)
 			return !r.OK && r.Reasons[0].Code == reason.HostInUse
 		})
+	})
+}
+
+func TestTheOnlyIntactRestorePointKeepsAHostFromStopping(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		gamma := c.addHost("gamma")
+		c.run("redis", "alpha")
+		twice := everyMinute("beta", "gamma")
+		twice.Copies, twice.Every = 2, time.Hour
+		c.protect(twice)
+		mayStop := func(host string) bool {
+			return must(c.any().CheckStop(t.Context(), api.StopCheck{Hosts: []string{host}}))(t).OK
+		}
+		c.waitFor("both have the point", func() bool { return len(c.newest().Hosts) == 2 && mayStop("beta") })
+		c.world.mu.Lock()
+		gamma.points.kept["redis"][0].Damage = "bits"
+		c.world.mu.Unlock()
+		c.waitFor("only gamma may stop", func() bool { return !mayStop("beta") && mayStop("gamma") })
 	})
 }
 

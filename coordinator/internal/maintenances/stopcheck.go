@@ -114,7 +114,8 @@ func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (
 	for _, kept := range ms.fleet.Report(host).Facts.Points {
 		w := s.Workloads[kept.Workload]
 		wanted := w.Explains(host, kept) && (w.Protection != nil || w.Life == record.Lost || ms.fleet.Silent(w.Owner, time.Now()))
-		if newest := ms.fleet.NewestPoint(w); wanted && newest != nil && !slices.ContainsFunc(newest.Hosts, stays) {
+		replaces := func(other string) bool { return stays(other) && (kept.Damage != "" || !ms.isDamagedOn(other, w.Name)) }
+		if newest := ms.fleet.NewestPoint(w); wanted && newest != nil && !slices.ContainsFunc(newest.Hosts, replaces) {
 			points = append(points, w.Name)
 		}
 	}
@@ -127,4 +128,14 @@ func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (
 			WithCommand("%s", next))
 	}
 	return all
+}
+
+// isDamagedOn reports whether a host's newest restore point of a workload is known to be damaged.
+func (ms *Maintenances) isDamagedOn(host, name string) bool {
+	for _, kept := range ms.fleet.Report(host).Facts.Points {
+		if kept.Workload == name {
+			return kept.Damage != ""
+		}
+	}
+	return false
 }
