@@ -62,6 +62,8 @@ func (l *lastPoints) preserve(side *side) error {
 	has, base := side.point, k.sides[k.base].point
 	ends := has != nil && base != nil && compare(*has, *base) < 0 && !sameStay(*has, *base) &&
 		!slices.ContainsFunc(k.older, func(p workerapi.Point) bool { return compare(p, *has) >= 0 && sameStay(*has, p) })
+	found := k.replaced
+	k.replaced = finding{}
 	s.mu.Unlock()
 	if !ends {
 		return nil
@@ -79,6 +81,9 @@ func (l *lastPoints) preserve(side *side) error {
 	s.mu.Lock()
 	side.point, k.older = nil, append(k.older, p)
 	s.mu.Unlock()
+	if found.Damage != "" {
+		k.notebook.update(filepath.Base(p.Dir), func(f *finding) { *f = found })
+	}
 	return durable.Sync(k.dir)
 }
 

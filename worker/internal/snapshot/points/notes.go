@@ -47,6 +47,7 @@ type finding struct {
 // condition is what a store knows of the state of a workload's points. Store.mu guards it.
 type condition struct {
 	findings   map[string]finding
+	replaced   finding              // of the point that the last whole one has replaced, until its side is preserved or overwritten
 	unreadable []workerapi.Point    // directories without a usable description
 	lost       *workerapi.Point     // the newest of the changes that cannot be used; their files stay until the next point
 	locked     bool                 // the key that the store has does not open a point

@@ -229,6 +229,7 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	gone := k.log
 	k.log, k.key, k.keep, k.bytes = nil, key, &o.Keep, p.Bytes
 	k.wholes, k.locked, to.seal = k.wholes+1, false, nil
+	k.replaced = k.findings[newestName]
 	k.findLocked(newestName, finding{Since: time.Now()})
 	if to.point = new(p); to == k.copy() {
 		k.base = 1 - k.base

@@ -104,3 +104,13 @@ func TestACrashLoopGivesUpItsBriefestTreesWhenRoomIsShort(t *testing.T) {
 		t.Errorf("the points of trees %v are left", left)
 	}
 }
+
+func TestTheLastPointOfATreeIsStillKnownToBeDamaged(t *testing.T) {
+	b := newBed(t, "beta")
+	b.treeTakes(time.Now().UTC(), 3)
+	b.store("beta").of("db").notebook.markDamaged(newestName, "bits")
+	b.treeTakes(time.Now().UTC(), 3)
+	if all := b.store("beta").Points("db"); len(all) != 2 || all[0].Damage != "" || all[1].Damage != "bits" {
+		t.Errorf("it lists %+v", all)
+	}
+}
