@@ -115,7 +115,7 @@ func (w *world) obey(advice, dead string) {
 
 // obeyBy is obey with a function that types each command. It goes on after a failure, since that step may be done already.
 func (w *world) obeyBy(do func(time.Duration, ...string) answer, advice, dead string) {
-	for i, args := range script.Advised(advice, dead) {
+	for i, args := range script.AdvisedSteps(advice, dead) {
 		if args[0] == "adopt" && args[1] == "--all" {
 			if args = w.withAddresses(args); args == nil {
 				return

@@ -25,9 +25,9 @@ var (
 	placeholder = regexp.MustCompile(`(^|[=/:])[A-Z]+$`)
 )
 
-// Advised returns the arguments of the first command in an advice that changes something and can be typed as it stands,
+// AdvisedSteps returns the arguments of the first command in an advice that changes something and can be typed as it stands,
 // and of those that are to follow it. The reader wants to keep every workload, and vouches for a host only if dead names it.
-func Advised(advice, dead string) (commands [][]string) {
+func AdvisedSteps(advice, dead string) (commands [][]string) {
 	for _, clause := range clauses.Split(advice, -1) {
 		goesOn := sequel.MatchString(clause)
 		if commands != nil && !goesOn || isDeclined(clause, dead) {
@@ -41,6 +41,14 @@ func Advised(advice, dead string) (commands [][]string) {
 		}
 	}
 	return commands
+}
+
+// Advised returns the first of AdvisedSteps, or nil.
+func Advised(advice, dead string) []string {
+	if steps := AdvisedSteps(advice, dead); steps != nil {
+		return steps[0]
+	}
+	return nil
 }
 
 func isDeclined(offer, dead string) bool {

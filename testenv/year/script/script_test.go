@@ -117,7 +117,7 @@ func TestAdviceIsTypedAsItStands(t *testing.T) {
 		{silent, "beta", "recover --host beta --off beta --reason no-power"},
 	} {
 		var lines []string
-		for _, args := range Advised(c.advice, c.dead) {
+		for _, args := range AdvisedSteps(c.advice, c.dead) {
 			lines = append(lines, strings.Join(args, " "))
 		}
 		if got := strings.Join(lines, "; "); got != c.want {
