@@ -342,10 +342,10 @@ func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.P
 		return elsewhere, missing
 	}
 	named, err := d.recovery.ChoosePoint(ctx, w, o)
-	if missing == nil && (err != nil || named.Compare(elsewhere.Point) == 0) {
-		return elsewhere, nil
+	if missing != nil || err == nil && named.Compare(elsewhere.Point) != 0 {
+		return named, err
 	}
-	return named, err
+	return elsewhere, nil
 }
 
 // awaitCapacity waits until r.Host has need bytes for a drill. It waits without limit while other drills run there,

@@ -32,7 +32,7 @@ func (c Candidate) commands() (all [][]string) {
 func commandsIn(line string) (all [][]string) {
 	var args []string
 	for _, word := range shellWord().FindAllString(line, -1) {
-		if strings.Contains(";|&\n", word) {
+		if slices.Contains([]string{";", "|", "&", "\n"}, word) {
 			all, args = append(all, args), nil
 			continue
 		}
