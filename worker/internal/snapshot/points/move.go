@@ -39,15 +39,17 @@ func (cfg MoveConfig) dial(ctx context.Context, name string) (net.Conn, error) {
 }
 
 // Move sends all of a workload's points to another host as they are stored, and removes them here once it has all. A
-// repeated call sends only the missing ones.
+// repeated call sends only the missing ones. If a point is too damaged to be sent, the others are sent, all stay here,
+// and Move fails.
 func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	k := s.of(name)
 	k.copying.Lock()
 	key, _ := KeyFor(k.sides[k.base].dir, cfg.Key) // only changes that are still to be replayed need it
 	err := k.follower.settle(key)
 	k.copying.Unlock()
-	if err != nil {
-		return errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
+	unsent := errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
+	if err != nil && damageIn(err) == "" {
+		return unsent
 	}
 	all := slices.DeleteFunc(s.Points(name), func(p workerapi.Point) bool { return cfg.Copy && !cfg.Only.IsZero() && !p.Time.Equal(cfg.Only) })
 	moved, err := k.history.movePacked(ctx, all, cfg)
@@ -59,9 +61,15 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 			continue
 		}
 		if err := s.moveOne(ctx, p, cfg); err != nil {
-			return errs.New(errs.KindOf(err), "move the restore point of %s from %s to %s: %w", name, p.Time.UTC().Format("2006-01-02 15:04:05"), cfg.To.Host, err).
+			unsent = errs.New(errs.KindOf(err), "move the restore point of %s from %s to %s: %w", name, p.Time.UTC().Format(time.DateTime), cfg.To.Host, err).
 				WithNext("%s", errs.NextOf(err))
+			if p.Damage == "" && damageIn(err) == "" {
+				break
+			}
 		}
+	}
+	if unsent != nil {
+		return unsent
 	}
 	if cfg.Copy {
 		if len(all) > 0 && all[0].Damage != "" { // else the leader would wait for the other host to report it

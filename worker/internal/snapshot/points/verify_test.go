@@ -82,6 +82,28 @@ func TestWhatCannotBeReadIsKeptAndReported(t *testing.T) {
 	}
 }
 
+func TestAnUnreadablePointKeepsNoOtherFromMoving(t *testing.T) {
+	b := newBed(t, "beta", "gamma")
+	b.protect(100*time.Millisecond, retention.Rule{{For: time.Hour}}, "beta")
+	for range 4 {
+		b.next()
+	}
+	b.quiet("beta")
+	s := b.restart("beta", `for f in [ab]/point.json*; do rm $f; echo damaged >$f; done`)
+	before := s.Points("db")
+	intact := slices.DeleteFunc(slices.Clone(before), func(p workerapi.Point) bool { return p.Damage != "" })
+	if len(intact) == 0 || before[0].Damage == "" {
+		t.Fatalf("beta has %+v", before)
+	}
+	to := workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}
+	if err := s.Move(t.Context(), "db", MoveConfig{Host: "beta", Epoch: 4, To: to, Dial: b.guard.cfg.Dial}); err == nil {
+		t.Error("the move does not report the point that it has left")
+	}
+	if came, left := b.store("gamma").Points("db"), s.Points("db"); len(came) != len(intact) || len(left) != len(before) {
+		t.Errorf("of %d points, %d are intact, %d came and %d are left", len(before), len(intact), len(came), len(left))
+	}
+}
+
 func TestDamageIsFoundInTheBackgroundAndRepairedByTheSource(t *testing.T) {
 	b := richBed(t, "beta")
 	s := b.store("beta")
