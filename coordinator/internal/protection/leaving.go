@@ -41,6 +41,7 @@ type stored struct {
 	leaving, staying []string // workloads
 	why              string   // of a hand-over that fails
 	unexplained      []string
+	protects         map[string]bool // the workloads of other hosts whose points it has
 }
 
 // surveyLocked sums up the points on each host.
@@ -48,7 +49,7 @@ func (p *protections) surveyLocked(v protect.View) {
 	before := p.departures
 	p.departures, p.stored = map[protect.Call]departure{}, map[string]stored{}
 	for host, h := range v.Hosts {
-		s := stored{checked: h.Cordoned}
+		s := stored{checked: h.Cordoned, protects: map[string]bool{}}
 		for _, kept := range v.Unexplained(host) {
 			s.unexplained = append(s.unexplained, kept.Workload)
 		}
@@ -68,12 +69,26 @@ func (p *protections) surveyLocked(v protect.View) {
 			}
 		}
 		for _, kept := range h.Points {
+			w := v.Workloads[kept.Workload]
+			s.protects[kept.Workload] = w.Owner != host && w.Explains(host, kept)
 			if h.Cordoned && !slices.Contains(s.leaving, kept.Workload) && v.Needs(host, kept) {
 				s.staying = append(s.staying, kept.Workload)
 			}
 		}
 		p.stored[host] = s
 	}
+}
+
+// protectors returns the hosts whose points of a workload would outlast its owner.
+func (p *protections) protectors(name string) (hosts []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for host, s := range p.stored {
+		if s.protects[name] {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
 }
 
 // movedLocked counts a failed transfer of points away from a host. It does nothing if err is nil.

@@ -3,7 +3,6 @@ package protection
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -181,13 +180,10 @@ func (pr *Protector) KeepVerified(ctx context.Context) {
 	}
 }
 
-// reported returns the responding hosts' summaries of a workload's points. It does not read the record, so it may be
-// called within Node.Read.
+// reported returns the summaries of a workload's points on the responding hosts other than its owner. It does not read
+// the record, so it may be called within Node.Read.
 func (pr *Protector) reported(name string) (all []workerapi.KeptPoints) {
-	pr.protections.mu.Lock()
-	hosts := slices.Collect(maps.Keys(pr.protections.stored))
-	pr.protections.mu.Unlock()
-	for _, host := range hosts {
+	for _, host := range pr.protections.protectors(name) {
 		for _, kept := range pr.fleet.Report(host).Facts.Points {
 			if kept.Workload == name && !pr.fleet.Silent(host, time.Now()) {
 				all = append(all, kept)

@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	workerapi "drover/worker/api"
 )
@@ -51,5 +54,19 @@ func TestADamagedPointIsAnOlderOneIfAnotherHostHasANewer(t *testing.T) {
 		if all := damageReasons("beta", damaged, elsewhere(other)); len(all) != 1 || all[0].Code != code {
 			t.Errorf("beside %+v it gives %+v, not %s", other, all, code)
 		}
+	}
+}
+
+func TestPointsOnTheOwnerOrOfANamesakeProtectNothing(t *testing.T) {
+	with := func(epoch migration.Epoch) protect.Host {
+		return protect.Host{Points: []workerapi.KeptPoints{{Workload: "db", Epoch: epoch}}}
+	}
+	var p protections
+	p.surveyLocked(protect.View{
+		Workloads: map[string]record.Workload{"db": {Name: "db", Owner: "alpha", First: 2, Epoch: 3}},
+		Hosts:     map[string]protect.Host{"alpha": with(3), "beta": with(3), "gamma": with(9)},
+	})
+	if hosts := p.protectors("db"); len(hosts) != 1 || hosts[0] != "beta" {
+		t.Errorf("db is protected by %v", hosts)
 	}
 }
