@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -64,15 +65,27 @@ func (v View) Apart() map[string]reason.Reason {
 		}
 		why := reason.New(reason.PointsApart, "restore points of %s are not of one instant with those of %s: %s", name,
 			strings.Join(w.Protection.With, ", "), strings.Join(not, "; "))
-		if i := slices.IndexFunc(w.Protection.With, func(other string) bool {
-			o := v.Workloads[other]
-			return o.Life == record.Started && o.Migration == "" && o.Owner != w.Owner
-		}); i >= 0 {
-			why = why.WithCommand("drover migrate %s --to %s", w.Protection.With[i], w.Owner)
+		for _, other := range w.Protection.With {
+			why.Command = cmp.Or(why.Command, v.rejoin(w, v.Workloads[other]))
 		}
 		all[name] = why
 	}
 	return all
+}
+
+// rejoin returns the advice that lets the points of other be taken with those of w again, or "".
+func (v View) rejoin(w, other record.Workload) string {
+	switch {
+	case other.Life == record.Exited && other.Labels[api.ProjectLabel] == "":
+		return "if it should run: drover start " + other.Name
+	case other.Life != record.Started || other.Migration != "":
+		return ""
+	case other.Owner != w.Owner:
+		return "drover migrate " + other.Name + " --to " + w.Owner
+	case v.Status[other.Name].State == workload.Stopped:
+		return "if it should run: drover continue " + other.Name
+	}
+	return ""
 }
 
 // OneInstant drops the points that should share their instant with other workloads but do not, unless none would

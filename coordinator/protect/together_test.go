@@ -42,10 +42,10 @@ func TestWhoseRestorePointsAreOfOneInstant(t *testing.T) {
 		{"all run on a", func(*View, *record.Workload) {}, "", ""},
 		{"db has moved", func(_ *View, db *record.Workload) { db.Owner = "b" }, "db runs on b", "drover migrate db --to a"},
 		{"db is on its way", func(_ *View, db *record.Workload) { db.Migration = "m" }, "db is being moved", ""},
-		{"db has ended", func(_ *View, db *record.Workload) { db.Life = record.Exited }, "db is exited", ""},
+		{"db has ended", func(_ *View, db *record.Workload) { db.Life = record.Exited }, "db is exited", "if it should run: drover start db"},
 		{"db is stopped", func(v *View, _ *record.Workload) {
 			v.Status["db"] = workload.Status{Name: "db", Epoch: 3, State: workload.Stopped}
-		}, "db is stopped", ""},
+		}, "db is stopped", "if it should run: drover continue db"},
 		{"nobody keeps db's", func(_ *View, db *record.Workload) { db.Protection.To = []string{"a"} }, "db has no host", ""},
 		{"its host has not spoken of db yet", func(v *View, _ *record.Workload) { delete(v.Status, "db") }, "", ""},
 	} {
