@@ -48,6 +48,9 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 		if err != nil {
 			return advice.SnapshotError(err)
 		}
+		if report.Warning != "" {
+			a.Say("warning: %s", render.OneLine(report.Warning))
+		}
 		return a.Show(render.Checkpoint(report))
 	})
 	cmd.Flags().StringVar(&dir, "dir", "", "directory on the service's host; required")

@@ -207,6 +207,8 @@ type CheckpointReport struct {
 	Final  migration.FinalState `json:"final_state"`
 	Stats  engine.Stats         `json:"stats"`
 	Digest string               `json:"digest"` // hex SHA-256 of the manifest, which Restore verifies
+	// Warning says why the checkpoint lacks directories that the workload uses, if it does.
+	Warning string `json:"warning,omitempty"`
 }
 
 // OpenRequest opens a session.

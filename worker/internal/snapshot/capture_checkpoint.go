@@ -14,11 +14,14 @@ import (
 )
 
 // Checkpoint captures a tree once, into a directory. CRIU writes all of its memory there during the freeze.
-type Checkpoint struct{ capture }
+type Checkpoint struct {
+	capture
+	Undetected error // why it has only the named volumes; nil if it has the detected ones too
+}
 
 // BeginCheckpoint copies the files of the running tree into dir, which is empty. The caller closes the result.
 func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, error) {
-	c := &Checkpoint{newCapture(s)}
+	c := &Checkpoint{capture: newCapture(s)}
 	c.copies = dir
 	err := CheckOutsideVolumes(s.Host, dir.Path(), s.Record)
 	if err == nil {

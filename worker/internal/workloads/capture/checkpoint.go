@@ -3,6 +3,7 @@ package capture
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -91,6 +92,9 @@ func (ca *Capturer) checkpoint(
 	c, options, err := ca.BeginCheckpoint(ctx, e, dir)
 	if err == nil {
 		defer c.Close()
+		if c.Undetected != nil {
+			report.Warning = fmt.Sprintf("it holds only the named volumes: %v → %s", c.Undetected, errs.NextOf(c.Undetected))
+		}
 		releaseChecks = c.Driver.Inspector.HoldChecks(ctx, ca.Log, r.Spec, r.Place.Cgroup)
 		defer releaseChecks()
 		hold, m, err = ca.DumpCheckpoint(ctx, e, c, options, final)
@@ -139,11 +143,11 @@ func (ca *Capturer) checkpoint(
 func (ca *Capturer) BeginCheckpoint(
 	ctx context.Context, e *registry.Entry, dir *snapshot.Dir,
 ) (c *snapshot.Checkpoint, options engine.Options, err error) {
-	r, err := ca.withFound(ctx, e.Record(), false)
-	if errs.KindOf(err) == errs.Refused {
-		ca.Log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", err)
-	} else if err != nil {
-		return nil, options, err
+	r, undetected := ca.withFound(ctx, e.Record(), false)
+	if errs.KindOf(undetected) == errs.Refused {
+		ca.Log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", undetected)
+	} else if undetected != nil {
+		return nil, options, undetected
 	}
 	if options, err = ca.Dumper.Options(ctx, r); err != nil {
 		return nil, options, err
@@ -154,7 +158,9 @@ func (ca *Capturer) BeginCheckpoint(
 		return nil, options, err
 	}
 	s.CRIU = features.Version
-	c, err = snapshot.BeginCheckpoint(ctx, s, dir)
+	if c, err = snapshot.BeginCheckpoint(ctx, s, dir); err == nil {
+		c.Undetected = undetected
+	}
 	return c, options, err
 }
 
