@@ -10,8 +10,8 @@ type PassingQuery struct {
 	Forget bool `json:"forget,omitempty"` // stop translating them
 }
 
-// resetCall is the body of Calls.Reset.
-type resetCall struct {
+// connectionsCall is the body of Calls.Reset and Calls.Connected.
+type connectionsCall struct {
 	Workload    string              `json:"workload"`
 	Connections []routes.Connection `json:"connections"`
 }

@@ -118,6 +118,8 @@ type Calls interface {
 
 	// Passing returns the host's transit traffic: the connections that it forwards for workloads on other hosts.
 	Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, error)
+	// Connected reports whether a workload that runs on the host may still have one of the connections.
+	Connected(ctx context.Context, workload string, connections []routes.Connection) (bool, error)
 	// Reset resets connections of a workload on the host, at both ends. Those that it does not have are no error.
 	Reset(ctx context.Context, workload string, connections []routes.Connection) error
 
@@ -333,8 +335,12 @@ var (
 	// Cluster networks.
 	callTransit = call.Body(row("POST /v1/passing"), Calls.Passing)
 	callReset   = call.BodyNoReply(row("POST /v1/passing/reset"),
-		func(w Calls, ctx context.Context, in resetCall) error {
+		func(w Calls, ctx context.Context, in connectionsCall) error {
 			return w.Reset(ctx, in.Workload, in.Connections)
+		})
+	callConnected = call.Body(row("POST /v1/passing/connected"),
+		func(w Calls, ctx context.Context, in connectionsCall) (bool, error) {
+			return w.Connected(ctx, in.Workload, in.Connections)
 		})
 	callCheckRange = call.BodyNoReply(row("POST /v1/ranges/check"), Calls.CheckRange)
 )
@@ -467,7 +473,11 @@ func (c client) Passing(ctx context.Context, q PassingQuery) ([]routes.Transit, 
 }
 
 func (c client) Reset(ctx context.Context, workload string, connections []routes.Connection) error {
-	return callReset(ctx, c.http, resetCall{workload, connections})
+	return callReset(ctx, c.http, connectionsCall{workload, connections})
+}
+
+func (c client) Connected(ctx context.Context, workload string, connections []routes.Connection) (bool, error) {
+	return callConnected(ctx, c.http, connectionsCall{workload, connections})
 }
 
 func (c client) CheckRange(ctx context.Context, n routes.Network) error {

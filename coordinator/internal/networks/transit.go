@@ -22,7 +22,43 @@ const askWithin = 10 * time.Second
 
 // Transit returns the connections that a host forwards for workloads on other hosts.
 func (ns *Networks) Transit(ctx context.Context, host string) ([]routes.Transit, error) {
-	return ns.ask(ctx, host, workerapi.PassingQuery{})
+	all, err := ns.ask(ctx, host, workerapi.PassingQuery{})
+	count := 0
+	for _, p := range all {
+		count += p.Count()
+	}
+	if err != nil || count == 0 || count > namedAtOnce {
+		return all, err
+	}
+	if all, err = ns.ask(ctx, host, workerapi.PassingQuery{List: true}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	for i, p := range all {
+		if all[i].Connections = nil; ns.allEnded(ctx, p) {
+			all[i].Incoming, all[i].Outgoing = nil, 0
+		}
+	}
+	return slices.DeleteFunc(all, func(p routes.Transit) bool { return p.Count() == 0 && !p.Enters }), nil
+}
+
+// allEnded reports whether a workload's owner confirms that it has none of the connections any more. A connection
+// tracker takes a connection for established until it expires if its reset overtakes data, as when a download is aborted.
+func (ns *Networks) allEnded(ctx context.Context, p routes.Transit) bool {
+	w, err := ns.node.Workload(p.Workload)
+	if err != nil || w.Migration != "" || len(p.Connections) == 0 {
+		return false
+	}
+	owner, err := ns.fleet.Awake(w.Owner)
+	if err != nil {
+		return false
+	}
+	if has, err := owner.Connected(ctx, w.Name, p.Connections); has || err != nil {
+		return false
+	}
+	now, err := ns.node.Workload(w.Name)
+	return err == nil && now.Migration == "" && now.Epoch == w.Epoch
 }
 
 // ask sends a host a query about its transit connections. It returns nothing if the host was never in a network.
@@ -41,10 +77,9 @@ func (ns *Networks) ask(ctx context.Context, host string, q workerapi.PassingQue
 	return all, errs.Wrap(err, "ask host %s which connections pass through it", host)
 }
 
-// Limits of Cut: the connections in one call, and how long their resets take to pass the host.
 const (
-	resetsAtOnce = 4096
-	resetsPass   = 200 * time.Millisecond
+	namedAtOnce = 4096                   // connections in one call to an owner
+	resetsPass  = 200 * time.Millisecond // how long their resets take to pass the host
 )
 
 // Cut implements api.Calls. The workloads' owners reset the connections while the host still translates their
@@ -81,7 +116,7 @@ func (ns *Networks) reset(ctx context.Context, p routes.Transit) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
-	for some := range slices.Chunk(p.Connections, resetsAtOnce) {
+	for some := range slices.Chunk(p.Connections, namedAtOnce) {
 		if err := owner.Reset(ctx, w.Name, some); err != nil {
 			return err
 		}

@@ -4,12 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	droverclient "drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/linux/conntrack"
+	"drover/internal/linux/thread"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
 	"drover/internal/model/routes"
@@ -51,6 +57,25 @@ func (s *site) requestsFromOnePort(at string) *client {
 	fixture.Sh(s.t, s.Client, "echo "+was+" > "+ports)
 	fixture.Check(s.t, err)
 	return s.echoes("requests from port 20000 to "+at, c)
+}
+
+// trackEnded gives a host the entry that its connection tracker may keep of a workload's reset IPv6 connection.
+func (s *site) trackEnded(h *host.Host, workload string) {
+	s.t.Helper()
+	at := func(h *host.Host) netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr(sixOf(h)), 7001) }
+	flow := conntrack.OpenFlow(at(s.Client), at(h))
+	flow.Inner = netip.MustParseAddrPort(s.at(workload))
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", h.Pid()))
+	fixture.Check(s.t, err)
+	defer ns.Close()
+	fixture.Check(s.t, thread.Doomed(func() error { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET) }, func() error {
+		c, err := conntrack.Open()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		return c.Replace(flow)
+	}))
 }
 
 // relays follows the connections at the hosts' own addresses of the services web and six, which are on alpha. Some
@@ -108,6 +133,7 @@ func (s *site) relays(passing, ofSix []*client) {
 		for _, c := range ofSix { // the source would not know what they have sent to the target
 			c.end()
 		}
+		s.trackEnded(alpha.Host, "six")
 		fixture.Await(t, s.Cluster, "connections that have ended no longer count", fixture.Of((*droverclient.Client).Passing, "alpha"),
 			func(all []routes.Transit) bool {
 				open := map[string]int{}

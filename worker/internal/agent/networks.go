@@ -35,6 +35,13 @@ func (s service) Reset(_ context.Context, name string, connections []routes.Conn
 	return s.router.Reset(name, connections)
 }
 
+func (s service) Connected(_ context.Context, name string, connections []routes.Connection) (bool, error) {
+	if err := workload.ValidName("service", name); err != nil {
+		return false, err
+	}
+	return s.router.Connected(name, connections)
+}
+
 func (s service) CheckRange(_ context.Context, n routes.Network) error {
 	if err := n.Check(); err != nil {
 		return err

@@ -107,13 +107,42 @@ func (r *Router) Transit(list, forget bool) ([]routes.Transit, error) {
 	return all, nil
 }
 
+// socketsOf returns a workload's address, and the namespace that has its sockets, or "" for the host's.
+func (r *Router) socketsOf(workload string) (addr netip.Addr, netns string) {
+	r.mu.Lock()
+	addr = r.view.Routes[workload].Address
+	r.mu.Unlock()
+	netns = r.cfg.NetNS(workload)
+	_ = withHandle(func(h *netlink.Handle) error { netns = r.netNSOf(r.placeOf(h, addr), workload); return nil })
+	return addr, netns
+}
+
+// Connected reports whether a workload that runs here has a socket with the peer of one of the connections. One that
+// this host translates further, as for a container, counts while it is tracked, because its socket is elsewhere.
+func (r *Router) Connected(workload string, connections []routes.Connection) (has bool, err error) {
+	peers := map[netip.AddrPort]bool{}
+	for _, c := range connections {
+		peers[c.Peer] = true
+	}
+	addr, netns := r.socketsOf(workload)
+	err = conntrack.DeleteFunc(addr, func(f conntrack.Flow) bool {
+		has = has || peers[f.Client] && f.Inner.Addr() != addr || peers[f.Public] && f.Client.Addr() != addr
+		return false
+	})
+	if has || err != nil {
+		return has, errs.Wrap(err, "list the tracked connections")
+	}
+	err = network.Within(netns, func() error {
+		all, err := socktab.ListTCP(socktab.Connected)
+		has = slices.ContainsFunc(all, func(s socktab.TCP) bool { return peers[s.Remote] })
+		return err
+	})
+	return has, errs.Wrap(err, "list the connections of service %s", workload)
+}
+
 // Reset resets connections of a workload that runs here. Its program gets an error, and the peer a reset.
 func (r *Router) Reset(workload string, connections []routes.Connection) error {
-	r.mu.Lock()
-	addr := r.view.Routes[workload].Address
-	r.mu.Unlock()
-	netns := r.cfg.NetNS(workload)
-	_ = withHandle(func(h *netlink.Handle) error { netns = r.netNSOf(r.placeOf(h, addr), workload); return nil })
+	addr, netns := r.socketsOf(workload)
 	named := map[routes.Connection]bool{}
 	for _, c := range connections {
 		named[c] = netns != "" || c.Local.Addr() == addr // the host's other connections are not the workload's
