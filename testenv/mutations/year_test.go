@@ -19,11 +19,15 @@ func TestTheYearFindsOldFaults(t *testing.T) {
 
 const yearTest = "./testenv/year -run AYear"
 
-var brokenRule = regexp.MustCompile(`(rule \d is broken: .*)`)
+var brokenRule = regexp.MustCompile(`(rule \d+ is broken: .*)`)
 
 // drawn returns a run of the year that is narrowed to some events around a workload, so that it takes a minute.
 func drawn(workload, events string) string {
-	return yearTest + " -seed 1 -patience 40s -steps 48 -workload " + workload + " -events " + events
+	cast := workload // with all of them, a sound cluster may take longer to settle
+	if workload == "web" {
+		cast = "web,store"
+	}
+	return yearTest + " -seed 1 -patience 60s -steps 48 -cast " + cast + " -workload " + workload + " -events " + events
 }
 
 const (
@@ -31,11 +35,14 @@ const (
 	supervisors = "worker/internal/supervisor/"
 )
 
+// unguarded keeps a worker from noticing that a unit lacks its condition, which is for the year to find.
+var unguarded = edit{supervisors + "guard.go", "return !u.loaded || ", "return true || !u.loaded || "}
+
 // oldFaults are faults of services, restore points and patch days that drover has had.
 var oldFaults = []breakage{
-	{"a host that a unit has left can start it", []edit{{supervisors + "systemd.go", "ConditionPathExists=!%s", "# %s"}},
+	{"a host that a unit has left can start it", []edit{{supervisors + "systemd.go", "ConditionPathExists=!%s", "# %s"}, unguarded},
 		drawn("web", "migrate|stray-start|reboot")},
-	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "ConditionPathExists=%s", "# %s"}},
+	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "ConditionPathExists=%s", "# %s"}, unguarded},
 		drawn("db", "dead-host|label.workload")},
 	{"a shutdown counts as the workload's own end", []edit{{restartEnds, "case e.ShuttingDown.value:", "case false:"}},
 		drawn("box", "reboot|label.workload")},

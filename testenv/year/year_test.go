@@ -59,7 +59,7 @@ func TestAYearOfOperations(t *testing.T) {
 	drawn, scripts := script.Pairs{}, map[uint64]script.Script{}
 	for i := range *seeds {
 		seed := first + i
-		if *manager == "compose" && *firstSeed == 0 { // an even seed begins under the last release, without a project
+		if *manager != "podman" && *firstSeed == 0 { // an even seed begins under the last release, with podman
 			seed = 2*seed - 1
 		}
 		scripts[seed] = script.Draw(seed, *steps, drawn, among)
