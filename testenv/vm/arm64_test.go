@@ -22,6 +22,7 @@ type portedTests struct {
 var portedParts = []portedTests{
 	{"registers", "^(TestAThreadKeepsAllItsRegisters|TestAVectorLength.*)$", []string{"vectors"}},
 	{"calls", "^TestNoSystemCallNoticesAFreeze$", []string{"waiter"}},
+	{"clones", "^TestNoSystemCallNoticesThatItsTask", []string{"waiter"}},
 	{"injector", "^(TestCRIUGetsItsStandIn|TestADescriptorThatAChild|TestAnInjectionIsSeenThrough)", nil},
 	{"memory", "^(TestAWatchedTreeIsDumped|TestATreeRunsWhileItsMemory)", []string{"churn"}},
 }

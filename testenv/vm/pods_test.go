@@ -20,7 +20,7 @@ import (
 // TestPodsKeepTheirClassesAndLimits has two nodes and drover in one machine, and the control plane outside it.
 func TestPodsKeepTheirClassesAndLimits(t *testing.T) {
 	if os.Getenv(insideEnv) == "" {
-		runTests(t, machineForNodes(t), thisPackage, "^"+t.Name()+"$", insideEnv, "-test.timeout", "30m")
+		runTests(t, machineForNodes(t), thisPackage, "^"+t.Name()+"$", insideEnv, "-test.timeout", "25m")
 		return
 	}
 	movePods(t, newNodes(t))
@@ -116,7 +116,7 @@ func (p limitedPod) check(t *testing.T, l *kubelab.Lab, node *cluster.Member) (n
 		fmt.Sprintf("/sys/fs/cgroup/kubepods.slice/%s%s.slice/cri-containerd-%s.scope 1 %s cri-containerd.apparmor.d (enforce) oom_kill 0",
 			p.slice, strings.ReplaceAll(uid, "-", "_"), container, p.limits))
 	expect(t, node, p.inGroup()+fmt.Sprintf("echo $(($(cat memory.current) >= %d << 20))", p.mebibytes), "1")
-	return name, hosttest.Run(t, node.Host, "sh", "-ec", p.inGroup()+`cat cpu.weight memory.oom.group memory.swap.max ../memory.max ../cpu.max ../cpu.weight
+	return name, hosttest.Run(t, node.Host, "timeout", "3m", "sh", "-ec", p.inGroup()+`cat cpu.weight memory.oom.group memory.swap.max ../memory.max ../cpu.max ../cpu.weight
 		cd /proc/$pid/root; cat sys/fs/cgroup/memory.max; kill -USR1 $pid; until [ -e tmp/said ]; do sleep 0.2; done; cat tmp/said; rm tmp/said`)
 }
 
@@ -137,7 +137,7 @@ func movePods(t *testing.T, l *kubelab.Lab) {
 	sh(t, "kubectl wait --for condition=Available deployments --all --timeout 3m; kubectl uncordon beta")
 	for _, p := range limitedPods {
 		t.Run(p.name, func(t *testing.T) {
-			hosttest.Run(t, alpha.Host, "sh", "-c", "until pgrep -x $0; do sleep 1; done", p.name)
+			hosttest.Run(t, alpha.Host, "timeout", "3m", "sh", "-c", "until pgrep -x $0; do sleep 1; done", p.name)
 			name, before := p.check(t, l, alpha)
 			t.Log(sh(t, "kubectl drover migrate "+name))
 			if _, after := p.check(t, l, beta); after != before {
