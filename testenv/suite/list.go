@@ -30,7 +30,9 @@ func (s suite) list(ctx context.Context) error {
 	var total time.Duration
 	for _, one := range all {
 		line(one.name)
-		total += l.record.expected(one.name)
+	}
+	for next, left := l.next(all); len(next) > 0; next, left = l.next(left) {
+		total += max(l.record.expected(next[0].name), l.record.expected(next[len(next)-1].name))
 	}
 	fmt.Fprintf(table, "All take %.1f hours, with %s for each that has never passed.\n", total.Hours(), sliceLimit)
 	fmt.Fprintf(table, "%d of %d slices have not passed since %s\n", len(l.overdue(all)), len(all), cmp.Or(s.since, l.commit))

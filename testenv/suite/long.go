@@ -129,19 +129,20 @@ func (s suite) runDue(ctx context.Context, within time.Duration) error {
 
 func (l longRun) runAll(ctx context.Context, due []slice) error {
 	var passed, failed []string
-	for i, one := range due {
-		if !l.deadline.IsZero() && time.Until(l.deadline) < l.record.expected(one.name) {
-			continue
+	for next, left := l.next(due); len(next) > 0; next, left = l.next(left) {
+		for i, one := range next {
+			fmt.Fprintf(l.out, "=== %s, %d of %d that are due\n", one.name, len(passed)+len(failed)+i+1, len(due))
 		}
-		fmt.Fprintf(l.out, "=== %s, %d of %d that are due\n", one.name, i+1, len(due))
-		ok, err := l.runOne(ctx, one)
+		ok, err := l.runTogether(ctx, next)
 		if err != nil {
 			return err
 		}
-		if ok {
-			passed = append(passed, one.name)
-		} else {
-			failed = append(failed, one.name)
+		for i, one := range next {
+			if ok[i] {
+				passed = append(passed, one.name)
+			} else {
+				failed = append(failed, one.name)
+			}
 		}
 	}
 	fmt.Fprintf(l.out, "slices on %s: %d passed, %d failed, %d not begun\n", l.commit, len(passed), len(failed), len(due)-len(passed)-len(failed))
@@ -157,7 +158,7 @@ func (l longRun) runAll(ctx context.Context, due []slice) error {
 
 // runOne runs a slice and records its result. An interrupted slice has none.
 func (l longRun) runOne(ctx context.Context, one slice) (passed bool, err error) {
-	seed := cmp.Or(l.seed, uint64(time.Now().UnixMicro()))
+	seed := cmp.Or(l.seed, uint64(time.Now().UnixMicro())+uint64(one.place*1e6)) // those of a pair differ
 	timeout := 3 * sliceLimit
 	if l.args != "" {
 		timeout = 24 * time.Hour

@@ -23,7 +23,7 @@ func runSlices(ctx context.Context, t *testing.T, all []slice, deadline time.Tim
 	t.Helper()
 	out, bed := &strings.Builder{}, t.TempDir()
 	t.Setenv(rootfs.TestbedEnv, bed) // a failed slice sweeps it
-	l, _, err := suite{out: out, bed: bed}.beginLong(ctx)
+	l, _, err := suite{out: out, bed: bed, parallel: 3}.beginLong(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,6 +70,24 @@ func TestAPassCountsFromANamedCommitOnUntilTheSliceFails(t *testing.T) {
 	}
 	if _, _, err := (suite{since: "--all"}).beginLong(t.Context()); errs.KindOf(err) != errs.Invalid {
 		t.Errorf("what is no commit: %v", err)
+	}
+}
+
+func TestSlicesOfAPairedGroupRunSideBySideAndCountApart(t *testing.T) {
+	repository(t)
+	pipe := filepath.Join(t.TempDir(), "pipe") // neither end opens without the other
+	if err := unix.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	all := slices.Concat(
+		of("chaos", command{"true <" + pipe, 1, false}, command{"false >" + pipe, 1, false}, command{"true", 1, false}).slices(),
+		of("g", command{"true", 2, false}).slices())
+	got, err := runSlices(t.Context(), t, all, time.Time{})
+	if want := []string{"chaos/1", "chaos/2", "g/1", "g/2", "chaos/3"}; err == nil || !slices.Equal(got, want) {
+		t.Errorf("%q have begun, want %q and a failure: %v", got, want, err)
+	}
+	if rec, err := readRecord(); err != nil || len(rec) != len(all) || rec["chaos/1"].failures != 0 || rec["chaos/2"].failures != 1 {
+		t.Errorf("%+v, %v", rec, err)
 	}
 }
 

@@ -141,7 +141,7 @@ func (s *stage) pod(t testing.TB, app string) core.Pod {
 func (s *stage) settled(t testing.TB, pods int) {
 	t.Helper()
 	const lines = `kubectl get pods -o jsonpath='{range .items[*]}{.status.conditions[?(@.type=="Ready")].status}{.metadata.labels.drover\.dev/role}{.metadata.deletionTimestamp},{end}'`
-	s.soon(t, fmt.Sprintf(`[ "$(%s)" = '%s' ]`, lines, strings.Repeat("True,", pods)))
+	s.soon(t, fmt.Sprintf(`[ "$(%s)" = '%s' ] || { sleep 1; false; }`, lines, strings.Repeat("True,", pods)))
 }
 
 // runsOn fails unless a pod is on a node, and none of its containers was started again.
