@@ -14,13 +14,13 @@ import (
 )
 
 // Kind says of what a Reader reads one Record each.
-type Kind struct{ iterator, root string } // the kernel's names of the iterator, and of the object in its context
+type Kind struct{ iterator, root string } // the kernel's names of the iterator, and of the root
 
 // The kinds.
 var (
-	Descriptors = Kind{"task_file", "file"} // the root is a struct file
-	Mappings    = Kind{"task_vma", "vma"}   // a struct vm_area_struct
-	Threads     = Kind{"task", "task"}      // a struct task_struct
+	Descriptors = Kind{"task", "file"}    // the root is a struct file
+	Mappings    = Kind{"task_vma", "vma"} // a struct vm_area_struct
+	Threads     = Kind{"task", "task"}    // a struct task_struct
 )
 
 // Layout lists the fields of a Record. The zero Layout is not usable: see NewLayout.

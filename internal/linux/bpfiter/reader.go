@@ -17,6 +17,7 @@ import (
 // Reader reads the fields of a Layout. It is safe for concurrent use, and lasts as long as the process.
 type Reader struct {
 	program *ebpf.Program
+	starts  *ebpf.Map // only for Descriptors
 	kind    Kind
 	words   int // in a Record
 }
@@ -43,14 +44,18 @@ func (l *Layout) Load() (*Reader, error) {
 	if err := cmp.Or(l.err, l.types.Err); err != nil {
 		return nil, fmt.Errorf("read the kernel's objects with BPF: %w", err)
 	}
-	all, err := ebpf.NewCollectionWithOptions(&ebpf.CollectionSpec{Programs: map[string]*ebpf.ProgramSpec{"": {
+	spec := &ebpf.CollectionSpec{Programs: map[string]*ebpf.ProgramSpec{"": {
 		Name: "drover_" + l.kind.root, Type: ebpf.Tracing, AttachType: ebpf.AttachTraceIter, AttachTo: l.kind.iterator, Instructions: code, License: "Dual MIT/GPL",
-	}}}, ebpf.CollectionOptions{Cache: l.types.Cache()})
+	}}}
+	if l.kind == Descriptors {
+		spec.Maps = map[string]*ebpf.MapSpec{startsMap: startsSpec()}
+	}
+	all, err := ebpf.NewCollectionWithOptions(spec, ebpf.CollectionOptions{Cache: l.types.Cache()})
 	if err != nil {
 		return nil, fmt.Errorf("read the kernel's objects with BPF: %w", err)
 	}
 	l.types = nil // the kernel's types take megabytes
-	return &Reader{all.Programs[""], l.kind, words}, nil
+	return &Reader{all.Programs[""], all.Maps[startsMap], l.kind, words}, nil
 }
 
 // readSize is how many bytes the kernel returns for one read at most (bpf_seq_read in kernel/bpf/bpf_iter.c).
@@ -74,37 +79,64 @@ func (r *Reader) OfThread(tid int, f func(Record)) error {
 // selection is a union bpf_iter_link_info.
 type selection struct{ tid, pid, pidfd, _ uint32 }
 
-var buffers = sync.Pool{New: func() any { return new([readSize / 8]uint64) }}
+// chunk is room for one read.
+type chunk [readSize / 8]uint64
+
+var chunks = sync.Pool{New: func() any { return new(chunk) }}
+
+func (c *chunk) bytes() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(c)), readSize) }
+
+// read fills the chunk from a byte on.
+func (c *chunk) read(fd, at int) (int, error) {
+	for {
+		if n, err := unix.Read(fd, c.bytes()[at:]); !errors.Is(err, unix.EINTR) && !errors.Is(err, unix.EAGAIN) {
+			return n, err
+		}
+	}
+}
 
 func (r *Reader) each(pid int, task *selection, f func(Record)) error {
-	fd, err := r.open(pid, task)
+	into, read := chunks.Get().(*chunk), r.readAll
+	defer chunks.Put(into)
+	if r.kind == Descriptors {
+		read = r.readTable
+	}
+	link, err := r.link(pid, task)
+	if err == nil {
+		defer unix.Close(link)
+		err = read(link, into, f)
+	}
 	if err != nil {
 		return fmt.Errorf("read pid %d with BPF: %w", pid, err)
 	}
+	return nil
+}
+
+// readAll reads the output of a program that writes one record for each object of its iterator.
+func (r *Reader) readAll(link int, into *chunk, f func(Record)) error {
+	fd, err := iterate(link)
+	if err != nil {
+		return err
+	}
 	defer unix.Close(fd)
-	words := buffers.Get().(*[readSize / 8]uint64)
-	defer buffers.Put(words)
-	room, size := unsafe.Slice((*byte)(unsafe.Pointer(&words[0])), readSize), 8*r.words
-	for have := 0; ; {
-		n, err := unix.Read(fd, room[have:])
+	for have, size := 0, 8*r.words; ; {
+		n, err := into.read(fd, have)
 		switch {
-		case errors.Is(err, unix.EINTR), errors.Is(err, unix.EAGAIN):
-			continue
 		case err != nil, n == 0 && have > 0:
-			return fmt.Errorf("read pid %d with BPF: %w", pid, cmp.Or(err, error(unix.EIO)))
+			return cmp.Or(err, error(unix.EIO))
 		case n == 0:
 			return nil
 		}
 		have += n
 		for i := range have / size {
-			f(words[i*r.words : (i+1)*r.words])
+			f(into[i*r.words : (i+1)*r.words])
 		}
-		have = copy(room, room[have-have%size:have])
+		have = copy(into.bytes(), into.bytes()[have-have%size:have])
 	}
 }
 
-// open returns a file with the program's output for one process. cilium/ebpf cannot name a task for an iterator.
-func (r *Reader) open(pid int, task *selection) (int, error) {
+// link attaches the program to an iterator of one process. cilium/ebpf cannot name a task for an iterator.
+func (r *Reader) link(pid int, task *selection) (int, error) {
 	if pid <= 0 { // the kernel would take that for all processes
 		return -1, unix.ESRCH
 	}
@@ -118,9 +150,13 @@ func (r *Reader) open(pid int, task *selection) (int, error) {
 	if e != 0 {
 		return -1, e
 	}
-	defer unix.Close(int(link))
-	iterate := [2]uint32{uint32(link)}
-	fd, _, e := unix.Syscall(unix.SYS_BPF, unix.BPF_ITER_CREATE, uintptr(unsafe.Pointer(&iterate)), unsafe.Sizeof(iterate))
+	return int(link), nil
+}
+
+// iterate returns a file with the output of a link's program.
+func iterate(link int) (int, error) {
+	create := [2]uint32{uint32(link)}
+	fd, _, e := unix.Syscall(unix.SYS_BPF, unix.BPF_ITER_CREATE, uintptr(unsafe.Pointer(&create)), unsafe.Sizeof(create))
 	if e != 0 {
 		return -1, e
 	}

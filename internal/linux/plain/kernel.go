@@ -160,7 +160,7 @@ func (k *kernel) learnFiles() error {
 			k.epoll, k.oneReference = k.file.operations.Of(r), k.file.references.Of(r)
 		}
 	})
-	if err == nil && (k.signalfd == 0 || k.epoll == 0 || read != signals || k.oneReference > 2) { // the iterator has one too
+	if err == nil && (k.signalfd == 0 || k.epoll == 0 || read != signals || k.oneReference > 1) { // newer kernels count from 0
 		err = errors.New("a signalfd and an epoll file of this process read as others")
 	}
 	return err
