@@ -68,32 +68,6 @@ func (r *reading) finish(c *image.Carried) error {
 	return err
 }
 
-// Quiet lists the quiet connections of a running tree. It is a forecast of Choose. The first pid is the tree's
-// root.
-func Quiet(pids []int) (c image.Carried, err error) {
-	r, err := newReading(pids)
-	if err != nil {
-		return c, err
-	}
-	defer r.network.Close()
-	tables, err := r.tables()
-	if err != nil {
-		return c, err
-	}
-	descriptors := countDescriptors(tables, func(f *file) bool { return f.isQuiet }) // a thread that waits in read has a reference too
-	chosen := func(f *file) bool { return f.isQuiet && descriptors[f.id] == 1 }
-	for _, t := range tables {
-		if t.count(chosen) < leastInProcess {
-			continue
-		}
-		if all, err := t.connections(chosen, r.options); err == nil { // else the process has ended
-			c.Tables = append(c.Tables, image.CarriedTable{Connections: all})
-		}
-	}
-	err = r.finish(&c)
-	return c, err
-}
-
 // countDescriptors returns how many descriptors each of some open files has.
 func countDescriptors(tables []*table, counts func(*file) bool) map[uint64]int {
 	all := map[uint64]int{}

@@ -213,3 +213,18 @@ func TestAKernelThatKeepsAnOptionElsewhereIsNotUsed(t *testing.T) {
 		t.Error("it is used, although SO_MARK could change unnoticed")
 	}
 }
+
+func TestAConnectionIsListedOnlyOnceItHasLasted(t *testing.T) {
+	var l Lister
+	lists := func(want int) {
+		t.Helper()
+		if list, err := l.Quiet([]int{os.Getpid()}); err != nil || list.Count() != want {
+			t.Errorf("%d connections are listed, want %d: %v", list.Count(), want, err)
+		}
+	}
+	connect(t, "127.0.0.1", leastInProcess)
+	lists(2 * leastInProcess)
+	connect(t, "127.0.0.1", 1)
+	lists(2 * leastInProcess)
+	lists(2*leastInProcess + 2)
+}

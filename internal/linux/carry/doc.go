@@ -45,7 +45,7 @@
 //
 // # A move
 //
-//  1. Between rounds, at most once a second, the source lists the quiet connections (Quiet), without those that have
+//  1. Between rounds, at most once a second, the source lists the quiet connections (Lister), without those that have
 //     sent since the last list. The target builds them in repair mode.
 //  2. In the freeze, the source locks and reads them, and answers CRIU's listing of /proc/PID/fd without them.
 //  3. The source adds drover-carried.img to the images, and a placeholder for each hidden descriptor. The target closes
@@ -96,7 +96,7 @@
 //   - `go test ./testenv/e2e/programs -run CarriedDescriptors`: every option, flag, epoll entry and number equals the
 //     source's, and CRIU's result.
 //   - `go test ./testenv/engine -run ExpandedImages`: a point's images equal CRIU's.
-//   - `make crowds`: 112 moves with churn and full queues lose no connection.
+//   - `make crowds`: 56 moves with churn and full queues lose no connection.
 //
 // The tree of the kill points ([drover/testenv/e2e/moves]) has enough idle connections to carry them, and so has the
 // redis in the virtual machines ([drover/testenv/vm]).

@@ -13,7 +13,7 @@ import (
 	"drover/internal/linux/osfile"
 )
 
-// ForecastsKey is the key in engine.RestoreRequest.Inherit for a socket on which a restore gets the results of Quiet, while it
+// ForecastsKey is the key in engine.RestoreRequest.Inherit for a socket on which a restore gets the lists of a Lister, while it
 // waits for its images. Each message has a file with one list. One byte answers when its copies are built.
 const ForecastsKey = "forecasts"
 

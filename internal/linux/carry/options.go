@@ -21,6 +21,7 @@ type optionLists struct {
 	defaults *sockopt.Defaults
 	all      [][]image.SocketOption
 	index    map[string]uint32
+	ofClass  map[string]uint32 // nil unless each class is to be read only once
 }
 
 func newOptionLists(network *os.File) *optionLists {
@@ -35,7 +36,15 @@ func newOptionLists(network *os.File) *optionLists {
 
 // read returns the index of a socket's list, and false if its process has closed it. A list has the options that CRIU
 // would dump, and those of the others that differ from a new socket's.
-func (l *optionLists) read(pidfd int, f *file) (index uint32, open bool, err error) {
+func (l *optionLists) read(pidfd int, f *file, class string) (index uint32, open bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if index, known := l.ofClass[class]; known {
+		return index, true, nil
+	}
+	if err := l.defaults.PrepareConnection(int(f.state.Family)); err != nil {
+		return 0, false, err
+	}
 	fd, err := copyOf(pidfd, f.fd, uint32(f.inode))
 	if errors.Is(err, unix.EBADF) {
 		return 0, false, nil
@@ -43,14 +52,15 @@ func (l *optionLists) read(pidfd int, f *file) (index uint32, open bool, err err
 	if err != nil {
 		return 0, false, err
 	}
-	defer unix.Close(fd)
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	changed, err := l.defaults.Changed(fd)
 	list := append(sockopt.Get(fd, sockopt.OfCRIU(int(f.state.Family))), changed...)
+	unix.Close(fd)
 	key := fmt.Sprint(list)
 	if _, known := l.index[key]; !known {
 		l.index[key], l.all = uint32(len(l.all)), append(l.all, list)
+	}
+	if l.ofClass != nil && err == nil {
+		l.ofClass[class] = l.index[key]
 	}
 	return l.index[key], true, err
 }

@@ -30,7 +30,7 @@ func newStash(t *testing.T) (s *Stash) {
 // follows updates a stash with this process's quiet connections, and returns how many copies it has kept and how many it has.
 func follows(t *testing.T, s *Stash) (kept, has int) {
 	t.Helper()
-	list, err := Quiet([]int{os.Getpid()})
+	list, err := new(Lister).Quiet([]int{os.Getpid()})
 	must(t, err)
 	kept, err = s.Update(list)
 	must(t, err)

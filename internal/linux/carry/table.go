@@ -14,8 +14,8 @@ import (
 type table struct {
 	pid     int
 	files   []file
-	index   []int32        // by descriptor, 1 more than its index in files; made by at
-	classes map[string]int // numbers the different options of its quiet connections
+	index   []int32  // by descriptor, 1 more than its index in files; made by at
+	classes []string // the different options of its quiet connections; see fields.appendOptions
 }
 
 // file is one descriptor.
@@ -36,7 +36,8 @@ type file struct {
 
 // readTable reads the descriptors of a process. network is the inode of the tree's network namespace.
 func (k *kernel) readTable(pid int, network uint64) (*table, error) {
-	t := &table{pid: pid, files: make([]file, 0, proc.AboutDescriptors(pid)), classes: map[string]int{}}
+	t := &table{pid: pid, files: make([]file, 0, proc.AboutDescriptors(pid))}
+	classes := map[string]int{}
 	var options []byte
 	err := k.Each(pid, func(r bpfiter.Record) {
 		f := file{
@@ -45,10 +46,10 @@ func (k *kernel) readTable(pid int, network uint64) (*table, error) {
 		}
 		if f.isQuiet {
 			options = k.appendOptions(options[:0], r)
-			class, known := t.classes[string(options)]
+			class, known := classes[string(options)]
 			if !known {
 				class = len(t.classes)
-				t.classes[string(options)] = class
+				classes[string(options)], t.classes = class, append(t.classes, string(options))
 			}
 			f.state, f.class = k.stateOf(r), class
 		}
@@ -97,7 +98,7 @@ func (t *table) connections(chosen func(*file) bool, options *optionLists) ([]im
 		}
 		list, known := lists[f.class]
 		if !known {
-			if list, known, err = options.read(pidfd, f); err != nil {
+			if list, known, err = options.read(pidfd, f, t.classes[f.class]); err != nil {
 				return nil, fmt.Errorf("read the options of descriptor %d of pid %d: %w", f.fd, t.pid, err)
 			}
 			if !known {

@@ -50,6 +50,9 @@ func Duplicate(f *os.File) (*os.File, error) {
 }
 
 // DuplicateFrom returns a duplicate of another process's descriptor. The caller closes it.
+//
+// Do not use it on the connections or pipes of a running program. An epoll entry lasts as long as its open file, so a
+// program that closes its descriptor meanwhile gets events for something that it has freed.
 func DuplicateFrom(pid, fd int) (int, error) {
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {

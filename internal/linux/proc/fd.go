@@ -132,6 +132,14 @@ func SocketInode(object string) (inode uint64, is bool) {
 	return inode, is
 }
 
+// SocketProtocol returns the kernel's name for the protocol of the socket behind a link in /proc, such as "TCPv6" or
+// "UNIX-STREAM". It returns "" if there is no socket.
+func SocketProtocol(link string) string {
+	var name [32]byte
+	n, _ := unix.Getxattr(link, "system.sockprotoname", name[:])
+	return unix.ByteSliceToString(name[:max(n, 0)])
+}
+
 // FDInfo returns what the kernel says of a descriptor (proc_pid_fdinfo(5)), without the end of long lists of locks or
 // watches. It returns "" if the descriptor was closed.
 func FDInfo(pid, fd int) Fields { return fields(fdInfoPath(pid, fd), headSize) }

@@ -102,20 +102,32 @@ func (d *Defaults) Changed(fd int) (all []image.SocketOption, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defaults, known := d.of[k]
-	if !known {
-		if defaults, err = d.read(k); err != nil {
-			return nil, err
-		}
-		d.of[k] = defaults
+	if err := d.prepare(k); err != nil {
+		return nil, err
 	}
 	var buf [64]byte
-	for _, o := range defaults {
+	for _, o := range d.of[k] {
 		if value, has := get(fd, o, &buf); has && !bytes.Equal(value, o.Value) {
 			all = append(all, image.SocketOption{Level: o.Level, Name: o.Name, Value: bytes.Clone(value)})
 		}
 	}
 	return all, nil
+}
+
+// PrepareConnection does the slow part of the first call of Changed for a TCP connection of an address family.
+func (d *Defaults) PrepareConnection(family int) error {
+	return d.prepare(socketKind{family: family, kind: unix.SOCK_STREAM, protocol: unix.IPPROTO_TCP})
+}
+
+func (d *Defaults) prepare(k socketKind) error {
+	if _, known := d.of[k]; known {
+		return nil
+	}
+	defaults, err := d.read(k)
+	if err == nil {
+		d.of[k] = defaults
+	}
+	return err
 }
 
 func (d *Defaults) read(k socketKind) ([]image.SocketOption, error) {

@@ -145,7 +145,12 @@ func wasBuiltAhead(t *testing.T, m *cluster.Member, name string) {
 // movesCrowd moves an echo with quiet, active, short and clogged connections.
 func movesCrowd(t *testing.T, s *fixture.Cluster, kind, prefix, address string) {
 	s.Do(t, append([]string{kind, "crowd", "--host", "alpha", "--address", prefix}, startEcho(t, s, kind)...)...)
-	t.Cleanup(func() { s.Ask(t, "rm", "--force", "crowd") })
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(s.Ask(t, "logs", "crowd"))
+		}
+		s.Ask(t, "rm", "--force", "crowd")
+	})
 	crowd, clogged := connectCrowd(t, s, address, clients.Echo), fixture.Dial(t, s.Client, address)
 	stop := clients.Churn(s.Client, address, clients.Echo, 4)
 	defer func() { fixture.Check(t, stop()) }()

@@ -67,11 +67,21 @@ func (in *inspection) descriptors(p *base.Process) error {
 		if err != nil {
 			continue // closed meanwhile
 		}
+		if isOpenSocket(link, path) { // reading its fdinfo would keep it open for a moment
+			in.sockets.NoteSocket(p, fd, path)
+			continue
+		}
 		info := base.FDInfo(p.Pid, fd)
 		in.locks.NoteDescriptor(p, fd, path, info)
 		in.descriptor(p, fd, link, path, info)
 	}
 	return nil
+}
+
+// isOpenSocket reports whether a link in /proc/PID/fd with the target path is a socket's descriptor without O_PATH.
+func isOpenSocket(link, path string) bool {
+	var st unix.Stat_t
+	return strings.HasPrefix(path, "socket:") && unix.Lstat(link, &st) == nil && st.Mode&unix.S_IRUSR != 0
 }
 
 // descriptor hands one descriptor to its topic. link is /proc/PID/fd/N, path is that link's target, and info is the

@@ -24,6 +24,7 @@ type forecaster struct {
 	tree tree.SourceTree
 	out  *outgoing
 
+	lister   carry.Lister
 	due      time.Time         // of the next forecast; zero before the first
 	segments map[uint32]uint32 // TCPState.SegsOut at the last forecast, by inode
 	quiet    int               // connections at the last forecast
@@ -63,7 +64,7 @@ func (f *forecaster) read() (list image.Carried, ok bool) {
 	if f.quiet, f.still = 0, 0; !fits || carry.Available() != nil {
 		return list, false
 	}
-	list, err := carry.Quiet(proc.Below(root))
+	list, err := f.lister.Quiet(proc.Below(root))
 	if err != nil || list.Count() < carry.Least {
 		return list, false // the dump says why it does not carry them
 	}

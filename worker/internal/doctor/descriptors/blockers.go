@@ -65,7 +65,8 @@ func SuspectPackets(tree *base.Tree, p *base.Process, info string) {
 		for _, p := range tree.CurrentProcs() {
 			for d := range fdtable.NotConnections(p.Pid) {
 				var st unix.Stat_t
-				if base.FlagsIn(base.FDInfo(p.Pid, d.Name))&unix.O_DIRECT != 0 && unix.Stat(d.Path(), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+				if !strings.HasPrefix(d.Object(), "socket:") && base.FlagsIn(base.FDInfo(p.Pid, d.Name))&unix.O_DIRECT != 0 &&
+					unix.Stat(d.Path(), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
 					return true
 				}
 			}

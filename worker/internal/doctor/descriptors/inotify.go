@@ -66,9 +66,11 @@ func WatchersOfRoot(tree *base.Tree) (all []base.Owner) {
 	}
 	device := fmt.Sprintf(" sdev:%x mask:", unix.Major(root.Dev)<<20|unix.Minor(root.Dev))
 	for _, p := range tree.Procs {
-		fds := fdtable.NamesNotConnections(p.Pid)
-		if slices.ContainsFunc(fds, func(fd string) bool { return strings.Contains(base.FDInfo(p.Pid, fd), device) }) {
-			all = append(all, p.Owns(""))
+		for d := range fdtable.NotConnections(p.Pid) {
+			if strings.Contains(d.Object(), "notify") && strings.Contains(base.FDInfo(p.Pid, d.Name), device) {
+				all = append(all, p.Owns(""))
+				break
+			}
 		}
 	}
 	return all

@@ -206,14 +206,12 @@ func (src *Source) isHostCache(path string, st unix.Stat_t, how Opening) bool {
 }
 
 // NoteUnixSocket records the path to which a unix socket is bound, if any. A restore binds the socket again, so the
-// target must have its directory. fd is a duplicate of the socket in this process.
-func (src *Source) NoteUnixSocket(fd int) {
-	sa, err := unix.Getsockname(fd)
-	a, ok := sa.(*unix.SockaddrUnix)
-	if err != nil || !ok || !strings.HasPrefix(a.Name, "/") {
+// target must have its directory.
+func (src *Source) NoteUnixSocket(name string) {
+	if !strings.HasPrefix(name, "/") {
 		return
 	}
-	dir := inRootOf(src.tree.Procs[0].Pid, path.Dir(a.Name)) // /var/run/postgresql is in the volume /run/postgresql
+	dir := inRootOf(src.tree.Procs[0].Pid, path.Dir(name)) // /var/run/postgresql is in the volume /run/postgresql
 	at := proc.Path(src.tree.Procs[0].Pid, "root") + dir
 	var st unix.Stat_t
 	if unix.Stat(at, &st) != nil || src.comesAlong(at, dir) {
@@ -224,7 +222,7 @@ func (src *Source) NoteUnixSocket(fd int) {
 	}
 	src.links[dir] = link{name: at, id: base.Inode{Dev: st.Dev, Ino: st.Ino}, more: true}
 	if len(src.tree.Inv.Sockets) < base.MaxFiles {
-		src.tree.Inv.Sockets = append(src.tree.Inv.Sockets, a.Name)
+		src.tree.Inv.Sockets = append(src.tree.Inv.Sockets, name)
 	}
 }
 

@@ -45,9 +45,7 @@ func IsMappedTCP(pid int, m proc.Mapping) bool {
 	if !strings.HasPrefix(m.Path, "socket:") {
 		return false
 	}
-	var protocol [32]byte
-	_, err := unix.Getxattr(proc.Path(pid, "map_files/"+m.Span()), "system.sockprotoname", protocol[:])
-	return err == nil && strings.Contains(string(protocol[:]), "TCP")
+	return strings.Contains(proc.SocketProtocol(proc.Path(pid, "map_files/"+m.Span())), "TCP")
 }
 
 // SuspectMappedTCP adds a suspect for a process that has mapped a TCP socket.

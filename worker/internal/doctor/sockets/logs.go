@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
@@ -19,20 +17,15 @@ var logPaths = []string{"/run/systemd/journal/dev-log", "/run/systemd/journal/so
 
 // noteLogSocket notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only
 // trees in the host's own namespaces are sure to find the same service at the same path on another host.
-func (src *Source) noteLogSocket(ctx context.Context, name string, pid, fd int) {
+func (src *Source) noteLogSocket(ctx context.Context, name string, pid int, peer string) {
 	if src.tree.Spec.Traits().Sandboxed {
 		return
 	}
-	sa, err := unix.Getpeername(fd)
-	a, ok := sa.(*unix.SockaddrUnix)
-	if err != nil || !ok {
-		return
-	}
-	o := engine.Outlet{Inode: inodeOf(name), Path: a.Name}
+	o := engine.Outlet{Inode: inodeOf(name), Path: peer}
 	switch {
-	case a.Name == supervisor.JournalStream:
+	case peer == supervisor.JournalStream:
 		o.Greeting = supervisor.JournalGreeting(ctx, pid)
-	case !slices.Contains(logPaths, a.Name):
+	case !slices.Contains(logPaths, peer):
 		return
 	}
 	src.LogSockets = append(src.LogSockets, o)

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 	"drover/worker/internal/doctor/base"
@@ -90,8 +89,21 @@ func staysOpen(d proc.Descriptor, object string) bool {
 }
 
 // otherIsClosed reports whether no process has the end that the tree lacks. That saves searching all processes for it.
+// It opens the tree's end anew, because a duplicate could harm the program: see osfile.DuplicateFrom.
 func (e pipeEnds) otherIsClosed() bool {
-	fd, err := osfile.DuplicateFrom(e.host, e.fd)
+	at, err := unix.Open(proc.Path(e.host, "fd/"+strconv.Itoa(e.fd)), unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(at)
+	link, mode := proc.Path(proc.Self, "fd/"+strconv.Itoa(at)), unix.O_RDONLY
+	if now, _ := os.Readlink(link); now != e.What { // closed meanwhile
+		return false
+	}
+	if e.writes {
+		mode = unix.O_WRONLY
+	}
+	fd, err := unix.Open(link, mode|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}

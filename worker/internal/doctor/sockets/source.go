@@ -14,6 +14,8 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/linux/osfile"
+	"drover/internal/linux/proc"
+	"drover/internal/linux/socktab"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/doctor/base"
 	"drover/worker/internal/doctor/files"
@@ -31,6 +33,9 @@ type Source struct {
 	tree  *base.Tree
 	files *files.Source // is told the paths to which unix sockets are bound
 
+	tcpTables  *tables[socktab.TCP]
+	unixTables *tables[socktab.Unix]
+
 	sockets   map[string]heldSocket // by "socket:[inode]"
 	peers     map[string]base.Owner // the outside ends of the tree's unix sockets, by "socket:[inode]"
 	datagrams map[string]bool       // whether each entry of peers is a datagram socket
@@ -46,6 +51,7 @@ func NewSource(tree *base.Tree, files *files.Source) *Source {
 	return &Source{
 		tree: tree, files: files, OtherEnds: map[base.Owner]OtherEnd{}, sockets: map[string]heldSocket{},
 		peers: map[string]base.Owner{}, datagrams: map[string]bool{}, servers: map[string]bool{}, pipes: map[string]pipeEnds{},
+		tcpTables: newTables(listTCP), unixTables: newTables(socktab.ListUnix),
 	}
 }
 
@@ -74,8 +80,7 @@ var (
 	protocolNames = map[int]string{unix.IPPROTO_MPTCP: "MPTCP", unix.IPPROTO_SCTP: "SCTP", unix.IPPROTO_DCCP: "DCCP", 256: "SMC"}
 )
 
-// Inspect inspects each socket once through a duplicate of its descriptor. That reveals its protocol, and works
-// in any network namespace.
+// Inspect inspects each socket once.
 func (src *Source) Inspect(ctx context.Context) error {
 	names := make([]string, 0, len(src.sockets))
 	names = slices.AppendSeq(names, maps.Keys(src.sockets))
@@ -83,6 +88,9 @@ func (src *Source) Inspect(ctx context.Context) error {
 	for _, name := range names {
 		if err := ctx.Err(); err != nil {
 			return err
+		}
+		if src.fromTables(ctx, name, src.sockets[name]) {
+			continue
 		}
 		if err := src.socket(ctx, name, src.sockets[name]); err != nil {
 			return err
@@ -95,7 +103,7 @@ func (src *Source) Inspect(ctx context.Context) error {
 	return src.findPeers()
 }
 
-// socket examines one socket of the tree.
+// socket examines one socket of the tree through a duplicate of its descriptor.
 func (src *Source) socket(ctx context.Context, name string, s heldSocket) error {
 	fd, err := osfile.DuplicateFrom(s.host, s.fd)
 	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
@@ -120,8 +128,8 @@ func (src *Source) socket(ctx context.Context, name string, s heldSocket) error 
 			s.What = fmt.Sprintf("address family %d", family)
 		}
 	case family == unix.AF_UNIX:
-		src.files.NoteUnixSocket(fd)
-		src.noteLogSocket(ctx, name, s.host, fd)
+		src.files.NoteUnixSocket(unixName(unix.Getsockname(fd)))
+		src.noteLogSocket(ctx, name, s.host, unixName(unix.Getpeername(fd)))
 	case kind == unix.SOCK_RAW: // CRIU dumps it whatever its protocol, and it has no port
 	case family == unix.AF_INET || family == unix.AF_INET6:
 		s.What = protocolNames[protocol]
@@ -181,10 +189,17 @@ func addressOf(sa unix.Sockaddr, err error) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
+func unixName(sa unix.Sockaddr, _ error) string {
+	if a, is := sa.(*unix.SockaddrUnix); is {
+		return a.Name
+	}
+	return ""
+}
+
 // inodeOf parses a base.SocketName, and returns 0 for any other name.
-func inodeOf(name string) (inode uint32) {
-	_, _ = fmt.Sscanf(name, "socket:[%d]", &inode)
-	return inode
+func inodeOf(name string) uint32 {
+	inode, _ := proc.SocketInode(name)
+	return uint32(inode)
 }
 
 // familyFixes say how to do without a kind of socket.

@@ -3,7 +3,6 @@ package netstate
 import (
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -50,13 +49,11 @@ func (s *State) readQueues(nsPath string, pids []int) error {
 	}
 	tree := sockets.NewTree(pids)
 	for _, pid := range pids {
-		fds := fdtable.NamesNotConnections(pid)
-		for _, fd := range fds {
-			number, _ := strconv.Atoi(fd)
-			if !strings.Contains(string(proc.FDInfo(pid, number)), "\niff:") {
+		for d := range fdtable.NotConnections(pid) {
+			if d.Object() != "" || !strings.Contains(string(proc.FDInfo(pid, d.FD)), "\niff:") {
 				continue
 			}
-			q := queue{Descriptor: sockets.DescriptorOf(pid, number)}
+			q := queue{Descriptor: sockets.DescriptorOf(pid, d.FD)}
 			err := tree.With(q.Descriptor, func(fd, _ int) error { return q.read(fd, ns) })
 			if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, unix.EBADF) {
 				return errs.New(errs.Failed, "look at the tun device of process %d: %w", pid, err)

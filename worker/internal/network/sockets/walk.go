@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/fdtable"
+	"drover/internal/linux/proc"
 	"drover/internal/parallel"
 )
 
@@ -20,7 +21,7 @@ type socket struct {
 }
 
 // each calls f once for every internet socket of the processes. It skips processes and descriptors that go meanwhile, and
-// may skip established TCP connections.
+// TCP, whose duplicates could harm a running program: see osfile.DuplicateFrom.
 func each(pids []int, f func(socket) error) error {
 	seen := map[string]bool{}
 	for _, pid := range pids {
@@ -40,6 +41,9 @@ func eachOf(pid int, seen map[string]bool, f func(socket) error) error {
 	for d := range fdtable.NotConnections(pid) {
 		if object := d.Object(); strings.HasPrefix(object, "socket:") && !seen[object] {
 			seen[object] = true
+			if protocol := proc.SocketProtocol(d.Path()); protocol == "" || strings.Contains(protocol, "TCP") || strings.HasPrefix(protocol, "UNIX") {
+				continue
+			}
 			if err := visit(process, pid, d.FD, f); err != nil {
 				return err
 			}
