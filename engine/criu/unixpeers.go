@@ -23,6 +23,11 @@ func externalUnixSockets(t engine.Tree, o engine.Options) (external []string, er
 	if err != nil {
 		return nil, errs.New(errs.Failed, "dump pid %d: list unix sockets: %w", t.Pid, err)
 	}
+	if !o.InSet && !o.ResetConnections { // for a set it is too late to try again
+		if err := noLookups(t, socktab.Lookups(all)); err != nil {
+			return nil, err
+		}
+	}
 	leave := func(inode uint64) { external = append(external, fmt.Sprintf("unix[%d]", inode)) }
 	peerOutside := map[uint64]bool{}
 	for inode, s := range all {
@@ -49,6 +54,19 @@ func externalUnixSockets(t engine.Tree, o engine.Options) (external []string, er
 		}
 	}
 	return external, nil
+}
+
+// noLookups returns an engine.ErrMoment if one of the clients is the tree's.
+func noLookups(t engine.Tree, clients map[uint32]string) error {
+	if len(clients) == 0 {
+		return nil
+	}
+	for inode := range fdtable.SocketInodes(proc.Tree(t.Pid, t.Cgroup)) {
+		if server, asks := clients[uint32(inode)]; asks {
+			return errs.New(errs.Failed, "dump pid %d: it is looking up a name at %s: %w", t.Pid, server, engine.ErrMoment).WithNext("try again")
+		}
+	}
+	return nil
 }
 
 // unixSocketsOf lists the unix sockets in the network namespace of a process.

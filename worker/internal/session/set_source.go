@@ -98,6 +98,9 @@ func (set *sourceSet) waitFrozen(ctx context.Context, images string) error {
 		return err
 	}
 	ends, err := sockets.Ends(set.s.req.Spec.Name)
+	if err == nil && !set.s.req.Spec.ResetConnections && !set.s.req.Options.ResetConnections {
+		err = sockets.NoLookups(set.s.req.Spec.Name)
+	}
 	if err != nil {
 		return err
 	}

@@ -26,8 +26,12 @@ type UnixConnections struct {
 // findPeers finds the other ends of the tree's connected unix sockets.
 func (src *Source) findPeers() error {
 	all, err := src.unixSockets()
+	lookups := socktab.Lookups(all)
 	for own, s := range all {
 		mine, ok := src.sockets[base.SocketName(own)]
+		if ok && lookups[own] != "" { // a dump tries again if it meets one
+			continue
+		}
 		other := base.SocketName(s.Peer)
 		isLog := slices.ContainsFunc(src.LogSockets, func(o engine.Outlet) bool { return o.Inode == own })
 		if _, inTree := src.sockets[other]; ok && !inTree && s.Peer != 0 && !isLog && !src.isToService(all[s.Peer]) {

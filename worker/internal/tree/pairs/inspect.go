@@ -89,6 +89,16 @@ func list(netns string) (all map[uint32]socktab.Unix, _ error) {
 	return all, errs.WrapAs(errs.Failed, err, "list unix sockets")
 }
 
+// NoLookups returns an engine.ErrMoment if a tree is asking its host for a name.
+func (s *Sight) NoLookups(tree string) error {
+	for client, server := range socktab.Lookups(s.sockets) {
+		if s.holders[client].tree == tree {
+			return errs.New(errs.Failed, "%s is looking up a name at %s: %w", tree, server, engine.ErrMoment).WithNext("try again")
+		}
+	}
+	return nil
+}
+
 // Ends describes a frozen tree's connections with the other trees, which are frozen too. The error wraps
 // engine.ErrMoment if it may help to let them run a little longer.
 func (s *Sight) Ends(tree string) (all []End, err error) {
