@@ -8,5 +8,5 @@
 // drain, an upgrade from the last release in both orders, and the seed's five kill points and three parts of TestPods.
 //
 // `make chaos-kube` tests all of docs/kubernetes.md, also on containerd 2.1. It has 45 kill points and 22 with a claim,
-// the drain of 20 pods there and back three times, and ten drains of each PostgreSQL.
+// three drains of 20 pods, and eight of a PostgreSQL.
 package kube
