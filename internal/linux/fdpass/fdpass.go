@@ -2,6 +2,7 @@
 package fdpass
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -55,6 +56,10 @@ type Packet struct {
 func Receive(c *net.UnixConn, buf []byte, maxFDs int) (Packet, error) {
 	oob := make([]byte, unix.CmsgSpace(4*maxFDs))
 	n, oobn, flags, _, err := c.ReadMsgUnix(buf, oob) // passes MSG_CMSG_CLOEXEC
+	if errors.Is(err, unix.ECONNRESET) {
+		// The other end has left a packet unread. The kernel says so before it delivers the rest.
+		n, oobn, flags, _, err = c.ReadMsgUnix(buf, oob)
+	}
 	if err != nil {
 		return Packet{}, err
 	}

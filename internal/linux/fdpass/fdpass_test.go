@@ -68,3 +68,11 @@ func TestTrySendDoesNotWaitForAReader(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestALastPacketArrivesAlthoughItsSenderLeftOneUnread(t *testing.T) {
+	ends := pair(t)
+	must(t, errors.Join(Send(ends[0], []byte("cancel")), Send(ends[1], []byte("done")), ends[1].Close()))
+	if p, err := Receive(ends[0], make([]byte, 8), 1); err != nil || string(p.Data) != "done" {
+		t.Errorf("%q has come: %v", p.Data, err)
+	}
+}

@@ -78,9 +78,6 @@ const pidSize = 4
 // Receive waits for a packet. It returns io.EOF when the other end is closed.
 func (l Link) Receive() (Packet, error) {
 	got, err := fdpass.Receive(l.UnixConn, make([]byte, pidSize), 1)
-	if errors.Is(err, unix.ECONNRESET) { // the other end has left a packet unread; the kernel says so before it delivers the rest
-		return l.Receive()
-	}
 	if len(got.Data) == pidSize && len(got.FDs) == 1 {
 		return Packet{Pid: binary.NativeEndian.Uint32(got.Data), FD: got.FDs[0]}, nil
 	}
