@@ -32,14 +32,14 @@ func (s service) Reset(_ context.Context, name string, connections []routes.Conn
 	if err := workload.ValidName("service", name); err != nil {
 		return err
 	}
-	return s.router.Reset(name, connections)
+	return routed.SocketsOf(s.router, name).Reset(connections)
 }
 
 func (s service) Connected(_ context.Context, name string, connections []routes.Connection) (bool, error) {
 	if err := workload.ValidName("service", name); err != nil {
 		return false, err
 	}
-	return s.router.Connected(name, connections)
+	return routed.SocketsOf(s.router, name).Connected(connections)
 }
 
 func (s service) CheckRange(_ context.Context, n routes.Network) error {

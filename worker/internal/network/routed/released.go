@@ -19,3 +19,10 @@ func (r *Router) DoorsOf(addr netip.Addr, moves bool) (Gateways, error) {
 func (r *Router) Passing(list, forget bool) ([]routes.Transit, error) {
 	return r.Transit(list, forget)
 }
+
+// Reset is the form in which release 0.3.0 has exposed Sockets.Reset.
+//
+// Deprecated: Use SocketsOf.
+func (r *Router) Reset(workload string, connections []routes.Connection) error {
+	return SocketsOf(r, workload).Reset(connections)
+}

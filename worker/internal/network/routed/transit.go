@@ -7,15 +7,12 @@ import (
 	"strings"
 
 	"github.com/google/nftables"
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/linux/conntrack"
-	"drover/internal/linux/socktab"
 	"drover/internal/model/routes"
-	"drover/worker/internal/network"
 )
 
 // forgetFlows removes the selected entries of one address family from the connection tracker.
@@ -105,57 +102,4 @@ func (r *Router) Transit(list, forget bool) ([]routes.Transit, error) {
 	}
 	slices.SortFunc(all, func(a, b routes.Transit) int { return strings.Compare(a.Workload, b.Workload) })
 	return all, nil
-}
-
-// socketsOf returns a workload's address, and the namespace that has its sockets, or "" for the host's.
-func (r *Router) socketsOf(workload string) (addr netip.Addr, netns string) {
-	r.mu.Lock()
-	addr = r.view.Routes[workload].Address
-	r.mu.Unlock()
-	netns = r.cfg.NetNS(workload)
-	_ = withHandle(func(h *netlink.Handle) error { netns = r.netNSOf(r.placeOf(h, addr), workload); return nil })
-	return addr, netns
-}
-
-// Connected reports whether a workload that runs here has a socket with the peer of one of the connections. One that
-// this host translates further, as for a container, counts while it is tracked, because its socket is elsewhere.
-func (r *Router) Connected(workload string, connections []routes.Connection) (has bool, err error) {
-	peers := map[netip.AddrPort]bool{}
-	for _, c := range connections {
-		peers[c.Peer] = true
-	}
-	addr, netns := r.socketsOf(workload)
-	err = conntrack.DeleteFunc(addr, func(f conntrack.Flow) bool {
-		has = has || peers[f.Client] && f.Inner.Addr() != addr || peers[f.Public] && f.Client.Addr() != addr
-		return false
-	})
-	if has || err != nil {
-		return has, errs.Wrap(err, "list the tracked connections")
-	}
-	err = network.Within(netns, func() error {
-		all, err := socktab.ListTCP(socktab.Connected)
-		has = slices.ContainsFunc(all, func(s socktab.TCP) bool { return peers[s.Remote] })
-		return err
-	})
-	return has, errs.Wrap(err, "list the connections of service %s", workload)
-}
-
-// Reset resets connections of a workload that runs here. Its program gets an error, and the peer a reset.
-func (r *Router) Reset(workload string, connections []routes.Connection) error {
-	addr, netns := r.socketsOf(workload)
-	named := map[routes.Connection]bool{}
-	for _, c := range connections {
-		named[c] = netns != "" || c.Local.Addr() == addr // the host's other connections are not the workload's
-	}
-	err := network.Within(netns, func() error {
-		all, err := socktab.ListTCP(socktab.Connected)
-		if err != nil {
-			return err
-		}
-		return socktab.DestroyTCP(slices.DeleteFunc(all, func(s socktab.TCP) bool { return !named[routes.Connection{Local: s.Local, Peer: s.Remote}] }))
-	})
-	if errs.KindOf(err) == errs.NotFound { // its connections have ended with it
-		return nil
-	}
-	return errs.WrapAs(errs.Failed, err, "reset connections of service %s", workload)
 }
