@@ -7,8 +7,8 @@ import (
 	"drover/internal/wait"
 )
 
-// lasting is how long a connection must have existed before a duplicate is taken from a running program.
-const lasting = 100 * time.Millisecond
+// minAge is how long a connection must have existed before a duplicate is taken from a running program.
+const minAge = 100 * time.Millisecond
 
 // Lister lists the quiet connections of one running tree again and again. The zero value is ready for use.
 //
@@ -16,7 +16,7 @@ const lasting = 100 * time.Millisecond
 // osfile.DuplicateFrom. So it reads those of each class once, and leaves out new connections.
 type Lister struct {
 	options *optionLists
-	seen    map[uint64]bool // the inodes of the sockets at the last look
+	seen    map[uint64]bool // the inodes of the sockets at the last scan
 	seenAt  time.Time
 }
 
@@ -28,15 +28,15 @@ func (l *Lister) Quiet(pids []int) (c image.Carried, err error) {
 	}
 	defer r.network.Close()
 	if l.options == nil {
-		if _, err := l.look(r); err != nil {
+		if _, err := l.scan(r); err != nil {
 			return c, err
 		}
 		l.options, r.options.ofClass = r.options, map[string]uint32{}
 	}
 	l.options.defaults, r.options = r.options.defaults, l.options // the earlier ones have a closed namespace
-	wait.For(lasting - time.Since(l.seenAt))
+	wait.For(minAge - time.Since(l.seenAt))
 	before := l.seen
-	tables, err := l.look(r)
+	tables, err := l.scan(r)
 	if err != nil {
 		return c, err
 	}
@@ -54,7 +54,7 @@ func (l *Lister) Quiet(pids []int) (c image.Carried, err error) {
 	return c, err
 }
 
-func (l *Lister) look(r *reading) ([]*table, error) {
+func (l *Lister) scan(r *reading) ([]*table, error) {
 	tables, err := r.tables()
 	if err != nil {
 		return nil, err
