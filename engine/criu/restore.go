@@ -51,6 +51,9 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if r.stops = final == migration.Stopped; err == nil {
 		err = r.hideClones(ctx, req, slices.Concat(inherit, late))
 	}
+	if err == nil && req.Lazy {
+		err = r.connectFiller(ctx)
+	}
 	if err != nil {
 		r.giveUp()
 		return nil, err
@@ -301,7 +304,7 @@ func (r *restore) awaitImages(ctx context.Context, req *engine.RestoreRequest) (
 	return err
 }
 
-// ready checks the images. For a lazy restore, it also sets up the relay to the filler.
+// ready checks the images.
 func (r *restore) ready(req *engine.RestoreRequest) (err error) {
 	if r.memory, err = newSegments(osfile.Path(r.s.images, "."), req.Inherit); err != nil {
 		return err
@@ -337,12 +340,20 @@ func (r *restore) ready(req *engine.RestoreRequest) (err error) {
 		if err := withoutHugePages(osfile.Path(r.s.images, ".")); err != nil {
 			return errs.New(errs.Failed, "restore: keep huge pages out of the memory that is to be filled: %w", err)
 		}
-		if r.relay, err = lazy.NewRelay(r.s.images, r.killTree); err != nil {
-			return err
-		}
-		r.s.beside = append(r.s.beside, r.relay)
 	}
 	return nil
+}
+
+// connectFiller sets up the relay of a lazy restore. The filler then reads the pagemaps, so they must be final.
+func (r *restore) connectFiller(ctx context.Context) (err error) {
+	if r.relay, err = lazy.NewRelay(r.s.images, r.killTree); err == nil {
+		r.s.beside = append(r.s.beside, r.relay)
+		err = errs.WrapAs(errs.Failed, r.linkFiller(ctx), "restore: connect its forks with the filler")
+	}
+	if err != nil && r.cloner != nil {
+		return errors.Join(err, r.showClones())
+	}
+	return err
 }
 
 // killTree kills the tree and CRIU. A CRIU that is still releasing the tree would wait forever for the dead tasks.

@@ -38,9 +38,6 @@ func (r *restore) hideClones(ctx context.Context, req engine.RestoreRequest, inh
 	if r.engine.log.Info("threads and processes are restored beside CRIU", "cloned", n); n > 0 {
 		r.cloner, r.forks = injector, forks
 	}
-	if err := r.linkFiller(ctx); err != nil {
-		return errs.WrapAs(errs.Failed, errors.Join(err, r.showClones()), "restore: connect its forks with the filler")
-	}
 	return nil
 }
 
