@@ -13,6 +13,7 @@ import (
 	"drover/internal/linux/image"
 	"drover/internal/wait"
 	"drover/worker/internal/hooks"
+	"drover/worker/internal/tree"
 )
 
 // restorer has CRIU restore the tree. It starts CRIU during copying, which keeps CRIU's start-up out of the pause.
@@ -126,6 +127,9 @@ func (r *restorer) rebuild(ctx context.Context, complete <-chan struct{}) error 
 			return r.lazyMemory, errors.Join(err, r.in.shared.Finish(r.t.reservation.Images()), image.MapReservations(r.t.reservation.Images()))
 		},
 	})
+	if err != nil && ctx.Err() == nil && r.lazyMemory {
+		err = tree.WithFillerError(err, r.t.reservation.Filler().Filling)
+	}
 	return errs.Wrap(err, "restore %s on %s", r.t.req.Spec.Name, r.t.host.cfg.Host)
 }
 

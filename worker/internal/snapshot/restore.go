@@ -21,6 +21,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/state/records"
 	"drover/worker/internal/state/resources"
+	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/pids"
 )
 
@@ -165,6 +166,9 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.C
 	var missed []string
 	hold, err := driver.RestoreEngine(x.Host, *r, arrival, k, &missed).Restore(ctx, req)
 	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), missed)
+	if err != nil && req.Lazy {
+		err = tree.WithFillerError(err, FillerOf(x.Host, r.Spec.Name).Filling)
+	}
 	return hold, err
 }
 

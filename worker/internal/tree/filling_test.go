@@ -1,0 +1,24 @@
+package tree
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+)
+
+func TestAFailedRestoreQuotesAFillerThatHasFailedFirst(t *testing.T) {
+	broken := errors.New("broken pipe")
+	for filler, quoted := range map[error]bool{
+		nil: false,
+		errs.New(errs.NotFound, "there is no filler"):                          false,
+		errs.New(errs.Failed, "the filler failed: CRIU abandoned the restore"): false,
+		errs.New(errs.Failed, "the filler failed: the index is torn"):          true,
+	} {
+		got := WithFillerError(broken, func() (Filling, error) { return Filling{}, filler })
+		if !errors.Is(got, broken) || strings.Contains(got.Error(), "filler") != quoted {
+			t.Errorf("with %v: %v", filler, got)
+		}
+	}
+}
