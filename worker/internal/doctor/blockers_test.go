@@ -69,6 +69,12 @@ func init() {
 		"unix data":    func() error { return call("unix", "data", func(c net.Conn) { c.Write([]byte("x")) }) },
 		"unix closed":  func() error { return call("unix", "closed", func(c net.Conn) { c.Close() }) },
 		"raw":          func() error { return keep(unix.Socket(unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_SCTP)) },
+		"lookup": func() error {
+			if err := unix.Mount("none", "/run", "tmpfs", 0, ""); err != nil {
+				return err
+			}
+			return errors.Join(os.MkdirAll("/run/systemd/userdb", 0o700), call("unix", "/run/systemd/userdb/users", func(net.Conn) {}))
+		},
 		"bound unix": func() error {
 			dir, _ := filepath.Abs("sockets")
 			return errors.Join(os.Mkdir(dir, 0o700), keep(net.Listen("unix", dir+"/s")))
@@ -145,7 +151,7 @@ func TestLastingStatesThatCRIUCannotDumpAreNoGo(t *testing.T) {
 		},
 		"unix closed,vfork": {sockets.UnacceptedUnix, processes.InVfork},
 		"packet pipe,mapped tcp,located fifo,shared directories": {descriptors.PacketPipe, sockets.MappedTCP, descriptors.PathOnly, processes.SharedParts[1].Blocker},
-		"memfd program": {processes.FromMemory},
+		"memfd program,lookup": {processes.FromMemory, sockets.OpenLookup},
 	} {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()

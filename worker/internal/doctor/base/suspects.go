@@ -21,6 +21,8 @@ type Blocker struct {
 	Check  string // the name under which the finding appears
 	Detail string // the finding's text between "process N" and Owner.What
 	Fix    string
+	// Resettable says that --reset-connections lifts the refusal.
+	Resettable bool
 }
 
 // suspect is one observation of a blocker in a process.
@@ -82,6 +84,7 @@ func (list *Suspects) Confirm(ctx context.Context, f *Findings) error {
 	for _, s := range list.all {
 		if !told[s.Blocker] {
 			f.Refuse(s.Check, s.Fix, "process %s %s%s", s.Owner, s.Detail, s.What)
+			f.List[len(f.List)-1].Resettable = s.Resettable
 		}
 		told[s.Blocker] = true
 	}

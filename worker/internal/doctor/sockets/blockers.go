@@ -33,6 +33,12 @@ var (
 		Detail: "does not accept a connection, which CRIU cannot dump, at ",
 		Fix:    acceptFix,
 	}
+	OpenLookup = &base.Blocker{
+		Check:      "sockets",
+		Detail:     "keeps a connection open that cannot move, to ",
+		Fix:        "try again when it has closed that connection; if it connects again by itself, move it with --reset-connections",
+		Resettable: true,
+	}
 	MappedTCP = &base.Blocker{
 		Check:  "sockets",
 		Detail: "has mapped a TCP socket, as for TCP_ZEROCOPY_RECEIVE, which CRIU cannot dump",
@@ -140,4 +146,13 @@ func (src *Source) suspectUnix(all map[uint32]socktab.Unix) {
 			break // the oldest stands for the queue
 		}
 	}
+}
+
+// suspectLookup adds a suspect for a client of one of systemd's lookup services. A dump waits only for a short lookup.
+func (src *Source) suspectLookup(o base.Owner, client uint32, service string) {
+	o.What = service
+	src.tree.Suspects.Add(OpenLookup, o, func() bool {
+		now, _ := src.unixSockets() // without a list, nothing is known to last
+		return socktab.Lookups(now)[client] != ""
+	})
 }

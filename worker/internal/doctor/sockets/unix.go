@@ -29,7 +29,8 @@ func (src *Source) findPeers() error {
 	lookups := socktab.Lookups(all)
 	for own, s := range all {
 		mine, ok := src.sockets[base.SocketName(own)]
-		if ok && lookups[own] != "" { // a dump tries again if it meets one
+		if ok && lookups[own] != "" {
+			src.suspectLookup(mine.Owner, own, lookups[own])
 			continue
 		}
 		other := base.SocketName(s.Peer)
