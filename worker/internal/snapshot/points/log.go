@@ -155,9 +155,15 @@ func readChanges(path string, sealed bool) (changes, error) {
 	if c.Format < plainFormat || c.Format > changesFormat {
 		return changes{}, errors.New("the format is not known")
 	}
+	if sealed && filepath.Base(path) != changesName(c.Time) { // its checksum fits wherever it is
+		return changes{}, errors.New("it describes another point")
+	}
 	c.Dir = path
 	return c.changes, nil
 }
+
+// changesName returns the file name of the changes that lead to the point of an instant.
+func changesName(at time.Time) string { return logPrefix + "-" + strconv.FormatInt(at.UnixNano(), 10) }
 
 // write marks the changes complete.
 func (c changes) write() error {
@@ -204,7 +210,7 @@ func (k *kept) appendChanges(o offer, key *atrest.Key, in *frames) (p workerapi.
 	if c.Sealed = key != nil; c.Sealed {
 		c.Signature = key.Sign(c.signed(sum))
 	}
-	c.Dir = filepath.Join(k.dir, logPrefix+"-"+strconv.FormatInt(end.Time.UnixNano(), 10))
+	c.Dir = filepath.Join(k.dir, changesName(end.Time))
 	if err = c.write(); err == nil { // first, so that a file without its description means damage
 		err = os.Rename(path, c.Dir)
 	}

@@ -113,6 +113,22 @@ func TestDamagedChangesAreNotUsed(t *testing.T) {
 	}
 }
 
+func TestAnEarlierDescriptionInPlaceOfTheNewestIsDamage(t *testing.T) {
+	b := newBed(t, "beta")
+	b.protect(100*time.Millisecond, nil, "beta")
+	for range 3 {
+		b.next()
+	}
+	s, dir := b.quiet("beta"), t.TempDir()
+	log := s.of("db").log
+	before, last := log[len(log)-2], log[len(log)-1]
+	sh(t, dir, fmt.Sprintf("cp -a %s/. .; cp %s db/%s", s.dir, before.Dir+logState, filepath.Base(last.Dir)+logState))
+	b.open("beta", dir, s.log)
+	if all := b.store("beta").Points("db"); len(all) != 2 || all[0].Damage == "" || !all[0].Time.Equal(last.Time) || !all[1].Time.Equal(before.Time) {
+		t.Errorf("there are %+v", all)
+	}
+}
+
 // Changes to a point that was given up while they came would make a copy of two times.
 func TestChangesToAPointThatWasGivenUpAreNotKept(t *testing.T) {
 	b := newBed(t, "beta")
