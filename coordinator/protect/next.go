@@ -155,7 +155,7 @@ func (v View) Early() bool {
 // Next returns the orders to send now, and a reason for each workload with too few point hosts. It is deterministic.
 func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	short = map[string]reason.Reason{}
-	held := v.explained()
+	held, ordered := v.explained(), map[string]Order{}
 	for _, name := range slices.Sorted(maps.Keys(v.Workloads)) {
 		w := v.Workloads[name]
 		switch {
@@ -167,6 +167,7 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 				short[name] = why
 			}
 			if order := v.order(w, hosts); v.due(w, order) {
+				ordered[name] = order
 				actions = append(actions, Action{Call: Call{Begin, w.Owner, name}, Order: order, Change: v.toRecord(w, order)})
 			}
 		}
@@ -184,7 +185,7 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.Hosts)) {
 		for _, kept := range v.Hosts[name].Points {
-			if v.Hosts[name].Silent > 0 {
+			if v.Hosts[name].Silent > 0 || ordered[kept.Workload].keeps(name) { // it would lose the order's first point too
 				continue
 			}
 			if v.useless(name, kept) {
