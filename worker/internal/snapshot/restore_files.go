@@ -226,6 +226,9 @@ func TakeFilesBack(h *resources.Host, r records.Record) (all error) {
 	for _, f := range slices.Backward(r.Restoring.Files) {
 		all = errors.Join(all, f.PutBack())
 	}
+	r.Place.Made = slices.DeleteFunc(slices.Clone(r.Place.Made), func(dir string) bool {
+		return slices.Contains(r.Restoring.Before.Place.Made, dir) // the next start needs even an empty volume
+	})
 	h.RemoveMade(r.Spec.Name, r.Place)
 	return errors.Join(all, h.Asides.Prune())
 }

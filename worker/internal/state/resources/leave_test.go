@@ -97,6 +97,18 @@ func TestDirectoriesAboveAVolumeComeAndLeaveWithIt(t *testing.T) {
 	}
 }
 
+func TestAnEmptyVolumeStaysForItsOtherWorkload(t *testing.T) {
+	h, dir := hostIn(t, t.TempDir()), t.TempDir()
+	other := records.Record{State: workload.Running, Spec: workload.Spec{Name: "reader", Volumes: []workload.Volume{{Host: dir, Inside: "/inbox"}}}}
+	if err := h.Store.Put(other); err != nil {
+		t.Fatal(err)
+	}
+	err := h.TearDown(t.Context(), workload.Spec{Name: "writer"}, records.Place{Made: []string{dir}}, DropOutput, nil)
+	if err != nil || !files.Exists(dir) {
+		t.Errorf("it has gone with the workload that it was made for: %v", err)
+	}
+}
+
 // hostIn returns a Host whose directories are in dir.
 func hostIn(t *testing.T, dir string) *Host {
 	t.Helper()

@@ -144,7 +144,10 @@ func (h *Host) LetGo(ctx context.Context, p records.Place) error {
 // workload uses them.
 func (h *Host) RemoveMade(name string, p records.Place) {
 	for _, dir := range slices.Backward(p.Made) {
-		if !h.mountsAt(name, dir) {
+		isVolume := slices.ContainsFunc(h.Store.Others(name), func(other records.Record) bool {
+			return slices.ContainsFunc(other.Spec.Volumes, func(v workload.Volume) bool { return v.Host == dir })
+		})
+		if !isVolume && !h.mountsAt(name, dir) {
 			_ = volumes.Remove(dir) // one with something in it stays
 		}
 	}
