@@ -245,6 +245,7 @@ func (pr *Protector) nextOrders() []protect.Action {
 		// Defer the order while one of its point hosts is busy with this workload: if that host is dropping the points, it
 		// would drop a new one too.
 		drops := slices.ContainsFunc(a.Order.To, func(to workerapi.Peer) bool { return p.busy.Taken(to.Host + " " + a.Workload) })
+		drops = drops || a.Do == protect.Move && p.busy.Taken(a.To.Host+" "+a.Workload)
 		return drops || !p.pauses[a.Call].IsZero() || p.busy.Taken(a.Host+" "+a.Workload)
 	})
 }

@@ -43,6 +43,10 @@ func (cfg MoveConfig) dial(ctx context.Context, name string) (net.Conn, error) {
 // and Move fails.
 func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	k := s.of(name)
+	if !cfg.Copy {
+		k.handover.Lock()
+		defer k.handover.Unlock()
+	}
 	k.copying.Lock()
 	key, _ := KeyFor(k.sides[k.base].dir, cfg.Key) // only changes that are still to be replayed need it
 	err := k.follower.settle(key)
@@ -135,6 +139,19 @@ func (s *sending) sendDir(ctx context.Context, dir string) error {
 }
 
 func isState(path string) bool { return strings.HasPrefix(path, stateFile) }
+
+// takeOver receives points from another point host, unless this host is handing over its own.
+func (s *Store) takeOver(ctx context.Context, o offer, conn net.Conn) error {
+	k := s.of(o.Workload)
+	if !k.handover.TryRLock() {
+		return errs.New(errs.Conflict, "its own restore points of %s are leaving it", o.Workload).WithNext("try again")
+	}
+	defer k.handover.RUnlock()
+	if o.Packed {
+		return s.receivePacked(ctx, o, conn)
+	}
+	return s.receiveMoved(ctx, o, conn)
+}
 
 // receiveMoved keeps a point that another host has kept until now. It lies beside the sides, as an older one does.
 func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error {

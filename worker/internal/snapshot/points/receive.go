@@ -54,11 +54,8 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	if err := o.check(sent); err != nil {
 		return err
 	}
-	if o.Moved != nil && o.Packed {
-		return s.receivePacked(ctx, o, conn)
-	}
 	if o.Moved != nil {
-		return s.receiveMoved(ctx, o, conn)
+		return s.takeOver(ctx, o, conn)
 	}
 	key, err := atrest.NewKey(o.Key)
 	if err != nil {

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -37,13 +38,11 @@ func readPoint(dir string) (workerapi.Point, error) {
 
 func readState(dir string) (s state, err error) {
 	b, err := readChecked(filepath.Join(dir, stateFile))
-	if err != nil {
-		switch twin, failed := readChecked(filepath.Join(dir, stateTwin)); {
-		case !errors.Is(failed, fs.ErrNotExist):
-			b, err = twin, failed
-		case errors.Is(err, errUnchecked): // of an earlier release
-			err = nil
-		}
+	switch twin, failed := readChecked(filepath.Join(dir, stateTwin)); {
+	case err != nil && !errors.Is(failed, fs.ErrNotExist), failed == nil && describesNewer(twin, b):
+		b, err = twin, failed
+	case errors.Is(err, errUnchecked): // of an earlier release
+		err = nil
 	}
 	if err == nil {
 		err = json.Unmarshal(b, &s)
@@ -56,6 +55,13 @@ func readState(dir string) (s state, err error) {
 	}
 	s.Dir = dir
 	return s, err
+}
+
+// describesNewer reports whether state file a is of a newer point than b. Of two that differ the newer one counts:
+// verification would overwrite a point that passes for an older one.
+func describesNewer(a, b []byte) bool {
+	var p, q state
+	return !bytes.Equal(a, b) && json.Unmarshal(a, &p) == nil && json.Unmarshal(b, &q) == nil && p.Compare(q.Point) > 0
 }
 
 // writePoint flushes a point's directory and marks it complete.

@@ -57,6 +57,9 @@ type kept struct {
 	uploader uploader   // copies points off-site
 	notebook notebook   // stores the results of verification
 
+	// handover is held while the points leave this host, and read-locked while another host's arrive. It is taken first.
+	// Without it, two hosts could each drop a point because the other has it.
+	handover sync.RWMutex
 	// turn is the lock for receiving or removing points.
 	turn chan struct{}
 	// copying is the lock for changing the sides or shortening the log, taken after turn. Blocking on a side's use lock
