@@ -99,6 +99,9 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := x.Set.MayRun(ctx); err != nil {
 		return err
 	}
+	if err := x.keepFiles(r, u); err != nil {
+		return err
+	}
 	if err := CommitVouched(ctx, hold); err != nil {
 		return err
 	}
@@ -137,7 +140,10 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 	if err := x.recreateEnded(ctx, r, u); err != nil {
 		return err
 	}
-	return x.Set.MayRun(ctx)
+	if err := x.Set.MayRun(ctx); err != nil || !r.Spec.Traits().Sandboxed { // a service starts only after the restore
+		return err
+	}
+	return x.keepFiles(r, u)
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.

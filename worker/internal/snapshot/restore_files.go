@@ -8,10 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/model/restart"
 	"drover/internal/model/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
@@ -57,7 +59,11 @@ func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resou
 	r.Restoring = &records.Restoring{Before: r.Restoring.Before, Files: planned}
 	r.Place.Volumes = slices.Clone(r.Place.Volumes)
 	save := func() error { return x.Host.Store.Put(*r) }
-	u.Add(func(context.Context) error { return TakeFilesBack(x.Host, *r) })
+	restoring := r.Restoring // later steps replace it
+	u.Add(func(context.Context) error {
+		r.Restoring = restoring
+		return TakeFilesBack(x.Host, *r)
+	})
 	if err := save(); err != nil {
 		return err
 	}
@@ -73,7 +79,29 @@ func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resou
 	if err := save(); err != nil { // record drover's directories before filling them
 		return err
 	}
-	return copyBack(ctx, x.From, planned)
+	if err := copyBack(ctx, x.From, planned); err != nil || x.Host.Drill {
+		return err
+	}
+	for _, f := range planned { // a database does not flush again what it has flushed on its former host
+		if err := f.Sync(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepFiles is called before a tree may write to the files that a restore has brought. If the worker dies from here on,
+// and its successor finds no tree, the workload is lost on this host, and those files stay.
+func (x Restoration) keepFiles(r *records.Record, u *resources.Undo) error {
+	if r.Restoring == nil || len(r.Restoring.Files) == 0 || x.Host.Drill {
+		return nil
+	}
+	undoable, lost := *r, *r
+	lost.Restoring, lost.Started = nil, time.Now().UTC()
+	lost.Apply(r.Boot, restart.LostInReboot{Now: lost.Started})
+	u.Add(func(context.Context) error { return x.Host.Store.Put(undoable) })
+	r.Restoring = &records.Restoring{Before: lost}
+	return x.Host.Store.Put(*r)
 }
 
 // planFiles lists the directories that are to get files of a checkpoint, outer ones first. It changes nothing.

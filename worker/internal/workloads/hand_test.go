@@ -170,8 +170,10 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		if err == nil && s.Fails == "filling" {
 			o.Status, err = h.killFiller(ctx, s.Name)
 		}
-	case "leave-restore":
+	case "leave-restore", "leave-restored":
 		err = h.leaveRestore(ctx, s)
+	case "leave-unpacking":
+		err = h.here.Store.Put(records.Record{Spec: s.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: "an earlier one", Place: records.Place{Root: h.here.Store.Root(s.Spec.Name)}})
 	case "set-aside":
 		var all []workerapi.SetAside
 		all, err = h.SetAside()
@@ -286,7 +288,11 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 		return err
 	}
 	d := drivers.For(r.Spec)
-	if err := (snapshot.Restoration{Host: h.here, Driver: d, From: dir, Manifest: m}).BringFiles(ctx, &r, &resources.Undo{}); err != nil || !s.Keep {
+	x := snapshot.Restoration{Host: h.here, Driver: d, From: dir, Manifest: m}
+	if s.Do == "leave-restored" { // the tree runs, and no record says so
+		return x.Run(ctx, &r, &resources.Undo{}, s.Final)
+	}
+	if err := x.BringFiles(ctx, &r, &resources.Undo{}); err != nil || !s.Keep {
 		return err
 	}
 	k, err := d.Target.Prepare(ctx, h.here, &r)

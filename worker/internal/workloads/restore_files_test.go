@@ -127,6 +127,31 @@ func (s site) forgetsAsides() {
 	s.do(step{Do: "rm", Name: "next", Force: true})
 }
 
+func TestAnUnrecordedTreeKeepsItsWritesAndAHalfUnpackedOneIsForgotten(t *testing.T) {
+	_, sites := newSites(t, "alpha")
+	alpha := sites[0]
+	alpha.do(step{Do: "start", Spec: writerSpec("db"), Epoch: 1})
+	alpha.until("[ -s /srv/db/results ]")
+	alpha.do(step{Do: "checkpoint", Name: "db", Dir: "/root/db"})
+	for _, reboots := range []bool{false, true} {
+		alpha.do(step{Do: "rm", Name: "db", Force: true})
+		alpha.sh("rm -r /srv/db")
+		alpha.do(step{Do: "leave-restored", Name: "db", Dir: "/root/db", Epoch: 2, Force: reboots})
+		alpha.sh("echo acknowledged >/srv/db/since; pkill -KILL -f '^drover keeper'")
+		alpha.until("! pgrep -f '^drover keeper'")
+		if s := alpha.do(step{Do: "get", Name: "db"}).Status; s.State != workload.Lost || s.Epoch != 2 {
+			t.Errorf("the workload is %+v", s)
+		}
+		alpha.sh("test -s /srv/db/since")
+	}
+	alpha.do(step{Do: "rm", Name: "db"})
+
+	alpha.do(step{Do: "leave-unpacking", Spec: writerSpec("db"), Epoch: 3})
+	alpha.sh("mkdir /var/lib/drover/workloads/db/root")
+	alpha.do(step{Do: "set-aside"}) // any step starts a worker
+	alpha.sh("! test -e /var/lib/drover/workloads/db/root")
+}
+
 // A worker, or its host, goes down when the files of a checkpoint are in place and the tree is not.
 func TestARestoreWhoseWorkerDiesChangesNoFile(t *testing.T) {
 	_, sites := newSites(t, "alpha")

@@ -15,6 +15,7 @@ import (
 	"drover/worker/internal/container/oci"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
+	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/host/hostmounts"
 	"drover/worker/internal/keeper"
@@ -73,6 +74,10 @@ func (d lifecycle) Attach(ctx context.Context, h *resources.Host, r *records.Rec
 	}
 	if fromImage {
 		if err := h.UnpackImage(ctx, r, image); err != nil {
+			return err
+		}
+		root := volumes.Volume{Volume: workload.Volume{Host: r.Place.Root}}
+		if err := root.Sync(); err != nil { // a start after a power cut does not unpack it again
 			return err
 		}
 	}

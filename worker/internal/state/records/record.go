@@ -154,7 +154,7 @@ func (r *Record) LeaveCgroup() {
 
 // Restoring is what to undo if a restore does not finish.
 type Restoring struct {
-	Before Record     `json:"before"` // the workload's previous record
+	Before Record     `json:"before"` // the record to go back to
 	Files  []Replaced `json:"files,omitempty"`
 }
 

@@ -132,7 +132,7 @@ func (rs *Restorer) RestoreAs(
 			return workload.Status{}, err
 		}
 	}
-	if len(m.Copies) > 0 {
+	if len(m.Copies) > 0 || old.Listed() {
 		r.Restoring = &records.Restoring{Before: old}
 	}
 	if m.HasRoot() {

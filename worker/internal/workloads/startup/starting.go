@@ -83,6 +83,6 @@ func (rc *Reconciler) undoRestore(ctx context.Context, e *registry.Entry, r reco
 	if err := errors.Join(rc.Follower.Destroy(ctx, r, resources.KeepFiles), snapshot.TakeFilesBack(rc.Here, r)); err != nil {
 		return errs.New(errs.KindOf(err), "undo the restore of service %s: %w", e.Name, err)
 	}
-	rc.Log.Warn("a restore was interrupted: the workload's files are as before", "workload", e.Name)
+	rc.Log.Warn("a start or a restore was interrupted", "workload", e.Name, "directories_put_back", len(r.Restoring.Files))
 	return rc.Here.Store.Put(r.Restoring.Before)
 }

@@ -66,6 +66,9 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, e *registry.Entry) er
 		return rc.undoRestore(ctx, e, r)
 	case r.Boot != rc.Registry.Boot && r.State == records.Reserved:
 		return rc.Follower.Forget(ctx, e, r, resources.MoveAway)
+	case r.Boot != rc.Registry.Boot && r.State == workload.Starting && r.Spec.Traits().Sandboxed && r.Place.Root != "" && r.Spec.Resolved == nil:
+		r.Spec.Address = "" // its image was still being unpacked
+		return rc.Follower.Forget(ctx, e, r, resources.DropOutput)
 	case r.Boot != rc.Registry.Boot:
 		r.Apply(rc.Registry.Boot, restart.LostInReboot{Now: time.Now().UTC(), Abandoned: r.IsAbandoned()})
 		r.Pid = 0 // the rest stays, because its migration may still call Vacate
