@@ -281,4 +281,4 @@ func (v *Volume) Sync() error {
 	return syncDir(filepath.Dir(v.Host)) // the parent directory may be on another file system
 }
 
-func syncDir(path string) error { return durable.SyncOpened(openDir(path)) }
+func syncDir(path string) error { return durable.SyncOpened(owned.Reach(path)) }

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -328,5 +329,19 @@ func TestNothingOfAnotherFileSystemIsRemoved(t *testing.T) {
 		if there(filepath.Join(g.host, gone)) {
 			t.Errorf("%s is left", gone)
 		}
+	}
+}
+
+func TestAVolumeInALinkedDirectoryIsFlushedAndPutBack(t *testing.T) {
+	disk := t.TempDir()
+	if err := errors.Join(os.MkdirAll(disk+"/real/db/own", 0o700), os.Symlink("real", disk+"/data")); err != nil {
+		t.Fatal(err)
+	}
+	v, err := Incoming(workload.Volume{Host: disk + "/data/db"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(v.Receive(), v.Sync(), v.PutBack(), os.Remove(disk+"/real/db/own")); err != nil {
+		t.Error(err)
 	}
 }
