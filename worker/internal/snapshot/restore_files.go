@@ -175,7 +175,7 @@ func (x Restoration) hasCopied(ctx context.Context, r records.Record, c fileCopy
 		return false
 	}
 	is, _, err = mirror.Fingerprint(ctx, now, mirror.All)
-	return err == nil && is == c.SHA256
+	return err == nil && is == c.SHA256 && unix.Syncfs(int(now.Dir.Fd())) == nil // they may just have been copied here
 }
 
 // afterRestore returns a volume's record once it holds the checkpoint's files; was is its previous record. It keeps the

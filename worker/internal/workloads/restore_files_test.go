@@ -137,8 +137,8 @@ func TestAnUnrecordedTreeKeepsItsWritesAndAHalfUnpackedOneIsForgotten(t *testing
 		alpha.do(step{Do: "rm", Name: "db", Force: true})
 		alpha.sh("rm -r /srv/db")
 		alpha.do(step{Do: "leave-restored", Name: "db", Dir: "/root/db", Epoch: 2, Force: reboots})
-		alpha.sh("echo acknowledged >/srv/db/since; pkill -KILL -f '^drover keeper'")
-		alpha.until("! pgrep -f '^drover keeper'")
+		alpha.sh("echo acknowledged >/srv/db/since; kill -9 $(" + of("db", keeperOf) + ")")
+		alpha.until(`[ -z "$(` + of("db", keeperOf) + `)" ]`)
 		if s := alpha.do(step{Do: "get", Name: "db"}).Status; s.State != workload.Lost || s.Epoch != 2 {
 			t.Errorf("the workload is %+v", s)
 		}

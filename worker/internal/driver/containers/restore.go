@@ -131,6 +131,9 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 	if err := from.Fill(ctx, staged(c)); err != nil {
 		return err
 	}
+	if err := s.syncStore(); err != nil {
+		return err
+	}
 	old := withReplaced(h, *r, from.Container.Needs).Replaces
 	if c.Replaces != "" {
 		old = append(old, c.Replaces)
@@ -159,7 +162,7 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 		return tearDownContainer(ctx, h, r.Spec, place, resources.MoveAway)
 	})
 	if from.FilesOnly {
-		return s.createEnded(ctx, r, from.Container.Records)
+		return errors.Join(s.createEnded(ctx, r, from.Container.Records), s.syncStore())
 	}
 	a, err := s.create(ctx, r, from.Container.Records)
 	if err == nil {
