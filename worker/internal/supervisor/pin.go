@@ -3,9 +3,7 @@ package supervisor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,10 +40,9 @@ func (systemd) Pin(ctx context.Context, unit string) error {
 
 // Unpin implements Manager.
 func (systemd) Unpin(ctx context.Context, unit string) error {
-	if err := os.Remove(pinDropIn(unit)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := removeDropIn(pinDropIn(unit)); err != nil {
 		return err
 	}
-	_ = os.Remove(filepath.Dir(pinDropIn(unit))) // unless it has other drop-ins
 	if err := reloadPin(ctx, unit, false); err != nil {
 		return err
 	}

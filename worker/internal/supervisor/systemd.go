@@ -152,11 +152,10 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 			return State{}, err
 		}
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := removeDropIn(path); err != nil {
 		return State{}, err
 	}
-	_ = os.Remove(filepath.Dir(path)) // unless others have a drop-in there
-	_ = os.Remove(pidFile(unit))      // so that a takeover drop-in that is still loaded refuses every start
+	_ = os.Remove(pidFile(unit)) // so that a takeover drop-in that is still loaded refuses every start
 	wanted := u.refused
 	if dropReloading(unit, u) || slices.Contains(u.dropIns, path) {
 		if err := reload(ctx, c); err != nil {
@@ -167,6 +166,16 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 		}
 	}
 	return State{Restart: u.restart, Wanted: wanted, Exit: u.exit}, os.RemoveAll(startToken(unit))
+}
+
+// removeDropIn removes a drop-in durably: one that came back after a power cut would keep its unit from starting.
+func removeDropIn(path string) error {
+	err := os.Remove(path)
+	if err == nil {
+		err = durable.Sync(filepath.Dir(path))
+	}
+	_ = os.Remove(filepath.Dir(path)) // unless others have a drop-in there
+	return errs.Except(err, fs.ErrNotExist)
 }
 
 // Runs implements Manager.
