@@ -93,7 +93,7 @@ func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resou
 // keepFiles is called before a tree may write to the files that a restore has brought. If the worker dies from here on,
 // and its successor finds no tree, the workload is lost on this host, and those files stay.
 func (x Restoration) keepFiles(r *records.Record, u *resources.Undo) error {
-	if r.Restoring == nil || len(r.Restoring.Files) == 0 || x.Host.Drill {
+	if r.Restoring == nil || x.Host.Drill {
 		return nil
 	}
 	undoable, lost := *r, *r
