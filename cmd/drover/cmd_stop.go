@@ -57,6 +57,9 @@ func (a *app) cmdStop() *cobra.Command {
 			}
 			return a.showSet(ctx, c, set.Name)
 		}
+		if _, err := c.Workload(ctx, name); errs.KindOf(err) == errs.NotFound {
+			return err
+		}
 		a.Say("stopping %s", name)
 		w, err := c.Stop(ctx, name, signal, grace)
 		if err != nil {
