@@ -38,7 +38,7 @@ func (g *ground) footprint(t *testing.T) footprint {
 		if m, rest := g.daemon(line); m != nil {
 			var n int
 			if _, err := fmt.Sscanf(rest, "has %d descriptors", &n); err == nil {
-				print.descriptors[m] = n - descriptorsOfReader(m)
+				print.descriptors[m] = n
 				continue
 			}
 			line = fmt.Sprintf("%s: daemon %s", m.Name, rest)
@@ -70,18 +70,6 @@ func (f footprint) since(earlier footprint, spare int) []string {
 		}
 	}
 	return diff
-}
-
-// descriptorsOfReader counts the program, the map and the types of one BPF reader. A worker loads that when a tree first
-// needs it, which may be after remember, and keeps it.
-func descriptorsOfReader(m *cluster.Member) (n int) {
-	open := openFilesOf(m)
-	for _, kind := range []string{"bpf-prog", "bpf-map", "btf"} {
-		if slices.Contains(open, "anon_inode:"+kind) {
-			n++
-		}
-	}
-	return n
 }
 
 // openFilesOf names what a member's daemon has open.
