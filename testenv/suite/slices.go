@@ -90,7 +90,7 @@ var groups = []group{
 		once(programs+"-parallel 2 -run 'TestZoo$/^(unit|crowded)$' -older-systemd -zoo redis,postgres,nginx -zoo-rounds 1")),
 	of("newer-docker",
 		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker"),
-		once(programs+"-run 'DockerKnowsIt|AComposeProjectMovesAsASet' -newer-docker -time-namespaces")),
+		once(programs+"-run 'DockerKnowsIt|AComposeProject' -newer-docker -time-namespaces")),
 	of("docker-releases", once(programs+"-run 'DockerKnowsIt|KeepsItsAddressesAndPorts' -docker-29 alpha")),
 	of("installs",
 		once("./testenv/install -run 'FitTheirSystem|FromThePackageToAMove' -debian bookworm"),
