@@ -26,12 +26,17 @@ func Outages(s *record.State) map[string]Outage {
 			case has:
 			case m.Ended.IsZero() && h.Step == api.StepBack:
 				all[h.Name] = Outage{Maintenance: m.Spec.Name, Back: true}
-			case h.Why.Code == reason.HostNotBack && host.Cordoned && !host.CordonAt.After(h.Since):
+			case mayBeRebooting(h) && host.Cordoned && !host.CordonAt.After(h.Since):
 				all[h.Name] = Outage{Maintenance: m.Spec.Name, Late: true}
 			}
 		}
 	}
 	return all
+}
+
+// mayBeRebooting reports whether a host has got its command, and has left its wave before it was seen to be back.
+func mayBeRebooting(h api.MaintainedHost) bool {
+	return h.Why.Code == reason.HostNotBack || h.Why.Code == reason.HostSkipped && h.Order != "" || h.Step == api.StepWaiting && h.Ran
 }
 
 // Spares reports whether a workload is exempt from failover during its host's outage, because the files on that host

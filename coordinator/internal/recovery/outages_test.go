@@ -50,3 +50,22 @@ func TestAMaintenanceCausesNoFailover(t *testing.T) {
 		}
 	}
 }
+
+func TestSteeringAMaintenanceCausesNoFailover(t *testing.T) {
+	skipped := reason.Reason{Code: reason.HostSkipped}
+	for what, c := range map[string]struct {
+		host api.MaintainedHost
+		want bool
+	}{
+		"a late host is to be tried again":   {api.MaintainedHost{Step: api.StepWaiting, Ran: true}, true},
+		"it is cancelled before the reboot":  {api.MaintainedHost{Step: api.StepSkipped, Why: skipped, Order: "o", Ran: true}, true},
+		"it is cancelled before the command": {api.MaintainedHost{Step: api.StepSkipped, Why: skipped}, false},
+	} {
+		c.host.Name = "a"
+		m := api.Maintenance{Spec: api.MaintenanceSpec{Name: "m"}, Hosts: []api.MaintainedHost{c.host}}
+		s := &record.State{Hosts: map[string]record.Host{"a": {Cordoned: true}}, Maintenances: []api.Maintenance{m}}
+		if got := Outages(s)["a"].Spares(record.Workload{Protection: &api.Protection{}}); got != c.want {
+			t.Errorf("%s: its services are spared: %t", what, got)
+		}
+	}
+}
