@@ -188,6 +188,23 @@ func TestAPlanIsPausedResumedAndCancelled(t *testing.T) {
 	})
 }
 
+func TestAPlanThatIsStoppedWhileTheDoctorWorksBeginsNoMove(t *testing.T) {
+	for _, state := range []api.PlanState{api.PlanPaused, api.PlanCancelled} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			c.addHost("alpha")
+			c.addHost("beta").judgeFor = 5 * time.Second
+			c.run("db", "alpha")
+			must(c.any().Apply(t.Context(), api.PlanSpec{Name: "p", Migrations: []api.PlanItem{{Workload: "db", To: "beta"}}}))(t)
+			time.Sleep(2 * time.Second) //nolint:forbidigo // a bubble's time
+			must(c.any().SteerPlan(t.Context(), "p", state))(t)
+			time.Sleep(time.Minute) //nolint:forbidigo // a bubble's time
+			if all := must(c.any().Migrations(t.Context(), ""))(t); len(all) > 0 {
+				t.Errorf("%s, it began %+v", state, all)
+			}
+		})
+	}
+}
+
 func TestAHostThatRebootedLosesItsWorkloadsInTheRecord(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha := c.addHost("alpha")

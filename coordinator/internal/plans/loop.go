@@ -272,8 +272,13 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 	if isScheduledDrain(pl.Spec) { // the cluster's rule may be newer than the plan
 		req.Options = p.ForClients(req.Options)
 	}
-	m, err := p.moves.MigrateIf(asked, req, func(inv workerapi.Inventory) error { return p.weigh(pl, move.Workload, inv.Dirty) })
-	if errors.Is(err, errHeavier) {
+	m, err := p.moves.MigrateIf(asked, req, func(inv workerapi.Inventory) error {
+		if p.steered(pl) {
+			return errSteered
+		}
+		return p.weigh(pl, move.Workload, inv.Dirty)
+	})
+	if errors.Is(err, errHeavier) || errors.Is(err, errSteered) {
 		p.settle(name, move, nil)
 		return
 	}
@@ -285,9 +290,17 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 	a.Item.Migration = m.ID
 	if err := p.propose(ctx, name, record.PlanItems{Name: name, Items: []record.PlanItem{{Index: a.Index, From: a.Was, Item: a.Item}}}); err != nil {
 		p.node.Log.Info("a plan's move was not marked: the plan will find it", "plan", name, "migration", m.ID, "error", err)
+		if p.node.View().Plans[name].State == api.PlanCancelled { // it looks for no more moves
+			if err := p.do(ctx, pl, plan.Abort{Migration: m.ID, Reason: "plan " + name + " was cancelled"}); err != nil {
+				p.node.Log.Warn("the move of a cancelled plan goes on", "plan", name, "migration", m.ID, "error", err)
+			}
+		}
 	}
 	p.settle(name, move, nil)
 }
+
+// errSteered stops a move whose plan was paused or cancelled while the doctor examined it.
+var errSteered = errors.New("its plan runs no more")
 
 // errHeavier sends a move back to its plan, which began it without knowing of its volumes.
 var errHeavier = errors.New("its volumes are large")
