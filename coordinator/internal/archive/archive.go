@@ -5,6 +5,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -115,23 +116,32 @@ func opened(all []workerapi.OffsitePoint, keys atrest.Secret) []workerapi.Offsit
 }
 
 // list returns a workload's points at an off-site target, and the host that listed them. If only is not "", no other
-// host is asked.
-func (a *Archive) list(ctx context.Context, w record.Workload, target, only string) (_ []workerapi.OffsitePoint, host string, err error) {
+// host is asked. Each host may have its own directory of a name; the one with the latest point counts.
+func (a *Archive) list(ctx context.Context, w record.Workload, target, only string) (best []workerapi.OffsitePoint, on string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, listWithin)
 	defer cancel()
 	hosts := []string{only}
 	if only == "" {
 		hosts = a.hostsFor(ctx, w)
 	}
-	tried := 0
+	tried, isDirectory := 0, path.IsAbs(target)
 	for _, host := range hosts {
 		worker, failed := a.fleet.AwakeForArchive(host)
 		if failed == nil {
 			var all []workerapi.OffsitePoint
 			if all, failed = worker.OffsitePoints(ctx, w.Name, target); failed == nil {
-				return all, host, nil
+				if on == "" { // another host's mount may hang
+					defer time.AfterFunc(optionalListWithin, cancel).Stop()
+				}
+				if on == "" || latestOf(all).After(latestOf(best)) {
+					best, on = all, host
+				}
+				if isDirectory {
+					continue
+				}
+				break
 			}
-			if errs.KindOf(failed) != errs.Refused { // a refusal is quick, so it does not count
+			if errs.KindOf(failed) != errs.Refused && !isDirectory { // those failures are quick, so they do not count
 				tried++
 			}
 			failed = errs.Wrap(failed, "host %s cannot list %s", host, target)
@@ -140,10 +150,23 @@ func (a *Archive) list(ctx context.Context, w record.Workload, target, only stri
 			break
 		}
 	}
+	if on != "" {
+		return best, on, nil
+	}
 	if err == nil {
 		err = errs.New(errs.Unavailable, "no host answers that could reach %s", target).WithNext("drover list hosts")
 	}
 	return nil, "", err
+}
+
+// latestOf returns the latest instant of some points, zero if there are none.
+func latestOf(all []workerapi.OffsitePoint) (latest time.Time) {
+	for _, p := range all {
+		if p.Time.After(latest) {
+			latest = p.Time
+		}
+	}
+	return latest
 }
 
 // hostsFor returns the hosts that answer, the best one for recovering a workload first. It waits briefly for a first

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -19,12 +20,14 @@ func notLater(all []workerapi.OffsitePoint, w record.Workload) []workerapi.Offsi
 	return slices.DeleteFunc(slices.Clone(all), func(p workerapi.OffsitePoint) bool { return known(w) && p.Branch.After(w.Branch) })
 }
 
+var errOtherKey = errors.New("a key that this cluster lacks")
+
 func known(w record.Workload) bool { return w.Epoch != 0 }
 
 // oneBranch narrows the points that w's keys decrypt to a single branch, and keeps the unreadable ones too. To choose
 // the branch, it ignores points after a non-zero at. It prefers w's own branch, and otherwise takes the branch of the
 // latest point. In the second case it fails if two branches were written concurrently, unless at identifies a point to
-// the second or precedes the fork.
+// the second or precedes the fork. It also fails then if the newest point is wanted and has another key.
 func oneBranch(all []workerapi.OffsitePoint, w record.Workload, at time.Time) ([]workerapi.OffsitePoint, error) {
 	all = notLater(all, w)
 	mine := opened(slices.Clone(all), w.PointsKey)
@@ -38,6 +41,10 @@ func oneBranch(all []workerapi.OffsitePoint, w record.Workload, at time.Time) ([
 			if !named && (outlives(p, branch) || outlives(latest, p.Branch)) {
 				return nil, forked(w.Name, all, at, branch, p.Branch)
 			}
+		}
+		if at.IsZero() && lastOf(all, branch).After(latest.Time) { // the keys were changed after the backup that has w's
+			return nil, errs.New(errs.Refused, "the newest off-site points of %s have %w", w.Name, errOtherKey).
+				WithNext("add --from TARGET --recovery-key FILE; or accept an older point with --point %s", latest.Time.UTC().Format(time.RFC3339Nano))
 		}
 	}
 	return slices.DeleteFunc(mine, func(p workerapi.OffsitePoint) bool { return !p.Time.IsZero() && !p.Branch.Equal(branch) }), nil

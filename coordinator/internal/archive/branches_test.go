@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/crypto/atrest"
 	"drover/internal/errs"
@@ -45,6 +46,8 @@ func TestARehearsalsPointsAreNeverTakenForTheNewest(t *testing.T) {
 		"the same, for a time between":     {points{point(5, 6), point(0, 9), point(0, 4)}, 12, 7, refused},
 		"the same, for a later time":       {points{point(5, 10), point(0, 9)}, 12, 11, refused},
 		"the same, before the rehearsal":   {points{point(5, 6), point(0, 9), point(0, 3)}, 12, 4, 3},
+		"a record with an earlier key":     {points{rotated, point(5, 5)}, 12, 0, none},
+		"the same, told to take its own":   {points{rotated, point(5, 5)}, 12, 5, 5},
 		"a second loss":                    {points{point(5, 6), point(0, 4)}, unknown, 0, 6},
 		"a second loss, after a rehearsal": {points{point(5, 6), point(12, 13), point(0, 9)}, unknown, 0, 13},
 	} {
@@ -64,6 +67,19 @@ func TestARehearsalsPointsAreNeverTakenForTheNewest(t *testing.T) {
 		}
 		if taken != c.taken {
 			t.Errorf("%s takes the point of day %d, not %d: %v", what, taken, c.taken, err)
+		}
+	}
+}
+
+func TestOnlyAHostWithAllPointsStandsForTheBucket(t *testing.T) {
+	w := record.Workload{Epoch: 1, Points: &record.Points{Order: 7, Stores: []record.Store{
+		{Host: "current"}, {Host: "replaced", Until: time.Now()}, {Host: "late", Behind: time.Now()},
+	}}}
+	for _, s := range w.Points.Stores {
+		for _, order := range []uint64{6, 7} {
+			if got := isCurrent(w, api.Point{Host: s.Host, Point: workerapi.Point{Epoch: 1, Order: order}}); got != (s.Host == "current" && order == 7) {
+				t.Errorf("a point of order %d on the %s host is current: %t", order, s.Host, got)
+			}
 		}
 	}
 }

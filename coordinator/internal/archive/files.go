@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -80,28 +81,51 @@ func (a *Archive) choose(ctx context.Context, w record.Workload, target string, 
 	best := slices.MaxFunc(fit, func(p, q api.Point) int {
 		return cmp.Or(p.Compare(q.Point), cmp.Compare(a.fleet.Report(p.Host).Facts.Format, a.fleet.Report(q.Host).Facts.Format))
 	})
-	if far, ok := a.Better(ctx, w, best, c.Point, ""); ok {
+	if far, ok, _ := a.Better(ctx, w, best, c.Point, ""); ok { // reading an older point loses nothing
 		return far, nil
 	}
 	return best, nil
 }
 
 // Better looks with Find for an off-site point that is newer than the given point on a host, and reports whether it
-// found one. It skips the search if no such point can exist.
-func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point, at time.Time, to string) (api.Point, bool) {
+// found one. It skips the search if no such point can exist. A failed search is an error only if the newest point is
+// wanted, and the given one's host has missed points.
+func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point, at time.Time, to string) (api.Point, bool, error) {
 	if w.Protection == nil || w.Protection.Offsite == nil || !at.IsZero() && at.Sub(than.Time) < time.Second {
-		return than, false
+		return than, false, nil
 	}
 	target := w.Protection.Offsite.Target
-	if at.IsZero() && than.Epoch == w.Epoch && a.fleet.OffsiteReports(w.Name, target)[than.Host].Target != "" { // off-site points come from there
-		return than, false
+	if at.IsZero() && isCurrent(w, than) && a.fleet.OffsiteReports(w.Name, target)[than.Host].Target != "" { // off-site points come from there
+		return than, false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, optionalListWithin)
+	needed, within := at.IsZero() && hasMissedPoints(w, than.Host) && !w.Output.Covers(than), optionalListWithin
+	if needed {
+		within = listWithin
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	far, err := a.Find(ctx, w, target, at, to)
 	if err != nil && errs.KindOf(err) != errs.NotFound {
+		if errors.Is(err, errOtherKey) {
+			return than, false, err
+		}
+		if needed {
+			return than, false, errs.New(errs.Unavailable, "%s has missed restore points of %s, which may be off-site: %w", than.Host, w.Name, err).
+				WithNext("repeat the command; or accept its older point with --point %s", than.Time.UTC().Format(time.RFC3339Nano))
+		}
 		a.node.Log.Warn("it is not known whether there is a better point off-site", "workload", w.Name, "error", err)
 	}
 	rehearsed := outlives(workerapi.OffsitePoint{Point: than.Point}, far.Branch) // the host's cluster went on beside the other
-	return far, err == nil && !rehearsed && !far.Branch.Before(than.Branch) && far.Compare(than.Point) > 0
+	return far, err == nil && !rehearsed && !far.Branch.Before(than.Branch) && far.Compare(than.Point) > 0, nil
+}
+
+// isCurrent reports whether a point is of the newest order, and on a host that has got all points of that.
+func isCurrent(w record.Workload, p api.Point) bool {
+	return p.Epoch == w.Epoch && (w.Points == nil || p.Order == w.Points.Order) && !hasMissedPoints(w, p.Host)
+}
+
+// hasMissedPoints reports whether other hosts may have got newer points of a workload than the named one.
+func hasMissedPoints(w record.Workload, host string) bool {
+	s := w.Points.On(host)
+	return !s.Behind.IsZero() || !s.Until.IsZero()
 }

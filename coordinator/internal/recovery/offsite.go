@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -22,8 +23,9 @@ func (rc *Recovery) chooseAnywhere(ctx context.Context, w record.Workload, o api
 	var far api.Point
 	if own.Host != "" {
 		var better bool
-		if far, better = rc.Archive.Better(ctx, w, own, o.Point, o.To); !better {
-			return own, lacks
+		var unknown error
+		if far, better, unknown = rc.Archive.Better(ctx, w, own, o.Point, o.To); !better {
+			return own, cmp.Or(lacks, unknown)
 		}
 		best, err := protect.ChoosePoint(w, []api.Point{own, far}, api.RecoverOptions{Point: o.Point}, func(string) int64 { return 0 })
 		if err != nil || best.Offsite == "" { // the off-site point was abandoned, or own covers the held output
