@@ -51,6 +51,8 @@ type follower struct {
 	// guarded by Store.mu
 	running bool // the background task exists
 	pending bool // the task must make another pass
+	// noRoom is why the disk cannot take the second copy, or nil. Changes are refused meanwhile: no restore could use them.
+	noRoom error
 }
 
 // wake updates a workload's second copy in the background.
@@ -66,6 +68,7 @@ func (f *follower) wake() {
 		for f.hasWork() {
 			k.copying.Lock()
 			err := f.bringNewest()
+			f.noteRoom(err)
 			k.last.setDeadlines()
 			k.last.packOne()
 			k.copying.Unlock()
@@ -74,6 +77,19 @@ func (f *follower) wake() {
 			}
 		}
 	})
+}
+
+// noteRoom sets noRoom from the result of an attempt to update the second copy.
+func (f *follower) noteRoom(err error) {
+	f.s.mu.Lock()
+	defer f.s.mu.Unlock()
+	if f.noRoom = nil; lacksRoom(err) {
+		f.noRoom = err
+	}
+}
+
+func lacksRoom(err error) bool {
+	return errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
 
 // hasWork reports whether the background task must make another pass. If not, it marks the task as ended.
@@ -199,7 +215,7 @@ func (f *follower) advance(n int, key *atrest.Key) error {
 // for bring.
 func (f *follower) diagnose(i int, anew bool, key *atrest.Key, err error) error {
 	s, k := f.s, f.k
-	if s.ctx.Err() != nil || errors.Is(err, errNoKey) || errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+	if s.ctx.Err() != nil || errors.Is(err, errNoKey) || lacksRoom(err) {
 		return err
 	}
 	s.mu.Lock()

@@ -60,7 +60,7 @@ func (s *Store) checkQuota(size int64) error {
 		return errs.New(errs.Refused, "restore points leave a twentieth of a disk free, and that of %s lacks %s", s.dir, megabytes(over)).
 			WithNext(next + "free some there")
 	}
-	return nil
+	return checkDiskSpace(size, s.dir) // for the second copy
 }
 
 func megabytes(n int64) string { return fmt.Sprintf("%d MB", (n+1e6-1)/1e6) }

@@ -1,9 +1,15 @@
 package points
 
 import (
+	"crypto/rand"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/model/retention"
 	workerapi "drover/worker/api"
@@ -54,4 +60,46 @@ func TestAWorkloadWithoutRoomIsNotTaken(t *testing.T) {
 			t.Errorf("%s, and it has %+v", what, has)
 		}
 	}
+}
+
+// newSmallBed returns a bed whose points take 8 MiB, and whose host beta has a disk of the given size.
+func newSmallBed(t *testing.T, size string) (b *bed, disk string) {
+	disk, data := t.TempDir(), make([]byte, 8<<20)
+	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size="+size); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
+	b = newBed(t)
+	b.open("beta", filepath.Join(disk, "points"), slog.New(slog.NewTextHandler(t.Output(), nil)))
+	_, _ = rand.Read(data)
+	if err := os.WriteFile(filepath.Join(b.volume, "large"), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.protect(100*time.Millisecond, nil, "beta")
+	return b, disk
+}
+
+func TestAHostWithRoomForOneCopyTakesNoPoint(t *testing.T) {
+	b, _ := newSmallBed(t, "14m")
+	b.until("it is refused", func() bool { return strings.Contains(b.guard.Status("db").Late, "has no room") })
+	if has := b.quiet("beta").Points("db"); len(has) > 0 {
+		t.Errorf("it has %+v", has)
+	}
+}
+
+func TestAHostTakesNoChangesThatItHasNoRoomToApply(t *testing.T) {
+	b, disk := newSmallBed(t, "22m")
+	b.next()
+	s := b.quiet("beta")
+	moved := workerapi.Protection{Epoch: 4, Every: 100 * time.Millisecond, Key: b.key, To: []workerapi.PointHost{{Peer: workerapi.Peer{Host: "beta"}}}}
+	if err := b.guard.Protect("db", moved); err != nil { // the last point of the earlier epoch stays
+		t.Fatal(err)
+	}
+	b.next()
+	b.until("it is refused", func() bool { return strings.Contains(b.guard.Status("db").Late, "has no room") })
+	b.between(func() { b.read(s.Points("db")[0]) })
+	if err := unix.Mount("", disk, "", unix.MS_REMOUNT, "size=64m"); err != nil {
+		t.Fatal(err)
+	}
+	b.next()
 }

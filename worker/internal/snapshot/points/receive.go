@@ -69,6 +69,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	defer done()
 	s.mu.Lock()
 	newest, follows := k.newest(), k.follows(o, key) && k.logged() < mostLogs*k.fullLog()
+	noRoom := k.follower.noRoom
 	s.mu.Unlock()
 	in := &frames{rw: conn, sum: sha256.New(), keyed: o.summer()}
 	var p workerapi.Point
@@ -77,6 +78,9 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 		return errs.New(errs.Conflict, "there are points of %s, it is at %s", newest.Epoch, o.Epoch)
 	case o.Base.IsZero():
 		p, err = k.receiveWhole(ctx, o, key, conn, in)
+	case noRoom != nil:
+		k.follower.wake() // there may be some by now
+		return noRoom
 	case !follows:
 		return errors.Join(errAll, say(conn, answer{All: true}))
 	default:
@@ -222,7 +226,11 @@ func (k *kept) receiveWhole(ctx context.Context, o offer, key *atrest.Key, conn 
 	}
 	k.copying.Lock() // nobody is counting on the log or the base
 	defer k.copying.Unlock()
+	noRoom := checkDiskSpace(p.Bytes, to.dir)
 	k.s.mu.Lock()
+	if old := k.newest(); old != nil && !sameStay(*old, p) { // that one stays, so the second copy is a third
+		k.follower.noRoom = noRoom
+	}
 	gone := k.log
 	k.log, k.key, k.keep, k.bytes = nil, key, &o.Keep, p.Bytes
 	k.wholes, k.locked, to.seal = k.wholes+1, false, nil
