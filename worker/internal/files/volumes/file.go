@@ -66,7 +66,7 @@ func (v *Volume) Has(name string) bool {
 // directory returns the path of the directory that has the volume's files.
 func (v *Volume) directory() string {
 	if v.File {
-		return filepath.Dir(v.Host)
+		return filepath.Dir(v.Host) + "/." // it is on the way to the volume, where root may have a link
 	}
 	return v.At()
 }

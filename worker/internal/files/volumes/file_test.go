@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -42,6 +43,21 @@ func TestWhatASingleFileReplacesComesBackAfterAnyCrash(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestASingleFileArrivesInADirectoryThatIsALink(t *testing.T) {
+	g := newGround(t)
+	g.write("other", "log")
+	if err := os.Symlink(g.host, g.host+"-link"); err != nil {
+		t.Fatal(err)
+	}
+	v, err := IncomingFile(workload.Volume{Host: g.host + "-link/log"})
+	if err := errors.Join(err, v.Receive(), v.MakeFile(), v.Sync(), v.PutBack()); err != nil {
+		t.Fatal(err)
+	}
+	if names, err := namesIn(g.host); len(names) != 2 {
+		t.Errorf("it has left %v: %v", names, err)
 	}
 }
 
