@@ -105,14 +105,14 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := CommitVouched(ctx, hold); err != nil {
 		return err
 	}
-	if err := errors.Join(k.Forget(ctx), staged.LeaveTmpfs(ctx)); err != nil {
-		return err
-	}
 	s, err := k.State(ctx)
 	if err != nil {
 		return err
 	}
 	r.Runs(s.Pid, s.Birth, final == migration.Stopped)
+	if err := errors.Join(k.Forget(ctx), staged.LeaveTmpfs(ctx)); err != nil {
+		return err
+	}
 	if err := Reach(ctx, h, *r); err != nil || !r.Spec.Traits().Recreated {
 		return err
 	}

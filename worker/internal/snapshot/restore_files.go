@@ -61,7 +61,11 @@ func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resou
 	save := func() error { return x.Host.Store.Put(*r) }
 	restoring := r.Restoring // later steps replace it
 	u.Add(func(context.Context) error {
-		r.Restoring = restoring
+		if r.Restoring = restoring; r.Pid != 0 && !x.Host.Drill { // the tree has run
+			if err := rescueFiles(x.Host, *r); err != nil {
+				return err
+			}
+		}
 		return TakeFilesBack(x.Host, *r)
 	})
 	if err := save(); err != nil {
@@ -244,6 +248,21 @@ func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error 
 		if err := errors.Join(mirror.Unpack(ctx, stored, to), to.Dir.Close()); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// rescueFiles sets the volumes of a failed restore aside, because its clients may have been told of writes to them.
+func rescueFiles(h *resources.Host, r records.Record) error {
+	for _, f := range r.Restoring.Files {
+		to := f.RescuePath()
+		if to == "" || f.Number == files.Output || !f.File && !files.Exists(f.Host) {
+			continue
+		}
+		if err := errors.Join(f.Rescue(to), h.Asides.Add(r.Spec.Name, f.Host, to)); err != nil {
+			return errs.Wrap(err, "set volume %s aside", f.Host)
+		}
+		h.Log.Warn("a restore has failed after the service has run; its files are set aside", "workload", r.Spec.Name, "dir", to)
 	}
 	return nil
 }

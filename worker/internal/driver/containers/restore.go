@@ -159,6 +159,10 @@ func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.
 			a.Close()
 		default:
 		}
+		if r.Pid != 0 { // it has run, so the files of its named volumes are set aside
+			place.Container = new(*place.Container)
+			place.Container.Made = nil
+		}
 		return tearDownContainer(ctx, h, r.Spec, place, resources.MoveAway)
 	})
 	if from.FilesOnly {
