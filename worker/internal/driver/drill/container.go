@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/hooks"
 	"drover/worker/internal/hooks/treestate"
 	"drover/worker/internal/host/mounts"
@@ -80,10 +81,8 @@ func provide(m container.SavedMount, r records.Record, spare string) (string, er
 	case container.EmptyDir:
 		return spare, errors.Join(os.Mkdir(spare, 0o755), container.MakeMountPoints(spare, m.Points))
 	}
-	for _, v := range slices.Backward(outerFirst(r.Place.Volumes)) {
-		if mounts.Below(v.Inside, m.Source) {
-			return filepath.Join(v.At(), strings.TrimPrefix(m.Source, v.Inside)), nil
-		}
+	if at, err := inCopies(m.Source, r.Place.Volumes); at != "" || err != nil {
+		return at, err
 	}
 	if _, err := os.Stat(m.Source); err != nil {
 		return "", errs.New(errs.Refused, "the container has %s mounted, which is not here", m.Source).
@@ -93,6 +92,46 @@ func provide(m container.SavedMount, r records.Record, spare string) (string, er
 		return m.Source, nil
 	}
 	return resources.Layer(m.Source, spare)
+}
+
+// inCopies returns where the copies of the volumes have a path, or "" if it is in no volume. An absolute link in a copy
+// names the original, and is followed into the copy of that.
+func inCopies(path string, copies []volumes.Volume) (string, error) {
+	const mostLinks = 40
+	at := path
+	for range mostLinks {
+		var dir, rest string
+		for _, v := range outerFirst(copies) {
+			if mounts.Below(v.Inside, at) {
+				dir, rest = v.At(), strings.TrimPrefix(at, v.Inside)
+			}
+		}
+		if dir == "" && at == path {
+			return "", nil
+		} else if dir == "" {
+			break
+		}
+		link, target := firstLink(dir, rest)
+		if link == "" {
+			return filepath.Join(dir, rest), nil
+		}
+		if !filepath.IsAbs(target) {
+			target = filepath.Join(strings.TrimSuffix(at, rest), filepath.Dir(link), target)
+		}
+		at = filepath.Join(target, strings.TrimPrefix(rest, link))
+	}
+	return "", errs.New(errs.Refused, "the container's mount %s leads out of its volumes, to %s", path, at).WithNext("mount that path itself")
+}
+
+// firstLink returns the shortest beginning of a path below dir that is a symbolic link, and its target; "" if none is.
+func firstLink(dir, path string) (link, target string) {
+	for name := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
+		link += "/" + name
+		if target, err := os.Readlink(dir + link); err == nil {
+			return link, target
+		}
+	}
+	return "", ""
 }
 
 // makeStreams makes pipes in place of those to the container's monitor. Its input stays silent, and its output is
