@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"drover/internal/errs"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/managers"
+	"drover/worker/internal/container/startguard"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -106,7 +108,7 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 		return Now{}, nil
 	}
 	now := Now{
-		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: c.Restart == "always",
+		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: containerBoots(c),
 		Automatic: c.Restarts > 0, Coming: c.Restarting, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin, Ending: c.Ending,
 	}
 	const bySignal = 128
@@ -121,6 +123,15 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 		now.Failure = "oom-kill"
 	}
 	return now, err
+}
+
+// containerBoots reports whether a container's restart policy starts it at boot, or would if it were not disarmed.
+func containerBoots(c container.Container) bool {
+	policy := ""
+	if dir := cmp.Or(c.Home, c.Bundle); dir != "" {
+		policy, _ = startguard.ReadNote(dir, startguard.PolicyNote) // without one, the manager has the policy
+	}
+	return c.Restart == "always" || policy == "always" || policy == "unless-stopped"
 }
 
 // restartsWithin is how long after its end a manager may still restart a container.
