@@ -16,12 +16,14 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/linux/proc"
+	"drover/internal/model/workload"
 	"drover/worker/internal/container"
 	"drover/worker/internal/container/containerd"
 	"drover/worker/internal/container/criushim"
 	"drover/worker/internal/container/dockerapi"
 	"drover/worker/internal/container/placeholder"
 	"drover/worker/internal/container/startguard"
+	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -287,7 +289,10 @@ func (d manager) Displace(ctx context.Context, id, store string, _ criushim.Dir)
 	if err == nil && c.Log != "" {
 		err = copyLogs(c.Log, filepath.Join(aside, container.StagedLog))
 	}
-	if err = errs.Except(err, os.ErrNotExist); err != nil {
+	if err = errs.Except(err, os.ErrNotExist); err == nil {
+		err = (&volumes.Volume{Volume: workload.Volume{Host: aside, Shared: true}}).Sync()
+	}
+	if err != nil {
 		return aside, errs.New(errs.Failed, "set the files of container %.12s aside: %w", id, err)
 	}
 	return aside, d.remove(ctx, id)
