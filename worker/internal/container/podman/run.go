@@ -70,7 +70,8 @@ func (p manager) StartDisarmed(ctx context.Context, id string) error {
 
 // Stop implements container.Runner.
 func (p manager) Stop(ctx context.Context, id string) error {
-	return p.toItsEnd(ctx, podmanTime, "container", "stop", "--ignore", id)
+	c, _ := p.Inspect(ctx, id) // a missing one has no timeout
+	return p.toItsEnd(ctx, podmanTime+c.StopTimeout, "container", "stop", "--ignore", id)
 }
 
 // Restart implements container.Runner.
