@@ -182,11 +182,15 @@ func (h *Host) stillUsed(left []departure) bool {
 
 // cleanUp removes the volumes that members had in common, and restores what those replaced.
 func (h *Host) cleanUp(left []departure) (all error) {
+	var leaving []volumes.Volume
+	for _, d := range left {
+		leaving = append(leaving, d.Place.Volumes...)
+	}
 	for _, brought := range []bool{false, true} { // received volumes last: what they put back must not be removed as made by drover
 		for _, d := range left {
 			for _, v := range d.Place.Volumes {
 				if v.Brought == brought {
-					all = errors.Join(all, leaveVolume(d.Place, v))
+					all = errors.Join(all, leaveVolume(d.Place, v, leaving))
 				}
 			}
 		}

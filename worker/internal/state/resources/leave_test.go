@@ -145,3 +145,22 @@ func TestTheRootOfAnOutlivedTreeStaysUntilItsOwnerRemovesIt(t *testing.T) {
 		t.Errorf("they are still there: %v", err)
 	}
 }
+
+func TestAVolumeThatWasMadeInABroughtOneLeavesTheHostsFiles(t *testing.T) {
+	dir := t.TempDir()
+	h, inner := hostIn(t, dir), filepath.Join(dir, "app/uploads")
+	own := filepath.Join(inner, "own")
+	if err := os.MkdirAll(own, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	outer, err := volumes.Incoming(workload.Volume{Host: filepath.Dir(inner)}, nil)
+	if err := errors.Join(err, outer.Receive(), os.Mkdir(inner, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	p := records.Place{Volumes: []volumes.Volume{outer, {Volume: workload.Volume{Host: inner}}}, Made: []string{inner}}
+	for range 2 {
+		if err := h.leaveVolumes(workload.Spec{Name: "app"}, p); err != nil || !files.Exists(own) {
+			t.Fatalf("%s is gone: %v", own, err)
+		}
+	}
+}

@@ -194,12 +194,16 @@ func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
 			h.Log.Warn("a volume's files stay: another workload uses them", "volume", v.Host, "workload", s.Name, "other", other)
 			continue
 		}
-		all = errors.Join(all, leaveVolume(p, v))
+		all = errors.Join(all, leaveVolume(p, v, p.Volumes))
 	}
 	return all
 }
 
-func leaveVolume(p records.Place, v volumes.Volume) error {
+// leaveVolume removes one volume of a place. leaving are all volumes that leave with it.
+func leaveVolume(p records.Place, v volumes.Volume, leaving []volumes.Volume) error {
+	inBrought := slices.ContainsFunc(leaving, func(outer volumes.Volume) bool {
+		return outer.Brought && mounts.Below(mounts.Resolve(outer.Host), mounts.Resolve(v.Host))
+	})
 	switch {
 	case v.Staged != "":
 		return volumes.RemoveAll(v.Staged)
@@ -207,7 +211,7 @@ func leaveVolume(p records.Place, v volumes.Volume) error {
 		return v.PutBack()
 	case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name an unrelated process
 		return v.RemoveFamily()
-	case slices.Contains(p.Made, v.Host):
+	case slices.Contains(p.Made, v.Host) && !inBrought: // else it goes with that, and the host's own files come back here
 		return volumes.RemoveAll(v.Host)
 	}
 	return nil
