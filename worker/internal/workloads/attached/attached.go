@@ -81,9 +81,10 @@ type state struct {
 	Late    []string       `json:"late,omitempty"`
 
 	name         string
-	saved        []byte       // what its file has
-	sentBy       migration.ID // of Sent
-	ports        []int        // on which the doctor last saw the workload listen
+	saved        []byte         // what its file has
+	sending      startfiles.Set // becomes Sent when the workload leaves; a move that fails leaves no other copy
+	sentBy       migration.ID   // of sending
+	ports        []int          // on which the doctor last saw the workload listen
 	isRestoring  bool
 	unitsStopped bool      // since the jobs were switched off, or the worker has started
 	unitsRetired bool      // likewise, of those that start the workload itself

@@ -52,7 +52,7 @@ func (c *Controller) Leaving(ctx context.Context, r records.Record, id migration
 		if s.sentBy != id {
 			return
 		}
-		s.Late, s.sentBy = nil, ""
+		s.Sent, s.Late, s.sentBy = s.sending, nil, ""
 		carried := slices.DeleteFunc(slices.Clone(s.Sent.Roots), func(root startfiles.Root) bool { return root.Stays != "" })
 		for _, d := range c.files(r.Spec.Volumes...).Compare(carried) {
 			s.Late = append(s.Late, d.Paths()...)

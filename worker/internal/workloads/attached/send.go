@@ -37,7 +37,7 @@ func (c *Controller) Send(ctx context.Context, name string, id migration.ID, con
 		v, err := c.refreshLocked(ctx, s, c.here.Store.Get(name))
 		if err == nil {
 			b = c.bundle(s, v)
-			s.Sent.Roots, s.sentBy, s.HandedBack = b.Files.Outline().Roots, id, false
+			s.sending.Roots, s.sentBy, s.HandedBack = b.Files.Outline().Roots, id, false
 		}
 		return err
 	})
