@@ -121,6 +121,22 @@ func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 		t.Errorf("started again, it has %q", text)
 	}
 	containerMovesCold(t, s)
+	changedVolumesKeepTheirFiles(t, s)
+}
+
+// changedVolumesKeepTheirFiles replaces the container on beta, which has brought the volume data, by ones with other volumes.
+func changedVolumesKeepTheirFiles(t *testing.T, s *fixture.Cluster) {
+	for i, c := range []struct{ volumes, mode string }{{"-v cache:/cache -v data:/data", "cold"}, {"-v cache:/cache --tmpfs /data", "live"}} {
+		from, to := s.Workers[1-i], s.Workers[i]
+		on(t, from, "podman rm --force db")
+		s.AwaitState(t, "db", workload.Exited)
+		on(t, from, "podman run -d --name db -p 6379:6379 -v /srv/own:/own "+c.volumes+redisInImage+"\npodman exec db sh -c 'echo cache >/cache/f'")
+		s.AwaitState(t, "db", workload.Running)
+		s.Move(t, "db", to.Name, "--mode", c.mode)
+		if got := on(t, to, "cat $(podman volume inspect -f '{{.Mountpoint}}/f' cache data)"); got != "cache\n/data/f" {
+			t.Fatalf("after a %s move, cache and data have %q", c.mode, got)
+		}
+	}
 }
 
 func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"drover/engine"
 	"drover/engine/track"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
@@ -204,6 +205,8 @@ func (a foreignSource) Paused() bool {
 	}
 	return false
 }
+
+func (foreignSource) CheckNamed([]workload.Volume) error { return nil }
 
 func (a foreignSource) AddFound(ctx context.Context, dirs []string) error {
 	if impl, ok := a.SourceTree.(Extensible); ok {

@@ -88,6 +88,9 @@ func (s *source) acquire(ctx context.Context) (err error) {
 	if s.tree, err = s.strategy.acquire(ctx); err != nil {
 		return errs.Wrap(err, "acquire the service for the migration")
 	}
+	if err := s.tree.Files().CheckNamed(s.req.Spec.Named()); err != nil {
+		return err
+	}
 	return s.tree.Files().AddFound(ctx, s.req.Spec.Found())
 }
 

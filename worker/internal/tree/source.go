@@ -8,6 +8,7 @@ import (
 	"drover/engine"
 	"drover/internal/linux/image"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
@@ -64,6 +65,8 @@ type SourceFiles interface {
 	// AddFound sets the tree's discovered volumes (workload.Spec.Found) to dirs, until Return. Call it before any file
 	// is sent. It fails with errs.Conflict if dirs omits one that arrived here with the tree. Idempotent.
 	AddFound(ctx context.Context, dirs []string) error
+	// CheckNamed fails unless the tree has the named volumes that the target expects.
+	CheckNamed(want []workload.Volume) error
 	// ShareVolumes declares the volumes that the tree has in common with other members of its set. It then sends only
 	// its share of them, and leaves their removal to the last member that goes. Call it before any file is sent.
 	ShareVolumes(ctx context.Context, common *volumes.Common) error

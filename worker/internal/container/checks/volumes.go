@@ -32,6 +32,13 @@ func (e *Source) AddVolume(name string, v Volume) {
 	}
 }
 
+// KeepVolumes puts the volumes that have come to this host with the container at the beginning of the report's, even if
+// it mounts them no more: no other host has their files, and the two hosts of a move know a volume by its position.
+func (e *Source) KeepVolumes() {
+	kept := slices.DeleteFunc(e.Spec.Found(), func(dir string) bool { return !container.Exists(dir) })
+	e.Report.Volumes = slices.Concat(kept, slices.DeleteFunc(slices.Clone(e.Report.Volumes), func(dir string) bool { return slices.Contains(kept, dir) }))
+}
+
 // VolumeLookup returns a named volume of this host, and the name of a container that uses it, or "". It fails with
 // errs.NotFound if there is no such volume.
 type VolumeLookup func(name string) (v Volume, user string, err error)

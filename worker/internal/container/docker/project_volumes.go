@@ -97,11 +97,9 @@ func (e *examination) noteEnded(p parts) {
 	}
 }
 
-// keepVolumes puts the volumes that have come to this host with the container at the beginning of the report's, even if it
-// mounts them no more: no other host has their files. It ties the container to others that use any of its volumes.
+// keepVolumes calls KeepVolumes, and ties the container to others that use any of its volumes.
 func (e *examination) keepVolumes() {
-	kept := slices.DeleteFunc(e.Spec.Found(), func(dir string) bool { return !container.Exists(dir) })
-	e.Report.Volumes = slices.Concat(kept, slices.DeleteFunc(e.Report.Volumes, func(dir string) bool { return slices.Contains(kept, dir) }))
+	e.KeepVolumes()
 	e.Report.Needs.ProjectVolumes = !slices.IsSorted(e.Report.Volumes) || slices.ContainsFunc(e.Report.Volumes, func(dir string) bool {
 		return !dockerListed{Mounts: e.is.Mounts}.hasVolume(workload.VolumeName(dir))
 	})

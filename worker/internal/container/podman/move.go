@@ -174,10 +174,11 @@ func (p manager) nameImage(ctx context.Context, c container.Container, r contain
 	return err
 }
 
-// labelVolumes makes the named volumes that have labels. podman makes the others with the container.
+// labelVolumes makes the named volumes that have labels, or that the container mounts no more. podman makes the others
+// with the container.
 func (p manager) labelVolumes(ctx context.Context, c container.Container, r container.Records) error {
 	for _, name := range c.Made {
-		if len(r.Labels[name]) == 0 {
+		if labels, mounted := r.Labels[name]; len(labels) == 0 && mounted {
 			continue
 		}
 		args := []string{"volume", "create", name}

@@ -144,7 +144,7 @@ func (e *examination) neighbours(ctx context.Context) error {
 			e.Refuse("podman rm "+other.Name, "container %s depends on %s", other.Name, e.is.Name)
 		}
 		for _, m := range other.Mounts {
-			if m.Type == "volume" && slices.Contains(e.is.Mounts, m) {
+			if m.Type == "volume" && (slices.Contains(e.is.Mounts, m) || slices.Contains(e.Spec.Found(), m.Source)) {
 				e.Refuse("podman rm "+other.Name, "container %s also has the volume %s", other.Name, m.Name)
 			}
 		}
@@ -164,6 +164,9 @@ func (e *examination) volumes(ctx context.Context) error {
 		}
 		e.AddVolume(m.Name, v)
 	}
+	mounted := e.Report.Volumes
+	e.KeepVolumes()
+	e.Report.Needs.ProjectVolumes = !slices.Equal(e.Report.Volumes, mounted)
 	return nil
 }
 

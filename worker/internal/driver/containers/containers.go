@@ -178,7 +178,7 @@ func (source) Refresh(ctx context.Context, r *records.Record) error {
 	if c.Pid != r.Pid {
 		return errs.New(errs.Conflict, "%s does not know process %d as container %.12s", r.Service.Manager, r.Pid, c.ID)
 	}
-	if c.Keep(*was); r.Added == 0 && len(c.Definitions) > 0 { // a volume that it does not mount can be removed while it runs
+	if c.Keep(*was); r.Added == 0 && (len(c.Definitions) > 0 || len(r.Spec.NamedVolumes()) > 0) { // a volume that it does not mount can be removed while it runs
 		resources.RenewVolumes(r)
 	}
 	r.Place.Container = &c

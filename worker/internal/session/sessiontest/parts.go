@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network/inflight"
@@ -38,6 +39,7 @@ func (*Host) Reclaimed(context.Context, migration.ID, migration.Epoch) error { r
 
 func (sourceTree) Container() tree.SourceContainer                { return nil }
 func (sourceTree) Paused() bool                                   { return false }
+func (sourceTree) CheckNamed([]workload.Volume) error             { return nil }
 func (sourceTree) AddFound(context.Context, []string) error       { return nil }
 func (sourceTree) Supply(context.Context, workerapi.Wanted) error { return errors.ErrUnsupported }
 func (sourceTree) Shut() tree.Gate                                { return nil }

@@ -69,6 +69,14 @@ func (p Place) Mounted() []volumes.Volume {
 	return p.Volumes
 }
 
+// CheckNamed fails unless r still has the named volumes want. A copy of a volume is known by its position alone.
+func (r *Record) CheckNamed(want []workload.Volume) error {
+	if slices.Equal(r.Spec.Named(), want) {
+		return nil
+	}
+	return errs.New(errs.Conflict, "an update has just changed the volumes of service %s", r.Spec.Name).WithNext("try again")
+}
+
 // AddFound sets the discovered volumes to dirs. dirs must start with those that r already has, whose files exist on no
 // other host.
 func (r *Record) AddFound(dirs []string) error {

@@ -203,6 +203,9 @@ func (t *Taker) same(ctx context.Context) (records.Record, error) {
 		err = errs.New(errs.Conflict, "service %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
 	}
 	if err == nil {
+		err = r.CheckNamed(t.Record.Spec.Named())
+	}
+	if err == nil {
 		err = r.AddFound(t.Record.Spec.Found())
 	}
 	return r, err

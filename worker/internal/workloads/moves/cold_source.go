@@ -83,13 +83,18 @@ func (src *sourceTree) files() files.List {
 }
 
 // withStaying returns the discovered volumes of a move together with those that this host has and the move leaves
-// behind.
-func (src *sourceTree) withStaying(dirs []string) []string {
+// behind. It fails if that changes the order of those that move: the target knows each by its position.
+func (src *sourceTree) withStaying(dirs []string) ([]string, error) {
 	if src.rec.Cold == nil {
-		return dirs
+		return dirs, nil
 	}
 	kept := src.rec.Spec.Found()
-	return slices.Concat(kept, slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return slices.Contains(kept, dir) }))
+	all := slices.Concat(kept, slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return slices.Contains(kept, dir) }))
+	stays := func(dir string) bool { return workerapi.Volatile(workload.Volume{Host: dir, Found: true}) }
+	if !slices.Equal(slices.DeleteFunc(slices.Clone(all), stays), dirs) {
+		return nil, errs.New(errs.Conflict, "service %s has the directories %v, and is to move with %v", src.rec.Spec.Name, kept, dirs).WithNext("try again")
+	}
+	return all, nil
 }
 
 // change applies f to the record of the acquired tree, saves that and returns it.

@@ -9,6 +9,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/model/migration"
+	"drover/internal/model/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
@@ -158,8 +159,9 @@ func (src *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 
 // AddFound implements tree.SourceFiles.
 func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
-	if dirs = src.withStaying(dirs); slices.Equal(src.rec.Spec.Found(), dirs) {
-		return nil
+	dirs, err := src.withStaying(dirs)
+	if err != nil || slices.Equal(src.rec.Spec.Found(), dirs) {
+		return err
 	}
 	unlock, err := src.e.Lock(ctx)
 	if err != nil {
@@ -179,6 +181,9 @@ func (src *sourceTree) AddFound(ctx context.Context, dirs []string) error {
 	src.rec = r
 	return nil
 }
+
+// CheckNamed implements tree.SourceFiles.
+func (src *sourceTree) CheckNamed(want []workload.Volume) error { return src.rec.CheckNamed(want) }
 
 // SendImage implements tree.SourceContainer.
 func (src *sourceTree) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
