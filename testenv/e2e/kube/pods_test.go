@@ -42,6 +42,7 @@ var podParts = []struct {
 	{"a move that waits blocks nothing", (*stage).waitingBlocksNothing},
 	{"a pod whose name is still reserved is evicted", (*stage).reservedName},
 	{"a rollout and a scale-down wait for a move", (*stage).ownersWait},
+	{"Recreate starts no pod beside one that moves", (*stage).recreateWaits},
 	{"the Helm chart installs the same", (*stage).chart},
 	{"removing drover harms no pod", (*stage).removal}, // last, because it leaves no drover
 }

@@ -152,6 +152,8 @@ func Marks(state State, n Note) map[string]any {
 func Unmarks(c *Claim) map[string]any {
 	patch := map[string]any{"labels": map[string]any{Label: nil}, "annotations": map[string]any{noteName: nil, pods.ReservesNote: nil}}
 	o := NoteOf(c).Original
+	// A StatefulSet takes its claims back by itself. If it has orphaned them and is gone, its name would get them deleted.
+	o.Owners = slices.DeleteFunc(o.Owners, func(o meta.OwnerReference) bool { return o.Kind == "StatefulSet" })
 	if len(o.Owners) > 0 && meta.GetControllerOf(c) == nil { // a StatefulSet that is scaled down has given it to its pod
 		patch["ownerReferences"] = o.Owners
 	}

@@ -66,8 +66,7 @@ func (h hop) conclude(ctx context.Context, a decide.Action) error {
 		}
 		return h.Kube.Mark(ctx, h.New, pods.Arrived(a.Arrival))
 	case decide.Handover:
-		h.turns.end(h.key())
-		return h.Kube.Mark(ctx, h.New, pods.Handover(a.Arrival.Request, pods.Marks(pods.Arriving, notes{pods.ArrivalNote: a.Arrival})))
+		return h.handOver(ctx, a.Arrival)
 	case decide.Joined:
 		return h.Kube.Mark(ctx, h.New, pods.Marks(pods.Arriving, notes{pods.JoinsNote: nil}))
 	case decide.Report:
@@ -160,7 +159,21 @@ func (h hop) dropOld(ctx context.Context) error {
 			return err
 		}
 	}
+	if !pods.IsStopover(h.New) && !a.Owned {
+		if early, err := h.isScaledToZero(ctx, h.New.Namespace, a.Request); err != nil {
+			return err
+		} else if early { // it cannot choose the wrong pod, and its Deployment must never see none
+			a.At, a.Owned = h.Now, true
+			return h.handOver(ctx, a)
+		}
+	}
 	return h.drop(ctx, h.Old)
+}
+
+// handOver gives the replacement to the pod's owners.
+func (h hop) handOver(ctx context.Context, a pods.Arrival) error {
+	h.turns.end(h.key())
+	return h.Kube.Mark(ctx, h.New, pods.Handover(a.Request, pods.Marks(pods.Arriving, notes{pods.ArrivalNote: a})))
 }
 
 // createAnchor creates it beside the old pod, or else in drover-kube's namespace, which has no quota. If both refuse it,

@@ -125,6 +125,9 @@ func (c *Controller) tend(ctx context.Context, name types.NamespacedName, marked
 			err = errors.Join(err, c.changeVolume(ctx, step.Claim.Spec.VolumeName, holder.UID, "claimRef", ref))
 		}
 	case claims.Settle:
+		if waits, err := c.mayBeReplaced(ctx, claims.Users(step.Claim.Name, f.Pods)); waits || err != nil {
+			return err
+		}
 		return c.settle(ctx, step.Claim)
 	}
 	return err

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	core "k8s.io/api/core/v1"
@@ -85,6 +86,10 @@ func (c *Controller) checkPod(ctx context.Context, p *core.Pod, ns *core.Namespa
 	if err != nil {
 		return nil, nil, err
 	}
+	owned, err := c.checkOwnedClaims(ctx, p)
+	if err != nil {
+		return nil, nil, err
+	}
 	refusals, err := c.checkClaims(ctx, p, copied)
-	return append(pods.Refusals(p, ns), refusals...), copied, err
+	return slices.Concat(pods.Refusals(p, ns), owned, refusals), copied, err
 }

@@ -39,6 +39,23 @@ func (c *Controller) copiedClaims(ctx context.Context, p *core.Pod) (all []claim
 	return all, nil
 }
 
+// checkOwnedClaims refuses a pod that owns a claim which is not copied: Kubernetes would delete that with the old pod.
+func (c *Controller) checkOwnedClaims(ctx context.Context, p *core.Pod) (no []pods.Refusal, _ error) {
+	for _, v := range p.Spec.Volumes {
+		if v.PersistentVolumeClaim == nil {
+			continue
+		}
+		claim, err := c.findClaim(ctx, p.Namespace, v.PersistentVolumeClaim.ClaimName)
+		if err != nil {
+			return nil, err
+		}
+		if claim != nil && !claims.IsCopied(p, v.Name, claim) && slices.ContainsFunc(claim.OwnerReferences, func(o meta.OwnerReference) bool { return o.UID == p.UID }) {
+			no = append(no, pods.Refusal{Reason: pods.ByVolume, Why: "it owns claim " + claim.Name + ", which would be deleted with the old pod"})
+		}
+	}
+	return no, nil
+}
+
 // checkClaims returns why some of a pod's claims cannot be copied.
 func (c *Controller) checkClaims(ctx context.Context, p *core.Pod, copied []claims.Mounted) (no []pods.Refusal, err error) {
 	if len(copied) == 0 {

@@ -126,6 +126,27 @@ func (no *reasons) running(c core.Container) {
 		no.add((l.FailureThreshold-1)*l.PeriodSeconds < leastMargin,
 			"the liveness probe of container %s would kill it in its pause: raise its failureThreshold", c.Name)
 	}
+	for _, m := range c.VolumeMounts {
+		no.add(changesInMove(m.SubPathExpr, c.Env), "the subPathExpr of %s in container %s would name another directory in its replacement", m.MountPath, c.Name)
+	}
+}
+
+// changesInMove reports whether a text with references to variables has another value in a pod's replacement.
+func changesInMove(text string, env []core.EnvVar) bool {
+	var changing []string
+	changes := func(text string) bool {
+		return slices.ContainsFunc(changing, func(name string) bool { return strings.Contains(text, "$("+name+")") })
+	}
+	for _, e := range env {
+		field := ""
+		if e.ValueFrom != nil && e.ValueFrom.FieldRef != nil {
+			field = e.ValueFrom.FieldRef.FieldPath
+		}
+		if changes(e.Value) || strings.HasPrefix(field, "status.") || slices.Contains([]string{"metadata.name", "metadata.uid", "spec.nodeName"}, field) {
+			changing = append(changing, e.Name)
+		}
+	}
+	return changes(text)
 }
 
 // volumeRefuses returns why a volume cannot go along, or "". Package claims checks the claims.

@@ -33,6 +33,14 @@ func (r Request) ownerKind() string {
 // OfJob reports whether a Job owns the pod.
 func (r Request) OfJob() bool { return r.ownerKind() == job }
 
+// ReplicaSet returns the name of the ReplicaSet that owns the pod, or "".
+func (r Request) ReplicaSet() string {
+	if r.ownerKind() != replicaSet {
+		return ""
+	}
+	return r.Owner().Name
+}
+
 // Joins reports whether the move needs JoinsNote. For a StatefulSet it is enough that the name is reserved.
 func (r Request) Joins() bool { return r.Owner() != nil && r.ownerKind() != statefulSet }
 

@@ -1,6 +1,7 @@
 package pods
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -34,6 +35,7 @@ const ofJob = `generateName: j-, labels: {batch.kubernetes.io/controller-uid: x}
   ownerReferences: [{apiVersion: batch/v1, kind: Job, name: j, uid: x, controller: true}]`
 
 func TestWhatCannotMoveIsNamed(t *testing.T) {
+	const subPath = "env: [{name: A, valueFrom: {fieldRef: {fieldPath: %s}}}, {name: B, value: $(A)}], volumeMounts: [{name: v, mountPath: /v, subPathExpr: logs/$(B)}]"
 	const writes, reads = "volumeMounts: [{name: v, mountPath: /v}]", "volumeMounts: [{name: v, mountPath: /v, readOnly: true}]"
 	for _, c := range []struct{ metadata, spec, container, want string }{
 		{ofDeployment, "volumes: [{name: v, emptyDir: {}}]", writes, ""},
@@ -49,6 +51,8 @@ func TestWhatCannotMoveIsNamed(t *testing.T) {
 		{"", "volumes: [{name: v, hostPath: {path: /srv}}]", writes, "hostPath"},
 		{"", "volumes: [{name: v, ephemeral: {}}]", writes, "one pod"},
 		{"", "shareProcessNamespace: true", "", "pid namespace"},
+		{"", "", fmt.Sprintf(subPath, "metadata.name"), "subPathExpr"},
+		{"", "", fmt.Sprintf(subPath, "metadata.namespace"), ""},
 		{"", "hostNetwork: true", "", "its node"},
 		{"", "runtimeClassName: gvisor", "", "runtime class"},
 		{"", "initContainers: [{name: mesh, securityContext: {capabilities: {add: [NET_ADMIN]}}}]", "", "NET_ADMIN"},
