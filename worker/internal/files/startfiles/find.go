@@ -64,6 +64,29 @@ func (r Root) Data(after time.Time) (paths []string) {
 	return paths
 }
 
+// JobsData returns the directories that jobs name, and whose files stay on this host.
+func (h Host) JobsData(s Set) (dirs []File) {
+	roots := s.Paths()
+	for _, d := range s.Dirs {
+		isBelow := func(at string) bool { return strings.HasPrefix(at, d.Path+"/") }
+		isParent := slices.ContainsFunc(slices.Concat(roots, h.Volumes), isBelow) || slices.ContainsFunc(s.Dirs, func(other File) bool { return isBelow(other.Path) })
+		if !isParent && !Within(roots, d.Path) && h.hasEntries(d.Path) {
+			dirs = append(dirs, d)
+		}
+	}
+	return dirs
+}
+
+func (h Host) hasEntries(dir string) bool {
+	d, err := os.OpenFile(h.Root+dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return false
+	}
+	defer d.Close()
+	_, err = d.Readdirnames(1)
+	return err == nil
+}
+
 // Named returns the absolute paths that occur in a text.
 func Named(text string) (paths []string) {
 	if !strings.Contains(text, "/") {

@@ -145,3 +145,12 @@ func FuzzSet(f *testing.F) {
 		}
 	})
 }
+
+func TestTheDataThatAJobLeavesBehindIsNamed(t *testing.T) {
+	h := hostWith(t, map[string]string{"/var/lib/reports/all": "1", "/srv/db/rows": "1", "/etc/report/a.conf": ""})
+	h.Volumes = []string{"/srv/db"}
+	job := Program{IsJob: true, Commands: [][]string{{"report", "/etc/report/a.conf", "/srv/db/rows", "/var/lib/reports/all"}}}
+	if got := h.JobsData(h.Read(h.Find(job))); len(got) != 1 || got[0].Path != "/var/lib/reports" {
+		t.Errorf("it leaves %+v", got)
+	}
+}

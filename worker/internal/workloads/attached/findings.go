@@ -126,6 +126,13 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 				"%s is copied before the pause, as code, and may hold data: %s", root.Path, some(data))
 		}
 	}
+	for _, dir := range c.files(inv.Spec.Volumes...).JobsData(b.Files) {
+		fix := ""
+		if dir.User.ID != 0 { // root's are mostly the host's own, such as /var/log
+			fix = "if they are to move, " + v.spec.AgainWith([]string{dir.Path})
+		}
+		f.add(jobsCheck, fix, "a job uses %s, whose files stay on this host", dir.Path)
+	}
 	inv.Jobs, b.Files = jobs.Names(b.Jobs), b.Files.Outline()
 	for i, j := range b.Jobs {
 		b.Jobs[i] = j.Outline()
