@@ -290,5 +290,8 @@ func tooFew(w record.Workload, have int, not []string, fix string) reason.Reason
 	if fix != "" {
 		return why.WithCommand("%s; then drover protect %s again", fix, w.Name)
 	}
+	if slices.Equal(w.Protection.To, []string{w.Owner}) {
+		return why.WithCommand("its --to allows no other host; name one: drover protect %s --to HOST", w.Name)
+	}
 	return why.WithCommand("bring a silent host back, let another host join, or name others: drover protect %s --to HOST", w.Name)
 }

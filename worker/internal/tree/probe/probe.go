@@ -73,7 +73,7 @@ func (t Tree) Ask(ctx context.Context, req workerapi.ProbeRequest, began time.Ti
 		}
 		all = append(all, r)
 		if !r.Passed {
-			return all, errs.New(errs.Failed, "%s has not passed within %s: %s", p, within, r.Said).WithNext("give it more time, or see whether it needs another host that cannot be reached")
+			return all, errs.New(errs.Failed, "%s has not passed within %s: %s", p, within, r.Said).WithNext("check the probe, give it more time, or see whether it needs another host that cannot be reached")
 		}
 	}
 	return all, nil
