@@ -253,6 +253,12 @@ func (c *comparer) differing(p *piece, has *content) error {
 		copy(grown, sums)
 		sums = grown
 	}
+	// After a short read, the copy may have been cut within one of the blocks that were not read.
+	for i := first + len(p.sums); i < min(len(sums), (p.to+block-1)/block); i++ {
+		if sums[i] != (digest{}) {
+			sums[i] = digest{1} // that of no content
+		}
+	}
 	for i := 0; i < len(p.sums); i++ {
 		from := i
 		for i < len(p.sums) && sums[first+i] != p.sums[i] {

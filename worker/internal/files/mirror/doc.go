@@ -29,7 +29,7 @@
 //   - its inode, times, size, owner or mode differ;
 //   - it changed within a second before the last inspection of the processes, or later. A further write could have the
 //     same timestamp;
-//   - a process maps it writable or could have asynchronous direct writes in flight;
+//   - a process maps it writable, could make its mapping so, or could have asynchronous direct writes in flight;
 //   - it is on a tmpfs, where writes through a mapping update no timestamp.
 //
 // Searching for holes takes the file's lock, so a pass waits for buffered writes in progress. It does not wait for an
@@ -66,7 +66,7 @@
 // 500 names. They report each inode whose ctime is set. fanotify is unsuitable because it misses writes through
 // mappings. A pass examines:
 //
-//   - all names of a file that was reported, has changed recently or is mapped writable;
+//   - all names of a file that was reported, has changed recently or has a mapping that may write;
 //   - the entries of a directory that was reported. From 128 entries on, it examines only those that inotify names, for
 //     up to 2,048 directories per volume;
 //   - everything below a new or renamed directory;

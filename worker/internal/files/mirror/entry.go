@@ -201,10 +201,11 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	opened, err := reopen(v.dir, e, v.opts.Writers.opener)
 	f := opened.File
 	if f == nil || err != nil {
-		return err // another file has the name by now, which the next pass finds
+		n.written = true // the reason to read it may be an event, which does not come again
+		return err       // another file has the name by now, which the next pass finds
 	}
 	defer f.Close()
-	if v.following() {
+	if v.following() || v.events.files[n.id] != nil { // a write must have ended before its events are taken
 		if err := statAfterWrites(opened, &e.stat); err != nil {
 			return err
 		}

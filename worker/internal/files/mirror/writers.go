@@ -58,7 +58,7 @@ func writersIn(pid int, when When, watch *Watch) *Writers {
 	_ = proc.EachSharedMapping(pid, func(m proc.Mapping) {
 		asynchronous = asynchronous || strings.HasPrefix(m.Path, "/[aio]")
 		// On a watched file system, a mapping that is read-only now may have been written to earlier.
-		if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device)) {
+		if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device) || mayWrite(pid, m)) {
 			w.files[m.Inode] = true
 		}
 	})
@@ -69,6 +69,13 @@ func writersIn(pid int, when When, watch *Watch) *Writers {
 		w.mappable(pid)
 	}
 	return w
+}
+
+// mayWrite reports whether mprotect can make a shared mapping writable. Its dirty pages then change without a fault, and
+// so without a timestamp.
+func mayWrite(pid int, m proc.Mapping) bool {
+	var link unix.Stat_t // its mode says how the file was opened
+	return unix.Lstat(proc.Path(pid, "map_files/"+m.Span()), &link) != nil || link.Mode&unix.S_IWUSR != 0
 }
 
 // inherit reuses the result of an earlier FindWriters, for processes that have been frozen since.
