@@ -8,9 +8,11 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
+	"drover/internal/errs"
 	"drover/internal/model/lease"
 	"drover/internal/model/migration"
 	"drover/internal/model/reason"
+	"drover/internal/model/workload"
 	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
@@ -171,5 +173,37 @@ func TestARecoveryThatFailsIsTriedAgain(t *testing.T) {
 		if r := c.failedOver(); r.Epoch < 4 {
 			t.Errorf("it was recovered so: %+v", r)
 		}
+	})
+}
+
+func TestANewLeaderLeavesAServiceToTheHostThatShutDownWithIt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.auto()
+		c.burns(alpha)
+		end := &workload.End{Cause: workload.HostDown, At: time.Now(), Restarting: true}
+		if err := c.leader().node.Record(t.Context(), record.WorkloadExited{Name: "redis", Epoch: 1, Lost: true, End: end}); err != nil {
+			t.Fatal(err)
+		}
+		halted := c.halt(c.leader().cfg.Name)
+		wait.Sleep(t.Context(), time.Minute)
+		c.start(halted[0])
+		c.redisNow()
+		wait.Sleep(t.Context(), lease.Default-3*time.Second)
+		c.has("alpha", 1, "")
+		c.waitFor("it fails over in the end", func() bool { return c.world.runsOn("redis") == "beta" })
+	})
+}
+
+func TestARemovalWhoseReplyIsLostCausesNoFailover(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.auto()
+		c.confirmLease()
+		c.change(func() {
+			c.world.faults = append(c.world.faults, &fault{host: "alpha", call: "Remove", after: true, times: 1, err: errs.New(errs.Unavailable, "lost")})
+		})
+		_, err := c.leader().lead.Load().lifecycle.Remove(t.Context(), "redis", api.RemoveOptions{Force: true})
+		wantKind(t, "a lost reply", err, errs.Unavailable)
+		wait.Sleep(t.Context(), 2*lease.Default)
+		c.has("alpha", 1, "")
 	})
 }

@@ -83,6 +83,9 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 // m is the active migration, if any, which controls the trees on its two hosts. A tree that was lost with its host, or
 // that exited, can also count, because its host may start a new one.
 func Outlived(w record.Workload, m record.Migration, host string, st workload.Status) bool {
+	if st.AsksToStart && !st.Restartable && w.Life == record.Starting && w.Before != nil && w.Before.Owner == host {
+		return false // it gets the workload back if that start fails, and must still ask then
+	}
 	lives := st.State == workload.Running || st.State == workload.Stopped || st.State == workload.Lost && w.Owner != host
 	if r := w.Recovery; r != nil && r.From == host && r.Epoch > st.Epoch && w.Owner != host {
 		lives = lives || st.State == workload.Exited && st.Spec.Traits().Restarts

@@ -125,3 +125,14 @@ func TestARecordOfFormat3HearsNothingOfCauses(t *testing.T) {
 		t.Errorf("format 4 learns nothing of %+v", now)
 	}
 }
+
+func TestAHostThatAsksToStartIsOutlivedOnlyByARecoveryThatSucceeds(t *testing.T) {
+	w := record.Workload{Name: "db", Owner: "beta", Epoch: 2, Life: record.Starting, Before: &record.Tenure{Owner: "alpha", Life: record.Lost}}
+	st := workload.Status{Name: "db", Epoch: 1, State: workload.Lost, AsksToStart: true}
+	if Outlived(w, record.Migration{}, "alpha", st) {
+		t.Error("it is outlived during the recovery")
+	}
+	if w.Life, w.Before = record.Started, nil; !Outlived(w, record.Migration{}, "alpha", st) {
+		t.Error("it is not outlived after the recovery")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -59,6 +60,12 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 	}
 	if o.Host == "" {
 		if stays, err = l.removeCopies(ctx, w, owners, o.Force); err != nil {
+			return stays, err
+		}
+	}
+	if w.Lease != nil && o.Force && owners.State == workload.Running {
+		// The record must know of the end before the owner is rearmed, or a lost reply would lead to a failover.
+		if _, err := l.Stop(ctx, name, int(syscall.SIGKILL), time.Millisecond); errs.KindOf(err) == errs.Unavailable {
 			return stays, err
 		}
 	}

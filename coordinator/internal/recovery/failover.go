@@ -38,6 +38,7 @@ type attempt struct {
 	notBefore time.Time
 	backOff   time.Duration
 	why       reason.Reason // of the delay
+	asked     time.Time     // when the owner was first heard asking to start the workload
 	// unrestorable counts the tries at which the processes could not be restored.
 	unrestorable int
 	// renumbered counts those at which its containers could not keep their addresses, if it may then start afresh.
@@ -111,7 +112,7 @@ func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage
 			// This leader may be the one that is cut off. Give the owner as much time to return as after an election.
 			a.delay(now, w.Lease.Wait(), noHeir(w))
 		case now.Before(a.notBefore):
-		case failover.AwaitsBoot(w, now):
+		case rc.awaitsOwner(w, a, now), failover.AwaitsBoot(w, now):
 		default:
 			ready[w.Name] = counts && !now.Before(due) || w.Life == record.Lost
 		}
@@ -129,6 +130,20 @@ func (rc *Recovery) casualties(auto []record.Workload, outages map[string]Outage
 		a.running, found = true, append(found, casualty{w, ls.table.Revoke(w, now), filesOnly})
 	}
 	return found, next
+}
+
+// awaitsOwner extends failover.AwaitsBoot: the owner's time also counts from when it asks to start the workload, and from
+// the election, because the whole cluster may have been shut down.
+func (rc *Recovery) awaitsOwner(w record.Workload, a *attempt, now time.Time) bool {
+	if w.Protection.HoldOutput {
+		return false
+	}
+	grace := max(w.Protection.Lease, 2*fleet.SettledAfter)
+	if st, _ := rc.fleet.Status(w.Owner, w.Name); st.AsksToStart {
+		a.asked = cmp.Or(a.asked, now)
+		return now.Sub(a.asked) < grace
+	}
+	return w.Life == record.Lost && w.End.Restarts() && now.Sub(rc.fleet.Since) < grace
 }
 
 // hearsPointHost reports whether a host other than the owner stores a restore point of w and has reported recently.
