@@ -85,6 +85,15 @@ func (w *watchState) pagesOf(m mapping, present *[]span) (there []span, err erro
 
 // handOverShared does HandOver's work for shared memory by hashing all of it.
 func (c *Changes) handOverShared(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) error {
+	mapped := map[uint64]bool{}
+	for id := range c.pieces {
+		mapped[id.inode] = true
+	}
+	for s := range c.hasher.seen {
+		if s.Kind == image.Shmem && !mapped[s.ID] {
+			c.hasher.forget(s) // the receiver may drop what the frozen tree lacks
+		}
+	}
 	pass := c.hasher.pass(emit, &c.shared)
 	for id, piece := range c.pieces {
 		if piece.later {

@@ -20,7 +20,7 @@ func (w *exactTracker) follow(ctx context.Context, st *RoundStats) (pids []int, 
 		}
 	}
 	for range maxListings {
-		pids = proc.Tree(w.tree.Pid, w.tree.Cgroup)
+		pids = w.members()
 		came := false
 		for _, pid := range pids {
 			if w.watched[pid] != nil || w.refused[pid] != nil {
@@ -50,6 +50,16 @@ func (w *exactTracker) follow(ctx context.Context, st *RoundStats) (pids []int, 
 		}
 	}
 	return pids, nil
+}
+
+// members lists the tree's processes in its root's pid namespace. No other can be dumped, and the inner pid of one, which
+// names its pages, may be that of a member.
+func (w *exactTracker) members() []int {
+	own := proc.Namespace(w.tree.Pid, "pid")
+	return slices.DeleteFunc(proc.Tree(w.tree.Pid, w.tree.Cgroup), func(pid int) bool {
+		ns := proc.Namespace(pid, "pid")
+		return own != "" && ns != "" && ns != own
+	})
 }
 
 // attach starts to watch a process. A zombie, or a vfork child before its execve, has no memory of its own and counts
