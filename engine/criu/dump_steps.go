@@ -272,6 +272,9 @@ func (s *dumpSteps) afterImages() error {
 // addOmittedState adds to the images what drover has read in CRIU's place, and what CRIU would restore wrongly.
 func (s *dumpSteps) addOmittedState(images string) error {
 	d := s.d
+	if err := image.CheckSharedIDs(images); err != nil {
+		return errs.New(errs.Refused, "dump pid %d: %w", d.tree.Pid, err).WithNext("restart the service, or move it with --mode cold")
+	}
 	if d.hidden != nil {
 		if err := d.hidden.describe(images); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -66,6 +67,24 @@ func ReadMemfds(dir string) (all []Memfd, err error) {
 		return nil
 	})
 	return all, err
+}
+
+// CheckSharedIDs fails if a System V segment's id is the inode number of a memory file. CRIU writes the pages of both to
+// one image, and would restore both from it.
+func CheckSharedIDs(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, memfdImage)); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	segments, err := ReadSegments(dir)
+	if err != nil || len(segments) == 0 {
+		return err
+	}
+	return eachMemfd(dir, func(_ []byte, f fields) error {
+		if id := f.number(5); slices.ContainsFunc(segments, func(s Segment) bool { return s.ID == id }) {
+			return fmt.Errorf("its System V segment %d has the number of other shared memory, and CRIU would mix them up", id)
+		}
+		return nil
+	})
 }
 
 // RenameMemfds renames memory files in the images. names is keyed by Space ID.

@@ -314,3 +314,16 @@ func (r *record) Hole(addr uint64, _ uint32, n uint64) error {
 	return r.note(fmt.Sprintf("hole %#x %d", addr, n))
 }
 func (r *record) Close() error { return r.note("close") }
+
+func TestASegmentWithTheNumberOfAMemfdIsRefused(t *testing.T) {
+	for id, clashes := range map[string]bool{"\x03": true, "\x04": false} {
+		dir := spoilt(t, "memfd.img", []byte("\x19\x43\x56\x54\x99\x34\x45\x48\x02\x00\x00\x00\x28\x03"))
+		segment := "\x19\x43\x56\x54\x44\x30\x28\x46\x06\x00\x00\x00\x0a\x02\x38" + id + "\x18\x01"
+		if err := os.WriteFile(filepath.Join(dir, "ipcns-shm-9.img"), []byte(segment), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := image.CheckSharedIDs(dir); (err != nil) != clashes {
+			t.Errorf("segment %q: %v", id, err)
+		}
+	}
+}
