@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/internal/errs"
@@ -128,7 +129,7 @@ func (c *Controller) Inspect(ctx context.Context, w workload.Status, inv *worker
 	}
 	for _, dir := range c.files(inv.Spec.Volumes...).JobsData(b.Files) {
 		fix := ""
-		if dir.User.ID != 0 { // root's are mostly the host's own, such as /var/log
+		if dir.User.ID != 0 && !strings.Contains(dir.Path, "backup") { // root's are mostly the host's own, such as /var/log
 			fix = "if they are to move, " + v.spec.AgainWith([]string{dir.Path})
 		}
 		f.add(jobsCheck, fix, "a job uses %s, whose files stay on this host", dir.Path)
