@@ -1,8 +1,8 @@
 package points
 
 import (
-	"crypto/rand"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -71,7 +71,7 @@ func newSmallBed(t *testing.T, size string) (b *bed, disk string) {
 	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 	b = newBed(t)
 	b.open("beta", filepath.Join(disk, "points"), slog.New(slog.NewTextHandler(t.Output(), nil)))
-	_, _ = rand.Read(data)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	if err := os.WriteFile(filepath.Join(b.volume, "large"), data, 0o600); err != nil {
 		t.Fatal(err)
 	}
