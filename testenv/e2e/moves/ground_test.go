@@ -40,8 +40,8 @@ func newGround(t *testing.T, o cluster.Options) *ground {
 func (g *ground) remember(t *testing.T) *ground {
 	t.Helper()
 	first, last := g.Workers[0].Name, g.Workers[len(g.Workers)-1].Name
-	// A worker loads a BPF reader for the first process with many descriptors, and keeps it.
-	g.Do(t, "run", "warm", "--host", first, "--", "bash", "-c", "for _ in {1..512}; do exec {fd}<&0; done; exec sleep infinity")
+	// A worker loads its two BPF readers for the first process with so many descriptors, and keeps them.
+	g.Do(t, "run", "warm", "--host", first, "--", "bash", "-c", "ulimit -Sn 2048; for _ in {1..1024}; do exec {fd}<&0; done; exec sleep infinity")
 	for _, to := range []string{last, first} {
 		g.Move(t, "warm", to, "--probation", "50ms")
 	}
