@@ -43,25 +43,30 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 	if err != nil {
 		return nil, err
 	}
-	return &sealingSink{sink, filepath.Join(s.dir, sink.ID())}, nil
+	return &sealingSink{SnapshotSink: sink, dir: filepath.Join(s.dir, sink.ID())}, nil
 }
 
 // sealingSink writes the metadata's checksum when a snapshot is complete.
 type sealingSink struct {
 	raft.SnapshotSink
-	dir string
+	dir    string
+	sealed bool // Close has succeeded; both Persist and Raft call it
 }
 
 // Close implements raft.SnapshotSink. Raft compacts the log only after it returns.
 func (s *sealingSink) Close() error {
-	if err := s.SnapshotSink.Close(); err != nil {
+	if err := s.SnapshotSink.Close(); err != nil || s.sealed {
 		return err
 	}
 	sum, err := sumOf(filepath.Join(s.dir, metaFile))
-	if err != nil {
-		return err
+	if err == nil {
+		err = durable.Replace(filepath.Join(s.dir, sumFile), []byte(sum)) // a torn checksum would count as damage
 	}
-	return durable.Write(filepath.Join(s.dir, sumFile), []byte(sum))
+	if err != nil { // Raft would keep the incomplete snapshot, and delete a complete one in its place
+		return errors.Join(err, os.RemoveAll(s.dir))
+	}
+	s.sealed = true
+	return nil
 }
 
 func sumOf(file string) (string, error) {

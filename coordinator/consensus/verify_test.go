@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"drover/coordinator/record"
 	"drover/internal/errs"
 )
 
@@ -229,6 +230,34 @@ func TestASnapshotThatWasNotFinishedIsDropped(t *testing.T) {
 	}
 	if err := poll(dir); err == nil || !strings.Contains(err.Error(), "no snapshot those up to 3") {
 		t.Errorf("a log whose beginning nothing stands for: %v", err)
+	}
+}
+
+func TestASnapshotWhoseChecksumCannotBeWrittenLeavesTheRecordWhole(t *testing.T) {
+	dir := written(t)
+	s, err := openSnapshots(dir, hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	complete := files(t, dir)[1]
+	_, addresses := raft.NewInmemTransport("")
+	for i := range uint64(keepSnapshots) {
+		sink, err := s.Create(raft.SnapshotVersionMax, 100+i, 100, raft.Configuration{}, 1, addresses)
+		if err == nil { // as on a full disk, the checksum's name exists and the write fails
+			err = os.Mkdir(filepath.Join(s.dir, sink.ID()+".tmp", sumFile), 0o700)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := (snapshot{record.New()}).Persist(sink); err == nil {
+			t.Fatal("the snapshot counts as written")
+		}
+	}
+	if err := poll(dir); err != nil {
+		t.Errorf("the node does not start: %v", err)
+	}
+	if _, err := os.Stat(complete); err != nil {
+		t.Errorf("the only complete snapshot is gone: %v", err)
 	}
 }
 
