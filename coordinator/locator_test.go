@@ -170,6 +170,24 @@ func TestACoordinatorThatWasOffFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
 	})
 }
 
+// A coordinator that starts from a snapshot is in the same state: it has a record, which lacks the leader.
+func TestACoordinatorThatWasCutOffFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		c3 := c.coordinators["c3"]
+		defer c3.stop()
+		c.waitFor("c3 has caught up", func() bool { return !c3.node.Novice() })
+		delete(c.coordinators, "c3") // the operator does not call it
+		c.net.Cut("c3", "c1")
+		c.net.Cut("c3", "c2")
+		defer c.net.Heal("c3", "c1")
+		c.join("c4")
+		must(0, c.leader().node.HandOverTo(t.Context(), consensus.Peer{Name: "c4", Address: "c4:7201"}))(t)
+		c.waitFor("c4 leads", func() bool { return c.leader() == c.coordinators["c4"] })
+		c.net.Heal("c3", "c2")
+		c.waitFor("c3 follows", func() bool { return c3.node.Leader().Name == "c4" && len(c3.node.View().Members) == 4 })
+	})
+}
+
 func TestARebuildComparesLogsAsRaftDoes(t *testing.T) {
 	own := consensus.Position{Term: 5, Index: 100}
 	for theirs, want := range map[consensus.Position]bool{

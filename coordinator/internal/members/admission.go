@@ -95,9 +95,33 @@ func (mb *Members) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	// A coordinator that is missing from the local log may have joined since, and may be the leader that is about to
 	// deliver the rest of the log.
 	if mb.node.ReadLatest(check); gone && p.Role == pki.RoleCoordinator {
+		if leader := mb.reported.Load(); leader != nil && leader.name == p.Name && mb.node.Applied() < leader.index {
+			return false
+		}
 		mb.node.Read(check)
 	}
 	return gone
+}
+
+// reportedLeader is the leader according to a member that has applied the log up to index.
+type reportedLeader struct {
+	name  string
+	index uint64
+}
+
+// askForLeader asks the other members who leads whenever this coordinator knows no leader, until ctx is done. A leader
+// that has joined in its absence is not in its record, and must be admitted to deliver the entry of that joining.
+func (mb *Members) askForLeader(ctx context.Context) {
+	for wait.Sleep(ctx, greetEvery) {
+		for _, s := range mb.node.Servers() {
+			if s.Name == mb.node.Name || mb.node.Leader().Name != "" {
+				continue
+			}
+			if st, err := mb.AskPeer(ctx, s.Peer); err == nil && st.Leader != "" && st.Index > mb.node.Applied() {
+				mb.reported.Store(&reportedLeader{st.Leader, st.Index})
+			}
+		}
+	}
 }
 
 // StillMay refuses a call forwarded by another coordinator if the operator's role has changed since.

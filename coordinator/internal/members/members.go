@@ -39,6 +39,8 @@ type Members struct {
 	node  *base.Node
 	keys  keyring
 	leads atomic.Bool
+	// reported is the leader that another member has last named; see askForLeader.
+	reported atomic.Pointer[reportedLeader]
 	// replaced receives a value when a rebuild has replaced this coordinator.
 	replaced chan struct{}
 	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a
@@ -65,7 +67,7 @@ func New(n *base.Node, cfg Config) *Members {
 
 // Run does what every coordinator does for its membership, until ctx is done.
 func (mb *Members) Run(ctx context.Context) {
-	base.RunAll(ctx, mb.greet, mb.Certs.Run, mb.followKeys, mb.hangUp)
+	base.RunAll(ctx, mb.greet, mb.askForLeader, mb.Certs.Run, mb.followKeys, mb.hangUp)
 }
 
 // Lead does what only the leader does for the members, until ctx is done.
