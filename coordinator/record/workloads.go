@@ -56,6 +56,9 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		w.Epoch, w.Created, w.Before = max(was.Epoch, s.Retired)+1, was.Created, &Tenure{Owner: was.Owner, Life: was.Life, Spec: &was.Spec}
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
 		w.Points, w.Branch = was.Points, was.Branch
+		if s.FormatNow() >= workload.RevisionsFormat { // a failed start returns the lost workload, whose restrictions still hold
+			w.FilesUnsure, w.ByHand = was.FilesUnsure, was.ByHand
+		}
 	}
 	w.ProtectionDue = a.Joins && lacksProjectProtection(s, w)
 	s.put(w)
