@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"drover/internal/linux/calls"
 	"drover/internal/linux/freezer"
 	"drover/internal/linux/image"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/linux/resume"
 	"drover/internal/model/migration"
@@ -119,6 +121,52 @@ func TestNoSystemCallNoticesAFreeze(t *testing.T) { noCallNotices(t, ways) }
 
 func TestNoSystemCallNoticesThatItsTaskIsHiddenOrCloned(t *testing.T) {
 	noCallNotices(t, waysWithHiddenTasks)
+}
+
+func TestAConnectThatIsAnsweredDuringAMoveSucceeds(t *testing.T) {
+	const program = `
+import signal, socket, sys
+s = socket.socket()
+print("connects", flush=True)
+print("errno", s.connect_ex(("127.0.0.1", int(sys.argv[1]))), flush=True)
+signal.pause()
+`
+	onHost(t, func() {
+		listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		must(t, err)
+		defer listener.Close()
+		must(t, osfile.Control(listener, func(fd int) error { return unix.Listen(fd, 0) }))
+		first, err := net.Dial("tcp4", listener.Addr().String()) // it fills the backlog
+		must(t, err)
+		defer first.Close()
+		v := startOutside(t, "python3", "-c", program, fmt.Sprint(listener.Addr().(*net.TCPAddr).Port))
+		pid := v.tree.Pid
+		eventually(t, "it waits in connect", func() bool {
+			return slices.Contains(v.reports(t), "connects") && proc.InCall(pid, pid, unix.SYS_CONNECT)
+		})
+
+		must(t, unix.Kill(pid, unix.SIGSTOP)) // this stretches the time between a freeze and its fence
+		eventually(t, "it has stopped", func() bool { return stopped(pid) })
+		must(t, listener.SetDeadline(time.Now().Add(testwait.Limit)))
+		for range 2 {
+			c, err := listener.Accept()
+			must(t, err)
+			defer c.Close()
+		}
+
+		w := &waiting{T: t, outside: v, e: criu.New(criu.Config{Injector: startInjector})}
+		options := engine.Options{TCPEstablished: true}
+		w.finish(w.dump(engine.DumpRequest{Options: options}, func() {}))
+		eventually(t, "the tree is gone", func() bool { return unix.Kill(pid, 0) != nil })
+		h, err := w.e.Restore(t.Context(), engine.RestoreRequest{Images: w.images, Cgroup: v.tree.Cgroup, Options: options})
+		must(t, err)
+		w.finish(h)
+		must(t, unix.Kill(pid, unix.SIGCONT))
+		eventually(t, "connect has returned", func() bool { return len(v.reports(t)) > 1 })
+		if got := v.reports(t)[1]; got != "errno 0" {
+			t.Errorf("connect has ended with %s", got)
+		}
+	})
 }
 
 func noCallNotices(t *testing.T, ways map[string]func(*waiting)) {

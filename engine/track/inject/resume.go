@@ -14,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/linux/calls"
 	"drover/internal/linux/freezer"
+	"drover/internal/linux/osfile"
 	"drover/internal/linux/proc"
 	"drover/internal/wait"
 )
@@ -172,15 +173,30 @@ func (s *sleeper) setRegisters(r calls.Resumption) (err error) {
 	if call, was := r.Restored[s.tid]; was {
 		s.saved.setCall(call)
 	}
-	s.plan, err = s.decide(calls.Thread{
+	known := calls.Thread{
 		Wait: r.Waits[s.tid], Watched: r.Waits != nil, KeptBlock: r.Restored == nil && s.tid != s.pid, Untouched: r.Since != 0,
-	})
+	}
+	if r.Restored != nil {
+		known.HasPeer = s.hasPeer
+	}
+	s.plan, err = s.decide(known)
 	if r.Restored != nil {
 		for _, address := range s.saved.lockWords(s.plan) {
 			s.readMemory(address, make([]byte, 1)) // which the filler answers
 		}
 	}
 	return err
+}
+
+// hasPeer reports whether a descriptor of the thread's process has a connected socket.
+func (s *sleeper) hasPeer(number int) bool {
+	fd, err := osfile.DuplicateFrom(s.pid, number)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	_, err = unix.Getpeername(fd)
+	return err == nil
 }
 
 // finishCalls carries out the plans of a thawed tree. No thread runs its own code meanwhile.

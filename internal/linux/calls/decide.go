@@ -31,8 +31,21 @@ type decision struct {
 	plan Plan
 }
 
+// finishConnect lets an interrupted connect succeed if its restored socket has a peer, and reports whether it did. The
+// restore has connected such a socket, so a second connect would fail with EISCONN.
+func (d *decision) finishConnect() bool {
+	if d.number != unix.SYS_CONNECT || d.t.HasPeer == nil || !d.t.HasPeer(int(int32(d.args[0]))) {
+		return false
+	}
+	d.result = 0
+	return true
+}
+
 // shortenRestarted takes the length of the stop off the timeout of a call that the kernel restarts.
 func (d *decision) shortenRestarted() {
+	if d.finishConnect() {
+		return
+	}
 	timeout := Timeout{Deadline: d.t.Deadline, Address: d.args[4], Scratch: true}
 	switch d.number {
 	case sysSelect:
@@ -55,6 +68,9 @@ func (d *decision) shortenRestarted() {
 // continueFailed restarts a call that has failed with EINTR although no handler has run. The calls listed here have had
 // no effect when they fail this way, so they are safe to repeat.
 func (d *decision) continueFailed() {
+	if d.finishConnect() {
+		return
+	}
 	switch d.number {
 	case unix.SYS_NANOSLEEP, unix.SYS_CLOCK_NANOSLEEP, sysPoll, unix.SYS_FUTEX, unix.SYS_RESTART_SYSCALL:
 		d.continueBlock()

@@ -32,6 +32,8 @@ type Thread struct {
 	Once bool
 	// Memory reads the process's memory, and returns how many bytes it has got.
 	Memory func(address uint64, into []byte) int
+	// HasPeer reports whether a descriptor has a connected socket. It is nil unless the thread was restored.
+	HasPeer func(fd int) bool
 }
 
 // Plan is what a thread needs besides the registers that Decide has changed. Rearm excludes the other fields.
