@@ -29,12 +29,15 @@ var homeMAC = net.HardwareAddr{0x02, 'd', 'r', 'o', 'v', 'r'}
 func addHome(nsPath string, parent netlink.Link, address netip.Addr) error {
 	there := false
 	err := within(nsPath, func() (err error) { there, err = linkExists(HomeLink); return err })
-	if err != nil || there {
+	if err != nil {
 		return err
 	}
 	host, err := addressBeside(parent, address)
 	if err != nil || !host.IsValid() {
 		return err
+	}
+	if there { // the kernel removes the route with the macvlan, which has its source address
+		return connectHome(nsPath, host, address)
 	}
 	ns, err := openNamespace(nsPath)
 	if err != nil {
@@ -51,8 +54,13 @@ func addHome(nsPath string, parent netlink.Link, address netip.Addr) error {
 	if err != nil {
 		return errs.New(errs.Failed, "make a link to this host: %w", err)
 	}
+	return connectHome(nsPath, host, address)
+}
+
+// connectHome sets both ends of the veth pair up, and adds the route from the workload to its host.
+func connectHome(nsPath string, host, address netip.Addr) error {
 	index := 0
-	err = within(nsPath, func() error {
+	err := within(nsPath, func() error {
 		return withLink(HomeLink, func(h *netlink.Handle, link netlink.Link) error {
 			index = link.Attrs().ParentIndex
 			if err := openHome(h, link); err != nil {

@@ -9,6 +9,20 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
+func TestAHostReachesAWorkloadWhoseMacvlanWasMadeAnew(t *testing.T) {
+	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
+		cfg := Config{Address: address}
+		ns := l.workload("alpha", "redis", cfg)
+		l.in("redis", func() error { return withLink(eth0, (*netlink.Handle).LinkDel) })
+		l.in("alpha", func() error { return Create(ctx, ns, cfg) })
+		l.in("alpha", func() error { return Home(ctx, ns, address, "") })
+		echo(l.listen(ns, port(address.Addr())))
+		if _, err := l.dial(l.path("alpha"), port(address.Addr()), 10*time.Second); err != nil {
+			t.Error("its own host does not reach it: ", err)
+		}
+	})
+}
+
 func TestAWorkloadAndItsHostReachEachOtherUnlessItIsFenced(t *testing.T) {
 	eachFamily(t, func(t *testing.T, l *lan, address netip.Prefix, _ netip.Addr) {
 		links := func() (names []string) {

@@ -35,6 +35,37 @@ type TranslatedConn struct {
 	Host int `json:"host"`
 }
 
+// tails remembers the elements of translatedBy for each address, because a firewall may flush them and the view does not
+// have them. The zero value is empty.
+type tails map[netip.Addr]map[string][]byte
+
+func (t *tails) set(addr netip.Addr, elements map[string][]byte) {
+	if *t == nil {
+		*t = tails{}
+	}
+	if delete(*t, addr); len(elements) > 0 {
+		(*t)[addr] = elements
+	}
+}
+
+// restore adds the elements of one family to the transaction that makes their table.
+func (t *tails) restore(c *nftables.Conn, like netip.Addr) (err error) {
+	var all []nftables.SetElement
+	for addr, elements := range *t {
+		if addr.Is4() != like.Is4() {
+			continue
+		}
+		for key, value := range elements {
+			all = append(all, nftables.SetElement{Key: []byte(key), Val: value})
+		}
+	}
+	m := translatedBy(like)
+	for some := range slices.Chunk(all, elementsAtOnce) {
+		err = errors.Join(err, c.SetAddElements(m, some), c.SetAddElements(keysOf(m), withoutValues(some)))
+	}
+	return err
+}
+
 // endField encodes an address and port as two fields of a set's key or value. endOf decodes them.
 func endField(end netip.AddrPort) []byte {
 	return slices.Concat(end.Addr().AsSlice(), portField(end.Port()))
@@ -123,6 +154,7 @@ func (r *Router) setGatewaysLocked(addr netip.Addr, d Gateways) error {
 			want[keyOf(t.Connection)] = routes.HostAddress(t.Host, addr).AsSlice()
 		}
 	}
+	r.tails.set(addr, want)
 	_, err := replace(translatedBy(addr), key, want)
 	if !elsewhere(d.Entry) || r.cfg.NoSourceFilter {
 		return errors.Join(err, take(unsettled(addr), key), take(entry(addr), key))
@@ -183,12 +215,15 @@ func (r *Router) keepOpen(set *nftables.Set, addr netip.Addr, have map[string][]
 			open[key] = value
 		}
 	}
-	if len(open) == len(have) {
-		return
-	}
 	_ = r.at(addr, "prune", func(h *netlink.Handle, p place) error { // it is tried again
 		if err := released(h, p); err != nil {
 			return err
+		}
+		if set.Name == translatedBy(addr).Name { // even if none has ended: an earlier worker may have added them
+			r.tails.set(addr, open)
+		}
+		if len(open) == len(have) {
+			return nil
 		}
 		_, err := replace(set, addr.AsSlice(), open)
 		return err

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -125,6 +126,23 @@ func TestARouteStaysWhileAnyWorkloadHasItsAddress(t *testing.T) {
 		if r.change(step.change); hostOf(at) != step.want {
 			t.Errorf("after step %d, the address is routed to host %d and not to %d", i, hostOf(at), step.want)
 		}
+	}
+}
+
+func TestAConnectionKeepsItsGatewayAfterAFlushOnItsWorkloadsHost(t *testing.T) {
+	c := routes.Connection{Local: netip.MustParseAddrPort("172.16.128.1:40000"), Peer: netip.MustParseAddrPort("192.0.2.9:5432")}
+	at := c.Local.Addr()
+	r := newRouter(t, map[string]routes.Route{"a": {Address: at, Owner: "here"}})
+	must(t, r.Arrive(at, Gateways{Host: 2}, []routes.Connection{c}))
+	firewall := &nftables.Conn{}
+	firewall.FlushRuleset()
+	must(t, firewall.Flush())
+	r.repair(t.Context(), true)
+	if got, err := r.GatewaysOf(at, true); err != nil || len(got.Tails) != 1 || got.Tails[0] != (TranslatedConn{c, 2}) {
+		t.Errorf("its gateways are %+v: %v", got, err)
+	}
+	if keys := contentOf(keysOf(translatedBy(at))); len(keys) != 1 {
+		t.Errorf("the set of keys has %d elements", len(keys))
 	}
 }
 
@@ -251,6 +269,25 @@ func TestOnlyTheHostsContainersReachAPrivateRangeByAnotherLink(t *testing.T) {
 				answers(r.tunnel.own(addr), link == "bridge of containers")
 			})
 		}
+	}
+}
+
+func TestOnlyAMovesTargetGetsItsQueueBackAfterAFlush(t *testing.T) {
+	at := netip.MustParseAddr("172.16.128.1")
+	r := newRouter(t, map[string]routes.Route{"a": {Address: at, Owner: "two"}})
+	must(t, errors.Join(r.Hold(at, inner.MTU), r.Attach("a", at)))
+	defer r.Detach(at)
+	queuesAfterFlush := func() bool {
+		must(t, errors.Join(take(waiting(at), at.AsSlice()), take(away(at), at.AsSlice())))
+		r.repair(t.Context(), true)
+		return len(contentOf(waiting(at))) > 0
+	}
+	if !queuesAfterFlush() {
+		t.Error("the target sends diverted packets back to the source")
+	}
+	must(t, errors.Join(r.ReleaseAgain("a", at), r.Close(at)))
+	if queuesAfterFlush() {
+		t.Error("a former source keeps packets that it should send on")
 	}
 }
 

@@ -135,6 +135,7 @@ func (r *Router) Attach(workload string, addr netip.Addr) error {
 		if err != nil || p.released(h) {
 			return err
 		}
+		r.arriving[addr] = true
 		_, route := r.routeOfLocked(addr)
 		return r.redirectLocked(p, route.Owner)
 	})
@@ -183,6 +184,7 @@ func (r *Router) release(workload string, addr netip.Addr, open func() error, an
 		if p.index == 0 {
 			return errs.New(errs.NotFound, "it has no link on this host")
 		}
+		delete(r.arriving, addr)
 		if r.tunnel.index == 0 { // a tree must not wait for its network; syncPlacesLocked makes up for the routes
 			return cmp.Or(open(), h.NeighSet(p.neighbour()))
 		}
@@ -217,8 +219,15 @@ func (r *Router) leadHereLocked(h *netlink.Handle, p place) error {
 }
 
 // syncPlacesLocked restores the routes of the workloads that run here. The kernel removes them along with the tunnel's
-// address.
+// address. It also restores the queues of arriving workloads, whose packets would otherwise go back to their sources.
 func (r *Router) syncPlacesLocked(h *netlink.Handle) (all error) {
+	for addr := range r.arriving {
+		if p := r.placeOf(h, addr); p.held {
+			all = errors.Join(all, put(waiting(addr), addr.AsSlice(), rawnl.U32(uint32(p.index))))
+		} else { // it is detached, or a route leads to its queue
+			delete(r.arriving, addr)
+		}
+	}
 	for _, route := range r.view.Routes {
 		if route.Owner != r.cfg.Host {
 			continue
@@ -262,6 +271,7 @@ func (r *Router) Detach(addr netip.Addr) error {
 		return err
 	}
 	return r.at(addr, "detach", func(h *netlink.Handle, _ place) error {
+		r.tails.set(addr, nil)
 		if hasTable(addr) != nil {
 			return nil //nolint:nilerr // nothing is left
 		}

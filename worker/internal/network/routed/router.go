@@ -63,12 +63,14 @@ type Router struct {
 	mu         sync.Mutex
 	view       routes.View
 	cordoned   bool
-	heard      time.Time // when the leader last confirmed the view
+	arriving   map[netip.Addr]bool // attached, and not released yet
+	heard      time.Time           // when the leader last confirmed the view
 	end        underlay
 	tunnel     tunnel // zero unless the view is applied
 	number     int    // the last one that a view gave this host; see noteLocked
 	loaded     loaded
 	diversions map[netip.Addr]netip.Addr
+	tails      tails
 }
 
 // Open returns a Router that has applied the routes last stored on this host. A failure shows in Report, and Run tries
@@ -76,7 +78,7 @@ type Router struct {
 func Open(ctx context.Context, cfg Config) *Router {
 	cfg.Port, cfg.Mark = cmp.Or(cfg.Port, DefaultPort), cmp.Or(cfg.Mark, DefaultMark)
 	cfg.Table, cfg.AnnounceTable = cmp.Or(cfg.Table, DefaultTable), cmp.Or(cfg.AnnounceTable, DefaultAnnounceTable)
-	r := &Router{cfg: cfg, due: make(chan struct{}, 1), diversions: map[netip.Addr]netip.Addr{}}
+	r := &Router{cfg: cfg, due: make(chan struct{}, 1), arriving: map[netip.Addr]bool{}, diversions: map[netip.Addr]netip.Addr{}}
 	r.policy = policy{mark: cfg.Mark, table: cfg.Table}
 	r.claims = &claimer{program: cfg.Hook, host: cfg.Host, log: cfg.Log, cluster: r, wake: make(chan struct{}, 1)}
 	r.prober = &prober{host: cfg.Host, port: cfg.Port, log: cfg.Log, netNS: cfg.NetNS, attach: r.attachProbe}

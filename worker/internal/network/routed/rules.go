@@ -101,6 +101,9 @@ func (s ruleset) load(carries bool) (err error) {
 			err = errors.Join(err, copyKeys(s.c, m(s.like)))
 		}
 	}
+	if len(s.all) > 0 && hasTable(s.like) != nil { // with the rules, which would masquerade these connections
+		err = errors.Join(err, s.r.tails.restore(s.c, s.like))
+	}
 	if carries {
 		s.guardPort()
 	}
