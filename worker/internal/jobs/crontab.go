@@ -233,6 +233,24 @@ func editCrontab(file string, edit func(*crontab)) error {
 	return startfiles.Host{}.Write(f)
 }
 
+// ReplacedScript returns this host's script that adding j would overwrite. It returns no file if that has the text of j,
+// or of one of the known jobs.
+func (j Job) ReplacedScript(known []Job) (f startfiles.File, err error) {
+	if j.Script == "" {
+		return f, nil
+	}
+	text, err := os.ReadFile(j.File)
+	if err != nil {
+		return f, errs.Except(err, fs.ErrNotExist)
+	}
+	first, rest, _ := strings.Cut(string(text), "\n")
+	rest, _ = cutGate(rest)
+	if has := first + "\n" + rest; has == j.Script || slices.ContainsFunc(known, func(o Job) bool { return o.Script == has }) {
+		return f, nil
+	}
+	return startfiles.File{Path: j.File, Sum: "own", Mode: 0o700, Modified: time.Now(), Content: text}, nil
+}
+
 // CheckHost fails if this host lacks what runs a job.
 func (j Job) CheckHost() error {
 	if j.File != "" && !exists(cronProgram) {

@@ -76,6 +76,24 @@ func (g Gate) Put(ctx context.Context, all []Job) (changed bool, err error) {
 	return changed, err
 }
 
+// Entries returns the cron entries behind the gate in the files of the jobs, as they read now.
+func (g Gate) Entries(all []Job) (entries []Candidate) {
+	seen := map[string]bool{}
+	for _, j := range all {
+		if j.Unit != "" || seen[j.File] {
+			continue
+		}
+		seen[j.File] = true
+		text, _ := os.ReadFile(j.File) // Put and Ungate report a file that cannot be read
+		for _, l := range parseCrontab(j.File, string(text)).lines {
+			if l.gatedBy == string(g) {
+				entries = append(entries, Candidate{Job: l.job, GatedBy: l.gatedBy})
+			}
+		}
+	}
+	return entries
+}
+
 // Ungate takes jobs from behind their gate, so that their files are as their user wrote them.
 func Ungate(ctx context.Context, all []Job) (err error) {
 	changed := false

@@ -58,10 +58,10 @@ func (j Job) Name() string {
 func (j Job) program() string {
 	words := strings.Fields(j.Command)
 	for i := 0; i < len(words); i++ {
-		if words[i] == "cd" {
+		if word := strings.Trim(words[i], `;"'(`); word == "cd" {
 			i++
-		} else if !strings.ContainsAny(words[i], "=&") {
-			return strings.Trim(words[i], `;"'(`)
+		} else if word != "" && !strings.ContainsAny(word, "=&") {
+			return word
 		}
 	}
 	return j.Command

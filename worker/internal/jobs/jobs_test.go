@@ -105,6 +105,15 @@ func TestEveryMinuteRunsOnceWheneverAMoveHappens(t *testing.T) {
 	}
 }
 
+func TestPunctuationIsNotTakenForAnEntrysProgram(t *testing.T) {
+	for _, command := range []string{"cd /opt/db ; ./report", "( cd /opt/db && ./report ) >/dev/null", "(cd /opt/db; ./report -q)", "A=b ; ./report"} {
+		job := parseCrontab(systemCrontab, "@daily root "+command).lines[0].job
+		if err := job.Outline().Validate(); err != nil || job.Name() != "/etc/crontab#report" {
+			t.Errorf("%s is called %s: %v", command, job.Name(), err)
+		}
+	}
+}
+
 func TestPercentSignsAreReadAsCronDoes(t *testing.T) {
 	if command, input := splitInput(`mail $(date +\%F)%one%two`); command != "mail $(date +%F)" || input != "one\ntwo\n" {
 		t.Errorf("%q with %q", command, input)

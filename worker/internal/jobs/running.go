@@ -29,14 +29,25 @@ func Running(ctx context.Context, all []Job) (running []Job, err error) {
 			if err != nil {
 				return err
 			}
-			// A shell may have replaced itself by the program.
-			if d.Busy || j.Unit == "" && slices.ContainsFunc(commands(), func(line string) bool { return strings.Contains(line, j.program()) }) {
+			if d.Busy || j.Unit == "" && slices.ContainsFunc(commands(), j.isRunBy) {
 				running = append(running, j)
 			}
 		}
 		return nil
 	})
 	return running, err
+}
+
+// isRunBy reports whether a process of cron with this command line may be a run of the entry.
+func (j Job) isRunBy(line string) bool {
+	shell, want := j.environment()["SHELL"], j.program() // a shell may have replaced itself by the program
+	if strings.HasPrefix(line, shell+"\x00-c\x00") && want != shell {
+		want = j.Command
+		if i := strings.IndexAny(want, `%\`); i >= 0 { // cron rewrites the rest
+			want = want[:i]
+		}
+	}
+	return strings.Contains(line, strings.TrimSpace(want))
 }
 
 // commandsOfCron returns the command lines of the processes that cron has started.

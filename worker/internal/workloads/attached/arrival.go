@@ -219,8 +219,15 @@ func (c *Controller) concludeLocked(ctx context.Context, s *state, r records.Rec
 
 // completeLocked makes an arrival final.
 func (c *Controller) completeLocked(ctx context.Context, s *state) error {
-	a := s.Arrival
-	if err := cmp.Or(c.setAside(s, a.Changes), c.noteDifferencesLocked(s, a.Declined)); err != nil {
+	a, replaced := s.Arrival, slices.Clone(s.Arrival.Changes)
+	for _, j := range a.Jobs {
+		own, err := j.ReplacedScript(s.Jobs)
+		if err != nil {
+			return err
+		}
+		replaced = append(replaced, startfiles.Change{From: own})
+	}
+	if err := cmp.Or(c.setAside(s, replaced), c.noteDifferencesLocked(s, a.Declined)); err != nil {
 		return err
 	}
 	for _, j := range s.Jobs { // from the workload's last stay here

@@ -66,6 +66,7 @@ func (c *Controller) reconcileLocked(ctx context.Context, s *state) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	r := c.here.Store.Get(s.name)
+	c.addEditedLocked(s)
 	if err := c.concludeLocked(ctx, s, r); err != nil {
 		return err
 	}
@@ -87,6 +88,18 @@ func (c *Controller) reconcileLocked(ctx context.Context, s *state) error {
 		*s = state{name: s.name, saved: s.saved}
 	}
 	return nil
+}
+
+// addEditedLocked adds to s's jobs the cron entries that a user has edited behind their gate, which would else keep it.
+func (c *Controller) addEditedLocked(s *state) {
+	if !s.Gated {
+		return
+	}
+	for _, j := range jobs.Gate(s.name).Entries(s.Jobs) {
+		if !slices.ContainsFunc(s.Jobs, j.Is) && c.otherOwnerLocked(s, j) == "" {
+			s.Jobs = append(s.Jobs, j.Job)
+		}
+	}
 }
 
 // switchOffLocked closes the gate of s's jobs, and puts it back where it was removed.
