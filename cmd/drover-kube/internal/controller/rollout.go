@@ -4,7 +4,6 @@ import (
 	"context"
 
 	core "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"drover/cmd/drover-kube/internal/kapi"
 	"drover/cmd/drover-kube/internal/pods"
@@ -24,9 +23,6 @@ func (c *Controller) isScaledToZero(ctx context.Context, namespace string, r pod
 		} `json:"spec"`
 	}
 	set, err := kapi.Find[replicaSet](ctx, c.Kube, "/apis/apps/v1/namespaces/"+namespace+"/replicasets/"+r.ReplicaSet())
-	if apierrors.IsForbidden(err) { // the manifest is that of an earlier release
-		return false, nil
-	}
 	return err == nil && (set == nil || set.Spec.Replicas == 0), err
 }
 
