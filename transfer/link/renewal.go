@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxRenewalSleep limits the time between checks, because clocks get adjusted and machines get suspended.
-	maxRenewalSleep = time.Hour
+	maxRenewalSleep = time.Minute
 	// A failed renewal is retried after 1/retryPart of the certificate's remaining life, or maxRenewalSleep if shorter.
 	retryPart = 20
 )
@@ -34,18 +34,20 @@ type Renewal struct {
 	Server *Server // nil if the daemon has no server
 	Log    *slog.Logger
 
-	turn sync.Mutex                   // held while the identity changes
-	now  atomic.Pointer[pki.Identity] // nil until the first renewal
+	turn    sync.Mutex                   // held while the identity changes
+	now     atomic.Pointer[pki.Identity] // nil until the first renewal
+	unsaved bool                         // the current certificates are not on disk; guarded by turn
 }
 
 // Run renews until ctx is done.
 func (r *Renewal) Run(ctx context.Context) {
 	for pause := time.Until(r.Identity().Due()); ; {
+		r.retrySave()
 		if !wait.Sleep(ctx, min(max(pause, time.Second), maxRenewalSleep)) {
 			return
 		}
 		now := r.Identity()
-		if pause = time.Until(now.Due()); pause > 0 {
+		if pause = time.Until(now.Due()); pause > 0 && !now.Expired() {
 			continue
 		}
 		next, err := r.Renew(ctx)
@@ -110,12 +112,19 @@ func (r *Renewal) Follow(ctx context.Context, trust pki.Trust, signing ssh.Publi
 	return nil
 }
 
-// activate saves an identity and then starts to use it, so that a restart never goes back to an older certificate.
+// activate saves an identity and then starts to use it, so that a restart never goes back to other authorities. A
+// routine renewal is used even if it cannot be saved: a full disk must not lock the daemon out, and a daemon that starts
+// with expired certificates renews them.
 func (r *Renewal) activate(next *pki.Identity) error {
 	if r.Save != nil {
-		if err := r.Save(next); err != nil {
-			return err
+		err := r.Save(next)
+		if err != nil {
+			if now := r.Identity(); !next.Trust.Same(now.Trust) || !now.SignedBy(next.UserCert.SignatureKey) {
+				return err
+			}
+			r.Log.Warn("the new certificates are in use, but could not be saved; check the disk of the state directory", "error", err)
 		}
+		r.unsaved = err != nil
 	}
 	r.now.Store(next)
 	r.Pool.Become(next)
@@ -123,6 +132,15 @@ func (r *Renewal) activate(next *pki.Identity) error {
 		r.Server.Become(next)
 	}
 	return nil
+}
+
+// retrySave saves the current identity if an earlier attempt has failed.
+func (r *Renewal) retrySave() {
+	r.turn.Lock()
+	defer r.turn.Unlock()
+	if r.unsaved {
+		r.unsaved = r.Save(r.Identity()) != nil
+	}
 }
 
 // Identity returns the daemon's current identity.

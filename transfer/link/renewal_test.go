@@ -1,6 +1,8 @@
 package link_test
 
 import (
+	"syscall"
+	"sync/atomic"
 	"context"
 	"errors"
 	"log/slog"
@@ -108,4 +110,53 @@ func TestOnlyCertificatesForTheSameIdentityAreTaken(t *testing.T) {
 	if err != nil || !next.Expires().After(id.Expires()) || next.Due().After(next.Expires().Add(-15*time.Hour)) {
 		t.Errorf("renewed until %v, due %v: %v", next.Expires(), next.Due(), err)
 	}
+}
+
+func TestCertificatesFromAClockThatWasAheadAreRenewed(t *testing.T) {
+	ahead := newCluster(t) // a bubble's clock starts in the year 2000
+	id := ahead.identity(pki.Coordinator("c1"))
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.authority = ahead.authority
+		var work sync.WaitGroup
+		t.Cleanup(work.Wait)
+		r, _ := c.renewing(t.Context(), &work, id, c.pool(link.AsDaemon(id)), nil, func() error { return nil })
+		time.Sleep(2 * time.Minute) //nolint:forbidigo // a bubble's time
+		if err := r.Identity().Valid(); err != nil {
+			t.Errorf("two minutes after the clock was corrected: %v", err)
+		}
+	})
+}
+
+func TestAFullDiskDoesNotLetCertificatesExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		id := c.identity(pki.Worker("alpha"))
+		var hasRoom atomic.Bool
+		var saved atomic.Pointer[pki.Identity]
+		r := &link.Renewal{
+			Own: id, Pool: c.pool(link.AsDaemon(id)), Log: slog.New(slog.DiscardHandler),
+			Ask: func(_ context.Context, id *pki.Identity) (*pki.Identity, error) { return c.authority.Renew(id) },
+			Save: func(id *pki.Identity) error {
+				if !hasRoom.Load() {
+					return syscall.ENOSPC
+				}
+				saved.Store(id)
+				return nil
+			},
+		}
+		go r.Run(t.Context())
+		time.Sleep(pki.MemberLife + time.Second) //nolint:forbidigo // a bubble's time
+		if err := r.Identity().Valid(); err != nil {
+			t.Errorf("after a day with a full disk: %v", err)
+		}
+		if err := r.Trust(append(c.authority.Trust(), newCluster(t).authority.PublicKey())); err == nil {
+			t.Error("it trusts an authority that a restart would forget")
+		}
+		hasRoom.Store(true)
+		time.Sleep(2 * time.Hour) //nolint:forbidigo // a bubble's time
+		if saved.Load() != r.Identity() {
+			t.Error("the certificates were not saved once there was room")
+		}
+	})
 }

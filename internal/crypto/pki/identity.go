@@ -36,15 +36,14 @@ const (
 func (id *Identity) Principal() Principal { return Principal{Role: id.Role, Name: id.Name} }
 
 // Valid checks that the certificates match the key and the name, come from a trusted authority and are valid now.
-func (id *Identity) Valid() error { return id.validAt(time.Now()) }
+func (id *Identity) Valid() error {
+	return id.validAt(func(*ssh.Certificate) time.Time { return time.Now() })
+}
 
-// Genuine is like Valid, but accepts expired certificates.
+// Genuine is like Valid, but accepts expired certificates. They need never have been valid together: an interrupted
+// Save can leave a new one beside one that expired long ago.
 func (id *Identity) Genuine() error {
-	if id.UserCert == nil {
-		return id.validAt(time.Time{})
-	}
-	begin, _ := id.span()
-	return id.validAt(begin)
+	return id.validAt(func(cert *ssh.Certificate) time.Time { return time.Unix(int64(cert.ValidAfter), 0) })
 }
 
 // SignedBy reports whether both certificates are signed by that authority.
@@ -52,14 +51,19 @@ func (id *Identity) SignedBy(authority ssh.PublicKey) bool {
 	return SameKey(id.UserCert.SignatureKey, authority) && (id.HostCert == nil || SameKey(id.HostCert.SignatureKey, authority))
 }
 
-// Expired reports whether a certificate has expired. The daemon can then only use its key to renew.
-func (id *Identity) Expired() bool { return !time.Now().Before(id.Expires()) }
+// Expired reports whether a certificate has expired, or is not valid yet because the clock was ahead when it was
+// signed. The daemon can then only use its key to renew.
+func (id *Identity) Expired() bool {
+	begin, end := id.span()
+	now := time.Now()
+	return now.Before(begin) || !now.Before(end)
+}
 
-func (id *Identity) validAt(at time.Time) error {
+func (id *Identity) validAt(at func(*ssh.Certificate) time.Time) error {
 	if id.Signer == nil || len(id.Trust) == 0 || id.UserCert == nil {
 		return errs.New(errs.Invalid, "identity %s: its key, user certificate or authority is missing", id.Principal())
 	}
-	p, err := checkUser(id.UserCert, id.Trust, at)
+	p, err := checkUser(id.UserCert, id.Trust, at(id.UserCert))
 	if err != nil {
 		return fmt.Errorf("identity %s: %w", id.Principal(), err)
 	}
@@ -72,7 +76,7 @@ func (id *Identity) validAt(at time.Time) error {
 	if id.HostCert == nil {
 		return nil
 	}
-	if err := checkHost(id.HostCert, id.Trust, p.String(), at); err != nil {
+	if err := checkHost(id.HostCert, id.Trust, p.String(), at(id.HostCert)); err != nil {
 		return fmt.Errorf("identity %s: %w", p, err)
 	}
 	if !SameKey(id.HostCert.Key, id.Signer.PublicKey()) {

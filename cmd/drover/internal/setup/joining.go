@@ -74,9 +74,12 @@ func (m Member) key() (*pki.Key, error) {
 	file := filepath.Join(m.Dir, pendingKey)
 	text, err := os.ReadFile(file)
 	if err == nil {
-		return pki.ParseKey(text)
+		if key, err := pki.ParseKey(text); err == nil {
+			return key, nil
+		}
+		err = os.Remove(file) // a key that was not written whole was never sent
 	}
-	if !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.New(errs.Failed, "read the key of a join that was begun: %w", err)
 	}
 	if err := os.MkdirAll(m.Dir, 0o700); err != nil {

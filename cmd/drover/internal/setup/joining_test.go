@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -40,4 +41,18 @@ func TestAMachineWhoseCertificatesHaveExpiredJoinsAgainByTheSameKey(t *testing.T
 			}
 		}
 	})
+}
+
+func TestAJoinCanBeRepeatedAfterAFullDiskLeftItsKeyEmpty(t *testing.T) {
+	m := Member{Dir: t.TempDir()}
+	if err := os.WriteFile(filepath.Join(m.Dir, pendingKey), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	first, err := m.key()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again, err := m.key(); err != nil || !pki.SameKey(first.PublicKey(), again.PublicKey()) {
+		t.Errorf("the next attempt does not use the same key: %v", err)
+	}
 }
