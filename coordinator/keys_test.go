@@ -1,15 +1,19 @@
 package coordinator
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/sync/errgroup"
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/members"
+	"drover/coordinator/record"
 	"drover/internal/crypto/pki"
 	"drover/internal/errs"
 	"drover/internal/model/migration"
@@ -89,6 +93,37 @@ func TestTheClustersKeyChangesWhileItsHostsMoveTrees(t *testing.T) {
 		c.join("c4") // one that joins later gets the key that signs now
 		if signs := c.coordinators["c4"].signer(); signs != next.Fingerprint {
 			t.Errorf("c4 is certified by %s", signs)
+		}
+	})
+}
+
+func TestASnapshotFromBeforeARotationDoesNotBringTheOldKeyBack(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, c *cluster) {
+		m := c.leader()
+		c.enter("alpha", "worker", "alpha:7202")
+		keys := must(c.any().RotateKeys(t.Context(), api.KeyBegin, false))(t).Keys
+		var entries errgroup.Group
+		for range 4096 {
+			entries.Go(func() error { return m.node.Record(t.Context(), record.HostCordon{Name: "alpha"}) })
+		}
+		must(0, entries.Wait())(t)
+		c.waitFor("there is a snapshot", func() bool { return must(filepath.Glob(m.cfg.DataDir+"/*/snapshots/*/meta.sha256"))(t) != nil })
+		must(0, m.node.Record(t.Context(), record.KeySwitch{To: keys[1].Key}))(t)
+		c.waitFor("the new key signs", func() bool {
+			return c.coordinators["c1"].signer() == keys[1].Fingerprint && c.coordinators["c2"].signer() == keys[1].Fingerprint
+		})
+		must(0, m.node.Record(t.Context(), record.KeyRetire{Key: keys[0].Key}))(t)
+		c.waitFor("the old key is forgotten", func() bool { return len(m.members.Certs.Identity().Trust) == 1 })
+
+		cfg := m.cfg
+		cfg.Identity, cfg.Authority = m.members.Certs.Identity(), must(m.members.Authority())(t)
+		for _, each := range c.coordinators {
+			each.stop()
+		}
+		alone := c.start(cfg).members.Certs
+		synctest.Wait()
+		if _, err := alone.Renew(t.Context()); err != nil || len(alone.Identity().Trust) != 1 {
+			t.Errorf("without a leader it trusts %d keys, and renews with: %v", len(alone.Identity().Trust), err)
 		}
 	})
 }

@@ -118,7 +118,10 @@ func (mb *Members) Renew(ctx context.Context, text string) (api.RenewReply, erro
 // renewOwn renews this coordinator's certificates with its own copy of the authority.
 func (mb *Members) renewOwn(_ context.Context, id *pki.Identity) (*pki.Identity, error) {
 	ca, err := mb.Authority()
-	if err != nil {
+	if err != nil && mb.node.Leader().Name == "" { // its record may be a snapshot from before the key changed
+		ca = mb.keys.holder(pki.Format(id.UserCert.SignatureKey))
+	}
+	if ca == nil {
 		return nil, err
 	}
 	return ca.Renew(id)

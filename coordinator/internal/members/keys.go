@@ -116,8 +116,13 @@ func (mb *Members) followKeys(ctx context.Context) {
 		changed := mb.node.Changed()
 		var trust pki.Trust
 		var signing ssh.PublicKey
+		var isCurrent bool // after a start, the snapshot may have a key that the log retires
 		mb.node.Read(func(s *record.State) { trust, signing = Trusted(s) })
-		if signing != nil {
+		mb.node.ReadLatest(func(s *record.State) {
+			latest, _ := Trusted(s)
+			isCurrent = latest.Same(trust)
+		})
+		if signing != nil && isCurrent {
 			if err := errors.Join(mb.keys.promote(pki.Format(signing)), mb.Certs.Follow(ctx, trust, signing)); err != nil && ctx.Err() == nil {
 				mb.node.Log.Error("the cluster's key has changed and cannot be followed", "error", err)
 			}
