@@ -256,6 +256,26 @@ func TestAWorkloadLosesNothingByJoiningASet(t *testing.T) {
 	})
 }
 
+func TestHeldOutputCanBeSwitchedOffWhileItsPointHostIsDown(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		alpha, beta := c.addHost("alpha"), c.addHost("beta")
+		spec := workload.Spec{Name: "redis", Kind: workload.Run, Command: []string{"redis-server"}, Address: "10.0.0.50/24"}
+		must(c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: spec}))(t)
+		p := api.Protection{Every: time.Second, Copies: 1, HoldOutput: true}
+		c.protect(p)
+		c.burns(beta)
+		c.kill(c.leader()) // the next leader has no result of the doctor for beta
+		c.waitFor("another one leads", func() bool { return c.leader() != nil })
+		c.waitLong("its output is blocked", func() bool { return c.why(reason.OutputBlocked).Code != "" })
+		p.HoldOutput = false
+		must(c.any().Protect(t.Context(), "redis", p))(t)
+		c.waitLong("its output passes", func() (passes bool) {
+			c.change(func() { passes = alpha.points.taking["redis"].order.Hold == 0 })
+			return passes
+		})
+	})
+}
+
 func TestHeldOutputThatGetsNoPointsIsAnError(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha")

@@ -21,6 +21,11 @@ func TestHeldOutputNeverWaitsForAnOrder(t *testing.T) {
 		"the point host is silent": {host("b", silent(4*time.Second)), "protect[c]"},
 		"the point host is older":  {host("b", func(h *Host) { h.NoHeldOutput = true }), "protect[c]"},
 		"a move was rolled back":   {web(func(w *record.Workload) { w.Output = nil }), "protect[b]"},
+		"switched off, and no other host is left": {func(v *View) {
+			web(func(w *record.Workload) { w.Protection.HoldOutput, w.Output = false, nil })(v)
+			v.Hosts = map[string]Host{"a": v.Hosts["a"]}
+			v.Status["web"] = workload.Status{State: workload.Running, OutputHeld: true}
+		}, "unprotect[]"},
 		"unprotected while worker and leader restarted": {func(v *View) {
 			newLeader(v)
 			web(func(w *record.Workload) { w.Protection = nil })(v)

@@ -169,6 +169,8 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 			if order := v.order(w, hosts); v.due(w, order) {
 				ordered[name] = order
 				actions = append(actions, Action{Call: Call{Begin, w.Owner, name}, Order: order, Change: v.toRecord(w, order)})
+			} else if len(hosts) == 0 && !order.Hold && v.Status[name].OutputHeld { // a Begin would let it pass, but needs a host
+				actions = append(actions, Action{Call: Call{End, w.Owner, name}})
 			}
 		}
 		if v.Unrecorded {

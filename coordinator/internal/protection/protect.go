@@ -80,6 +80,12 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 	if _, err := pr.fleet.Awake(w.Owner); err != nil {
 		return api.Workload{}, err
 	}
+	if onlyEndsHolding(w.Protection, p) { // the remedy for blocked output must not need a point host
+		if err := pr.node.Record(ctx, record.WorkloadProtect{Name: name, Protection: &p}); err != nil {
+			return api.Workload{}, err
+		}
+		return pr.status.Workload(ctx, name)
+	}
 	view := pr.View(time.Now())
 	if view.Hosts[w.Owner].Older {
 		return api.Workload{}, errs.New(errs.Unavailable,
@@ -115,6 +121,13 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		protected.Losses = append(protected.Losses, pr.takeLosses(member)...)
 	}
 	return protected, err
+}
+
+// onlyEndsHolding reports whether p is the protection old without its held output. old may be nil.
+func onlyEndsHolding(old *api.Protection, p api.Protection) bool {
+	held := p
+	held.HoldOutput = true
+	return old != nil && !p.HoldOutput && old.Same(held)
 }
 
 // Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.

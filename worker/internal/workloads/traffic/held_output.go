@@ -41,6 +41,15 @@ func (o *heldOutput) close(flush bool) {
 	o.queue = nil
 }
 
+// flush sends the packets that wait.
+func (o *heldOutput) flush() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.queue != nil {
+		o.queue.Flush()
+	}
+}
+
 func (o *heldOutput) want(wanted bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -117,6 +126,7 @@ func (ou *Outputs) ReleaseLocked(e *registry.Entry) error {
 	if !r.OutputHeld {
 		return nil
 	}
+	ou.held.Of(e).flush() // first: the kernel drops the queued datagrams with the rules
 	if err := heldoutput.Remove(ou.Here.Address(r.Spec).NetNS()); err != nil {
 		return err
 	}
