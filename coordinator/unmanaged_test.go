@@ -268,3 +268,20 @@ func TestAnAppliedDrainIsCheckedLikeAnyOther(t *testing.T) {
 		}
 	})
 }
+
+func TestWhatRunsOnADrainedHostCanBeAdoptedAndDrainedToo(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("w", "alpha")
+		c.succeeds(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))
+		_, err := c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: workload.Spec{Name: "new", Kind: workload.Run, Command: []string{"new"}}})
+		wantKind(t, "a new service", err, errs.Conflict)
+		spec := workload.Spec{Name: "db", Kind: workload.Adopt}
+		spec.Find.Unit = "db.service"
+		must(c.any().Run(t.Context(), api.RunRequest{Host: "alpha", Spec: spec}))(t)
+		c.succeeds(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))
+		if at := c.world.runsOn("db"); at != "beta" {
+			t.Errorf("db runs on %q", at)
+		}
+	})
+}

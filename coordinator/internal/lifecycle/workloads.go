@@ -75,7 +75,8 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	if err := l.mayPublish(req.Spec, req.Host); err != nil {
 		return api.Workload{}, err
 	}
-	if err := l.node.RefuseCordoned(req.Host); err != nil {
+	// What is adopted runs there already, and a drain may be waiting for that.
+	if err := l.node.RefuseCordoned(req.Host); err != nil && req.Spec.Traits().Sandboxed {
 		return api.Workload{}, err
 	}
 	if _, err := l.fleet.Awake(req.Host); err != nil {
