@@ -35,13 +35,13 @@ type TranslatedConn struct {
 	Host int `json:"host"`
 }
 
-// tails remembers the elements of translatedBy for each address, because a firewall may flush them and the view does not
-// have them. The zero value is empty.
-type tails map[netip.Addr]map[string][]byte
+// translatedConns remembers the elements of translatedBy for each address, because a firewall may flush them and the
+// view does not have them. The zero value is empty.
+type translatedConns map[netip.Addr]map[string][]byte
 
-func (t *tails) set(addr netip.Addr, elements map[string][]byte) {
+func (t *translatedConns) set(addr netip.Addr, elements map[string][]byte) {
 	if *t == nil {
-		*t = tails{}
+		*t = translatedConns{}
 	}
 	if delete(*t, addr); len(elements) > 0 {
 		(*t)[addr] = elements
@@ -49,7 +49,7 @@ func (t *tails) set(addr netip.Addr, elements map[string][]byte) {
 }
 
 // restore adds the elements of one family to the transaction that makes their table.
-func (t *tails) restore(c *nftables.Conn, like netip.Addr) (err error) {
+func (t *translatedConns) restore(c *nftables.Conn, like netip.Addr) (err error) {
 	var all []nftables.SetElement
 	for addr, elements := range *t {
 		if addr.Is4() != like.Is4() {
@@ -154,7 +154,7 @@ func (r *Router) setGatewaysLocked(addr netip.Addr, d Gateways) error {
 			want[keyOf(t.Connection)] = routes.HostAddress(t.Host, addr).AsSlice()
 		}
 	}
-	r.tails.set(addr, want)
+	r.translated.set(addr, want)
 	_, err := replace(translatedBy(addr), key, want)
 	if !elsewhere(d.Entry) || r.cfg.NoSourceFilter {
 		return errors.Join(err, take(unsettled(addr), key), take(entry(addr), key))
@@ -220,7 +220,7 @@ func (r *Router) keepOpen(set *nftables.Set, addr netip.Addr, have map[string][]
 			return err
 		}
 		if set.Name == translatedBy(addr).Name { // even if none has ended: an earlier worker may have added them
-			r.tails.set(addr, open)
+			r.translated.set(addr, open)
 		}
 		if len(open) == len(have) {
 			return nil

@@ -271,7 +271,7 @@ func (r *Router) Detach(addr netip.Addr) error {
 		return err
 	}
 	return r.at(addr, "detach", func(h *netlink.Handle, _ place) error {
-		r.tails.set(addr, nil)
+		r.translated.set(addr, nil)
 		if hasTable(addr) != nil {
 			return nil //nolint:nilerr // nothing is left
 		}

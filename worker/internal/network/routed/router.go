@@ -70,7 +70,7 @@ type Router struct {
 	number     int    // the last one that a view gave this host; see noteLocked
 	loaded     loaded
 	diversions map[netip.Addr]netip.Addr
-	tails      tails
+	translated translatedConns
 }
 
 // Open returns a Router that has applied the routes last stored on this host. A failure shows in Report, and Run tries

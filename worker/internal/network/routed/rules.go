@@ -102,7 +102,7 @@ func (s ruleset) load(carries bool) (err error) {
 		}
 	}
 	if len(s.all) > 0 && hasTable(s.like) != nil { // with the rules, which would masquerade these connections
-		err = errors.Join(err, s.r.tails.restore(s.c, s.like))
+		err = errors.Join(err, s.r.translated.restore(s.c, s.like))
 	}
 	if carries {
 		s.guardPort()
