@@ -64,10 +64,10 @@ func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection
 
 // Unprotect implements workerapi.Worker.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
+	took := a.guard.Status(name) != nil || a.workloads.HoldsOutput(name) // only the latter outlasts a worker's restart
 	if err := a.workloads.HoldOutput(ctx, name, false); err != nil {
 		return err
 	}
-	took := a.guard.Status(name) != nil
 	if err := a.guard.Unprotect(ctx, name); err != nil || took { // its points are still kept, and can be recovered
 		return err
 	}
